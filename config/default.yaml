@@ -276,6 +276,9 @@ connections:
   # Largest number of connections to other daemons, in both directions. A hub needs one for each spoke; further ones are refused,
   # and both sides say why. Each needs about 150 KiB of memory. From 2 to 10000.
   max: 100
+  # Largest number of leaves that a member serves at one time. They do not count towards max. Further ones go to another member.
+  # From 0 to 10000.
+  leaves: 2000
   # If a peer does not answer, the daemon tries again after 1s, 2s, 4s and so on, up to this time, for as long as it runs.
   # Bootstrap names are resolved again at least this often.
   dialBackoffMax: 1m

@@ -146,6 +146,8 @@ export interface DaemonConfig extends CoreSettings {
     /** Connections that this daemon opens by itself. */
     wanted: number
     max: number
+    /** Leaves that a member serves at one time. If absent, 2,000. */
+    leaves?: number
     dialBackoffMax: number
     /** A silent connection is pinged after this time, and closed after twice this time. If absent, 15 seconds. */
     pingAfter?: number
@@ -167,6 +169,7 @@ const HOUR_MS = 60 * MINUTE_MS
 // Defaults of the settings that a program may leave out.
 export const DRAIN_TIMEOUT_MS = 20 * SECOND_MS
 export const FORGET_AFTER_MS = 14 * 24 * HOUR_MS
+export const LEAVES_MAX = 2_000
 export const PING_AFTER_MS = 15 * SECOND_MS
 
 /** What decides the default paths: the user and the environment. */
@@ -291,6 +294,7 @@ export function defaultConfig(data?: string, at: Surroundings = surroundings()):
     connections: {
       wanted: 24,
       max: 100,
+      leaves: LEAVES_MAX,
       dialBackoffMax: MINUTE_MS,
       pingAfter: PING_AFTER_MS,
       metered: false,

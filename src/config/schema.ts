@@ -392,6 +392,7 @@ export function settingsSchema(base: PathBase) {
     connections: section({
       wanted: count(6, 1_000),
       max: count(2, 10_000),
+      leaves: count(0, 10_000),
       dialBackoffMax: duration('1m', SECOND, HOUR),
       pingAfter: duration('15s', SECOND, HOUR),
       metered: flag(),

@@ -1,5 +1,5 @@
 /** What the settings say about the network, as the transport takes it. */
-import { FORGET_AFTER_MS, PING_AFTER_MS } from '../config/config.ts'
+import { FORGET_AFTER_MS, LEAVES_MAX, PING_AFTER_MS } from '../config/config.ts'
 import type { DaemonConfig } from '../config/config.ts'
 import type { Libp2pTransportTuning } from '../net/tuning.ts'
 
@@ -12,6 +12,8 @@ const LINKS_MAX_FACTOR = 5 / 3
 /** Connections beyond the limit are accepted for a moment, so that the greeting can say why they are refused. */
 const REFUSED_AT_ONCE_MAX = 16
 
+const MiB = 1024 * 1024
+
 type Settable =
   | 'heartbeatIntervalMs'
   | 'connectionsMax'
@@ -20,12 +22,15 @@ type Settable =
   | 'dialBackoffMaxMs'
   | 'pingAfterMs'
   | 'forgetAfterMs'
+  | 'leavesMax'
+  | 'leafBacklogBytes'
 
 export function networkTuning({
   gossip,
   members,
-  connections: { max, wanted, dialBackoffMax, pingAfter = PING_AFTER_MS },
-}: Pick<DaemonConfig, 'gossip' | 'members' | 'connections'>): Pick<
+  repair,
+  connections: { max, wanted, leaves = LEAVES_MAX, dialBackoffMax, pingAfter = PING_AFTER_MS },
+}: Pick<DaemonConfig, 'gossip' | 'members' | 'connections' | 'repair'>): Pick<
   Libp2pTransportTuning,
   Settable
 > {
@@ -33,6 +38,8 @@ export function networkTuning({
   return {
     heartbeatIntervalMs: gossip.heartbeat,
     connectionsMax: max + REFUSED_AT_ONCE_MAX,
+    leavesMax: leaves,
+    leafBacklogBytes: MiB + repair.windowBytes,
     linksWanted,
     // Leaves room for new peers, below the limit at which connections are refused.
     linksMax: Math.min(max, Math.ceil(linksWanted * LINKS_MAX_FACTOR)),

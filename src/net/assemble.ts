@@ -2,6 +2,7 @@
 import { peerIdFromString } from '@libp2p/peer-id'
 import type { Connection, Stream } from '@libp2p/interface'
 import { AddressBook } from './address/address-book.ts'
+import { CHANNELS_PROTOCOL, MemberStreams } from './channels/member-streams.ts'
 import { Bootstrap } from './dial/bootstrap.ts'
 import { Dialler } from './dial/dialler.ts'
 import type { DiallerDeps } from './dial/dialler.ts'
@@ -11,6 +12,7 @@ import { discovery } from './discovery/mdns.ts'
 import type { Discovery } from './discovery/mdns.ts'
 import { Gossip } from './gossip/gossip.ts'
 import { KeepAlive } from './failure-detection/keep-alive.ts'
+import { LEAF_HANDSHAKES_MAX } from './leaves/leaves.ts'
 import { LINK_PROTOCOLS, LINK_STREAMS_MAX } from './link/link.ts'
 import { LinkChanges } from './link-changes.ts'
 import { Links } from './link/links.ts'
@@ -30,7 +32,9 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
   const { privateKey, listen, announce = [], topic, tls } = options
   const { encrypters } = gate
   const addresses = { listen, announce, ports: book, tls }
-  const node = await createNode({ ...addresses, privateKey, topic, encrypters, gate, tuning })
+  const leafSocketsMax = tuning.leavesMax + LEAF_HANDSHAKES_MAX
+  const admission = { encrypters, gate, leafSocketsMax }
+  const node = await createNode({ ...addresses, ...admission, privateKey, topic, tuning })
   const gossip = new Gossip(node.services.pubsub, topic, counters, (peer, payload) =>
     links.admitsGossip(peer, payload),
   )
@@ -99,8 +103,18 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
     log,
   })
   const silent = (forMs: number): Connection[] => links.silent(node.getConnections(), forMs)
-  const keepAlive = new KeepAlive(silent, tuning.pingAfterMs, (ms) => links.checkLiveness(ms))
-  const overLinks = { links, exchange, exchangeSchedule, keepAlive }
+  const keepAlive = new KeepAlive(silent, tuning.pingAfterMs, (stepMs) => {
+    links.checkLiveness(stepMs)
+    host.leaves?.check(stepMs)
+    host.channels.sweep()
+  })
+  const overLinks = {
+    links,
+    memberStreams: new MemberStreams(host),
+    exchange,
+    exchangeSchedule,
+    keepAlive,
+  }
   const lan = lanDiscoveryOf(host, node, dialler)
   return {
     node,
@@ -144,7 +158,7 @@ function lanDiscoveryOf(host: TransportHost, node: Node, dialler: Dialler): Disc
 
 export async function listen(
   { tuning, options }: TransportHost,
-  { node, links, exchange }: Running,
+  { node, links, memberStreams, exchange }: Running,
 ): Promise<void> {
   await node.handle(
     LINK_PROTOCOLS,
@@ -153,6 +167,11 @@ export async function listen(
       maxInboundStreams: LINK_STREAMS_MAX,
       maxOutboundStreams: LINK_STREAMS_MAX,
     },
+  )
+  await node.handle(
+    CHANNELS_PROTOCOL,
+    (stream, connection) => memberStreams.streamOpened(stream, connection),
+    { maxInboundStreams: LINK_STREAMS_MAX, maxOutboundStreams: LINK_STREAMS_MAX },
   )
   if (tuning.exchangePeers) {
     const receive = (stream: Stream, { remotePeer }: Connection): Promise<void> =>

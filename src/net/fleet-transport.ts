@@ -5,8 +5,9 @@ import type { BookEntry } from './address/address-book.ts'
 import type { Endpoint } from './dial/bootstrap.ts'
 import type { Failure } from './dial/dial-failures.ts'
 import type { Log } from '../log.ts'
-import type { RosterPort } from './roster-port.ts'
-import type { PeerId, Transport } from './transport.ts'
+import type { Grants, MapNetwork } from './map-network.ts'
+import type { LeafRosterPort, RosterPort } from './roster-port.ts'
+import type { Neighbour, PeerId, Transport } from './transport.ts'
 import type { Libp2pTransportTuning } from './tuning.ts'
 import type { WebSocketTls } from './websocket/transport.ts'
 
@@ -32,6 +33,17 @@ export interface MemberView {
   isGone(peer: PeerId): boolean
 }
 
+/** What a member needs to serve leaves. */
+export interface LeavesOptions {
+  fingerprintKey: Uint8Array
+  roster: LeafRosterPort
+  grants: Grants
+  /** Bytes that a named map may hold. They bound the messages of its writers. */
+  sizeOf?: (map: string) => number
+  /** Whether the fleet has other members, and this one reaches none of them (L4). */
+  isCutOff?: () => boolean
+}
+
 export interface Libp2pTransportOptions {
   privateKey: PrivateKey
   /** The start nonce of this process (`start-nonce.ts`). */
@@ -54,6 +66,8 @@ export interface Libp2pTransportOptions {
   /** Which of the peers with a secret may connect. Asked at every connection and for every gossip payload. */
   allows?: (peer: PeerId) => boolean
   roster?: RosterPort
+  /** Leaves are accepted only with this, and only while the roster is in force. */
+  leaves?: LeavesOptions
   /** Absent if the daemon keeps no member list. */
   members?: MemberView
   /** Whether the daemon needs an answer from every bootstrap address now, even if there are enough links. */
@@ -63,8 +77,13 @@ export interface Libp2pTransportOptions {
   tuning?: Partial<Libp2pTransportTuning>
 }
 
-/** A transport whose members and address book can be changed while it runs. */
-export interface FleetTransport extends Transport {
+/**
+ * The network of a member, whose peers and address book can be changed while it runs. It is also the transport of `default`, and
+ * differs from `transportOf('default')` only in that `neighbours` lists no readers. `close` closes the transports of all maps.
+ */
+export interface FleetTransport extends Transport, MapNetwork {
+  /** The connected leaves, with or without channels. */
+  leaves(): Neighbour[]
   /** Broadcasts pub/sub messages to all daemons. As `publish`: without a guarantee, and never above GOSSIP_BYTES_MAX. */
   publishPubsub(bytes: Uint8Array): void
   /** Accepts exactly these secrets from now on. Closes connections that were made with another one, and returns their peers. */

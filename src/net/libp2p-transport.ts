@@ -8,6 +8,8 @@
  * | `discovery/`         | how peers are found, and with which ones to keep links |
  * | `dial/`              | the dial loop, and why a dial failed                   |
  * | `link/`              | messages between two peers                             |
+ * | `channels/`          | the links and the gossip of named maps, and of readers |
+ * | `leaves/`            | the connection of a leaf, at both ends                 |
  * | `gossip/`            | broadcasts                                             |
  * | `failure-detection/` | pings, and suspect and dead links                      |
  * | `libp2p/`            | the settings of libp2p, and its patches                |
@@ -20,10 +22,13 @@
  * not reach the peer.
  */
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
+import { DEFAULT_MAP } from '../api/maps.ts'
 import type { AdmissionSecret, HandshakeListener } from './admission/admission.ts'
 import type { BookEntry } from './address/address-book.ts'
 import { parseAddress } from './address/addresses.ts'
 import { assemble, listen } from './assemble.ts'
+import { Channels } from './channels/channels.ts'
+import type { MapTransport } from './channels/map-transport.ts'
 import type { Endpoint } from './dial/bootstrap.ts'
 import { connectFailed, listenFailed } from './dial/connect-errors.ts'
 import { DialFailures } from './dial/dial-failures.ts'
@@ -31,13 +36,22 @@ import type { Failure } from './dial/dial-failures.ts'
 import { dialLink } from './dial/dial-link.ts'
 import type { FleetTransport, LegacyReports, Libp2pTransportOptions } from './fleet-transport.ts'
 import { FleetGate } from './admission/gate.ts'
+import { guard } from './guard.ts'
+import { Leaves } from './leaves/leaves.ts'
 import { OwnHandshakes } from './admission/own-handshakes.ts'
 import type { Running, TransportHost } from './running.ts'
 import { startNonce } from './admission/start-nonce.ts'
-import { MESSAGE_BYTES_MAX, zeroCounters } from './transport.ts'
+import { assertSendable, zeroCounters } from './transport.ts'
 import { TUNING_DEFAULTS } from './tuning.ts'
 import { Upkeep } from './upkeep.ts'
-import type { Lane, Neighbour, PeerId, TransportCounters, TransportHandlers } from './transport.ts'
+import type {
+  Lane,
+  Neighbour,
+  PeerId,
+  Transport,
+  TransportCounters,
+  TransportHandlers,
+} from './transport.ts'
 
 /** Throws BAD_ADDRESS, or LISTEN_FAILED for an open address without a network key. */
 export function createLibp2pTransport(options: Libp2pTransportOptions): FleetTransport {
@@ -49,6 +63,8 @@ const stopping = (): Error => new Error('this daemon is stopping')
 class Libp2pTransport implements FleetTransport {
   readonly self: PeerId
   readonly #host: TransportHost
+  /** The channels of `default`, which lead only to readers. */
+  readonly #readers: MapTransport
   #running: Running | undefined
   #upkeep: Upkeep | undefined
   #started = false
@@ -62,12 +78,13 @@ class Libp2pTransport implements FleetTransport {
     this.self = peerIdFromPrivateKey(options.privateKey).toString()
     const nonce = Buffer.from(options.nonce ?? startNonce())
     const counters = zeroCounters()
-    const { log } = options
+    const { log, leaves } = options
+    const tuning = { ...TUNING_DEFAULTS, ...options.tuning }
     const isKnown = (peer: PeerId): boolean => this.#running?.book.get(peer) !== undefined
     this.#host = {
       self: this.self,
       options,
-      tuning: { ...TUNING_DEFAULTS, ...options.tuning },
+      tuning,
       counters,
       dialFailures: new DialFailures(options.bootstrap, isKnown),
       own: new OwnHandshakes({
@@ -80,15 +97,32 @@ class Libp2pTransport implements FleetTransport {
         nonce,
         connections: () => this.#running?.node.getConnections() ?? [],
         handshake: (handshake) => this.#onHandshake(handshake),
+        leafEncrypter: leaves && ((components) => this.#host.leaves!.encrypter(components)),
         detectStall: (peer, step) => this.#detectStall(peer, step),
         counters,
         log,
       }),
+      channels: new Channels({
+        self: this.self,
+        isLeaf: false,
+        grants: leaves?.grants,
+        sizeOf: leaves?.sizeOf,
+        addresses: () => this.addresses(),
+        connect: (address) => this.connect(address),
+        mayWrite: (author, map) =>
+          leaves?.grants.accessOf(author, map) === 'write' || this.#host.gate.allows(author),
+        started: () => this.#running?.memberStreams.openAll(),
+        reopenMs: tuning.reopenMs,
+        log,
+      }),
+      leaves: undefined,
       log,
       running: () => this.#running,
       dial: (addresses) => this.#dial(addresses),
-      guard: (name, call) => this.#guard(name, call),
+      guard: (name, call) => guard(log, name, call),
     }
+    this.#host.leaves = leaves && new Leaves(this.#host, leaves)
+    this.#readers = this.#host.channels.transportOf(DEFAULT_MAP, counters)
   }
 
   addresses(): string[] {
@@ -106,7 +140,15 @@ class Libp2pTransport implements FleetTransport {
       await this.close()
       throw listenFailed(this.#host.options.listen, error)
     }
-    running.payloads.subscribe(handlers)
+    void this.#readers.start(handlers)
+    running.payloads.subscribe({
+      ...handlers,
+      gossip: (author, bytes, from) => {
+        const verdict = handlers.gossip(author, bytes, from)
+        if (verdict !== 'reject') this.#readers.spread(author, bytes)
+        return verdict
+      },
+    })
     this.#upkeep = new Upkeep(this.#host, running)
     running.dialler.start()
     running.bootstrap.start()
@@ -114,9 +156,8 @@ class Libp2pTransport implements FleetTransport {
   }
 
   send(peer: PeerId, lane: Lane, bytes: Uint8Array): boolean {
-    if (bytes.byteLength > MESSAGE_BYTES_MAX) {
-      throw new TypeError(`a message of ${bytes.byteLength} bytes is above ${MESSAGE_BYTES_MAX}`)
-    }
+    if (this.#isLeaf(peer)) return this.#readers.send(peer, lane, bytes)
+    assertSendable(bytes)
     const taken = this.#running?.links.send(peer, lane, bytes) ?? false
     if (!taken) this.#host.counters.messagesDropped++
     return taken
@@ -125,6 +166,7 @@ class Libp2pTransport implements FleetTransport {
   publish(bytes: Uint8Array): void {
     if (this.#running === undefined) this.#host.counters.messagesDropped++
     else this.#running.payloads.publish(bytes)
+    this.#readers.spread(this.self, bytes)
   }
 
   publishPubsub(bytes: Uint8Array): void {
@@ -147,6 +189,7 @@ class Libp2pTransport implements FleetTransport {
   }
 
   disconnect(peer: PeerId, reason: string, retryAfterMs: number): void {
+    if (this.#isLeaf(peer)) return this.#readers.disconnect(peer, reason, retryAfterMs)
     this.#host.dialFailures.refused(peer, reason)
     this.#running?.dialler.pause(peer, retryAfterMs)
     this.#running?.links.hangUp(peer, reason)
@@ -162,6 +205,30 @@ class Libp2pTransport implements FleetTransport {
       connectedAt,
       gossip: running.gossip.isOpen(peer),
     }))
+  }
+
+  leaves(): Neighbour[] {
+    return this.#host.leaves?.neighbours() ?? []
+  }
+
+  transportOf(map: string): Transport {
+    if (map !== DEFAULT_MAP) return this.#host.channels.transportOf(map)
+    return {
+      self: this.self,
+      addresses: () => this.addresses(),
+      start: (handlers) => this.start(handlers),
+      send: (peer, lane, bytes) => this.send(peer, lane, bytes),
+      publish: (bytes) => this.publish(bytes),
+      connect: (address) => this.connect(address),
+      disconnect: (peer, reason, retryAfterMs) => this.disconnect(peer, reason, retryAfterMs),
+      neighbours: () => [...this.neighbours(), ...this.#readers.neighbours()],
+      counters: () => this.counters(),
+      close: () => this.close(),
+    }
+  }
+
+  recheckGrants(): void {
+    this.#recheckLeaves()
   }
 
   admit(secrets: AdmissionSecret[]): PeerId[] {
@@ -180,7 +247,7 @@ class Libp2pTransport implements FleetTransport {
   }
 
   recheckAllowed(): PeerId[] {
-    const ended = this.#host.gate.recheckAllowed()
+    const ended = [...this.#host.gate.recheckAllowed(), ...this.#recheckLeaves()]
     this.#running?.dialler.resetBackoff()
     return ended
   }
@@ -229,8 +296,11 @@ class Libp2pTransport implements FleetTransport {
   async close(): Promise<void> {
     const running = this.#running
     this.#started = true
-    if (running === undefined) return
     this.#running = undefined
+    const mapsClosed = this.#host.channels.close()
+    if (running === undefined) return mapsClosed
+    this.#host.leaves?.close()
+    running.memberStreams.close()
     this.#upkeep?.stop()
     running.exchangeSchedule.stop()
     running.keepAlive.stop()
@@ -241,6 +311,18 @@ class Libp2pTransport implements FleetTransport {
     running.links.close()
     await running.node.stop()
     await running.book.close()
+  }
+
+  /** Also a leaf that has just been removed, or has just lost its connection. */
+  #isLeaf(peer: PeerId): boolean {
+    const { leaves, options } = this.#host
+    return leaves?.has(peer) === true || options.leaves?.grants.isLeaf(peer) === true
+  }
+
+  #recheckLeaves(): PeerId[] {
+    const ended = this.#host.leaves?.recheck() ?? []
+    this.#host.channels.recheckGrants()
+    return ended
   }
 
   async #dial(addresses: string[]): Promise<PeerId> {
@@ -271,7 +353,9 @@ class Libp2pTransport implements FleetTransport {
 
   #onDuplicateIdentity(address: string, startedLater: boolean): void {
     const handlers = this.#running?.handlers
-    this.#guard('duplicateIdentity', () => handlers?.duplicateIdentity?.(address, startedLater))
+    this.#host.guard('duplicateIdentity', () =>
+      handlers?.duplicateIdentity?.(address, startedLater),
+    )
   }
 
   #onHandshake(handshake: Parameters<HandshakeListener>[0]): void {
@@ -280,14 +364,5 @@ class Libp2pTransport implements FleetTransport {
     if (nonce === undefined) return
     if (peer === this.self) this.#host.own.onHandshake(handshake, nonce)
     else this.#running?.links.onHandshakeDone(peer, address, nonce)
-  }
-
-  #guard<T>(name: string, call: () => T): T | undefined {
-    try {
-      return call()
-    } catch (error) {
-      this.#host.log.error({ err: error, handler: name }, 'a transport handler threw')
-      return undefined
-    }
   }
 }

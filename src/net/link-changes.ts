@@ -38,10 +38,12 @@ export class LinkChanges implements LinksEvents {
     this.#host.log.info({ peer, address }, 'peer connected')
     this.#host.guard('linkUp', () => this.#handlers.linkUp(peer, address))
     void running.exchangeSchedule.sendTo(peer)
+    if (running.links.isUp(peer)) running.memberStreams.linkUp(peer, connection)
   }
 
   down(peer: PeerId, reason: string, stable: boolean, silentMs: number): void {
     const running = this.#host.running()
+    running?.memberStreams.linkDown(peer, reason, silentMs)
     running?.dialler.linkDown(peer, stable)
     running?.bootstrap.linkDown(peer)
     running?.exchange.linkDown(peer, !this.#host.dialFailures.hasFailure(peer))

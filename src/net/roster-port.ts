@@ -18,3 +18,36 @@ export interface RosterPort {
   /** Called before the node starts. */
   attach(node: Libp2p): Promise<void>
 }
+
+/** What the links between leaves and members need of the roster, at both ends (`roster/leaf-links.ts`). */
+export interface LeafRosterPort extends Pick<RosterPort, 'ticketAddresses' | 'memberAddresses'> {
+  /** Whether a member has said, since the start, that this daemon was removed. */
+  readonly wasRemoved: boolean
+  isMember(peer: PeerId): boolean
+  /** Exchanges rosters before the link begins. Then asks `accepts`, and returns its answer. Throws if the peer refuses this daemon. */
+  exchangeInHandshake(
+    stream: MessageStream,
+    peer: PeerId,
+    accepts: () => boolean,
+    signal: AbortSignal,
+  ): Promise<boolean>
+  /** On a member: keeps the roster of a leaf up to date. */
+  lead(leaf: PeerId, line: RosterLine): RosterSession
+  /** On a leaf: answers its member. */
+  follow(member: PeerId, line: RosterLine): RosterSession
+}
+
+/** A link, as far as it carries the roster. */
+export interface RosterLine {
+  /** The stream of its handshake. */
+  stream: MessageStream
+  send(bytes: Uint8Array): void
+  end(reason: string): void
+}
+
+export interface RosterSession {
+  /** Throws PROTOCOL_VIOLATION. */
+  receive(bytes: Uint8Array): void
+  /** The link has ended. */
+  close(): void
+}

@@ -1,6 +1,8 @@
 /** What the parts of a transport share: what exists always, and what exists only while it runs. */
 import type { AddressBook } from './address/address-book.ts'
 import type { Bootstrap } from './dial/bootstrap.ts'
+import type { Channels } from './channels/channels.ts'
+import type { MemberStreams } from './channels/member-streams.ts'
 import type { DialFailures } from './dial/dial-failures.ts'
 import type { Dialler } from './dial/dialler.ts'
 import type { Discovery } from './discovery/mdns.ts'
@@ -8,6 +10,7 @@ import type { Libp2pTransportOptions } from './fleet-transport.ts'
 import type { FleetGate } from './admission/gate.ts'
 import type { Gossip } from './gossip/gossip.ts'
 import type { KeepAlive } from './failure-detection/keep-alive.ts'
+import type { Leaves } from './leaves/leaves.ts'
 import type { Links } from './link/links.ts'
 import type { Log } from '../log.ts'
 import type { Node } from './libp2p/node.ts'
@@ -21,6 +24,7 @@ import type { Libp2pTransportTuning } from './tuning.ts'
 export interface Running {
   node: Node
   links: Links
+  memberStreams: MemberStreams
   gossip: Gossip
   payloads: Payloads
   dialler: Dialler
@@ -40,12 +44,14 @@ export interface TransportHost {
   counters: TransportCounters
   gate: FleetGate
   own: OwnHandshakes
+  channels: Channels
+  leaves: Leaves | undefined
   dialFailures: DialFailures
   log: Log
   /** Undefined until the parts are connected, and from the moment of `close`. Then no handler is called. */
   running(): Running | undefined
   /** Dials and waits for the link. */
   dial(addresses: string[]): Promise<PeerId>
-  /** Calls a handler. If it throws, its caller has a bug. That must not close a connection or crash the process. */
+  /** Calls a handler; undefined where it throws. */
   guard<T>(name: string, call: () => T): T | undefined
 }

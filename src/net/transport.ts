@@ -75,6 +75,13 @@ export interface Neighbour {
   connectedAt: number
   /** Whether gossip streams are open both ways. */
   gossip: boolean
+  /** What a leaf is to the map; absent for a member. */
+  role?: MapRole
+}
+
+export function assertSendable({ byteLength }: Uint8Array): void {
+  if (byteLength <= MESSAGE_BYTES_MAX) return
+  throw new TypeError(`a message of ${byteLength} bytes is above ${MESSAGE_BYTES_MAX}`)
 }
 
 export function zeroCounters(): TransportCounters {

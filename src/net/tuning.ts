@@ -23,6 +23,12 @@ export interface Libp2pTransportTuning extends NodeTuning, LinksTuning, DialTuni
   sweepIntervalMs: number
   /** How long the address book keeps a peer that was not seen. */
   forgetAfterMs: number
+  /** Above this number of leaves, a member refuses new ones. */
+  leavesMax: number
+  /** How much may wait for a leaf in each lane. More than the window of a pull. */
+  leafBacklogBytes: number
+  /** A leaf looks for another member after this time at the latest. */
+  moveAfterMs: number
 }
 
 export const TUNING_DEFAULTS: Libp2pTransportTuning = {
@@ -49,4 +55,7 @@ export const TUNING_DEFAULTS: Libp2pTransportTuning = {
   watchdogIntervalMs: 2_000,
   sweepIntervalMs: 60_000,
   forgetAfterMs: FORGET_AFTER_MS,
+  leavesMax: 2_000,
+  leafBacklogBytes: 2 * 1024 * 1024,
+  moveAfterMs: 24 * 60 * 60_000,
 }

@@ -11,6 +11,7 @@ import { StreamChannel } from './channel.ts'
 import { exchange } from './exchange.ts'
 import { answerJoins } from './join-protocol.ts'
 import type { Inviter } from './join-protocol.ts'
+import { LeafLinks } from './leaf-links.ts'
 import { MESSAGE_MS } from './limits.ts'
 import type { Roster } from './roster.ts'
 
@@ -29,6 +30,7 @@ export interface NetworkHost {
 }
 
 export class RosterNetwork implements RosterPort {
+  readonly leaves: LeafLinks
   readonly #host: NetworkHost
   /** Up to which revision each connected member was updated. */
   readonly #sentRevision = new Map<PeerId, number>()
@@ -43,6 +45,14 @@ export class RosterNetwork implements RosterPort {
 
   constructor(host: NetworkHost) {
     this.#host = host
+    this.leaves = new LeafLinks({
+      self: host.self,
+      roster: () => host.roster(),
+      ticketAddresses: () => this.ticketAddresses(),
+      memberAddresses: () => this.memberAddresses(),
+      wasRemoved: () => this.#wasRemoved,
+      removed: (member) => this.#noteRemoval(member),
+    })
   }
 
   get isInForce(): boolean {
@@ -127,8 +137,9 @@ export class RosterNetwork implements RosterPort {
     )
   }
 
-  /** Sends each connected member what it has not been sent yet. A failed attempt is repeated at the next call. */
+  /** Sends each connected member and leaf what it has not been sent yet. A failed attempt is repeated at the next call. */
   spread(): void {
+    this.leaves.spread()
     if (this.#node === undefined || !this.isInForce) return
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined

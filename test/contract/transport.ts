@@ -106,7 +106,12 @@ export function pattern(length: number, start = 1): Uint8Array {
 
 const MIB = 1024 * 1024
 
-export function transportContract(name: string, makeWorld: () => Promise<World>): void {
+/** `hasChannels`: a pause of either end keeps the link down, because nobody dials. */
+export function transportContract(
+  name: string,
+  makeWorld: () => Promise<World>,
+  { hasChannels = false } = {},
+): void {
   describe(`transport: ${name}`, () => {
     let world: World
 
@@ -390,6 +395,7 @@ export function transportContract(name: string, makeWorld: () => Promise<World>)
         assert.ok(!isUp(a, b.self))
       }
       await world.settled(a.transport.connect(b.address))
+      if (hasChannels) await world.settled(b.transport.connect(a.address))
       await linked(a, b)
     })
 

@@ -44,6 +44,8 @@ import type { Seeded } from '../support/seeded.ts'
 import { mutateBytes, mutateProtobuf, mutateText } from './mutate.ts'
 import { rosterTargets } from './roster-targets.ts'
 import { gossipSample, linkSamples, recordSamples } from './samples.ts'
+import { decodeChannelMessage, encodeChannelMessage } from '../../src/net/channels/messages.ts'
+import type { ChannelMessage } from '../../src/net/channels/messages.ts'
 
 export interface Target {
   name: string
@@ -84,6 +86,7 @@ export function fuzzTargets(): Target[] {
     ...textTargets(),
     ...tokenTargets(),
     frameTarget(),
+    channelTarget(),
     peerExchangeTarget(),
     linesTarget(),
     queryTarget(),
@@ -376,6 +379,26 @@ function frameTarget(): Target {
         throw error
       }
     },
+  }
+}
+
+/** What a leaf and a member send in their frames. */
+function channelTarget(): Target {
+  const bytes = new Uint8Array(20).fill(7)
+  const messages: ChannelMessage[] = [
+    { kind: 'offer', channel: 300, role: 'writer', map: 'pump-7' },
+    { kind: 'accept', channel: 1 },
+    { kind: 'close', channel: 1 },
+    { kind: 'message', channel: 1, bytes },
+    { kind: 'gossip', channel: 1, id: bytes.subarray(0, 8), author: 'author', bytes },
+    { kind: 'roster', channel: 0, bytes },
+    { kind: 'status', channel: 0, isCutOff: true },
+  ]
+  return {
+    name: 'channels',
+    samples: messages.map(encodeChannelMessage),
+    mutate: mutateBytes,
+    run: (input) => !refuses(() => decodeChannelMessage(input)),
   }
 }
 

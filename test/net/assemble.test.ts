@@ -24,6 +24,7 @@ import { MemoryConnection } from './memory-connection.ts'
 import type { Ends } from './memory-connection.ts'
 import { useMemoryLan } from './memory-lan.ts'
 import { peerId } from './peer-ids.ts'
+import { Channels } from '../../src/net/channels/channels.ts'
 
 const [SELF, B, C] = [peerId(0), peerId(1), peerId(2)]
 const ADDRESS = '/ip4/10.0.0.2/tcp/4001'
@@ -88,6 +89,17 @@ describe('the parts of a transport', () => {
       }),
       own: new OwnHandshakes({ nonce: '01', log, duplicate() {} }),
       dialFailures: new DialFailures([], () => true),
+      channels: new Channels({
+        self: SELF,
+        isLeaf: false,
+        grants: undefined,
+        addresses: () => [],
+        connect: () => assert.fail(),
+        mayWrite: () => true,
+        reopenMs: 0,
+        log,
+      }),
+      leaves: undefined,
       running: () => running,
       dial: (addresses) => new Promise(() => dialled.push(...addresses)),
       guard: (_name, call) => call(),

@@ -41,6 +41,7 @@ const ELSEWHERE: Record<string, string> = {
   'limits.memory': 'test/processes/memory.test.ts',
   'connections.wanted': 'test/daemon/network-tuning.test.ts',
   'connections.max': 'test/daemon/network-tuning.test.ts',
+  'connections.leaves': 'test/net/leaves.test.ts',
   'connections.pingAfter': 'test/processes/changing-networks.test.ts',
   'connections.metered': 'test/long/changing-fleets.test.ts',
   'order.wait': 'test/core/order/order.test.ts',

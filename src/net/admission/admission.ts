@@ -35,7 +35,7 @@
  * connection, and for the author of each gossip payload (`node.ts`, `libp2p-transport.ts`).
  *
  * A daemon with a roster offers each protocol id first with `/roster/1` at its end. If both sides have that, they exchange
- * their rosters after the handshake (`roster/network.ts`).
+ * their rosters after the handshake (`roster/network.ts`). It also answers leaves (`leaves/handshake.ts`).
  *
  * Without secrets, the label and the prologue are fixed and public. The node then listens only on loopback addresses.
  *
@@ -77,7 +77,7 @@ export type HandshakeListener = (handshake: {
 export type HandshakeRoster = Pick<
   RosterPort,
   'isInForce' | 'exchangeInHandshake' | 'joinEncrypter'
->
+> & { leafEncrypter?: ((components: NoiseComponents) => ConnectionEncrypter) | undefined }
 
 interface Handshake {
   protocol: string
@@ -85,7 +85,7 @@ interface Handshake {
   roster?: HandshakeRoster
 }
 
-function derive(secret: AdmissionSecret): Handshake {
+export function handshakeOf(secret: AdmissionSecret): Handshake {
   return {
     protocol: PROTOCOL_PREFIX + labelOf(secret),
     prologue: hmac(secret, 'hearsay/1 admission prologue'),
@@ -114,7 +114,7 @@ export function admissionEncrypters(
   const admissions =
     secrets.length === 0
       ? [{ protocol: PROTOCOL_PREFIX + OPEN_LABEL, prologue: OPEN_PROLOGUE }]
-      : secrets.map(derive)
+      : secrets.map(handshakeOf)
   const encrypter = (admission: Handshake) => (components: NoiseComponents) =>
     new AdmissionEncrypter(components, admission, nonce, onHandshake)
   if (roster?.isInForce !== true) return admissions.map(encrypter)
@@ -122,7 +122,11 @@ export function admissionEncrypters(
     { ...plain, protocol: plain.protocol + ROSTER_SUFFIX, roster },
     plain,
   ])
-  return [...both.map(encrypter), (components) => roster.joinEncrypter(components)]
+  return [
+    ...both.map(encrypter),
+    (components) => roster.joinEncrypter(components),
+    ...(roster.leafEncrypter === undefined ? [] : [roster.leafEncrypter]),
+  ]
 }
 
 /** The secrets that a running node accepts. */

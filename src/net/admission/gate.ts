@@ -16,6 +16,7 @@ export interface GateHost {
   nonce: Uint8Array
   connections(): Connection[]
   handshake: HandshakeListener
+  leafEncrypter?: HandshakeRoster['leafEncrypter']
   /** Awaits the exchange of rosters with a peer, and notes if it stalls. */
   detectStall(peer: PeerId, step: Promise<void>): Promise<void>
   counters: TransportCounters
@@ -113,5 +114,6 @@ function withStallDetection(roster: HandshakeRoster, host: GateHost): HandshakeR
     exchangeInHandshake: (stream, peer, signal) =>
       host.detectStall(peer, roster.exchangeInHandshake(stream, peer, signal)),
     joinEncrypter: (components) => roster.joinEncrypter(components),
+    leafEncrypter: host.leafEncrypter,
   }
 }

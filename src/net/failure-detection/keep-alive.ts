@@ -18,7 +18,7 @@ export const PING_PROTOCOL = '/ipfs/ping/1.0.0'
 const PING_BYTES = 32
 
 /** How often the connections are checked within the allowed silence. A ping is late by at most one such step. */
-const CHECKS_PER_SILENCE = 3
+export const CHECKS_PER_SILENCE = 3
 
 export class KeepAlive {
   readonly #silent: (forMs: number) => Connection[]

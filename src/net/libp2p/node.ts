@@ -12,6 +12,7 @@ import { gossipService } from '../gossip/gossip.ts'
 import type { GossipService, GossipTuning } from '../gossip/gossip.ts'
 import { webSockets } from '../websocket/transport.ts'
 import type { WebSocketTls } from '../websocket/transport.ts'
+import { withHandOver } from './hand-over.ts'
 import { identifyPeers } from './identify.ts'
 import { onLastPorts } from './patches/last-ports.ts'
 import type { LastPorts } from './patches/last-ports.ts'
@@ -84,11 +85,13 @@ export async function createNode(options: {
   encrypters: ((components: NoiseComponents) => ConnectionEncrypter)[]
   /** Which peers with the secret may connect; all if absent. */
   gate?: Gate
+  /** Connections that an encrypter may take away from libp2p. */
+  leafSocketsMax?: number
   ports?: LastPorts
   tls?: WebSocketTls | undefined
   tuning: NodeTuning
 }): Promise<Node> {
-  const { listen, announce, ports, tls, tuning } = options
+  const { listen, announce, ports, tls, leafSocketsMax = 0, tuning } = options
   const sockets = tcp({
     backlog: PENDING_CONNECTIONS_MAX,
     // `keep-alive.ts` decides about silent connections. This timer would blame the peer for a pause of this process.
@@ -102,7 +105,7 @@ export async function createNode(options: {
       addresses: listen,
       createServer: tls?.createServer,
       requestTimeoutMs: tuning.addressDialTimeoutMs,
-      socketsMax: tuning.connectionsMax + PENDING_CONNECTIONS_MAX,
+      socketsMax: tuning.connectionsMax + PENDING_CONNECTIONS_MAX + leafSocketsMax,
     },
   )
   const node: Node = await createLibp2p({
@@ -114,7 +117,7 @@ export async function createNode(options: {
       // libp2p does not announce a public address or name until a third party has confirmed it, and there is none.
       announceFilter: (confirmed) => (announce.length > 0 ? confirmed : advertisedAddresses(node)),
     },
-    transports: [sockets, overHttp].map((make) =>
+    transports: [withHandOver(sockets), withHandOver(overHttp)].map((make) =>
       ports === undefined ? make : onLastPorts(make, ports),
     ),
     connectionEncrypters: options.encrypters,

@@ -4,10 +4,14 @@
  * The adapters of libp2p buffer without a limit (`onDrain` settles only once per stream, and iterating never pauses the
  * sender). And they can wait forever for a stream that had ended before they were attached.
  */
-import type { Stream, StreamCloseEvent, StreamMessageEvent } from '@libp2p/interface'
+import type { MessageStream, Stream, StreamCloseEvent, StreamMessageEvent } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { HearsayError } from '../../errors.ts'
 import { awakeTimeout } from '../deadlines.ts'
+
+/** A stream of a muxer, or an encrypted connection. That has the two states too, although its type does not say so. */
+export type Duplex = MessageStream &
+  Partial<Pick<Stream, 'readStatus' | 'writeStatus' | 'protocol'>>
 
 /** Above the first number a reader asks the peer to pause, and below the second to continue, bytes: a quarter of the window. */
 const READ_HIGH_BYTES = 256 * 1024
@@ -17,7 +21,7 @@ const READ_LOW_BYTES = 64 * 1024
  * Sends a chunk, and waits until the stream can take more. The stream itself buffers at most one chunk. Rejects with
  * TIMEOUT if the peer reads nothing for `stallMs`, and also when the stream closes.
  */
-export async function send(stream: Stream, chunk: Uint8ArrayList, stallMs: number): Promise<void> {
+export async function send(stream: Duplex, chunk: Uint8ArrayList, stallMs: number): Promise<void> {
   let more = stream.send(chunk)
   while (!more && stream.writableNeedsDrain) {
     await drained(stream, stallMs)
@@ -28,7 +32,7 @@ export async function send(stream: Stream, chunk: Uint8ArrayList, stallMs: numbe
   if (stream.writeStatus !== 'writable') throw new Error('the stream is closed for writing')
 }
 
-function drained(stream: Stream, stallMs: number): Promise<void> {
+function drained(stream: Duplex, stallMs: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const finish = (error?: Error): void => {
       cancel()
@@ -50,9 +54,13 @@ function drained(stream: Stream, stallMs: number): Promise<void> {
 
 /**
  * The bytes of a stream from this call on. The peer is paused while they are not read. It ends when the peer has closed its
- * side, and throws when the stream is reset. Call it in the handler of a stream, before its first `await`.
+ * side, and throws when the stream is reset. Call it in the handler of a stream, before its first `await`. Each waiting chunk
+ * counts as `overheadBytes` more, which bounds the number of tiny ones.
  */
-export function read(stream: Stream): AsyncGenerator<Uint8Array | Uint8ArrayList, void> {
+export function read(
+  stream: Duplex,
+  overheadBytes = 0,
+): AsyncGenerator<Uint8Array | Uint8ArrayList, void> {
   const waiting: (Uint8Array | Uint8ArrayList)[] = []
   let waitingBytes = 0
   let ended = stream.readableEnded
@@ -61,7 +69,7 @@ export function read(stream: Stream): AsyncGenerator<Uint8Array | Uint8ArrayList
 
   const onMessage = (event: StreamMessageEvent): void => {
     waiting.push(event.data)
-    waitingBytes += event.data.byteLength
+    waitingBytes += event.data.byteLength + overheadBytes
     if (waitingBytes >= READ_HIGH_BYTES && stream.readStatus === 'readable') stream.pause()
     wake?.()
   }
@@ -84,7 +92,7 @@ export function read(stream: Stream): AsyncGenerator<Uint8Array | Uint8ArrayList
       for (;;) {
         const chunk = waiting.shift()
         if (chunk !== undefined) {
-          waitingBytes -= chunk.byteLength
+          waitingBytes -= chunk.byteLength + overheadBytes
           if (waitingBytes <= READ_LOW_BYTES && stream.readStatus === 'paused') stream.resume()
           yield chunk
         } else if (failure !== undefined) {

@@ -100,9 +100,16 @@ export class FrameAssembler {
   }
 
   readonly #pieceBytesMin: number
+  readonly #limits: { messageBytesMax: number }
 
-  constructor(pieceBytesMin = PIECE_BYTES) {
+  constructor(pieceBytesMin = PIECE_BYTES, limits = { messageBytesMax: MESSAGE_BYTES_MAX }) {
     this.#pieceBytesMin = pieceBytesMin
+    this.#limits = limits
+  }
+
+  /** The first piece of each unfinished message. */
+  beginnings(): Uint8Array[] {
+    return Object.values(this.#unfinished).flatMap(({ pieces }) => pieces.slice(0, 1))
   }
 
   /** Takes one frame, and returns the message that it completes. The message shares no memory with the frame. */
@@ -121,10 +128,13 @@ export class FrameAssembler {
     } else if (piece.byteLength === 0 && unfinished.size > 0) {
       throw violation('an empty last piece')
     }
-    if (unfinished.size + piece.byteLength > MESSAGE_BYTES_MAX) {
-      throw violation(`a message of more than ${MESSAGE_BYTES_MAX} bytes`)
+    const { messageBytesMax } = this.#limits
+    if (unfinished.size + piece.byteLength > messageBytesMax) {
+      throw violation(`a message of more than ${messageBytesMax} bytes`)
     }
-    unfinished.pieces.push(piece)
+    // A small piece that waits must not keep a large packet in memory.
+    const isCopied = (header & LAST_BIT) === 0 && piece.buffer.byteLength > 4 * piece.byteLength
+    unfinished.pieces.push(isCopied ? new Uint8Array(piece) : piece)
     unfinished.size += piece.byteLength
     return (header & LAST_BIT) === 0 ? undefined : this.#finish(lane)
   }

@@ -15,7 +15,7 @@ const WINDOW_BYTES_MIN = 16 * 1024
 const PINGS_PER_WINDOW = 4
 /** A link is behind if a payload has waited for this long, or so much waits. */
 const WAIT_MS_MAX = 2_000
-const WAITING_BYTES_MAX = 8 * 1024 * 1024
+export const WAITING_BYTES_MAX = 8 * 1024 * 1024
 /** Messages that wait for longer are of no use any more. */
 const MESSAGE_WAIT_MS_MAX = 30_000
 /** How often a link that is behind is looked at. */
@@ -43,6 +43,7 @@ export interface GossipWindowHost {
 
 export class GossipWindow {
   readonly #host: GossipWindowHost
+  readonly #waitingBytesMax: number
   readonly #recent = new RecentBytes()
   /** Bytes of gossip since the link came up. */
   #sent = 0
@@ -57,8 +58,9 @@ export class GossipWindow {
   #retryMs = WAIT_MS_MAX
   #resumedAt = -Infinity
 
-  constructor(host: GossipWindowHost) {
+  constructor(host: GossipWindowHost, waitingBytesMax = WAITING_BYTES_MAX) {
     this.#host = host
+    this.#waitingBytesMax = waitingBytesMax
   }
 
   /** True if the caller sends the payload now. Otherwise it is sent later, or dropped. */
@@ -121,11 +123,11 @@ export class GossipWindow {
 
   #dropLate(now: number): void {
     const [oldest] = this.#waiting
-    const isFull = this.#waitingBytes > WAITING_BYTES_MAX
+    const isFull = this.#waitingBytes > this.#waitingBytesMax
     const waitMs = this.#behind === undefined ? WAIT_MS_MAX : MESSAGE_WAIT_MS_MAX
     if (oldest === undefined || (!isFull && now - oldest.since < waitMs)) return
     const before = this.#waiting
-    let room = WAITING_BYTES_MAX / 2
+    let room = this.#waitingBytesMax / 2
     this.#waiting = before.filter(
       ({ isMessage, since, bytes }) =>
         isMessage && now - since < MESSAGE_WAIT_MS_MAX && (room -= bytes) >= 0,

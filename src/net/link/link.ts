@@ -1,5 +1,6 @@
 /**
- * A link: two streams of one connection. This daemon sends on its own stream, and the peer on the other.
+ * A link: two streams of one connection. This daemon sends on its own stream, and the peer on the other. A link that carries
+ * channels has one stream for both directions instead (`openOn`).
  *
  * A link is `opening` until both streams are open, then `up`, and at last `down`. In between it may be `leaving`: its user
  * has ended it, but the peer still reads the last messages. Both streams are closed when either of them fails, when the
@@ -9,7 +10,7 @@
  * `gossip-window.ts` for gossip) and cheap pings (`failure-detector.ts`). Versions up to 0.2.0 speak only LINK_PROTOCOL.
  */
 import { pipe } from 'it-pipe'
-import type { Connection, Stream } from '@libp2p/interface'
+import type { Connection, MessageStream, Stream } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { HearsayError } from '../../errors.ts'
 import { FailureDetector } from '../failure-detection/failure-detector.ts'
@@ -26,10 +27,13 @@ import {
 } from './frames.ts'
 import type { Ack } from './frames.ts'
 import { timeoutSignal, awakeTimeout } from '../deadlines.ts'
+import { pacedFrames, PACKET_COST_BYTES } from './pacer.ts'
 import { SendQueue } from './send-queue.ts'
 import { read, send } from '../libp2p/streams.ts'
+import type { Duplex } from '../libp2p/streams.ts'
+import { MESSAGE_BYTES_MAX } from '../transport.ts'
 import type { Lane, TransportCounters } from '../transport.ts'
-import { GossipWindow } from './gossip-window.ts'
+import { GossipWindow, WAITING_BYTES_MAX } from './gossip-window.ts'
 import type { GossipPayload } from './gossip-window.ts'
 
 export const LINK_PROTOCOL = '/hearsay/1'
@@ -42,8 +46,27 @@ export const LINK_STREAMS_MAX = 4
 
 /** How often a transfer reports progress. */
 const PROGRESS_MS = 250
-/** Acknowledgements do not wait in the queue. If this much waits in the stream, the peer sends and never reads. */
-const UNREAD_BYTES_MAX = 4 * 1024 * 1024
+
+/** What the peer can cost this daemon. */
+export interface LinkLimits {
+  /** Its largest message. This may change while the link is up. */
+  messageBytesMax: number
+  /** For `SendQueue`. */
+  backlogBytesMax: number
+  /** For `GossipWindow`. */
+  waitingGossipBytesMax: number
+  /** Acknowledgements do not wait in the queue. If this much waits in the stream, the peer sends and never reads. */
+  unreadBytesMax: number
+  /** For `pacer.ts`. If absent, the peer is read as fast as it sends. */
+  readBytesPerSecond?: number
+}
+
+export const MEMBER_LIMITS: Readonly<LinkLimits> = {
+  messageBytesMax: MESSAGE_BYTES_MAX,
+  backlogBytesMax: Infinity,
+  waitingGossipBytesMax: WAITING_BYTES_MAX,
+  unreadBytesMax: 4 * 1024 * 1024,
+}
 
 export interface LinkTuning {
   /** How long it may take to open both streams. */
@@ -74,18 +97,21 @@ interface Acks {
   gossip: GossipWindow
 }
 
-export class Link {
-  readonly connection: Connection
+export class Link<Carrier extends Connection | MessageStream = Connection> {
+  /** It is aborted if the peer is dead. */
+  readonly connection: Carrier
   readonly #tuning: LinkTuning
   readonly #events: LinkEvents
   readonly #counters: TransportCounters
-  readonly #queue = new SendQueue()
+  readonly #limits: Readonly<LinkLimits>
+  readonly #queue: SendQueue
   /** Stops the current deadline: for the link to be up, or for the peer to have read the last messages. */
   #cancelWait: () => void
   #left: () => void = () => undefined
   #state: LinkState = 'opening'
-  #outbound: Stream | undefined
-  #inbound: Stream | undefined
+  #outbound: Duplex | undefined
+  #inbound: Duplex | undefined
+  #assembler: FrameAssembler | undefined
   #received: ReturnType<typeof read> | undefined
   #writing = false
   #queuedThisTick = false
@@ -100,11 +126,14 @@ export class Link {
   #acks: Acks | undefined
 
   constructor(
-    connection: Connection,
+    connection: Carrier,
     tuning: LinkTuning,
     counters: TransportCounters,
     events: LinkEvents,
+    limits = MEMBER_LIMITS,
   ) {
+    this.#limits = limits
+    this.#queue = new SendQueue(limits.backlogBytesMax)
     this.connection = connection
     this.#tuning = tuning
     this.#counters = counters
@@ -153,11 +182,11 @@ export class Link {
   }
 
   /** Opens our stream. */
-  open(): void {
+  open(this: Link): void {
     this.#openOutbound().catch((error: unknown) => this.end(reasonOf(error)))
   }
 
-  async #openOutbound(): Promise<void> {
+  async #openOutbound(this: Link): Promise<void> {
     const { signal, clear } = timeoutSignal(this.#tuning.linkSetupMs)
     const protocols = this.#inbound?.protocol ?? LINK_PROTOCOLS
     const stream = await this.connection.newStream(protocols, { signal }).finally(clear)
@@ -178,7 +207,15 @@ export class Link {
     this.#startIfOpen()
   }
 
-  #endOnClose(stream: Stream): void {
+  /** Uses one open stream for both directions, with acknowledgements. The link is up when this returns. */
+  openOn(stream: MessageStream): void {
+    const isPaced = this.#limits.readBytesPerSecond !== undefined
+    this.#outbound = this.#inbound = stream
+    this.#endOnClose(stream)
+    this.#start(read(stream, isPaced ? PACKET_COST_BYTES : 0), true)
+  }
+
+  #endOnClose(stream: MessageStream): void {
     stream.addEventListener('close', (event) => {
       // If the stream was closed without an error, data may still be unread. The reader of the stream reports the end.
       if (stream === this.#inbound && event.error === undefined) return
@@ -192,13 +229,17 @@ export class Link {
     if (this.#outbound.protocol !== this.#inbound?.protocol) {
       return this.end('the peer answered with another protocol')
     }
+    this.#start(this.#received, this.#outbound.protocol === ACKED_LINK_PROTOCOL)
+  }
+
+  #start(received: ReturnType<typeof read>, isAcked: boolean): void {
     this.#cancelWait()
     this.#state = 'up'
-    if (this.#outbound.protocol === ACKED_LINK_PROTOCOL) this.#beginAcks()
+    if (isAcked) this.#beginAcks()
     this.#upAt = performance.now()
     this.#connectedAt = Date.now()
     this.#events.up()
-    this.#receive(this.#received).catch((error: unknown) => {
+    this.#receive(received).catch((error: unknown) => {
       this.end(reasonOf(error), this.#isViolation(error))
     })
   }
@@ -214,13 +255,16 @@ export class Link {
         this.connection.abort(new Error('no answer in time'))
       },
     })
-    const gossip = new GossipWindow({
-      ping: () => this.#acknowledge(flow, pingAfterMs),
-      isIdle: () => this.#queue.messages === 0,
-      dropped: (payloads) =>
-        (this.#counters.gossipSkipped = (this.#counters.gossipSkipped ?? 0) + payloads),
-      skipped: () => this.#events.gossipSkipped?.(),
-    })
+    const gossip = new GossipWindow(
+      {
+        ping: () => this.#acknowledge(flow, pingAfterMs),
+        isIdle: () => this.#queue.messages === 0,
+        dropped: (payloads) =>
+          (this.#counters.gossipSkipped = (this.#counters.gossipSkipped ?? 0) + payloads),
+        skipped: () => this.#events.gossipSkipped?.(),
+      },
+      this.#limits.waitingGossipBytesMax,
+    )
     this.#acks = { flow, detector, gossip }
     this.#frameAt = this.#receivedAt = performance.now()
     // Tells the peer how often to ping, and measures the idle round-trip time.
@@ -228,10 +272,12 @@ export class Link {
   }
 
   async #receive(source: ReturnType<typeof read>): Promise<void> {
-    const assembler = new FrameAssembler(this.#acks && PIECE_BYTES_MIN)
+    const assembler = new FrameAssembler(this.#acks && PIECE_BYTES_MIN, this.#limits)
+    this.#assembler = assembler
+    const rate = this.#limits.readBytesPerSecond
     await pipe(
       source,
-      (bytes) => splitFrames(bytes),
+      (bytes) => (rate === undefined ? splitFrames(bytes) : pacedFrames(bytes, rate)),
       async (frames) => {
         for await (const frame of frames) {
           if (this.#state === 'down') return
@@ -278,7 +324,7 @@ export class Link {
     const { bytes, size } = encodeAck({ position: flow.acknowledge(), pingAfterMs })
     flow.sending(size, performance.now())
     stream.send(bytes)
-    if (stream.writeBufferLength > UNREAD_BYTES_MAX) this.end('the peer reads nothing')
+    if (stream.writeBufferLength > this.#limits.unreadBytesMax) this.end('the peer reads nothing')
     return flow.sent
   }
 
@@ -286,6 +332,11 @@ export class Link {
     if (this.#state !== 'up' || this.#frameAt < this.#progressAt + PROGRESS_MS) return
     this.#progressAt = this.#frameAt
     this.#events.progress?.()
+  }
+
+  /** The first piece of each message that has arrived in part, and the flows of the messages that are not sent yet. */
+  inFlight(): { arriving: Uint8Array[]; leaving: number[] } {
+    return { arriving: this.#assembler?.beginnings() ?? [], leaving: this.#queue.flows() }
   }
 
   /** Notes that something has arrived from the peer, on any stream. */
@@ -309,8 +360,8 @@ export class Link {
   }
 
   /** Queues a message. False if there is no room or the link is not up. */
-  send(lane: Lane, bytes: Uint8Array): boolean {
-    if (this.#state !== 'up' || !this.#queue.push(lane, bytes)) return false
+  send(lane: Lane, bytes: Uint8Array, flow?: number): boolean {
+    if (this.#state !== 'up' || !this.#queue.push(lane, bytes, flow)) return false
     if (!this.#queuedThisTick) {
       this.#queuedThisTick = true
       queueMicrotask(() => (this.#queuedThisTick = false))

@@ -3,6 +3,8 @@
  *
  * Control messages are sent before bulk messages, piece by piece. Part of the queue is reserved for control messages, so
  * that a large pull never pushes out the small messages that steer it.
+ *
+ * A message belongs to a *flow*, such as the channel of one map. The flows of a lane take turns, message by message.
  */
 import { Uint8ArrayList } from 'uint8arraylist'
 import { encodeFrame, FRAME_BYTES_MAX, PIECE_BYTES } from './frames.ts'
@@ -34,12 +36,17 @@ export interface Chunk {
 }
 
 export class SendQueue {
-  readonly #lanes: Record<Lane, Fifo> = { control: new Fifo(), bulk: new Fifo() }
-  #bytes = 0
+  readonly #lanes: Record<Lane, Flows> = { control: new Flows(), bulk: new Flows() }
+  readonly #backlogBytesMax: number
+
+  /** A lane in which `backlogBytesMax` wait takes no further message. One of any size fits into an empty lane. */
+  constructor(backlogBytesMax = Infinity) {
+    this.#backlogBytesMax = backlogBytesMax
+  }
 
   /** Bytes in the queue, with the extra cost; never above SEND_QUEUE_BYTES_MAX. */
   get bytes(): number {
-    return this.#bytes
+    return this.#lanes.control.bytes + this.#lanes.bulk.bytes
   }
 
   /** Messages of which at least one piece has not been taken yet. */
@@ -47,13 +54,17 @@ export class SendQueue {
     return this.#lanes.control.length + this.#lanes.bulk.length
   }
 
+  /** The flows that have a message here. */
+  flows(): number[] {
+    return [...this.#lanes.control.keys(), ...this.#lanes.bulk.keys()]
+  }
+
   /** Takes a message, or refuses it if there is no room. Its bytes must not change until they are sent. */
-  push(lane: Lane, bytes: Uint8Array): boolean {
+  push(lane: Lane, bytes: Uint8Array, flow = 0): boolean {
     const cost = bytes.byteLength + OVERHEAD_BYTES
     const room = SEND_QUEUE_BYTES_MAX - (lane === 'bulk' ? CONTROL_RESERVE_BYTES : 0)
-    if (this.#bytes + cost > room) return false
-    this.#bytes += cost
-    this.#lanes[lane].push(bytes)
+    if (this.bytes + cost > room || this.#lanes[lane].bytes >= this.#backlogBytesMax) return false
+    this.#lanes[lane].push(flow, bytes)
     return true
   }
 
@@ -73,22 +84,57 @@ export class SendQueue {
 
   #takeFrame(chunk: Chunk, pieceBytes: number): void {
     const lane: Lane = this.#lanes.control.length > 0 ? 'control' : 'bulk'
-    const fifo = this.#lanes[lane]
-    const message = fifo.first
+    const flows = this.#lanes[lane]
+    const message = flows.first
     if (message === undefined) return
-    const end = Math.min(fifo.offset + pieceBytes, message.byteLength)
-    const piece = message.subarray(fifo.offset, end)
+    const end = Math.min(flows.offset + pieceBytes, message.byteLength)
+    const piece = message.subarray(flows.offset, end)
     const last = end === message.byteLength
     chunk.bytes.append(encodeFrame(lane, last, piece))
     chunk.payloadBytes += piece.byteLength
     chunk.frames++
     if (last) {
-      fifo.shift()
-      this.#bytes -= message.byteLength + OVERHEAD_BYTES
+      flows.shift()
       chunk.messages++
     } else {
-      fifo.offset = end
+      flows.offset = end
     }
+  }
+}
+
+/** The messages of one lane. */
+class Flows {
+  /** The flow whose turn it is comes first. None is empty. */
+  readonly #flows = new Map<number, Fifo>()
+  length = 0
+  bytes = 0
+  /** How much of the first message has been taken. */
+  offset = 0
+
+  get first(): Uint8Array | undefined {
+    return this.#flows.values().next().value?.first
+  }
+
+  keys(): Iterable<number> {
+    return this.#flows.keys()
+  }
+
+  push(flow: number, bytes: Uint8Array): void {
+    const fifo = this.#flows.get(flow) ?? new Fifo()
+    this.#flows.set(flow, fifo)
+    fifo.push(bytes)
+    this.length++
+    this.bytes += bytes.byteLength + OVERHEAD_BYTES
+  }
+
+  shift(): void {
+    const [flow, fifo] = this.#flows.entries().next().value!
+    this.length--
+    this.bytes -= fifo.first!.byteLength + OVERHEAD_BYTES
+    this.offset = 0
+    fifo.shift()
+    this.#flows.delete(flow)
+    if (fifo.length > 0) this.#flows.set(flow, fifo)
   }
 }
 
@@ -96,8 +142,6 @@ export class SendQueue {
 class Fifo {
   #items: Uint8Array[] = []
   #head = 0
-  /** How much of the first message has been taken. */
-  offset = 0
 
   get length(): number {
     return this.#items.length - this.#head
@@ -118,7 +162,6 @@ class Fifo {
   shift(): void {
     this.#items[this.#head] = EMPTY
     this.#head++
-    this.offset = 0
     if (this.#head === this.#items.length) {
       this.#items = []
       this.#head = 0

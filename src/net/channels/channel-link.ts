@@ -1,0 +1,264 @@
+/**
+ * One link that carries a channel for each map that both of its ends hold (N2).
+ *
+ * One end *leads*: the member of a leaf, and of two members the one with the smaller id. It offers each map that it has started and
+ * that the other end may hold. The other end keeps the offer, and accepts it when it has started that map too. Either end may close the
+ * channel, and the leader then offers it again under a new number. Numbers are never used twice, so a message for an unknown channel
+ * is only late, and is dropped.
+ *
+ * A leaf never names a map. So it cannot ask for one without a grant, or find out whether a member holds it.
+ */
+import type { MessageStream } from '@libp2p/interface'
+import type { MapRole } from '../../api/maps.ts'
+import { violation } from '../link/frames.ts'
+import { Link, MEMBER_LIMITS } from '../link/link.ts'
+import type { LinkLimits, LinkTuning } from '../link/link.ts'
+import { MESSAGE_BYTES_MAX } from '../transport.ts'
+import type { Lane, Neighbour, PeerId, TransportCounters } from '../transport.ts'
+import { LEAF_LIMITS, leafMessageBytesMax } from './leaf-limits.ts'
+import {
+  channelOf,
+  decodeChannelMessage,
+  encodeChannelMessage,
+  ENVELOPE_BYTES_MAX,
+} from './messages.ts'
+import type { ChannelMessage, Payload } from './messages.ts'
+
+/** Offers that are kept: more than a roster has room for maps. */
+const CHANNELS_MAX = 65_536
+/** What a payload costs besides its bytes, on the wire and while it waits. */
+const PAYLOAD_OVERHEAD_BYTES = 128
+
+export interface Channel {
+  readonly link: ChannelLink
+  readonly id: number
+  readonly map: string
+  /** The role of the end that is a leaf; `member` if neither is. */
+  readonly role: MapRole
+  /** Wall-clock time when it came up; undefined while it is only offered. */
+  connectedAt: number | undefined
+  /** Gossip payloads that wait for the link, or were dropped and not yet reported. */
+  unsent: number
+}
+
+/** The maps of this daemon. */
+export interface ChannelHost {
+  /** The role with which this daemon wants a channel for the map on that link now, if it wants one. */
+  wantedRole(link: ChannelLink, map: string): MapRole | undefined
+  /** Bytes that a named map may hold. */
+  sizeOf(map: string): number
+  up(channel: Channel): void
+  /** The channel has ended, or its offer. May be called during any call of the link. */
+  down(channel: Channel, reason: string, silentMs: number): void
+  message(channel: Channel, bytes: Uint8Array): void
+  gossip(channel: Channel, payload: Payload): void
+  notify(channel: Channel, event: 'progress' | 'gossipSkipped'): void
+}
+
+export interface ChannelLinkOptions extends Pick<Neighbour, 'peer' | 'address' | 'direction'> {
+  stream: MessageStream
+  leads: boolean
+  isPeerLeaf: boolean
+  tuning: LinkTuning & { leafBacklogBytes: number }
+  counters: TransportCounters
+  /** These two are absent where the peer may not send them. */
+  roster?(bytes: Uint8Array): void
+  status?(isCutOff: boolean): void
+  /** The last call. */
+  down(reason: string, isViolation: boolean): void
+}
+
+export class ChannelLink {
+  readonly peer: PeerId
+  readonly isPeerLeaf: boolean
+  readonly #host: ChannelHost
+  readonly #options: ChannelLinkOptions
+  readonly #limits: LinkLimits
+  readonly #link: Link<MessageStream>
+  readonly #byId = new Map<number, Channel>()
+  readonly #byMap = new Map<string, Channel>()
+  #lastId = 0
+  #silentMs = 0
+
+  constructor(host: ChannelHost, options: ChannelLinkOptions) {
+    const { peer, isPeerLeaf, stream, tuning, counters } = options
+    this.peer = peer
+    this.isPeerLeaf = isPeerLeaf
+    this.#host = host
+    this.#options = options
+    this.#limits = isPeerLeaf
+      ? { ...LEAF_LIMITS, backlogBytesMax: tuning.leafBacklogBytes }
+      : { ...MEMBER_LIMITS, messageBytesMax: MESSAGE_BYTES_MAX + ENVELOPE_BYTES_MAX }
+    const events = {
+      up: () => undefined,
+      message: (bytes: Uint8Array) => this.#receive(bytes),
+      progress: () => this.#reportProgress(),
+      gossipSkipped: () => this.#reportSkipped(),
+      down: (reason: string, isViolation: boolean) => this.#onDown(reason, isViolation),
+    }
+    this.#link = new Link(stream, tuning, counters, events, this.#limits)
+    this.#link.openOn(stream)
+  }
+
+  get isUp(): boolean {
+    return this.#link.state === 'up'
+  }
+
+  get neighbour(): Neighbour {
+    const { peer, address, direction } = this.#options
+    return { peer, address, direction, connectedAt: this.#link.connectedAt, gossip: true }
+  }
+
+  closeUnwanted(): void {
+    for (const { map, role } of this.#byMap.values()) {
+      if (this.#host.wantedRole(this, map) !== role) this.close(map, 'its grant has changed')
+    }
+  }
+
+  /** Offers or accepts the channel of a map, if the host wants it now. May call `up`. */
+  openIfWanted(map: string): void {
+    const role = this.#host.wantedRole(this, map)
+    if (role === undefined || !this.isUp) return
+    const channel = this.#byMap.get(map)
+    if (this.isPeerLeaf) {
+      // The link has one limit for all channels, because it sees only bytes. `#receive` checks that of each.
+      const bytesMax = this.#messageBytesMax({ map, role })
+      this.#limits.messageBytesMax = Math.max(this.#limits.messageBytesMax, bytesMax)
+    }
+    if (this.#options.leads) {
+      if (channel !== undefined) return
+      const { id } = this.#add(++this.#lastId, map, role)
+      this.#announce({ kind: 'offer', channel: id, role, map })
+    } else if (channel?.role === role && channel.connectedAt === undefined) {
+      if (this.#announce({ kind: 'accept', channel: channel.id })) this.#open(channel)
+    }
+  }
+
+  /** Ends the channel of a map. The peer still reads the control messages that were sent before. An offer of the peer is kept. */
+  close(map: string, reason: string): void {
+    const channel = this.#byMap.get(map)
+    if (channel === undefined || (!this.#options.leads && channel.connectedAt === undefined)) return
+    this.#remove(channel, reason)
+    this.#announce({ kind: 'close', channel: channel.id })
+  }
+
+  send({ id }: Channel, lane: Lane, bytes: Uint8Array): boolean {
+    return this.#link.send(lane, encodeChannelMessage({ kind: 'message', channel: id, bytes }), id)
+  }
+
+  /** Sends a payload now, or later, or drops it and reports that (`GossipWindow`). */
+  sendGossip(channel: Channel, payload: Payload): void {
+    const send = (): void => {
+      const bytes = encodeChannelMessage({ kind: 'gossip', channel: channel.id, ...payload })
+      if (this.#link.send('control', bytes, channel.id)) channel.unsent--
+    }
+    channel.unsent++
+    const bytes = payload.bytes.byteLength + PAYLOAD_OVERHEAD_BYTES
+    if (this.#link.admitsGossip({ bytes, isMessage: false, send })) send()
+  }
+
+  sendRoster(bytes: Uint8Array): void {
+    this.#announce({ kind: 'roster', channel: 0, bytes })
+  }
+
+  sendStatus(isCutOff: boolean): void {
+    this.#announce({ kind: 'status', channel: 0, isCutOff })
+  }
+
+  checkLiveness(stepMs: number): void {
+    this.#link.checkLiveness(stepMs)
+  }
+
+  /** `silentMs`: for how long the peer had been silent, if that is the reason. */
+  end(reason: string, silentMs = 0): void {
+    this.#silentMs = silentMs
+    this.#link.end(reason)
+  }
+
+  /** Sends a message that must not be lost, or ends the link. */
+  #announce(message: ChannelMessage): boolean {
+    if (!this.#link.send('control', encodeChannelMessage(message), message.channel)) {
+      this.#link.end('the peer reads too slowly')
+    }
+    return this.isUp
+  }
+
+  /** Throws PROTOCOL_VIOLATION, which ends the link. */
+  #receive(bytes: Uint8Array): void {
+    const message = decodeChannelMessage(bytes)
+    if (message === undefined) return
+    const { leads, roster, status } = this.#options
+    if (message.kind === 'offer' && !leads) return this.#onOffer(message)
+    if (message.kind === 'roster' && roster !== undefined) return roster(message.bytes)
+    if (message.kind === 'status' && status !== undefined) return status(message.isCutOff)
+    if (message.kind === 'offer' || message.kind === 'roster' || message.kind === 'status') {
+      throw violation(`a message of the kind "${message.kind}"`)
+    }
+    const channel = this.#byId.get(message.channel)
+    if (channel === undefined) return
+    if (message.kind === 'close') return this.#remove(channel, 'the peer closed the channel')
+    if (channel.connectedAt === undefined) {
+      if (message.kind === 'accept' && leads) return this.#open(channel)
+      throw violation('a message on a channel that is not open')
+    }
+    if (message.kind === 'gossip') return this.#host.gossip(channel, message)
+    if (message.kind !== 'message') throw violation('a second acceptance')
+    if (this.isPeerLeaf && bytes.byteLength > this.#messageBytesMax(channel)) {
+      throw violation('a message that is larger than its map')
+    }
+    this.#host.message(channel, message.bytes)
+  }
+
+  #onOffer({ channel: id, map, role }: { channel: number; map: string; role: MapRole }): void {
+    if (this.#byId.has(id) || this.#byId.size >= CHANNELS_MAX) throw violation('too many offers')
+    // Channels take turns, so the end of the last one may still be on its way.
+    const last = this.#byMap.get(map)
+    if (last !== undefined) this.#remove(last, 'the peer closed the channel')
+    this.#add(id, map, role)
+    this.openIfWanted(map)
+  }
+
+  #add(id: number, map: string, role: MapRole): Channel {
+    const channel = { link: this, id, map, role, connectedAt: undefined, unsent: 0 }
+    this.#byId.set(id, channel)
+    this.#byMap.set(map, channel)
+    return channel
+  }
+
+  #open(channel: Channel): void {
+    channel.connectedAt = Date.now()
+    this.#host.up(channel)
+  }
+
+  #messageBytesMax({ map, role }: Pick<Channel, 'map' | 'role'>): number {
+    return leafMessageBytesMax(role === 'writer' ? this.#host.sizeOf(map) : 0)
+  }
+
+  #remove(channel: Channel, reason: string, silentMs = 0): void {
+    this.#byId.delete(channel.id)
+    this.#byMap.delete(channel.map)
+    this.#host.down(channel, reason, silentMs)
+  }
+
+  #reportProgress(): void {
+    const { arriving, leaving } = this.#link.inFlight()
+    for (const id of new Set([...arriving.map(channelOf), ...leaving])) {
+      const channel = this.#byId.get(id ?? 0)
+      if (channel !== undefined) this.#host.notify(channel, 'progress')
+    }
+  }
+
+  #reportSkipped(): void {
+    for (const channel of this.#byId.values()) {
+      if (channel.unsent === 0) continue
+      channel.unsent = 0
+      this.#host.notify(channel, 'gossipSkipped')
+    }
+  }
+
+  #onDown(reason: string, isViolation: boolean): void {
+    const silentMs = this.#link.silentMs || this.#silentMs
+    for (const channel of this.#byId.values()) this.#remove(channel, reason, silentMs)
+    this.#options.down(reason, isViolation)
+  }
+}

@@ -1,0 +1,225 @@
+/** The transport of one map over channels: its links are the channels of that map. */
+import { randomBytes } from 'node:crypto'
+import type { MapRole } from '../../api/maps.ts'
+import { assertSendable, GOSSIP_BYTES_MAX, zeroCounters } from '../transport.ts'
+import type {
+  GossipVerdict,
+  Lane,
+  Neighbour,
+  PeerId,
+  Transport,
+  TransportCounters,
+  TransportHandlers,
+} from '../transport.ts'
+import type { Channel, ChannelLink } from './channel-link.ts'
+import { PAYLOAD_ID_BYTES } from './messages.ts'
+import type { Payload } from './messages.ts'
+
+/** How long a leaf has no channel after it sent malformed gossip. */
+const REJECTED_PAUSE_MS = 10_000
+const TIMER_MS_MAX = 2 ** 31 - 1
+
+/** The network that all maps of a daemon share. */
+export interface SharedNetwork extends Pick<Transport, 'self' | 'addresses' | 'connect'> {
+  linkTo(peer: PeerId): ChannelLink | undefined
+  /** What this daemon is to the map now. */
+  ownRole(map: string): MapRole
+  started(map: string): void
+  closed(map: string): void
+  /** Whether the payload has passed this daemon before. From now on it has. */
+  isCopy(id: Uint8Array): boolean
+  mayWrite(author: PeerId, map: string): boolean
+  /** The shortest time between the end of a channel and its next offer. */
+  reopenMs: number
+  guard<T>(name: string, call: () => T): T | undefined
+}
+
+export class MapTransport implements Transport {
+  readonly self: PeerId
+  readonly #map: string
+  readonly #network: SharedNetwork
+  readonly #counters: TransportCounters
+  readonly #channels = new Map<PeerId, Channel>()
+  /** Peers that get no channel until their timer ends, even if they connect again. */
+  readonly #paused = new Map<PeerId, NodeJS.Timeout>()
+  /** From `start` to `close`. An engine has one role for its life. */
+  #running: { handlers: TransportHandlers; role: MapRole } | undefined
+  #wasStarted = false
+  #isClosed = false
+
+  constructor(map: string, network: SharedNetwork, counters = zeroCounters()) {
+    this.self = network.self
+    this.#map = map
+    this.#network = network
+    this.#counters = counters
+  }
+
+  addresses(): string[] {
+    return this.#running === undefined ? [] : this.#network.addresses()
+  }
+
+  start(handlers: TransportHandlers): Promise<void> {
+    if (this.#wasStarted) return Promise.reject(new TypeError('a transport is started once'))
+    this.#wasStarted = true
+    this.#running = { handlers, role: this.#network.ownRole(this.#map) }
+    this.#network.started(this.#map)
+    return Promise.resolve()
+  }
+
+  send(peer: PeerId, lane: Lane, bytes: Uint8Array): boolean {
+    assertSendable(bytes)
+    const channel = this.#channels.get(peer)
+    if (channel?.link.send(channel, lane, bytes) !== true) {
+      this.#counters.messagesDropped++
+      return false
+    }
+    this.#counters.messagesSent++
+    this.#counters.bytesSent += bytes.byteLength
+    return true
+  }
+
+  publish(bytes: Uint8Array): void {
+    if (this.#running === undefined || bytes.byteLength > GOSSIP_BYTES_MAX) {
+      this.#counters.messagesDropped++
+      return
+    }
+    this.#counters.gossipPublished++
+    this.#counters.gossipBytesPublished += bytes.byteLength
+    this.spread(this.self, bytes)
+  }
+
+  /** Sends a payload on every channel. */
+  spread(author: PeerId, bytes: Uint8Array): void {
+    if (this.#channels.size === 0 || bytes.byteLength > GOSSIP_BYTES_MAX) return
+    this.#passOn({ id: this.#newId(), author, bytes }, this.self, 'forward')
+  }
+
+  async connect(address: string): Promise<PeerId> {
+    const peer = await this.#network.connect(address)
+    this.#resume(peer)
+    return peer
+  }
+
+  disconnect(peer: PeerId, reason: string, retryAfterMs: number): void {
+    if (this.#running === undefined) return
+    this.#pause(peer, retryAfterMs)
+    this.#network.linkTo(peer)?.close(this.#map, reason)
+  }
+
+  neighbours(): Neighbour[] {
+    return [...this.#channels.values()].map(({ link, role, connectedAt = 0 }) => ({
+      ...link.neighbour,
+      connectedAt,
+      ...(link.isPeerLeaf && { role }),
+    }))
+  }
+
+  counters(): TransportCounters {
+    return { ...this.#counters }
+  }
+
+  close(): Promise<void> {
+    if (this.#isClosed) return Promise.resolve()
+    this.#wasStarted = this.#isClosed = true
+    this.#running = undefined
+    for (const timer of this.#paused.values()) clearTimeout(timer)
+    this.#network.closed(this.#map)
+    this.#channels.clear()
+    return Promise.resolve()
+  }
+
+  /** The role of this daemon, if the map takes a channel to the peer now. */
+  roleTowards(peer: PeerId): MapRole | undefined {
+    return this.#paused.has(peer) ? undefined : this.#running?.role
+  }
+
+  onUp(channel: Channel): void {
+    const { peer, address } = channel.link.neighbour
+    this.#channels.set(peer, channel)
+    const role = channel.link.isPeerLeaf ? channel.role : undefined
+    this.#call('linkUp', (handlers) => handlers.linkUp(peer, address, role))
+  }
+
+  onDown(channel: Channel, reason: string, silentMs: number): void {
+    const { peer } = channel.link
+    // A peer that closes each channel at once must not keep both ends busy. The pause also puts `linkDown` before the next `linkUp`.
+    if (this.#running !== undefined && !this.#paused.has(peer)) this.#pause(peer, 0)
+    if (this.#channels.get(peer) !== channel) return
+    this.#channels.delete(peer)
+    // A channel may end during a call of `send` or `disconnect`. Handlers must not be called from there.
+    queueMicrotask(() =>
+      this.#call('linkDown', (handlers) => handlers.linkDown(peer, reason, silentMs)),
+    )
+  }
+
+  onMessage({ link }: Channel, bytes: Uint8Array): void {
+    this.#counters.messagesReceived++
+    this.#counters.bytesReceived += bytes.byteLength
+    this.#call('message', (handlers) => handlers.message(link.peer, bytes))
+  }
+
+  notify(channel: Channel, event: 'progress' | 'gossipSkipped'): void {
+    const { peer } = channel.link
+    if (this.#channels.get(peer) !== channel) return
+    this.#call(event, (handlers) => handlers[event]?.(peer))
+  }
+
+  onGossip({ link, role }: Channel, received: Payload): void {
+    const counters = this.#counters
+    const { peer: from, isPeerLeaf } = link
+    // Of a leaf, only the bytes are taken: it could name another author, or use up the id of another payload.
+    const author = isPeerLeaf || received.author === '' ? from : received.author
+    if (author === this.self || (!isPeerLeaf && this.#network.isCopy(received.id))) {
+      counters.gossipDuplicates++
+      return
+    }
+    const { bytes } = received
+    counters.gossipReceived++
+    counters.gossipBytesReceived += bytes.byteLength
+    if ((isPeerLeaf && role === 'reader') || !this.#network.mayWrite(author, this.#map)) {
+      counters.gossipTurnedAway++
+      return
+    }
+    const verdict = this.#call('gossip', (handlers) => handlers.gossip(author, bytes, from))
+    if (verdict === 'reject') {
+      counters.gossipRejected++
+      if (isPeerLeaf) this.disconnect(from, 'it sent malformed gossip', REJECTED_PAUSE_MS)
+    } else if (verdict !== undefined) {
+      this.#passOn({ id: isPeerLeaf ? this.#newId() : received.id, author, bytes }, from, verdict)
+    }
+  }
+
+  /** Leaves have no other source, so they get each payload. Members get it if the engine thinks that they need it. */
+  #passOn(payload: Payload, from: PeerId, verdict: GossipVerdict): void {
+    const sent = payload.author === this.self ? { ...payload, author: '' } : payload
+    for (const [peer, channel] of this.#channels) {
+      if (peer === from || peer === payload.author) continue
+      if (channel.link.isPeerLeaf || verdict === 'forward') channel.link.sendGossip(channel, sent)
+    }
+  }
+
+  #newId(): Uint8Array {
+    const id = randomBytes(PAYLOAD_ID_BYTES)
+    this.#network.isCopy(id)
+    return id
+  }
+
+  #pause(peer: PeerId, ms: number): void {
+    clearTimeout(this.#paused.get(peer))
+    const waitMs = Math.min(Math.max(ms, this.#network.reopenMs), TIMER_MS_MAX)
+    this.#paused.set(
+      peer,
+      setTimeout(() => this.#resume(peer), waitMs),
+    )
+  }
+
+  #resume(peer: PeerId): void {
+    clearTimeout(this.#paused.get(peer))
+    if (this.#paused.delete(peer)) this.#network.linkTo(peer)?.openIfWanted(this.#map)
+  }
+
+  #call<T>(name: string, call: (handlers: TransportHandlers) => T): T | undefined {
+    const handlers = this.#running?.handlers
+    return handlers && this.#network.guard(name, () => call(handlers))
+  }
+}

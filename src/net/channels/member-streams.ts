@@ -1,0 +1,122 @@
+/**
+ * The stream on which two members keep the channels of all named maps. It exists beside their link, on the same connection, and ends
+ * with it. The leader opens it once it has a named map, so a fleet without any opens nothing.
+ */
+import type { Connection, Stream } from '@libp2p/interface'
+import { timeoutSignal } from '../deadlines.ts'
+import type { TransportHost } from '../running.ts'
+import { zeroCounters } from '../transport.ts'
+import type { PeerId } from '../transport.ts'
+import { ChannelLink } from './channel-link.ts'
+
+export const CHANNELS_PROTOCOL = '/hearsay/channels/1'
+
+/** The wait before a lost stream is opened again doubles so many times. */
+const DOUBLINGS_MAX = 6
+
+/** A member whose link is up. */
+interface Linked {
+  connection: Connection
+  link?: ChannelLink | undefined
+  /** The stream is open, or is being opened, or the peer is of a release without named maps. */
+  isAttempted: boolean
+  failures: number
+  timer?: NodeJS.Timeout
+}
+
+export class MemberStreams {
+  readonly #host: TransportHost
+  readonly #linked = new Map<PeerId, Linked>()
+
+  constructor(host: TransportHost) {
+    this.#host = host
+  }
+
+  linkUp(peer: PeerId, connection: Connection): void {
+    this.#linked.set(peer, { connection, isAttempted: false, failures: 0 })
+    this.#open(peer)
+  }
+
+  linkDown(peer: PeerId, reason: string, silentMs = 0): void {
+    const linked = this.#linked.get(peer)
+    this.#linked.delete(peer)
+    clearTimeout(linked?.timer)
+    linked?.link?.end(reason, silentMs)
+  }
+
+  openAll(): void {
+    for (const peer of this.#linked.keys()) this.#open(peer)
+  }
+
+  streamOpened(stream: Stream, connection: Connection): void {
+    const peer = connection.remotePeer.toString()
+    const linked = this.#linked.get(peer)
+    if (linked?.connection !== connection || this.#leads(peer)) {
+      return stream.abort(new Error('not the stream that was waited for'))
+    }
+    linked.link?.end('the peer opened another stream')
+    this.#use(peer, linked, stream)
+  }
+
+  close(): void {
+    for (const peer of this.#linked.keys()) this.linkDown(peer, 'closing')
+  }
+
+  #leads(peer: PeerId): boolean {
+    return this.#host.self < peer
+  }
+
+  #open(peer: PeerId): void {
+    const { channels, tuning } = this.#host
+    const linked = this.#linked.get(peer)
+    if (linked?.isAttempted !== false || !this.#leads(peer) || !channels.hasNamedMaps) return
+    linked.isAttempted = true
+    const { signal, clear } = timeoutSignal(tuning.linkSetupMs)
+    linked.connection
+      .newStream(CHANNELS_PROTOCOL, { signal })
+      .finally(clear)
+      .then((stream) => {
+        if (this.#linked.get(peer) === linked) this.#use(peer, linked, stream)
+        else stream.abort(new Error('the link is down'))
+      })
+      .catch((error: Error) => {
+        if (error.name !== 'UnsupportedProtocolError') this.#openLater(peer, linked)
+      })
+  }
+
+  #openLater(peer: PeerId, linked: Linked): void {
+    if (this.#linked.get(peer) !== linked || !this.#leads(peer)) return
+    const delayMs = this.#host.tuning.reopenMs * 2 ** Math.min(linked.failures++, DOUBLINGS_MAX)
+    linked.timer = setTimeout(() => {
+      linked.isAttempted = false
+      this.#open(peer)
+    }, delayMs)
+  }
+
+  #use(peer: PeerId, linked: Linked, stream: Stream): void {
+    const { channels, tuning, counters, log } = this.#host
+    const { remoteAddr, direction } = linked.connection
+    const link: ChannelLink = new ChannelLink(channels, {
+      peer,
+      address: String(remoteAddr),
+      direction,
+      stream,
+      leads: this.#leads(peer),
+      isPeerLeaf: false,
+      tuning,
+      // Each map counts its own messages.
+      counters: zeroCounters(),
+      down: (reason, isViolation) => {
+        channels.remove(link)
+        linked.link = undefined
+        if (isViolation) {
+          counters.protocolViolations++
+          log.warn({ peer, reason }, 'bad frame')
+        }
+        this.#openLater(peer, linked)
+      },
+    })
+    linked.link = link
+    channels.add(link)
+  }
+}
