@@ -28,6 +28,8 @@ export type Standing =
   | 'loss'
   | 'store-failed'
   | 'busy'
+  /** A reader differs from its member in a way that only a resync ends (L8). */
+  | 'diverged'
   /** A reason from a later version. */
   | 'other'
 
@@ -80,6 +82,30 @@ export interface FleetConvergence {
   /** Their peer ids, as far as one answer can list them. All of them are listed if there are `count`. */
   members: string[]
   laggards: Laggard[]
+}
+
+/** What a reader has of its member. */
+export interface ReaderStanding extends Side {
+  peer: string
+  /** Empty while unknown. */
+  name: string
+}
+
+export interface ReaderConvergence {
+  /** Whether each reader that was linked at the question has all that this member had then. */
+  converged: boolean
+  readers: ReaderStanding[]
+}
+
+export interface ResyncResult {
+  /** Only `resynced` has changed anything. `no-member`: none answered in time. `not-saved`: the disk has failed. */
+  outcome: 'resynced' | 'not-needed' | 'no-member' | 'member-incomplete' | 'not-saved' | 'busy'
+  itemsDropped: number
+  itemsReceived: number
+  /** False if the pull goes on after the answer. */
+  isComplete: boolean
+  /** Where the shell has saved the dropped items. */
+  file?: string
 }
 
 /** A write that somebody waits for. */

@@ -7,6 +7,8 @@ interface Answers {
   repair: 'repaired'
   converged: 'convergence'
   fleetConverged: 'fleetConvergence'
+  readersConverged: 'readerConvergence'
+  resync: 'resynced'
   confirm: 'confirmed'
   await: 'awaited'
   follow: 'awaited'

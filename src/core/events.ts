@@ -8,6 +8,8 @@ import type {
   DrainResult,
   FleetConvergence,
   PeerFreshness,
+  ReaderConvergence,
+  ResyncResult,
   Target,
 } from './answers.ts'
 import type { WatchPosition } from './map/change-log/missed.ts'
@@ -51,6 +53,12 @@ export type CoreEvent =
   | { type: 'converged'; id: number; withinMs: number }
   /** An operator asks whether all reachable daemons have converged, also those behind others; answered by `fleetConvergence`. */
   | { type: 'fleetConverged'; id: number; withinMs: number }
+  /** An operator asks whether the linked readers have all that is here; answered by `readerConvergence`. */
+  | { type: 'readersConverged'; id: number; withinMs: number }
+  /** An operator makes this reader equal to its member (L8); answered by `resynced`. */
+  | { type: 'resync'; id: number; withinMs: number }
+  /** The answer to `dropping`: where the items are on disk, or undefined if they could not be saved. */
+  | { type: 'saved'; file: string | undefined }
   /** A client waits until this many peers have a write of this replica; answered by `confirmed`. */
   | { type: 'confirm'; id: number; target: Target; peers: number; withinMs: number }
   /** A client waits for a write of another replica; answered by `awaited`. */
@@ -74,7 +82,10 @@ export type CoreEvent =
 
 export type WriteOutcome =
   | { ok: true; results: LocalResult[] }
-  | { ok: false; refusal: Refusal | { code: 'OVERLOADED' | 'STORE_FAILED'; message: string } }
+  | {
+      ok: false
+      refusal: Refusal | { code: 'OVERLOADED' | 'STORE_FAILED' | 'READ_ONLY'; message: string }
+    }
 
 /** `dots` are those of its mutations, `removed` are the items that these replaced. */
 export type CommandOutcome =
@@ -95,6 +106,10 @@ export type CoreEffect =
   | { type: 'repaired'; id: number; peer: string; receipt: Receipt }
   | { type: 'convergence'; id: number; result: Convergence }
   | { type: 'fleetConvergence'; id: number; result: FleetConvergence }
+  | { type: 'readerConvergence'; id: number; result: ReaderConvergence }
+  | { type: 'resynced'; id: number; result: ResyncResult }
+  /** A resync will drop these items, and no other daemon may have them. It waits for the event `saved`. */
+  | { type: 'dropping'; items: readonly Item[] }
   /** The peers that have the write on disk. */
   | { type: 'confirmed'; id: number; peers: string[] }
   /** How much of the write is still missing here. */

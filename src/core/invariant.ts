@@ -4,7 +4,7 @@
  * be lost.
  */
 
-type Rule = 'R3' | 'R6' | 'R7' | 'R9' | 'R12' | 'R14'
+type Rule = 'R3' | 'R6' | 'R7' | 'R9' | 'R12' | 'R14' | 'L7'
 
 export function invariant(holds: boolean, rule: Rule, what: string): asserts holds {
   if (!holds) throw new Error(`${rule} is broken: ${what}`)

@@ -24,6 +24,9 @@ import { Trust } from './trust/trust.ts'
 import { barrier } from './work.ts'
 import { HoldBack } from './order/hold-back.ts'
 import { Staging } from './order/staging.ts'
+import { Divergence } from './readers/divergence.ts'
+import { EarlyRemovals } from './readers/early-removals.ts'
+import { Resync } from './readers/resync.ts'
 
 export interface EngineParts {
   replica: Replica
@@ -43,6 +46,8 @@ export interface EngineParts {
   links: PeerLinks
   loss: LossTracker
   own: OwnState
+  /** Absent unless this replica is a reader. */
+  reader: { divergence: Divergence; earlyRemovals: EarlyRemovals; resync: Resync } | undefined
 }
 
 export function connectParts(
@@ -72,7 +77,7 @@ export function connectParts(
     ...shared,
     settings,
     holdBack,
-    mayPublish: () => links.peers.size > 0 && !format.isProvisional,
+    mayPublish: () => links.peers.size + links.readers.size > 0 && !format.isProvisional,
     commitMs: () => commits.latestMs,
     otherMembers: () => Math.max(links.peers.size, (options.members?.size ?? 0) - 1),
   })
@@ -116,8 +121,13 @@ export function connectParts(
     submit: (command: Command<unknown>) => writes.internalWrite(command),
   }
   const compactor = new Compactor(compactorHost, now())
+  const reader =
+    options.role === 'reader'
+      ? { divergence: new Divergence(shared), earlyRemovals: new EarlyRemovals(replica, submit) }
+      : undefined
   const links: PeerLinks = new PeerLinks({
     ...shared,
+    reader,
     identity,
     trust,
     options,
@@ -165,6 +175,13 @@ export function connectParts(
     purge: new Purge(replica, settings.expiry, now()),
     links,
     own,
+    reader: reader && { ...reader, resync: newResync(reader.divergence) },
+  }
+
+  function newResync(divergence: Divergence): Resync {
+    const { peers, questions } = links
+    const { proofs } = questions
+    return new Resync({ ...shared, replica, completeness, divergence, peers, proofs })
   }
 
   function newIdentity(): MapIdentity {

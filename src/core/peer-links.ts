@@ -14,7 +14,7 @@ import type { RecentDots } from './gossip/recent-dots.ts'
 import { isFollowed } from './map/item.ts'
 import type { Dot } from './map/item.ts'
 import { MemberGossip } from './members/member-gossip.ts'
-import { Greeting, REFUSED_RETRY_MS } from './peers/greeting.ts'
+import { Greeting, HELLO_TIMEOUT_MS, REFUSED_RETRY_MS } from './peers/greeting.ts'
 import { NeighbourTracker } from './peers/neighbours.ts'
 import { Peer } from './peers/peer.ts'
 import { Schedule } from './peers/schedule.ts'
@@ -33,9 +33,8 @@ import { OrderKeeper } from './order/order-keeper.ts'
 import { toBinary } from './dots/bytes.ts'
 import { isSentToNeighbour } from './peers/parallel-pulls.ts'
 import type { MapRole } from '../api/maps.ts'
-
-/** If a peer has not said hello by then, it never will. */
-const HELLO_TIMEOUT_MS = 15_000
+import { ReaderLinks } from './readers/reader-links.ts'
+import type { ReaderLinksHost } from './readers/reader-links.ts'
 
 export interface PeerLinksHost extends SessionsHost {
   recent: RecentDots
@@ -50,6 +49,7 @@ export interface PeerLinksHost extends SessionsHost {
 
 export class PeerLinks {
   readonly peers = new Map<string, Peer>()
+  readonly readers: ReaderLinks
   readonly greeting: Greeting
   readonly questions: Questions
   readonly pulls: PullScheduler
@@ -79,6 +79,7 @@ export class PeerLinks {
       peers: this.peers,
       now,
       hasLoss: () => host.lossAt() > 0,
+      standingOfReader: () => host.reader?.divergence.standing,
       isNew: () => !host.complete() && !host.mayHaveWritten(),
       emit: (effect) => host.emit(effect),
       submit: (work) => host.submit(work),
@@ -132,13 +133,25 @@ export class PeerLinks {
       new TokenBucket(repair, now().mono),
       repair.sessionsMax,
       answerers,
+      () => this.readers.answerers(),
     )
+    this.readers = new ReaderLinks({
+      ...host,
+      map: options.map,
+      send,
+      answering: this.#answering(),
+      hello: () => this.greeting.hello(),
+      digest: (clock) => this.sessions.digest(clock),
+      isProvisional: () => host.format.isProvisional,
+    })
   }
 
   // Events.
 
   up(id: string, dialled: boolean, role: MapRole = 'member'): void {
     this.down(id)
+    if (role === 'reader') return this.readers.up(id)
+    this.readers.down(id)
     const { mono } = this.#host.now()
     const peer = new Peer(id, this.#answererFor(id), {
       linkedAt: mono,
@@ -266,6 +279,7 @@ export class PeerLinks {
         this.sessions.compare(peer)
       }
     }
+    this.readers.tick()
     if (now.mono >= this.pulls.dueAt()) this.pulls.serve(now.mono)
     this.questions.tick()
     const peer = this.#schedule.peerForGap()
@@ -283,12 +297,14 @@ export class PeerLinks {
       peer.helloBy = mono + HELLO_TIMEOUT_MS
       peer.restartTimeouts(mono)
     }
+    this.readers.restartTimeouts()
   }
 
   deadline(): number {
     const others = Math.min(
       this.questions.deadline(),
       this.pulls.dueAt(),
+      this.readers.deadline(),
       this.collector.deadline(),
       this.members?.deadline() ?? Infinity,
     )
@@ -379,27 +395,16 @@ export class PeerLinks {
   #answererFor(id: string): Answerer {
     const peerOf = (): Peer | undefined => this.peers.get(id)
     return new Answerer({
-      replica: this.#host.replica,
-      peerHash: toBinary(this.#host.options.peerHash),
-      sizes: this.#host.options.sizes,
-      windowBytes: this.#host.options.settings.repair.windowBytes,
-      timeoutMs: this.#host.options.settings.repair.sessionTimeout,
-      mono: () => this.#host.now().mono,
+      ...this.#answering(),
       send: (type, body) => {
         const peer = peerOf()
         return peer === undefined ? 0 : this.#send(peer, type, body)
       },
-      recent: () => this.#host.recent.at(this.#host.now().mono),
       mayPull: () => this.pulls.mayBegin(this.#host.now().mono),
-      isMetered: this.#host.options.metered === true,
       isSentToNeighbour: (transfer) => {
         const peer = peerOf()
         return peer !== undefined && isSentToNeighbour(peer, this.peers.values(), transfer)
       },
-      complete: () => this.#host.complete(),
-      isCatchingUp: () => this.isCatchingUp(),
-      keepsHearsay: () => this.keepsHearsay(),
-      serve: () => this.pulls.serve(this.#host.now().mono),
       violation: (what) => {
         const peer = peerOf()
         if (peer !== undefined) this.#violation(peer, `a malformed ${what}`)
@@ -407,7 +412,25 @@ export class PeerLinks {
     })
   }
 
-  #send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): number {
+  /** What the answerers of peers and readers share. */
+  #answering(): ReaderLinksHost['answering'] {
+    return {
+      replica: this.#host.replica,
+      peerHash: toBinary(this.#host.options.peerHash),
+      sizes: this.#host.options.sizes,
+      windowBytes: this.#host.options.settings.repair.windowBytes,
+      timeoutMs: this.#host.options.settings.repair.sessionTimeout,
+      mono: () => this.#host.now().mono,
+      recent: () => this.#host.recent.at(this.#host.now().mono),
+      isMetered: this.#host.options.metered === true,
+      complete: () => this.#host.complete(),
+      isCatchingUp: () => this.isCatchingUp(),
+      keepsHearsay: () => this.keepsHearsay(),
+      serve: () => this.pulls.serve(this.#host.now().mono),
+    }
+  }
+
+  #send<T extends LinkType>(peer: { id: string }, type: T, body: LinkBodies[T]): number {
     const bytes = encodeLink(type, body)
     const lane = type === 'chunk' || type === 'pullEnd' || type === 'pullOpen' ? 'bulk' : 'control'
     this.#host.emit({ type: 'send', peer: peer.id, lane, bytes })

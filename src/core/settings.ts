@@ -123,3 +123,10 @@ export function ofNamedMap<T extends Partial<EngineOptions>>(options: T): T {
   const founding = { hasPeers: true, first: false, searches: false, expectsFleet: false }
   return { ...options, ...founding, peersMax: Infinity, isFormatFinal: () => true }
 }
+
+/** The options as they hold for a reader: it is in format 2, has no member list, and is complete only by a member's word. */
+export function ofReader(given: EngineOptions): EngineOptions {
+  const options = ofNamedMap(given)
+  delete options.members
+  return options
+}

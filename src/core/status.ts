@@ -11,6 +11,7 @@ import type { Completeness } from './self/completeness.ts'
 import type { RolledBack } from './self/rollback.ts'
 import type { Doubts } from './trust/trust.ts'
 import type { OrderStatus } from './order/order-keeper.ts'
+import type { DivergenceState } from './readers/divergence.ts'
 
 export interface CoreStatus {
   /** The actor of this run; absent until its first write. */
@@ -37,6 +38,8 @@ export interface CoreStatus {
   /** Wall clock when lost records were found that are not all back yet; 0 if there are none. */
   lossAt: number
   rolledBack: RolledBack | undefined
+  /** Present on a reader that has diverged (L8). */
+  divergence?: DivergenceState
   doubts: Doubts
   counters: Record<string, number>
 }
@@ -56,6 +59,19 @@ export interface PeerState {
   /** For how long the peer has not answered; absent if no answer is due. */
   unansweredMs: number | undefined
   lastReceipt: Receipt | undefined
+}
+
+/** A linked reader, by its hello and its latest digest. */
+export interface ReaderState {
+  peer: string
+  /** Empty before its hello. */
+  name: string
+  release: string | undefined
+  /** Wall clock of that digest. */
+  comparedAt: number | undefined
+  /** How many dots fewer it had then. */
+  dotsBehind: number | undefined
+  isDiverged: boolean
 }
 
 export function stateOfPeer(peer: Peer, context: Context, mono: number): PeerState {

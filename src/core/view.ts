@@ -12,7 +12,7 @@ import type { ClockState } from './self/clock.ts'
 import type { Completeness } from './self/completeness.ts'
 import type { Now } from './now.ts'
 import { stateOfPeer } from './status.ts'
-import type { CoreStatus, PeerState } from './status.ts'
+import type { CoreStatus, PeerState, ReaderState } from './status.ts'
 import type { HeldBackKey } from './trust/removal-guard.ts'
 import type { Doubts } from './trust/trust.ts'
 import type { OrderStatus } from './order/order-keeper.ts'
@@ -35,6 +35,7 @@ export class EngineView {
     const { replica, links, holdBack, staging } = this.#parts
     const { context, memory } = replica
     const self = { writer: undefined, complete: false }
+    const divergence = this.#parts.reader?.divergence.state()
     return {
       actor: this.actor,
       completeness: this.completeness(now),
@@ -59,6 +60,7 @@ export class EngineView {
       },
       lossAt: this.lossAt,
       rolledBack: links.sessions.rollback.found,
+      ...(divergence && { divergence }),
       doubts: this.doubts(),
       counters: {
         ...this.counters(),
@@ -76,16 +78,26 @@ export class EngineView {
     )
   }
 
+  /** The linked readers, which are not among the peers. */
+  readers(): ReaderState[] {
+    return this.#parts.links.readers.states()
+  }
+
+  get readerCount(): number {
+    return this.#parts.links.readers.size
+  }
+
   get actor(): ActorId | undefined {
     return this.#parts.writes.writer?.actor
   }
 
   /** The completeness as of `now`, not of the latest event: a replica that is partitioned may have none for long. */
   completeness(now: Now): Completeness {
-    const { clock, completeness, links } = this.#parts
+    const { clock, completeness, links, reader } = this.#parts
     // A hub of metered spokes hears from them only as often as they allow.
     const confirmedMs = CONFIRMED_INTERVALS * Math.max(this.#repairIntervalMs, links.idleMs)
-    return completeness.state(now.mono, clock.hasSlept(now) ? -Infinity : confirmedMs)
+    const isVoid = clock.hasSlept(now) || reader?.divergence.isDiverged === true
+    return completeness.state(now.mono, isVoid ? -Infinity : confirmedMs)
   }
 
   /** Whether this replica shows the writes of other daemons whole and in order. */

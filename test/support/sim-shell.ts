@@ -44,6 +44,8 @@ const TICKS_AT_ONCE_MAX = 10_000
 /** How long the shell waits before it opens a failed store again. */
 const REOPEN_MIN_MS = 250
 const REOPEN_MAX_MS = 30_000
+/** How long the shell takes to save what a resync drops. */
+const SAVE_MS = 20
 
 const EVENT_CODES: Record<CoreEvent['type'], number> = {
   tick: 1,
@@ -72,6 +74,9 @@ const EVENT_CODES: Record<CoreEvent['type'], number> = {
   last: 24,
   follow: 25,
   gossipSkipped: 26,
+  readersConverged: 30,
+  resync: 31,
+  saved: 32,
   found: 40,
 }
 
@@ -251,6 +256,10 @@ export class SimShell {
           this.#host.note(() => `${node.id} refuses write ${effect.id}: ${code}`)
         }
         return undefined
+      case 'dropping':
+        return this.#save(node)
+      case 'readerConvergence':
+      case 'resynced':
       case 'twin':
       case 'greeted':
       case 'repaired':
@@ -264,6 +273,13 @@ export class SimShell {
       case 'changed':
         return undefined
     }
+  }
+
+  #save(node: SimNode): void {
+    const { run } = node
+    this.#host.schedule(SAVE_MS, () => {
+      if (node.run === run) this.dispatch(node, { type: 'saved', file: 'dropped' })
+    })
   }
 
   #send(node: SimNode, peer: string, lane: 'control' | 'bulk', message: Uint8Array): void {

@@ -23,6 +23,7 @@ const STANDINGS: Record<string, string> = {
   loss: 'its store was damaged, and its peers have not sent everything back yet',
   'store-failed': 'its store has failed',
   busy: 'it is answering too many of these questions',
+  diverged: 'the copy of the leaf has diverged, see "hearsay map resync"',
 }
 
 /** The name of a daemon, by its peer id. */

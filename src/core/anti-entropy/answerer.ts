@@ -104,6 +104,23 @@ export class Answerer {
     return this.#pull === undefined ? Infinity : this.#progressAt + this.#host.timeoutMs
   }
 
+  /** The session for which it keeps something, if there is one. */
+  get session(): number | undefined {
+    return this.#removed?.session
+  }
+
+  /** Whether the asker has sent nothing for as long as a session may wait. */
+  get isSilent(): boolean {
+    return this.#host.mono() > this.#progressAt + this.#host.timeoutMs
+  }
+
+  /** Drops all that it keeps for a session, and tells the asker to come again. */
+  endSession(): void {
+    const { session } = this
+    if (session !== undefined && (this.pulling || !this.isSilent)) this.#refuse(session)
+    this.#abort()
+  }
+
   expire(): void {
     this.#pull = undefined
   }
@@ -125,13 +142,12 @@ export class Answerer {
   }
 
   #abort(): void {
-    this.#pull = this.#transfer = this.#removed = undefined
+    this.#pull = this.#transfer = this.#removed = this.#compared = undefined
   }
 
   /** Records what a commit has removed, for the session in progress. */
   committed(change: Change): void {
-    const isOver = !this.pulling && this.#host.mono() > this.#progressAt + this.#host.timeoutMs
-    if (isOver) this.#removed = this.#compared = undefined
+    if (!this.pulling && this.isSilent) this.#removed = this.#compared = undefined
     this.#removed?.add(change.removed, change.watermarks.touched())
   }
 

@@ -65,7 +65,7 @@ export function applyKeyState(change: Change, state: KeyState, judge: KeyStateJu
   if (applied.missing.length > 0 || state.key === '') return applied
   const siblings = change.siblings(state.key)
   const others = without(siblings, state.held)
-  const gone = others.filter((own) => judge.isDead(own))
+  const gone = others.filter((own) => judge.isDead(own) && !change.replica.kept.has(own))
   if (gone.length === 0) return applied
   const shown = siblings.filter((item) => !others.includes(item))
   removeGone(change, gone, { state, shown, judge, applied })

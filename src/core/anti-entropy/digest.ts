@@ -15,9 +15,11 @@ import { toBinary, fromBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { ACTOR_BYTES } from '../dots/dot.ts'
 import { lanesToBytes } from '../map/item.ts'
-import { boundAt } from '../map/replica.ts'
+import { addItem } from '../map/records/record-layout.ts'
+import { boundAt, boundOf, compareBounds } from '../map/replica.ts'
 import type { Bound, Replica } from '../map/replica.ts'
 import type { Digest as WireDigest } from '../wire/messages.ts'
+import type { Sum } from '../map/range-index.ts'
 
 const MINUTE_MS = 60_000
 /** If gossip takes longer than this, it was lost. */
@@ -35,6 +37,8 @@ export interface Digest {
   writer: { actor: ActorId; head: number } | undefined
   clock: number
   complete: boolean
+  /** The sender is a reader that has diverged (L8). */
+  isDiverged?: true
 }
 
 /** The two parts of the order that a digest covers, and where the settled part of the first one ends. */
@@ -55,6 +59,7 @@ export function scopeOf(clock: number): Scope {
 export interface Self {
   writer: { actor: ActorId; head: number } | undefined
   complete: boolean
+  isDiverged?: boolean
 }
 
 /** The digest of this replica for the asker's `scopeClock`; `clock` is the sender's own. */
@@ -65,9 +70,9 @@ export function makeDigest(
   clock: number,
 ): Digest {
   const scope = scopeOf(scopeClock)
-  const settled = replica.sum(undefined, scope.settledEnd)
-  const persistent = replica.sum(undefined, scope.persistentEnd)
-  const expiring = replica.sum(scope.expiringStart, undefined)
+  const settled = sumOf(replica, undefined, scope.settledEnd)
+  const persistent = sumOf(replica, undefined, scope.persistentEnd)
+  const expiring = sumOf(replica, scope.expiringStart, undefined)
   const lanes = persistent.lanes.map((value, index) => (value + expiring.lanes[index]!) | 0)
   return {
     contextHash: toBinary(replica.context.hash()),
@@ -78,7 +83,22 @@ export function makeDigest(
     writer: self.writer,
     clock,
     complete: self.complete,
+    ...(self.isDiverged === true && { isDiverged: true }),
   }
+}
+
+/** The sum of a range, without the items that a reader only keeps (L7). */
+function sumOf(replica: Replica, lower: Bound | undefined, upper: Bound | undefined): Sum {
+  const all = replica.sum(lower, upper)
+  const sum = { count: all.count, lanes: [...all.lanes] as [...Sum['lanes']] }
+  for (const item of replica.kept) {
+    const bound = boundOf(item)
+    if (lower !== undefined && compareBounds(bound, lower) < 0) continue
+    if (upper !== undefined && compareBounds(bound, upper) >= 0) continue
+    addItem(sum.lanes, item, -1)
+    sum.count--
+  }
+  return sum
 }
 
 export function encodeDigest(digest: Digest, session: number): WireDigest {
@@ -93,6 +113,7 @@ export function encodeDigest(digest: Digest, session: number): WireDigest {
     head: digest.writer?.head ?? 0,
     clock: digest.clock,
     complete: digest.complete,
+    ...(digest.isDiverged && { isDiverged: true }),
   }
 }
 

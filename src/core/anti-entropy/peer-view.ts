@@ -4,7 +4,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
-import type { ContextSnapshot } from '../dots/context.ts'
+import type { ContextPart, ContextSnapshot } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import type { Change } from '../map/change.ts'
@@ -36,6 +36,11 @@ export class PeerView {
 
   notePull(pull: PullAsk): void {
     this.#pulls.push(pull)
+  }
+
+  /** The dots of this replica that the pulls showed the peer to lack. */
+  ahead(): ContextPart {
+    return new Map(this.#pulls.flatMap((pull) => [...pull.ahead()]))
   }
 
   /** Whether a pull showed that the peer's context has a dot; undefined if there was no pull. */

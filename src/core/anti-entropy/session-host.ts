@@ -10,11 +10,21 @@ import type { Comparison, Digest, Self } from './digest.ts'
 import type { Receipt } from './receipt.ts'
 import type { RepairSizes } from './sizes.ts'
 import type { Staging } from '../order/staging.ts'
+import type { ContextPart } from '../dots/context.ts'
+import type { Dot } from '../dots/dot.ts'
 
 /** What to do after a comparison. This depends on the history of the peer, not on the session. */
 export interface Plan {
   pull: boolean
   ranges: 'none' | 'settled' | 'all'
+}
+
+/** What the sessions of a reader find that its member will never pull (L8). */
+export interface ReaderFindings {
+  /** A pull has ended. The member lacks these dots. */
+  pulled(ahead: ContextPart): void
+  /** A range step has ended; see `Candidates.unmatched`. `isWhole`: it has compared everything. */
+  searched(unmatched: readonly Dot[], isWhole: boolean): void
 }
 
 export interface SessionHost extends TrustInPeer {
@@ -26,6 +36,8 @@ export interface SessionHost extends TrustInPeer {
   staging: Staging
   /** For how long an atomic pull may stage its chunks. Below 0, it commits them as they come. */
   stagingMs: number
+  /** Absent unless this replica is a reader, and the peer is complete. */
+  readonly reader: ReaderFindings | undefined
   self(): Self
   mono(): number
   send<T extends LinkType>(type: T, body: LinkBodies[T]): number

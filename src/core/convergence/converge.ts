@@ -36,7 +36,7 @@ export const WITHIN_MS_MAX = 60_000
 /** Share of the allowed time. After it gathering has failed, and the peers are asked in order to know which are behind. */
 const GATHER_PART = 0.5
 /** A peer's share of the time that is left after gathering. The rest is for the way back. */
-const ANSWER_PART = 0.8
+export const ANSWER_PART = 0.8
 
 const STANDINGS: ReadonlySet<string> = new Set<Standing>([
   'has-all',
@@ -48,6 +48,7 @@ const STANDINGS: ReadonlySet<string> = new Set<Standing>([
   'loss',
   'store-failed',
   'busy',
+  'diverged',
 ])
 
 export interface ConvergeHost {
@@ -57,6 +58,8 @@ export interface ConvergeHost {
   now(): Now
   /** Whether records were lost that are not all back yet. */
   hasLoss(): boolean
+  /** On a reader, whether it also equals the member of which it has all (L8). Undefined on other daemons. */
+  standingOfReader(): Standing | undefined
   emit(effect: CoreEffect): void
   submit(work: Work): void
   send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
@@ -132,6 +135,12 @@ export class Converge {
   #askPeer(query: Query, index: number, row: Row): void {
     if (row.there !== undefined || this.#host.peers.get(row.peer.id) !== row.peer) return
     if (row.peer.hello === undefined) return
+    const standing = this.#host.standingOfReader()
+    if (standing !== undefined) {
+      // A member takes nothing from a reader, so it is not asked.
+      row.there = { standing }
+      return
+    }
     const left = Math.max(query.by - this.#host.now().mono, 0)
     const withinMs = Math.ceil(left * ANSWER_PART)
     this.#host.send(row.peer, 'convergeAsk', { id: wireId(query.id, index), withinMs })
@@ -209,10 +218,17 @@ export class Converge {
 
   #reply(peer: Peer, id: number, standing: Standing): void {
     if (this.#host.peers.get(peer.id) !== peer) return
-    const hasLoss = standing === 'has-all' && this.#host.hasLoss()
-    const { standing: why, missingMs = 0, ...rest } = this.#side(peer, hasLoss ? 'loss' : standing)
+    const { standing: why, missingMs = 0, ...rest } = this.#side(peer, this.#qualified(standing))
     const proven = why === 'has-all'
     this.#host.send(peer, 'convergeAnswer', { id, proven, why, missingMs, ...rest })
+  }
+
+  /** The result of a proof, unless something else is wrong with this replica. */
+  #qualified(standing: Standing): Standing {
+    const ofReader = this.#host.standingOfReader()
+    if (ofReader === 'diverged') return ofReader
+    if (standing !== 'has-all') return standing
+    return this.#host.hasLoss() ? 'loss' : (ofReader ?? standing)
   }
 
   tick(): void {

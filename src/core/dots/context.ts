@@ -1,6 +1,6 @@
 /**
  * The causal context: every dot that this replica has seen. It is a version vector with gaps: intervals of counters for each
- * actor. Nothing is ever removed from it: a replica that forgot a dot would take a removed item for a new one.
+ * actor. Nothing is removed from it: a replica that forgot a dot would take a removed item for a new one. Only a resync wants that.
  *
  * It has two parts, to keep it small. `open` has the actors that changed recently or have gaps. An actor whose dots are
  * exactly 1..head waits there until there are enough of them. Then they move together to `packed`, an immutable table that
@@ -158,6 +158,14 @@ export class Context extends ContextView {
     if (!this.#dirty.has(actor)) this.#dirty.set(actor, before)
     if (this.#dirty.size > DIRTY_MAX) this.#settle()
     if (this.#packable > Math.max(PACKABLE_MAX, this.packed.size * PACKABLE_PART)) this.#pack()
+  }
+
+  clear(): void {
+    this.open.fill(undefined)
+    this.packed = PackedHeads.EMPTY
+    this.dotCount = this.missingCount = this.#packable = 0
+    this.#dirty.clear()
+    for (const numbers of [this.actorCounts, this.#sums, this.#total]) numbers.fill(0)
   }
 
   snapshot(): ContextSnapshot {

@@ -19,6 +19,7 @@ import type { Dot, Format, Item } from './item.ts'
 import type { Removal } from './removal-log.ts'
 import type { Replica } from './replica.ts'
 import { WatermarkChange } from '../order/watermark-change.ts'
+import { gather, rangeOf } from '../dots/codec.ts'
 
 export class Change {
   readonly replica: Replica
@@ -42,6 +43,7 @@ export class Change {
   #growth = 0
   #hasFormat2 = false
   #touched = false
+  #forgetsDeadDots = false
   /** Memory was found for a whole write or pull. */
   #hasRoom = false
   /** The change has accepted another content of a dot that the map holds (R14). */
@@ -125,10 +127,30 @@ export class Change {
 
   /** Everything seen of the actors whose dots this change has marked. Call it when nothing more is added. */
   get seenAfter(): ReadonlyMap<ActorId, Intervals> {
+    if (this.#forgetsDeadDots) return (this.#seenAfter ??= this.#heldDots())
     const { context } = this.replica
     return (this.#seenAfter ??= new Map(
       Array.from(this.#seen, ([actor, seen]) => [actor, intervals.union(context.get(actor), seen)]),
     ))
+  }
+
+  /** Makes the context after this change exactly the dots of the held items, so that peers send all else again (L8). */
+  forgetDeadDots(): void {
+    this.#forgetsDeadDots = this.#touched = true
+    this.watermarks.markUnverified()
+  }
+
+  get forgetsDeadDots(): boolean {
+    return this.#forgetsDeadDots
+  }
+
+  /** The dots of the items after this change. An actor of the context that has none is there too. */
+  #heldDots(): Map<ActorId, Intervals> {
+    const stay = [...this.replica.fromDot('', 0)].filter((item) => !this.removed.has(item))
+    const held = gather([...stay, ...this.added].map(rangeOf))
+    for (const [actor] of this.replica.context)
+      if (!held.has(actor)) held.set(actor, intervals.EMPTY)
+    return held
   }
 
   /** The dots `from`..`to` that neither the replica nor this change has seen. */
@@ -174,6 +196,14 @@ export class Change {
     const byKey = this.#addedByKey.get(item.key)!
     byKey.splice(byKey.indexOf(item), 1)
     this.#addedByDot.get(item.actor)!.delete(item.counter)
+  }
+
+  /** Takes back the removal of an item that the replica holds (L7). */
+  restore(item: Item): void {
+    invariant(this.removed.delete(item), 'L7', 'an item is restored that was not removed')
+    this.#growth += sizeOf(item)
+    this.cells.add(item)
+    this.#dropped.delete(item)
   }
 
   /** Replaces a held item by another content of the same dot (R14). */
@@ -228,7 +258,9 @@ export class Change {
     for (const item of this.added) if (!placed.has(item)) this.replica.insert(item)
     this.replica.settle()
     this.cells.applied(this.#removals, this.wall)
-    for (const [actor, after] of this.seenAfter) this.replica.context.grow(actor, after)
+    const { seenAfter } = this
+    if (this.#forgetsDeadDots) this.replica.context.clear()
+    for (const [actor, after] of seenAfter) this.replica.context.grow(actor, after)
     for (const [actor, dots] of this.hearsay) this.replica.hearsay.add(actor, dots)
     for (const item of this.#dropped) this.replica.dropped.add(item)
     for (const item of this.#readmitted) this.replica.dropped.delete(item)

@@ -100,6 +100,8 @@ export class Replica {
   readonly removals = new RemovalLog(() => this.memory.logBytes)
   readonly hearsay = new HearsayDots()
   readonly dropped = new Dropped()
+  /** Held items that were removed, and that a reader keeps for now (`readers/early-removals.ts`). */
+  readonly kept = new Set<Item>()
   readonly changes = new ChangeLog(undefined, () => this.memory.logBytes)
   readonly #indexes = new ReplicaIndexes(this)
   // The secondary indexes, for readers.

@@ -60,6 +60,11 @@ export class OrderKeeper {
     this.#host = host
   }
 
+  /** A reader sees one member, which may be behind. So it presumes no order and writes nothing off, but follows that member. */
+  get #isReader(): boolean {
+    return this.#host.options.role === 'reader'
+  }
+
   peersChanged(): void {
     this.#revision = -1
   }
@@ -78,6 +83,7 @@ export class OrderKeeper {
   mayVerify(peer: Peer): boolean {
     if (this.#host.replica.watermarks.isOff || !peer.complete) return false
     if (peer.watermarks?.isVerified === true) return true
+    if (this.#isReader) return false
     return [...this.#host.peers.values()].every(
       ({ watermarks }) => watermarks?.isVerified === false,
     )
@@ -138,6 +144,7 @@ export class OrderKeeper {
 
   /** Writes are lost if every linked peer was asked and lacks them, and their writer is among those or gone (O9). */
   #writeOffLost(): void {
+    if (this.#isReader) return
     const { mono } = this.#host.now()
     for (const [actor, since] of this.#stuckSince) {
       if (mono - since < PERSISTENT_MS) continue

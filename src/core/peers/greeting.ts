@@ -15,6 +15,9 @@ import type { Hello } from '../wire/messages.ts'
 /** For how long a refused peer is not dialled again. */
 export const REFUSED_RETRY_MS = 60_000
 
+/** If a peer has not said hello by then, it never will. */
+export const HELLO_TIMEOUT_MS = 15_000
+
 /** The longest `repair.interval`. */
 const IDLE_MS_MAX = 3_600_000
 
@@ -54,10 +57,14 @@ export class Greeting {
   }
 
   sendHello(peer: Peer): void {
+    peer.sentIdentity = this.#identity?.durable
+    this.#host.send(peer, 'hello', this.hello())
+  }
+
+  hello(): Hello {
     const { map, name, release, members, metered, settings } = this.#options
     const identity = this.#identity?.durable
-    peer.sentIdentity = identity
-    this.#host.send(peer, 'hello', {
+    return {
       ...this.#host.offer(),
       map: map as Uint8Array<ArrayBuffer>,
       nonce: this.#nonce as Uint8Array<ArrayBuffer>,
@@ -67,7 +74,7 @@ export class Greeting {
       ...(identity === undefined ? {} : { identity: fromBinary(identity) }),
       ...(members === undefined ? {} : { memberList: true }),
       ...(metered === true ? { idleMs: settings.repair.interval } : {}),
-    })
+    }
   }
 
   /** Says hello again if the peer does not know the identity of this map. Version 0.1.0 would take that for a new greeting. */

@@ -113,6 +113,8 @@ export class Peer {
   postponed = false
   /** Its latest session brought only removals that were held back already (R13). Every range step will bring them again. */
   onlyHeldBack = false
+  /** This replica is a reader, and differs from the peer in a way that no session repairs (L8). */
+  isDiverging = false
   lastDigest: { at: number; agreed: boolean } | undefined
   /** How many dots it had at the last comparison, and by how many this was less than this replica had. */
   dots: { seen: number; behind: number } | undefined
@@ -197,7 +199,8 @@ export class Peer {
 
   /** Whether the last range step was long enough ago. */
   maySearch(mono: number): boolean {
-    const every = this.onlyHeldBack ? RANGES_EVERY_WHEN_HELD_BACK_MS : RANGES_EVERY_MS
+    const every =
+      this.onlyHeldBack || this.isDiverging ? RANGES_EVERY_WHEN_HELD_BACK_MS : RANGES_EVERY_MS
     return mono - this.#rangesAt >= every
   }
 
@@ -282,6 +285,7 @@ export class Peer {
 
   /** How long to wait for the next comparison if the usual time between two is `interval`. */
   nextIn(interval: number): number {
+    if (this.isDiverging) return interval
     // One difference that did not go away proves nothing yet. The second starts the range step.
     if (this.#settledDiffers > 0) return Math.min(PROVISIONAL_RETRY_MS, interval)
     if (this.#provisional === 0) return interval

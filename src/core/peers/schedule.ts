@@ -41,7 +41,7 @@ export class Schedule {
 
   /** Monotonic time of the first comparison on a new link. */
   firstAt(peer: string): number {
-    const asksFirst = this.#options.peerId < peer
+    const asksFirst = this.#options.role === 'reader' || this.#options.peerId < peer
     return this.#now().mono + (asksFirst ? 0 : SECOND_ASK_MS)
   }
 

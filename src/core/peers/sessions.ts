@@ -31,6 +31,7 @@ import { orderWaitOf } from '../settings.ts'
 import { toBinary } from '../dots/bytes.ts'
 import { MEMBERS_MAX } from '../members/record.ts'
 import { mayContinue, pullStart } from './parallel-pulls.ts'
+import type { Divergence } from '../readers/divergence.ts'
 
 export interface SessionsHost {
   options: EngineOptions
@@ -39,6 +40,8 @@ export interface SessionsHost {
   completeness: CompletenessTracker
   trust: Trust
   staging: Staging
+  /** Absent unless this replica is a reader. */
+  reader: { divergence: Divergence; earlyRemovals: { release(): void } } | undefined
   now(): Now
   writer(): Writer | undefined
   complete(): boolean
@@ -93,12 +96,17 @@ export class Sessions {
     this.#startAsking(peer, false)
   }
 
+  /** The digest of this replica for an asker's clock. */
+  digest(clock: number): Digest {
+    return makeDigest(this.#host.replica, this.#ownState(), clock, this.#host.now().wall)
+  }
+
   /** Answers the peer's digest with this replica's. Returns false if it is malformed. */
   answer(peer: Peer, wire: LinkBodies['digestAsk']): boolean {
     const theirs = decodeDigest(wire)
     if (theirs === undefined) return false
     const now = this.#host.now()
-    const mine = makeDigest(this.#host.replica, this.#ownState(), theirs.clock, now.wall)
+    const mine = this.digest(theirs.clock)
     this.#parts.send(peer, 'digestAnswer', encodeDigest(mine, wire.session))
     // The exchange serves this side as well, unless it has a session of its own in progress.
     if (peer.session === undefined) {
@@ -108,7 +116,7 @@ export class Sessions {
         theirs.clock,
       )
     } else if (
-      peer.session.pull?.isSlow(now.mono) === true &&
+      (peer.session.pull?.isSlow(now.mono) === true || this.#host.reader !== undefined) &&
       theirs.dots > (peer.dots?.seen ?? 0)
     ) {
       // The pull was opened before these dots, and gossip for a slow link may be dropped.
@@ -141,11 +149,12 @@ export class Sessions {
     const complete = this.#host.complete()
     const actor = this.#host.writer()?.actor
     const head = actor === undefined ? 0 : intervals.head(this.#host.replica.context.get(actor))
-    return { writer: actor === undefined || head === 0 ? undefined : { actor, head }, complete }
+    const writer = actor === undefined || head === 0 ? undefined : { actor, head }
+    return { writer, complete, isDiverged: this.#host.reader?.divergence.isDiverged === true }
   }
 
   #sessionHost(peer: Peer): SessionHost {
-    const { replica, completeness, trust, options } = this.#host
+    const { replica, completeness, trust, options, reader } = this.#host
     const { peers, order, send } = this.#parts
     const offeredAt = this.#host.now().wall
     return {
@@ -155,6 +164,9 @@ export class Sessions {
       peerHash: toBinary(options.peerHash),
       staging: this.#host.staging,
       stagingMs: this.#stagingMs(peer),
+      get reader() {
+        return peer.complete ? reader?.divergence : undefined
+      },
       self: () => this.#ownState(),
       mono: () => this.#host.now().mono,
       send: (type, body) => send(peer, type, body),
@@ -162,7 +174,11 @@ export class Sessions {
       compared: (theirs, comparison) => {
         const now = this.#host.now()
         this.#noteDigest(peer, theirs, now)
-        if (comparison.contextsEqual && theirs.complete) completeness.confirm(now.wall, now.mono)
+        reader?.divergence.compared(comparison)
+        if (comparison.contextsEqual && comparison.fingerprintsEqual)
+          reader?.earlyRemovals.release()
+        if (comparison.contextsEqual && this.#vouches(theirs.complete))
+          completeness.confirm(now.wall, now.mono)
         if (theirs.dots > 0 && replica.context.dots === 0) completeness.withdrawClaim()
         return peer.compared(theirs, comparison, now, options.sizes.fill)
       },
@@ -187,7 +203,7 @@ export class Sessions {
         peer.includeRecent = false
         peer.pulledAt = mono
         this.#wastedMs.delete(peer.id)
-        if (complete) completeness.accept(peer.id)
+        if (this.#vouches(complete)) completeness.accept(peer.id)
         completeness.check(replica.context, mono)
       },
       onWatermarks: (isVerified, offered) => order.noteWatermarks(peer, isVerified, offered),
@@ -197,13 +213,21 @@ export class Sessions {
       rangesBegin: () => peer.rangesBegin(this.#host.now().mono),
       itemsRefused: (count) => this.#host.count('itemsRefused', count),
       ...trust.inPeer(peer.id),
+      // A reader has no second peer to ask (R15). A false range harms only itself, and shows as divergence.
+      ...(reader !== undefined && !this.#host.complete() && { believed: (range) => range }),
       onFinished: (receipt) => this.#onFinished(peer, receipt),
     }
   }
 
+  /** Whether the word of a peer makes this replica complete as of now. It does not while a reader differs from its member (L8). */
+  #vouches(isComplete: boolean): boolean {
+    const isSuspected = this.#host.reader?.divergence.isSuspected === true
+    return isComplete && !(isSuspected && this.#host.complete())
+  }
+
   /** Logs an error if a peer has writes of this daemon that its store lacks. After a loss found at the start (R8) that is known already. */
   #noteRollback(peer: Peer, lacked: ContextPart): void {
-    if (this.#host.lossAt() > 0) return
+    if (this.#host.lossAt() > 0 || this.#host.reader !== undefined) return
     const { wall } = this.#host.now()
     if (!this.rollback.detect(lacked, this.#host.writer()?.actor, wall)) return
     this.#host.count('storeRolledBack', 1)
@@ -229,6 +253,7 @@ export class Sessions {
     const { session } = peer
     if (session?.receivedLargeItem === true) schedule.announceLargeItems(peer)
     peer.onlyHeldBack = session?.onlyHeldBack === true
+    peer.isDiverging = this.#host.reader?.divergence.isSuspected === true
     peer.session = undefined
     this.#addWasted(peer.id, session?.dropStaged() ?? 0)
     this.#countSession(receipt)

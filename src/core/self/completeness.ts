@@ -86,6 +86,12 @@ export class CompletenessTracker {
     this.asOf = 0
   }
 
+  /** The context has forgotten dots, so nothing that was confirmed or offered holds any more. */
+  startOver(): void {
+    this.asOf = 0
+    this.#confirmedAt = this.#offered = this.#target = undefined
+  }
+
   state(mono: number, freshMs: number): Completeness {
     if (this.asOf === 0) return { state: 'syncing' }
     const fresh = this.#confirmedAt !== undefined && mono - this.#confirmedAt <= freshMs

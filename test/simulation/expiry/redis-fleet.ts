@@ -22,6 +22,7 @@ import type { Replica } from '../../../src/core/map/replica.ts'
 import { hasFixedTtl } from '../../../src/core/data-types/index.ts'
 import type { Holder } from '../../../src/core/members/member-list.ts'
 import { ofNamedMap } from '../../../src/core/settings.ts'
+import type { RepairSizes } from '../../../src/core/anti-entropy/sizes.ts'
 
 export interface FleetShape {
   seed: number
@@ -30,6 +31,10 @@ export interface FleetShape {
   isStar?: boolean
   /** The map is a named one, and its last so many nodes are writing leaves. */
   writers?: number
+  /** So many readers come in addition, after all other nodes. */
+  readers?: number
+  /** Those of a daemon when absent. */
+  sizes?: RepairSizes
   /** `expiry.hold`, milliseconds. */
   hold: number
   /** The nodes begin with `formatMax: 1`. */
@@ -77,7 +82,8 @@ export class RedisFleet extends Fleet {
     const upgraded = new Set<number>()
     super({
       seed: shape.seed,
-      nodes: shape.nodes,
+      nodes: shape.nodes + (shape.readers ?? 0),
+      ...(shape.sizes && { sizes: shape.sizes }),
       settings: settingsOf(shape),
       trace,
       topology: (a, b) => shape.isStar !== true || a.index === 0 || b.index === 0,
@@ -86,6 +92,7 @@ export class RedisFleet extends Fleet {
         ...(shape.writers === undefined
           ? { members: lists.open(node, this.now(node)) }
           : ofNamedMap({ members: lists.openNamed(node, this.#holders(), this.now(node)) })),
+        ...(shape.readers !== undefined && { isFormatFinal: () => true }),
         ...shape.options?.(node),
       }),
     })
@@ -94,7 +101,7 @@ export class RedisFleet extends Fleet {
     this.isNamed = shape.writers !== undefined
     const members = shape.nodes - (shape.writers ?? 0)
     for (const leaf of this.nodes.slice(members)) {
-      leaf.role = 'writer'
+      leaf.role = leaf.index < shape.nodes ? 'writer' : 'reader'
       leaf.member = this.nodes[leaf.index % members]
     }
     this.observers.push({ before: (node) => void this.#views.delete(node) })
@@ -121,6 +128,15 @@ export class RedisFleet extends Fleet {
     return this.nodes.filter((node) => node.isOn)
   }
 
+  get readers(): SimNode[] {
+    return this.nodes.filter(({ role }) => role === 'reader')
+  }
+
+  /** The members and the writing leaves. */
+  get peers(): SimNode[] {
+    return this.nodes.filter(({ role }) => role !== 'reader')
+  }
+
   /** Whether every node writes format 2. */
   get hasSwitched(): boolean {
     return this.nodes.every((node) => node.isOn && node.live.replica.format === 2)
@@ -132,7 +148,7 @@ export class RedisFleet extends Fleet {
     if (this.isNamed) this.ask(this.nodes[0]!, (id) => ({ type: 'found', id }))
     const isFormed = (): boolean =>
       (isOld || this.hasSwitched) &&
-      this.nodes.every((node) => this.lists.reachableFrom(node).length === this.nodes.length)
+      this.peers.every((node) => this.lists.reachableFrom(node).length === this.peers.length)
     check(this.until(isFormed, AGREE_MS), 'formation', () => 'the fleet does not form')
     this.pass(1_000)
   }

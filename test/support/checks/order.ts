@@ -19,6 +19,7 @@ import { short } from '../fleet-text.ts'
 import type { Fleet, Observer, SimNode } from '../fleet.ts'
 import { readBatch } from './batch-account.ts'
 import { check } from './check-failure.ts'
+import { isRecordName } from '../../../src/core/data-types/cells/cells.ts'
 
 interface Mutation extends Dot {
   /** Whether it adds an item that only another mutation can remove. One with an expiry of its own is purged. */
@@ -152,6 +153,8 @@ export class OrderOracle implements Observer {
       if (mutation?.isLasting === true) pending.absent.add(mutation)
     }
     pending.commit = undefined
+    // A resync has made it forget dots, so all that it has is checked again.
+    if (node.role === 'reader' && !node.live.replica.watermarks.state.isVerified) this.started(node)
     const { state, members, isPartial } = node.live.order(this.#fleet.now(node))
     this.commits[state === 'kept' ? 'kept' : 'notKept']++
     if (state !== 'kept' && !isPartial) return
@@ -181,7 +184,7 @@ export class OrderOracle implements Observer {
       previous === undefined || replica.context.covers(previous.actor, previous.counter)
     check(hasPrevious, 'order', shows(`has ${short(last)} without the run before`))
     for (const mutation of run.mutations.slice((checked.get(actor) ?? 0) + 1, last.counter + 1)) {
-      const kept = this.#shownAmong(node, mutation.supersedes)
+      const kept = this.#leftOf(node, mutation.supersedes)
       check(kept === undefined, 'order', () => {
         return shows(`holds ${short(kept!)}, which ${short(mutation)} has superseded`)()
       })
@@ -214,12 +217,22 @@ export class OrderOracle implements Observer {
       for (const mutation of this.#runs.get(actor)?.mutations.slice(1, counter + 1) ?? []) {
         const isApplied =
           replica.context.covers(actor, mutation.counter) &&
-          this.#shownAmong(node, mutation.supersedes) === undefined
+          this.#leftOf(node, mutation.supersedes) === undefined
         check(isApplied, 'confirmation', () => {
           return `${node.id} has answered for ${short({ actor, counter })} without the effect of ${short(mutation)}`
         })
       }
     }
+  }
+
+  /** One of some superseded items that still shows. A reader may keep an expiry record (L7). */
+  #leftOf(node: SimNode, superseded: readonly Dot[]): Dot | undefined {
+    const mayStay = ({ actor, counter }: Dot): boolean =>
+      node.role === 'reader' && isRecordName(node.live.replica.held(actor, counter)?.key ?? '')
+    return this.#shownAmong(
+      node,
+      superseded.filter((dot) => !mayStay(dot)),
+    )
   }
 
   /** An item that has expired by the node's own clock is left to its purge (R12). */

@@ -63,6 +63,14 @@ export class PullAsk {
     return this.#open?.keys() ?? []
   }
 
+  /** The dots that the asker has reported, and that `ctx0` lacks. */
+  *ahead(): Generator<[ActorId, Intervals]> {
+    for (const [actor, theirs] of this.#open ?? []) {
+      const dots = intervals.subtract(this.#reported.get(actor), theirs)
+      if (dots.length > 0) yield [actor, dots]
+    }
+  }
+
   /** The asker's marks as they were sent. */
   get marks(): Marks {
     return this.#order?.marks ?? new Map()

@@ -153,7 +153,7 @@ export class PullOrder {
     )
     for (const item of change.replica.heldOf(superseded)) {
       if (items.length >= itemsMax) break
-      if (!change.removed.has(item)) items.push(item)
+      if (!change.removed.has(item) && !change.replica.kept.has(item)) items.push(item)
     }
     return items
   }

@@ -32,6 +32,7 @@ export class PullScheduler {
   readonly #budget: TokenBucket
   readonly #sessionsMax: number
   readonly #answerers: () => Iterable<Answerer>
+  readonly #readers: () => Iterable<Answerer>
   #served = 0
   /** The wait after the latest chunk while there are clients. */
   #pauseMs = 0
@@ -39,7 +40,14 @@ export class PullScheduler {
   #servedAt = -Infinity
   #clientAt = -Infinity
 
-  constructor(budget: TokenBucket, sessionsMax: number, answerers: () => Iterable<Answerer>) {
+  /** @param readers answerers that are served only while no other waits, and that take no slot (L5) */
+  constructor(
+    budget: TokenBucket,
+    sessionsMax: number,
+    answerers: () => Iterable<Answerer>,
+    readers: () => Iterable<Answerer> = () => [],
+  ) {
+    this.#readers = readers
     this.#budget = budget
     this.#sessionsMax = sessionsMax
     this.#answerers = answerers
@@ -77,11 +85,15 @@ export class PullScheduler {
   }
 
   #next(): Answerer | undefined {
-    let next: Answerer | undefined
-    for (const answerer of this.#answerers()) {
-      if (answerer.isReadyToSend && (next === undefined || answerer.lastTurn < next.lastTurn))
-        next = answerer
-    }
-    return next
+    return nextOf(this.#answerers()) ?? nextOf(this.#readers())
   }
+}
+
+function nextOf(answerers: Iterable<Answerer>): Answerer | undefined {
+  let next: Answerer | undefined
+  for (const answerer of answerers) {
+    if (answerer.isReadyToSend && (next === undefined || answerer.lastTurn < next.lastTurn))
+      next = answerer
+  }
+  return next
 }

@@ -263,6 +263,7 @@ export class PullStep {
       this.#pull = undefined
       this.#view.notePull(pull)
       if (pull.moreBuckets) return this.begin()
+      this.#channel.host.reader?.pulled(this.#view.ahead())
       this.#channel.host.onPulled(complete)
       this.#done()
     })

@@ -66,6 +66,7 @@ export class RangeStep {
     this.#rounds = 0
     this.#isTruncated = false
     candidates.partial = false
+    if (host.reader !== undefined) candidates.unmatched = []
     this.#changesBefore = this.#progress.changes
     for (const key of host.keysToAsk()) candidates.keys.add(key)
     const scope = scopeOf(this.#scope.clock)
@@ -100,6 +101,7 @@ export class RangeStep {
     if (next.length > 0 && this.#rounds < ROUNDS_MAX) return this.#ask(next)
     if (next.length > 0) this.#isTruncated = true
     receipt.keysByRangeStep += candidates.keys.size + candidates.dots.length
+    host.reader?.searched(candidates.unmatched ?? [], this.isWhole)
     this.#done()
   }
 }

@@ -42,6 +42,8 @@ export interface Candidates {
   dots: Dot[]
   /** Not all own items in the listed ranges were compared. */
   partial: boolean
+  /** Only for a reader: dots of the answerer's items that are dead here, or held with another content (L8). */
+  unmatched?: Dot[]
 }
 
 /** Splits into parts with about the same number of items; into fewer parts if there are fewer items. */
@@ -202,11 +204,14 @@ function compareLists(
       const isDropped = replica.dropped.withOtherContent(dot, hash) !== undefined
       if (other !== undefined) found.keys.add(other.key)
       else if (isDropped || !replica.context.covers(dot.actor, dot.counter)) found.dots.push(dot)
+      if (replica.context.covers(dot.actor, dot.counter)) found.unmatched?.push(dot)
       continue
     }
     mine.delete(dotText(dot))
     // One dot with two contents. `resolve` decides which one stays (R14).
-    if (hashPrefix(item) !== hash) found.keys.add(item.key)
+    if (hashPrefix(item) === hash) continue
+    found.keys.add(item.key)
+    found.unmatched?.push(dot)
   }
   for (const item of mine.values()) if (mayBeRemoved(item)) found.keys.add(item.key)
 }

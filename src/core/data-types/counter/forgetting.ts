@@ -80,19 +80,24 @@ function missingShards(known: Shards, shards: Shards): [string, Shard][] {
  */
 export function keepingResets(change: Change): Command<void> | undefined {
   if (change.format === 1) return undefined
-  const lost: { name: string; minus: Shards }[] = []
-  for (const item of change.removed) {
-    if (!isResetTombstone(item) || item.expiry <= change.wall) continue
-    const { plus, minus } = mergeCounts(change.siblings(item.key).map(countsOf))
-    const reset = countsOf(item).minus
-    if (missingShards(minus, reset).some(([id]) => plus.has(id)))
-      lost.push({ name: item.key, minus: reset })
-  }
+  const lost = [...resetsRemovedEarly(change)].map((item) => ({
+    name: item.key,
+    minus: countsOf(item).minus,
+  }))
   if (lost.length === 0) return undefined
   return (txn) => {
     for (const { name, minus } of lost) {
       const counts = { plus: NO_SHARDS, minus }
       txn.mutate(name, [], { kind: KIND_PART, counts, expiry: tombstoneExpiry(txn, []) })
     }
+  }
+}
+
+/** The tombstones that a change removes from over parts that they cancel. */
+export function* resetsRemovedEarly(change: Change): Generator<Item> {
+  for (const item of change.removed) {
+    if (!isResetTombstone(item) || item.expiry <= change.wall) continue
+    const { plus, minus } = mergeCounts(change.siblings(item.key).map(countsOf))
+    if (missingShards(minus, countsOf(item).minus).some(([id]) => plus.has(id))) yield item
   }
 }

@@ -88,11 +88,8 @@ export function rewritingEarlyRemovals(change: Change): Command<void> | undefine
  */
 function keepingRecords(change: Change): Command<void> | undefined {
   const lost = new Map<string, Item[]>()
-  for (const item of change.removed) {
-    const { key: name } = item
-    if (!isRecordName(name) || change.siblings(name).length > 0) continue
-    const { key, field } = parseCell(name)!
-    if (hasValues(change, name, key, field)) lost.set(name, [...(lost.get(name) ?? []), item])
+  for (const item of recordsRemovedEarly(change)) {
+    lost.set(item.key, [...(lost.get(item.key) ?? []), item])
   }
   if (lost.size === 0) return undefined
   return (txn) => {
@@ -100,6 +97,16 @@ function keepingRecords(change: Change): Command<void> | undefined {
       const { key, field: generation } = parseCell(name)!
       writeRecord(txn, key, { generation, deadline: latestDeadline(records) })
     }
+  }
+}
+
+/** The last records of generations with values that a change removes. */
+export function* recordsRemovedEarly(change: Change): Generator<Item> {
+  for (const item of change.removed) {
+    const { key: name } = item
+    if (!isRecordName(name) || change.siblings(name).length > 0) continue
+    const { key, field } = parseCell(name)!
+    if (hasValues(change, name, key, field)) yield item
   }
 }
 

@@ -52,6 +52,10 @@ export function encodeBatch(change: Change, meta: Meta, hash: Hash): RawBatch {
   for (const [actor, after] of change.seenAfter) {
     const before = context.get(actor)
     if (before.length > 0) addLanes(sums.context, sumOf(context.encode(actor, before).hash), -1)
+    if (after.length === 0) {
+      deletes.push(actorKey(CONTEXT, actor))
+      continue
+    }
     const encoded = context.encode(actor, after)
     addLanes(sums.context, sumOf(encoded.hash), 1)
     puts.push({ key: actorKey(CONTEXT, actor), value: encoded.bytes })

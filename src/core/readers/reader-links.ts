@@ -1,0 +1,311 @@
+/**
+ * The readers that are linked to a member (L5). A reader is no peer: it gets a hello, and answers to its anti-entropy. Nothing that
+ * it sends reaches any other part of the engine.
+ *
+ * A reader has one request at a time. After each it must pause, the longer the more it has cost, and a request that comes sooner
+ * waits for its turn. Its pulls are served after those of peers. An idle reader is in none of the sets that events walk through.
+ *
+ * Rules: docs/internals/maps.md#readers
+ */
+import { Answerer } from '../anti-entropy/answerer.ts'
+import type { AnswererHost } from '../anti-entropy/answerer.ts'
+import { decodeDigest, encodeDigest } from '../anti-entropy/digest.ts'
+import type { Digest } from '../anti-entropy/digest.ts'
+import { sameBytes } from '../dots/bytes.ts'
+import type { CoreEffect, CoreEvent } from '../events.ts'
+import type { Change } from '../map/change.ts'
+import type { Now } from '../now.ts'
+import { HELLO_TIMEOUT_MS, REFUSED_RETRY_MS } from '../peers/greeting.ts'
+import { helloOf } from '../peers/peer.ts'
+import type { Hello } from '../peers/peer.ts'
+import type { ReaderState } from '../status.ts'
+import { decodeLink } from '../wire/link.ts'
+import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
+import { ReaderConverge } from './reader-converge.ts'
+
+/** The largest request is a context with a gap after each of some million items. */
+const MESSAGE_BYTES_MAX = 8 * 1024 * 1024
+/** The pause after each kind of request, and the bytes of request and answer that make it a millisecond longer. */
+const PAUSE_MS: Partial<Record<LinkType, number>> = {
+  digestAsk: 2,
+  pullRequest: 50,
+  rangesAsk: 5,
+  resolve: 5,
+}
+const BYTES_PER_PAUSE_MS = 4096
+/** Pulls at a time, without those that wait for a slow link. One more ends a pull that has had its turn. */
+const PULLS_MAX = 64
+const TURN_MS = 10_000
+/** Removals that all sessions together may remember (`removed-since.ts`), and that each may in any case. */
+const REMOVALS_MAX = 2 ** 20
+const REMOVALS_EACH_MIN = 4096
+/** How often timeouts are checked, while there are any. */
+const SWEEP_MS = 1_000
+
+export interface ReaderLinksHost {
+  map: Uint8Array
+  now(): Now
+  hello(): LinkBodies['hello']
+  /** The digest of this replica for an asker's clock. */
+  digest(clock: number): Digest
+  /** What all answerers of this replica share. */
+  answering: Omit<AnswererHost, 'send' | 'mayPull' | 'isSentToNeighbour' | 'violation'>
+  /** Whether nothing of the map may be sent, because its format is provisional. */
+  isProvisional(): boolean
+  send<T extends LinkType>(peer: { id: string }, type: T, body: LinkBodies[T]): number
+  emit(effect: CoreEffect): void
+  count(name: string, by: number): void
+}
+
+/** Times are monotonic, except `compared.at`. */
+interface Reader {
+  readonly id: string
+  readonly answerer: Answerer
+  hello: Hello | undefined
+  helloBy: number
+  /** The end of the pause after its latest request. */
+  mayAskAt: number
+  /** When it began to pull without a break, and how many removals its session has noted. */
+  pullsSince: number
+  removals: number
+  compared: { at: number; dotsBehind: number; isDiverged: boolean } | undefined
+}
+
+export class ReaderLinks {
+  readonly converge: ReaderConverge
+  readonly #host: ReaderLinksHost
+  readonly #all = new Map<string, Reader>()
+  readonly #ungreeted = new Set<Reader>()
+  /** Those whose answerer keeps something for a session. */
+  readonly #inSession = new Set<Reader>()
+  /** Requests that wait for the end of a pause, the oldest first. */
+  readonly #waiting = new Map<Reader, { message: LinkMessage; bytes: number }>()
+  #sweepAt = Infinity
+  /** Bytes of the answer that is being made. */
+  #answerBytes = 0
+
+  constructor(host: ReaderLinksHost) {
+    this.#host = host
+    this.converge = new ReaderConverge(host)
+  }
+
+  get size(): number {
+    return this.#all.size
+  }
+
+  states(): ReaderState[] {
+    return Array.from(this.#all.values(), ({ id, hello, compared }) => ({
+      peer: id,
+      name: hello?.name ?? '',
+      release: hello?.release,
+      comparedAt: compared?.at,
+      dotsBehind: compared?.dotsBehind,
+      isDiverged: compared?.isDiverged === true,
+    }))
+  }
+
+  /** The answerers that may have a chunk to send. */
+  *answerers(): Generator<Answerer> {
+    for (const { answerer } of this.#inSession) yield answerer
+  }
+
+  // Events.
+
+  up(id: string): void {
+    this.down(id)
+    const { mono } = this.#host.now()
+    const reader: Reader = {
+      id,
+      answerer: new Answerer({
+        ...this.#host.answering,
+        send: (type, body) => this.#send(reader, type, body),
+        mayPull: () => this.#makeRoomFor(reader),
+        isSentToNeighbour: () => false,
+        violation: (what) => this.#violation(reader, `a malformed ${what}`),
+      }),
+      hello: undefined,
+      helloBy: mono + HELLO_TIMEOUT_MS,
+      mayAskAt: mono,
+      pullsSince: mono,
+      removals: 0,
+      compared: undefined,
+    }
+    this.#all.set(id, reader)
+    this.#ungreeted.add(reader)
+    this.#sweepSoon()
+    this.#send(reader, 'hello', this.#host.hello())
+  }
+
+  down(id: string): void {
+    const reader = this.#all.get(id)
+    if (reader === undefined) return
+    this.#all.delete(id)
+    this.#ungreeted.delete(reader)
+    this.#inSession.delete(reader)
+    this.#waiting.delete(reader)
+    this.converge.linkLost(id)
+  }
+
+  /** Handles an event if it belongs to the link of a reader, and returns whether it does. */
+  take(event: CoreEvent): boolean {
+    const reader = this.#all.size > 0 && 'peer' in event ? this.#all.get(event.peer) : undefined
+    if (reader === undefined) return false
+    if (event.type === 'message') this.#onMessage(reader, event.bytes)
+    else if (event.type === 'linkProgress') reader.answerer.restartTimeouts()
+    else if (event.type === 'gossipSkipped') this.#onGossipSkipped(reader)
+    else if (event.type === 'linkDown') this.down(reader.id)
+    else return false
+    return true
+  }
+
+  /** A session that would have to remember too much ends. The reader keeps what it has, and asks for the rest. */
+  committed(change: Change): void {
+    if (this.#inSession.size === 0) return
+    const removalsMax = Math.max(REMOVALS_EACH_MIN, REMOVALS_MAX / this.#inSession.size)
+    for (const reader of this.#inSession) {
+      reader.removals += change.removed.size
+      if (reader.removals > removalsMax) this.#endSession(reader)
+      else reader.answerer.committed(change)
+    }
+  }
+
+  tick(): void {
+    const { mono } = this.#host.now()
+    if (mono >= this.#sweepAt) this.#sweep(mono)
+    this.converge.tick()
+    // One in each tick, so that clients and peers come in between.
+    for (const [reader, { message, bytes }] of this.#waiting) {
+      if (mono >= reader.mayAskAt) return this.#answer(reader, message, bytes)
+    }
+  }
+
+  deadline(): number {
+    let deadline = Math.min(this.#sweepAt, this.converge.deadline())
+    for (const { mayAskAt } of this.#waiting.keys()) deadline = Math.min(deadline, mayAskAt)
+    return deadline
+  }
+
+  /** This process has stalled, so readers must not be blamed. */
+  restartTimeouts(): void {
+    const { mono } = this.#host.now()
+    for (const reader of this.#ungreeted) reader.helloBy = mono + HELLO_TIMEOUT_MS
+    for (const { answerer } of this.#inSession) answerer.restartTimeouts()
+  }
+
+  // Messages.
+
+  #onMessage(reader: Reader, bytes: Uint8Array): void {
+    const message = bytes.length > MESSAGE_BYTES_MAX ? 'malformed' : decodeLink(bytes)
+    if (message === 'malformed') return this.#violation(reader, 'a message that cannot be decoded')
+    if (message === 'unknown') return this.#host.count('messagesUnknown', 1)
+    const { type, body } = message
+    if (type === 'hello') return this.#onHello(reader, body)
+    if (type === 'refused') return this.#disconnect(reader, `it refuses: ${body.code.slice(0, 64)}`)
+    if (reader.hello === undefined) return this.#violation(reader, `${type} before hello`)
+    if (type === 'convergeAnswer') return this.converge.onAnswer(reader.id, body)
+    if (type === 'credit' || (type === 'sessionEnd' && body.fromAsker)) {
+      return reader.answerer.handle(message)
+    }
+    // All else is what peers tell each other.
+    if (PAUSE_MS[type] === undefined) return
+    if (this.#host.now().mono >= reader.mayAskAt) this.#answer(reader, message, bytes.length)
+    else this.#waiting.set(reader, { message, bytes: bytes.length })
+  }
+
+  /** The reader checks the versions: this side only answers, in whatever format it has. */
+  #onHello(reader: Reader, hello: LinkBodies['hello']): void {
+    if (!sameBytes(hello.map, this.#host.map)) return this.#violation(reader, 'another map')
+    reader.hello = helloOf({ ...hello, nonce: new Uint8Array(0) })
+    this.#ungreeted.delete(reader)
+  }
+
+  #answer(reader: Reader, message: LinkMessage, bytes: number): void {
+    this.#waiting.delete(reader)
+    if (this.#host.isProvisional()) {
+      return this.#disconnect(reader, 'the format of this map is not final yet', SWEEP_MS)
+    }
+    this.#answerBytes = 0
+    if (message.type === 'digestAsk') this.#onDigest(reader, message.body)
+    else this.#onSessionRequest(reader, message)
+    const pauseMs = PAUSE_MS[message.type]! + (bytes + this.#answerBytes) / BYTES_PER_PAUSE_MS
+    reader.mayAskAt = this.#host.now().mono + pauseMs
+  }
+
+  #onDigest(reader: Reader, wire: LinkBodies['digestAsk']): void {
+    const theirs = decodeDigest(wire)
+    if (theirs === undefined) return this.#violation(reader, 'a malformed digest')
+    const mine = this.#host.digest(theirs.clock)
+    reader.compared = {
+      at: this.#host.now().wall,
+      dotsBehind: Math.max(0, mine.dots - theirs.dots),
+      isDiverged: wire.isDiverged === true,
+    }
+    this.#send(reader, 'digestAnswer', encodeDigest(mine, wire.session))
+  }
+
+  #onSessionRequest(reader: Reader, message: LinkMessage): void {
+    const { answerer } = reader
+    const { session } = answerer
+    // Its first chunk is sent during the request, so the scheduler must see it.
+    this.#inSession.add(reader)
+    answerer.handle(message)
+    if (answerer.session !== session) reader.removals = 0
+    if (answerer.session === undefined) this.#inSession.delete(reader)
+    else this.#sweepSoon()
+  }
+
+  /** A digest makes the reader pull. */
+  #onGossipSkipped(reader: Reader): void {
+    reader.answerer.hasSkippedGossip = true
+    if (reader.hello === undefined) return
+    this.#send(reader, 'digestAsk', encodeDigest(this.#host.digest(this.#host.now().wall), 0))
+  }
+
+  // Limits.
+
+  /** Whether a reader may begin to pull. So that first copies do not keep all others waiting, it may end the oldest pull. */
+  #makeRoomFor(reader: Reader): boolean {
+    const { mono } = this.#host.now()
+    reader.pullsSince = mono
+    const pulling = [...this.#inSession].filter(({ answerer }) => answerer.holdsSlot)
+    if (pulling.length < PULLS_MAX) return true
+    const oldest = pulling.reduce((a, b) => (b.pullsSince < a.pullsSince ? b : a))
+    if (mono < oldest.pullsSince + TURN_MS) return false
+    this.#endSession(oldest)
+    return true
+  }
+
+  #endSession(reader: Reader): void {
+    reader.answerer.endSession()
+    this.#inSession.delete(reader)
+  }
+
+  #sweepSoon(): void {
+    this.#sweepAt = Math.min(this.#sweepAt, this.#host.now().mono + SWEEP_MS)
+  }
+
+  #sweep(mono: number): void {
+    for (const reader of this.#ungreeted) {
+      if (mono >= reader.helloBy) this.#violation(reader, 'no hello')
+    }
+    for (const reader of this.#inSession) if (reader.answerer.isSilent) this.#endSession(reader)
+    this.#sweepAt = this.#ungreeted.size + this.#inSession.size > 0 ? mono + SWEEP_MS : Infinity
+  }
+
+  #send<T extends LinkType>(reader: Reader, type: T, body: LinkBodies[T]): number {
+    const bytes = this.#host.send(reader, type, body)
+    // Chunks have a rate limit of their own.
+    if (type !== 'chunk') this.#answerBytes += bytes
+    return bytes
+  }
+
+  #violation(reader: Reader, what: string): void {
+    this.#host.count('protocolViolations', 1)
+    this.#disconnect(reader, `PROTOCOL_VIOLATION: ${what}`)
+  }
+
+  #disconnect({ id }: Reader, reason: string, retryMs = REFUSED_RETRY_MS): void {
+    this.down(id)
+    this.#host.emit({ type: 'disconnect', peer: id, reason, retryMs })
+  }
+}

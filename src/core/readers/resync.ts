@@ -1,0 +1,140 @@
+/**
+ * The cure of a reader that has diverged (L8).
+ *
+ * 1. A proof against the member finds what differs now. The member must be complete.
+ * 2. The shell saves the items that the member lacks: a former writer may hold the only copies (L9).
+ * 3. One commit drops them, and makes the context exactly the dots of the rest, as after a loss of records (R8).
+ * 4. Another proof pulls what is missing. If it is interrupted, later sessions go on.
+ *
+ * Rules: docs/internals/maps.md#readers
+ */
+import type { ResyncResult } from '../answers.ts'
+import type { CoreEffect } from '../events.ts'
+import type { Change } from '../map/change.ts'
+import type { Item } from '../map/item.ts'
+import type { Replica } from '../map/replica.ts'
+import type { Now } from '../now.ts'
+import type { Peer } from '../peers/peer.ts'
+import type { Proofs } from '../peers/proofs.ts'
+import type { CompletenessTracker } from '../self/completeness.ts'
+import type { Work } from '../work.ts'
+import type { Divergence } from './divergence.ts'
+
+export interface ResyncHost {
+  replica: Replica
+  divergence: Divergence
+  completeness: CompletenessTracker
+  peers: ReadonlyMap<string, Peer>
+  proofs: Proofs
+  now(): Now
+  submit(work: Work): void
+  emit(effect: CoreEffect): void
+}
+
+interface Run {
+  id: number
+  /** Monotonic time when the waits for the member end. */
+  by: number
+  /** The items that the shell is saving. */
+  saving: Item[] | undefined
+  file: string | undefined
+  itemsDropped: number
+  itemsReceived: number
+}
+
+export class Resync {
+  readonly #host: ResyncHost
+  #run: Run | undefined
+
+  constructor(host: ResyncHost) {
+    this.#host = host
+  }
+
+  begin(id: number, withinMs: number): void {
+    const by = this.#host.now().mono + withinMs
+    const run = { id, by, saving: undefined, file: undefined, itemsDropped: 0, itemsReceived: 0 }
+    if (this.#run !== undefined) return this.#end(run, 'busy')
+    this.#run = run
+    this.#prove(run, (member) => {
+      if (member === undefined) this.#end(run, 'no-member')
+      else if (member.complete) this.#plan(run)
+      else this.#end(run, 'member-incomplete')
+    })
+  }
+
+  /** The shell has answered the effect `dropping`. Without a file, it has failed. */
+  saved(file: string | undefined): void {
+    const run = this.#run
+    if (run?.saving === undefined) return
+    const items = run.saving
+    run.saving = undefined
+    run.file = file
+    if (file === undefined) this.#end(run, 'not-saved')
+    else this.#drop(run, items)
+  }
+
+  committed({ added }: Change): void {
+    if (this.#run !== undefined) this.#run.itemsReceived += added.size
+  }
+
+  /** `done` gets the member, if a whole session with it has run in time. */
+  #prove({ by }: Run, done: (member: Peer | undefined) => void): void {
+    const [member] = this.#host.peers.values()
+    if (member === undefined) return done(undefined)
+    this.#host.proofs.want(member, by, (outcome) =>
+      done(outcome === 'late' || outcome === 'link-lost' ? undefined : member),
+    )
+  }
+
+  #plan(run: Run): void {
+    const { replica, divergence } = this.#host
+    const [ahead, unmatched] = [divergence.ahead.latest, divergence.unmatched.latest]
+    if (ahead.size + unmatched.size + replica.watermarks.outOfOrder.length === 0) {
+      return this.#end(run, 'not-needed')
+    }
+    const items = [...new Set([...replica.heldOf(ahead), ...replica.heldOf(unmatched)])]
+    if (items.length === 0) return this.#drop(run, items)
+    run.saving = items
+    this.#host.emit({ type: 'dropping', items })
+  }
+
+  #drop(run: Run, items: readonly Item[]): void {
+    this.#startOver()
+    this.#host.submit({
+      bytes: 0,
+      needsSync: true,
+      run: (change) => {
+        const held = items.filter((item) => change.held(item.actor, item.counter) === item)
+        for (const item of held) change.remove(item)
+        run.itemsDropped = held.length
+        change.forgetDeadDots()
+        this.#host.completeness.startOver()
+      },
+      done: (committed) => {
+        if (!committed) return this.#end(run, 'not-saved')
+        run.itemsReceived = 0
+        this.#startOver()
+        this.#host.completeness.startOver()
+        this.#host.divergence.clear()
+        this.#prove(run, () => this.#end(run, 'resynced'))
+      },
+    })
+  }
+
+  /** What a session has learned with the old context must not count for the new one. */
+  #startOver(): void {
+    for (const peer of this.#host.peers.values()) peer.session?.fail('resync', this.#host.now())
+  }
+
+  #end(run: Run, outcome: ResyncResult['outcome']): void {
+    const { id, file, itemsDropped, itemsReceived } = run
+    if (this.#run === run) this.#run = undefined
+    const isComplete = this.#host.completeness.wasEverComplete && !this.#host.divergence.isSuspected
+    const result = { outcome, itemsDropped, itemsReceived, isComplete, ...(file && { file }) }
+    if (outcome === 'resynced') {
+      const message = 'resync: this copy has dropped what the members lack'
+      this.#host.emit({ type: 'log', level: 'info', message, fields: result })
+    }
+    this.#host.emit({ type: 'resynced', id, result })
+  }
+}
