@@ -27,7 +27,14 @@ export type { KindMutation, KindWritten } from './data-types.ts'
 export type * from './held-maps.ts'
 export type { MapAccess, MapRole } from './maps.ts'
 export type * from './membership.ts'
-export type { AllowChange, InviteRequest, RemovalDecision, RemoveRequest } from './requests.ts'
+export type {
+  AllowChange,
+  GrantRequest,
+  InviteRequest,
+  MapRequest,
+  RemovalDecision,
+  RemoveRequest,
+} from './requests.ts'
 export type * from './roster.ts'
 export type * from './status.ts'
 export type * from './waits.ts'

@@ -22,6 +22,7 @@ import { KEY_COMMANDS } from './commands/keys.ts'
 import { leaveCommand } from './commands/leave.ts'
 import { listCommand } from './commands/list.ts'
 import { LIST_COMMANDS } from './commands/lists.ts'
+import { mapCommand } from './commands/map.ts'
 import { membersCommand } from './commands/members.ts'
 import { metricsCommand } from './commands/metrics.ts'
 import { networkKeyCommand } from './commands/network-key.ts'
@@ -69,6 +70,7 @@ const COMMANDS: Record<string, (() => Command)[]> = {
     peersCommand,
     connectCommand,
     fleetCommand,
+    mapCommand,
     leaveCommand,
     removeCommand,
     olderForgetCommand,

@@ -73,7 +73,7 @@ export interface RosterFleet {
 }
 
 /** A map that this daemon must hold. */
-export interface HeldMap {
+export interface WantedMap {
   name: string
   /** Undefined for `default`. */
   bytesMax: number | undefined
@@ -97,7 +97,7 @@ export class FleetRoster implements RosterAdmin {
   #fleet!: RosterFleet
   #isStopped = false
   #cached: { roster: Roster; revision: number; confirmations: Confirmations } | undefined
-  #held: { roster: Roster | undefined; size: number | undefined; maps: HeldMap[] } | undefined
+  #held: { roster: Roster | undefined; size: number | undefined; maps: WantedMap[] } | undefined
 
   constructor({ files, state, config, leafKey }: OpenedRoster, host: RosterHost) {
     this.isLeaf = leafKey !== undefined
@@ -167,7 +167,7 @@ export class FleetRoster implements RosterAdmin {
   }
 
   /** The same array until a record arrives. A leaf has `default` only by a grant. */
-  maps(): readonly HeldMap[] {
+  maps(): readonly WantedMap[] {
     const roster = this.#rosterInForce()
     if (
       this.#held === undefined ||
@@ -178,9 +178,9 @@ export class FleetRoster implements RosterAdmin {
     return this.#held.maps
   }
 
-  #heldMaps(roster: Roster | undefined): HeldMap[] {
+  #heldMaps(roster: Roster | undefined): WantedMap[] {
     const table = roster?.maps
-    const held = (name: string, role: MapRole): HeldMap => {
+    const held = (name: string, role: MapRole): WantedMap => {
       return { name, bytesMax: table?.sizes.get(name), role, resyncs: table?.resyncsOf(name) ?? 0 }
     }
     if (!this.isLeaf)

@@ -1,5 +1,5 @@
 /** The roster as text: for `members`, `doctor` and `fleet status`. */
-import type { Invitation, NamedPeer, RosterMember, RosterSummary } from '../api/roster.ts'
+import type { Grant, Invitation, NamedPeer, RosterMember, RosterSummary } from '../api/roster.ts'
 import { count, span } from './quantities.ts'
 
 const NAMED_MAX = 10
@@ -10,9 +10,13 @@ export function namesOf(some: readonly Pick<NamedPeer, 'name'>[], total = some.l
   return names.join(', ') + (total > names.length ? ` and ${total - names.length} more` : '')
 }
 
-export function ticketState({ usesLeft, expiresAt }: Invitation, now: number): string {
+export function ticketState({ usesLeft, expiresAt, leaf }: Invitation, now: number): string {
   const uses = usesLeft === 1 ? '' : `${count(usesLeft, 'use')} left, `
-  return `${uses}expires in ${span(expiresAt - now)}`
+  return `${leaf === true ? 'as a leaf, ' : ''}${uses}expires in ${span(expiresAt - now)}`
+}
+
+export function grantText({ pattern, access, map }: Grant): string {
+  return `${pattern} may ${access} ${map}`
 }
 
 export function memberState({ joined, unconfirmed }: RosterMember): string {
@@ -41,9 +45,10 @@ export function rosterFacts({ invited, removed, pending, counts }: RosterSummary
 
 export function rosterLines(roster: RosterSummary, now: number): string[] {
   const facts = Object.values(rosterFacts(roster, now)).flat()
+  const { members, leaves = 0 } = roster.counts
   return [
     '',
-    `roster: ${count(roster.counts.members, 'member')}`,
+    `roster: ${count(members, 'member')}${leaves === 0 ? '' : `, ${count(leaves, 'leaf', 'leaves')}`}`,
     ...facts.map((one) => `  ${one}`),
   ]
 }

@@ -39,6 +39,7 @@ const CODES_BY_STATUS: Record<number, readonly ErrorCode[]> = {
     'BAD_KEY_FILE',
   ],
   413: ['KEY_TOO_LARGE', 'VALUE_TOO_LARGE', 'WRITE_TOO_LARGE'],
+  421: ['NO_SUCH_MAP'],
   // Another daemon refused, or did not answer in time.
   502: ['CONNECT_FAILED', 'WRONG_CLUSTER', 'OTHER_MAP', 'UNKNOWN_VERSION', 'PROTOCOL_VIOLATION'],
   504: ['TIMEOUT', 'TOO_FEW_PEERS', 'NOT_HERE_YET', 'TOO_STALE'],

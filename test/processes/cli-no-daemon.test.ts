@@ -67,6 +67,7 @@ describe('commands without a daemon', function () {
       ['web'],
       ['leave'],
       ['fleet', 'status'],
+      ['map', 'list'],
       ['forget', '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'],
       ['remove', '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'],
       ['allow', 'list'],

@@ -4,15 +4,18 @@ import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Initialised, Removed } from '../../api/roster.ts'
 import { CONFIRM_MS, TICKET_TTL_MS } from '../../api/limits.ts'
-import { withClient, withExamples } from '../command.ts'
-import { parseCount } from '../options/numbers.ts'
+import { withExamples } from '../command.ts'
+import { parseCount, parseSizeFlag } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
 import { olderWaitOption, parseDurationFlag, parseTimeout } from '../options/durations.ts'
 import type { TimeoutOptions } from '../options/durations.ts'
-import { printJson, printLine, say, styleFor, table, sayOnTerminal } from '../output/output.ts'
-import { memberState, namesOf, ticketState } from '../../text/roster.ts'
+import { printJson, printLine, say, sayOnTerminal } from '../output/output.ts'
+import { rosterViewLines } from '../output/roster-lines.ts'
+import { namesOf } from '../../text/roster.ts'
 import { quote, invocationOf } from '../output/shell-words.ts'
 import { count, span } from '../../text/quantities.ts'
+import { grantCommand } from './grant.ts'
+import { withMaps, withRoster } from './with-roster.ts'
 
 export function fleetCommand(): Command {
   const command = new Command('fleet')
@@ -20,10 +23,12 @@ export function fleetCommand(): Command {
     .action(async (_options: unknown, self: Command) => status(self.optsWithGlobals()))
     .addCommand(initCommand())
     .addCommand(inviteCommand())
+    .addCommand(grantCommand())
     .addCommand(olderRemoveCommand(), { hidden: true })
     .addCommand(
       new Command('status')
-        .description('who is a member, invited or removed, and who has not confirmed')
+        .description('who is listed, invited or removed, and what leaves are granted')
+        .option('--all', 'in a fleet with leaves or maps: show more than ten of each kind')
         .action(async (_options: unknown, self: Command) => status(self.optsWithGlobals())),
     )
     .addHelpText(
@@ -38,12 +43,18 @@ already: so a new machine takes the place of a dead one that had the key.
 A ticket is a secret. Only the daemon that made it can redeem it, so the new
 machine must be able to reach that one.
 
+A member holds every map, and may change it. A leaf holds only its own map and
+those that it is granted, and talks only to members.
+
 "hearsay remove --revoke" takes a machine off the roster.`,
     )
   return withExamples(command, [
     'hearsay fleet init',
     'hearsay fleet invite pump-7',
     'hearsay fleet invite pump --uses 20 --ttl 7d',
+    'hearsay fleet invite shop --leaf --uses 500',
+    "hearsay fleet grant 'shop-*' --read default",
+    'hearsay fleet invite pump --leaf --own-map --uses 200',
     'hearsay fleet status',
   ])
 }
@@ -61,6 +72,9 @@ function inviteCommand(): Command {
     .argument('<name>', 'what the new daemon is called')
     .option('--uses <n>', 'for this many machines; each name gets the end of the peer id')
     .option('--ttl <duration>', 'how long the ticket is valid', '1h')
+    .option('--leaf', 'it is no member, and holds only the maps that it is granted')
+    .option('--own-map', 'with --leaf: it writes a map of its own name')
+    .option('--size <size>', 'with --own-map: how large that map may grow (1MiB)')
     .option(
       '--address <address>',
       'where the new machine reaches this one, if NAT hides that; repeatable',
@@ -81,21 +95,6 @@ function olderRemoveCommand(): Command {
     .action(async (name: string, _options: unknown, self: Command) =>
       revoke(name, self.optsWithGlobals()),
     )
-}
-
-/** Like `withClient`, but refuses a daemon before 0.3.0, which has no roster. */
-function withRoster<T>(
-  options: GlobalOptions,
-  task: (client: ControlClient) => Promise<T>,
-  awaited?: string,
-): Promise<T> {
-  const checked = async (client: ControlClient): Promise<T> => {
-    const { version } = await client.id()
-    if (!/^0\.[12]\./.test(version)) return task(client)
-    const message = `the daemon runs version ${version}, which has no roster: upgrade and restart it`
-    throw new HearsayError('UNKNOWN_VERSION', message)
-  }
-  return withClient(options, checked, awaited)
 }
 
 async function init(options: GlobalOptions & { newKey?: boolean }): Promise<void> {
@@ -136,17 +135,29 @@ function initLines(
   return [...lines, '', `${why} Stop it, then type:`, '', `  ${command}`]
 }
 
-async function invite(
-  name: string,
-  options: GlobalOptions & { uses?: string; ttl: string; address?: string[] },
-): Promise<void> {
+interface InviteOptions extends GlobalOptions {
+  uses?: string
+  ttl: string
+  address?: string[]
+  leaf?: boolean
+  ownMap?: boolean
+  size?: string
+}
+
+async function invite(name: string, options: InviteOptions): Promise<void> {
+  const { leaf = false, ownMap = false, size } = options
+  if (ownMap && !leaf) throw new HearsayError('BAD_ARGUMENT', '--own-map: works only with --leaf')
+  if (size !== undefined && !ownMap)
+    throw new HearsayError('BAD_ARGUMENT', '--size: works only with --own-map')
   const request = {
     name,
     uses: parseCount(options.uses ?? '1', '--uses'),
     ttlMs: parseDurationFlag('--ttl', options.ttl, { like: '30m or 7d', ...TICKET_TTL_MS }),
     addresses: options.address ?? [],
+    ...(leaf && { leaf, ownMap }),
+    ...(size !== undefined && { bytesMax: parseSizeFlag(size, '--size') }),
   }
-  const [{ members }, made] = await withRoster(
+  const [{ members, leaves = [], maps = [] }, made] = await (leaf ? withMaps : withRoster)(
     options,
     async (client) => [await client.roster(), await client.invite(request)] as const,
   )
@@ -156,13 +167,20 @@ async function invite(
     `run this on the new machine; it works ${times}, within ${span(request.ttlMs)}. Keep it secret`,
   )
   await printLine(`hearsayd --join ${made.ticket}`)
-  const namesake = members.find((member) => member.name === name && member.joined)
+  const namesake = [...members, ...leaves].find((one) => one.name === name && one.joined)
   if (request.uses === 1 && namesake !== undefined) {
     say(
-      `${name} is a member already, so the ticket works only with its present data directory. For a new disk, ` +
+      `${name} is a ${leaf ? 'leaf' : 'member'} already, so the ticket works only with its present data directory. For a new disk, ` +
         `run "hearsay remove --revoke ${namesake.peer}" first, and invite it again`,
     )
   }
+  if (
+    request.uses === 1 &&
+    ownMap &&
+    namesake === undefined &&
+    maps.some((map) => map.name === name)
+  )
+    say(`the map ${name} exists: the new leaf gets it with its keys, and may change them`)
   if (made.addresses.every((address) => /^\/(ip4\/127\.|ip6\/::1\/)/.test(address))) {
     say(
       'this daemon listens on loopback, so the ticket works only on this machine; for others, restart it with --listen 0.0.0.0:4001',
@@ -170,7 +188,7 @@ async function invite(
   }
 }
 
-/** Takes a member off the roster, or revokes only its tickets. Throws TOO_FEW_PEERS unless every member confirms in time. */
+/** Takes a member or a leaf off the roster, or revokes only its tickets. Throws TOO_FEW_PEERS unless every member confirms in time. */
 export async function revoke(
   member: string,
   options: GlobalOptions & TimeoutOptions & { ticket?: boolean },
@@ -198,24 +216,10 @@ export async function revoke(
   )
 }
 
-async function status(options: GlobalOptions): Promise<void> {
+async function status(options: GlobalOptions & { all?: boolean }): Promise<void> {
   const view = await withRoster(options, (client) => client.roster())
   if (options.json === true) return printJson(view)
-  const now = Date.now()
-  const [head = '', ...rows] = table([
-    ['NAME', 'STATE', 'PEER ID'],
-    ...view.members.map((member) => [member.name, memberState(member), member.peer]),
-    ...view.invited.map((ticket) => [ticket.name, `invited, ${ticketState(ticket, now)}`, '-']),
-    ...view.removed.map(({ name, peer, at, unconfirmed }) => [
-      name,
-      `removed ${span(now - at)} ago${unconfirmed === 0 ? '' : `, not confirmed by ${unconfirmed}`}`,
-      peer,
-    ]),
-  ])
-  const key = `admin key ${view.admin} is ${view.isAdmin ? '' : 'not '}on this machine`
-  const last = `${count(view.members.length, 'member')}; ${key}`
-  for (const line of [styleFor(process.stdout)('dim', head), ...rows, '', last])
-    await printLine(line)
+  for (const line of rosterViewLines(view, options.all === true, Date.now())) await printLine(line)
   if (view.needsRestart)
     say('the roster is in force only after a restart; "hearsay fleet init" prints the command')
 }

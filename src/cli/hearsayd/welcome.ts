@@ -3,7 +3,7 @@ import path from 'node:path'
 
 import type { DaemonConfig } from '../../config/config.ts'
 import { surroundings } from '../../config/config.ts'
-import type { Status } from '../../api/daemon.ts'
+import type { RosterSummary, Status } from '../../api/daemon.ts'
 import { isLoopback } from '../../net/address/addresses.ts'
 import { styleFor, table } from '../output/output.ts'
 import { quote, invocationOf } from '../output/shell-words.ts'
@@ -49,7 +49,7 @@ export function welcome(
     '',
     ...(status.roster === undefined
       ? otherMachine(config, status, typedArguments)
-      : invitation(config, status.roster.isAdmin)),
+      : invitation(config, status.roster)),
     '',
     '',
   ].join('\n')
@@ -63,7 +63,13 @@ function cliCommandFor(config: DaemonConfig): string {
   return found ? command : `${command} --socket ${quote(config.socket.path)}`
 }
 
-function invitation(config: DaemonConfig, isAdmin: boolean): string[] {
+function invitation(config: DaemonConfig, { isAdmin, isLeaf }: RosterSummary): string[] {
+  if (isLeaf === true)
+    return [
+      'This daemon is a leaf. From now on it starts without a ticket. Its maps:',
+      '',
+      `  ${cliCommandFor(config)} map list`,
+    ]
   if (!isAdmin) return ['This daemon is on the roster. From now on it starts without a ticket.']
   return ['To add a machine:', '', `  ${cliCommandFor(config)} fleet invite NAME`]
 }

@@ -1,5 +1,6 @@
 /** Numbers on the command line. Each function throws BAD_ARGUMENT, and names the argument or flag in its message. */
 import { scoreOfText } from '../../api/data-types.ts'
+import { parseSize } from '../../config/units.ts'
 import { HearsayError } from '../../errors.ts'
 
 /** An integer, 1 or more. */
@@ -7,6 +8,13 @@ export function parseCount(text: string, name: string): number {
   const count = /^\d+$/.test(text) ? Number(text) : 0
   if (count >= 1 && Number.isSafeInteger(count)) return count
   throw expected('an integer from 1', text, name)
+}
+
+/** Bytes. */
+export function parseSizeFlag(text: string, name: string): number {
+  const bytes = parseSize(text)
+  if (bytes !== undefined) return bytes
+  throw expected('a size such as 512KiB, 16MiB or 2GiB', text, name)
 }
 
 /** The amount of an increment, which may need 64 bits. */

@@ -3,6 +3,7 @@ import type {
   Converged,
   ConvergedFleet,
   Drained,
+  HeldMap,
   HeldRemovals,
   Identity,
   LastHour,
@@ -23,8 +24,16 @@ import type {
   PeerId,
 } from '../../api/membership.ts'
 import type { AllowChange } from '../../api/requests.ts'
-import type { Initialised, Invited, Removed, RosterSummary, RosterView } from '../../api/roster.ts'
-import type { InviteRequest, RemoveRequest } from '../../api/requests.ts'
+import type {
+  Granted,
+  Initialised,
+  Invited,
+  MapChanged,
+  Removed,
+  RosterSummary,
+  RosterView,
+} from '../../api/roster.ts'
+import type { GrantRequest, InviteRequest, MapRequest, RemoveRequest } from '../../api/requests.ts'
 import { CONFIRM_MS } from '../../api/limits.ts'
 import type { Call, Requests } from './requests.ts'
 import { bytesOf } from '../format/json.ts'
@@ -123,6 +132,35 @@ export class DaemonClient {
     const body = JSON.stringify(request)
     const call: Call = { method: 'POST', path: '/v1/roster/removals', body, timeoutMs }
     return this.#requests.json(call)
+  }
+
+  /** Throws NO_ROSTER, NO_ADMIN_KEY, NO_SUCH_MAP, BAD_ARGUMENT. */
+  async grant(request: GrantRequest): Promise<Granted> {
+    const body = JSON.stringify(request)
+    return this.#requests.json({ method: 'POST', path: '/v1/roster/grants', body })
+  }
+
+  /** The maps that the daemon holds. */
+  async maps(): Promise<HeldMap[]> {
+    return (await this.#requests.json({ method: 'GET', path: '/v1/maps' })).maps as HeldMap[]
+  }
+
+  /** For a map that exists, it can only raise the size. Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT, NEEDS_UPGRADE. */
+  async createMap(request: MapRequest): Promise<MapChanged> {
+    const body = JSON.stringify(request)
+    return this.#requests.json({ method: 'POST', path: '/v1/roster/maps', body })
+  }
+
+  /** Every daemon deletes the map. Throws NO_ROSTER, NO_ADMIN_KEY, NO_SUCH_MAP. */
+  async dropMap(name: string): Promise<MapChanged> {
+    const body = JSON.stringify({ name })
+    return this.#requests.json({ method: 'POST', path: '/v1/roster/drops', body })
+  }
+
+  /** Each reader of the map resyncs once. Throws NO_ROSTER, NO_ADMIN_KEY, NO_SUCH_MAP. */
+  async resyncMap(name: string): Promise<MapChanged> {
+    const body = JSON.stringify({ name })
+    return this.#requests.json({ method: 'POST', path: '/v1/roster/resyncs', body })
   }
 
   async allowList(): Promise<AllowView> {

@@ -1,7 +1,7 @@
-/** The roster: who may connect. */
+/** The roster: who may connect, which maps there are, and which of them each leaf holds. */
 import * as z from 'zod'
 import { flag } from '../../api/fields.ts'
-import { InviteRequest, RemoveRequest } from '../../api/requests.ts'
+import { GrantRequest, InviteRequest, MapRequest, RemoveRequest } from '../../api/requests.ts'
 import type { RosterAdmin } from '../../api/roster.ts'
 import { HearsayError } from '../../errors.ts'
 import type { App } from '../schemas/openapi.ts'
@@ -9,6 +9,8 @@ import { answer, named } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 
 const BODY_BYTES_MAX = 4096
+
+const MapName = MapRequest.pick({ name: true })
 
 const noRoster = (): HearsayError =>
   new HearsayError(
@@ -67,11 +69,75 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
     {
       bodyLimit: BODY_BYTES_MAX,
       schema: {
-        summary: 'Removes a member permanently, or revokes a ticket, and waits for the receipts',
+        summary:
+          'Removes a member or a leaf permanently, or revokes a ticket, and waits for the receipts',
         body: RemoveRequest,
         response: answer('removed', named('MemberRemoved')),
       },
     },
     (request) => admin().remove(request.body),
+  )
+
+  app.post(
+    '/v1/roster/grants',
+    {
+      bodyLimit: BODY_BYTES_MAX,
+      schema: {
+        summary: 'Lets leaves read or write a map, or undoes such a grant',
+        body: GrantRequest,
+        response: answer('signed', named('Granted')),
+      },
+    },
+    (request) => admin().grant(request.body),
+  )
+
+  app.post(
+    '/v1/roster/maps',
+    {
+      bodyLimit: BODY_BYTES_MAX,
+      schema: {
+        summary: 'Creates a named map, or raises its size',
+        body: MapRequest,
+        response: answer('signed', named('MapChanged')),
+      },
+    },
+    (request) => admin().createMap(request.body),
+  )
+
+  app.post(
+    '/v1/roster/drops',
+    {
+      bodyLimit: BODY_BYTES_MAX,
+      schema: {
+        summary: 'Deletes a named map on every daemon. Its name is never used again',
+        body: MapName,
+        response: answer('signed', named('MapChanged')),
+      },
+    },
+    (request) => admin().dropMap(request.body.name),
+  )
+
+  app.post(
+    '/v1/roster/resyncs',
+    {
+      bodyLimit: BODY_BYTES_MAX,
+      schema: {
+        summary: 'Makes each reader of a map drop, once, what its member lacks',
+        body: MapName,
+        response: answer('signed', named('MapChanged')),
+      },
+    },
+    (request) => admin().resyncMap(request.body.name),
+  )
+
+  app.get(
+    '/v1/maps',
+    {
+      schema: {
+        summary: 'The maps that this daemon holds',
+        response: answer('the maps', named('Maps')),
+      },
+    },
+    () => Promise.resolve({ maps: daemon.maps.list() }),
   )
 }

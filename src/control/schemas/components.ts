@@ -2,10 +2,13 @@
 import * as z from 'zod'
 import { BackupManifest, DotView } from '../../api/daemon.ts'
 import { count, text, wallClock } from '../../api/fields.ts'
+import { HeldMap } from '../../api/held-maps.ts'
 import { AllowView, HungUp, KnownPeer, Member, NetworkKeyView } from '../../api/membership.ts'
 import {
+  Granted,
   Initialised,
   Invited,
+  MapChanged,
   Removed,
   RosterMember,
   RosterSummary,
@@ -47,6 +50,7 @@ const Members = z.strictObject({
   members: z.array(Member),
   roster: RosterSummary.exactOptional(),
 })
+const Maps = z.strictObject({ maps: z.array(HeldMap) })
 const AddressBook = z.strictObject({ peers: z.array(KnownPeer) })
 const Forgotten = z.strictObject({ peer: text })
 const AllowListChanged = AllowView.extend(HungUp.shape)
@@ -82,6 +86,10 @@ export const COMPONENTS = {
   RosterMade: Initialised,
   Invited,
   MemberRemoved: Removed,
+  Granted,
+  MapChanged,
+  HeldMap,
+  Maps,
   Members,
   Cluster,
   StoreLoss,

@@ -1,0 +1,58 @@
+/** `hearsay fleet grant`. */
+import { Command, Option } from 'commander'
+
+import type { GrantRequest } from '../../api/requests.ts'
+import type { Granted } from '../../api/roster.ts'
+import { HearsayError } from '../../errors.ts'
+import { count, number } from '../../text/quantities.ts'
+import { grantText, namesOf } from '../../text/roster.ts'
+import type { GlobalOptions } from '../command.ts'
+import { printJson, printLine, say } from '../output/output.ts'
+import { withMaps } from './with-roster.ts'
+
+interface Options extends GlobalOptions {
+  read?: string
+  write?: string
+  undo?: boolean
+}
+
+export function grantCommand(): Command {
+  return new Command('grant')
+    .description('let leaves read or write a map, also those that join later')
+    .argument('<pattern>', "the name of a leaf, or a prefix such as 'shop-*'")
+    .addOption(new Option('--read <map>', 'they hold a copy of this map').conflicts('write'))
+    .option('--write <map>', 'they may also change it; not for the map "default"')
+    .option('--undo', 'take back exactly this grant')
+    .action(async (pattern: string, _options: unknown, self: Command) =>
+      grant(pattern, self.optsWithGlobals()),
+    )
+}
+
+async function grant(pattern: string, options: Options): Promise<void> {
+  const { read, write, undo = false } = options
+  const map = read ?? write
+  if (map === undefined) throw new HearsayError('BAD_ARGUMENT', 'give --read MAP or --write MAP')
+  const request: GrantRequest = {
+    pattern,
+    map,
+    access: read === undefined ? 'write' : 'read',
+    undo,
+  }
+  const result = await withMaps(options, (client) => client.grant(request))
+  if (options.json === true) return printJson(result)
+  const text = grantText(request)
+  if (undo) {
+    await printLine(`${result.changed ? 'undone' : 'there is no such grant'}: ${text}`)
+    return warnOfRest(request, result)
+  }
+  const leaves = count(result.leaves, 'leaf matches', 'leaves match')
+  await printLine(`${result.changed ? 'granted' : 'granted already'}: ${text}; ${leaves} now`)
+}
+
+function warnOfRest({ map, access }: GrantRequest, { withAccess, grants }: Granted): void {
+  if (grants.length > 0)
+    say(`still granted: ${namesOf(grants.map((one) => ({ name: grantText(one) })))}`)
+  if (withAccess === 0) return
+  const why = grants.length === 0 ? ', as its own map' : ''
+  say(`${number(withAccess)} of these leaves may still ${access} ${map}${why}`)
+}

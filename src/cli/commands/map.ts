@@ -1,0 +1,114 @@
+/** `hearsay map`: the named maps of a fleet. */
+import { Command } from 'commander'
+
+import type { HeldMap } from '../../api/held-maps.ts'
+import { formatSize } from '../../config/units.ts'
+import { HearsayError } from '../../errors.ts'
+import { bytesInWords, number, span } from '../../text/quantities.ts'
+import { withExamples } from '../command.ts'
+import type { GlobalOptions } from '../command.ts'
+import { parseSizeFlag } from '../options/numbers.ts'
+import { printJson, printLine, say, styleFor, table } from '../output/output.ts'
+import { withMaps } from './with-roster.ts'
+
+export function mapCommand(): Command {
+  const command = new Command('map')
+    .description('named maps: create, list, drop and resync them')
+    .action(async (_options: unknown, self: Command) => list(self.optsWithGlobals()))
+    .addCommand(
+      new Command('list')
+        .description('the maps that this daemon holds')
+        .action(async (_options: unknown, self: Command) => list(self.optsWithGlobals())),
+    )
+    .addCommand(
+      aboutOneMap('create', create)
+        .description('make an empty map on all members, or raise the size of one')
+        .option('--size <size>', 'how large it may grow in memory (64MiB)'),
+    )
+    .addCommand(
+      aboutOneMap('drop', drop)
+        .description('delete a map on every daemon; its name is never used again')
+        .option('--force', 'confirm that its keys are lost'),
+    )
+    .addCommand(
+      aboutOneMap('resync', resync).description(
+        'make the readers of a map drop what their member lacks',
+      ),
+    )
+    .addHelpText(
+      'after',
+      `
+Every fleet has the map "default". Members hold all maps. A leaf holds only its
+own map, and those that "hearsay fleet grant" gives it.
+
+create, drop and resync need a roster and the admin key ("hearsay help fleet").
+Use resync when readers have diverged, as after a restore of all members.`,
+    )
+  return withExamples(command, [
+    'hearsay map create catalog --size 2GiB',
+    'hearsay map list',
+    'hearsay map drop pump-7 --force',
+    'hearsay map resync default',
+  ])
+}
+
+function aboutOneMap(
+  name: string,
+  run: (map: string, options: GlobalOptions) => Promise<void>,
+): Command {
+  return new Command(name)
+    .argument('<name>', 'the map')
+    .action(async (map: string, _options: unknown, self: Command) =>
+      run(map, self.optsWithGlobals()),
+    )
+}
+
+async function list(options: GlobalOptions): Promise<void> {
+  const maps = await withMaps(options, (client) => client.maps())
+  if (options.json === true) return printJson(maps)
+  if (maps.length === 0) return say('this leaf holds no map; "hearsay fleet grant" gives it one')
+  const [head = '', ...rows] = table([
+    ['NAME', 'ROLE', 'KEYS', 'USED', 'SIZE', 'STATE'],
+    ...maps.map((map) => [
+      map.name,
+      map.role,
+      number(map.keys),
+      bytesInWords(map.bytes),
+      bytesInWords(map.bytesMax),
+      stateOf(map),
+    ]),
+  ])
+  for (const line of [styleFor(process.stdout)('dim', head), ...rows]) await printLine(line)
+}
+
+function stateOf({ completeness }: HeldMap): string {
+  if (completeness.state !== 'complete-as-of') return completeness.state
+  return `complete as of ${span(Date.now() - completeness.asOf)} ago`
+}
+
+async function create(name: string, options: GlobalOptions & { size?: string }): Promise<void> {
+  const size = options.size === undefined ? {} : { bytesMax: parseSizeFlag(options.size, '--size') }
+  const made = await withMaps(options, (client) => client.createMap({ name, ...size }))
+  if (options.json === true) return printJson(made)
+  const { changed, bytesMax = 0 } = made
+  await printLine(
+    `the map ${name} ${changed ? 'now has' : 'exists already, with'} a size of ${formatSize(bytesMax)}`,
+  )
+  if (bytesMax > (size.bytesMax ?? bytesMax)) say('the size of a map is never lowered')
+}
+
+async function drop(name: string, options: GlobalOptions & { force?: boolean }): Promise<void> {
+  if (options.force !== true) {
+    const message = `this deletes all keys of ${name} on every daemon, and the name can never be used again. To do that, add --force`
+    throw new HearsayError('BAD_ARGUMENT', message)
+  }
+  const dropped = await withMaps(options, (client) => client.dropMap(name))
+  if (options.json === true) return printJson(dropped)
+  await printLine(dropped.changed ? `dropped ${name}` : `${name} was dropped already`)
+}
+
+async function resync(name: string, options: GlobalOptions): Promise<void> {
+  const signed = await withMaps(options, (client) => client.resyncMap(name))
+  if (options.json === true) return printJson(signed)
+  await printLine(`each reader of ${name} will resync once; an offline one when it returns`)
+}

@@ -1,0 +1,24 @@
+/** Like `withClient`, but these refuse a daemon that is too old for the command. */
+import type { ControlClient } from '../../control/client/client.ts'
+import { HearsayError } from '../../errors.ts'
+import { withClient } from '../command.ts'
+import type { GlobalOptions } from '../command.ts'
+
+function refusing(tooOld: RegExp, lacking: string) {
+  return <T>(
+    options: GlobalOptions,
+    task: (client: ControlClient) => Promise<T>,
+    awaited?: string,
+  ): Promise<T> => {
+    const checked = async (client: ControlClient): Promise<T> => {
+      const { version } = await client.id()
+      if (!tooOld.test(version)) return task(client)
+      const message = `the daemon runs version ${version}, which has no ${lacking}: upgrade and restart it`
+      throw new HearsayError('UNKNOWN_VERSION', message)
+    }
+    return withClient(options, checked, awaited)
+  }
+}
+
+export const withRoster = refusing(/^0\.[12]\./, 'roster')
+export const withMaps = refusing(/^0\.[123]\./, 'leaves and named maps')

@@ -1,0 +1,80 @@
+/** The whole roster as text, for `hearsay fleet status`. */
+import type { RosterLeaf, RosterView } from '../../api/roster.ts'
+import { formatSize } from '../../config/units.ts'
+import { count, span } from '../../text/quantities.ts'
+import { grantText, memberState, namesOf, ticketState } from '../../text/roster.ts'
+import { styleFor, table } from './output.ts'
+
+/** Rows of each kind, in a fleet with leaves or maps. Members are always all shown. */
+const ROWS_MAX = 10
+
+export function rosterViewLines(view: RosterView, showsAll: boolean, now: number): string[] {
+  const { members, invited, removed, leaves = [], grants = [], maps = [], droppedMaps = [] } = view
+  const rowsMax = showsAll || view.leaves === undefined ? Infinity : ROWS_MAX
+  const leftOut: string[] = []
+  const some = <T>(all: readonly T[], one: string, many?: string): T[] => {
+    const rest = all.length - rowsMax
+    if (rest > 0) leftOut.push(count(rest, one, many))
+    return all.slice(0, rowsMax)
+  }
+  const joinedLast = leaves.toSorted((a, b) => +a.joined - +b.joined)
+  const owned = new Set(leaves.flatMap(({ name, ownMap }) => (ownMap ? [name] : [])))
+  const ownedLast = maps.toSorted((a, b) => +owned.has(a.name) - +owned.has(b.name))
+  const peers = section(
+    ['NAME', 'STATE', 'PEER ID'],
+    [
+      ...members.map((member) => [member.name, memberState(member), member.peer]),
+      ...some(joinedLast, 'leaf', 'leaves').map((leaf) => [leaf.name, leafState(leaf), leaf.peer]),
+      ...some(invited, 'ticket').map((ticket) => [
+        ticket.name,
+        `invited, ${ticketState(ticket, now)}`,
+        '-',
+      ]),
+      ...some(removed, 'removal').map(({ name, peer, at, unconfirmed }) => [
+        name,
+        `removed ${span(now - at)} ago${unconfirmed === 0 ? '' : `, not confirmed by ${unconfirmed}`}`,
+        peer,
+      ]),
+    ],
+  )
+  const sections = [
+    ...peers,
+    ...section(
+      ['MAP', 'SIZE'],
+      some(ownedLast, 'map').map(({ name, bytesMax }) => [name, formatSize(bytesMax)]),
+    ),
+    ...section(
+      ['GRANT'],
+      some(grants, 'grant').map((grant) => [grantText(grant)]),
+    ),
+  ]
+  const dropped = showsAll ? droppedMaps.join(', ') : namesOf(droppedMaps.map((name) => ({ name })))
+  return [
+    ...sections,
+    ...(dropped === '' ? [] : [`dropped maps: ${dropped}`]),
+    ...(leftOut.length === 0 ? [] : [`not shown without --all: ${leftOut.join(', ')}`]),
+    totals(view),
+  ]
+}
+
+function section(titles: string[], rows: string[][]): string[] {
+  if (rows.length === 0) return []
+  const [head = '', ...lines] = table([titles, ...rows])
+  return [styleFor(process.stdout)('dim', head), ...lines, '']
+}
+
+function leafState({ ownMap, joined }: RosterLeaf): string {
+  return `leaf${ownMap ? ' with its own map' : ''}${joined ? '' : ', has not joined'}`
+}
+
+function totals({ members, leaves, maps = [], admin, isAdmin, isLeaf }: RosterView): string {
+  const more =
+    leaves === undefined
+      ? ''
+      : `, ${count(leaves.length, 'leaf', 'leaves')}, ${count(maps.length, 'named map')}`
+  const last =
+    isLeaf === true
+      ? 'this daemon is a leaf, and may not know the latest leaves and tickets'
+      : `admin key ${admin} is ${isAdmin ? '' : 'not '}on this machine`
+  return `${count(members.length, 'member')}${more}; ${last}`
+}
