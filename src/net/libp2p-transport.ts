@@ -81,6 +81,20 @@ class Libp2pTransport implements FleetTransport {
     const { log, leaves } = options
     const tuning = { ...TUNING_DEFAULTS, ...options.tuning }
     const isKnown = (peer: PeerId): boolean => this.#running?.book.get(peer) !== undefined
+    const allows = (peer: PeerId): boolean => options.allows?.(peer) ?? true
+    const channels = new Channels({
+      self: this.self,
+      isLeaf: false,
+      grants: leaves?.grants,
+      sizeOf: leaves?.sizeOf,
+      addresses: () => this.addresses(),
+      connect: (address) => this.connect(address),
+      mayWrite: (author, map) =>
+        leaves?.grants.accessOf(author, map) === 'write' || this.#host.gate.allows(author),
+      started: () => this.#running?.memberStreams.openAll(),
+      reopenMs: tuning.reopenMs,
+      log,
+    })
     this.#host = {
       self: this.self,
       options,
@@ -102,27 +116,14 @@ class Libp2pTransport implements FleetTransport {
         counters,
         log,
       }),
-      channels: new Channels({
-        self: this.self,
-        isLeaf: false,
-        grants: leaves?.grants,
-        sizeOf: leaves?.sizeOf,
-        addresses: () => this.addresses(),
-        connect: (address) => this.connect(address),
-        mayWrite: (author, map) =>
-          leaves?.grants.accessOf(author, map) === 'write' || this.#host.gate.allows(author),
-        started: () => this.#running?.memberStreams.openAll(),
-        reopenMs: tuning.reopenMs,
-        log,
-      }),
-      leaves: undefined,
+      channels,
+      leaves: leaves && new Leaves({ channels, allows, tuning, counters, log }, leaves),
       log,
       running: () => this.#running,
       dial: (addresses) => this.#dial(addresses),
       guard: (name, call) => guard(log, name, call),
     }
-    this.#host.leaves = leaves && new Leaves(this.#host, leaves)
-    this.#readers = this.#host.channels.transportOf(DEFAULT_MAP, counters)
+    this.#readers = channels.transportOf(DEFAULT_MAP, counters)
   }
 
   addresses(): string[] {

@@ -40,7 +40,7 @@ export class LeafLinks implements LeafRosterPort {
   /** The leaves of this member. The one that was updated last comes last. */
   readonly #leaves = new Set<Session>()
   readonly #sentInHandshake = new WeakMap<MessageStream, Sent>()
-  #timer: NodeJS.Timeout | undefined
+  #isScheduled = false
 
   constructor(host: LeafLinksHost) {
     this.#host = host
@@ -122,14 +122,13 @@ export class LeafLinks implements LeafRosterPort {
 
   /** Sends each connected leaf what it has not been sent yet. */
   spread(): void {
-    if (this.#leaves.size === 0) return
-    this.#timer ??= setTimeout(() => {
-      this.#timer = undefined
-      this.#step()
-    }, STEP_MS).unref()
+    if (this.#leaves.size === 0 || this.#isScheduled) return
+    this.#isScheduled = true
+    setTimeout(() => this.#step(), STEP_MS).unref()
   }
 
   #step(): void {
+    this.#isScheduled = false
     const roster = this.#host.roster()
     if (roster === undefined) return
     const due = [...this.#leaves].filter(

@@ -250,6 +250,7 @@ describe('config', () => {
         'expiry.purgeInterval': ['1s', '2s', 2000],
         'connections.wanted': ['6', '7', 7],
         'connections.max': ['2', '3', 3],
+        'connections.leaves': ['0', '3', 3],
         'connections.dialBackoffMax': ['1s', '2s', 2000],
         'connections.pingAfter': ['1s', '2s', 2000],
         'connections.metered': ['false', 'true', true],
@@ -370,7 +371,7 @@ describe('config', () => {
       ],
       'a key like no other': [
         ['connections:', '  colour: red'],
-        'x.yaml:2: connections.colour: unknown key; known here: wanted, max, dialBackoffMax, pingAfter, metered',
+        'x.yaml:2: connections.colour: unknown key; known here: wanted, max, leaves, dialBackoffMax, pingAfter, metered',
       ],
       'a file that is a list': [
         ['- a', '- b'],

@@ -7,6 +7,7 @@ import { networkTuning } from '../../src/daemon/network-tuning.ts'
 const SETTINGS = [
   ['gossip', 'heartbeat', 'heartbeatIntervalMs'],
   ['connections', 'pingAfter', 'pingAfterMs'],
+  ['connections', 'leaves', 'leavesMax'],
   ['connections', 'wanted', 'linksWanted'],
   ['connections', 'dialBackoffMax', 'dialBackoffMaxMs'],
 ] as const

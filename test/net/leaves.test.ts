@@ -1,6 +1,5 @@
 /** Leaves and their members over real connections (L2, L4, N2, N4). */
 import assert from 'node:assert/strict'
-import { networkTuning } from '../../src/daemon/network-tuning.ts'
 import { CHANNELS_PROTOCOL } from '../../src/net/channels/member-streams.ts'
 import { encodeChannelMessage } from '../../src/net/channels/messages.ts'
 import type { ChannelMessage } from '../../src/net/channels/messages.ts'
@@ -166,10 +165,7 @@ describe('leaves on the network', () => {
     })
 
     it('has a limit for leaves alone (connections.leaves)', async () => {
-      const connections = { wanted: 6, max: 2, leaves: 2, dialBackoffMax: 1_000 }
-      const settings = { connections, gossip: { heartbeat: 1_000 }, repair: { windowBytes: MiB } }
-      const { leavesMax } = networkTuning(settings as Parameters<typeof networkTuning>[0])
-      const a = await fleet().member(undefined, { tuning: { leavesMax, connectionsMax: 1 } })
+      const a = await fleet().member(undefined, { tuning: { leavesMax: 2, connectionsMax: 1 } })
       await leafAt(a, {})
       await leafAt(a, {})
       await fails(await fleet().leaf(await fleet().listLeaf()), /connections\.leaves/)
@@ -281,6 +277,18 @@ describe('leaves on the network', () => {
         assert.deepEqual([member.network.counters().protocolViolations, map.messages], [1, []])
       })
     }
+
+    it('loses its connection for a packet of the cipher without text', async () => {
+      const { member, rogue } = await rogueWriter()
+      const { stream, handshake } = rogue.stream as unknown as {
+        stream: { send(bytes: Uint8Array): void }
+        handshake: { encrypt(bytes: Uint8Array): Uint8Array }
+      }
+      const tag = handshake.encrypt(new Uint8Array(0)).subarray()
+      stream.send(Buffer.concat([Uint8Array.of(0, tag.length), tag]))
+      await until('its end', () => member.network.leaves().length === 0)
+      assert.match(JSON.stringify(member.log), /an empty packet/)
+    })
 
     it('is read slowly if it floods, and others pass it', async () => {
       const { member, map, rogue, channel } = await rogueWriter()

@@ -53,6 +53,34 @@ describe('a link on a slow link', () => {
     return { line, near, far, back, when }
   }
 
+  it('drops the gossip of channels instead of queueing it for minutes', async () => {
+    const line = new MemoryConnection()
+    const ends = await line.peerOpens()
+    line.throttle(64 * KBIT, 20)
+    let [arrived, skipped] = [0, 0]
+    const tuning = { linkSetupMs: 20_000, sendStallMs: 30_000, pingAfterMs: PING_AFTER_MS }
+    const [near] = [ends.near, ends.far].map((stream) => {
+      const link = new Link(stream, tuning, zeroCounters(), {
+        up: () => undefined,
+        message: () => arrived++,
+        gossipSkipped: () => skipped++,
+        down: (reason) => assert.fail(reason),
+      })
+      link.openOn(stream)
+      return link
+    })
+    const bytes = new Uint8Array(20_000)
+    const send = (): void => void near!.send('control', bytes)
+    for (let i = 0; i < 60; i++) {
+      if (near!.admitsGossip({ bytes: bytes.length, isMessage: false, send })) send()
+      await time.pass(500)
+    }
+    await time.pass(15_000)
+    const before = arrived
+    await time.pass(10_000)
+    assert.deepEqual([arrived > 0, arrived, skipped > 0], [true, before, true])
+  })
+
   for (const [kbit, bytes] of [
     [16, 200_000],
     [64, 400_000],

@@ -3,16 +3,26 @@
  * with it. The leader opens it once it has a named map, so a fleet without any opens nothing.
  */
 import type { Connection, Stream } from '@libp2p/interface'
+import type { Log } from '../../log.ts'
 import { timeoutSignal } from '../deadlines.ts'
-import type { TransportHost } from '../running.ts'
 import { zeroCounters } from '../transport.ts'
-import type { PeerId } from '../transport.ts'
+import type { PeerId, TransportCounters } from '../transport.ts'
+import type { Libp2pTransportTuning } from '../tuning.ts'
 import { ChannelLink } from './channel-link.ts'
+import type { Channels } from './channels.ts'
 
 export const CHANNELS_PROTOCOL = '/hearsay/channels/1'
 
 /** The wait before a lost stream is opened again doubles so many times. */
 const DOUBLINGS_MAX = 6
+
+export interface MemberStreamsHost {
+  self: PeerId
+  channels: Channels
+  tuning: Libp2pTransportTuning
+  counters: TransportCounters
+  log: Log
+}
 
 /** A member whose link is up. */
 interface Linked {
@@ -25,10 +35,10 @@ interface Linked {
 }
 
 export class MemberStreams {
-  readonly #host: TransportHost
+  readonly #host: MemberStreamsHost
   readonly #linked = new Map<PeerId, Linked>()
 
-  constructor(host: TransportHost) {
+  constructor(host: MemberStreamsHost) {
     this.#host = host
   }
 

@@ -97,6 +97,8 @@ class Leaf implements LeafNetwork {
   #node: Libp2p<{ rawTransport: RawTransport }> | undefined
   #current: Uplink | undefined
   #failure: string | undefined
+  /** Once for each time without a member. */
+  #hasWarned = false
   /** Searches since a link was last stable. */
   #attempts = 0
   #search: Promise<void> | undefined
@@ -225,7 +227,8 @@ class Leaf implements LeafNetwork {
     }
     if (this.#current !== undefined || this.#closing.signal.aborted) return
     const failure = [...failures].sort().join(' ') || 'no address of a member is known.'
-    this.#options.log[this.#attempts === 0 ? 'warn' : 'debug']({ failure }, 'no member is reached')
+    this.#options.log[this.#hasWarned ? 'debug' : 'warn']({ failure }, 'no member is reached')
+    this.#hasWarned = true
     this.#failure = failure
   }
 
@@ -308,6 +311,7 @@ class Leaf implements LeafNetwork {
   #adopt(found: Uplink): void {
     this.#current?.link.end('this leaf moves to another member')
     this.#current = found
+    this.#hasWarned = false
     const { peer, address } = found.link.neighbour
     this.#options.log.info({ peer, address }, 'member connected')
     this.#channels.add(found.link)

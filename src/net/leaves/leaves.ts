@@ -4,20 +4,32 @@
  */
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
 import type { ConnectionEncrypter, MessageStream } from '@libp2p/interface'
+import type { Log } from '../../log.ts'
 import { ChannelLink } from '../channels/channel-link.ts'
+import type { Channels } from '../channels/channels.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import type { LeavesOptions } from '../fleet-transport.ts'
 import { handOver } from '../libp2p/hand-over.ts'
-import type { TransportHost } from '../running.ts'
+import { refuseEmptyPackets } from '../libp2p/patches/empty-packets.ts'
 import { zeroCounters } from '../transport.ts'
-import type { Neighbour, PeerId } from '../transport.ts'
+import type { Neighbour, PeerId, TransportCounters } from '../transport.ts'
+import type { Libp2pTransportTuning } from '../tuning.ts'
 import { leafEncrypter } from './handshake.ts'
 
 /** Handshakes of leaves at one time. They have this limit to themselves, so a member gets in while a thousand leaves return. */
 export const LEAF_HANDSHAKES_MAX = 128
 
+export interface LeavesHost {
+  channels: Channels
+  /** The allow list. */
+  allows(peer: PeerId): boolean
+  tuning: Libp2pTransportTuning
+  counters: TransportCounters
+  log: Log
+}
+
 export class Leaves {
-  readonly #host: TransportHost
+  readonly #host: LeavesHost
   readonly #options: LeavesOptions
   readonly #links = new Map<PeerId, ChannelLink>()
   readonly #handshakes = new Set<MessageStream>()
@@ -26,8 +38,9 @@ export class Leaves {
   /** What the leaves were told last. */
   #isCutOff = false
   #hasLoggedFull = false
+  #isClosed = false
 
-  constructor(host: TransportHost, options: LeavesOptions) {
+  constructor(host: LeavesHost, options: LeavesOptions) {
     this.#host = host
     this.#options = options
   }
@@ -37,7 +50,7 @@ export class Leaves {
     return {
       protocol: encrypter.protocol,
       secureInbound: (connection) => {
-        if (this.#handshakes.size >= LEAF_HANDSHAKES_MAX || this.#host.running() === undefined) {
+        if (this.#handshakes.size >= LEAF_HANDSHAKES_MAX || this.#isClosed) {
           return Promise.reject(new Error('no leaf is accepted now'))
         }
         void this.#admit(connection, encrypter)
@@ -70,6 +83,7 @@ export class Leaves {
   }
 
   close(): void {
+    this.#isClosed = true
     for (const connection of this.#handshakes) connection.abort(new Error('closing'))
     for (const link of this.#links.values()) link.end('closing')
   }
@@ -81,12 +95,13 @@ export class Leaves {
     this.#handshakes.add(connection)
     try {
       const secured = await encrypter.secureInbound(connection, { signal })
+      refuseEmptyPackets(secured.connection)
       const peer = secured.remotePeer.toString()
       counters.handshakesInbound++
       const { roster } = this.#options
       const accepts = (): boolean => this.#accepts(peer)
       const isAccepted = await roster.exchangeInHandshake(secured.connection, peer, accepts, signal)
-      if (!isAccepted || this.#host.running() === undefined || !accepts()) {
+      if (!isAccepted || this.#isClosed || !accepts()) {
         throw new Error(`${peer} is refused`)
       }
       this.#link(peer, address, secured.connection)
@@ -100,7 +115,7 @@ export class Leaves {
   }
 
   #isAllowed(peer: PeerId): boolean {
-    return this.#options.grants.isLeaf(peer) && (this.#host.options.allows?.(peer) ?? true)
+    return this.#options.grants.isLeaf(peer) && this.#host.allows(peer)
   }
 
   /** Counts a refusal. */

@@ -36,6 +36,8 @@ export interface GossipWindowHost {
   ping(): number
   /** Whether no message waits for the link. */
   isIdle(): boolean
+  /** Whether gossip that was sent still waits in a queue, where a ping would overtake it. Call `sendWaiting` when it shrinks. */
+  isQueued?(): boolean
   dropped(payloads: number): void
   /** Deltas were dropped, and the link has room for a pull now. */
   skipped(): void
@@ -91,7 +93,11 @@ export class GossipWindow {
       this.#recent.add(sent - this.#confirmed, now)
       this.#confirmed = sent
     }
-    if (this.#waiting.length > 0) this.#sendWaiting(now)
+    this.sendWaiting()
+  }
+
+  sendWaiting(): void {
+    if (this.#waiting.length > 0) this.#sendWaiting(performance.now())
   }
 
   #window(now: number): number {
@@ -99,7 +105,7 @@ export class GossipWindow {
   }
 
   #hasRoom(now: number): boolean {
-    return this.#sent - this.#confirmed < this.#window(now)
+    return this.#sent - this.#confirmed < this.#window(now) && this.#host.isQueued?.() !== true
   }
 
   #sendWaiting(now: number): void {

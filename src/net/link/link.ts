@@ -46,6 +46,8 @@ export const LINK_STREAMS_MAX = 4
 
 /** How often a transfer reports progress. */
 const PROGRESS_MS = 250
+/** Two seconds at 64 kbit/s. */
+const QUEUED_GOSSIP_BYTES_MAX = 16 * 1024
 
 /** What the peer can cost this daemon. */
 export interface LinkLimits {
@@ -122,6 +124,8 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   #receivedAt = -Infinity
   #progressAt = -Infinity
   #isDead = false
+  /** Whether gossip travels in the control lane, and not on the streams of gossipsub. */
+  #carriesGossip = false
   /** Flow control and failure detection; absent if the peer sends no acknowledgements. */
   #acks: Acks | undefined
 
@@ -207,10 +211,11 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#startIfOpen()
   }
 
-  /** Uses one open stream for both directions, with acknowledgements. The link is up when this returns. */
+  /** Uses one open stream for both directions, with acknowledgements and gossip. The link is up when this returns. */
   openOn(stream: MessageStream): void {
     const isPaced = this.#limits.readBytesPerSecond !== undefined
     this.#outbound = this.#inbound = stream
+    this.#carriesGossip = true
     this.#endOnClose(stream)
     this.#start(read(stream, isPaced ? PACKET_COST_BYTES : 0), true)
   }
@@ -259,6 +264,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
       {
         ping: () => this.#acknowledge(flow, pingAfterMs),
         isIdle: () => this.#queue.messages === 0,
+        isQueued: () => this.#carriesGossip && this.#queue.controlBytes > QUEUED_GOSSIP_BYTES_MAX,
         dropped: (payloads) =>
           (this.#counters.gossipSkipped = (this.#counters.gossipSkipped ?? 0) + payloads),
         skipped: () => this.#events.gossipSkipped?.(),
@@ -389,6 +395,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
       await send(stream, chunk.bytes, stallMs)
       this.#counters.messagesSent += chunk.messages
       this.#counters.bytesSent += chunk.payloadBytes
+      if (this.#carriesGossip && this.#state === 'up') this.#acks?.gossip.sendWaiting()
     }
     this.#writing = false
     // The peer closes its side when it has read everything.

@@ -49,6 +49,10 @@ export class SendQueue {
     return this.#lanes.control.bytes + this.#lanes.bulk.bytes
   }
 
+  get controlBytes(): number {
+    return this.#lanes.control.bytes
+  }
+
   /** Messages of which at least one piece has not been taken yet. */
   get messages(): number {
     return this.#lanes.control.length + this.#lanes.bulk.length
