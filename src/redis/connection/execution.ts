@@ -4,6 +4,8 @@
  * Writes are sent to the core without waiting for each other. A read behind a pending write goes through the commit
  * queue too, so it sees the write. Nothing else begins before everything that it must see is on the disk. Until then the
  * client is `isBusy`, and its connection reads no further.
+ *
+ * GET has a fast path, which must equal the general one: `test/redis/plain-get.test.ts` compares them.
  */
 import { noMemoryFor, SMALL_BYTES } from '../../core/map/request-memory.ts'
 import { loadingRefusal, readOnlyRefusal } from './access.ts'
@@ -18,7 +20,8 @@ import { failureOrThrow } from './failures.ts'
 import { committedView } from '../db/read-view.ts'
 import type { CommittedReadView } from '../db/read-view.ts'
 import { commandFootprint, reserveReply } from '../resp/footprints.ts'
-import type { Request } from '../resp/parser.ts'
+import { coreKey } from '../db/databases.ts'
+import type { PlainGet, Request } from '../resp/parser.ts'
 import { PendingRead, PendingWrite } from './pending.ts'
 import { flushRefusal, Refusal, UnknownCommand } from '../monitoring/refusals.ts'
 import { Failure, Status } from '../resp/reply.ts'
@@ -87,22 +90,50 @@ export class Execution {
   }
 
   /** Runs a request, queues it for EXEC, or refuses it. */
-  execute({ args, tooLarge, lacksMemory }: Request): void {
+  execute(request: Request): void {
+    const { args, tooLarge, lacksMemory } = request
     const { client } = this
-    client.beginCommand(this.#endedAt ?? performance.now())
-    this.#endedAt = undefined
+    this.#beginCommand()
     const found = commandOf(args)
     const refusal = lacksMemory ? noMemory('command') : this.#reasonToRefuse(found, args, tooLarge)
     if (refusal !== undefined) return this.#refuse(refusal, found)
     const { name, command } = found as Found
     client.lastCommand = name
     if (client.transaction === undefined || NOT_QUEUED.has(name)) {
-      this.#call = { name, args, began: client.activeAt }
+      this.#call = { name, request, began: client.activeAt }
       this.#dispatch(command, args)
       if (this.#whenIdle === undefined) this.#endedAt = this.#recordLatency()
       this.#serverState.stats.commands++
     } else if (client.transaction.add(name, command, args)) client.sendReply(QUEUED)
     else this.#refuse(noMemory('transaction'), found)
+  }
+
+  /** Whether nothing would refuse, queue or defer a GET. */
+  get takesPlainGet(): boolean {
+    const { isIdle, isAuthenticated, transaction, subscriptionCount } = this.client
+    const isPlain = isIdle && transaction === undefined && subscriptionCount === 0
+    return isPlain && isAuthenticated && !this.#serverState.isLoading()
+  }
+
+  /** The fast path of the most common command. It does what `execute` would, without the words and the checks. */
+  get(request: PlainGet): void {
+    const { client } = this
+    const { stats } = this.#serverState
+    this.#beginCommand()
+    client.lastCommand = 'get'
+    this.#call = { name: 'get', request, began: client.activeAt }
+    try {
+      client.sendReply(stats.lookups.get(this.#readView(), coreKey(client.database, request.key)))
+    } catch (error) {
+      client.sendReply(failureOrThrow(error))
+    }
+    this.#endedAt = this.#recordLatency()
+    stats.commands++
+  }
+
+  #beginCommand(): void {
+    this.client.beginCommand(this.#endedAt ?? performance.now())
+    this.#endedAt = undefined
   }
 
   /** Ends a run of commands, before the connection does other work. Their writes go to the core together. */
@@ -231,7 +262,7 @@ export class Execution {
     this.#call = undefined
     const answer = this.client.deferReply()
     const memory = this.#serverState.memory()
-    const footprint = commandFootprint(call.args)
+    const footprint = commandFootprint(call.request.args)
     memory.hold(footprint)
     this.#heldBytes += footprint.heap
     return (reply) => {

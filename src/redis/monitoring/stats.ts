@@ -5,7 +5,7 @@ import type { Arguments } from '../commands/arguments.ts'
 import { CommandStats } from './command-stats.ts'
 import type { IndexedView } from '../db/read-view.ts'
 import type { Reply } from '../resp/reply.ts'
-import { keyExists } from '../db/values.ts'
+import { bytesAt, keyExists } from '../db/values.ts'
 
 /** What is needed of a `ReadCommand`. */
 interface Read extends KeySpec {
@@ -34,6 +34,18 @@ export class Lookups {
       // A value proves that its key exists. That saves the most common read a second lookup.
       if (reply instanceof Uint8Array && reply.length > 0) this.hits++
       else this.#count(command, view, args)
+    }
+  }
+
+  /** `read` for GET. */
+  get(view: IndexedView, key: string): Uint8Array | null {
+    let value: Uint8Array | null | undefined
+    try {
+      return (value = bytesAt(view, key))
+    } finally {
+      // A key of the wrong type is a hit.
+      if (value === null) this.#miss(key)
+      else this.hits++
     }
   }
 

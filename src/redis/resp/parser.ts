@@ -23,6 +23,11 @@ const CR = 0x0d
 const LF = 0x0a
 
 const NOTHING = Buffer.alloc(0)
+/** A GET up to the length of its key, in the two spellings that clients use. */
+const GET_HEADS = ['GET', 'get'].map((name) => Buffer.from(`*2\r\n$3\r\n${name}\r\n$`))
+const GET_NAME_AT = 8
+/** The name and the key of a plain GET are far below `SMALL_BYTES`, so they need no reservation. */
+const GET_BYTES_MAX = 1024
 
 export interface RequestLimits {
   arguments: number
@@ -51,6 +56,21 @@ export interface Request {
   tooLarge: number | undefined
   /** Whether memory had no room for it. Only its name is kept. */
   lacksMemory?: true
+}
+
+/** A GET whose key is read straight from the input. Its words are made only if the slow log needs them. */
+export class PlainGet {
+  readonly key: string
+  readonly #head: Buffer
+
+  constructor(head: Buffer, key: string) {
+    this.#head = head
+    this.key = key
+  }
+
+  get args(): Uint8Array[] {
+    return [this.#head.subarray(GET_NAME_AT, GET_NAME_AT + 3), Buffer.from(this.key, 'latin1')]
+  }
 }
 
 /** After this error nobody can tell where the next command begins. */
@@ -132,6 +152,26 @@ export class RequestParser {
       this.release()
       return request
     }
+  }
+
+  /** The next command, if it is a GET that has arrived whole and is near no limit. Everything else is left to `next`. */
+  nextGet(): PlainGet | undefined {
+    const chunk = this.#chunk
+    let at = this.#at
+    if (this.#request !== undefined || at + GET_NAME_AT >= chunk.length) return undefined
+    const head = GET_HEADS[chunk[at + GET_NAME_AT]! < 0x60 ? 0 : 1]!
+    for (let i = 0; i < head.length; i++) if (chunk[at++] !== head[i]) return undefined
+    let length = 0
+    while (chunk[at]! >= 0x30 && chunk[at]! <= 0x39) length = length * 10 + chunk[at++]! - 0x30
+    const end = at + 2 + length
+    if (length === 0 || end + 2 > chunk.length || chunk[at] !== CR || chunk[at + 1] !== LF) {
+      return undefined
+    }
+    const { taken, max } = this.#budget
+    const room = Math.min(GET_BYTES_MAX, this.#limits().argumentBytes, max - taken - ARGUMENT_BYTES)
+    if (length + 3 > room || at - this.#at > GET_BYTES_MAX) return undefined
+    this.#at = end + 2
+    return new PlainGet(head, chunk.toString('latin1', at + 2, end))
   }
 
   /** Reads a line such as `*3`. Returns whether all of it is there. */
