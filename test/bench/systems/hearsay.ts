@@ -9,8 +9,9 @@ import { VERSION } from '../../../src/version.ts'
 import type { Cluster, Node, Put, System, Writer } from './system.ts'
 
 /** Test support uses shorter intervals. The benchmark uses those that users have. */
-function defaults(): Settings {
-  return { ...profileSettings('default'), log: { level: 'warn', pretty: false } }
+function defaults(program?: string): Settings {
+  const root = program && path.resolve(program, '../..')
+  return { ...profileSettings('default', root), log: { level: 'warn', pretty: false } }
 }
 
 /** Sends mutations one after the other in a single streaming write request. */
@@ -154,7 +155,7 @@ async function openFleet(
   program?: string,
 ): Promise<HearsayCluster> {
   const fleet = new Fleet()
-  const common = { ...defaults(), ...settings }
+  const common = { ...defaults(program), ...settings }
   const last = count - 1
   const daemons = await fleet
     .startMany(count, common, (index) => ({
@@ -184,7 +185,7 @@ export const hearsay = {
   open: openFleet,
 } satisfies System
 
-/** The daemons of another built checkout, such as that of the previous release. They get the default settings of this one. */
+/** The daemons of another built checkout, such as that of the previous release. They get its default settings. */
 export function otherBuild(directory: string): System {
   const program = path.resolve(directory, 'bin/hearsayd')
   return {
