@@ -86,7 +86,10 @@ export class Writes {
       return run(txn)
     }
     const outcome = this.#port.command(begin, { bytes, isWhole, keys, stream: this }).then(
-      ({ dots, removed }) => void this.#acks.add(dots, removed),
+      ({ dots, removed }) => {
+        this.#acks.add(dots, removed)
+        return undefined
+      },
       async (error: unknown) => {
         if (!(error instanceof HearsayError)) throw error
         // A full queue refuses at once, while earlier writes still wait in it.
