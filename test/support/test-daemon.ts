@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import type { ChildProcess } from 'node:child_process'
-import { writeFileSync } from 'node:fs'
+import { statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { ControlClient } from '../../src/control/client/client.ts'
 import type { DigestView, PeerStatus } from '../../src/api/daemon.ts'
@@ -139,14 +139,19 @@ export class TestDaemon {
 
   /** Starts a run and waits until it answers on its socket. `settings` apply from this run on. */
   async start(settings: Settings = {}): Promise<this> {
+    const socketTime = (): number | undefined =>
+      statSync(this.socket, { throwIfNoEntry: false })?.ctimeMs
+    const leftOver = socketTime()
     this.launch(settings)
     const exit = this.#exit
     let ended: Exit | undefined
     exit?.then((how) => (ended = how)).catch(() => undefined)
-    const answering = async (): Promise<true> => {
+    const answering = async (): Promise<boolean> => {
       if (ended !== undefined) {
         throw new Error(`${this.name} ended before it was ready, ${exitText(ended)}:\n${this.log}`)
       }
+      // A failed request costs far more than a look at the file.
+      if (socketTime() === leftOver) return false
       this.peerId = (await this.client.id()).peerId
       return true
     }

@@ -3,7 +3,18 @@ import { once } from 'node:events'
 
 /** Long enough for a busy machine, milliseconds. Only a failure needs all of it. */
 export const WAIT_MS = Number(process.env['HEARSAY_TEST_WAIT_MS'] ?? 30_000)
-const POLL_MS = 25
+const PAUSE_MS_MIN = 25
+const PAUSE_MS_MAX = 150
+const PAUSE_PER_ATTEMPT = 8
+
+/** Pauses after an attempt that began at this time. Asking takes CPU time from the daemons, so a slow attempt is repeated less often. */
+export function pauseAfter(beganAt: number): Promise<void> {
+  const ms = PAUSE_PER_ATTEMPT * (Date.now() - beganAt)
+  return new Promise((resolve) =>
+    setTimeout(resolve, Math.min(Math.max(ms, PAUSE_MS_MIN), PAUSE_MS_MAX)),
+  )
+}
+
 /**
  * Calls `attempt` repeatedly until it returns something other than undefined or false. Errors of the control socket
  * mean "not yet"; other errors end the wait.
@@ -16,6 +27,7 @@ export async function until<T>(
   const deadline = Date.now() + (options.waitMs ?? WAIT_MS)
   let last = ''
   for (;;) {
+    const beganAt = Date.now()
     try {
       const found = await attempt()
       if (found !== undefined && found !== false) return found
@@ -27,7 +39,7 @@ export async function until<T>(
       const more = options.onFailure === undefined ? '' : `\n${await options.onFailure()}`
       throw new Error(`waited in vain for ${what}${last}${more}`)
     }
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS))
+    await pauseAfter(beganAt)
   }
 }
 
