@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync 
 import path from 'node:path'
 import type { BackupManifest } from '../../src/api/daemon.ts'
 import type { Forecast } from '../../src/cli/restore/forecast.ts'
-import { Home } from '../support/cli.ts'
+import { InProcessHome } from '../support/in-process.ts'
 import { bytes, contents, converged, until, useFleet } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { Ledger } from '../support/ledger.ts'
@@ -14,10 +14,10 @@ const KEYS = 60
 describe('backup and restore', function () {
   this.timeout(120_000)
   const fleet = useFleet()
-  let home: Home
+  let home: InProcessHome
 
   beforeEach(() => {
-    home = new Home()
+    home = new InProcessHome()
   })
   afterEach(() => home.close())
 

@@ -4,7 +4,8 @@ import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 
 import type { Written } from '../../src/api/daemon.ts'
 import type { EntryJson } from '../support/cli.ts'
-import { Home, RunningDaemon, parseLines } from '../support/cli.ts'
+import { RunningDaemon, parseLines } from '../support/cli.ts'
+import { InProcessHome } from '../support/in-process.ts'
 
 /** What an export contains about keys, values and expiry. Dots and times are new after an import. */
 const contents = (exported: string) =>
@@ -23,12 +24,12 @@ describe('export and import', function () {
   // Each case starts several processes, which takes time on a busy machine.
   this.timeout(120_000)
 
-  let from: Home
-  let to: Home
+  let from: InProcessHome
+  let to: InProcessHome
 
   before(async () => {
-    from = new Home()
-    to = new Home()
+    from = new InProcessHome()
+    to = new InProcessHome()
     await Promise.all([RunningDaemon.start(from), RunningDaemon.start(to)])
   })
 
@@ -90,7 +91,7 @@ describe('export and import', function () {
     const { code, err } = await to.run('hearsay', ['import', '-'], { input })
     assert.equal(code, 0, err)
     assert.equal(await to.ok('get', 'p1'), '1')
-    assert.deepEqual([...(await to.hearsay('get', 'p2')).bytes], [255])
+    assert.deepEqual([...(await to.run('hearsay', ['get', 'p2'])).bytes], [255])
   })
 
   it('end at the first bad line, naming it and what is imported before it', async () => {

@@ -7,7 +7,8 @@ import { EXIT } from '../../src/cli/exit.ts'
 import { topicText } from '../../src/cli/topics/index.ts'
 import { knobPaths } from '../../src/config/schema.ts'
 import { ERROR_CODES } from '../../src/errors.ts'
-import { commandNames, Home } from '../support/cli.ts'
+import { commandNames } from '../support/cli.ts'
+import { InProcessHome } from '../support/in-process.ts'
 
 const { version } = JSON.parse(readFileSync('package.json', 'utf8')) as { version: string }
 
@@ -21,13 +22,10 @@ function loggedCodes(): string[] {
 }
 
 describe('help on the command line', function () {
-  // Each case starts one or more processes, which takes time on a busy machine.
-  this.timeout(120_000)
-
-  let home: Home
+  let home: InProcessHome
 
   beforeEach(() => {
-    home = new Home()
+    home = new InProcessHome()
   })
 
   afterEach(() => home.close())
@@ -199,7 +197,7 @@ describe('help on the command line', function () {
       for (const code of [...ERROR_CODES, ...loggedCodes()]) {
         assert.match(topicText(code) ?? code, new RegExp(`^${code}\n {6}\\S`))
       }
-      assert.match(await home.ok('help', 'NO_DAEMON'), /^NO_DAEMON\n {6}\S/)
+      assert.match((await home.run('hearsay', ['help', 'NO_DAEMON'])).out, /^NO_DAEMON\n {6}\S/)
       assert.equal(await home.ok('help', 'no_daemon'), topicText('NO_DAEMON'))
     })
 

@@ -7,11 +7,12 @@ import { writeFileSync } from 'node:fs'
 import { gzipSync } from 'node:zlib'
 
 import { homeWithDaemon } from '../support/cli.ts'
+import { InProcessHome } from '../support/in-process.ts'
 
 const line = (key: string, more: object = {}) => `${JSON.stringify({ key, value: key, ...more })}\n`
 
 describe('import', function () {
-  const { home } = homeWithDaemon(this)
+  const { home } = homeWithDaemon(this, new InProcessHome())
 
   function file(name: string, content: string | Uint8Array): string {
     writeFileSync(home.path(name), content)

@@ -5,9 +5,10 @@ import { once } from 'node:events'
 import type { Written } from '../../src/api/daemon.ts'
 import type { EntryJson } from '../support/cli.ts'
 import { homeWithDaemon, parseLines, until } from '../support/cli.ts'
+import { InProcessHome } from '../support/in-process.ts'
 
 describe('commands for keys', function () {
-  const { home } = homeWithDaemon(this)
+  const { home } = homeWithDaemon(this, new InProcessHome())
 
   const json = async <T>(...args: string[]) => JSON.parse(await home.ok(...args, '--json')) as T
 
@@ -21,10 +22,10 @@ describe('commands for keys', function () {
   describe('put, get, del', () => {
     it('go round, and say nothing that was not asked for', async () => {
       assert.equal(await home.ok('put', 'greeting', 'hello'), '')
-      const got = await home.hearsay('get', 'greeting')
+      const got = await home.run('hearsay', ['get', 'greeting'])
       assert.deepEqual([got.code, got.out, got.err], [0, 'hello', ''])
       assert.equal(await home.ok('del', 'greeting'), '')
-      const gone = await home.hearsay('get', 'greeting')
+      const gone = await home.run('hearsay', ['get', 'greeting'])
       assert.deepEqual([gone.code, gone.out], [3, ''])
       assert.match(gone.err, /NOT_FOUND/)
     })
@@ -38,7 +39,7 @@ describe('commands for keys', function () {
     it('take values from standard input, whatever the bytes', async () => {
       const value = Buffer.from(Array.from({ length: 70_000 }, (_, i) => (i * 7) % 256))
       assert.equal((await home.run('hearsay', ['put', 'blob', '-'], { input: value })).code, 0)
-      assert((await home.hearsay('get', 'blob')).bytes.equals(value))
+      assert((await home.run('hearsay', ['get', 'blob'])).bytes.equals(value))
       const key = Buffer.from('blob').toString('base64')
       assert.equal(await home.ok('get', key, '--base64'), `${value.toString('base64')}\n`)
     })

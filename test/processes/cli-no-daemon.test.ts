@@ -6,16 +6,14 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { createServer as createNetServer } from 'node:net'
 
-import { commandNames, Home } from '../support/cli.ts'
+import { commandNames } from '../support/cli.ts'
+import { InProcessHome } from '../support/in-process.ts'
 
 describe('commands without a daemon', function () {
-  // Each case starts one or more processes, which takes time on a busy machine.
-  this.timeout(120_000)
-
-  let home: Home
+  let home: InProcessHome
 
   beforeEach(() => {
-    home = new Home()
+    home = new InProcessHome()
   })
 
   afterEach(() => home.close())
@@ -108,7 +106,7 @@ describe('commands without a daemon', function () {
     })
 
     it('--json says it as JSON', async () => {
-      const { err } = await home.hearsay('--json', 'id')
+      const { err } = await home.run('hearsay', ['--json', 'id'])
       const { error } = JSON.parse(err) as { error: { code: string; message: string } }
       assert.equal(error.code, 'NO_DAEMON')
     })
@@ -117,7 +115,7 @@ describe('commands without a daemon', function () {
       const left = home.path('left.sock')
       const script = `require('net').createServer().listen(process.argv[1], () => process.kill(process.pid, 'SIGKILL'))`
       spawnSync(process.execPath, ['-e', script, left])
-      const overLeft = await home.hearsay('id', '--socket', left)
+      const overLeft = await home.run('hearsay', ['id', '--socket', left])
       assert.equal(overLeft.code, 4)
       assert.match(overLeft.err, /no daemon: the daemon of the socket .* has exited\./)
       writeFileSync(home.path('file'), '')

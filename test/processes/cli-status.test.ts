@@ -4,11 +4,12 @@ import { once } from 'node:events'
 import { createInterface } from 'node:readline'
 
 import type { PeerStatus, RepairReceipt, Status } from '../../src/api/daemon.ts'
-import { Home, RunningDaemon, homeWithDaemon, until } from '../support/cli.ts'
+import { RunningDaemon, homeWithDaemon, until } from '../support/cli.ts'
+import { InProcessHome } from '../support/in-process.ts'
 import { deadAddress } from '../support/free-port.ts'
 
 describe('commands for a daemon and its peers', function () {
-  const { home, daemon } = homeWithDaemon(this)
+  const { home, daemon } = homeWithDaemon(this, new InProcessHome())
 
   const json = async <T>(...args: string[]) => JSON.parse(await home.ok(...args, '--json')) as T
 
@@ -42,7 +43,7 @@ describe('commands for a daemon and its peers', function () {
     })
 
     it('show two daemons agreeing, and a put on one in the watch of the other', async () => {
-      const other = new Home()
+      const other = new InProcessHome()
       try {
         await home.ok('put', 'shared', 'old')
         const [address = ''] = (await home.ok('id', '--addresses')).split('\n')
@@ -75,10 +76,10 @@ describe('commands for a daemon and its peers', function () {
   })
 
   describe('a daemon that is not complete', () => {
-    let syncing: Home
+    let syncing: InProcessHome
 
     before(async () => {
-      syncing = new Home()
+      syncing = new InProcessHome()
       await RunningDaemon.start(syncing, ['--bootstrap', await deadAddress()])
     })
 
@@ -102,7 +103,7 @@ describe('commands for a daemon and its peers', function () {
     })
 
     it('is complete with --first', async () => {
-      const first = new Home()
+      const first = new InProcessHome()
       await RunningDaemon.start(first, ['--bootstrap', await deadAddress(), '--first'])
       try {
         // It tries its addresses first.

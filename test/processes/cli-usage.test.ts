@@ -3,17 +3,14 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import path from 'node:path'
 
-import { Home } from '../support/cli.ts'
+import { InProcessHome } from '../support/in-process.ts'
 import type { Program } from '../support/cli.ts'
 
 describe('wrong usage is exit code 2, with a hint on standard error and nothing on standard output', function () {
-  // Each case starts one or more processes, which takes time on a busy machine.
-  this.timeout(120_000)
-
-  let home: Home
+  let home: InProcessHome
 
   beforeEach(() => {
-    home = new Home()
+    home = new InProcessHome()
   })
 
   afterEach(() => home.close())
@@ -78,7 +75,9 @@ describe('wrong usage is exit code 2, with a hint on standard error and nothing 
   ]
   for (const [program, args, hint] of cases) {
     it([program, ...args].join(' '), async () => {
-      const { code, out, err } = await home.run(program, args)
+      const { code, out, err } = await (program === 'hearsay'
+        ? home.hearsay(...args)
+        : home.run(program, args))
       assert.match(err, hint)
       assert.deepEqual([code, out], [2, ''])
     })

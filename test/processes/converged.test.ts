@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { Converged } from '../../src/api/daemon.ts'
 import { bytes, contents, until, useFleet } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
-import { hearsay } from '../support/hearsay.ts'
+import { hearsay } from '../support/in-process.ts'
 
 /** The question is asked under load, to one daemon after the other. */
 const QUESTIONS = 6

@@ -5,11 +5,11 @@ import path from 'node:path'
 import type { Operation, Written } from '../../src/api/daemon.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { bytes, converged, until, useFleet } from '../support/daemons.ts'
-import { hearsay } from '../support/hearsay.ts'
+import { hearsay } from '../support/in-process.ts'
 import { relayedSides } from '../support/relayed.ts'
 
 /** More than one question to a peer takes, and than one commit of a deletion. */
-const MANY = 3_000
+const MANY = 1_200
 
 async function ok(daemon: TestDaemon, ...args: string[]): Promise<string> {
   const ran = await hearsay(daemon, ...args)

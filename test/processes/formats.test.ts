@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { bytes, converged, linked, until, useFleet } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
-import { hearsay } from '../support/hearsay.ts'
+import { hearsay } from '../support/in-process.ts'
 
 const HELD = { upgrade: { format: 1 } }
 const AUTO = { upgrade: { format: 'auto' } }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { bytes, until, useFleet, within } from '../support/daemons.ts'
 import type { Settings, TestDaemon } from '../support/daemons.ts'
-import { hearsay } from '../support/hearsay.ts'
+import { hearsay } from '../support/in-process.ts'
 
 const CLEAN = { code: 0, signal: null }
 /** Nothing but the drain brings a write to the peer in time. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { Member } from '../../src/api/membership.ts'
-import { Home } from '../support/cli.ts'
+import { InProcessHome } from '../support/in-process.ts'
 import { bytes, linked, until, useFleet, WAIT_MS } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { deadAddress } from '../support/free-port.ts'
@@ -13,10 +13,10 @@ const DAY_MS = 24 * 3600 * 1000
 describe('members', function () {
   this.timeout(120_000)
   const fleet = useFleet()
-  let home: Home
+  let home: InProcessHome
 
   beforeEach(() => {
-    home = new Home()
+    home = new InProcessHome()
   })
   afterEach(() => home.close())
 

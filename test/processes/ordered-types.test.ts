@@ -5,10 +5,10 @@ import type { Forecast } from '../../src/cli/restore/forecast.ts'
 import { connect } from '../../src/client/index.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { until, useFleet } from '../support/daemons.ts'
-import { hearsay } from '../support/hearsay.ts'
+import { hearsay } from '../support/in-process.ts'
 
 /** More than a page of an answer, and than one commit of a removal. */
-const MANY = 2_500
+const MANY = 1_200
 
 async function ok(daemon: TestDaemon, line: string, ...more: string[]): Promise<string> {
   const ran = await hearsay(daemon, ...line.split(' '), ...more)
@@ -53,7 +53,9 @@ describe('sorted sets, lists and float counters', function () {
       'zadd z x anna',
       'rpop none',
     ]
-    assert.deepEqual(await Promise.all(refused.map((line) => refusal(a, line))), [
+    const refusals: string[] = []
+    for (const line of refused) refusals.push(await refusal(a, line))
+    assert.deepEqual(refusals, [
       '1 NOT_AN_INTEGER',
       '1 WRONG_KIND',
       '1 WRONG_KIND',

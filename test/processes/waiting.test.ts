@@ -1,7 +1,7 @@
 /** `put --wait`, `get --after` and `get --max-staleness` of real daemons. */
 import assert from 'node:assert/strict'
 import { bytes, until, useFleet } from '../support/daemons.ts'
-import { hearsay } from '../support/hearsay.ts'
+import { hearsay } from '../support/in-process.ts'
 import type { Written } from '../../src/api/daemon.ts'
 
 describe('waiting for other daemons, with processes', function () {

@@ -6,6 +6,7 @@ import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
+import { pauseAfter } from './waits.ts'
 
 export type Program = 'hearsay' | 'hearsayd'
 
@@ -54,19 +55,17 @@ export class Home {
   }
 
   /** Without settings of the machine that runs the tests. By default data and socket are in this directory. */
+  protected get env(): NodeJS.ProcessEnv {
+    return { PATH: process.env['PATH'], HOME: this.dir, HEARSAY_DATA: this.path('d') }
+  }
+
   spawn(
     program: Program,
     args: string[],
     options: RunOptions = {},
   ): ChildProcessWithoutNullStreams {
-    const env = {
-      PATH: process.env['PATH'],
-      HOME: this.dir,
-      HEARSAY_DATA: this.path('d'),
-      ...options.env,
-    }
     const child = spawn(process.execPath, [path.join(bin, program), ...args], {
-      env,
+      env: { ...this.env, ...options.env },
       cwd: options.cwd ?? this.dir,
     })
     this.#running.push(child)
@@ -145,10 +144,12 @@ export class RunningDaemon {
 }
 
 /** One home with a running daemon for all tests of a suite. */
-export function homeWithDaemon(suite: Mocha.Suite): { home: Home; daemon: () => RunningDaemon } {
+export function homeWithDaemon(
+  suite: Mocha.Suite,
+  home = new Home(),
+): { home: Home; daemon: () => RunningDaemon } {
   // Each test starts several processes, which takes time on a busy machine.
   suite.timeout(120_000)
-  const home = new Home()
   let daemon: RunningDaemon
   suite.beforeAll(async () => {
     daemon = await RunningDaemon.start(home)
@@ -175,10 +176,11 @@ function untilReady(child: ChildProcessWithoutNullStreams): Promise<Ready> {
 export async function until<T>(what: string, attempt: () => Promise<T | undefined>): Promise<T> {
   const deadline = Date.now() + 30_000
   for (;;) {
+    const beganAt = Date.now()
     const found = await attempt()
     if (found !== undefined) return found
     if (Date.now() > deadline) assert.fail(`waited in vain for ${what}`)
-    await new Promise((resolve) => setTimeout(resolve, 20))
+    await pauseAfter(beganAt)
   }
 }
 
