@@ -4,11 +4,14 @@ import { chmodSync, copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { formatNetworkKey, newNetworkKey } from '../../src/config/key-file.ts'
 import { rotateKeyFile } from '../../src/config/key-rotation.ts'
-import { Home } from '../support/cli.ts'
 import type { Ran } from '../support/cli.ts'
 import { bytes, contents, converged, linked, until, useFleet } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
+import { InProcessHome } from '../support/in-process.ts'
 import { Ledger } from '../support/ledger.ts'
+
+/** Between two writes. The daemons that start need the CPU. */
+const PAUSE_MS = 50
 
 describe('membership', function () {
   this.timeout(300_000)
@@ -56,7 +59,7 @@ describe('membership', function () {
       const ledger = new Ledger()
       let writing = true
       // The first is never restarted, so that there is always a daemon to write to.
-      const load = ledger.mixed(daemons[0]!.client, 'load', () => writing)
+      const load = ledger.mixed(daemons[0]!.client, 'load', () => writing, PAUSE_MS)
       const changing = how === 'reload' ? daemons : daemons.slice(1)
       for (let step = 1; step <= 3; step++) {
         await rotateKeyFile(key)
@@ -67,6 +70,8 @@ describe('membership', function () {
           else await one.client.reloadNetworkKey()
           // One after the other, as in a real fleet. All stay connected while some are one step ahead of others.
           await linked(daemons)
+          const written = ledger.acknowledged
+          await until('a write', () => ledger.acknowledged > written)
         }
         await alike(daemons)
       }
@@ -86,7 +91,7 @@ describe('membership', function () {
 
   it('reports the secrets of each daemon by its name, and which daemon was not there to be asked', async () => {
     const [, [a, b, c]] = (await startWithKey(3)) as [string, [TestDaemon, TestDaemon, TestDaemon]]
-    const home = new Home()
+    const home = new InProcessHome()
     try {
       const status = (): Promise<Ran> => home.hearsay('--socket', a.socket, 'network-key', 'status')
       await alike([a, b, c])

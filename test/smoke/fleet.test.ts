@@ -16,7 +16,7 @@ describe('a fleet of processes', function () {
     await writeEverywhere(ledger, daemons, WRITES_EACH)
     let writing = true
     const load = Promise.all(
-      daemons.map((one) => ledger.mixed(one.client, `${one.name}-late`, () => writing)),
+      daemons.map((one) => ledger.mixed(one.client, `${one.name}-late`, () => writing, 20)),
     )
     const bootstrap = daemons.map(({ bootstrap: address }) => address)
     const newcomer = await fleet().create({ settings: { bootstrap } })

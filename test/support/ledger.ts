@@ -7,6 +7,7 @@
  * happened or not.
  */
 import assert from 'node:assert/strict'
+import { setTimeout as wait } from 'node:timers/promises'
 import type { ControlClient } from '../../src/control/client/client.ts'
 import { toBinary } from '../../src/core/dots/bytes.ts'
 import { encodeToken } from '../../src/daemon/data/token.ts'
@@ -94,8 +95,11 @@ export class Ledger {
     )
   }
 
-  /** One writer: it has its own keys, and keys that all writers read, replace and delete. It ends when `more` returns false. */
-  async mixed(client: ControlClient, who: string, more: () => boolean): Promise<void> {
+  /**
+   * One writer: it has its own keys, and keys that all writers read, replace and delete. It ends when `more` returns false.
+   * Without a pause between its writes, it takes all the CPU time that it can get.
+   */
+  async mixed(client: ControlClient, who: string, more: () => boolean, pauseMs = 0): Promise<void> {
     for (let i = 0; more(); i++) {
       const contested = `shared-${i % CONTESTED_KEYS}`
       const op = i % 7 === 6 ? 'delete' : 'put'
@@ -104,6 +108,7 @@ export class Ledger {
           ? await this.putOwn(client, `${who}-${i}`)
           : await this.replace(client, contested, op)
       if (!answered) return
+      if (pauseMs > 0) await wait(pauseMs)
     }
   }
 
