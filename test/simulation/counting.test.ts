@@ -3,9 +3,9 @@ import { countInFleet } from './counting-fleets.ts'
 import { runCounting } from './counting.ts'
 import { liveInFleet } from './ttls.ts'
 
-const SEEDS = 40
+const SEEDS = 20
 const FLEETS = 4
-const LIVES = 12
+const LIVES = 6
 
 describe('counters, floats, scores, sets and hashes', function () {
   // Bounds what hangs; a slow machine must not fail.

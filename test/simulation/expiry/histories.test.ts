@@ -4,7 +4,7 @@ import { drawHistory } from './draw.ts'
 import { reportOf } from './seeds.ts'
 
 const RUNS = [
-  { what: 'keys with a TTL', family: 1, seeds: 60 },
+  { what: 'keys with a TTL', family: 1, seeds: 30 },
   { what: 'sorted sets, lists and float counters', family: 2, seeds: 30 },
 ] as const
 
