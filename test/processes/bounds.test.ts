@@ -15,9 +15,11 @@ import type { TestDaemon } from '../support/daemons.ts'
 const KEY_BYTES_MAX = 1024
 const VALUE_BYTES_MAX = 16 * 1024 * 1024
 /** Keys that change while a reader of `watch` has stopped. */
-const KEYS_CHANGED = 100_000
+const KEYS_CHANGED = 32_000
 /** Sent to all readers, the changes would take more than two gigabytes. The keys alone take about 600 MB. */
-const READERS = 80
+const READERS = 250
+/** The keys that may wait for each reader: more than one commit changes. */
+const WATCH_KEYS = 3_000
 const CHANGE_BYTES = 256
 /** Memory that the garbage collector has not freed yet differs by about 100 MB from run to run. */
 const RSS_GROWTH_BYTES_MAX = 320 * 1024 * 1024
@@ -96,7 +98,7 @@ describe('bounds of a real daemon', function () {
   })
 
   it(`hold while a reader of watch has stopped and ${KEYS_CHANGED} keys change`, async () => {
-    const daemon = await fleet().start()
+    const daemon = await fleet().start({ settings: { limits: { watchKeys: WATCH_KEYS } } })
     const { client } = daemon
     // Twice without a watcher: after that, neither the map nor the store's buffers grow by themselves.
     const rss = watchRss(daemon)

@@ -96,8 +96,8 @@ describe('import from redis-server', function () {
   it('says so if the keys of a replay do not fit into the heap', () => {
     const file = path.join(fleet().dir, 'commands')
     const line = (n: number): string => `RPUSH ${String(n).padStart(1000, '0')} 1\n`
-    writeFileSync(file, Array.from({ length: 70_000 }, (_, n) => line(n)).join(''))
-    const result = dryRun([file], { NODE_OPTIONS: '--max-old-space-size=64' })
+    writeFileSync(file, Array.from({ length: 35_000 }, (_, n) => line(n)).join(''))
+    const result = dryRun([file], { NODE_OPTIONS: '--max-old-space-size=32' })
     assert.match(result, /^1 .*do not fit into a heap.*nothing was imported/)
   })
 

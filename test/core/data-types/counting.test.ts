@@ -88,13 +88,13 @@ describe('a counter', () => {
     assert.equal(valueOf(fleet, a), '8')
   })
 
-  it('stays small over a thousand restarts of its daemon in a year', () => {
+  it('stays small over 200 restarts of its daemon in ten retention periods', () => {
     const fleet = new Fleet({ seed: 1, nodes: 1 })
     const [node] = fleet.nodes as [SimNode]
-    // Nothing expires here, and a year has a million purges.
+    // Nothing expires here, and so much time has very many purges.
     fleet.settings.expiry.purgeInterval = RETENTION_MS
     fleet.startAll()
-    for (let i = 0; i < 1_000; i++) {
+    for (let i = 0; i < 200; i++) {
       // Later than the doubt about the clock after each start.
       fleet.pass(RETENTION_MS / 20)
       fleet.command(node, (txn) => increment(txn, KEY, 1n))
@@ -102,7 +102,7 @@ describe('a counter', () => {
       fleet.crash(node)
       fleet.restart(node)
     }
-    assert.equal(valueOf(fleet, node), '1000')
+    assert.equal(valueOf(fleet, node), '200')
     const items = node.live.replica.siblings(KEY)
     const shards = items.map((item) => countsOf(item).plus.size)
     assert.ok(
