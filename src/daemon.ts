@@ -16,6 +16,8 @@ import {
 } from './config/roster-settings.ts'
 import { toBinary, toHex } from './core/dots/bytes.ts'
 import { SIZES } from './core/anti-entropy/sizes.ts'
+import { isDismissed } from './core/members/member-list.ts'
+import { ofNamedMap } from './core/settings.ts'
 import type { EngineOptions } from './core/settings.ts'
 import { adoptStore, assertStoreFits } from './daemon/engine/adoption.ts'
 import { AllowList } from './daemon/members/allow-list.ts'
@@ -26,7 +28,9 @@ import { isFounding } from './daemon/members/formation.ts'
 import { Members } from './daemon/members/members.ts'
 import { FleetAdmin } from './daemon/members/fleet-admin.ts'
 import { MemberFleet } from './daemon/members/member-fleet.ts'
-import { ONLY_DEFAULT } from './daemon/maps/roster-maps.ts'
+import { NO_MEMBERS } from './daemon/members/map-members.ts'
+import { LeafFleet } from './daemon/leaf/leaf-fleet.ts'
+import { RosterMaps } from './daemon/maps/roster-maps.ts'
 import { DEFAULT_MAP } from './api/maps.ts'
 import { networkTuning } from './daemon/network-tuning.ts'
 import type { Daemon } from './api/daemon.ts'
@@ -34,6 +38,8 @@ import { HearsayError } from './errors.ts'
 import { webSocketTlsOf } from './listeners/websocket-tls.ts'
 import { AddressBook } from './net/address/address-book.ts'
 import { readAddress } from './net/address/address-text.ts'
+import type { FleetTransport } from './net/fleet-transport.ts'
+import { createLeafNetwork } from './net/leaves/leaf-network.ts'
 import { createLibp2pTransport } from './net/libp2p-transport.ts'
 import { startNonce } from './net/admission/start-nonce.ts'
 import type { WebSocketTls } from './net/websocket/transport.ts'
@@ -82,6 +88,7 @@ export async function createDaemon(
       tls,
       log,
     })
+    const assemble = opened.leafKey === undefined ? assembleMember : assembleLeaf
     return await assemble(opened, data, tls, options)
   } catch (error) {
     await data.close()
@@ -110,8 +117,8 @@ function refuseContradictions(config: DaemonConfig): void {
   }
 }
 
-/** Opens the state files and the store, creates the transport, and starts the daemon on them. */
-async function assemble(
+/** Opens the state files and the store, creates the transport, and starts a member on them. */
+async function assembleMember(
   opened: OpenedRoster,
   data: DataDirectory,
   tls: WebSocketTls,
@@ -150,10 +157,11 @@ async function assemble(
     ...engineOptionsOf(config, cluster, peerId, hasPeers),
     nonce,
     members: members.list,
+    isFormatFinal: () => roster.hasMapsOrLeaves,
     restoredAt: await readRestoredAt(data.path),
   }
   const loaded = await loadEngine(data, { ...engineOptions, isFirstJoin }, options.log)
-  const transport = createLibp2pTransport({
+  const transport: FleetTransport = createLibp2pTransport({
     privateKey: data.identity,
     nonce,
     listen: config.listen,
@@ -165,6 +173,15 @@ async function assemble(
     admission: key?.secrets ?? [],
     allows: (peer) => allow.allows(peer),
     roster: roster.network,
+    ...(key && {
+      leaves: {
+        fingerprintKey: key.fingerprintKey,
+        roster: roster.network.leaves,
+        grants: roster.grants,
+        sizeOf: (map) => maps.sizeOf(map),
+        isCutOff: () => members.isCutOff(),
+      },
+    }),
     members,
     needsAllBootstrap: () => expectsFleet && isFounding([...members.list.entries()]),
     log: options.log,
@@ -180,10 +197,60 @@ async function assemble(
     key: key && { file: config.networkKey ?? '', key },
     log: options.log,
   })
-  const fleet = new MemberFleet({ config, transport, membership, maps: ONLY_DEFAULT })
+  const maps = new RosterMaps({
+    config,
+    cluster,
+    data: data.path,
+    roster,
+    network: transport,
+    options: engineOptions,
+    isGone: (peer) => {
+      const entry = members.list.get(peer)
+      return entry !== undefined && isDismissed(entry)
+    },
+    log: options.log,
+  })
+  const fleet = new MemberFleet({ config, transport, membership, maps })
   const daemon = new RunningDaemon({ config, options, cluster, fleet, servers: SERVERS })
   const map = { name: DEFAULT_MAP, data, options: engineOptions, loaded, log: options.log }
   await daemon.start({ ...map, transport, membership })
+  return daemon
+}
+
+/** A leaf has no member list and no address book. Its `default` is a reader, with or without a grant. */
+async function assembleLeaf(
+  opened: OpenedRoster,
+  data: DataDirectory,
+  tls: WebSocketTls,
+  options: DaemonOptions,
+): Promise<Daemon> {
+  const { config, leafKey, inviter } = opened
+  const { log } = options
+  const cluster = clusterOf(leafKey)
+  const roster = new FleetRoster(opened, { ...options, data })
+  const network = createLeafNetwork({
+    privateKey: data.identity,
+    fingerprintKey: leafKey!.fingerprintKey,
+    roster: roster.network.leaves,
+    grants: roster.grants,
+    bootstrap: config.bootstrap,
+    tls,
+    log,
+    tuning: networkTuning(config),
+  })
+  const engineOptions: EngineOptions = {
+    ...ofNamedMap(engineOptionsOf(config, cluster, network.self, true)),
+    nonce: startNonce(),
+    role: 'reader',
+  }
+  const parts = { config, roster, network, log }
+  const maps = new RosterMaps({ ...parts, cluster, data: data.path, options: engineOptions })
+  const isNew = (await maps.takeRole(data, DEFAULT_MAP, 'reader')) || inviter !== undefined
+  const loaded = await loadEngine(data, { ...engineOptions, isFirstJoin: isNew }, log)
+  const fleet = new LeafFleet({ ...parts, maps })
+  const daemon = new RunningDaemon({ config, options, cluster, fleet, servers: SERVERS })
+  const map = { name: DEFAULT_MAP, data, options: engineOptions, loaded, log }
+  await daemon.start({ ...map, transport: network.transportOf(DEFAULT_MAP), membership: NO_MEMBERS })
   return daemon
 }
 

@@ -9,7 +9,7 @@
 import * as z from 'zod'
 import type { Collection, KindMutation, KindWritten, ValueKind } from './data-types.ts'
 import { count, hex32, text, texts, wallClock } from './fields.ts'
-import type { HeldMap } from './held-maps.ts'
+import type { HeldMap, Resynced } from './held-maps.ts'
 import type { Membership, PeerId } from './membership.ts'
 import type { RemovalDecision } from './requests.ts'
 import { Completeness } from './status.ts'
@@ -296,6 +296,8 @@ export interface DaemonMap {
   removals(): HeldRemovals
   /** Removes the keys, or writes their values again. Returns the number of keys. */
   decideRemovals(decision: RemovalDecision): number
+  /** Makes a reader equal to its member, after it has saved what it drops. Throws BAD_REQUEST on any other daemon. */
+  resync(): Promise<Resynced>
   /** Reads and checks the whole store. A damaged store is written again from memory. */
   verify(): Promise<StoreCheck>
   /** A consistent copy of the store, checked while it is made. Throws STORE_DAMAGED instead of ending. */

@@ -1,6 +1,6 @@
 /** The maps that a daemon holds, as programs see them. */
 import * as z from 'zod'
-import { count, text } from './fields.ts'
+import { count, flag, text } from './fields.ts'
 import { Completeness } from './status.ts'
 
 export const HeldMap = z.strictObject({
@@ -14,3 +14,13 @@ export const HeldMap = z.strictObject({
   completeness: Completeness,
 })
 export type HeldMap = z.infer<typeof HeldMap>
+
+/** What the resync of a reader has done. */
+export const Resynced = z.strictObject({
+  changed: flag.describe('False if the reader had not diverged.'),
+  itemsDropped: count.describe('Values that its member does not have.'),
+  itemsReceived: count,
+  isComplete: flag.describe('False if it is still receiving.'),
+  file: text.describe('Where the dropped values are saved.').exactOptional(),
+})
+export type Resynced = z.infer<typeof Resynced>

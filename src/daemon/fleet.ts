@@ -10,8 +10,10 @@ export interface Fleet {
   start(maps: HostedMaps): Promise<void>
   /** Called when the servers run. Begins to search for the other members, if the daemon may be the first. */
   search(): void
-  /** The daemon stops. */
-  endSearch(): void
+  /** The daemon begins to stop. */
+  stopping(): void
+  /** Called when only `default` still runs. */
+  stop(): Promise<void>
   /** Dials a peer, and remembers its address. Throws BAD_ADDRESS, CONNECT_FAILED. */
   connect(address: string): Promise<PeerId>
   /** Broadcasts Pub/Sub messages. Absent if they stay on this daemon. */

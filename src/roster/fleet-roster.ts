@@ -68,6 +68,8 @@ export interface RosterFleet {
   members: { all(): Member[] }
   /** Commits a complete store for a map, before its record is signed (N1). It does nothing for a map that has data. */
   createMap?(name: string): Promise<void>
+  /** Resolves when the daemon holds the maps that the roster gives it now. */
+  applied?(): Promise<void>
   /** Throws NEEDS_UPGRADE unless every member can serve leaves and named maps (L3). */
   assertMapsOffered?(): void
 }
@@ -207,9 +209,12 @@ export class FleetRoster implements RosterAdmin {
 
   /** Throws NOT_A_MEMBER on a leaf. */
   assertMember(): void {
-    if (!this.isLeaf) return
+    if (this.isLeaf) throw this.notAMember()
+  }
+
+  notAMember(): HearsayError {
     const message = 'this daemon is a leaf, and cannot administer the fleet: run this on a member'
-    throw new HearsayError('NOT_A_MEMBER', message)
+    return new HearsayError('NOT_A_MEMBER', message)
   }
 
   listed(): NamedPeer[] {
@@ -314,6 +319,7 @@ export class FleetRoster implements RosterAdmin {
       await prepare?.()
       for (const statement of statements) await roster.append(key, statement)
       await this.#keeper.commit()
+      await this.#fleet.applied?.()
       for (const record of statements) this.#host.log.info({ record }, 'roster changed')
       return statements.length > 0
     })

@@ -26,9 +26,18 @@ import { liveNetwork } from '../support/sim-transport.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 import { soon, turns } from '../support/turns.ts'
 import { MemberFleet } from '../../src/daemon/members/member-fleet.ts'
-import { ONLY_DEFAULT } from '../../src/daemon/maps/roster-maps.ts'
 
 const [KEY, VALUE] = [utf8('k'), utf8('v')]
+
+const ONLY_DEFAULT = {
+  wanted: () => new Map([['default', { role: 'member' as const }]]),
+  ownMap: () => undefined,
+  whyNotHeld: () => 'there is no such map',
+  open: () => assert.fail('there is no named map'),
+  sweep: () => Promise.resolve(),
+  follow: () => undefined,
+  recheckHolders: () => undefined,
+}
 
 describe('the parts of a running daemon', () => {
   const ends: (() => unknown)[] = []

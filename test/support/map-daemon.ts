@@ -74,6 +74,7 @@ export class MapDaemon implements Daemon {
     list: () => [],
     onChange: () => () => undefined,
   }
+  readonly resync = () => Promise.reject(new HearsayError('BAD_REQUEST', 'this is no reader'))
   readonly map = (name: string): this => {
     if (name === 'default') return this
     throw new HearsayError('NO_SUCH_MAP', `there is no map ${name}`)

@@ -147,7 +147,8 @@ export class MemberList {
     const before = stored.find(({ peer }) => peer === self.peer)
     // Above the versions of earlier runs, also of those that were not stored. If the clock is wrong, it refutes them.
     const version = Math.max(Math.floor(now.wall), before ? this.#recordOf(before).version + 1 : 1)
-    const fields = { ...blankFields(self.peer), ...self, version, isProxy: false, isOrdered: true }
+    const offers = { isOrdered: true, holdsMaps: true }
+    const fields = { ...blankFields(self.peer), ...self, ...offers, version, isProxy: false }
     this.#self = this.#add(makeRecord(fields, hash), now)
     this.#self.isReachable = true
     // A daemon that was in a fleet before it kept its own record is not younger than those that it remembers.
@@ -435,6 +436,7 @@ export class MemberList {
       'replacedBy',
       'isNew',
       'isOrdered',
+      'holdsMaps',
       'format',
     ] as const
     if (stored.some((field) => entry.record[field] !== record[field])) this.revision++

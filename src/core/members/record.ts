@@ -35,6 +35,8 @@ export interface MemberFields {
   isNew: boolean
   /** It keeps the order of writes (`order/`). */
   isOrdered: boolean
+  /** It can hold named maps and serve leaves (L3). */
+  holdsMaps: boolean
   /** The latest format that it offers (`self/format.ts`). */
   format: number
   /** Public labels of the admission secrets that it accepts. */
@@ -52,7 +54,7 @@ export interface MemberRecord extends Readonly<MemberFields> {
 }
 
 export function blankFields(peer: string): MemberFields {
-  const flags = { isProxy: true, isGone: false, isNew: false, isOrdered: false }
+  const flags = { isProxy: true, isGone: false, isNew: false, isOrdered: false, holdsMaps: false }
   const lists = { secrets: [], links: [], leaves: [] }
   return {
     peer,
@@ -79,6 +81,7 @@ export function makeRecord(fields: MemberFields, hash: Hash): MemberRecord {
     isGone,
     isNew,
     isOrdered,
+    holdsMaps: fields.holdsMaps,
     name: fields.name.slice(0, TEXT_MAX),
     ...(release === undefined ? {} : { release: release.slice(0, TEXT_MAX) }),
     ...(replacedBy === undefined ? {} : { replacedBy }),

@@ -23,6 +23,8 @@ import { DOTS_MAX, readToken } from './token.ts'
 
 export interface WaitsHost {
   driver(): CoreDriver
+  /** A reader sees only its member, so it can say nothing of the fleet. */
+  isReader?: boolean
   members(): Member[]
   /** Whether peers are configured or remembered, also if `members` lists none. */
   expectsPeers(): boolean
@@ -57,6 +59,8 @@ export class Waits {
   }
 
   async convergedFleet({ timeoutMs }: WaitOptions): Promise<ConvergedFleet> {
+    if (this.#host.isReader === true)
+      throw new HearsayError('NOT_A_MEMBER', `${READER_SEES}: ask a member about the fleet`)
     const asked = { type: 'fleetConverged', withinMs: timeoutMs } as const
     const { result } = await this.#host.driver().ask(asked)
     return convergedFleetView(result, this.#othersOrSilent(), this.#host.expectsPeers())
@@ -104,6 +108,10 @@ export class Waits {
 
   /** Resolves when this replica is known to be recent enough. Throws TOO_STALE. */
   async freshen(options: WaitOptions & { staleMs: number }): Promise<Freshness> {
+    if (this.#host.isReader === true) {
+      const message = `${READER_SEES}, so it cannot bound the age of its data. Wait for a write with its token instead, or look at the completeness`
+      throw new HearsayError('TOO_STALE', message)
+    }
     const { staleMs, timeoutMs } = options
     const asked = nowOfProcess()
     const { peers } = await this.#host.driver().ask({ type: 'fresh', staleMs, withinMs: timeoutMs })
@@ -203,6 +211,7 @@ function cutOffMessage(staleMs: number, silent: readonly Member[]): string {
   return tooStaleMessage(staleMs, texts) + (texts.length === 0 ? '' : LAST_MEMBER_HINT)
 }
 
+const READER_SEES = 'a leaf that only reads a map sees no daemon but its member'
 const LAST_MEMBER_HINT = '; if this daemon is the whole fleet now: "hearsay remove --away 0s"'
 const FORGET_HINT = '; if one of them will not return: "hearsay remove NAME"'
 

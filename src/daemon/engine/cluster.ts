@@ -1,7 +1,7 @@
 /** How the identifiers of a daemon are made: the hash of items, the id of a map, and the part of an actor that names its peer. */
 import { createHash, hash as hashAtOnce } from 'node:crypto'
 import type { Hash } from '../../core/map/item.ts'
-import type { NetworkKey } from '../../config/key-file.ts'
+import type { LeafKey } from '../../config/key-file.ts'
 
 const HASH_BYTES = 16
 /**
@@ -12,7 +12,7 @@ const HASH_BYTES = 16
 const AT_ONCE_BYTES_MAX = 16 * 1024
 
 /** The key of a store that was created without a network key. All such daemons are in the same, local cluster, on loopback only. */
-const LOCAL_CLUSTER: Pick<NetworkKey, 'clusterId' | 'fingerprintKey'> = {
+const LOCAL_CLUSTER: LeafKey = {
   clusterId: new Uint8Array(16),
   fingerprintKey: new Uint8Array(32),
 }
@@ -25,7 +25,7 @@ export interface Cluster {
   hash: Hash
 }
 
-export function clusterOf(key: NetworkKey | undefined): Cluster {
+export function clusterOf(key: LeafKey | undefined): Cluster {
   const { clusterId, fingerprintKey } = key ?? LOCAL_CLUSTER
   return {
     id: clusterId,

@@ -5,12 +5,12 @@ import type {
   EntryView,
   HeldMap,
   HeldRemovals,
-  Member,
   Operation,
   OrderState,
   PeerStatus,
   RemovalDecision,
   RepairReceipt,
+  Resynced,
   ScanOptions,
   SnapshotPart,
   Status,
@@ -30,6 +30,7 @@ import type { PeerId, Transport } from '../../net/transport.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import { VERSION } from '../../version.ts'
 import { removalsView } from '../data/removals.ts'
+import { resync } from '../data/resync.ts'
 import { KindsView } from '../data/views.ts'
 import type { Views } from '../data/views.ts'
 import { Waits } from '../data/waits.ts'
@@ -43,24 +44,11 @@ import { StoreChecker } from '../engine/store-check.ts'
 import type { EventLoopMonitor } from '../health/event-loop-monitor.ts'
 import { Health } from '../health/health.ts'
 import { peersOf, receiptView, statusOf } from '../health/status.ts'
+import type { MapMembership } from '../members/map-members.ts'
 import type { MemoryBudget } from '../memory/memory-budget.ts'
 import { networkEvents } from '../network-events.ts'
 import { nowOfProcess } from '../now.ts'
 import type { RedisPort } from '../server-ports.ts'
-
-/** Who else holds a map and may write it. */
-export interface MapMembership {
-  /** Called when the transport runs. */
-  start(driver: CoreDriver, health: Pick<Health, 'timesOf'>): void
-  members(): Member[]
-  /** Members that are no longer listed, although nobody has said that they are gone. */
-  silent(): Member[]
-  /** Whether other daemons may have data, or take this one's. */
-  expectsPeers(): boolean
-  /** The drain begins. `leaves`: it announces that this daemon leaves the fleet for good. */
-  stopping(leaves: boolean): void
-  stop(): Promise<void>
-}
 
 /** What all maps of a daemon share. */
 export interface MapHost {
@@ -132,6 +120,7 @@ export class HostedMap implements DaemonMap {
     this.driver = driver
     this.waits = new Waits({
       driver: () => driver,
+      isReader: options.role === 'reader',
       members: () => membership.members(),
       expectsPeers: () => membership.expectsPeers(),
       silent: () => membership.silent(),
@@ -170,6 +159,11 @@ export class HostedMap implements DaemonMap {
       }),
     )
     if (!this.#hasFailed) this.membership.start(this.driver, this.health)
+  }
+
+  /** The directory of its store. */
+  get path(): string {
+    return this.#parts.data.path
   }
 
   get role(): MapRole {
@@ -254,9 +248,19 @@ export class HostedMap implements DaemonMap {
   }
 
   decideRemovals(decision: RemovalDecision): number {
+    if (decision === 'refuse' && this.role === 'reader') {
+      const message = 'a reader cannot write the values again: refuse the removals on a member'
+      throw new HearsayError('READ_ONLY', message)
+    }
     const { removals } = this.driver.view.doubts()
     this.driver.handle({ type: 'removals', decision })
     return removals
+  }
+
+  async resync(): Promise<Resynced> {
+    if (this.role === 'reader') return resync(this.driver)
+    const message = `only a reader can resync, and this daemon is a ${this.role} of the map ${this.name}`
+    throw new HearsayError('BAD_REQUEST', message)
   }
 
   verify(): Promise<StoreCheck> {

@@ -7,6 +7,7 @@ import { DEFAULT_MAP, OWN_MAP } from '../../api/maps.ts'
 import type { MapRole } from '../../api/maps.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
+import { stopping } from '../engine/core-driver.ts'
 import { HostedMap } from './hosted-map.ts'
 import type { MapHost, MapParts } from './hosted-map.ts'
 
@@ -16,8 +17,8 @@ const PARALLEL_MAX = 8
 
 /** Which maps a daemon must hold, and how to open them. */
 export interface MapSource {
-  /** The role of this daemon in each map that it holds, also in `default`. */
-  roles(): ReadonlyMap<string, MapRole>
+  /** The maps that it must hold, with `default` if it is one of them. */
+  wanted(): ReadonlyMap<string, { role: MapRole }>
   /** The own map of a leaf. */
   ownMap(): string | undefined
   /** Why the daemon does not hold a map. */
@@ -50,7 +51,7 @@ export class HostedMaps {
     this.#source = source
     this.#host = host
     this.#log = log
-    this.#holdsDefault = source.roles().has(DEFAULT_MAP)
+    this.#holdsDefault = source.wanted().has(DEFAULT_MAP)
   }
 
   /** Throws NO_SUCH_MAP, or the reason why the map could not be opened. */
@@ -106,25 +107,39 @@ export class HostedMaps {
     await this.#steps
   }
 
-  /** `default` closes last: its transport has the connections, and its store the lock of the data directory. */
-  async close(): Promise<void> {
-    await this.freeze()
-    await Promise.all([...this.#named.values()].map((map) => map.close()))
-    await this.default.close()
+  /** Call it after `freeze`. */
+  async closeNamed(): Promise<void> {
+    await Promise.all([...this.#named.values()].map((map) => this.#closeLogged(map)))
+  }
+
+  /** Makes this member's copy of a map complete, on disk. Its record is signed afterwards (N1). */
+  found(name: string): Promise<void> {
+    return this.exclusive(async () => {
+      if (this.#isFrozen) throw stopping()
+      const running = this.#named.get(name)
+      const map = running ?? this.#hosted(await this.#source.open(name, 'member'))
+      try {
+        if ((await map.driver.ask({ type: 'found' })).isComplete) return
+        const message = `the map ${name} is still being copied, or its disk has failed: see "hearsay --map ${name} status"`
+        throw new HearsayError('NOT_READY', message)
+      } finally {
+        if (running === undefined) await map.close()
+      }
+    })
   }
 
   async #update(): Promise<void> {
-    const roles = this.#source.roles()
-    if (roles.has(DEFAULT_MAP) !== this.#holdsDefault) {
+    const wanted = this.#source.wanted()
+    if (wanted.has(DEFAULT_MAP) !== this.#holdsDefault) {
       this.#holdsDefault = !this.#holdsDefault
       if (!this.#holdsDefault) this.default.endWatches(this.#notHeld(DEFAULT_MAP))
       this.#changed(DEFAULT_MAP)
     }
-    this.#failures.clear()
-    const outdated = [...this.#named.values()].filter(({ name, role }) => roles.get(name) !== role)
+    for (const name of this.#failures.keys()) if (!wanted.has(name)) this.#failures.delete(name)
+    const outdated = [...this.#named.values()].filter(({ name, role }) => wanted.get(name)?.role !== role)
     await this.#inParallel(outdated, (map) => this.#close(map))
-    const missing = [...roles].filter(([name]) => name !== DEFAULT_MAP && !this.#named.has(name))
-    await this.#inParallel(missing, ([name, role]) => this.#open(name, role))
+    const missing = [...wanted].filter(([name]) => name !== DEFAULT_MAP && !this.#named.has(name))
+    await this.#inParallel(missing, ([name, { role }]) => this.#open(name, role))
     await this.#source.sweep().catch((err: unknown) => {
       this.#log.warn({ err }, 'the store of a dropped map could not be deleted')
     })
@@ -143,17 +158,15 @@ export class HostedMaps {
 
   async #open(name: string, role: MapRole): Promise<void> {
     try {
-      const parts = await this.#source.open(name, role)
-      // Only the handshake of `default` decides that a daemon is a copy of another.
-      const fatal = ({ code, message }: HearsayError): void => parts.log.error({ code }, message)
-      const map = new HostedMap(parts, this.#host, fatal)
+      const map = this.#hosted(await this.#source.open(name, role))
       this.#named.set(name, map)
+      this.#failures.delete(name)
       await map.start()
       this.#changed(name)
     } catch (cause) {
       const code = cause instanceof HearsayError ? cause.code : 'STORE_FAILED'
       const message = `the map ${name} cannot be opened: ${(cause as Error).message}`
-      this.#log.error({ code, map: name }, message)
+      if (this.#failures.get(name)?.message !== message) this.#log.error({ code, map: name }, message)
       this.#failures.set(name, new HearsayError('STORE_FAILED', message, { cause }))
     }
   }
@@ -162,9 +175,18 @@ export class HostedMaps {
     this.#named.delete(map.name)
     map.endWatches(this.#notHeld(map.name))
     this.#changed(map.name)
-    await map.close().catch((err: unknown) => {
+    await this.#closeLogged(map)
+  }
+
+  #closeLogged(map: HostedMap): Promise<void> {
+    return map.close().catch((err: unknown) => {
       this.#log.error({ err, map: map.name }, 'the map could not be closed')
     })
+  }
+
+  /** Nothing in a named map ends the daemon. */
+  #hosted(parts: MapParts): HostedMap {
+    return new HostedMap(parts, this.#host, ({ code, message }) => parts.log.error({ code }, message))
   }
 
   #notHeld(name: string): HearsayError {

@@ -13,6 +13,7 @@ import type {
   PeerStatus,
   RemovalDecision,
   RepairReceipt,
+  Resynced,
   ScanOptions,
   SnapshotPart,
   Status,
@@ -92,6 +93,10 @@ export abstract class MapHandle implements DaemonMap {
 
   decideRemovals(decision: RemovalDecision): number {
     return this.held().decideRemovals(decision)
+  }
+
+  async resync(): Promise<Resynced> {
+    return this.held().resync()
   }
 
   async verify(): Promise<StoreCheck> {

@@ -1,12 +1,159 @@
-/** The maps that the roster gives a daemon. */
-import { DEFAULT_MAP } from '../../api/maps.ts'
-import type { MapSource } from './hosted-maps.ts'
+/**
+ * The maps that the roster gives a daemon: how each is opened, and what a new record changes in those that run.
+ *
+ * Rules: docs/internals/maps.md#the-daemon
+ */
+import type { Logger } from 'pino'
+import { MAP_BYTES } from '../../api/limits.ts'
+import { DEFAULT_MAP, OWN_MAP } from '../../api/maps.ts'
+import type { MapRole } from '../../api/maps.ts'
+import { FORGET_AFTER_MS } from '../../config/config.ts'
+import type { DaemonConfig } from '../../config/config.ts'
+import { ofNamedMap } from '../../core/settings.ts'
+import type { EngineOptions } from '../../core/settings.ts'
+import type { MapNetwork } from '../../net/map-network.ts'
+import type { PeerId, Transport } from '../../net/transport.ts'
+import type { FleetRoster, WantedMap } from '../../roster/fleet-roster.ts'
+import {
+  mapPath,
+  openMapDirectory,
+  readMapNote,
+  removeMapDirectories,
+  writeMapNote,
+} from '../../store/map-directory.ts'
+import type { StoreDirectory } from '../../store/store-directory.ts'
+import { VERSION } from '../../version.ts'
+import { mapId } from '../engine/cluster.ts'
+import type { Cluster } from '../engine/cluster.ts'
+import { loadEngine } from '../engine/load-engine.ts'
+import { MapMembers, NO_MEMBERS } from '../members/map-members.ts'
+import type { MapParts } from './hosted-map.ts'
+import type { HostedMaps, MapSource } from './hosted-maps.ts'
 
-/** Those of a daemon without a roster. */
-export const ONLY_DEFAULT: MapSource = {
-  roles: () => new Map([[DEFAULT_MAP, 'member']]),
-  ownMap: () => undefined,
-  whyNotHeld: (name) => `there is no map ${name}: "hearsay map list" shows the maps`,
-  open: (name) => Promise.reject(new TypeError(`there is no map ${name}`)),
-  sweep: () => Promise.resolve(),
+export interface RosterMapsParts {
+  config: DaemonConfig
+  cluster: Cluster
+  /** The path of the data directory. */
+  data: string
+  roster: FleetRoster
+  network: MapNetwork
+  /** Those of `default`. */
+  options: EngineOptions
+  /** By the member list of `default`, which a leaf does not have. */
+  isGone?: (peer: PeerId) => boolean
+  log: Logger
+}
+
+export class RosterMaps implements MapSource {
+  readonly #parts: RosterMapsParts
+  #maps: HostedMaps | undefined
+  #wanted: { all: readonly WantedMap[]; byName: Map<string, WantedMap> } | undefined
+  /** How many dropped maps were deleted here since the start. */
+  #swept = 0
+
+  constructor(parts: RosterMapsParts) {
+    this.#parts = parts
+  }
+
+  /** From now on the maps follow the roster. */
+  follow(maps: HostedMaps): void {
+    this.#maps = maps
+    this.#parts.roster.onChange(() => {
+      // The first leaf or map makes the format final (L3).
+      maps.default.driver.handle({ type: 'tick' })
+      this.recheckHolders()
+      void maps.update()
+    })
+  }
+
+  /** Call it when the roster has changed, or a member is gone (N3). */
+  recheckHolders(): void {
+    for (const { membership } of this.#maps?.all() ?? []) membership.recheck?.()
+  }
+
+  wanted(): ReadonlyMap<string, WantedMap> {
+    const all = this.#parts.roster.maps()
+    if (this.#wanted?.all !== all)
+      this.#wanted = { all, byName: new Map(all.map((map) => [map.name, map])) }
+    return this.#wanted.byName
+  }
+
+  /** The size of a named map. One that is not in the roster is being created or dropped. */
+  sizeOf(name: string): number {
+    return this.wanted().get(name)?.bytesMax ?? MAP_BYTES.least
+  }
+
+  ownMap(): string | undefined {
+    return this.#parts.roster.ownMap()
+  }
+
+  whyNotHeld(name: string): string {
+    const { roster } = this.#parts
+    if (name === OWN_MAP) return 'this daemon has no own map: only a leaf that was invited with --own-map has one'
+    const quoted = JSON.stringify(name)
+    if (roster.droppedMaps().has(name)) return `the map ${quoted} was dropped`
+    if (this.wanted().has(name)) return `the map ${quoted} is being opened: try again`
+    if (!roster.isLeaf) return `there is no map ${quoted}: "hearsay map list" shows all`
+    const own = roster.ownMap() === undefined ? '' : `, and --map ${OWN_MAP} chooses its own`
+    return `this leaf has no grant for the map ${quoted}: "hearsay map list" shows those that it holds${own}`
+  }
+
+  async open(name: string, role: MapRole): Promise<MapParts> {
+    const { cluster, network } = this.#parts
+    const log = this.#parts.log.child({ map: name })
+    const map = mapId(cluster.id, name)
+    const data = await openMapDirectory(mapPath(this.#parts.data, map), this.sizeOf(name))
+    const transport = network.transportOf(name)
+    try {
+      const isEmptied = await this.takeRole(data, name, role)
+      const members = role === 'reader' ? undefined : this.#membersOf(name, transport)
+      const { members: _ofDefault, restoredAt: _restoredAt, ...shared } = this.#parts.options
+      const options = ofNamedMap({ ...shared, map, role, ...(members && { members: members.list }) })
+      const loaded = await loadEngine(data, { ...options, isFirstJoin: isEmptied }, log)
+      const membership = members ?? NO_MEMBERS
+      const bytesMax = (): number => this.sizeOf(name)
+      return { name, data, options, loaded, transport, membership, bytesMax, log }
+    } catch (error) {
+      await transport.close()
+      await data.close()
+      throw error
+    }
+  }
+
+  /**
+   * Notes the role in which a store is opened. A reader that may write now begins with an empty store, and a former writer owes a
+   * resync (L9). Returns whether the store is new.
+   */
+  async takeRole(data: StoreDirectory, name: string, role: MapRole): Promise<boolean> {
+    const before = await readMapNote(data.path)
+    if (before?.role === role) return false
+    if (before?.role === 'reader') await data.replaceStore([], 'store.replaced')
+    const resyncs = before?.role === 'writer' ? -1 : (this.wanted().get(name)?.resyncs ?? 0)
+    await writeMapNote(data.path, { name, role, resyncs })
+    return before === undefined || before.role === 'reader'
+  }
+
+  async sweep(): Promise<void> {
+    const { roster, cluster, data } = this.#parts
+    const dropped = [...roster.droppedMaps()]
+    // A map that was dropped a moment ago is closed by the next update.
+    const running = new Set(this.#maps?.all().map(({ name }) => name))
+    const ids = dropped.filter((name) => !running.has(name)).map((name) => mapId(cluster.id, name))
+    if (ids.length === this.#swept) return
+    await removeMapDirectories(data, ids)
+    this.#swept = ids.length
+  }
+
+  #membersOf(name: string, transport: Transport): MapMembers {
+    const { config, cluster, roster, options, isGone } = this.#parts
+    return new MapMembers({
+      self: { peer: options.peerId, name: config.name, release: VERSION },
+      hash: cluster.hash,
+      forgetAfterMs: config.members?.forgetAfter ?? FORGET_AFTER_MS,
+      transport,
+      holders: () => roster.holders(name),
+      isLeaf: (peer) => roster.grants.isLeaf(peer),
+      ...(isGone && { isGone }),
+    })
+  }
 }

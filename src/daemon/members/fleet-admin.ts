@@ -23,7 +23,7 @@ import type { CoreDriver } from '../engine/core-driver.ts'
 import type { Health } from '../health/health.ts'
 import type { PeerTimes } from '../health/peer-monitor.ts'
 import { dotsAhead } from '../health/status.ts'
-import type { MapMembership } from '../maps/hosted-map.ts'
+import type { MapMembership } from './map-members.ts'
 import { isHidden } from './member-states.ts'
 import type { LinkedMember } from './member-states.ts'
 import type { Members } from './members.ts'
@@ -80,12 +80,6 @@ export class FleetAdmin implements Membership, MapMembership {
     })
   }
 
-  /** The roster reads the member list, so call this after `start`. */
-  async startRoster(): Promise<void> {
-    const { transport, members } = this.#parts
-    await this.roster?.start({ transport, members })
-  }
-
   /** The drain begins. `leaves`: it announces that it leaves the fleet for good. */
   stopping(leaves: boolean): void {
     this.#parts.members.stopping(leaves)
@@ -105,7 +99,6 @@ export class FleetAdmin implements Membership, MapMembership {
   }
 
   async stop(): Promise<void> {
-    await this.roster?.stop()
     await this.#parts.members.stop()
   }
 

@@ -18,17 +18,28 @@ type Driver = Pick<CoreDriver, 'peers' | 'dotCount' | 'handle'>
 
 /** Who else holds a map. */
 export interface MapMembership {
-  /** Absent on a reader. */
-  readonly list: MemberList | undefined
+  /** Called when the transport runs. */
   start(driver: Driver, health: Pick<Health, 'timesOf'>): void
   members(): Member[]
   /** Members that are not listed, although nobody has said that they are gone. */
   silent(): Member[]
   /** Whether having no peer means being cut off. */
   expectsPeers(): boolean
+  /** The roster has changed, or a member is gone. */
+  recheck?(): void
   /** The drain begins. `leaves`: it announces that it leaves the fleet for good. */
   stopping(leaves: boolean): void
   stop(): Promise<void>
+}
+
+/** A reader keeps no member list (L5). Without its link it is cut off. */
+export const NO_MEMBERS: MapMembership = {
+  start: () => undefined,
+  members: () => [],
+  silent: () => [],
+  expectsPeers: () => true,
+  stopping: () => undefined,
+  stop: () => Promise.resolve(),
 }
 
 export interface MapMembersOptions extends Omit<MemberListOptions, 'keeps'> {
@@ -57,7 +68,6 @@ export class MapMembers implements MapMembership {
     driver.handle({ type: 'tick' })
   }
 
-  /** Call it when the roster has changed, or a member is gone. */
   recheck(): void {
     const options = this.#options
     const { revision } = this.list

@@ -1,29 +1,38 @@
 /** The fleet as a member has it: links with other members, their list, and the search for them at the start. */
 import type { Formation, PeerId, Status } from '../../api/daemon.ts'
 import type { DaemonConfig } from '../../config/config.ts'
+import { isDismissed } from '../../core/members/member-list.ts'
+import { HearsayError } from '../../errors.ts'
 import { readAddress } from '../../net/address/address-text.ts'
 import type { FleetTransport } from '../../net/fleet-transport.ts'
+import { everySecond } from '../every-second.ts'
 import type { Fleet } from '../fleet.ts'
 import type { HostedMap } from '../maps/hosted-map.ts'
 import type { HostedMaps, MapSource } from '../maps/hosted-maps.ts'
+import type { RosterMaps } from '../maps/roster-maps.ts'
 import type { FleetAdmin } from './fleet-admin.ts'
 import { awaitFormation, formationOf } from './formation.ts'
 import { greet } from './greet.ts'
 import { search } from './search.ts'
 
+const NAMED_MAX = 10
+
+type FollowedMaps = MapSource & Pick<RosterMaps, 'follow' | 'recheckHolders'>
+
 export interface MemberFleetParts {
   config: DaemonConfig
   transport: FleetTransport
   membership: FleetAdmin
-  maps: MapSource
+  maps: FollowedMaps
 }
 
 export class MemberFleet implements Fleet {
   readonly self: PeerId
   readonly membership: FleetAdmin
-  readonly maps: MapSource
+  readonly maps: FollowedMaps
   readonly publishPubsub: Fleet['publishPubsub']
-  endSearch: () => void = () => undefined
+  #endSearch: () => void = () => undefined
+  #stopPolling: () => void = () => undefined
   readonly #config: DaemonConfig
   readonly #transport: FleetTransport
   #default!: HostedMap
@@ -41,13 +50,58 @@ export class MemberFleet implements Fleet {
 
   async start(maps: HostedMaps): Promise<void> {
     this.#default = maps.default
-    await this.membership.startRoster()
+    this.maps.follow(maps)
+    this.#watchGoneMembers()
+    await this.membership.roster?.start({
+      transport: this.#transport,
+      members: { all: () => this.membership.members() },
+      createMap: (name) => maps.found(name),
+      applied: () => maps.update(),
+      assertMapsOffered: () => this.#assertMapsOffered(),
+    })
+  }
+
+  stopping(): void {
+    this.#endSearch()
+    this.#stopPolling()
+  }
+
+  async stop(): Promise<void> {
+    await this.membership.roster?.stop()
+  }
+
+  /** A member that has left `default` has left every map (N3). */
+  #watchGoneMembers(): void {
+    let known = ''
+    this.#stopPolling = everySecond(() => {
+      if (this.membership.roster?.hasMapsOrLeaves !== true) return
+      const gone = this.membership.entries().filter(isDismissed)
+      const now = gone.map(({ record }) => record.peer).join()
+      if (now !== known) this.maps.recheckHolders()
+      known = now
+    })
+  }
+
+  /** An older member would neither hold the maps nor serve the leaves (L3). Throws NEEDS_UPGRADE. */
+  #assertMapsOffered(): void {
+    const entries = new Map(this.membership.entries().map((entry) => [entry.record.peer, entry]))
+    const older = (this.membership.roster?.listed() ?? []).filter(({ peer }) => {
+      const { holdsMaps = false, format = 1, isGone = false } = entries.get(peer)?.record ?? {}
+      return !isGone && !(holdsMaps && format >= 2)
+    })
+    if (older.length === 0) return
+    const names = older.slice(0, NAMED_MAX).map(({ name }) => name)
+    const more = older.length > NAMED_MAX ? ` and ${older.length - NAMED_MAX} more` : ''
+    throw new HearsayError(
+      'NEEDS_UPGRADE',
+      `leaves and named maps need 0.4.0 or later on every member, without the setting upgrade.format. This daemon has not heard that of ${names.join(', ')}${more}. Upgrade and start them, or run "hearsay remove --revoke NAME"`,
+    )
   }
 
   search(): void {
     const { bootstrap, bootstrapExpect } = this.#config
     const searched = (): void => this.#default.driver.handle({ type: 'searched' })
-    this.endSearch =
+    this.#endSearch =
       bootstrapExpect === undefined
         ? search(this.#transport, bootstrap, searched)
         : awaitFormation(() => this.#formation(), searched)

@@ -122,6 +122,12 @@ export class Members implements MemberView {
     return this.list.get(peer)?.record.isGone === true
   }
 
+  /** Whether other members are expected, and no path leads to any of them. */
+  isCutOff(): boolean {
+    const others = [...this.list.entries()].filter((entry) => entry !== this.list.self)
+    return this.hasFleet() && !others.some(({ isReachable }) => isReachable)
+  }
+
   /** Whether some other member may have data. Only an operator or the member itself ends that, never silence. */
   hasFleet(): boolean {
     const isOther = (entry: MemberEntry): boolean =>

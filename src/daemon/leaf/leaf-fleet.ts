@@ -1,0 +1,112 @@
+/** The fleet as a leaf has it: one link to a member, and the roster. Rules: docs/internals/maps.md */
+import type { Member, Membership, PeerId, Status } from '../../api/daemon.ts'
+import type { DaemonConfig } from '../../config/config.ts'
+import type { Log } from '../../log.ts'
+import type { LeafNetwork } from '../../net/leaves/leaf-network.ts'
+import type { FleetRoster } from '../../roster/fleet-roster.ts'
+import { VERSION } from '../../version.ts'
+import type { Fleet } from '../fleet.ts'
+import type { HostedMaps } from '../maps/hosted-maps.ts'
+import type { RosterMaps } from '../maps/roster-maps.ts'
+import { summaryOf } from '../members/member-states.ts'
+import { Resyncs } from './resyncs.ts'
+
+export interface LeafFleetParts {
+  config: DaemonConfig
+  network: LeafNetwork
+  roster: FleetRoster
+  maps: RosterMaps
+  log: Log
+}
+
+export class LeafFleet implements Fleet {
+  readonly self: PeerId
+  readonly membership: Membership
+  readonly maps: RosterMaps
+  /** Pub/Sub does not cross the link of a leaf (L2). */
+  readonly publishPubsub = undefined
+  readonly #parts: LeafFleetParts
+  #resyncs: Resyncs | undefined
+
+  constructor(parts: LeafFleetParts) {
+    const { roster } = parts
+    const refuse = (): never => {
+      throw roster.notAMember()
+    }
+    this.self = parts.network.self
+    this.maps = parts.maps
+    this.membership = {
+      roster,
+      known: () => [],
+      members: () => this.#members(),
+      forget: refuse,
+      allowList: refuse,
+      changeAllowList: () => Promise.reject(roster.notAMember()),
+      networkKey: refuse,
+      reloadNetworkKey: refuse,
+    }
+    this.#parts = parts
+  }
+
+  async start(maps: HostedMaps): Promise<void> {
+    const { network, roster, log } = this.#parts
+    this.maps.follow(maps)
+    const resyncs = new Resyncs(maps, (name) => this.maps.wanted().get(name)?.resyncs ?? 0, log)
+    this.#resyncs = resyncs
+    roster.onChange(() => resyncs.check())
+    const recheckAllowed = (): PeerId[] => {
+      network.recheckGrants()
+      return []
+    }
+    await roster.start({
+      transport: { addresses: () => [], recheckAllowed },
+      members: { all: () => this.#members() },
+    })
+    // The maps first: the member offers their channels as soon as the link is up.
+    await maps.update()
+    await network.start()
+    resyncs.check()
+  }
+
+  /** A leaf is never the first of its fleet. */
+  search(): void {}
+
+  stopping(): void {
+    this.#resyncs?.stop()
+  }
+
+  async stop(): Promise<void> {
+    await this.#parts.roster.stop()
+    await this.#parts.network.close()
+  }
+
+  connect(address: string): Promise<PeerId> {
+    return this.#parts.network.transportOf('default').connect(address)
+  }
+
+  status(): Partial<Status> {
+    const roster = this.#parts.roster.summary()
+    return { members: summaryOf(this.#members(), false), ...(roster && { roster }) }
+  }
+
+  /** A leaf sees only its own member. Without one, all are away. */
+  #members(): Member[] {
+    const { config, network, roster } = this.#parts
+    const { member, failure } = network.status()
+    const self: Member = {
+      peer: this.self,
+      name: config.name,
+      release: VERSION,
+      addresses: [],
+      state: 'self',
+    }
+    const others = roster.listed().flatMap((listed): Member[] => {
+      if (member === undefined)
+        return [{ ...listed, addresses: [], state: 'away', ...(failure && { reason: failure }) }]
+      return listed.peer === member.peer
+        ? [{ ...listed, addresses: [member.address], state: 'linked' }]
+        : []
+    })
+    return member === undefined ? [...others, self] : [self, ...others]
+  }
+}

@@ -1,0 +1,80 @@
+/**
+ * The directories of named maps: `maps/ID` in the data directory, where ID is the map's id in hexadecimal. A name would not do,
+ * because some file systems ignore case.
+ *
+ * Each has a `store/` as the data directory has, and `map.json`. The lock of the data directory covers them.
+ */
+import { readdir, rename, rm } from 'node:fs/promises'
+import path from 'node:path'
+import * as z from 'zod'
+import { HearsayError } from '../errors.ts'
+import { codeOf, makeDirectory, sweepTemporaryFiles } from './durable-files.ts'
+import { StateFile } from './state-file.ts'
+import { NEW_STORE_DIRECTORY, OpenStoreDirectory, openStoreIn } from './store-directory.ts'
+import type { StoreDirectory } from './store-directory.ts'
+
+const MAPS_DIRECTORY = 'maps'
+const NOTE_FILE = 'map.json'
+const DROPPED_SUFFIX = '.dropped'
+const DIRECTORY_MODE = 0o700
+/** LevelDB's write buffer, as a share of the size of the map. It takes at least 64 KiB. */
+const WRITE_BUFFER_SHARE = 1 / 16
+
+const MapNote = z.object({
+  name: z.string(),
+  /** In which role the store was last opened. */
+  role: z.enum(['member', 'writer', 'reader']),
+  /** How many of the roster's resync records a reader has obeyed. A former writer owes one more, so it has -1. */
+  resyncs: z.number().int(),
+})
+export type MapNote = z.infer<typeof MapNote>
+
+export const mapPath = (data: string, id: Uint8Array): string =>
+  path.join(data, MAPS_DIRECTORY, Buffer.from(id).toString('hex'))
+
+/** Opens the directory of a named map, and creates it if it is missing. `bytesMax`: the size of the map. */
+export async function openMapDirectory(at: string, bytesMax: number): Promise<StoreDirectory> {
+  const isNew = await makeDirectory(at, DIRECTORY_MODE)
+  const open = () => openStoreIn(at, Math.ceil(WRITE_BUFFER_SHARE * bytesMax))
+  if (!isNew) await sweepTemporaryFiles(at)
+  const directory = new OpenStoreDirectory({ path: at, isNew, store: await open() }, open)
+  // After the opening, which finishes a replacement that was complete.
+  await rm(path.join(at, NEW_STORE_DIRECTORY), { recursive: true, force: true }).catch(() => {})
+  return directory
+}
+
+/** Deletes these maps. Each is renamed first, so a crash leaves no half store under its id. */
+export async function removeMapDirectories(data: string, ids: Iterable<Uint8Array>): Promise<void> {
+  const maps = path.join(data, MAPS_DIRECTORY)
+  const names = await readdir(maps).catch((error: unknown): string[] => {
+    if (codeOf(error) === 'ENOENT') return []
+    throw error
+  })
+  const dropped = new Set(Array.from(ids, (id) => path.basename(mapPath(data, id))))
+  for (const name of names) {
+    const at = path.join(maps, name)
+    if (dropped.has(name)) await rename(at, at + DROPPED_SUFFIX)
+    else if (!name.endsWith(DROPPED_SUFFIX)) continue
+    await rm(dropped.has(name) ? at + DROPPED_SUFFIX : at, { recursive: true, force: true })
+  }
+}
+
+/** Undefined if the directory has no note yet. Throws STORE_DAMAGED. */
+export function readMapNote(at: string): Promise<MapNote | undefined> {
+  const file = noteFile(at)
+  return file.read((cause) => {
+    const message = `${file.path} cannot be read. Delete it: it is written again`
+    throw new HearsayError('STORE_DAMAGED', message, { cause })
+  })
+}
+
+export function writeMapNote(at: string, note: MapNote): Promise<void> {
+  return noteFile(at).write(note)
+}
+
+function noteFile(at: string): StateFile<MapNote> {
+  return new StateFile(path.join(at, NOTE_FILE), {
+    decode: (json) => MapNote.parse(json),
+    encode: (note) => `${JSON.stringify(note)}\n`,
+  })
+}
