@@ -24,6 +24,8 @@ socket:
   mode: 0600
   # Name or number of the group that owns the socket file. Default: the daemon's own group.
   group:
+  # The map of requests that name none, and of Redis clients (docs/maps.md). own: the own map of a leaf. Default: default.
+  map:
 
 # More unix sockets, at most 16, for programs that may only read or are in another group (docs/deploy.md). In a variable, use JSON.
 #   - path: /run/hearsay/read.sock
@@ -31,6 +33,7 @@ socket:
 #     protocol: http     # or redis. Default: http
 #     group: apps        # Default: the daemon's own group
 #     mode: 0660         # Default: 0660
+#     map: orders        # It serves only this map, and no administration. Default: default, or the map in a path
 extraSockets: []
 
 # The HTTP API for other machines and containers (docs/remote.md). Administration stays on the unix socket.
@@ -41,6 +44,7 @@ http:
   # within a second. In a variable, use JSON.
   #   - file: /etc/hearsay/write.token
   #     access: write      # or read
+  #     map: orders        # Default: default
   tokens: []
   # Certificate chain in PEM. With it, http.listen accepts only TLS. A renewed file is used from the next connection on.
   tlsCertFile:

@@ -52,7 +52,8 @@ async function startHttp({ daemon, maps, config, log }: ServerHost): Promise<Htt
     await Promise.all(servers.map((server) => server.close(isWriting)))
   }
   try {
-    for (const socket of [...extraSocketsOf(config, 'http'), { socketPath, ...rights }]) {
+    const extra = extraSocketsOf(config, 'http').map((one) => ({ ...one, isConfined: 'map' in one }))
+    for (const socket of [...extra, { socketPath, ...rights }]) {
       servers.push(await startControlServer({ ...socket, ...api }))
     }
   } catch (error) {

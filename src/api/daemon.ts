@@ -128,6 +128,8 @@ export interface WatchEvent {
    * every key that is there. `caught-up`: everything up to `cursor` has been sent.
    */
   notice?: 'anew' | 'caught-up'
+  /** Only in a watch of a pattern of maps. */
+  map?: string
 }
 
 /** The description of a backup. Identifiers and hashes are hexadecimal digits. */

@@ -9,17 +9,22 @@ import { say } from './output/output.ts'
 import { withSlowNotice } from './output/slow-notice.ts'
 import { invocationOf } from './output/shell-words.ts'
 import { findDaemon } from '../config/find-daemon.ts'
-import type { AtSocket, DaemonAddress, UrlOptions } from '../config/find-daemon.ts'
+import type { AtSocket, DaemonAddress, MapOptions, UrlOptions } from '../config/find-daemon.ts'
 
-export interface GlobalOptions extends UrlOptions {
+export interface GlobalOptions extends UrlOptions, MapOptions {
   socket?: string
   data?: string
   json?: boolean
+  /** Set by the commands that can show several maps. */
+  takesPattern?: boolean
 }
 
 /** The daemon that the global options or the environment name. */
 export function daemonAddress(options: GlobalOptions): DaemonAddress {
-  return findDaemon(surroundings(), options)
+  const address = findDaemon(surroundings(), options)
+  if (address.map?.endsWith('*') !== true || options.takesPattern === true) return address
+  const message = `--map: ${address.map} is a pattern, which only "list" and "watch" without --exec take: name one map`
+  throw new HearsayError('BAD_ARGUMENT', message)
 }
 
 export function withExamples(command: Command, examples: readonly string[]): Command {

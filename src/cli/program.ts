@@ -102,6 +102,7 @@ export function program(): Command {
     .option('--token-file <file>', 'the token for --url (or HEARSAY_TOKEN_FILE)')
     .option('--ca-file <file>', 'the CA to trust for --url (or HEARSAY_CA_FILE)')
     .option('--plain-http', 'allow an http:// URL of another machine')
+    .option('--map <name>', 'use this map instead of default (or HEARSAY_MAP)')
     .option('--json', 'write JSON, for programs')
     .configureHelp({ showGlobalOptions: true, subcommandTerm: shortUsage })
     .addHelpText(

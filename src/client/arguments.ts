@@ -2,7 +2,7 @@
  * An argument is obeyed or refused, also in a program without types. Only an unknown option is let pass, with a warning,
  * because released programs may give one.
  */
-import { wrongType } from '../errors.ts'
+import { HearsayError, wrongType } from '../errors.ts'
 import { nearest } from '../nearest.ts'
 
 /** Returns the value as the client needs it. Throws if it cannot be obeyed. */
@@ -79,6 +79,7 @@ export const CONNECT: Signature = {
   before: 0,
   options: {
     socket: text,
+    map: text,
     url: text,
     tokenFile: text,
     caFile: text,
@@ -88,6 +89,13 @@ export const CONNECT: Signature = {
     waitForReady: flag,
     readyTimeoutMs: number,
   },
+}
+
+/** Keys of several maps could not be told apart in the results of this client. Throws BAD_ARGUMENT. */
+export function refusePattern(map: string | undefined): void {
+  if (map?.endsWith('*') !== true) return
+  const message = `${map} is a pattern: name one map, or use ControlClient to list or watch several`
+  throw new HearsayError('BAD_ARGUMENT', message)
 }
 
 export const METHODS = {

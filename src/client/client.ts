@@ -6,8 +6,8 @@ import { awaitReady } from '../control/client/await-ready.ts'
 import type { ControlClient, FolderOptions } from '../control/client/client.ts'
 import { refuseUnknownFields } from '../control/format/json.ts'
 import type { SiblingView, Written } from '../api/daemon.ts'
-import { HearsayError } from '../errors.ts'
-import { checkArgumentsOf, METHODS } from './arguments.ts'
+import { HearsayError, wrongType } from '../errors.ts'
+import { checkArgumentsOf, METHODS, refusePattern } from './arguments.ts'
 import type { Lease, LeaseOptions } from './lease.ts'
 import { operationOf } from './operations.ts'
 import type { Write } from './operations.ts'
@@ -156,6 +156,14 @@ export class Client {
     this.#control = control
     this.socket = options.socket
     this.#retryTimeoutMs = options.retryTimeoutMs
+  }
+
+  /** A client for another map of the same daemon. If the daemon does not hold it, each call throws NO_SUCH_MAP. */
+  map(name: string): Client {
+    if (typeof name !== 'string') throw wrongType('the name of a map', 'a string', name)
+    refusePattern(name)
+    const options = { socket: this.socket, retryTimeoutMs: this.#retryTimeoutMs }
+    return new Client(this.#control.map(name), options)
   }
 
   /**

@@ -1,18 +1,18 @@
 import { surroundings } from '../config/config.ts'
 import { findDaemon } from '../config/find-daemon.ts'
-import type { UrlOptions } from '../config/find-daemon.ts'
+import type { MapOptions, UrlOptions } from '../config/find-daemon.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
 import { notReady } from '../control/client/http.ts'
 import { ControlClient } from '../control/client/client.ts'
 import { HearsayError } from '../errors.ts'
-import { checked, CONNECT } from './arguments.ts'
+import { checked, CONNECT, refusePattern } from './arguments.ts'
 import { Client } from './client.ts'
 import { retryWrite } from './restarts.ts'
 
 /** A restart of the daemon takes far less. */
 const RETRY_TIMEOUT_MS = 10_000
 
-export interface ConnectOptions extends UrlOptions {
+export interface ConnectOptions extends UrlOptions, MapOptions {
   /** Path of the daemon's socket. If absent, it is found as the command `hearsay` finds it, also by `HEARSAY_URL` or `HEARSAY_SOCKET`. */
   socket?: string
   /**
@@ -41,9 +41,12 @@ export async function connect(...args: unknown[]): Promise<Client> {
     throw new HearsayError('BAD_ARGUMENT', 'socket: the path is empty; is a variable not set?')
   }
   const address = findDaemon(surroundings(), options)
+  refusePattern(address.map)
   const control = new ControlClient({ ...address, refusesSyncing: waitForReady })
   try {
     await retryWrite(retryTimeoutMs ?? 0, () => control.id())
+    // A map that is not held fails here, not at the first use.
+    if (address.map !== undefined) await control.ready()
     if (waitForReady && !(await awaitReady(control, readyTimeoutMs)).ready) throw notReady()
   } catch (error) {
     throw error instanceof HearsayError && error.code === 'NO_DAEMON' && 'socketPath' in address

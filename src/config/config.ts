@@ -21,16 +21,20 @@ export interface ExtraSocket {
   /** If absent, `http`. */
   protocol?: 'http' | 'redis'
   access: 'read' | 'full'
+  /** It serves only this map, and no administration. If absent, it means `default`, and in HTTP a path may name another. */
+  map?: string
   /** If absent, 0660. */
   mode?: number
   /** By name or number. If absent, the group of the process. */
   group?: string
 }
 
-/** A file of bearer tokens for the HTTP port, and what they allow in the map. */
+/** A file of bearer tokens for the HTTP port, and what they allow in one map. */
 export interface TokenFile {
   file: string
   access: 'read' | 'write'
+  /** If absent, `default`. */
+  map?: string
 }
 
 export interface DaemonConfig extends CoreSettings {
@@ -42,6 +46,8 @@ export interface DaemonConfig extends CoreSettings {
     mode: number
     /** Group that owns the socket file, by name or number. If absent, the group of the process. */
     group?: string
+    /** The map of requests that name none, and of the socket and port for Redis clients. If absent, `default`. */
+    map?: string
   }
   /** More unix sockets, each with its own rights. */
   extraSockets?: ExtraSocket[]

@@ -27,13 +27,22 @@ export interface AtUrl extends UrlOptions {
   tokenFile: string
 }
 
-export type DaemonAddress = AtSocket | AtUrl
+export interface MapOptions {
+  /** The map to use, or `own` for the own map of a leaf. If absent, `HEARSAY_MAP`, or else the map of the socket or token. */
+  map?: string
+}
+
+export type DaemonAddress = (AtSocket | AtUrl) & MapOptions
+
+type Named = UrlOptions & MapOptions & { socket?: string | undefined; data?: string | undefined }
 
 /** Throws BAD_ARGUMENT, BAD_CONFIG. */
-export function findDaemon(
-  at: Surroundings,
-  named: UrlOptions & { socket?: string | undefined; data?: string | undefined },
-): DaemonAddress {
+export function findDaemon(at: Surroundings, named: Named): DaemonAddress {
+  const map = named.map ?? (at.env['HEARSAY_MAP'] || undefined)
+  return { ...findServer(at, named), ...(map === undefined ? {} : { map }) }
+}
+
+function findServer(at: Surroundings, named: Named): AtSocket | AtUrl {
   const { env } = at
   const { socket, data } = named
   if (named.url !== undefined && socket !== undefined)

@@ -14,6 +14,7 @@ import { isPeerId } from '../net/address/addresses.ts'
 import { LOG_LEVELS } from './config.ts'
 import { pathFault } from './environment.ts'
 import { formatDuration, formatSize, parseDuration, parseSize } from './units.ts'
+import { NAME } from '../api/maps.ts'
 
 const NAME_CHARACTERS_MAX = 64
 
@@ -241,6 +242,8 @@ const oneOf = <W extends string>(...words: W[]) =>
 
 const EXTRA_SOCKETS_MAX = 16
 
+const mapName = () => word('the name of a map, or "own" for the own map of a leaf', NAME)
+
 /** The setting `extraSockets`. In a variable the list is JSON. */
 function extraSockets(base: PathBase) {
   const socket = section({
@@ -249,6 +252,7 @@ function extraSockets(base: PathBase) {
     access: oneOf('read', 'full').unwrap(),
     mode: permissions(),
     group: group(),
+    map: mapName(),
   })
   const sockets = z.array(socket.unwrap(), {
     error: ({ input }) =>
@@ -263,7 +267,7 @@ const TOKEN_FILES_MAX = 16
 /** The setting `http.tokens`. In a variable the list is JSON. Its messages do not quote the list, because people put tokens there. */
 function tokenFiles(base: PathBase) {
   const error = 'expected a list of files such as [{"file": "write.token", "access": "write"}]'
-  const shape = { file: file(base).unwrap(), access: oneOf('read', 'write').unwrap() }
+  const shape = { file: file(base).unwrap(), access: oneOf('read', 'write').unwrap(), map: mapName() }
   const files = z.array(z.strictObject(shape, { error }), { error })
   const most = files.max(TOKEN_FILES_MAX, `expected at most ${TOKEN_FILES_MAX} files`)
   return z.preprocess(fromJson, most).optional()
@@ -293,6 +297,7 @@ export function settingsSchema(base: PathBase) {
       path: file(base, { made: true }),
       mode: permissions(),
       group: group(),
+      map: mapName(),
     }),
     extraSockets: extraSockets(base),
     http: section({

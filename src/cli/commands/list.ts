@@ -77,6 +77,7 @@ export function listCommand(): Command {
     'hearsay list --limit 100 --after services/api',
     'hearsay list log/ --reverse --limit 10 --values    # the latest ten',
     'hearsay list --delimiter /',
+    "hearsay --map 'pump-*' list --reverse --limit 1    # one of each map",
     "hearsay list products/ --where category=shoes --where 'price<50' --fields",
     'hearsay list services/ --values --json | jq -r .value',
   ])
@@ -101,7 +102,7 @@ async function list(prefix: string, options: Options): Promise<void> {
     values,
     fields,
   }
-  await withClient(options, async (client) => {
+  await withClient({ ...options, takesPattern: true }, async (client) => {
     if (options.count === true) return printCount(client, query, options)
     const listing = await client.list(query)
     warnIfIncomplete(listing.completeness)
@@ -109,14 +110,19 @@ async function list(prefix: string, options: Options): Promise<void> {
     let isEmpty = true
     for await (const listed of listing) {
       isEmpty = false
+      const { map } = listed
+      const column = map === undefined ? '' : `${map}\t`
       if ('folder' in listed) {
         const folder = listed.folder.subarray(start.length)
+        const field = map === undefined ? '' : `,"map":${JSON.stringify(map)}`
         await lines.write(
-          options.json === true ? `{${bytesField('folder', folder)}}` : formatKey(folder, form),
+          options.json === true
+            ? `{${bytesField('folder', folder)}${field}}`
+            : column + formatKey(folder, form),
         )
       } else {
         const one = { ...listed, key: listed.key.subarray(start.length) }
-        await lines.write(options.json === true ? jsonOf(one) : textOf(one, form))
+        await lines.write(options.json === true ? jsonOf(one) : column + textOf(one, form))
       }
     }
     await lines.flush()

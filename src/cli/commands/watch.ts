@@ -82,6 +82,7 @@ To keep a config file up to date, see "hearsay help render".`,
   return withExamples(withFormOptions(command), [
     'hearsay watch',
     'hearsay watch services/',
+    "hearsay --map 'pump-*' watch",
     'hearsay watch services/ --exec -- ./reload',
     'hearsay watch flags/ --exec -- jq from_entries',
     'hearsay watch services/ --json --after "$(cat cursor)"',
@@ -107,7 +108,7 @@ async function watch(prefix: string, options: Options): Promise<void> {
     throw new HearsayError('BAD_ARGUMENT', message)
   }
   const what = prefix === '' ? 'all keys' : `keys with the prefix ${formatKey(prefixBytes, form)}`
-  await withClient(options, async (client) => {
+  await withClient({ ...options, takesPattern: true }, async (client) => {
     const changes = await client.follow(prefixBytes, {
       retryTimeoutMs,
       ...(after === undefined ? {} : { after }),
@@ -156,7 +157,7 @@ class WatchReporter {
 
 function textOf(change: FollowEvent, form: Form): string {
   const style = styleFor(process.stdout)
-  const key = formatKey(change.key, form)
+  const key = (change.map === undefined ? '' : `${change.map}\t`) + formatKey(change.key, form)
   const siblings = change.entry?.siblings ?? []
   const [winner] = siblings
   if (winner === undefined) return `${style('red', '-')} ${key}`

@@ -95,6 +95,7 @@ export interface PutOptions extends WriteOptions, ConfirmOptions {
 }
 
 export class ControlClient extends DaemonClient {
+  readonly #options: ClientOptions
   readonly #requests: Requests
   /** The contents of collections, and the type of a key. */
   readonly kinds: KindsClient
@@ -103,6 +104,7 @@ export class ControlClient extends DaemonClient {
   constructor(options: ClientOptions = {}) {
     const requests = new Requests(options)
     super(requests)
+    this.#options = options
     this.#requests = requests
     this.kinds = new KindsClient({
       get: (key, query, method = 'GET') =>
@@ -112,6 +114,11 @@ export class ControlClient extends DaemonClient {
         return this.#requests.stream({ method: 'GET', path }, (text) => decode(parseObject(text)))
       },
     })
+  }
+
+  /** A client for another map of the same daemon. With a pattern, `list` and `watch` cover all maps that match. */
+  map(name: string): ControlClient {
+    return new ControlClient({ ...this.#options, ...this.#requests.address, map: name })
   }
 
   /** The key's winner as raw bytes. */
@@ -235,8 +242,12 @@ export class ControlClient extends DaemonClient {
       completeness: lines.completeness,
       async *[Symbol.asyncIterator]() {
         for await (const line of lines) {
-          if ('scanned' in line) listing.summary = line
-          else yield line
+          if (!('scanned' in line)) yield line
+          else {
+            // With a pattern, each map has one.
+            const { count: found = 0, scanned = 0 } = listing.summary ?? {}
+            listing.summary = { count: found + line.count, scanned: scanned + line.scanned }
+          }
         }
       },
     }

@@ -2,16 +2,34 @@
 import { statSync } from 'node:fs'
 import type { Stats } from 'node:fs'
 import { Agent, request } from 'node:http'
+import { isPattern } from '../../api/maps.ts'
 import type { DaemonAddress } from '../../config/find-daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { checkSocketPath } from '../../listeners/socket-file.ts'
+import { pathInMap } from '../format/map-path.ts'
 import type { Endpoint } from './http.ts'
 import { UrlEndpoint } from './url-endpoint.ts'
 
 /** Throws BAD_ARGUMENT. */
 export function endpointOf(address: DaemonAddress): Endpoint {
-  if ('url' in address) return new UrlEndpoint(address)
-  const { socketPath } = address
+  const endpoint = 'url' in address ? new UrlEndpoint(address) : socketEndpoint(address.socketPath)
+  return address.map === undefined ? endpoint : inMap(endpoint, address.map)
+}
+
+function inMap(endpoint: Endpoint, map: string): Endpoint {
+  if (!isPattern(map) || /^\.\.?$/.test(map)) {
+    const message = `${JSON.stringify(map)} is not the name of a map: that has 1 to 64 letters, digits, dots, dashes and underscores`
+    throw new HearsayError('BAD_ARGUMENT', message)
+  }
+  return {
+    name: endpoint.name,
+    newAgent: (options) => endpoint.newAgent(options),
+    request: (outgoing) => endpoint.request({ ...outgoing, path: pathInMap(map, outgoing.path) }),
+    unreachable: (error, sent) => endpoint.unreachable(error, sent),
+  }
+}
+
+function socketEndpoint(socketPath: string): Endpoint {
   return {
     name: socketPath,
     newAgent: (options) => new Agent(options),

@@ -3,18 +3,19 @@ import type { Agent } from 'node:http'
 import type { Completeness, DotView, SiblingView } from '../../api/daemon.ts'
 import { surroundings } from '../../config/config.ts'
 import { findDaemon } from '../../config/find-daemon.ts'
-import type { UrlOptions } from '../../config/find-daemon.ts'
+import type { DaemonAddress, MapOptions, UrlOptions } from '../../config/find-daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { endpointOf } from './endpoint.ts'
 import { readBody, bodyLines, openAnswer } from './http.ts'
 import type { Answer, Call as HttpCall, Endpoint } from './http.ts'
 import * as header from '../format/headers.ts'
+import { isOfAMap } from '../format/map-path.ts'
 import { parseObject } from '../format/json.ts'
 import type { JsonObject } from '../format/json.ts'
 import { CLIENT_IDLE_CONNECTIONS_MAX, CLIENT_IDLE_MS, CLIENT_TIMEOUT_MS } from '../format/limits.ts'
 import { WAIT_TIMEOUT_MS } from '../../api/limits.ts'
 
-export interface ClientOptions extends UrlOptions {
+export interface ClientOptions extends UrlOptions, MapOptions {
   /** Without this and `url`, the daemon is found as the command `hearsay` finds it. */
   socketPath?: string
   /**
@@ -29,6 +30,7 @@ export interface ClientOptions extends UrlOptions {
 export type Call = Omit<HttpCall, 'timeoutMs'> & { timeoutMs?: number }
 
 export class Requests {
+  readonly address: DaemonAddress
   readonly endpoint: Endpoint
   readonly #refusesSyncing: boolean
   readonly #kept: Agent
@@ -36,12 +38,12 @@ export class Requests {
   readonly timeoutMs: number
 
   constructor(options: ClientOptions) {
-    const { socketPath, url, timeoutMs = CLIENT_TIMEOUT_MS, refusesSyncing } = options
-    this.endpoint = endpointOf(
+    const { socketPath, url, map, timeoutMs = CLIENT_TIMEOUT_MS, refusesSyncing } = options
+    this.address =
       socketPath !== undefined && url === undefined
-        ? { socketPath }
-        : findDaemon(surroundings(), { ...options, socket: socketPath }),
-    )
+        ? { socketPath, ...(map === undefined ? {} : { map }) }
+        : findDaemon(surroundings(), { ...options, socket: socketPath })
+    this.endpoint = endpointOf(this.address)
     this.#kept = this.endpoint.newAgent({
       keepAlive: true,
       maxFreeSockets: CLIENT_IDLE_CONNECTIONS_MAX,
@@ -58,6 +60,24 @@ export class Requests {
 
   /** Sends a request, and resolves with the headers of its response. */
   open(call: Call): Promise<Answer> {
+    return this.address.map === undefined ? this.#open(call) : this.#openInMap(call)
+  }
+
+  /** A daemon without named maps does not know their paths. Its 404 must not pass for an absent key. */
+  async #openInMap(call: Call): Promise<Answer> {
+    if (!isOfAMap(call.path)) return this.#open(call)
+    const answer = await this.#open({ ...call, accept: [...(call.accept ?? []), 404] })
+    if (answer.status !== 404) return answer
+    if (answer.header(header.COMPLETENESS_HEADER) === undefined) {
+      answer.message.destroy()
+      const message = `hearsayd runs version ${answer.header(header.VERSION_HEADER)}, in which no map can be chosen: restart it to run the installed version`
+      throw new HearsayError('NO_SUCH_MAP', message)
+    }
+    if (call.accept?.includes(404) === true) return answer
+    throw new HearsayError('NOT_FOUND', String(parseAnswer(await readBody(answer)).message))
+  }
+
+  #open(call: Call): Promise<Answer> {
     const kept = call.stream === true ? undefined : this.#kept
     const refusesSyncing = this.#refusesSyncing && readsKeys(call)
     return openAnswer(this.endpoint, { timeoutMs: this.timeoutMs, refusesSyncing, ...call }, kept)

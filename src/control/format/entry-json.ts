@@ -27,6 +27,8 @@ import type { JsonObject } from './json.ts'
 
 /** One key of a listing: its winner, without the value unless the caller asked for it. */
 export interface ListedKey {
+  /** Only with a pattern of maps. */
+  map?: string
   key: Uint8Array
   siblingCount: number
   token: string
@@ -46,6 +48,8 @@ export interface ListedKey {
 
 /** Stands for all keys of a listing that begin with it. It ends with the delimiter. */
 export interface ListedFolder {
+  /** Only with a pattern of maps. */
+  map?: string
   folder: Uint8Array
 }
 
@@ -99,8 +103,8 @@ export function* entryJsonPieces(
 }
 
 export function changeJsonPieces(event: FollowEvent): Generator<string> {
-  const { key, entry, cursor, notice } = event
-  const fields = [textField('cursor', cursor), textField('notice', notice)].join('')
+  const { key, entry, cursor, notice, map } = event
+  const fields = textField('cursor', cursor) + textField('notice', notice) + textField('map', map)
   return entryJsonPieces(entry ?? { key, siblings: [] }, entry?.token, fields)
 }
 
@@ -139,14 +143,17 @@ export function entryOfJson(object: JsonObject): WatchEvent {
       : { entry: { key, siblings, token: tokenOf(object).token ?? '' } }),
     ...(cursor === undefined ? {} : { cursor }),
     ...(notice === undefined ? {} : { notice }),
+    ...mapOf(object),
   }
 }
+
+const mapOf = ({ map }: JsonObject): { map?: string } => (typeof map === 'string' ? { map } : {})
 
 export function listingLineOfJson(text: string): ListedKey | ListedFolder | ListingSummary {
   const object = parseObject(text)
   if ('scanned' in object) return object as unknown as ListingSummary
   const folder = bytesOf(object, 'folder')
-  return folder === undefined ? listedOfJson(object) : { folder }
+  return { ...mapOf(object), ...(folder === undefined ? listedOfJson(object) : { folder }) }
 }
 
 function listedOfJson(object: JsonObject): ListedKey {

@@ -11,7 +11,7 @@
  */
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { CollectionType } from '../../api/data-types.ts'
-import type { Daemon, EntryView } from '../../api/daemon.ts'
+import type { DaemonMap, EntryView } from '../../api/daemon.ts'
 import { metadataFields, entryJsonPieces } from './entry-json.ts'
 import { bytesField } from './json.ts'
 import { CHUNK_BYTES } from './limits.ts'
@@ -19,7 +19,7 @@ import { partPages, partJson, restoringParts } from './parts.ts'
 import { restorable } from './restore-operations.ts'
 
 /** The lines of one key. They have no token, because what this daemon has seen means nothing to the reader of an export. */
-export function* exportedLines(daemon: Daemon, entry: EntryView): Generator<string> {
+export function* exportedLines(map: DaemonMap, entry: EntryView): Generator<string> {
   const [shown] = entry.siblings
   if (!isCollection(shown?.kind)) {
     return yield* entryJsonPieces({ key: entry.key, siblings: restorable(entry.siblings) })
@@ -27,7 +27,7 @@ export function* exportedLines(daemon: Daemon, entry: EntryView): Generator<stri
   const type = COLLECTIONS[shown.kind]
   const key = `${bytesField('key', entry.key)},"siblings":[{${metadataFields(shown)}}]`
   let continued = ''
-  for (const parts of chunks(daemon, entry.key, type)) {
+  for (const parts of chunks(map, entry.key, type)) {
     if (continued !== '') yield '\n'
     yield `{${key},"${type.parts}":[${parts}]${continued}}`
     continued = ',"continued":true'
@@ -42,9 +42,9 @@ export function isLong({ siblings }: EntryView): boolean {
   return (siblings[0]?.size ?? 0) > SHORT_SIZE_MAX
 }
 
-function* chunks(daemon: Daemon, key: Uint8Array, type: CollectionType): Generator<string> {
+function* chunks(map: DaemonMap, key: Uint8Array, type: CollectionType): Generator<string> {
   let text = ''
-  for (const page of partPages(daemon.kinds, key, type)) {
+  for (const page of partPages(map.kinds, key, type)) {
     for (const part of page) {
       for (const one of restoringParts(type, part)) {
         text += `${text === '' ? '' : ','}${partJson(type, one)}`

@@ -1,6 +1,6 @@
 /** Names and values of headers that the server and the client share. */
 import type { IncomingHttpHeaders } from 'node:http'
-import type { Completeness, Daemon, KeyRange } from '../../api/daemon.ts'
+import type { Completeness, DaemonMap, KeyRange } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 
 /** On every response: the version of this program. A response without it does not come from hearsay. */
@@ -40,10 +40,10 @@ export function completenessHeader(completeness: Completeness): string {
 }
 
 /** The headers of every answer about the map: its completeness, and the order of writes. */
-export function mapHeaders(daemon: Pick<Daemon, 'completeness' | 'order'>): Record<string, string> {
+export function mapHeaders(map: Pick<DaemonMap, 'completeness' | 'order'>): Record<string, string> {
   return {
-    [COMPLETENESS_HEADER]: completenessHeader(daemon.completeness()),
-    [ORDER_HEADER]: daemon.order(),
+    [COMPLETENESS_HEADER]: completenessHeader(map.completeness()),
+    [ORDER_HEADER]: map.order(),
   }
 }
 

@@ -11,7 +11,7 @@
 import { setImmediate } from 'node:timers/promises'
 import { COLLECTIONS, scoreOfText } from '../../api/data-types.ts'
 import type { CollectionType, Part } from '../../api/data-types.ts'
-import type { Daemon, PartView, SiblingView } from '../../api/daemon.ts'
+import type { DaemonMap, PartView, SiblingView } from '../../api/daemon.ts'
 import { failureLine } from './http-errors.ts'
 import { siblingJson, siblingOf } from './entry-json.ts'
 import { bytesField, requiredBytes } from './json.ts'
@@ -70,7 +70,7 @@ export function fieldJson({ field, value, kind, siblingCount }: Field): string {
 
 /** All parts in the byte order of their names, some at a time. */
 export function* partPages(
-  kinds: Pick<Daemon['kinds'], 'parts'>,
+  kinds: Pick<DaemonMap['kinds'], 'parts'>,
   key: Uint8Array,
   { kind }: CollectionType,
 ): Generator<PartView[]> {
@@ -85,7 +85,7 @@ export function* partPages(
 /** Adds the fields of the hash `key` to its line in a listing, in pieces of about one chunk. */
 export function* withFields(
   line: string,
-  kinds: Pick<Daemon['kinds'], 'parts'>,
+  kinds: Pick<DaemonMap['kinds'], 'parts'>,
   key: Uint8Array,
 ): Generator<string> {
   let text = `${line.slice(0, -1)},"fields":[`

@@ -7,6 +7,7 @@ import { httpError } from '../format/http-errors.ts'
 import { WRITE_ROUTE } from '../routes/write.ts'
 import { tokenRefusal } from '../server/access.ts'
 import { overloaded } from '../server/context.ts'
+import { mapInPath } from '../server/map-choice.ts'
 import { onRequestEnd } from '../server/request-end.ts'
 import type { Connection, Connections } from './connections.ts'
 import { isPreflight, PREFLIGHT_HEADERS } from './cors.ts'
@@ -47,11 +48,11 @@ export class Guard {
     if (connection === undefined) return void request.raw.socket.destroy()
     if (isPreflight(request.raw)) return this.#answerPreflight(request, reply)
     const token = BEARER.exec(request.headers.authorization ?? '')?.[1]
-    const grant = token === undefined ? undefined : tokens.grantOf(token)
+    const grant = token === undefined ? undefined : tokens.grantOf(token, mapInPath(request))
     if (grant === undefined) return this.#refuse(connection, reply, token !== undefined)
     connections.authenticate(connection, grant)
     if (request.is404) return done()
-    const refusal = tokenRefusal(request, grant.access) ?? this.#reserve(request, reply)
+    const refusal = tokenRefusal(request, grant) ?? this.#reserve(request, reply)
     // A program may keep its stream of writes open, and write occasionally.
     if (refusal === undefined && request.routeOptions.url === WRITE_ROUTE)
       connection.incoming = undefined

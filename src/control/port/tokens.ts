@@ -6,6 +6,7 @@
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { statSync } from 'node:fs'
+import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { TokenFile } from '../../config/config.ts'
 import { fileVersion, isPrivate, privacyAdvice, thisProcess } from '../../config/secret-file.ts'
 import { readTokens, tokenFileFault } from '../../config/token-file.ts'
@@ -16,6 +17,7 @@ import type { Log } from '../../log.ts'
 export interface Grant {
   hash: Buffer
   access: TokenFile['access']
+  map: string
 }
 
 interface Loaded extends TokenFile {
@@ -48,18 +50,18 @@ export class Tokens {
   }
 
   /** Undefined for a wrong token. The files are checked before a token is refused, so a new one works at once. */
-  grantOf(token: string): Grant | undefined {
+  grantOf(token: string, map?: string): Grant | undefined {
     const hash = hashOf(token)
-    const grant = this.#find(hash)
+    const grant = this.#find(hash, map)
     if (grant !== undefined) return grant
     this.reload()
-    return this.#find(hash)
+    return this.#find(hash, map)
   }
 
   /** Whether the token of an earlier grant still allows as much. */
-  isValid({ hash, access }: Grant): boolean {
-    const now = this.#find(hash)?.access
-    return now === access || now === 'write'
+  isValid({ hash, access, map }: Grant): boolean {
+    const now = this.#find(hash, map)
+    return now?.map === map && (now.access === access || now.access === 'write')
   }
 
   /** Reads the files that have changed, and those that could not be read. */
@@ -76,15 +78,16 @@ export class Tokens {
     }
   }
 
-  /** Compares with every token, each in constant time. A token that is in several files has the widest access. */
-  #find(hash: Buffer): Grant | undefined {
-    let found: Grant | undefined
-    for (const { grants } of this.#files) {
-      for (const grant of grants) {
-        if (timingSafeEqual(grant.hash, hash) && found?.access !== 'write') found = grant
-      }
-    }
-    return found
+  /**
+   * Compares with every token, each in constant time. A token that is in several files has the widest access to `map`. Without that,
+   * it is for the map of its first file.
+   */
+  #find(hash: Buffer, map?: string): Grant | undefined {
+    const all = this.#files.flatMap(({ grants }) =>
+      grants.filter((grant) => timingSafeEqual(grant.hash, hash)),
+    )
+    const ofMap = all.filter((grant) => grant.map === (map ?? all[0]?.map))
+    return ofMap.find(({ access }) => access === 'write') ?? ofMap[0] ?? all[0]
   }
 }
 
@@ -92,17 +95,17 @@ function hashOf(token: string): Buffer {
   return createHash('sha256').update(token).digest()
 }
 
-function load({ file, access }: TokenFile): Loaded {
+function load({ file, access, map = DEFAULT_MAP }: TokenFile): Loaded {
   const version = fileVersion(file)
   try {
     const stat = statSync(file)
     if (!stat.isFile()) throw new Error('it is not a regular file')
     if (!isPrivate(stat, thisProcess()))
       throw new Error(`others can read it; ${privacyAdvice(file, stat)}`)
-    const grants = readTokens(file).map((token) => ({ hash: hashOf(token), access }))
-    return { file, access, version, grants }
+    const grants = readTokens(file).map((token) => ({ hash: hashOf(token), access, map }))
+    return { file, access, map, version, grants }
   } catch (error) {
     const fault = `http.tokens: ${tokenFileFault(file, error)}`
-    return { file, access, version, grants: [], fault }
+    return { file, access, map, version, grants: [], fault }
   }
 }

@@ -23,7 +23,6 @@ export const BATCH_ROUTE = '/v1/batch'
 const sent = named('Mutation')
 
 export function batchRoute(app: App, context: ControlContext): void {
-  const { daemon } = context
   app.removeAllContentTypeParsers()
   app.addContentTypeParser(
     '*',
@@ -57,14 +56,15 @@ export function batchRoute(app: App, context: ControlContext): void {
         throw noMemory('a batch of this size', 'send several smaller ones')
       }
       const mutations = mutationsOfLines(body)
-      const done = await daemon.write(mutations)
+      const map = context.mapOf(request)
+      const done = await map.write(mutations)
       // The last one that changed anything stands for all.
       const last = Math.max(
         0,
         done.findLastIndex(({ dot }) => dot !== undefined),
       )
       const { key } = mutations[last]!
-      const durableOn = await awaitConfirmations(daemon, key, done[last]!, request.query)
+      const durableOn = await awaitConfirmations(map, key, done[last]!, request.query)
       const confirmed = durableOn === undefined ? {} : { durableOn }
       const answers = done.map((one, i) => {
         const answer = { line: i + 1, written: { ...one, ...confirmed } }

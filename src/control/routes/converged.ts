@@ -14,7 +14,7 @@ const querystring = z.strictObject({
     .exactOptional(),
 })
 
-export function convergedRoutes(app: App, { daemon }: ControlContext): void {
+export function convergedRoutes(app: App, context: ControlContext): void {
   app.get(
     '/v1/converged',
     {
@@ -26,7 +26,7 @@ export function convergedRoutes(app: App, { daemon }: ControlContext): void {
       },
     },
     (request) =>
-      daemon.waits.converged({ timeoutMs: request.query.timeout ?? CONVERGED_TIMEOUT_MS }),
+      context.mapOf(request).waits.converged({ timeoutMs: request.query.timeout ?? CONVERGED_TIMEOUT_MS }),
   )
 
   app.get(
@@ -40,7 +40,7 @@ export function convergedRoutes(app: App, { daemon }: ControlContext): void {
       },
     },
     (request) =>
-      daemon.waits.convergedFleet({
+      context.mapOf(request).waits.convergedFleet({
         timeoutMs: request.query.timeout ?? CONVERGED_FLEET_TIMEOUT_MS,
       }),
   )

@@ -9,7 +9,7 @@
  */
 import type { FastifyReply } from 'fastify'
 import * as z from 'zod'
-import type { Completeness, Daemon, EntryView, SiblingView } from '../../api/daemon.ts'
+import type { Completeness, DaemonMap, EntryView, SiblingView } from '../../api/daemon.ts'
 import { count, flag, text } from '../../api/fields.ts'
 import {
   BY_PARTS,
@@ -54,7 +54,6 @@ const WINNER_HEADERS = {
 }
 
 export function keyReadRoute(app: App, context: ControlContext): void {
-  const { daemon } = context
   app.get(
     KEY_ROUTE,
     {
@@ -119,23 +118,24 @@ export function keyReadRoute(app: App, context: ControlContext): void {
     async (request, reply) => {
       const { all, after, timeout: timeoutMs = WAIT_TIMEOUT_MS } = request.query
       const staleMs = request.query['max-staleness']
+      const map = context.mapOf(request)
       const name = keyOf(request)
       const scores = scoresOf(request.query)
       if (after !== undefined) {
-        const awaited = await daemon.waits.arrival(name, after, { timeoutMs })
+        const awaited = await map.waits.arrival(name, after, { timeoutMs })
         void reply.header(header.AWAITED_HEADER, awaited)
       }
-      if (staleMs !== undefined) await daemon.waits.freshen({ staleMs, timeoutMs })
-      const entry = daemon.get(name)
+      if (staleMs !== undefined) await map.waits.freshen({ staleMs, timeoutMs })
+      const entry = map.get(name)
       // These headers were made before the wait, so they are made again.
-      void reply.headers(header.mapHeaders(daemon))
-      if (entry === undefined) throw notFoundError(daemon.completeness())
+      void reply.headers(header.mapHeaders(map))
+      if (entry === undefined) throw notFoundError(map.completeness())
       const field = queryBytes(request.originalUrl, 'field')
       const member = queryBytes(request.originalUrl, 'member')
-      if (field !== undefined) return sendField(reply, daemon, entry, field)
+      if (field !== undefined) return sendField(reply, map, entry, field)
       if (member !== undefined) {
         const send = request.query.parts === 'scores' ? sendScore : sendMember
-        return send(reply, daemon, entry, member)
+        return send(reply, map, entry, member)
       }
       sendEntryHeaders(reply, entry, entry.siblings)
       const { parts } = request.query
@@ -156,8 +156,8 @@ export function keyReadRoute(app: App, context: ControlContext): void {
         const { from: _from, before: _before, ...ranks } = request.query
         const pages =
           type.order === undefined
-            ? partPages(daemon.kinds, name, type)
-            : daemon.kinds.range(name, type.kind, { ...ranks, ...scores })
+            ? partPages(map.kinds, name, type)
+            : map.kinds.range(name, type.kind, { ...ranks, ...scores })
         const signal = context.streamSignal(reply)
         sendNdjson(reply, partLines(pages, { type, all: all === true, signal }))
       } else if (all === true) {
@@ -188,12 +188,12 @@ function scoresOf(query: { from?: string; before?: string }): { from?: number; b
 
 function sendField(
   reply: FastifyReply,
-  daemon: Daemon,
+  map: DaemonMap,
   entry: EntryView,
   name: Uint8Array,
 ): FastifyReply {
   requireKind(entry, 'hash')
-  const field = daemon.kinds.field(entry.key, name)
+  const field = map.kinds.field(entry.key, name)
   if (field === undefined) throw new HearsayError('NOT_FOUND', 'the hash does not have this field')
   sendEntryHeaders(reply, entry, field.siblings)
   return sendValue(reply, field.siblings)
@@ -201,12 +201,12 @@ function sendField(
 
 function sendMember(
   reply: FastifyReply,
-  daemon: Daemon,
+  map: DaemonMap,
   entry: EntryView,
   name: Uint8Array,
 ): FastifyReply {
   requireKind(entry, 'set')
-  if (!daemon.kinds.has(entry.key, name)) {
+  if (!map.kinds.has(entry.key, name)) {
     throw new HearsayError('NOT_FOUND', 'the set does not have this member')
   }
   sendEntryHeaders(reply, entry, entry.siblings)
@@ -215,12 +215,12 @@ function sendMember(
 
 function sendScore(
   reply: FastifyReply,
-  daemon: Daemon,
+  map: DaemonMap,
   entry: EntryView,
   name: Uint8Array,
 ): FastifyReply {
   requireKind(entry, 'zset')
-  const found = daemon.kinds.score(entry.key, name)
+  const found = map.kinds.score(entry.key, name)
   if (found === undefined)
     throw new HearsayError('NOT_FOUND', 'the sorted set does not have this member')
   sendEntryHeaders(reply, entry, entry.siblings)

@@ -47,7 +47,7 @@ const WRITTEN = answer('written, and on disk', named('Written'), {
 
 /** Waits for the peers that `wait` asks for, and sends the result of a write with its token as the ETag. */
 async function sendWritten(
-  { daemon }: ControlContext,
+  context: ControlContext,
   request: FastifyRequest<{ Querystring: WaitQuery }>,
   reply: FastifyReply,
   written: Written,
@@ -56,12 +56,11 @@ async function sendWritten(
   void reply.header('etag', header.etag(written.token))
   const { clockDoubt } = written
   if (clockDoubt !== undefined) void reply.header(header.CLOCK_DOUBT_HEADER, clockDoubt)
-  const durableOn = await awaitConfirmations(daemon, keyOf(request), written, request.query)
+  const durableOn = await awaitConfirmations(context.mapOf(request), keyOf(request), written, request.query)
   return reply.send(durableOn === undefined ? written : { ...written, durableOn })
 }
 
 export function keyWriteRoutes(app: App, context: ControlContext): void {
-  const { daemon } = context
   app.removeAllContentTypeParsers()
   app.addContentTypeParser(
     '*',
@@ -90,7 +89,7 @@ export function keyWriteRoutes(app: App, context: ControlContext): void {
         ...(request.query.fixed === true && { fixed: true }),
       }
       const value = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
-      const written = await daemon.put(keyOf(request), value, options)
+      const written = await context.mapOf(request).put(keyOf(request), value, options)
       return sendWritten(context, request, reply, written)
     },
   )
@@ -110,7 +109,7 @@ export function keyWriteRoutes(app: App, context: ControlContext): void {
       },
     },
     async (request, reply) => {
-      const written = await daemon.delete(keyOf(request), tokenOf(request))
+      const written = await context.mapOf(request).delete(keyOf(request), tokenOf(request))
       return sendWritten(context, request, reply, written)
     },
   )

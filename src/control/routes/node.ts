@@ -31,8 +31,8 @@ export function nodeRoutes(app: App, context: ControlContext): void {
         },
       },
     },
-    (_request, reply) => {
-      const completeness = daemon.completeness()
+    (request, reply) => {
+      const completeness = context.mapOf(request).completeness()
       const ready = completeness.state !== 'syncing'
       void reply
         .code(ready ? 200 : 503)
@@ -49,8 +49,8 @@ export function nodeRoutes(app: App, context: ControlContext): void {
         response: answer('status', named('Status')),
       },
     },
-    async (_request, reply) => {
-      const status = await daemon.status()
+    async (request, reply) => {
+      const status = await context.mapOf(request).status()
       return reply.header(COMPLETENESS_HEADER, completenessHeader(status.completeness)).send(status)
     },
   )
@@ -102,7 +102,9 @@ export function nodeRoutes(app: App, context: ControlContext): void {
   peerRoutes(app, context)
 }
 
-function peerRoutes(app: App, { daemon }: ControlContext): void {
+function peerRoutes(app: App, context: ControlContext): void {
+  const { daemon } = context
+
   app.get(
     '/v1/peers',
     {
@@ -142,8 +144,9 @@ function peerRoutes(app: App, { daemon }: ControlContext): void {
       },
     },
     async (request, reply) => {
-      const receipts = await daemon.repair(request.body?.peer)
-      return reply.headers(mapHeaders(daemon)).send({ receipts })
+      const map = context.mapOf(request)
+      const receipts = await map.repair(request.body?.peer)
+      return reply.headers(mapHeaders(map)).send({ receipts })
     },
   )
 }

@@ -10,7 +10,7 @@ import type { App } from '../schemas/openapi.ts'
 import { answer, named } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 
-export function removalRoutes(app: App, { daemon }: ControlContext): void {
+export function removalRoutes(app: App, context: ControlContext): void {
   app.get(
     '/v1/removals',
     {
@@ -19,8 +19,8 @@ export function removalRoutes(app: App, { daemon }: ControlContext): void {
         response: answer('what is held back', named('HeldRemovals')),
       },
     },
-    () => {
-      const { held, keys } = daemon.removals()
+    (request) => {
+      const { held, keys } = context.mapOf(request).removals()
       return Promise.resolve({
         held,
         keys: keys.map(({ key, ...rest }) => ({ ...keyOf(key), ...rest })),
@@ -38,7 +38,7 @@ export function removalRoutes(app: App, { daemon }: ControlContext): void {
         response: answer('decided', named('RemovalsDecided')),
       },
     },
-    (request) => Promise.resolve({ keys: daemon.decideRemovals(request.body.decision) }),
+    (request) => Promise.resolve({ keys: context.mapOf(request).decideRemovals(request.body.decision) }),
   )
 }
 

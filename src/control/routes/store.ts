@@ -1,4 +1,5 @@
 /** Operations on the whole store. */
+import type { DaemonMap } from '../../api/daemon.ts'
 import { failureLine } from '../format/http-errors.ts'
 import { snapshotLines } from '../format/snapshot-json.ts'
 import type { App } from '../schemas/openapi.ts'
@@ -8,13 +9,14 @@ import { sendNdjson } from './streams.ts'
 
 /** The lines of a snapshot. Calls `giveUp` if the reader stops reading. */
 async function* snapshot(
-  { daemon, snapshotReadTimeoutMs }: ControlContext,
+  map: DaemonMap,
+  snapshotReadTimeoutMs: number,
   signal: AbortSignal,
   giveUp: () => void,
 ): AsyncGenerator<string> {
   const timeout = setTimeout(giveUp, snapshotReadTimeoutMs)
   try {
-    for await (const part of daemon.snapshot()) {
+    for await (const part of map.snapshot()) {
       signal.throwIfAborted()
       timeout.refresh()
       yield* snapshotLines(part)
@@ -27,8 +29,6 @@ async function* snapshot(
 }
 
 export function storeRoutes(app: App, context: ControlContext): void {
-  const { daemon } = context
-
   app.post(
     '/v1/verify',
     {
@@ -38,7 +38,7 @@ export function storeRoutes(app: App, context: ControlContext): void {
         response: answer('what was found', named('StoreCheck')),
       },
     },
-    () => daemon.verify(),
+    (request) => context.mapOf(request).verify(),
   )
 
   app.get(
@@ -53,9 +53,10 @@ export function storeRoutes(app: App, context: ControlContext): void {
         ),
       },
     },
-    (_request, reply) => {
+    (request, reply) => {
       const giveUp = (): void => void reply.raw.destroy()
-      sendNdjson(reply, snapshot(context, context.streamSignal(reply), giveUp))
+      const signal = context.streamSignal(reply)
+      sendNdjson(reply, snapshot(context.mapOf(request), context.snapshotReadTimeoutMs, signal, giveUp))
     },
   )
 }

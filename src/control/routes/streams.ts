@@ -2,7 +2,7 @@
 import { Readable } from 'node:stream'
 import type { FastifyReply } from 'fastify'
 import * as z from 'zod'
-import type { EntryView, KeyRange } from '../../api/daemon.ts'
+import type { DaemonMap, EntryView, KeyRange } from '../../api/daemon.ts'
 import { count, flag, text, texts } from '../../api/fields.ts'
 import { DATABASE_COUNT, DATABASES, prefixOf } from '../../core/data-types/index.ts'
 import { fromBinary } from '../../core/dots/bytes.ts'
@@ -18,7 +18,8 @@ import { COMPLETENESS_HEADERS, lines, orFailure } from '../schemas/responses.ts'
 import { filterOf } from '../server/conditions.ts'
 import type { ControlContext } from '../server/context.ts'
 import { refuseWithoutEffect } from '../server/ignored-parameters.ts'
-import { listingBody, watchBody } from '../server/streams.ts'
+import { mapsMatching, PatternWatch, withMapField } from '../server/many-maps.ts'
+import { listingBody, WatchBody } from '../server/streams.ts'
 import type { Pages } from '../server/streams.ts'
 
 const prefixBytes = text.describe('percent-encoded bytes').exactOptional()
@@ -74,7 +75,7 @@ function rangeOf(url: string): KeyRange & { prefix: Uint8Array } {
 }
 
 function listingOf(
-  { kinds }: ControlContext['daemon'],
+  { kinds }: DaemonMap,
   url: string,
   query: z.infer<typeof ListQuery>,
 ): Omit<Pages, 'signal'> {
@@ -108,6 +109,10 @@ function listingOf(
   }
 }
 
+async function* oneAfterAnother(bodies: AsyncIterable<string>[]): AsyncGenerator<string> {
+  for (const body of bodies) yield* body
+}
+
 const ONLY_RANGE = 'an export takes only prefix, from and before; /v1/keys has pages and filters'
 
 export function streamRoutes(app: App, context: ControlContext): void {
@@ -127,12 +132,22 @@ export function streamRoutes(app: App, context: ControlContext): void {
       },
     },
     (request, reply) => {
-      const pages = listingOf(daemon, request.originalUrl, request.query)
+      const { originalUrl, query } = request
+      const signal = context.streamSignal(reply)
+      const bodyOf = (map: DaemonMap): AsyncIterable<string> =>
+        listingBody(map, { ...listingOf(map, originalUrl, query), signal })
+      const pattern = context.patternOf(request)
+      const body =
+        pattern === undefined
+          ? bodyOf(context.mapOf(request))
+          : oneAfterAnother(
+              mapsMatching(daemon, pattern).map((name) => withMapField(name, bodyOf(daemon.map(name)))),
+            )
       // A scan may find its first line later than a client waits for the headers.
-      if (pages.countsOnly === true || pages.filter !== undefined) {
+      if (query.count === true || query.where !== undefined) {
         reply.raw.once('pipe', () => reply.raw.flushHeaders())
       }
-      sendNdjson(reply, listingBody(daemon, { ...pages, signal: context.streamSignal(reply) }))
+      sendNdjson(reply, body)
     },
   )
 
@@ -150,13 +165,14 @@ export function streamRoutes(app: App, context: ControlContext): void {
       },
     },
     (request, reply) => {
+      const map = context.mapOf(request)
       const range = rangeOf(request.originalUrl)
-      const line = (entry: EntryView): Iterable<string> => exportedLines(daemon, entry)
+      const line = (entry: EntryView): Iterable<string> => exportedLines(map, entry)
       const pages = { signal: context.streamSignal(reply), line, isLong }
       void reply.header(PARTIAL_HEADER, String(isPartial(range)))
-      if (isPartial(range)) return sendNdjson(reply, listingBody(daemon, { ...pages, ...range }))
+      if (isPartial(range)) return sendNdjson(reply, listingBody(map, { ...pages, ...range }))
       // A listing has keys of the other databases of Redis clients only where it is asked for them.
-      sendNdjson(reply, listingBody(daemon, pages, { ...pages, prefix: fromBinary(DATABASES) }))
+      sendNdjson(reply, listingBody(map, pages, { ...pages, prefix: fromBinary(DATABASES) }))
     },
   )
 
@@ -185,9 +201,12 @@ export function streamRoutes(app: App, context: ControlContext): void {
     (request, reply) => {
       const prefix = queryBytes(request.originalUrl, 'prefix') ?? new Uint8Array()
       const signal = context.streamSignal(reply)
-      const heartbeatMs = context.watchHeartbeatMs
-      const body = watchBody(daemon, { ...request.query, prefix, signal, heartbeatMs })
-      void reply.type(NDJSON).send(body)
+      const pattern = context.patternOf(request)
+      const events =
+        pattern === undefined
+          ? context.mapOf(request).watch(prefix, signal, request.query.after)
+          : new PatternWatch(daemon, pattern, { ...request.query, prefix, signal })
+      void reply.type(NDJSON).send(new WatchBody(events, signal, context.watchHeartbeatMs))
     },
   )
 }

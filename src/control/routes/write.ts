@@ -53,20 +53,21 @@ export function writeRoute(app: App, context: ControlContext): void {
       },
     },
     (request, reply) => {
+      const map = context.mapOf(request)
       const signal = context.streamSignal(reply)
       reply.hijack()
       reply.raw.writeHead(200, {
         'content-type': NDJSON,
         [VERSION_HEADER]: context.version,
-        ...mapHeaders(context.daemon),
+        ...mapHeaders(map),
       })
       // Send the headers now: a client may wait for them before it sends its first line.
       reply.raw.flushHeaders()
-      const { daemon, input } = context
+      const { input } = context
       const { 'any-siblings': anySiblings = false, ...waiting } = request.query
       const streams = { request: request.raw, response: reply.raw }
       const memory = context.reservation(reply)
-      new WriteSession({ daemon, input, memory, signal, anySiblings, waiting, ...streams }).start()
+      new WriteSession({ map, input, memory, signal, anySiblings, waiting, ...streams }).start()
     },
   )
 }

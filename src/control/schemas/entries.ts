@@ -113,7 +113,10 @@ export const ExportedKey = withBytes(['key'], {
   continued: z.literal(true).exactOptional(),
 })
 
+const map = text.describe('only with a pattern of maps in the path').exactOptional()
+
 export const Change = withBytes(['key'], {
+  map,
   token: text.exactOptional(),
   siblings,
   cursor: text.exactOptional(),
@@ -123,6 +126,7 @@ export const Change = withBytes(['key'], {
 )
 
 export const ListedKey = withBytes(['key'], {
+  map,
   siblingCount,
   token: text,
   ...stamp,
@@ -137,12 +141,13 @@ export const ListedKey = withBytes(['key'], {
   "the key's winner; its value, or valueBase64, if values=true; its kind if it is not a plain string",
 )
 
-export const ListedFolder = withBytes(['folder']).describe(
+export const ListedFolder = withBytes(['folder'], { map }).describe(
   'with delimiter: all keys that begin with this',
 )
 
 export const ListingSummary = z
   .strictObject({
+    map,
     count: count.describe('how many keys and folders the listing has'),
     scanned: count.describe('how many keys were read for it'),
   })

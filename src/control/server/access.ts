@@ -1,8 +1,9 @@
-/** Which routes a read-only socket and a bearer token may use. A route that is not listed is refused, so a new one is closed. */
+/** Which routes a read-only socket, the socket of one map and a bearer token may use. A route that is not listed is refused, so a new one is closed. */
 import type { FastifyRequest } from 'fastify'
 import type { TokenFile } from '../../config/config.ts'
 import { HearsayError } from '../../errors.ts'
 import { KEY_ROUTE, pathOf } from './key-path.ts'
+import { confine } from './map-choice.ts'
 
 /** For GET and HEAD. `/v1/snapshot` is left out: it copies the daemon's own records too, and pins files of the store. */
 const READS = new Set([
@@ -47,19 +48,30 @@ export function readOnlyRefusal(request: FastifyRequest): HearsayError | undefin
   return new HearsayError('READ_ONLY', message)
 }
 
-/** The READ_ONLY or NEEDS_SOCKET error, unless a token with this access may use the route of the request. */
+/** The NO_SUCH_MAP or NEEDS_SOCKET error, unless the socket of this map may serve the request. */
+export function confinedRefusal(request: FastifyRequest, map: string): HearsayError | undefined {
+  if (isRead(request, READS) || isWrite(request)) return confine(request, map, 'socket')
+  const message = `${nameOf(request)} is administration, and this socket is only for the map ${map}: use the daemon's main socket`
+  return new HearsayError('NEEDS_SOCKET', message)
+}
+
+/** The NO_SUCH_MAP, READ_ONLY or NEEDS_SOCKET error, unless a token with these rights may use the route of the request. */
 export function tokenRefusal(
   request: FastifyRequest,
-  access: TokenFile['access'],
+  { access, map }: Required<Omit<TokenFile, 'file'>>,
 ): HearsayError | undefined {
-  if (isRead(request, READS)) return undefined
-  if (!WRITES.has(`${request.method} ${request.routeOptions.url}`)) {
+  if (isRead(request, READS) || (access === 'write' && isWrite(request)))
+    return confine(request, map, 'token')
+  if (!isWrite(request)) {
     const message = `${nameOf(request)} is administration, which no token allows: it needs the unix socket, on the machine of the daemon`
     return new HearsayError('NEEDS_SOCKET', message)
   }
-  if (access === 'write') return undefined
   const message = `this token is read-only, and does not allow ${nameOf(request)}: use one with write access`
   return new HearsayError('READ_ONLY', message)
+}
+
+function isWrite({ method, routeOptions }: FastifyRequest): boolean {
+  return WRITES.has(`${method} ${routeOptions.url}`)
 }
 
 function isRead({ method, routeOptions }: FastifyRequest, routes: Set<string>): boolean {

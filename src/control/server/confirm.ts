@@ -1,5 +1,5 @@
 /** Waits until other daemons have a write on disk. The routes that write use it. */
-import type { Daemon, Written } from '../../api/daemon.ts'
+import type { DaemonMap, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { PeerId } from '../../api/membership.ts'
 import { clockDoubtMessage } from '../format/clock-doubt.ts'
@@ -11,13 +11,13 @@ import type { WaitQuery } from '../schemas/parameters.ts'
  * TOO_FEW_PEERS.
  */
 export async function awaitConfirmations(
-  daemon: Daemon,
+  map: DaemonMap,
   key: Uint8Array,
   written: Written,
   { wait: peers, timeout: timeoutMs = WAIT_TIMEOUT_MS }: WaitQuery,
 ): Promise<PeerId[] | undefined> {
   if (peers === undefined || written.dot === undefined) return undefined
-  const durableOn = await daemon.waits.confirm(key, written, { peers, timeoutMs })
+  const durableOn = await map.waits.confirm(key, written, { peers, timeoutMs })
   if (durableOn.length >= peers) return durableOn
   const { clockDoubt } = written
   const who = durableOn.length === 0 ? '' : ` (${durableOn.join(', ')})`

@@ -1,8 +1,10 @@
 /** What the routes share: the daemon, the limit for unfinished input, and the streams that end when the server closes. */
-import type { FastifyReply } from 'fastify'
-import type { Daemon } from '../../api/daemon.ts'
+import type { FastifyReply, FastifyRequest } from 'fastify'
+import type { Daemon, DaemonMap } from '../../api/daemon.ts'
+import { DEFAULT_MAP } from '../../api/maps.ts'
 import { noMemoryFor, RequestMemory, Reservation } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
+import { confinedTo, mapInPath } from './map-choice.ts'
 import { onRequestEnd } from './request-end.ts'
 import { INPUT_BYTES_RESERVED_MAX } from '../format/limits.ts'
 
@@ -28,6 +30,8 @@ export class InputBudget {
 
 export class ControlContext {
   readonly daemon: Daemon
+  /** The map of requests that name none. */
+  readonly map: string
   readonly version: string
   readonly watchHeartbeatMs: number
   readonly snapshotReadTimeoutMs: number
@@ -39,7 +43,7 @@ export class ControlContext {
   constructor(
     options: Pick<
       ControlContext,
-      'daemon' | 'version' | 'watchHeartbeatMs' | 'snapshotReadTimeoutMs'
+      'daemon' | 'map' | 'version' | 'watchHeartbeatMs' | 'snapshotReadTimeoutMs'
     >,
     memory = (): RequestMemory => new RequestMemory(),
     inputBytesMax?: number,
@@ -47,9 +51,25 @@ export class ControlContext {
     this.input = new InputBudget(inputBytesMax)
     this.#memory = memory
     this.daemon = options.daemon
+    this.map = options.map
     this.version = options.version
     this.watchHeartbeatMs = options.watchHeartbeatMs
     this.snapshotReadTimeoutMs = options.snapshotReadTimeoutMs
+  }
+
+  /** Throws NO_SUCH_MAP, BAD_REQUEST. */
+  mapOf(request: FastifyRequest): DaemonMap {
+    const name = mapInPath(request) ?? confinedTo(request) ?? this.map
+    if (name === DEFAULT_MAP) return this.daemon
+    if (!name.endsWith('*')) return this.daemon.map(name)
+    const message = `${name} is a pattern, which only a listing and a watch take: name one map`
+    throw new HearsayError('BAD_REQUEST', message)
+  }
+
+  /** The pattern in the path of a request, which stands for several maps. */
+  patternOf(request: FastifyRequest): string | undefined {
+    const name = mapInPath(request)
+    return name?.endsWith('*') === true ? name : undefined
   }
 
   /** Memory of one request, until its response is over. */

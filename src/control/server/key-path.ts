@@ -2,7 +2,7 @@
  * Keys in paths.
  *
  * Routers decode paths as UTF-8 and split them at slashes, but a key may be any bytes. So every path below `/v1/keys/` is
- * changed to the pattern of its route before routing, and the key is read from the original path.
+ * changed to the pattern of its route before routing, and the key is read from the original path. So is the map.
  */
 import type { IncomingMessage } from 'node:http'
 import type { FastifyRequest } from 'fastify'
@@ -10,6 +10,7 @@ import { countedLength } from '../../core/map/key-length.ts'
 import { HearsayError } from '../../errors.ts'
 import { latin1Of } from '../../latin1.ts'
 import { KEY_BYTES_MAX } from '../../api/limits.ts'
+import { splitMapPath } from '../format/map-path.ts'
 import { percentDecode } from '../format/percent.ts'
 
 const KEYS = '/v1/keys/'
@@ -20,7 +21,7 @@ export const KEY_ROUTE = `${KEYS}:key`
 const ORIGIN = /^[a-z][a-z0-9+.-]*:\/\/[^/?#]*/i
 
 export function rewriteKeyPath(request: IncomingMessage): string {
-  const target = pathOf(request.url ?? '/')
+  const target = splitMapPath(pathOf(request.url ?? '/')).path
   if (keyIn(target) === undefined) return target
   const query = target.indexOf('?')
   return query === -1 ? KEY_ROUTE : KEY_ROUTE + target.slice(query)
@@ -46,7 +47,7 @@ function keyIn(target: string): string | undefined {
 
 /** The key that the path of a request names. Throws EMPTY_KEY, KEY_TOO_LARGE, BAD_REQUEST. */
 export function keyOf(request: FastifyRequest): Uint8Array {
-  const [path = ''] = pathOf(request.originalUrl).split('?', 1)
+  const [path = ''] = splitMapPath(pathOf(request.originalUrl)).path.split('?', 1)
   const key = percentDecode(keyIn(path) ?? '', 'key')
   if (key.length === 0) {
     throw new HearsayError('EMPTY_KEY', 'the key is empty; a key has at least one byte')

@@ -13,6 +13,7 @@ import type { Server, ServerOptions } from 'node:http'
 import type { TlsOptions } from 'node:tls'
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Daemon } from '../../api/daemon.ts'
+import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { RequestMemory } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
@@ -35,7 +36,7 @@ import {
   WATCH_HEARTBEAT_MS,
 } from '../format/limits.ts'
 import { CLOSE_GRACE_MS, VALUE_BYTES_MAX } from '../../api/limits.ts'
-import { readOnlyRefusal } from './access.ts'
+import { confinedRefusal, readOnlyRefusal } from './access.ts'
 import { BATCH_ROUTE, batchRoute } from '../routes/batch.ts'
 import { convergedRoutes } from '../routes/converged.ts'
 import { keyReadRoute } from '../routes/key-read.ts'
@@ -49,6 +50,7 @@ import { WRITE_ROUTE, writeRoute } from '../routes/write.ts'
 import { abortWhenStalled } from './request-body.ts'
 import { useSchemas } from '../schemas/openapi.ts'
 import { listenOnSocket } from '../../listeners/socket-file.ts'
+import { mapsMatching, worstOf } from './many-maps.ts'
 import { notFound, refuseMalformed } from './no-route.ts'
 
 type Hook = (request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void) => void
@@ -56,6 +58,10 @@ type Hook = (request: FastifyRequest, reply: FastifyReply, done: (error?: Error)
 export interface ApiOptions {
   daemon: Daemon
   isReadOnly?: boolean
+  /** The map of requests that name none. If absent, `default`. */
+  map?: string
+  /** Whether it serves only that map, and no administration. */
+  isConfined?: boolean
   /** What a TCP port does differently from a unix socket. */
   tcp?: {
     timeouts: Pick<ServerOptions, 'headersTimeout' | 'connectionsCheckingInterval'>
@@ -104,13 +110,13 @@ export async function serveApi(
   options: ApiOptions,
   listen: (server: Server) => Promise<void>,
 ): Promise<ControlServer> {
-  const { daemon, version, memory, tcp } = options
+  const { daemon, map = DEFAULT_MAP, version, memory, tcp } = options
   const {
     watchHeartbeatMs = WATCH_HEARTBEAT_MS,
     snapshotReadTimeoutMs = SNAPSHOT_READ_TIMEOUT_MS,
   } = options
   const context = new ControlContext(
-    { daemon, version, watchHeartbeatMs, snapshotReadTimeoutMs },
+    { daemon, map, version, watchHeartbeatMs, snapshotReadTimeoutMs },
     memory,
     tcp?.inputBytesMax,
   )
@@ -143,7 +149,7 @@ async function close(
 
 function createApp(
   context: ControlContext,
-  { log, isReadOnly, tcp, bodyStallMs = BODY_STALL_MS }: ApiOptions,
+  { log, isReadOnly, isConfined, tcp, bodyStallMs = BODY_STALL_MS }: ApiOptions,
 ): FastifyInstance {
   const http = { maxHeaderSize: HEADER_BYTES_MAX, ...tcp?.timeouts }
   // The routes use nothing in which an HTTPS server differs, so both have the type of an HTTP server.
@@ -181,7 +187,9 @@ function createApp(
   // Before the body is read: if no route accepts the request, mistakes in the body do not matter.
   app.addHook('onRequest', (request, reply, done) => {
     if (request.is404) return notFound(methodsByRoute, request, reply)
-    const refusal = isReadOnly === true ? readOnlyRefusal(request) : undefined
+    const refusal =
+      (isConfined === true ? confinedRefusal(request, context.map) : undefined) ??
+      (isReadOnly === true ? readOnlyRefusal(request) : undefined)
     if (refusal !== undefined) return done(refusal)
     // A program may keep its stream of writes open, and write occasionally.
     if (request.routeOptions.url !== WRITE_ROUTE) abortWhenStalled(request, reply, bodyStallMs)
@@ -201,6 +209,7 @@ function createApp(
 }
 
 function registerRoutes(app: FastifyInstance, context: ControlContext): void {
+  const { daemon } = context
   const openapi = useSchemas(app, context.version)
   // Routes are registered in their own scopes, after the hook of the description, and with their own body parsers.
   app.register((scope, _options, done) => {
@@ -222,8 +231,13 @@ function registerRoutes(app: FastifyInstance, context: ControlContext): void {
   for (const routes of mapRoutes) {
     app.register((scope, _options, done) => {
       // The first hook, so that errors have the header as well.
-      scope.addHook('onRequest', (_request, reply, next) => {
-        void reply.headers(mapHeaders(context.daemon))
+      scope.addHook('onRequest', (request, reply, next) => {
+        const pattern = context.patternOf(request)
+        const map =
+          pattern === undefined
+            ? context.mapOf(request)
+            : worstOf(mapsMatching(daemon, pattern).map((name) => daemon.map(name)))
+        void reply.headers(mapHeaders(map))
         next()
       })
       routes(scope, context)

@@ -26,14 +26,7 @@ import type { PeerId } from '../../net/transport.ts'
 
 export abstract class MapHandle implements DaemonMap {
   /** Throws NO_SUCH_MAP. */
-  protected abstract held(): DaemonMap
-
-  /** A handle of the map that `find` gives. */
-  static of(find: () => DaemonMap): DaemonMap {
-    return new (class extends MapHandle {
-      protected held = find
-    })()
-  }
+  protected abstract readonly held: () => DaemonMap
 
   get waits(): DaemonMap['waits'] {
     return this.held().waits
@@ -105,5 +98,14 @@ export abstract class MapHandle implements DaemonMap {
 
   snapshot(): AsyncIterable<SnapshotPart> {
     return this.held().snapshot()
+  }
+}
+
+export class NamedMapHandle extends MapHandle {
+  protected readonly held: () => DaemonMap
+
+  constructor(held: () => DaemonMap) {
+    super()
+    this.held = held
   }
 }

@@ -1,0 +1,25 @@
+/**
+ * A path chooses its map: `/v1/maps/NAME/keys` is `/v1/keys` of that map (N7). A header would not do, because 0.3.0 ignores it, and
+ * would write to `default`.
+ */
+
+const MAPS = '/v1/maps/'
+/** The routes that concern one map. All others concern the daemon. */
+const OF_A_MAP =
+  /^\/v1\/(?:keys|export|watch|batch|write|ready|status|converged|repair|removals|verify|snapshot)(?:[/?]|$)/
+
+export function isOfAMap(path: string): boolean {
+  return OF_A_MAP.test(path)
+}
+
+/** The path of a request for this map. That of a request for the daemon stays as it is. */
+export function pathInMap(map: string, path: string): string {
+  return isOfAMap(path) ? MAPS + encodeURIComponent(map) + path.slice('/v1'.length) : path
+}
+
+/** The reverse of `pathInMap`. `map` is still percent-encoded, and undefined if the path names none. */
+export function splitMapPath(path: string): { map: string | undefined; path: string } {
+  const end = path.startsWith(MAPS) ? path.indexOf('/', MAPS.length) : -1
+  const rest = end === -1 ? '' : `/v1${path.slice(end)}`
+  return isOfAMap(rest) ? { map: path.slice(MAPS.length, end), path: rest } : { map: undefined, path }
+}
