@@ -250,7 +250,11 @@ async function assembleLeaf(
   const fleet = new LeafFleet({ ...parts, maps })
   const daemon = new RunningDaemon({ config, options, cluster, fleet, servers: SERVERS })
   const map = { name: DEFAULT_MAP, data, options: engineOptions, loaded, log }
-  await daemon.start({ ...map, transport: network.transportOf(DEFAULT_MAP), membership: NO_MEMBERS })
+  await daemon.start({
+    ...map,
+    transport: network.transportOf(DEFAULT_MAP),
+    membership: NO_MEMBERS,
+  })
   return daemon
 }
 

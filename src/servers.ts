@@ -1,4 +1,5 @@
 /** Starts the servers in front of a daemon: the Redis protocol, the metrics port and HTTP. */
+import { DEFAULT_MAP } from './api/maps.ts'
 import type { HttpPort } from './control/port/port.ts'
 import { startControlServer } from './control/server/server.ts'
 import { memoryLimit } from './daemon/memory/memory-monitor.ts'
@@ -52,9 +53,12 @@ async function startHttp({ daemon, maps, config, log }: ServerHost): Promise<Htt
     await Promise.all(servers.map((server) => server.close(isWriting)))
   }
   try {
-    const extra = extraSocketsOf(config, 'http').map((one) => ({ ...one, isConfined: 'map' in one }))
-    for (const socket of [...extra, { socketPath, ...rights }]) {
-      servers.push(await startControlServer({ ...socket, ...api }))
+    const extra = extraSocketsOf(config, 'http').map((one) => ({
+      ...one,
+      isConfined: 'map' in one,
+    }))
+    for (const { map: mapName = DEFAULT_MAP, ...socket } of [...extra, { socketPath, ...rights }]) {
+      servers.push(await startControlServer({ ...socket, mapName, ...api }))
     }
   } catch (error) {
     await close()

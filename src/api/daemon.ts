@@ -316,6 +316,8 @@ export interface Daemon extends DaemonMap {
   readonly maps: {
     /** The names of the maps that this daemon holds: `default` first, the others in order. */
     names(): string[]
+    /** The name of the own map of a leaf. */
+    own(): string | undefined
     /** These maps, with their sizes. */
     list(): HeldMap[]
     /** Calls the listener when the daemon has begun or ceased to hold a map. Returns a function that ends that. */

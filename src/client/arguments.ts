@@ -142,7 +142,7 @@ type Method = (this: unknown, ...args: unknown[]) => unknown
 /** Puts the check before each method. It compiles only if each has a signature. */
 export function checkArgumentsOf<T>(
   prototype: T,
-  signatures: Record<Exclude<keyof T, 'socket'>, Signature>,
+  signatures: Record<Exclude<keyof T, 'socket' | 'map'>, Signature>,
 ): void {
   const methods = prototype as Record<string, Method>
   for (const [name, signature] of Object.entries<Signature>(signatures)) {

@@ -267,7 +267,11 @@ const TOKEN_FILES_MAX = 16
 /** The setting `http.tokens`. In a variable the list is JSON. Its messages do not quote the list, because people put tokens there. */
 function tokenFiles(base: PathBase) {
   const error = 'expected a list of files such as [{"file": "write.token", "access": "write"}]'
-  const shape = { file: file(base).unwrap(), access: oneOf('read', 'write').unwrap(), map: mapName() }
+  const shape = {
+    file: file(base).unwrap(),
+    access: oneOf('read', 'write').unwrap(),
+    map: mapName(),
+  }
   const files = z.array(z.strictObject(shape, { error }), { error })
   const most = files.max(TOKEN_FILES_MAX, `expected at most ${TOKEN_FILES_MAX} files`)
   return z.preprocess(fromJson, most).optional()

@@ -6,13 +6,21 @@ import { exportedLines, isLong } from '../../src/control/format/export-lines.ts'
 import { CHUNK_BYTES, SCAN_KEYS_MAX } from '../../src/control/format/limits.ts'
 import { COLLECTIONS } from '../../src/api/data-types.ts'
 import { partPages, partLines } from '../../src/control/format/parts.ts'
-import { listingBody, watchBody, type Pages } from '../../src/control/server/streams.ts'
+import { listingBody, WatchBody, type Pages } from '../../src/control/server/streams.ts'
 import type { Daemon, EntryView, PartView } from '../../src/api/daemon.ts'
 import { collect, utf8 } from '../support/control.ts'
 import { entry, objectsOf, sibling, STAMP } from '../support/entry-views.ts'
 import { MapDaemon } from '../support/map-daemon.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 import { turns } from '../support/turns.ts'
+
+function watchBody(
+  daemon: Daemon,
+  options: { prefix: Uint8Array; signal: AbortSignal; heartbeatMs: number },
+): WatchBody {
+  const { prefix, signal, heartbeatMs } = options
+  return new WatchBody(daemon.watch(prefix, signal), signal, heartbeatMs)
+}
 
 const STOPPED =
   '{"error":{"code":"STOPPING","message":"the daemon is stopping; ask again when it is up"}}\n'

@@ -46,7 +46,7 @@ class Session {
       return new Promise((resolve) => this.#commits.push(resolve))
     }
     new WriteSession({
-      daemon,
+      map: daemon,
       input: this.input,
       memory: new Reservation(() => new RequestMemory()),
       signal: this.stop.signal,

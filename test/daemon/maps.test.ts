@@ -20,7 +20,10 @@ describe('named maps and leaves', () => {
     const second = await fleet.join({ name: 'second' })
     await Promise.all([sees(second, 'orders', 'k', 'order'), sees(second, 'default', 'k', 'plain')])
     await second.map('orders').put(utf8('k'), utf8('paid'))
-    assert.equal((await second.map('orders').waits.converged({ timeoutMs: 15_000 })).converged, true)
+    assert.equal(
+      (await second.map('orders').waits.converged({ timeoutMs: 15_000 })).converged,
+      true,
+    )
     assert.deepEqual([textOf(orders, 'k'), textOf(hub, 'k')], ['paid', 'plain'])
     await second.stop()
     const again = await fleet.restart('second')
@@ -31,7 +34,10 @@ describe('named maps and leaves', () => {
     await fleet.admin.dropMap('orders')
     await ended
     await assert.rejects(orders.put(utf8('k'), utf8('late')), noSuchMap)
-    await until('its store is deleted', () => readdirSync(fleet.path('second', 'maps')).length === 0)
+    await until(
+      'its store is deleted',
+      () => readdirSync(fleet.path('second', 'maps')).length === 0,
+    )
     assert.throws(() => again.map('orders'), /was dropped/)
   })
 
@@ -106,7 +112,10 @@ describe('named maps and leaves', () => {
     await sees(former, 'notes', 'b', undefined)
     await sees(former, 'notes', 'a', 'kept')
     const saved = files().find((name) => name.startsWith('resync-'))!
-    assert.match(readFileSync(fleet.path('pad', 'maps', directory, saved), 'utf8'), /unsent/)
+    assert.match(
+      readFileSync(fleet.path('pad', 'maps', directory, saved), 'utf8'),
+      new RegExp(btoa('unsent')),
+    )
     assert.equal(textOf(back.map('notes'), 'b'), undefined)
   })
 

@@ -71,6 +71,7 @@ export class MapDaemon implements Daemon {
   )
   readonly maps = {
     names: () => ['default'],
+    own: () => undefined,
     list: () => [],
     onChange: () => () => undefined,
   }

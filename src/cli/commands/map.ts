@@ -4,7 +4,7 @@ import { Command } from 'commander'
 import type { HeldMap } from '../../api/held-maps.ts'
 import { formatSize } from '../../config/units.ts'
 import { HearsayError } from '../../errors.ts'
-import { bytesInWords, number, span } from '../../text/quantities.ts'
+import { bytesInWords, count, number, span } from '../../text/quantities.ts'
 import { withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseSizeFlag } from '../options/numbers.ts'
@@ -42,7 +42,8 @@ Every fleet has the map "default". Members hold all maps. A leaf holds only its
 own map, and those that "hearsay fleet grant" gives it.
 
 create, drop and resync need a roster and the admin key ("hearsay help fleet").
-Use resync when readers have diverged, as after a restore of all members.`,
+Use resync when readers have diverged, as after a restore of all members. On a
+leaf it needs no key, and cures only that leaf.`,
     )
   return withExamples(command, [
     'hearsay map create catalog --size 2GiB',
@@ -108,7 +109,20 @@ async function drop(name: string, options: GlobalOptions & { force?: boolean }):
 }
 
 async function resync(name: string, options: GlobalOptions): Promise<void> {
-  const signed = await withMaps(options, (client) => client.resyncMap(name))
-  if (options.json === true) return printJson(signed)
-  await printLine(`each reader of ${name} will resync once; an offline one when it returns`)
+  const done = await withMaps(
+    options,
+    async (client) =>
+      (await client.roster()).isLeaf === true ? client.map(name).resync() : client.resyncMap(name),
+    'a member',
+  )
+  if (options.json === true) return printJson(done)
+  if (!('itemsDropped' in done))
+    return printLine(`each reader of ${name} will resync once; an offline one when it returns`)
+  if (!done.changed)
+    return printLine(`${name} has not diverged from its member; nothing was changed`)
+  const { itemsDropped, itemsReceived, isComplete, file } = done
+  await printLine(`dropped ${count(itemsDropped, 'value')}, and received ${number(itemsReceived)}`)
+  if (file !== undefined) say(`what was dropped is in ${file}`)
+  if (!isComplete)
+    say(`more is on its way: "hearsay --map ${name} ready --timeout 10m" waits for it`)
 }

@@ -4,6 +4,7 @@ import type {
   ConvergedFleet,
   Drained,
   HeldMap,
+  Resynced,
   HeldRemovals,
   Identity,
   LastHour,
@@ -161,6 +162,12 @@ export class DaemonClient {
   async resyncMap(name: string): Promise<MapChanged> {
     const body = JSON.stringify({ name })
     return this.#requests.json({ method: 'POST', path: '/v1/roster/resyncs', body })
+  }
+
+  /** Resyncs this reader now. Throws BAD_REQUEST on any other daemon, and TIMEOUT or NOT_READY without a complete member. */
+  async resync(): Promise<Resynced> {
+    const timeoutMs = this.#requests.waitMs({})
+    return this.#requests.json({ method: 'POST', path: '/v1/resync', timeoutMs })
   }
 
   async allowList(): Promise<AllowView> {

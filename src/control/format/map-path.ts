@@ -6,7 +6,7 @@
 const MAPS = '/v1/maps/'
 /** The routes that concern one map. All others concern the daemon. */
 const OF_A_MAP =
-  /^\/v1\/(?:keys|export|watch|batch|write|ready|status|converged|repair|removals|verify|snapshot)(?:[/?]|$)/
+  /^\/v1\/(?:keys|export|watch|batch|write|ready|status|converged|repair|removals|resync|verify|snapshot)(?:[/?]|$)/
 
 export function isOfAMap(path: string): boolean {
   return OF_A_MAP.test(path)
@@ -21,5 +21,7 @@ export function pathInMap(map: string, path: string): string {
 export function splitMapPath(path: string): { map: string | undefined; path: string } {
   const end = path.startsWith(MAPS) ? path.indexOf('/', MAPS.length) : -1
   const rest = end === -1 ? '' : `/v1${path.slice(end)}`
-  return isOfAMap(rest) ? { map: path.slice(MAPS.length, end), path: rest } : { map: undefined, path }
+  return isOfAMap(rest)
+    ? { map: path.slice(MAPS.length, end), path: rest }
+    : { map: undefined, path }
 }

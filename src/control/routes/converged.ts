@@ -26,7 +26,9 @@ export function convergedRoutes(app: App, context: ControlContext): void {
       },
     },
     (request) =>
-      context.mapOf(request).waits.converged({ timeoutMs: request.query.timeout ?? CONVERGED_TIMEOUT_MS }),
+      context
+        .mapOf(request)
+        .waits.converged({ timeoutMs: request.query.timeout ?? CONVERGED_TIMEOUT_MS }),
   )
 
   app.get(

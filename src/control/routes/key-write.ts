@@ -56,7 +56,12 @@ async function sendWritten(
   void reply.header('etag', header.etag(written.token))
   const { clockDoubt } = written
   if (clockDoubt !== undefined) void reply.header(header.CLOCK_DOUBT_HEADER, clockDoubt)
-  const durableOn = await awaitConfirmations(context.mapOf(request), keyOf(request), written, request.query)
+  const durableOn = await awaitConfirmations(
+    context.mapOf(request),
+    keyOf(request),
+    written,
+    request.query,
+  )
   return reply.send(durableOn === undefined ? written : { ...written, durableOn })
 }
 

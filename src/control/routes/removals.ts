@@ -38,7 +38,8 @@ export function removalRoutes(app: App, context: ControlContext): void {
         response: answer('decided', named('RemovalsDecided')),
       },
     },
-    (request) => Promise.resolve({ keys: context.mapOf(request).decideRemovals(request.body.decision) }),
+    (request) =>
+      Promise.resolve({ keys: context.mapOf(request).decideRemovals(request.body.decision) }),
   )
 }
 

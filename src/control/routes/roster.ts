@@ -7,6 +7,8 @@ import { HearsayError } from '../../errors.ts'
 import type { App } from '../schemas/openapi.ts'
 import { answer, named } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
+import { confinedTo } from '../server/map-choice.ts'
+import { OWN_MAP } from '../../api/maps.ts'
 
 const BODY_BYTES_MAX = 4096
 
@@ -138,6 +140,11 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
         response: answer('the maps', named('Maps')),
       },
     },
-    () => Promise.resolve({ maps: daemon.maps.list() }),
+    (request) => {
+      const only = confinedTo(request)
+      const name = only === OWN_MAP ? daemon.maps.own() : only
+      const maps = daemon.maps.list().filter((map) => only === undefined || map.name === name)
+      return Promise.resolve({ maps })
+    },
   )
 }

@@ -41,6 +41,17 @@ export function storeRoutes(app: App, context: ControlContext): void {
     (request) => context.mapOf(request).verify(),
   )
 
+  app.post(
+    '/v1/resync',
+    {
+      schema: {
+        summary: 'On a reader: saves and drops what its member lacks, and fetches what it misses',
+        response: answer('what was done', named('Resynced')),
+      },
+    },
+    (request) => context.mapOf(request).resync(),
+  )
+
   app.get(
     '/v1/snapshot',
     {
@@ -56,7 +67,10 @@ export function storeRoutes(app: App, context: ControlContext): void {
     (request, reply) => {
       const giveUp = (): void => void reply.raw.destroy()
       const signal = context.streamSignal(reply)
-      sendNdjson(reply, snapshot(context.mapOf(request), context.snapshotReadTimeoutMs, signal, giveUp))
+      sendNdjson(
+        reply,
+        snapshot(context.mapOf(request), context.snapshotReadTimeoutMs, signal, giveUp),
+      )
     },
   )
 }

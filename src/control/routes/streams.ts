@@ -141,7 +141,9 @@ export function streamRoutes(app: App, context: ControlContext): void {
         pattern === undefined
           ? bodyOf(context.mapOf(request))
           : oneAfterAnother(
-              mapsMatching(daemon, pattern).map((name) => withMapField(name, bodyOf(daemon.map(name)))),
+              mapsMatching(daemon, pattern).map((name) =>
+                withMapField(name, bodyOf(daemon.map(name))),
+              ),
             )
       // A scan may find its first line later than a client waits for the headers.
       if (query.count === true || query.where !== undefined) {

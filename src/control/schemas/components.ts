@@ -2,7 +2,7 @@
 import * as z from 'zod'
 import { BackupManifest, DotView } from '../../api/daemon.ts'
 import { count, text, wallClock } from '../../api/fields.ts'
-import { HeldMap } from '../../api/held-maps.ts'
+import { HeldMap, Resynced } from '../../api/held-maps.ts'
 import { AllowView, HungUp, KnownPeer, Member, NetworkKeyView } from '../../api/membership.ts'
 import {
   Granted,
@@ -89,6 +89,7 @@ export const COMPONENTS = {
   Granted,
   MapChanged,
   HeldMap,
+  Resynced,
   Maps,
   Members,
   Cluster,

@@ -115,7 +115,7 @@ export function useSchemas(app: FastifyInstance, version: string): () => Promise
           'HTTP/1.1 on a unix socket: curl --unix-socket PATH http://localhost/v1/status. ' +
           'The TCP port of http.listen serves the same, except administration, and needs a bearer token. ' +
           'For a named map, /v1/maps/NAME takes the place of /v1 in the paths of keys, export, watch, batch, write, ready, status, ' +
-          'converged, repair, removals, verify and snapshot. ' +
+          'converged, repair, removals, resync, verify and snapshot. ' +
           'Every response carries Hearsay-Version.',
       },
     },

@@ -31,7 +31,7 @@ export class InputBudget {
 export class ControlContext {
   readonly daemon: Daemon
   /** The map of requests that name none. */
-  readonly map: string
+  readonly mapName: string
   readonly version: string
   readonly watchHeartbeatMs: number
   readonly snapshotReadTimeoutMs: number
@@ -43,7 +43,7 @@ export class ControlContext {
   constructor(
     options: Pick<
       ControlContext,
-      'daemon' | 'map' | 'version' | 'watchHeartbeatMs' | 'snapshotReadTimeoutMs'
+      'daemon' | 'mapName' | 'version' | 'watchHeartbeatMs' | 'snapshotReadTimeoutMs'
     >,
     memory = (): RequestMemory => new RequestMemory(),
     inputBytesMax?: number,
@@ -51,7 +51,7 @@ export class ControlContext {
     this.input = new InputBudget(inputBytesMax)
     this.#memory = memory
     this.daemon = options.daemon
-    this.map = options.map
+    this.mapName = options.mapName
     this.version = options.version
     this.watchHeartbeatMs = options.watchHeartbeatMs
     this.snapshotReadTimeoutMs = options.snapshotReadTimeoutMs
@@ -59,7 +59,7 @@ export class ControlContext {
 
   /** Throws NO_SUCH_MAP, BAD_REQUEST. */
   mapOf(request: FastifyRequest): DaemonMap {
-    const name = mapInPath(request) ?? confinedTo(request) ?? this.map
+    const name = mapInPath(request) ?? confinedTo(request) ?? this.mapName
     if (name === DEFAULT_MAP) return this.daemon
     if (!name.endsWith('*')) return this.daemon.map(name)
     const message = `${name} is a pattern, which only a listing and a watch take: name one map`

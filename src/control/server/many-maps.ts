@@ -104,7 +104,8 @@ export class PatternWatch implements AsyncIterable<WatchEvent> {
     const { source } = step
     if ('error' in step) {
       // The map was dropped, or this leaf has lost it.
-      if (!(step.error instanceof HearsayError && step.error.code === 'NO_SUCH_MAP')) throw step.error
+      if (!(step.error instanceof HearsayError && step.error.code === 'NO_SUCH_MAP'))
+        throw step.error
     } else if (step.result.done !== true) {
       const { notice, cursor: _cursor, ...change } = step.result.value
       if (notice === 'anew' && source.hasCaughtUp) {

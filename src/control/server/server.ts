@@ -59,7 +59,7 @@ export interface ApiOptions {
   daemon: Daemon
   isReadOnly?: boolean
   /** The map of requests that name none. If absent, `default`. */
-  map?: string
+  mapName?: string
   /** Whether it serves only that map, and no administration. */
   isConfined?: boolean
   /** What a TCP port does differently from a unix socket. */
@@ -110,13 +110,13 @@ export async function serveApi(
   options: ApiOptions,
   listen: (server: Server) => Promise<void>,
 ): Promise<ControlServer> {
-  const { daemon, map = DEFAULT_MAP, version, memory, tcp } = options
+  const { daemon, mapName = DEFAULT_MAP, version, memory, tcp } = options
   const {
     watchHeartbeatMs = WATCH_HEARTBEAT_MS,
     snapshotReadTimeoutMs = SNAPSHOT_READ_TIMEOUT_MS,
   } = options
   const context = new ControlContext(
-    { daemon, map, version, watchHeartbeatMs, snapshotReadTimeoutMs },
+    { daemon, mapName, version, watchHeartbeatMs, snapshotReadTimeoutMs },
     memory,
     tcp?.inputBytesMax,
   )
@@ -188,7 +188,7 @@ function createApp(
   app.addHook('onRequest', (request, reply, done) => {
     if (request.is404) return notFound(methodsByRoute, request, reply)
     const refusal =
-      (isConfined === true ? confinedRefusal(request, context.map) : undefined) ??
+      (isConfined === true ? confinedRefusal(request, context.mapName) : undefined) ??
       (isReadOnly === true ? readOnlyRefusal(request) : undefined)
     if (refusal !== undefined) return done(refusal)
     // A program may keep its stream of writes open, and write occasionally.

@@ -136,7 +136,9 @@ export class HostedMaps {
       this.#changed(DEFAULT_MAP)
     }
     for (const name of this.#failures.keys()) if (!wanted.has(name)) this.#failures.delete(name)
-    const outdated = [...this.#named.values()].filter(({ name, role }) => wanted.get(name)?.role !== role)
+    const outdated = [...this.#named.values()].filter(
+      ({ name, role }) => wanted.get(name)?.role !== role,
+    )
     await this.#inParallel(outdated, (map) => this.#close(map))
     const missing = [...wanted].filter(([name]) => name !== DEFAULT_MAP && !this.#named.has(name))
     await this.#inParallel(missing, ([name, { role }]) => this.#open(name, role))
@@ -166,7 +168,8 @@ export class HostedMaps {
     } catch (cause) {
       const code = cause instanceof HearsayError ? cause.code : 'STORE_FAILED'
       const message = `the map ${name} cannot be opened: ${(cause as Error).message}`
-      if (this.#failures.get(name)?.message !== message) this.#log.error({ code, map: name }, message)
+      if (this.#failures.get(name)?.message !== message)
+        this.#log.error({ code, map: name }, message)
       this.#failures.set(name, new HearsayError('STORE_FAILED', message, { cause }))
     }
   }
@@ -186,7 +189,9 @@ export class HostedMaps {
 
   /** Nothing in a named map ends the daemon. */
   #hosted(parts: MapParts): HostedMap {
-    return new HostedMap(parts, this.#host, ({ code, message }) => parts.log.error({ code }, message))
+    return new HostedMap(parts, this.#host, ({ code, message }) =>
+      parts.log.error({ code }, message),
+    )
   }
 
   #notHeld(name: string): HearsayError {

@@ -89,7 +89,8 @@ export class RosterMaps implements MapSource {
 
   whyNotHeld(name: string): string {
     const { roster } = this.#parts
-    if (name === OWN_MAP) return 'this daemon has no own map: only a leaf that was invited with --own-map has one'
+    if (name === OWN_MAP)
+      return 'this daemon has no own map: only a leaf that was invited with --own-map has one'
     const quoted = JSON.stringify(name)
     if (roster.droppedMaps().has(name)) return `the map ${quoted} was dropped`
     if (this.wanted().has(name)) return `the map ${quoted} is being opened: try again`
@@ -108,7 +109,12 @@ export class RosterMaps implements MapSource {
       const isEmptied = await this.takeRole(data, name, role)
       const members = role === 'reader' ? undefined : this.#membersOf(name, transport)
       const { members: _ofDefault, restoredAt: _restoredAt, ...shared } = this.#parts.options
-      const options = ofNamedMap({ ...shared, map, role, ...(members && { members: members.list }) })
+      const options = ofNamedMap({
+        ...shared,
+        map,
+        role,
+        ...(members && { members: members.list }),
+      })
       const loaded = await loadEngine(data, { ...options, isFirstJoin: isEmptied }, log)
       const membership = members ?? NO_MEMBERS
       const bytesMax = (): number => this.sizeOf(name)
