@@ -3,12 +3,15 @@ import { CommitQueue } from './commit-queue.ts'
 import type { CoreEffect } from './events.ts'
 import type { Now } from './now.ts'
 import type { Work } from './work.ts'
+import type { ReportLimit } from './report-limit.ts'
 
 export class EngineHost {
   readonly commits = new CommitQueue()
   readonly #counters = new Map<string, number>()
   #effects: CoreEffect[] = []
   #now: Now
+  /** Present in a named map. */
+  reportLimit: ReportLimit | undefined
 
   constructor(now: Now) {
     this.#now = now
@@ -17,7 +20,9 @@ export class EngineHost {
   // These are arrow functions, because the parts receive them one by one.
 
   readonly now = (): Now => this.#now
-  readonly emit = (effect: CoreEffect): void => void this.#effects.push(effect)
+  readonly emit = (effect: CoreEffect): void => {
+    if (this.reportLimit?.allows(effect, this.#now.mono) !== false) this.#effects.push(effect)
+  }
   readonly submit = (work: Work): void => this.commits.submit(work)
   readonly count = (name: string, by: number): void => {
     this.#counters.set(name, (this.#counters.get(name) ?? 0) + by)

@@ -27,6 +27,8 @@ import { Staging } from './order/staging.ts'
 import { Divergence } from './readers/divergence.ts'
 import { EarlyRemovals } from './readers/early-removals.ts'
 import { Resync } from './readers/resync.ts'
+import { collectEveryMs } from './pace.ts'
+import { ReportLimit } from './report-limit.ts'
 
 export interface EngineParts {
   replica: Replica
@@ -58,6 +60,8 @@ export function connectParts(
 ): EngineParts {
   const { settings, random, hasPeers } = options
   const { now, emit, submit, count, commits } = host
+  replica.memory.isConfined = options.members?.hasHolders === true
+  if (replica.memory.isConfined) host.reportLimit = new ReportLimit(replica.memory)
   updateOrders(replica, now().wall)
   updateKeyEnds(replica, now().wall)
   const shared = { now, emit, submit, count }
@@ -78,6 +82,7 @@ export function connectParts(
     settings,
     holdBack,
     mayPublish: () => links.peers.size + links.readers.size > 0 && !format.isProvisional,
+    bufferBytes: () => replica.memory.bufferBytes,
     commitMs: () => commits.latestMs,
     otherMembers: () => Math.max(links.peers.size, (options.members?.size ?? 0) - 1),
   })
@@ -149,6 +154,7 @@ export function connectParts(
     complete: wasComplete,
     lossAt: () => loss.since,
     storeFailed: () => commits.failure !== undefined,
+    isIdle: () => commits.idle,
     retireActor: (reason) => writes.retireActor(reason),
   })
   const loss = new LossTracker(meta.lossAt, {
@@ -172,7 +178,7 @@ export function connectParts(
     format,
     compactor,
     keyDeadlines: new KeyDeadlines(replica, now()),
-    purge: new Purge(replica, settings.expiry, now()),
+    purge: new Purge(replica, settings.expiry, now(), () => collectEveryMs(options)),
     links,
     own,
     reader: reader && { ...reader, resync: newResync(reader.divergence) },

@@ -28,13 +28,14 @@ import { CatchUp } from './peers/catch-up.ts'
 import type { MapIdentity } from './self/map-identity.ts'
 import type { Now } from './now.ts'
 import { decodeLink, encodeLink, isForAsker } from './wire/link.ts'
-import type { LinkBodies, LinkType } from './wire/link.ts'
+import type { LinkBodies, LinkMessage, LinkType } from './wire/link.ts'
 import { OrderKeeper } from './order/order-keeper.ts'
 import { toBinary } from './dots/bytes.ts'
 import { isSentToNeighbour } from './peers/parallel-pulls.ts'
 import type { MapRole } from '../api/maps.ts'
 import { ReaderLinks } from './readers/reader-links.ts'
 import type { ReaderLinksHost } from './readers/reader-links.ts'
+import { LeafGuard } from './peers/leaf-guard.ts'
 
 export interface PeerLinksHost extends SessionsHost {
   recent: RecentDots
@@ -45,6 +46,8 @@ export interface PeerLinksHost extends SessionsHost {
     history: RoundHistory
   }
   mayHaveWritten(): boolean
+  /** Whether nothing waits for the store. */
+  isIdle(): boolean
 }
 
 export class PeerLinks {
@@ -56,6 +59,7 @@ export class PeerLinks {
   readonly sessions: Sessions
   readonly collector: Collector
   readonly order: OrderKeeper
+  readonly leafGuard: LeafGuard
   /** Absent if the shell keeps no member list. */
   readonly members: MemberGossip | undefined
   /** The shortest time that any peer wants between two comparisons. */
@@ -71,6 +75,7 @@ export class PeerLinks {
     const send = this.#send.bind(this)
     const now = (): Now => host.now()
     this.#host = host
+    this.leafGuard = new LeafGuard(host)
     this.#catchUp = new CatchUp(this.peers, replica.hearsay.any ? now().mono : undefined)
     this.questions = new Questions({
       self: { peer: options.peerId, name: options.name },
@@ -213,9 +218,18 @@ export class PeerLinks {
     const peer = this.peers.get(id)
     if (peer === undefined) return
     peer.unansweredSince = undefined
+    const objection = peer.isLeaf ? this.leafGuard.objection(peer, bytes.length) : undefined
+    if (objection !== undefined) return this.#violation(peer, objection)
     const message = decodeLink(bytes)
     if (message === 'malformed') return this.#violation(peer, 'a message that cannot be decoded')
     if (message === 'unknown') return this.#host.count('messagesUnknown', 1)
+    if (!peer.isLeaf) return this.#handle(peer, message, bytes)
+    const handle = (): void => this.#handle(peer, message, bytes)
+    if (!this.leafGuard.pass(peer, message, bytes.length, handle))
+      this.#violation(peer, `an oversized ${message.type}`)
+  }
+
+  #handle(peer: Peer, message: LinkMessage, bytes: Uint8Array): void {
     if (message.type === 'hello') return this.#onHello(peer, message.body)
     if (message.type === 'refused') return this.greeting.onRefused(peer, message.body)
     if (peer.hello === undefined) return this.#violation(peer, `${message.type} before hello`)

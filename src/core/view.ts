@@ -23,12 +23,12 @@ const CONFIRMED_INTERVALS = 3
 export class EngineView {
   readonly #parts: EngineParts
   readonly #host: EngineHost
-  readonly #repairIntervalMs: number
+  readonly #compareEveryMs: () => number
 
-  constructor(parts: EngineParts, host: EngineHost, repairIntervalMs: number) {
+  constructor(parts: EngineParts, host: EngineHost, compareEveryMs: () => number) {
     this.#parts = parts
     this.#host = host
-    this.#repairIntervalMs = repairIntervalMs
+    this.#compareEveryMs = compareEveryMs
   }
 
   status(now: Now): CoreStatus {
@@ -95,7 +95,7 @@ export class EngineView {
   completeness(now: Now): Completeness {
     const { clock, completeness, links, reader } = this.#parts
     // A hub of metered spokes hears from them only as often as they allow.
-    const confirmedMs = CONFIRMED_INTERVALS * Math.max(this.#repairIntervalMs, links.idleMs)
+    const confirmedMs = CONFIRMED_INTERVALS * Math.max(this.#compareEveryMs(), links.idleMs)
     const isVoid = clock.hasSlept(now) || reader?.divergence.isDiverged === true
     return completeness.state(now.mono, isVoid ? -Infinity : confirmedMs)
   }

@@ -156,7 +156,7 @@ function applyItem(change: Change, item: Item, { held }: KeyState, applied: Appl
   // Of two contents of one dot, every replica keeps the same. What is dead here stays dead, unless it was another content.
   const own = change.held(item.actor, item.counter)
   if (own === undefined) return resolveDroppedConflict(change, item, applied)
-  if (hashPrefix(own) >= hashPrefix(item)) return
+  if (hashPrefix(own) >= hashPrefix(item) || change.isBeyondCeiling(item)) return
   change.replace(own, item)
   applied.conflicts.push({ kept: item, lost: own })
   applied.itemsAdded++
@@ -165,7 +165,7 @@ function applyItem(change: Change, item: Item, { held }: KeyState, applied: Appl
 /** A dot that is dead here arrives with another content than the removed one. One of the two is held from now on (R14). */
 function resolveDroppedConflict(change: Change, item: Item, applied: Applied): void {
   const dropped = change.replica.dropped.withOtherContent(item, hashPrefix(item))
-  if (dropped === undefined) return
+  if (dropped === undefined || change.isBeyondCeiling(item)) return
   const [kept, lost] = winsDotConflict(dropped, hashPrefix(item))
     ? [dropped, item]
     : [item, dropped]

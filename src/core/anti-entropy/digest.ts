@@ -76,7 +76,8 @@ export function makeDigest(
   const lanes = persistent.lanes.map((value, index) => (value + expiring.lanes[index]!) | 0)
   return {
     contextHash: toBinary(replica.context.hash()),
-    dots: replica.context.dots,
+    // A peer can report any number of dead dots. The digest must stay well-formed.
+    dots: Math.min(replica.context.dots, Number.MAX_SAFE_INTEGER),
     fingerprint: toBinary(lanesToBytes(lanes)),
     items: persistent.count + expiring.count,
     settled: toBinary(lanesToBytes(settled.lanes).subarray(0, SETTLED_BYTES)),

@@ -5,7 +5,8 @@
  * release answers). If all its peers are stopping too, it asks each of them instead.
  *
  * One yes keeps the data. But it may come from the spoke that wrote it, which is partitioned once its hub has stopped. So
- * the daemon also waits for running peers that are no neighbours of one that said yes, while their links work.
+ * the daemon also waits for running peers that are no neighbours of one that said yes, while their links work. It does not wait
+ * for a leaf, which moves on to another member.
  *
  * A peer says `stopping` on the same lane as its answers. So a yes either comes after that message and does not count as one
  * of a running peer, or comes before it, and then the peer's own drain covers this daemon's writes.
@@ -180,6 +181,7 @@ export class Drain {
       const dependsOnThis = (peer: Peer): boolean =>
         peer.hello !== undefined &&
         !peer.isSuspect &&
+        !peer.isLeaf &&
         !holders.some((holder) => holder === peer || holder.neighbours.has(peer.hello!.nonce))
       if (!isLate && running.some(dependsOnThis)) return undefined
       const asked = holders.map((holder) => run.asks.get(holder)?.dots ?? dots)

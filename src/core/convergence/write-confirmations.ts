@@ -43,6 +43,8 @@ const RELAY_BYTES = 8
 /** Relayed questions that are remembered, so that each is passed on once. */
 const RELAYS_KEPT = 16_384
 const PEER_ID_LENGTH_MAX = 128
+const QUESTION_BYTES = 256
+const DOT_BYTES = 48
 
 export interface WriteConfirmationsHost {
   self: { peer: string }
@@ -179,7 +181,7 @@ export class WriteConfirmations {
   onAnswer(peer: Peer, { id, peer: who = peer.id }: LinkBodies['coverAnswer']): void {
     const one = this.#confirmations.get(id) ?? this.#confirmations.get(id | 0)
     if (one === undefined || one.on.has(who) || who === this.#host.self.peer) return
-    if (who.length > PEER_ID_LENGTH_MAX) return
+    if (who.length > PEER_ID_LENGTH_MAX || (peer.isLeaf && who !== peer.id)) return
     one.on.add(who)
     const { parent } = one
     if (parent !== undefined)
@@ -196,6 +198,7 @@ export class WriteConfirmations {
     const gone = actors && decodeDots(wire.gone, actors)
     if (dots === undefined || gone === undefined || tooMany({ dots, gone })) return false
     if (this.#waits.filter((wait) => wait.peer === peer).length >= ASKS_MAX) return true
+    if (peer.isLeaf && this.#bytesFor(peer) > this.#host.replica.memory.bufferBytes) return true
     const target = { dots, gone }
     const by = this.#until(wire.withinMs)
     const answer = (covered: boolean): void => {
@@ -206,6 +209,16 @@ export class WriteConfirmations {
     if (this.#isHere(target)) answer(true)
     else this.#wait(target, wire.withinMs, peer, answer)
     return true
+  }
+
+  /** The memory of the questions that wait for a peer, or were relayed for it (N4). */
+  #bytesFor(peer: Peer): number {
+    let bytes = 0
+    for (const wait of this.#waits) if (wait.peer === peer) bytes += bytesOf(wait.target)
+    for (const { parent, target } of this.#confirmations.values()) {
+      if (parent?.peer === peer) bytes += bytesOf(target)
+    }
+    return bytes
   }
 
   /** Passes a question on, once the write is here: the peers that are asked fetch it from this daemon. */
@@ -302,6 +315,10 @@ export class WriteConfirmations {
 /** Whether `from` cannot ask the peer itself. */
 function isOutOfReach(peer: Peer, from: Peer): boolean {
   return peer !== from && peer.hello !== undefined && !from.neighbours.has(peer.hello.nonce)
+}
+
+function bytesOf({ dots, gone }: Target): number {
+  return QUESTION_BYTES + DOT_BYTES * (dots.length + gone.length)
 }
 
 function tooMany({ dots, gone }: Target): boolean {

@@ -28,6 +28,11 @@ const DIRTY_MAX = 4096
 /** A commit needs the encoded sets of its actors before and after it, and the next commit needs them again. */
 const ENCODED_MAX = 16
 
+/** The memory of an actor that is packed, of one that is not, and of each of its intervals. */
+const PACKED_ACTOR_BYTES = 24
+export const OPEN_ACTOR_BYTES = 134
+export const INTERVAL_BYTES = 16
+
 const LANES = 4
 const BUCKET_HASH_BYTES = 8
 
@@ -126,6 +131,7 @@ export class Context extends ContextView {
   readonly #hash: (bytes: Uint8Array) => Uint8Array
   /** How many actors in `open` could be packed. */
   #packable = 0
+  #openBytes = 0
   /** Actors that changed since the sums were last updated, with the intervals that the sums include. */
   readonly #dirty = new Map<ActorId, Intervals>()
   /** A cache of the latest encodings. The next one takes the place `#encodedNext`. */
@@ -138,6 +144,11 @@ export class Context extends ContextView {
   constructor(hash: (bytes: Uint8Array) => Uint8Array) {
     super()
     this.#hash = hash
+  }
+
+  /** Its memory, about. */
+  get bytes(): number {
+    return PACKED_ACTOR_BYTES * this.packed.size + this.#openBytes
   }
 
   /** Marks dots of an actor as seen. */
@@ -211,6 +222,7 @@ export class Context extends ContextView {
     const before = bucket.get(actor)
     if (before !== undefined && isPackable(before)) this.#packable--
     if (isPackable(after)) this.#packable++
+    this.#openBytes += openBytesOf(after) - (before === undefined ? 0 : openBytesOf(before))
     bucket.set(actor, after)
   }
 
@@ -222,6 +234,7 @@ export class Context extends ContextView {
         if (!isPackable(set)) continue
         closed.push([actor, intervals.head(set)])
         bucket.delete(actor)
+        this.#openBytes -= openBytesOf(set)
       }
     }
     closed.sort(([a], [b]) => (a < b ? -1 : 1))
@@ -248,6 +261,10 @@ export class Context extends ContextView {
       this.#total[i]! += sign * lanes.getInt32(i * 4)
     }
   }
+}
+
+function openBytesOf(set: Intervals): number {
+  return OPEN_ACTOR_BYTES + (INTERVAL_BYTES * set.length) / 2
 }
 
 function isPackable(set: Intervals): boolean {

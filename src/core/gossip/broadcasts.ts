@@ -20,6 +20,8 @@ export interface BroadcastsHost extends Load {
   now(): Now
   /** Whether a peer is linked, and the format is not provisional. */
   mayPublish(): boolean
+  /** See `MemoryBound.bufferBytes`. */
+  bufferBytes(): number
   holdBack: HoldBack
   submit(work: Work): void
   emit(effect: CoreEffect): void
@@ -66,7 +68,7 @@ export class Broadcasts {
   /** Queues received deltas for the next commit. Above `limits.inboxBytes` they are dropped, and come by pull. */
   receive(author: string, deltas: readonly Delta[], payloadBytes: number): void {
     const bytes = payloadBytes + deltas.length * MUTATION_OVERHEAD_BYTES
-    const { inboxBytes } = this.#host.settings.limits
+    const inboxBytes = Math.min(this.#host.settings.limits.inboxBytes, this.#host.bufferBytes())
     if (this.#inboxBytes > 0 && this.#inboxBytes + bytes > inboxBytes) {
       this.#host.count('gossipDropped', deltas.length)
       return

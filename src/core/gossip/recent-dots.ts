@@ -25,6 +25,8 @@ export class RecentDots {
   }
 
   add(dots: readonly Dot[], mono: number): void {
+    // Without a pull nothing else drops them.
+    if ((this.#runs[0]?.at ?? mono) < mono - 2 * this.#forMs) this.#drop(mono)
     for (const { actor, counter } of dots) {
       const last = this.#runs.at(-1)
       if (last?.actor === actor && last.to + 1 === counter && last.at === mono) last.to = counter

@@ -109,7 +109,16 @@ export class Change {
 
   /** Whether memory has room for an item of a peer; `replaced` are the items that it replaces. */
   admits(item: Item, replaced: () => readonly Item[]): boolean {
+    if (this.isBeyondCeiling(item)) return false
     return this.#hasRoom || this.replica.memory.admits(this, item, replaced)
+  }
+
+  /** Whether a named map must skip an item of a peer in any case (N4). */
+  isBeyondCeiling(item: Item): boolean {
+    const { replica } = this
+    if (!replica.memory.isConfined) return false
+    const siblings = replica.siblingCount(item.key) + (this.#addedByKey.get(item.key)?.length ?? 0)
+    return replica.memory.isBeyondCeiling(this, item, siblings)
   }
 
   /** `take` adds items of a peer that belong together. If they fit as a whole, none is skipped for the order in which they come. */

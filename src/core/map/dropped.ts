@@ -6,25 +6,32 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { dotText, hashPrefix } from './item.ts'
+import { dotText, hashPrefix, sizeOf } from './item.ts'
 import type { Dot, Item } from './item.ts'
 
 const ITEMS_MAX = 4096
-/** The size of all remembered envelopes. */
+/** The memory of all remembered items. */
 const BYTES_MAX = 8 * 1024 * 1024
 
 export class Dropped {
   /** The oldest first. */
   readonly #byDot = new Map<string, Item>()
+  readonly #bytesMax: () => number
   #bytes = 0
+
+  /** @param bytesMax what it may take now, if that is less than usual */
+  constructor(bytesMax = (): number => Infinity) {
+    this.#bytesMax = bytesMax
+  }
 
   add(item: Item): void {
     this.delete(item)
     item.detach()
     this.#byDot.set(dotText(item), item)
-    this.#bytes += item.envelopeBytes
+    this.#bytes += sizeOf(item)
+    const bytesMax = Math.min(BYTES_MAX, this.#bytesMax())
     for (const oldest of this.#byDot.values()) {
-      if (this.#byDot.size <= ITEMS_MAX && this.#bytes <= BYTES_MAX) return
+      if (this.#byDot.size <= ITEMS_MAX && this.#bytes <= bytesMax) return
       this.delete(oldest)
     }
   }
@@ -34,7 +41,7 @@ export class Dropped {
     const item = this.#byDot.get(text)
     if (item === undefined) return
     this.#byDot.delete(text)
-    this.#bytes -= item.envelopeBytes
+    this.#bytes -= sizeOf(item)
   }
 
   /** The removed item with this dot, unless its content has this hash. */

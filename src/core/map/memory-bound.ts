@@ -11,6 +11,9 @@
  * items that it replaces stay here (R5), nothing looks removed, and anti-entropy fetches it when there is room. Removals are
  * always accepted.
  *
+ * A leaf can make any item look exempt, or like the replacement of others. So a named map is *confined*: at twice the second limit
+ * it accepts no item at all, and each buffer beside it follows its size (N4).
+ *
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { isExemptFromMemoryLimit } from '../data-types/hooks/item-rules.ts'
@@ -35,6 +38,10 @@ const PULL_AGAIN_MS = 5 * 60_000
 /** Each log beside the map may take this share of what the map may take. */
 const LOG_SHARE = 1 / 16
 const NAMED_MAX = 5
+/** The buffers of a confined map are large enough for the usual messages, however small the map is. */
+const BUFFER_BYTES_MIN = 1024 * 1024
+/** One for each possible member. Every change of a key takes time for each of its siblings. */
+const CONFINED_SIBLINGS_MAX = 4096
 
 export class MemoryBound {
   readonly requests = new RequestMemory()
@@ -43,6 +50,9 @@ export class MemoryBound {
   #fullAt: number | undefined
   /** Monotonic time of the latest pull after items were skipped. */
   #pulledAt = -Infinity
+  #skipsAll = false
+  /** Whether this is a named map, which leaves may write. */
+  isConfined = false
   /** Counts since the start. */
   writesRefused = 0
   itemsLeftOut = 0
@@ -61,6 +71,11 @@ export class MemoryBound {
    */
   get logBytes(): number {
     return LOG_SHARE * this.#bounds.writes
+  }
+
+  /** What the context, the inbox or the staged changes of a confined map may take, each. */
+  get bufferBytes(): number {
+    return this.isConfined ? Math.max(this.#bounds.writes, BUFFER_BYTES_MIN) : Infinity
   }
 
   /** How much larger local writes may still make a map of this size. */
@@ -83,6 +98,11 @@ export class MemoryBound {
     return this.#fullAt !== undefined
   }
 
+  /** Whether items are skipped now, but no expiry records. */
+  get leavesOutOnlyValues(): boolean {
+    return this.leavesOut && !this.#skipsAll
+  }
+
   /** The refusal of a local write, if it does not fit. `growth`, the exact number, needs a lookup of every key. So it is calculated only near the limit. */
   refusalFor(change: Sized, growthAtMost: number, growth: () => number): Refusal | undefined {
     if (change.bytes + growthAtMost <= this.#bounds.writes) return undefined
@@ -103,9 +123,21 @@ export class MemoryBound {
   admits(change: Sized, item: Item, replaced: () => readonly Item[]): boolean {
     if (this.#fits(change, sizeOf(item), replaced) || isExemptFromMemoryLimit(item, replaced))
       return true
-    this.itemsLeftOut++
-    this.#fullAt = change.bytes
+    this.#skip(change)
     return false
+  }
+
+  /** Whether a confined map must skip an item of a peer, whatever it is and replaces. `siblings`: how many its key has. */
+  isBeyondCeiling(change: Sized, item: Item, siblings: number): boolean {
+    const ceiling = 2 * Math.max(this.#bounds.peers, BUFFER_BYTES_MIN)
+    if (change.bytes + sizeOf(item) <= ceiling && siblings < CONFINED_SIBLINGS_MAX) return false
+    this.#skip(change)
+    return (this.#skipsAll = true)
+  }
+
+  #skip({ bytes }: Sized): void {
+    this.itemsLeftOut++
+    this.#fullAt = bytes
   }
 
   /** Whether all of these items fit. A no skips nothing yet. */
@@ -127,6 +159,7 @@ export class MemoryBound {
     const hasRoom = bytes < Math.min(this.#bounds.writes, this.#fullAt)
     if (!hasRoom && mono < this.#pulledAt + PULL_AGAIN_MS) return false
     this.#fullAt = undefined
+    this.#skipsAll = false
     this.#pulledAt = mono
     return true
   }

@@ -45,8 +45,17 @@ export class Purge {
    * every item once and ends, and those that stay are asked for again after the usual interval.
    */
   #purgeFrom = FIRST
+  /** The time between two purges while there is room, and the monotonic time of the latest. */
+  readonly #everyMs: () => number
+  #purgedAt = -Infinity
 
-  constructor(replica: Replica, settings: CoreSettings['expiry'], now: Now) {
+  constructor(
+    replica: Replica,
+    settings: CoreSettings['expiry'],
+    now: Now,
+    everyMs = (): number => 0,
+  ) {
+    this.#everyMs = everyMs
     this.#replica = replica
     this.#settings = settings
     this.#notifiedBefore = afterExpiry(now.wall)
@@ -56,7 +65,9 @@ export class Purge {
   /** Monotonic time when the next item expires or the next purge is due. */
   deadline(now: Now): number {
     if (this.#clockWentBack(now)) return now.mono
-    if (!this.#replica.expires) return this.#nextPurgeAt
+    // An idle named map needs no timer: there may be a thousand of them.
+    if (!this.#replica.expires)
+      return this.#replica.memory.isConfined ? Infinity : this.#nextPurgeAt
     const [next] = this.#replica.fromBound(this.#notifiedBefore)
     const expiresIn = next === undefined ? Infinity : Math.max(next.expiry - now.wall, 0)
     return Math.min(now.mono + expiresIn, this.#nextPurgeAt)
@@ -79,6 +90,8 @@ export class Purge {
     if (now.mono < this.#nextPurgeAt) return
     this.#nextPurgeAt = now.mono + this.#settings.purgeInterval
     if (clockInDoubt) return
+    if (this.#mayWait(now.mono)) return
+    this.#purgedAt = now.mono
     const purgeable = this.#dueBefore(now.wall - this.#keptMs(this.#replica.hasFixed))
     this.#purgeFrom = FIRST
     const last = purgeable.at(-1)
@@ -100,6 +113,14 @@ export class Purge {
         this.#purgeFrom = next
       },
     })
+  }
+
+  /** A map with leaves saves commits while it is less than half full (N5). */
+  #mayWait(mono: number): boolean {
+    const { bytes, memory } = this.#replica
+    const everyMs = this.#everyMs()
+    if (everyMs <= this.#settings.purgeInterval || this.#purgeFrom !== FIRST) return false
+    return mono < this.#purgedAt + everyMs && bytes < memory.capacity / 2
   }
 
   /** How long an item stays after its expiry. */

@@ -94,12 +94,16 @@ const BY_ORDER: RangeIndexOptions<Item> = {
   isMostlyAppended: true,
 }
 
+/** Shares of a named map's size. A thousand small maps that purge readings would otherwise keep gigabytes. */
+const DROPPED_SHARE = 1 / 64
+const SLAB_SHARE = 1 / 128
+
 export class Replica {
   readonly context: Context
   readonly watermarks: Watermarks
   readonly removals = new RemovalLog(() => this.memory.logBytes)
   readonly hearsay = new HearsayDots()
-  readonly dropped = new Dropped()
+  readonly dropped = new Dropped(() => this.memory.bufferBytes * DROPPED_SHARE)
   /** Held items that were removed, and that a reader keeps for now (`readers/early-removals.ts`). */
   readonly kept = new Set<Item>()
   readonly changes = new ChangeLog(undefined, () => this.memory.logBytes)
@@ -121,7 +125,10 @@ export class Replica {
   readonly #recent = new RecentItems()
   /** All items of an actor share one string. */
   readonly #actors = new Map<ActorId, { id: ActorId; items: number }>()
-  readonly #slabs = new Slabs((place) => this.#move(place))
+  readonly #slabs = new Slabs(
+    (place) => this.#move(place),
+    () => this.memory.bufferBytes * SLAB_SHARE,
+  )
   /** How large the map may become. */
   readonly memory = new MemoryBound()
   /** How many items each key has that has more than one. */

@@ -69,13 +69,18 @@ export interface Place {
 
 export class Slabs {
   readonly #move: (place: Place) => void
-  #newest = new Slab(this, SLAB_BYTES_MIN)
+  readonly #bytesMax: () => number
+  #newest = new Slab(this, 0)
   /** Sparse slabs that have lost envelopes since the latest `compact`, and before it. */
   #released = new Set<Slab>()
   #releasedBefore = new Set<Slab>()
 
-  /** @param move calls `add` again for the owner of the envelope at this place; a released one has no owner */
-  constructor(move: (place: Place) => void) {
+  /**
+   * @param move calls `add` again for the owner of the envelope at this place; a released one has no owner
+   * @param bytesMax the size of the largest slab, if that is less than usual
+   */
+  constructor(move: (place: Place) => void, bytesMax = (): number => Infinity) {
+    this.#bytesMax = bytesMax
     this.#move = move
   }
 
@@ -86,7 +91,8 @@ export class Slabs {
       const slab = this.#newest
       const at = slab.append(envelope)
       if (at !== undefined) return { slab, at }
-      this.#newest = new Slab(this, Math.min(2 * slab.bytes.length, SLAB_BYTES_MAX))
+      const size = Math.min(2 * slab.bytes.length, SLAB_BYTES_MAX, Math.floor(this.#bytesMax()))
+      this.#newest = new Slab(this, Math.max(size, SLAB_BYTES_MIN))
       this.#evacuateIfSparse(slab)
     }
   }

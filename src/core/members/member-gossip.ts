@@ -174,7 +174,9 @@ export class MemberGossip {
   #send(peer: Peer, entries: readonly MemberEntry[], isSync: boolean): void {
     let updates: LinkBodies['memberUpdates']['updates'] = []
     let bytes = 0
-    for (const entry of entries) {
+    const { self } = this.#list
+    // Its member would take no other record.
+    for (const entry of self.isLeaf === true ? entries.filter((one) => one === self) : entries) {
       if (bytes >= MESSAGE_BYTES) {
         this.#host.send(peer, 'memberUpdates', { updates, endsSync: false })
         updates = []

@@ -33,6 +33,8 @@ const SILENT_MS_MAX = 2 * 60_000
 const ALIVE_SHARE = 1 / 5
 const PULL_RETRY_MS_MAX = 60_000
 const SUPERSEDED_DOT_BYTES = 48
+/** A queue without any write. */
+const QUEUE_BYTES = 1024
 
 export interface HoldBackHost {
   settings: CoreSettings
@@ -134,6 +136,8 @@ export class HoldBack {
 
   #hold(change: Change, author: string, delta: Delta, span: WriteSpan): void {
     const { dot, item, supersedes } = delta
+    const isFull = this.#queues.size * QUEUE_BYTES > STAGING_SHARE * this.#host.staging.bytesMax
+    if (isFull && !this.#queues.has(dot.actor)) return this.#host.count('gossipDropped', 1)
     const queue = this.#queueOf(change, author, { actor: dot.actor, counter: span.last })
     if (delta.announcedBytes > 0) return
     const write = queue.writes.get(span.first) ?? { span, deltas: new Map(), bytes: 0 }

@@ -21,7 +21,7 @@ export class Staging {
   /** Staging may take as much memory as a log beside the map, so a small daemon stages less. */
   get bytesMax(): number {
     const least = Math.max(this.#memory.logBytes, SHARE_MIN * this.#pullBytesMax)
-    return Math.min(least, SHARE_MAX * this.#pullBytesMax)
+    return Math.min(least, SHARE_MAX * this.#pullBytesMax, this.#memory.bufferBytes)
   }
 
   get isFull(): boolean {

@@ -28,6 +28,8 @@ export class CatchUp {
 
   left(peer: Peer, context: Context): void {
     if (!peer.hasMore(context)) return
+    // A leaf can come and go at will, and each of its reports takes memory (N4).
+    for (const one of this.#left) if (peer.isLeaf && one.id === peer.id) this.#left.delete(one)
     this.#left.add(peer)
     const [oldest] = this.#left
     if (this.#left.size > LEFT_MAX) this.#left.delete(oldest!)

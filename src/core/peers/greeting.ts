@@ -18,6 +18,9 @@ export const REFUSED_RETRY_MS = 60_000
 /** If a peer has not said hello by then, it never will. */
 export const HELLO_TIMEOUT_MS = 15_000
 
+/** Characters of a peer's refusal that are logged. */
+const REASON_MAX = 1024
+
 /** The longest `repair.interval`. */
 const IDLE_MS_MAX = 3_600_000
 
@@ -133,8 +136,9 @@ export class Greeting {
   }
 
   onRefused(peer: Peer, refused: LinkBodies['refused']): void {
-    const message = `peer ${peer.id} refused this daemon: ${refused.code}: ${refused.message}`
-    if (refused.code === 'DUPLICATE_IDENTITY') {
+    const reason = `${refused.code}: ${refused.message}`.slice(0, REASON_MAX)
+    const message = `peer ${peer.id} refused this daemon: ${reason}`
+    if (refused.code === 'DUPLICATE_IDENTITY' && !peer.isLeaf) {
       this.#host.emit({ type: 'fatal', code: 'DUPLICATE_IDENTITY', message })
     }
     this.#host.disconnect(peer, message)

@@ -9,6 +9,7 @@ import type { Now } from '../now.ts'
 import type { EngineOptions } from '../settings.ts'
 import { GapTracker } from './gaps.ts'
 import type { Peer } from './peer.ts'
+import { compareEveryMs } from '../pace.ts'
 
 /** On a new link, the other side asks first. If it does not, this side asks after this time. */
 const SECOND_ASK_MS = 1_000
@@ -103,7 +104,8 @@ export class Schedule {
 
   #waitAfter(peer: Peer, receipt: Receipt): number {
     const { settings, random } = this.#options
-    const { interval, jitter } = settings.repair
+    const { jitter } = settings.repair
+    const interval = compareEveryMs(this.#options)
     if (receipt.outcome === 'busy' || receipt.outcome === 'failed') {
       const wait = Math.min(RETRY_BASE_MS * 2 ** peer.failures++, RETRY_MAX_MS)
       return wait * (0.5 + random.float())

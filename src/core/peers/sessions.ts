@@ -241,7 +241,11 @@ export class Sessions {
   }
 
   #noteDigest(peer: Peer, theirs: Digest, now: Now): void {
-    this.#host.clock.peerClock(peer.id, theirs.clock - now.wall)
+    const { clock, options } = this.#host
+    const offset = theirs.clock - now.wall
+    // Devices often have wrong clocks. A leaf can end a member's doubt, but never cause one (N4).
+    if (peer.isLeaf && Math.abs(offset) > options.settings.expiry.skew) clock.peerGone(peer.id)
+    else clock.peerClock(peer.id, offset)
     if (theirs.writer === undefined) return
     const { actor, head } = theirs.writer
     this.#host.trust.observeHead({ actor, counter: head })

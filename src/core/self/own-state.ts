@@ -18,6 +18,8 @@ import type { MapIdentity } from './map-identity.ts'
 
 /** After a restart a replica is complete as of a moment that is at most this long before its last one. */
 const COMPLETENESS_KEPT_MS = 60_000
+/** A member may hold a thousand such maps (N5). */
+const KEPT_WITH_LEAVES_MS = 10 * 60_000
 
 interface OwnStateHost {
   options: EngineOptions
@@ -76,10 +78,11 @@ export class OwnState {
   /** Every batch stores this state. If no batch comes for long, this asks for one. */
   commitIfStale(): void {
     this.#endLoss()
-    const { completeness } = this.#host
+    const { completeness, options } = this.#host
+    const keptMs = options.members?.hasLeaves === true ? KEPT_WITH_LEAVES_MS : COMPLETENESS_KEPT_MS
     const behind = completeness.asOf - this.#meta.completeAsOf
     const isTakenBack = completeness.asOf === 0 && this.#meta.completeAsOf > 0
-    if (!isTakenBack && behind < (this.#meta.completeAsOf === 0 ? 1 : COMPLETENESS_KEPT_MS)) return
+    if (!isTakenBack && behind < (this.#meta.completeAsOf === 0 ? 1 : keptMs)) return
     this.#meta.completeAsOf = Math.floor(completeness.asOf)
     this.requestCommit()
   }

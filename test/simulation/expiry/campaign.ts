@@ -29,19 +29,21 @@ const options = withSearchOptions(
       '1: strings, counters, hashes, sets; 2: sorted sets, lists, floats; by default in turn',
     ).choices(['1', '2']),
   )
+  .option('--leaves', 'a named map with writing leaves, which move between its members', false)
   .option('--reports <n>', 'failing histories to print for each property', wholeNumber(0), 1)
   .option('--trace', 'print them with every event of the fleet', false)
   .parse()
-  .opts<SearchOptions & { types?: string; reports: number; trace: boolean }>()
+  .opts<SearchOptions & { types?: string; leaves: boolean; reports: number; trace: boolean }>()
 
 const family = options.types === undefined ? undefined : (Number(options.types) as Family)
+const choice = { family, leaves: options.leaves }
 const ledger = new StretchLedger<Progress>(
   options.ledger,
-  `${codeHash(ROOT, CODE)} types ${family ?? 'all'}`,
+  `${codeHash(ROOT, CODE)} types ${family ?? 'all'}${options.leaves ? ' leaves' : ''}`,
   { runs: 0, simulatedMs: 0 },
   (a, b) => ({ runs: a.runs + b.runs, simulatedMs: a.simulatedMs + b.simulatedMs }),
 )
-const job = { module: new URL('seeds.js', import.meta.url).href, settings: family }
+const job = { module: new URL('seeds.js', import.meta.url).href, settings: choice }
 const { failures, cpuMs } = await search(job, ledger, options)
 
 const byProperty = new Map<string, number[]>()
@@ -49,7 +51,7 @@ for (const { seed, failure } of failures) {
   const seeds = [...(byProperty.get(failure) ?? []), seed]
   byProperty.set(failure, seeds)
   if (seeds.length > options.reports) continue
-  const history = shrunk(historyFor(seed, family), failure)
+  const history = shrunk(historyFor(seed, choice), failure)
   console.log(`seed ${seed}: ${reportOf(history, options.trace)}\n`)
 }
 for (const [property, seeds] of byProperty) {

@@ -1,7 +1,7 @@
 /** Some random histories; `npm run expiry` runs more of them. */
 import assert from 'node:assert/strict'
 import { drawHistory } from './draw.ts'
-import { reportOf } from './seeds.ts'
+import { historyFor, reportOf } from './seeds.ts'
 
 const RUNS = [
   { what: 'keys with a TTL', family: 1, seeds: 30 },
@@ -21,3 +21,14 @@ for (const { what, family, seeds } of RUNS) {
     })
   })
 }
+
+describe('a named map with writing leaves', function () {
+  this.timeout(120_000)
+
+  it('keeps these promises while leaves move, stay offline and lose their grant (10 seeds)', () => {
+    for (let seed = 1; seed <= 10; seed++) {
+      const report = reportOf(historyFor(seed, { leaves: true }))
+      if (report !== undefined) assert.fail(`seed ${seed}: ${report}`)
+    }
+  })
+})

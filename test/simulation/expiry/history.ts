@@ -11,6 +11,7 @@
  * | `delay MS`                          | the largest latency of a link                                                   |
  * | `crash N`, `start N`, `upgrade N`   | an upgrade is a restart that offers format 2                                    |
  * | `leave N`, `forget N`               | it never returns; an operator says so                                           |
+ * | `move L M`                          | a leaf moves to member M; with `-` it is offline. `forget` ends its grant       |
  * | `ignore N 0 1`                      | the nodes 0 and 1 stop expecting N, which may return                            |
  * | `clock N MS`                        | its wall clock is ahead by so much                                              |
  * | `memory BYTES`                      | the size of the map at which the running nodes refuse writes                    |
@@ -135,6 +136,7 @@ export class HistoryRun {
     else if (name === 'upgrade') this.#upgrade(node)
     else if (name === 'leave') this.#leave(node)
     else if (name === 'forget') this.#forget(node)
+    else if (name === 'move') this.#move(node, fleet.nodes[second])
     else if (name === 'ignore') this.#ignore(node, rest.slice(1).map(Number))
     else if (name === 'room') this.#setRoom(node, second)
     else if (name === 'freed') this.#checkFreed(node)
@@ -350,15 +352,27 @@ export class HistoryRun {
   }
 
   #leave(node: SimNode): void {
-    if (this.fleet.nodes.every((one) => one === node || one.gone)) return
+    if (this.#members().every((one) => one === node)) return
     this.#crash(node)
     node.gone = true
+  }
+
+  #members(): SimNode[] {
+    return this.fleet.nodes.filter(({ role, gone }) => role === 'member' && !gone)
+  }
+
+  #move(leaf: SimNode, member: SimNode | undefined): void {
+    if (leaf.role !== 'member') this.fleet.move(leaf, member)
   }
 
   #forget(node: SimNode): void {
     const { fleet } = this
     if (!node.gone) return
     this.#forgotten.add(node)
+    if (fleet.isNamed) {
+      ;(node.role === 'member' ? fleet.departed : fleet.revoked).add(node)
+      return fleet.running.forEach((other) => fleet.recheck(other))
+    }
     for (const other of fleet.running) {
       const list = fleet.lists.of(other)
       list.retire(node.id, fleet.now(other))
@@ -424,6 +438,8 @@ export class HistoryRun {
     this.#allowCollection()
     for (const node of this.#rooms.keys()) this.#setRoom(node, 0)
     fleet.heal()
+    for (const leaf of fleet.nodes)
+      if (leaf.member?.gone !== false) this.#move(leaf, this.#members()[0])
     if (this.#rooms.size > 0) fleet.until(() => this.#busy.size === 0, 10_000)
     for (const node of fleet.nodes) {
       if (this.#history.isOld === true && !fleet.upgraded.has(node.index)) this.#upgrade(node)

@@ -91,7 +91,7 @@ export class RedisFleet extends Fleet {
         formatMax: shape.isOld !== true || upgraded.has(node.index) ? 2 : 1,
         ...(shape.writers === undefined
           ? { members: lists.open(node, this.now(node)) }
-          : ofNamedMap({ members: lists.openNamed(node, this.#holders(), this.now(node)) })),
+          : ofNamedMap({ members: lists.openNamed(node, this.#holders(node), this.now(node)) })),
         ...(shape.readers !== undefined && { isFormatFinal: () => true }),
         ...shape.options?.(node),
       }),
@@ -108,19 +108,24 @@ export class RedisFleet extends Fleet {
     this.order = new OrderOracle(this)
   }
 
-  #holders(): Holder[] {
+  #holders({ role }: SimNode): Holder[] {
     return this.nodes
       .filter((node) => node.role !== 'reader' && !this.revoked.has(node))
       .map((node) => {
         const isLeaf = node.role === 'writer'
-        return { peer: node.id, name: node.id, isLeaf, isGone: this.departed.has(node) }
+        return {
+          peer: node.id,
+          name: node.id,
+          isLeaf,
+          isGone: role === 'member' && this.departed.has(node),
+        }
       })
   }
 
   /** A running node of a named map learns of `revoked` and `departed`. */
   recheck(node: SimNode): void {
     if (!node.isOn) return
-    this.lists.of(node).setHolders(this.#holders(), this.now(node))
+    this.lists.of(node).setHolders(this.#holders(node), this.now(node))
     this.dispatch(node, { type: 'tick' })
   }
 
@@ -190,6 +195,19 @@ export function holdTheSame(a: SimNode, b: SimNode): boolean {
   if (one.size !== other.size || one.context.dots !== other.context.dots) return false
   const [sum, otherSum] = [one.sum(undefined, undefined), other.sum(undefined, undefined)]
   return sum.lanes.join() === otherSum.lanes.join() && one.context.includes(other.context)
+}
+
+/** A command whose key is not read before and after it. */
+export function runOf(words: Words): (txn: WriteTransaction) => void {
+  const command = COMMANDS[words[0]!.toLowerCase()]
+  if (command?.does !== 'write') throw new TypeError(`${words[0]} is not a write`)
+  return (txn) => {
+    try {
+      command.prepare(argumentsOf(words), () => undefined)(txn)
+    } catch (error) {
+      if (recoverableFailure(error) === undefined) throw error
+    }
+  }
 }
 
 function exchange(txn: WriteTransaction, words: Words): Exchange {

@@ -7,6 +7,7 @@ import type { Family } from './draw.ts'
 import { HistoryRun } from './history.ts'
 import type { History } from './history.ts'
 import { historyOf, STORIES } from './stories.ts'
+import { withWriters } from './draw-writers.ts'
 
 interface Outcome {
   /** Absent if the history has passed. */
@@ -29,17 +30,24 @@ function run(history: History, trace = false): Outcome {
   }
 }
 
-/** Without a family, the seeds take them in turn. */
-export function historyFor(seed: number, family: Family | undefined): History {
-  return drawHistory(seed, family ?? (seed % 2 === 0 ? 1 : 2))
+export interface Choice {
+  /** Without a family, the seeds take them in turn. */
+  family?: Family | undefined
+  /** The map is a named one with writing leaves. */
+  leaves?: boolean
+}
+
+export function historyFor(seed: number, { family, leaves = false }: Choice): History {
+  const history = drawHistory(seed, family ?? (seed % 2 === 0 ? 1 : 2))
+  return leaves ? withWriters(history) : history
 }
 
 /** The work of a thread of `npm run expiry`. */
-export function runStretch({ from, count }: Stretch, family?: Family): StretchResult<Progress> {
+export function runStretch({ from, count }: Stretch, choice: Choice): StretchResult<Progress> {
   const tally = { runs: count, simulatedMs: 0 }
   const failures: Failure[] = []
   for (let seed = from; seed < from + count; seed++) {
-    const { failed, simulatedMs } = run(historyFor(seed, family))
+    const { failed, simulatedMs } = run(historyFor(seed, choice))
     if (failed !== undefined) failures.push({ seed, ...failed })
     tally.simulatedMs += simulatedMs
   }

@@ -29,6 +29,7 @@ import { Rounds } from './round.ts'
 import type { RoundsHost } from './round.ts'
 import { fenceOf, GARBAGE_SHARE, verdictOn, withFairClocks } from './verdict.ts'
 import type { Attendance, Candidate } from './verdict.ts'
+import { collectEveryMs } from '../../pace.ts'
 
 /** The shortest pause between two rounds, with peers and without. */
 const PAUSE_MS = 1_000
@@ -100,7 +101,7 @@ export class Collector {
     this.#rounds = new Rounds({
       ...host,
       self: () => this.#self(),
-      leavesOut: () => replica.memory.leavesOut,
+      leavesOut: () => replica.memory.leavesOutOnlyValues,
       idleMs: (peer) => this.#idleMs([peer]),
       onOtherRound: () => this.#deferToOtherCollector(),
       onFence: (round, members, since) => {
@@ -238,7 +239,7 @@ export class Collector {
     this.#evictor.tombstones.advance()
     if (mono >= this.#evictor.deadline()) this.#evictWithoutRound()
     if (this.#isRunning) return
-    const interval = options.settings.expiry.purgeInterval
+    const interval = collectEveryMs(options)
     if (!replica.generations.expires) {
       this.#nextRoundAt = undefined
       this.#returnRoundAt = Infinity
@@ -312,7 +313,7 @@ export class Collector {
   #deferToOtherCollector(): void {
     const { options, replica } = this.#host
     const { mono, wall } = this.#host.now()
-    const interval = Math.max(options.settings.expiry.purgeInterval, this.#idleMs())
+    const interval = Math.max(collectEveryMs(options), this.#idleMs())
     this.#nextRoundAt = mono + interval * (2 + options.random.float())
     this.#overlapsOtherRound ||= this.#isRunning
     this.#pauseUntil = this.#earlyRoundAt = mono + PAUSE_MS
@@ -458,7 +459,7 @@ export class Collector {
     // Collectors that stay in step replace each other's fence in every round.
     const delay = this.#overlapsOtherRound ? options.random.float() : 0
     this.#overlapsOtherRound = false
-    this.#nextRoundAt = mono + Math.max(purgeInterval, idleMs) * (1 + delay)
+    this.#nextRoundAt = mono + Math.max(collectEveryMs(options), idleMs) * (1 + delay)
     // What one round could not free, the next cannot either.
     const pauseMs = peers.size === 0 ? PAUSE_ALONE_MS : PAUSE_MS
     this.#pauseUntil = mono + pauseMs

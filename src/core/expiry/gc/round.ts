@@ -21,11 +21,14 @@ import type { LinkBodies, LinkType } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
 import { barrier } from '../../work.ts'
 import type { Work } from '../../work.ts'
+import { ACTOR_BYTES } from '../../dots/dot.ts'
 
 const ROUND_MS = 30_000
 /** Parts of a daemon's time: until its children must have reported, and what they are given. */
 const REPORTS_PART = 0.85
 const CHILD_PART = 0.8
+/** A collector pauses for twice as long. */
+const LEAF_PAUSE_MS = 500
 
 export interface RoundsHost {
   peers: ReadonlyMap<string, Peer>
@@ -70,6 +73,8 @@ export class Rounds {
   readonly #running = new Set<Echo>()
   /** When a round last used each link, monotonic. */
   readonly #usedAt = new WeakMap<Peer, number>()
+  /** When each leaf last began a round, monotonic. */
+  readonly #begunAt = new WeakMap<Peer, number>()
 
   constructor(host: RoundsHost) {
     this.#host = host
@@ -86,7 +91,7 @@ export class Rounds {
     const id = toBinary(wire.round)
     const report = (participants: Participant[]): void =>
       this.#send(peer, 'roundReport', { round: fromBinary(id), participants })
-    if (this.#rounds.has(id)) {
+    if (this.#rounds.has(id) || (peer.isLeaf && !this.#mayBegin(peer))) {
       report([])
       return true
     }
@@ -101,16 +106,25 @@ export class Rounds {
     return true
   }
 
+  /** Each round takes memory on every holder of the map until its time is over (N4). */
+  #mayBegin(leaf: Peer): boolean {
+    const { mono } = this.#host.now()
+    if (mono < (this.#begunAt.get(leaf) ?? -Infinity) + LEAF_PAUSE_MS) return false
+    this.#begunAt.set(leaf, mono)
+    return true
+  }
+
   onReport(peer: Peer, wire: LinkBodies['roundReport']): void {
     const round = this.#rounds.get(toBinary(wire.round))
-    if (wire.participants.length === 0) return round?.echo?.onReport(peer)
+    const participants = peer.isLeaf ? ownReport(peer, wire.participants) : wire.participants
+    if (participants.length === 0) return round?.echo?.onReport(peer)
     round?.echo?.onReport(peer, (done) => {
       // Removals do not matter on the way up: a record that the collector still has only delays.
       this.#getItems(peer, round.by, { itemsOnly: true }, (hasItems) => {
         if (hasItems) {
           round.children.push(peer)
           const room = MEMBERS_MAX - round.participants.length
-          round.participants.push(...wire.participants.slice(0, room))
+          round.participants.push(...participants.slice(0, room))
         }
         done()
       })
@@ -206,4 +220,11 @@ export class Rounds {
   #send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void {
     if (this.#host.peers.get(peer.id) === peer) this.#host.send(peer, type, body)
   }
+}
+
+/** A leaf confirms only for itself, and delays the next round no longer than its hello allows (N4). */
+function ownReport(leaf: Peer, [own]: readonly Participant[]): Participant[] {
+  if (own?.peer !== leaf.id) return []
+  const isSmall = [own.members, own.fence, own.actor].every(({ length }) => length <= ACTOR_BYTES)
+  return isSmall ? [{ ...own, idleMs: Math.min(own.idleMs, leaf.idleMs) }] : []
 }

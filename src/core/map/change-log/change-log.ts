@@ -222,7 +222,7 @@ export class ChangeLog {
     }
     this.#bytes -= this.#entries[this.#forgotten]!.length
     this.#entries[this.#forgotten++] = ''
-    if (this.#forgotten < this.#limits.entries) return
+    if (2 * this.#forgotten < this.#entries.length) return
     this.#entries = this.#entries.slice(this.#forgotten)
     this.#forgotten = 0
   }

@@ -1,0 +1,151 @@
+/**
+ * What a member checks before it handles a message of a writing leaf (N4).
+ *
+ * Members trust each other to keep to their windows and to report only real dots. A leaf may do neither. A context never shrinks,
+ * so the most that a message could add to it is estimated before the message is decoded any further.
+ *
+ * Rules: docs/internals/maps.md#writers
+ */
+import { toBinary } from '../dots/bytes.ts'
+import type { ActorId } from '../dots/bytes.ts'
+import { INTERVAL_BYTES, OPEN_ACTOR_BYTES } from '../dots/context.ts'
+import { keysOf } from '../anti-entropy/pull/lone-items.ts'
+import type { CoreEffect } from '../events.ts'
+import type { Delta } from '../map/delta.ts'
+import { ENVELOPE_BYTES_MAX } from '../map/item.ts'
+import type { Replica } from '../map/replica.ts'
+import type { Now } from '../now.ts'
+import { isForAsker } from '../wire/link.ts'
+import type { LinkMessage, LinkType } from '../wire/link.ts'
+import type { Work } from '../work.ts'
+import type { Peer } from './peer.ts'
+
+/** The largest of the other messages names 4,096 members. */
+const CONTROL_BYTES_MAX = 256 * 1024
+const OF_ANTI_ENTROPY: ReadonlySet<LinkType> = new Set<LinkType>([
+  'pullRequest',
+  'pullOpen',
+  'chunk',
+  'rangesAsk',
+  'rangesAnswer',
+  'resolve',
+  'resolved',
+])
+/** Several times what a chunk or an answer to `resolve` has. */
+const KEYS_MAX = 4096
+/** What a message takes in memory besides its bytes. */
+const MESSAGE_OVERHEAD_BYTES = 256
+/** Twice the default of `repair.windowBytes`. */
+const WINDOW_BYTES = 2 * 1024 * 1024
+/** A range is three numbers of at least one byte each. */
+const RANGE_BYTES_MIN = 3
+
+export interface LeafGuardHost {
+  replica: Replica
+  now(): Now
+  emit(effect: CoreEffect): void
+  count(name: string, by: number): void
+  submit(work: Work): void
+  /** Whether nothing waits for the store. */
+  isIdle(): boolean
+}
+
+export class LeafGuard {
+  readonly #host: LeafGuardHost
+  /** By peer id, the memory of its messages whose work may wait for a commit. It outlives the link. */
+  readonly #waiting = new Map<string, number>()
+  /** What each session has received, and the most that this adds to the context. */
+  readonly #sessions = new WeakMap<object, { bytes: number; growth: number }>()
+
+  constructor(host: LeafGuardHost) {
+    this.#host = host
+  }
+
+  /** Why the link must end, without a look into the message. */
+  objection(leaf: Peer, bytes: number): string | undefined {
+    const largest = Math.min(this.#host.replica.memory.bufferBytes, ENVELOPE_BYTES_MAX)
+    if (bytes > largest + WINDOW_BYTES) return 'a message that is larger than its map'
+    const waiting = this.#waiting.get(leaf.id) ?? 0
+    return waiting > largest + WINDOW_BYTES ? 'more messages than the disk can store' : undefined
+  }
+
+  /** Calls `handle` unless the message exceeds a limit. Returns false if no leaf may send such a message. */
+  pass(leaf: Peer, message: LinkMessage, bytes: number, handle: () => void): boolean {
+    if (bytes > CONTROL_BYTES_MAX && !OF_ANTI_ENTROPY.has(message.type)) return false
+    if (keysIn(message) > KEYS_MAX) return false
+    const cost = { bytes: bytes + MESSAGE_OVERHEAD_BYTES, growth: this.#growthBy(message) }
+    if (!this.#fitsSession(leaf, message, cost)) return true
+    handle()
+    if (!this.#host.isIdle()) this.#holdUntilCommitted(leaf.id, cost.bytes + cost.growth)
+    return true
+  }
+
+  /** The most that a gossip payload adds to the context. Undefined if there is no room for that. */
+  growthByGossip(author: string, deltas: readonly Delta[]): number | undefined {
+    const { context } = this.#host.replica
+    const dots = deltas.flatMap(({ dot, supersedes }) => [dot, ...supersedes])
+    const unseen = dots.filter(({ actor, counter }) => !context.covers(actor, counter))
+    const growth = INTERVAL_BYTES * unseen.length + this.#bytesOfNew(unseen.map((dot) => dot.actor))
+    if (this.#hasRoom(author, growth)) return growth
+    this.#host.count('gossipDropped', deltas.length)
+    return undefined
+  }
+
+  /** A session remembers keys, and stages chunks. So it ends when it has brought more than the map can hold. */
+  #fitsSession(leaf: Peer, message: LinkMessage, cost: { bytes: number; growth: number }): boolean {
+    const { session } = leaf
+    if (session === undefined || !isForAsker(message) || message.body.session !== session.id)
+      return true
+    const { bytes = 0, growth = 0 } = this.#sessions.get(session) ?? {}
+    const sum = { bytes: bytes + cost.bytes, growth: growth + cost.growth }
+    this.#sessions.set(session, sum)
+    const isWithin = sum.bytes <= this.#host.replica.memory.bufferBytes + WINDOW_BYTES
+    if (isWithin && (cost.growth === 0 || this.#hasRoom(leaf.id, sum.growth))) return true
+    session.fail('it brings more than the map can hold', this.#host.now())
+    return false
+  }
+
+  #hasRoom(leaf: string, growth: number): boolean {
+    const { context, memory } = this.#host.replica
+    if (context.bytes + growth <= memory.bufferBytes) return true
+    const message =
+      'changes of a leaf were refused, because the list of all changes that this map has seen would outgrow the size of the map. Give the map a larger size, or remove the leaf'
+    const fields = { code: 'MEMORY_FULL', peer: leaf, actors: context.actors }
+    this.#host.emit({ type: 'log', level: 'warn', message, fields })
+    return false
+  }
+
+  /** Each item names its own actor, which may be a new one. */
+  #growthBy({ type, body }: LinkMessage): number {
+    if (type !== 'chunk' && type !== 'resolved') return 0
+    let items = type === 'chunk' ? keysOf(body) - body.keys.length : 0
+    for (const key of body.keys) items += key.items.length
+    const ranges = type === 'chunk' ? body.ranges.length / RANGE_BYTES_MIN : 0
+    // A dot that is held there, and whose item is not sent, splits its range.
+    const splits = body.keys.reduce((sum, { held }) => sum + (held?.length ?? 0) / 2, 0)
+    const intervals = items + ranges + splits
+    const actors = OPEN_ACTOR_BYTES * items + this.#bytesOfNew(body.actors.map(toBinary))
+    return Math.ceil(INTERVAL_BYTES * intervals + actors)
+  }
+
+  #bytesOfNew(actors: readonly ActorId[]): number {
+    const { context } = this.#host.replica
+    const unknown = [...new Set(actors)].filter((actor) => context.get(actor).length === 0)
+    return OPEN_ACTOR_BYTES * unknown.length
+  }
+
+  #holdUntilCommitted(leaf: string, bytes: number): void {
+    const add = (by: number): void => {
+      const waiting = (this.#waiting.get(leaf) ?? 0) + by
+      if (waiting > 0) this.#waiting.set(leaf, waiting)
+      else this.#waiting.delete(leaf)
+    }
+    add(bytes)
+    this.#host.submit({ bytes: 0, needsSync: false, run: () => undefined, done: () => add(-bytes) })
+  }
+}
+
+function keysIn({ type, body }: LinkMessage): number {
+  if (type === 'chunk') return keysOf(body)
+  return type === 'resolved' ? body.keys.length : 0
+}

@@ -1,0 +1,42 @@
+/**
+ * Limits what a named map logs, and what it writes to the file of conflicts, because a leaf can cause both at will (N4). The counters
+ * still count every case.
+ *
+ * Rules: docs/internals/maps.md#writers
+ */
+import type { CoreEffect } from './events.ts'
+import { sizeOf } from './map/item.ts'
+import type { MemoryBound } from './map/memory-bound.ts'
+
+const PERIOD_MS = 10 * 60_000
+/** Of each kind, so that one kind cannot hide another. */
+const LINES_MAX = 10
+
+export class ReportLimit {
+  readonly #memory: MemoryBound
+  readonly #lines = new Map<string, number>()
+  #twinBytes = 0
+  /** Monotonic. */
+  #periodEndsAt = -Infinity
+
+  constructor(memory: MemoryBound) {
+    this.#memory = memory
+  }
+
+  allows(effect: CoreEffect, mono: number): boolean {
+    if (effect.type !== 'log' && effect.type !== 'twin') return true
+    if (mono >= this.#periodEndsAt) {
+      this.#periodEndsAt = mono + PERIOD_MS
+      this.#lines.clear()
+      this.#twinBytes = 0
+    }
+    if (effect.type === 'twin') {
+      if (this.#twinBytes > this.#memory.bufferBytes) return false
+      this.#twinBytes += sizeOf(effect.kept) + sizeOf(effect.lost)
+      return true
+    }
+    const lines = this.#lines.get(effect.message) ?? 0
+    this.#lines.set(effect.message, lines + 1)
+    return lines < LINES_MAX
+  }
+}
