@@ -14,16 +14,23 @@ export const SERVERS: Servers = { startRedis, startMetrics, startHttp }
 async function startRedis(host: ServerHost): Promise<RedisPort> {
   const { daemon, maps, publishPubsub, config, log } = host
   const server = await startRedisServer({
-    driver: maps.default.driver,
-    fleet: daemon,
-    isSyncing: () => maps.default.completeness().state === 'syncing',
+    mapOf: (name) => {
+      const map = maps.get(name)
+      return {
+        driver: map.driver,
+        fleet: map,
+        isSyncing: () => map.completeness().state === 'syncing',
+        onChange: (listener) => map.onChange(listener),
+        // The messages of a named map stay on their daemon.
+        publishPubsub: map === maps.default ? publishPubsub : undefined,
+      }
+    },
     memoryBytes: memoryLimit(config.limits.memory),
     config,
-    publishPubsub,
     about: { name: config.name, version: VERSION, peerId: daemon.peerId },
     log,
   })
-  maps.default.onChange((keys) => server.changed(keys))
+  maps.onChange(() => server.mapsChanged())
   return server
 }
 

@@ -18,7 +18,8 @@ export interface RedisPort extends Server {
   peerConnected(): void
   /** Takes a Pub/Sub payload of another daemon. False if it is malformed. */
   receive(author: string, bytes: Uint8Array): boolean
-  status(): RedisStatus
+  /** Undefined while the map of the main socket is not held. */
+  status(): RedisStatus | undefined
   /** Throws BAD_CONFIG. */
   reloadPassword(): void
 }

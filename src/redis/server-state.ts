@@ -1,4 +1,4 @@
-/** What all Redis clients of a daemon share. */
+/** What all Redis clients of one map share. */
 import type { RequestMemory } from '../core/map/request-memory.ts'
 import type { Log } from '../log.ts'
 import { AccessEvents } from './pubsub/access-events.ts'
@@ -19,7 +19,7 @@ import { COMMANDS } from './commands/table.ts'
 import { ThrottledLog } from '../throttled-log.ts'
 
 /** The default of `maxclients` in Redis. */
-const CLIENTS_MAX = 10_000
+export const CLIENTS_MAX = 10_000
 
 /** The size of one command: many arguments cost as much as a large one. */
 const REQUEST_BYTES_MAX = 64 * 1024 * 1024

@@ -8,6 +8,7 @@ import { createServer as createTlsServer } from 'node:tls'
 import { redisSocketOf } from '../config/config.ts'
 import type { DaemonConfig } from '../config/config.ts'
 import { CLOSE_GRACE_MS } from '../api/limits.ts'
+import { DEFAULT_MAP } from '../api/maps.ts'
 import { listenOnSocket } from '../listeners/socket-file.ts'
 import { HearsayError } from '../errors.ts'
 import { extraSocketsOf } from '../listeners/extra-sockets.ts'
@@ -17,9 +18,10 @@ import { certificateOf } from '../listeners/tls.ts'
 import type { Log } from '../log.ts'
 import type { RedisStatus } from '../api/status.ts'
 import { Connection } from './connection/connection.ts'
-import { ServerState } from './server-state.ts'
-import type { ServerStateOptions } from './server-state.ts'
-import { committedView } from './db/read-view.ts'
+import { ServedMaps } from './served-maps.ts'
+import type { ServedMap } from './served-maps.ts'
+import { CLIENTS_MAX } from './server-state.ts'
+import type { ServerState, ServerStateOptions } from './server-state.ts'
 import { PasswordFile } from './connection/password.ts'
 import { redisStatusOf } from './monitoring/status.ts'
 
@@ -29,15 +31,16 @@ const AUTH_MS = 10_000
 const KEEP_ALIVE_MS = 300_000
 const UNENCRYPTED =
   'the Redis port is not encrypted: the network can read its password and data. Set redis.tlsCertFile and redis.tlsKeyFile'
-const TOO_MANY = '-ERR max number of clients reached\r\n'
+const TOO_MANY = 'max number of clients reached'
 
 export interface RedisServerOptions extends Pick<
   ServerStateOptions,
-  'driver' | 'fleet' | 'about' | 'publishPubsub' | 'memoryBytes' | 'clientsMax'
+  'about' | 'memoryBytes' | 'clientsMax'
 > {
+  /** Throws a `HearsayError` for a map that is not held. */
+  mapOf: (name: string) => ServedMap
   config: Pick<DaemonConfig, 'redis' | 'socket' | 'extraSockets' | 'limits'>
   log: Pick<Log, 'info' | 'warn'>
-  isSyncing?: () => boolean
   stallMs?: number
   /** How long a client from another machine may take to give the password. */
   authMs?: number
@@ -48,11 +51,12 @@ export interface RedisServer {
   socket: string | undefined
   /** Port of the TCP address, if there is one. */
   port: number | undefined
-  /** Takes a pub/sub payload of another daemon. False if it is malformed. */
+  /** Takes a pub/sub payload of another daemon, which is for `default`. False if it is malformed. */
   receive(author: string, bytes: Uint8Array): boolean
-  /** Publishes keyspace events for names of the core whose visible state may have changed. */
-  changed(names: Iterable<string>): void
-  status(): RedisStatus
+  /** The daemon has begun or ceased to hold a map. Disconnects the clients of those that it has lost. */
+  mapsChanged(): void
+  /** Of the map of the main socket. Undefined while that is not held. */
+  status(): RedisStatus | undefined
   /** Announces the subscriptions here, which a new peer may not know yet. */
   peerConnected(): void
   /** From now on only the password that is in its file works. Throws BAD_CONFIG. */
@@ -63,41 +67,49 @@ export interface RedisServer {
 
 /** Throws if the settings ask for something impossible. */
 export async function startRedisServer(options: RedisServerOptions): Promise<RedisServer> {
-  const { config, log, stallMs, authMs = AUTH_MS } = options
+  const { config, log, stallMs, authMs = AUTH_MS, clientsMax = CLIENTS_MAX } = options
+  const { map: mainMap = DEFAULT_MAP } = config.socket
   const { redis = {}, limits } = config
   const tcp = tcpOf(redis)
   const tls = certificateOf('redis', redis, log)
   const password =
     redis.passwordFile === undefined ? undefined : new PasswordFile(redis.passwordFile, log)
-  const serverState = new ServerState({
-    driver: options.driver,
-    fleet: options.fleet,
+  let tcpPort = 0
+  const maps = new ServedMaps(options.mapOf, {
     about: options.about,
-    publishPubsub: options.publishPubsub,
     password,
     allowFlush: redis.allowFlush === true,
-    isLoading: redis.loadingUntilReady === true ? options.isSyncing : undefined,
+    loadsUntilReady: redis.loadingUntilReady === true,
     valueBytesMax: limits.valueBytes,
     memoryBytes: options.memoryBytes,
-    clientsMax: options.clientsMax,
+    clientsMax,
     log,
   })
-  const connections = new Map<Socket, Connection>()
+  const connections = new Map<Socket, { connection: Connection; serverState: ServerState }>()
   const accepting =
-    (rights: { needsPassword: boolean; isReadOnly?: boolean }) =>
+    ({ map = mainMap, ...rights }: { needsPassword: boolean; isReadOnly?: boolean; map?: string }) =>
     (socket: Socket): void => {
-      if (connections.size >= serverState.clientsMax) {
-        serverState.stats.rejectedConnections++
-        refuse(socket)
-        return
+      let serverState: ServerState
+      try {
+        serverState = maps.stateOf(map)
+      } catch (error) {
+        // Before the password, a client learns no name of a map.
+        const { code, message } = error as HearsayError
+        const why = rights.needsPassword ? 'the daemon does not hold the map of this port' : message
+        return refuse(socket, `${code}: ${why.replaceAll(/\s+/g, ' ')}`)
       }
+      if (connections.size >= clientsMax) {
+        serverState.stats.rejectedConnections++
+        return refuse(socket, TOO_MANY)
+      }
+      if (map === mainMap) serverState.tcpPort = tcpPort
       // Otherwise the later replies to a pipeline wait 40 ms for the delayed ACK of the first ones.
       socket.setNoDelay(true)
       const { remoteAddress, remotePort } = socket
       const address = remoteAddress === undefined ? 'unix:0' : `${remoteAddress}:${remotePort}`
       const about = { address, ...rights, ...(stallMs && { stallMs }) }
       const connection = new Connection(socket, serverState, about)
-      connections.set(socket, connection)
+      connections.set(socket, { connection, serverState })
       socket.on('close', () => connections.delete(socket))
       if (rights.needsPassword && redis.allowRemote === true)
         superviseRemote(socket, connection, authMs)
@@ -113,7 +125,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
       accepting({ needsPassword: true }),
     )
     tls.serve(server)
-    server.maxConnections = 2 * serverState.clientsMax
+    server.maxConnections = 2 * clientsMax
     return server.on('connection', (wire) => {
       wires.add(wire.once('close', () => wires.delete(wire)))
     })
@@ -121,41 +133,45 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
   const servers: Server[] = []
   const close = async (isWriting?: () => boolean): Promise<void> => {
     const closed = servers.map((server) => new Promise((resolve) => server.close(resolve)))
-    for (const connection of connections.values()) connection.end()
+    for (const { connection } of connections.values()) connection.end()
     const forceClose = setTimeout(() => {
       if (isWriting?.() === true) forceClose.refresh()
       else for (const socket of [...connections.keys(), ...wires]) socket.destroy()
     }, CLOSE_GRACE_MS)
     await Promise.all(closed)
     clearTimeout(forceClose)
-    serverState.messages.stop()
+    maps.stop()
   }
   try {
     const socket = await openSocket(serverFor({ needsPassword: false }), config, log)
     if (socket !== undefined) servers.push(socket.server)
-    for (const { isReadOnly, ...file } of extraSocketsOf(config, 'redis')) {
-      const server = serverFor({ needsPassword: false, isReadOnly })
+    for (const { isReadOnly, map = DEFAULT_MAP, ...file } of extraSocketsOf(config, 'redis')) {
+      const server = serverFor({ needsPassword: false, isReadOnly, map })
       await listenOnSocket(server, file)
       servers.push(server)
       log.info({ socket: file.socketPath, readOnly: isReadOnly }, 'extra Redis socket open')
     }
     if (tcp !== undefined) {
       const server = tcpServer()
-      serverState.tcpPort = await listenOnPort(server, tcp)
+      tcpPort = await listenOnPort(server, tcp)
       servers.push(server)
       if (!tcp.isLoopback && tls === undefined) log.warn({}, UNENCRYPTED)
     }
-    const where = { socket: socket?.path, port: tcp && serverState.tcpPort }
+    const where = { socket: socket?.path, port: tcp && tcpPort }
     if ((socket ?? tcp) !== undefined) log.info(where, 'open for Redis clients')
     return {
       ...where,
-      receive: (author, bytes) => serverState.messages.receive(author, bytes),
-      changed: (names) => {
-        serverState.events.changed(names, () => committedView(serverState.driver.map, Date.now()))
-        serverState.claims.changed(names)
+      receive: (author, bytes) => maps.find(DEFAULT_MAP)?.messages.receive(author, bytes) ?? true,
+      mapsChanged: () => {
+        const lost = maps.endLost()
+        for (const [socket, { serverState }] of lost.length === 0 ? [] : connections)
+          if (lost.includes(serverState)) socket.destroy()
       },
-      status: () => redisStatusOf(serverState),
-      peerConnected: () => serverState.messages.subscriptionsChanged(GOSSIP_SETTLE_MS),
+      status: () => {
+        const serverState = maps.find(mainMap)
+        return serverState && redisStatusOf(serverState)
+      },
+      peerConnected: () => maps.find(DEFAULT_MAP)?.messages.subscriptionsChanged(GOSSIP_SETTLE_MS),
       reloadPassword: () => {
         if (password === undefined) return
         password.reload()
@@ -169,9 +185,9 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
   }
 }
 
-function refuse(socket: Socket): void {
+function refuse(socket: Socket, reason: string): void {
   socket.on('error', () => socket.destroy()).resume()
-  socket.end(TOO_MANY)
+  socket.end(`-ERR ${reason}\r\n`)
   // It may never close its side, and a server closes after its last connection.
   setTimeout(() => socket.destroy(), CLOSE_GRACE_MS).unref()
 }

@@ -1,11 +1,13 @@
 /** How HTTP and the clients choose a map. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { connect } from '../../src/client/index.ts'
 import { ControlClient, defaultConfig } from '../../src/index.ts'
 import type { WatchEvent } from '../../src/index.ts'
 import { collect, rawRequest, utf8 } from '../support/control.ts'
 import { MapFleet, textOf } from '../support/map-fleet.ts'
+import { WireClient } from '../support/redis.ts'
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
 const TOKEN = 'a-token-of-the-orders-application-0123456789'
@@ -21,7 +23,9 @@ describe('the choice of a map', () => {
     writeFileSync(fleet.path('token'), TOKEN, { mode: 0o600 })
     const tokens = [{ file: fleet.path('token'), access: 'write', map: 'orders' } as const]
     await fleet.found({
-      extraSockets: [{ path: fleet.path('orders.sock'), access: 'full', map: 'orders' }],
+      extraSockets: [
+{ path: fleet.path('orders.sock'), access: 'full', map: 'orders' },
+{ path: fleet.path('jobs.sock'), access: 'full', map: 'jobs', protocol: 'redis' }],
       http: { listen: '/ip4/127.0.0.1/tcp/0', tokens },
     })
     for (const name of ['orders', 'pump-1', 'pump-ä']) await fleet.admin.createMap({ name })
@@ -68,6 +72,29 @@ describe('the choice of a map', () => {
       await assert.rejects(client.createMap({ name: 'more' }), { code: 'NEEDS_SOCKET' })
     })
   }
+
+  it('serves Redis clients of a map only while the daemon holds it', async () => {
+    const say = (command: string) => new WireClient(fleet.path('jobs.sock')).say(command)
+    assert.match(await say('SET job 1'), /^-ERR NO_SUCH_MAP: there is no map "jobs"/)
+    await fleet.admin.createMap({ name: 'jobs' })
+    const client = new WireClient(fleet.path('jobs.sock'))
+    assert.equal(await client.say('SET job 1'), '+OK')
+    assert.deepEqual([textOf(fleet.hub.map('jobs'), 'job'), textOf(fleet.hub, 'job')], ['1', undefined])
+    const closed = once(client.socket, 'close')
+    await fleet.admin.dropMap('jobs')
+    await closed
+    assert.match(await say('GET job'), /was dropped/)
+  })
+
+  it('lets the main sockets mean another map, here the own map of a leaf', async () => {
+    const main = { ...defaultConfig(fleet.path('wind')).socket, map: 'own' }
+    const wind = await fleet.join({ name: 'wind', leaf: true, ownMap: true }, { socket: main })
+    await new ControlClient({ socketPath: main.path }).put(utf8('http'), utf8('1'))
+    const redis = new WireClient(fleet.path('wind', 'hearsay-redis.sock'))
+    assert.equal(await redis.say('INCR http'), ':2')
+    redis.end()
+    assert.equal(textOf(wind.map('wind'), 'http'), '2')
+  })
 
   it('lists and watches all maps of a pattern, also one that is created later', async () => {
     const put = (map: string, key: string) => fleet.hub.map(map).put(utf8(key), utf8('v'))

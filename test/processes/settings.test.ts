@@ -15,6 +15,7 @@ import { deadAddress } from '../support/free-port.ts'
 /** Their effect needs a fleet, little memory or a key file. */
 const ELSEWHERE: Record<string, string> = {
   'discovery.mdns': 'test/processes/discovery.test.ts',
+  'socket.map': 'test/control/maps.test.ts',
   extraSockets: 'test/listeners/read-only.test.ts',
   'http.listen': 'test/listeners/http-port.test.ts',
   'http.tokens': 'test/listeners/http-port.test.ts',

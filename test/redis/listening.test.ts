@@ -8,10 +8,11 @@ import { defaultConfig } from '../../src/config/config.ts'
 import type { DaemonConfig } from '../../src/config/config.ts'
 import { CLOSE_GRACE_MS } from '../../src/api/limits.ts'
 import { startRedisServer } from '../../src/redis/server.ts'
-import type { RedisServer, RedisServerOptions } from '../../src/redis/server.ts'
+import type { RedisServer } from '../../src/redis/server.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
 import { RedisWorld, shown } from '../support/redis.ts'
+import type { WorldOptions } from '../support/redis.ts'
 
 describe('the server for Redis clients', () => {
   const world = new RedisWorld()
@@ -26,7 +27,7 @@ describe('the server for Redis clients', () => {
 
   async function start(
     redis: DaemonConfig['redis'] = {},
-    options: Partial<RedisServerOptions> = {},
+    { publishPubsub, ...options }: WorldOptions = {},
     rights: { group?: string } = {},
   ): Promise<RedisServer> {
     const dir = await world.directory()
@@ -34,7 +35,8 @@ describe('the server for Redis clients', () => {
     const config = { ...defaultConfig(dir), socket, redis }
     const { driver, fleet, about } = memory.serverState
     log = new CollectedLog()
-    const parts = { driver, fleet, about, config, memoryBytes: 2 ** 32, log: log.logger }
+    const mapOf = () => ({ driver, fleet, publishPubsub, onChange: () => () => undefined })
+    const parts = { mapOf, about, config, memoryBytes: 2 ** 32, log: log.logger }
     server = await startRedisServer({ ...parts, ...options })
     return server
   }

@@ -15,6 +15,7 @@ import { startRedisServer } from '../../src/redis/server.ts'
 import type { RedisServer, RedisServerOptions } from '../../src/redis/server.ts'
 import { until } from './control.ts'
 import { Drivers } from './driver.ts'
+import type { ServedMap } from '../../src/redis/served-maps.ts'
 
 /** A reply as it stands on the wire: its first character, and its text or its parts. */
 export interface WireReply {
@@ -136,6 +137,9 @@ export async function eventsUntilNow(listener: WireClient): Promise<string[]> {
   }
 }
 
+export type WorldOptions = Partial<RedisServerOptions> &
+  Pick<ServedMap, 'publishPubsub'> & { format?: 1 | 2 }
+
 export class RedisWorld {
   readonly #drivers = new Drivers()
   readonly #ends: (() => unknown)[] = []
@@ -143,20 +147,25 @@ export class RedisWorld {
   /** The server of a lone daemon's core. */
   async start(
     redis: DaemonConfig['redis'] = {},
-    { format = 2, ...options }: Partial<RedisServerOptions> & { format?: 1 | 2 } = {},
+    { format = 2, publishPubsub, ...options }: WorldOptions = {},
   ): Promise<{ server: RedisServer; driver: CoreDriver; socket: string }> {
     const network = liveNetwork()
     const data = await this.#drivers.dataDirectory()
-    let server: RedisServer | undefined
+    let changed: (keys: Iterable<string>) => void = () => undefined
     const transport = network.transport('a')
     const driver = await this.#drivers.start('a', transport, data, undefined, (keys) =>
-      server?.changed(keys),
+      changed(keys),
     )
     driver.map.format = format
     const socket = { path: path.join(data.path, 'hearsay.sock'), mode: 0o600 }
     const config = options.config ?? { ...defaultConfig(data.path), socket }
-    server = await startRedisServer({
+    const map: ServedMap = {
       driver,
+      publishPubsub,
+      onChange: (listener) => {
+        changed = listener
+        return () => undefined
+      },
       fleet: {
         status: () => Promise.reject(new Error('a core without a daemon has no status')),
         waits: new Waits({
@@ -166,13 +175,16 @@ export class RedisWorld {
           silent: () => [],
         }),
       },
+    }
+    const server = await startRedisServer({
+      mapOf: () => map,
       about: { name: 'a', version: '0.0.0', peerId: 'a' },
       memoryBytes: 2 ** 32,
       log: pino({ level: 'silent' }),
       ...options,
       config: { ...config, redis: { ...config.redis, ...redis } },
     })
-    this.#ends.push(() => server?.close())
+    this.#ends.push(() => server.close())
     return { server, driver, socket: server.socket ?? '' }
   }
 

@@ -1,0 +1,74 @@
+/**
+ * The maps that Redis clients use. Each has its own server state, so no subscription, script or cursor spans two (N7).
+ *
+ * A leaf may lose a map, and get it again with another engine. Its clients are disconnected then, and start afresh.
+ */
+import { committedView } from './db/read-view.ts'
+import type { MapPort } from './db/port.ts'
+import { ServerState } from './server-state.ts'
+import type { ServerStateOptions } from './server-state.ts'
+
+export interface ServedMap extends Pick<ServerStateOptions, 'driver' | 'fleet' | 'publishPubsub'> {
+  isSyncing?: () => boolean
+  /** Calls the listener with the names of the core whose visible state may have changed. Returns a function that ends that. */
+  onChange(listener: (names: Iterable<string>) => void): () => void
+}
+
+type Shared = Omit<ServerStateOptions, keyof ServedMap | 'isLoading'> & {
+  loadsUntilReady: boolean
+}
+
+export class ServedMaps {
+  readonly #mapOf: (name: string) => ServedMap
+  readonly #shared: Shared
+  /** By the driver, because `own` and the name of that map are the same. */
+  readonly #served = new Map<MapPort, { name: string; state: ServerState; stop: () => void }>()
+
+  /** @param mapOf throws a `HearsayError` for a map that is not held */
+  constructor(mapOf: (name: string) => ServedMap, shared: Shared) {
+    this.#mapOf = mapOf
+    this.#shared = shared
+  }
+
+  /** Throws as `mapOf`. */
+  stateOf(name: string): ServerState {
+    const map = this.#mapOf(name)
+    const { driver, fleet, publishPubsub } = map
+    const known = this.#served.get(driver)
+    if (known !== undefined) return known.state
+    const isLoading = this.#shared.loadsUntilReady ? map.isSyncing : undefined
+    const state = new ServerState({ ...this.#shared, driver, fleet, publishPubsub, isLoading })
+    const stop = map.onChange((names) => {
+      state.events.changed(names, () => committedView(driver.map, Date.now()))
+      state.claims.changed(names)
+    })
+    this.#served.set(driver, { name, state, stop })
+    return state
+  }
+
+  /** Undefined while the map is not held. */
+  find(name: string): ServerState | undefined {
+    try {
+      return this.stateOf(name)
+    } catch {
+      return undefined
+    }
+  }
+
+  /** Ends the states of the maps that are no longer held, and returns them. */
+  endLost(): ServerState[] {
+    const lost = [...this.#served.values()].filter(({ name, state }) => this.find(name) !== state)
+    return lost.map((one) => this.#end(one))
+  }
+
+  stop(): void {
+    for (const one of this.#served.values()) this.#end(one)
+  }
+
+  #end({ state, stop }: { state: ServerState; stop: () => void }): ServerState {
+    this.#served.delete(state.driver)
+    stop()
+    state.messages.stop()
+    return state
+  }
+}
