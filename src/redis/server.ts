@@ -87,7 +87,14 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
   })
   const connections = new Map<Socket, { connection: Connection; serverState: ServerState }>()
   const accepting =
-    ({ map = mainMap, ...rights }: { needsPassword: boolean; isReadOnly?: boolean; map?: string }) =>
+    ({
+      map = mainMap,
+      ...rights
+    }: {
+      needsPassword: boolean
+      isReadOnly?: boolean
+      map?: string
+    }) =>
     (socket: Socket): void => {
       let serverState: ServerState
       try {

@@ -24,8 +24,9 @@ describe('the choice of a map', () => {
     const tokens = [{ file: fleet.path('token'), access: 'write', map: 'orders' } as const]
     await fleet.found({
       extraSockets: [
-{ path: fleet.path('orders.sock'), access: 'full', map: 'orders' },
-{ path: fleet.path('jobs.sock'), access: 'full', map: 'jobs', protocol: 'redis' }],
+        { path: fleet.path('orders.sock'), access: 'full', map: 'orders' },
+        { path: fleet.path('jobs.sock'), access: 'full', map: 'jobs', protocol: 'redis' },
+      ],
       http: { listen: '/ip4/127.0.0.1/tcp/0', tokens },
     })
     for (const name of ['orders', 'pump-1', 'pump-ä']) await fleet.admin.createMap({ name })
@@ -79,7 +80,10 @@ describe('the choice of a map', () => {
     await fleet.admin.createMap({ name: 'jobs' })
     const client = new WireClient(fleet.path('jobs.sock'))
     assert.equal(await client.say('SET job 1'), '+OK')
-    assert.deepEqual([textOf(fleet.hub.map('jobs'), 'job'), textOf(fleet.hub, 'job')], ['1', undefined])
+    assert.deepEqual(
+      [textOf(fleet.hub.map('jobs'), 'job'), textOf(fleet.hub, 'job')],
+      ['1', undefined],
+    )
     const closed = once(client.socket, 'close')
     await fleet.admin.dropMap('jobs')
     await closed

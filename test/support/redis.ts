@@ -137,8 +137,7 @@ export async function eventsUntilNow(listener: WireClient): Promise<string[]> {
   }
 }
 
-export type WorldOptions = Partial<RedisServerOptions> &
-  Pick<ServedMap, 'publishPubsub'> & { format?: 1 | 2 }
+export type WorldOptions = Partial<RedisServerOptions> & Partial<ServedMap> & { format?: 1 | 2 }
 
 export class RedisWorld {
   readonly #drivers = new Drivers()
@@ -147,7 +146,7 @@ export class RedisWorld {
   /** The server of a lone daemon's core. */
   async start(
     redis: DaemonConfig['redis'] = {},
-    { format = 2, publishPubsub, ...options }: WorldOptions = {},
+    { format = 2, ...options }: WorldOptions = {},
   ): Promise<{ server: RedisServer; driver: CoreDriver; socket: string }> {
     const network = liveNetwork()
     const data = await this.#drivers.dataDirectory()
@@ -161,7 +160,6 @@ export class RedisWorld {
     const config = options.config ?? { ...defaultConfig(data.path), socket }
     const map: ServedMap = {
       driver,
-      publishPubsub,
       onChange: (listener) => {
         changed = listener
         return () => undefined
@@ -177,7 +175,7 @@ export class RedisWorld {
       },
     }
     const server = await startRedisServer({
-      mapOf: () => map,
+      mapOf: () => ({ ...map, ...options }),
       about: { name: 'a', version: '0.0.0', peerId: 'a' },
       memoryBytes: 2 ** 32,
       log: pino({ level: 'silent' }),
