@@ -213,7 +213,7 @@ async function assembleMember(
   const fleet = new MemberFleet({ config, transport, membership, maps })
   const daemon = new RunningDaemon({ config, options, cluster, fleet, servers: SERVERS })
   const map = { name: DEFAULT_MAP, data, options: engineOptions, loaded, log: options.log }
-  await daemon.start({ ...map, transport, membership })
+  await daemon.start({ ...map, transport: transport.transportOf(DEFAULT_MAP), membership })
   return daemon
 }
 

@@ -1,6 +1,6 @@
 /**
- * `npm run proxied`: a device that can reach only an HTTP proxy joins by ticket through nginx, which has the lines of
- * docs/fleets.md. Needs root, openssl, nginx and tinyproxy.
+ * `npm run proxied`: a device that can reach only an HTTP proxy joins by ticket through nginx, as a member and as a leaf.
+ * nginx has the lines of docs/fleets.md. Needs root, openssl, nginx and tinyproxy.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -142,7 +142,7 @@ async function run(fleet: Fleet, old: string | undefined): Promise<void> {
   await stopNginx()
   await exchange('without nginx')
   await diagnosed(device, /the proxy \S+ answered 5\d\d/)
-  await site.startNginx()
+  const stopNginxAgain = await site.startNginx()
   await converged(all)
   console.log('all have converged after the restart of nginx')
 
@@ -155,6 +155,20 @@ async function run(fleet: Fleet, old: string | undefined): Promise<void> {
   console.log('all have converged after the restart of the hub and the server')
   assert.doesNotMatch(device.log, new RegExp(PASSWORD))
   assert.deepEqual(server.logged('"level":"error"'), [])
+  if (old !== undefined) return
+
+  const request = { name: 'pump', leaf: true, ownMap: true, bytesMax: 4 * LARGE_BYTES }
+  const join = (await hub.client.invite(request)).ticket
+  const leaf = await fleet.start({ wrap, settings: { join, websocket } })
+  const own = leaf.client.map('own')
+  await own.put(bytes('large'), randomBytes(LARGE_BYTES), { wait: 1, timeoutMs: 60_000 })
+  await stopNginxAgain()
+  await own.put(bytes('offline'), bytes('1'))
+  await site.startNginx()
+  await until('the reading of the leaf', async () => {
+    return (await server.client.map('pump').get(bytes('offline'))).found
+  })
+  console.log('a leaf has joined, and has handed over its writes after a restart of nginx')
 }
 
 const { old } = program('npm run proxied --', 'Joins a device through an HTTP proxy and nginx.')

@@ -1,6 +1,8 @@
 /** Named maps and leaves in whole daemons. */
 import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mock } from 'node:test'
+import { Engine } from '../../src/index.ts'
 import { until, utf8 } from '../support/control.ts'
 import { MapFleet, sees, textOf } from '../support/map-fleet.ts'
 
@@ -131,6 +133,22 @@ describe('named maps and leaves', () => {
     const again = await fleet.restart('hub', { networkKey: fleet.path('fleet.key') })
     assert.deepEqual(again.maps.names(), ['default', 'whole'])
     assert.throws(() => again.map('broken'), { code: 'STORE_FAILED', message: /cannot be opened/ })
+  })
+
+  it('closes only the map whose engine throws, and opens it again (N4)', async () => {
+    const hub = await fleet.found()
+    await fleet.admin.createMap({ name: 'orders' })
+    const orders = hub.map('orders')
+    await orders.put(utf8('k'), utf8('acknowledged'))
+    const broken = mock.method(Engine.prototype, 'handleAll', () => assert.fail('a bug'))
+    const asked = orders.waits.converged({ timeoutMs: 1 })
+    broken.mock.restore()
+    await assert.rejects(asked, { code: 'STORE_FAILED' })
+    await until('it is closed', () => !hub.maps.names().includes('orders'))
+    await hub.put(utf8('k'), utf8('v'))
+
+    await fleet.admin.createMap({ name: 'other' })
+    assert.equal(textOf(orders, 'k'), 'acknowledged')
   })
 
   it('makes no map while a member has not offered to hold it (L3)', async () => {

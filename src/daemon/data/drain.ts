@@ -1,4 +1,5 @@
 /** Waits until other daemons have the data of a stopping one (`core/convergence/drain.ts`), and logs the result. */
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Drained } from '../../api/daemon.ts'
 import type { DrainResult } from '../../core/answers.ts'
 import type { Log } from '../../log.ts'
@@ -6,9 +7,12 @@ import type { CoreDriver } from '../engine/core-driver.ts'
 
 /** A drain usually takes milliseconds. After this time the log says why the daemon is still running. */
 const SLOW_MS = 1_000
+const RETRY_MS = 50
 
 /** How many maps a result names. */
 const MAPS_NAMED_MAX = 100
+
+const UNCONFIRMED: DrainResult = { outcome: 'timeout', peers: [], unconfirmed: 0 }
 
 export interface DrainedMap {
   name: string
@@ -33,10 +37,10 @@ export async function drain({ maps, timeoutMs, leaves, log }: DrainHost): Promis
   }, SLOW_MS)
   const ask = async (map: DrainedMap): Promise<DrainResult> => {
     const withinMs = Math.max(0, by - performance.now())
-    // A store that is opened again replaces the engine, and with it the question.
+    // A store that is opened again replaces the engine, and with it the question. An engine that has crashed refuses each.
     return map.driver.ask({ type: 'drain', withinMs, leaves }).then(
       ({ result }) => result,
-      () => ask(map),
+      () => (withinMs === 0 ? UNCONFIRMED : sleep(RETRY_MS).then(() => ask(map))),
     )
   }
   const results = await Promise.all(maps.map(async (map) => ({ map, result: await ask(map) })))

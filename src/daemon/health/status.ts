@@ -105,7 +105,9 @@ function lossView(loss: Loss | undefined, lossAt: number): Pick<Status['store'],
 /** The connected peers, without the times that `health.ts` adds. */
 export function peersOf(driver: CoreDriver, transport: Transport): PeerStatus[] {
   const peers = driver.peers()
-  return transport.neighbours().map((neighbour): PeerStatus => {
+  // A reader is no peer (L5).
+  const neighbours = transport.neighbours().filter(({ role }) => role !== 'reader')
+  return neighbours.map(({ role: _role, ...neighbour }): PeerStatus => {
     const peer = peers.get(neighbour.peer)
     if (peer === undefined) return { ...neighbour, repairing: false }
     const { hello, lastDigest, dotsBehind, clockOffsetMs, unansweredMs, lastReceipt } = peer

@@ -38,6 +38,7 @@ import { Watchers } from '../data/watchers.ts'
 import { writeAll } from '../data/writes.ts'
 import type { Cluster } from '../engine/cluster.ts'
 import { CoreDriver, stopping } from '../engine/core-driver.ts'
+import type { CoreDriverHost } from '../engine/core-driver.ts'
 import type { LoadedEngine } from '../engine/load-engine.ts'
 import { snapshot } from '../engine/snapshot.ts'
 import { StoreChecker } from '../engine/store-check.ts'
@@ -77,6 +78,8 @@ export interface MapParts {
   log: Log
 }
 
+type Failures = Pick<CoreDriverHost, 'fatal' | 'crashed'>
+
 export class HostedMap implements DaemonMap {
   readonly name: string
   readonly driver: CoreDriver
@@ -94,7 +97,7 @@ export class HostedMap implements DaemonMap {
   /** A peer can cause a fatal error while the transport starts. Nothing is started after that. */
   #hasFailed = false
 
-  constructor({ loaded, ...parts }: MapParts, host: MapHost, fatal: (error: HearsayError) => void) {
+  constructor({ loaded, ...parts }: MapParts, host: MapHost, { fatal, crashed }: Failures) {
     const { data, options, transport, membership, log } = parts
     this.name = parts.name
     this.membership = membership
@@ -113,7 +116,8 @@ export class HostedMap implements DaemonMap {
           for (const listener of this.#listeners) listener(keys)
         },
         onEngineReplaced: () => this.#watchers.reread(),
-        fatal,
+        fatal: this.#fatal,
+        crashed,
       },
       loaded,
     )

@@ -60,7 +60,7 @@ export class HostedMaps {
     const name = asked === OWN_MAP ? (this.#source.ownMap() ?? asked) : asked
     const map = this.#named.get(name)
     if (map !== undefined) return map
-    throw this.#failures.get(name) ?? new HearsayError('NO_SUCH_MAP', this.#source.whyNotHeld(name))
+    throw this.#notHeld(name)
   }
 
   /** `default` first if it is held, the others in the order of their names. */
@@ -145,9 +145,7 @@ export class HostedMaps {
     await this.#source.sweep().catch((err: unknown) => {
       this.#log.warn({ err }, 'the store of a dropped map could not be deleted')
     })
-    clearTimeout(this.#retry)
-    if (this.#failures.size > 0 && !this.#isFrozen)
-      this.#retry = setTimeout(() => void this.update(), RETRY_MS)
+    this.#retryLater()
   }
 
   async #inParallel<T>(all: T[], step: (one: T) => Promise<void>): Promise<void> {
@@ -189,13 +187,35 @@ export class HostedMaps {
 
   /** Nothing in a named map ends the daemon. */
   #hosted(parts: MapParts): HostedMap {
-    return new HostedMap(parts, this.#host, ({ code, message }) =>
-      parts.log.error({ code }, message),
-    )
+    const map: HostedMap = new HostedMap(parts, this.#host, {
+      fatal: ({ code, message }) => parts.log.error({ code }, message),
+      crashed: (err) => {
+        parts.log.error({ err }, 'the engine of this map has failed; it is opened again')
+        void this.exclusive(() => this.#closeCrashed(map, err))
+      },
+    })
+    return map
+  }
+
+  /** Its store has every acknowledged write. The pause bounds the work if the fault repeats. */
+  async #closeCrashed(map: HostedMap, cause: unknown): Promise<void> {
+    if (this.#named.get(map.name) !== map || this.#isFrozen) return
+    const message = `the map ${map.name} has failed, and is opened again within a minute`
+    this.#failures.set(map.name, new HearsayError('STORE_FAILED', message, { cause }))
+    await this.#close(map)
+    this.#retryLater()
+  }
+
+  #retryLater(): void {
+    clearTimeout(this.#retry)
+    if (this.#failures.size > 0 && !this.#isFrozen)
+      this.#retry = setTimeout(() => void this.update(), RETRY_MS)
   }
 
   #notHeld(name: string): HearsayError {
-    return new HearsayError('NO_SUCH_MAP', this.#source.whyNotHeld(name))
+    return (
+      this.#failures.get(name) ?? new HearsayError('NO_SUCH_MAP', this.#source.whyNotHeld(name))
+    )
   }
 
   #changed(name: string): void {
