@@ -11,8 +11,6 @@ export class CommitQueue {
   #current: { change: Change; works: Work[] } | undefined
   /** Why the store has failed. Nobody knows then what is on the disk, so nothing more is accepted. */
   failure: string | undefined
-  /** How long the latest commit took, from its beginning until the engine heard of its end. */
-  latestMs = 0
 
   /** Whether no work waits and no commit is in progress. */
   get idle(): boolean {

@@ -83,7 +83,6 @@ export function connectParts(
     holdBack,
     mayPublish: () => links.peers.size + links.readers.size > 0 && !format.isProvisional,
     bufferBytes: () => replica.memory.bufferBytes,
-    commitMs: () => commits.latestMs,
     otherMembers: () => Math.max(links.peers.size, (options.members?.size ?? 0) - 1),
   })
   const wasComplete = (): boolean => completeness.wasEverComplete

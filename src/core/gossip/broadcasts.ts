@@ -12,16 +12,16 @@ import type { CoreSettings } from '../settings.ts'
 import type { Work } from '../work.ts'
 import type { Delta } from '../map/delta.ts'
 import { Outbox } from './outbox.ts'
-import type { Load } from './outbox.ts'
 import { RecentDots } from './recent-dots.ts'
 
-export interface BroadcastsHost extends Load {
+export interface BroadcastsHost {
   settings: CoreSettings
   now(): Now
   /** Whether a peer is linked, and the format is not provisional. */
   mayPublish(): boolean
   /** See `MemoryBound.bufferBytes`. */
   bufferBytes(): number
+  otherMembers(): number
   holdBack: HoldBack
   submit(work: Work): void
   emit(effect: CoreEffect): void
@@ -38,7 +38,7 @@ export class Broadcasts {
 
   constructor(host: BroadcastsHost) {
     this.#host = host
-    this.#outbox = new Outbox(host.settings.gossip.inlineBytes, host)
+    this.#outbox = new Outbox(host.settings.gossip.inlineBytes, () => host.otherMembers())
     this.recent = new RecentDots(host.settings.repair.pullDelay)
   }
 

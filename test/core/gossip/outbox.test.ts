@@ -9,7 +9,7 @@ import { Fleet, hash } from '../../support/fleet.ts'
 const ACTOR = 'a'.repeat(16)
 const INLINE_BYTES = 16 * 1024
 const GOSSIP_BYTES_MAX = 64 * 1024
-const BUSY = { commitMs: () => 100, otherMembers: () => 2 }
+const LARGE_FLEET = (): number => 99
 
 function delta(counter: number, valueBytes = 100): Delta {
   const value = new Uint8Array(valueBytes)
@@ -27,7 +27,7 @@ function counters(payloads: readonly Uint8Array[]): number[] {
 
 describe('outbox', () => {
   it('sends a first delta at once, and also one that comes a moment later', () => {
-    const outbox = new Outbox(INLINE_BYTES, BUSY)
+    const outbox = new Outbox(INLINE_BYTES, LARGE_FLEET)
     for (let i = 1; i <= 10; i++) {
       outbox.add([delta(i)])
       assert.deepEqual(counters(outbox.flushIfDue(i * 10)), [i])
@@ -37,7 +37,7 @@ describe('outbox', () => {
 
   it('keeps what one write changed in one payload, whatever waits before and after it', () => {
     const sizes = [1, 1, 100, 250, 1, 30, 200, 300, 1, 90, 250]
-    const outbox = new Outbox(INLINE_BYTES, BUSY)
+    const outbox = new Outbox(INLINE_BYTES, LARGE_FLEET)
     const writes: number[][] = []
     let counter = 0
     for (const size of sizes) {
@@ -55,7 +55,7 @@ describe('outbox', () => {
   })
 
   it('collects many deltas in order, for a limited time', () => {
-    const outbox = new Outbox(INLINE_BYTES, BUSY)
+    const outbox = new Outbox(INLINE_BYTES, LARGE_FLEET)
     let mono = 0
     let next = 1
     const payloads: Uint8Array[] = []
@@ -79,9 +79,8 @@ describe('outbox', () => {
   })
 
   /** The longest wait of a delta, and the number of payloads, in a second with a write every 2 ms. */
-  function steady(commitMs: number, otherMembers: number): { waitMs: number; payloads: number } {
-    const load = { commitMs: () => commitMs, otherMembers: () => otherMembers }
-    const outbox = new Outbox(INLINE_BYTES, load)
+  function steady(otherMembers: number): { waitMs: number; payloads: number } {
+    const outbox = new Outbox(INLINE_BYTES, () => otherMembers)
     const seen = { waitMs: 0, payloads: 0 }
     for (let mono = 2; mono <= 1_000; mono += 2) {
       outbox.add([delta(mono)])
@@ -93,18 +92,17 @@ describe('outbox', () => {
     return seen
   }
 
-  it('holds nothing back in a small fleet with time to spare', () => {
-    assert.deepEqual(steady(0.8, 2), { waitMs: 0, payloads: 500 })
+  it('holds nothing back in a small fleet', () => {
+    assert.deepEqual(steady(4), { waitMs: 0, payloads: 500 })
   })
 
-  it('sends fewer payloads when commits are slow, and in a large fleet', () => {
-    for (const { waitMs, payloads } of [steady(10, 2), steady(0.8, 24)]) {
-      assert.ok(payloads <= 55 && waitMs <= 25, `${payloads} payloads, ${waitMs} ms`)
-    }
+  it('sends fewer payloads in a large fleet', () => {
+    const { waitMs, payloads } = steady(24)
+    assert.ok(payloads <= 55 && waitMs <= 25, `${payloads} payloads, ${waitMs} ms`)
   })
 
   it('does not wait for more when there is much', () => {
-    const outbox = new Outbox(INLINE_BYTES, BUSY)
+    const outbox = new Outbox(INLINE_BYTES, LARGE_FLEET)
     outbox.add(Array.from({ length: 50 }, (_, i) => delta(i + 1)))
     assert.equal(counters(outbox.flushIfDue(0)).length, 50)
     outbox.add([delta(51, 10_000)])
@@ -114,7 +112,7 @@ describe('outbox', () => {
   })
 
   it('is emptied on request, without waiting', () => {
-    const outbox = new Outbox(INLINE_BYTES, BUSY)
+    const outbox = new Outbox(INLINE_BYTES, LARGE_FLEET)
     outbox.add([delta(1), delta(2)])
     outbox.flush(0)
     outbox.add([delta(3)])
@@ -143,7 +141,7 @@ describe('broadcasts', () => {
     return seen
   }
 
-  it('are few when writes are many, and bring all of them', () => {
+  it('are fewer than the writes when those are many, and bring all of them', () => {
     // No comparison happens during this test.
     const fleet = new Fleet({ seed: 1, nodes: 2 })
     fleet.startAll()
@@ -152,7 +150,7 @@ describe('broadcasts', () => {
     put(fleet, 500)
     fleet.pass(200)
     assert.equal(fleet.nodes[1]!.live.replica.keys, 500)
-    assert.ok(seen.count > 5 && seen.count < 150, `${seen.count} payloads`)
+    assert.ok(seen.count > 5 && seen.count < 250, `${seen.count} payloads`)
   })
 
   it('are not made without a peer; a peer that connects later gets everything', () => {
