@@ -92,7 +92,10 @@ export type CommandOutcome =
   { ok: true; value: unknown; dots: Dot[]; removed: Dot[] } | Extract<WriteOutcome, { ok: false }>
 
 export type CoreEffect =
-  /** The store must answer with `committed` or `commitFailed`. There is never a second commit before that. `format`: of the store after it. */
+  /**
+   * The store must answer with `committed` or `commitFailed`. There is never a second commit before that. `format`: of the store
+   * after it. Without `sync` it may answer before the batch is on disk, if it writes it no later than the next one with `sync`.
+   */
   | { type: 'commit'; batch: RawBatch; sync: boolean; format: Format }
   | { type: 'send'; peer: string; lane: 'control' | 'bulk'; bytes: Uint8Array }
   | { type: 'publish'; bytes: Uint8Array }

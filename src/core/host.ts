@@ -2,11 +2,13 @@
 import { CommitQueue } from './commit-queue.ts'
 import type { CoreEffect } from './events.ts'
 import type { Now } from './now.ts'
+import { Unsynced } from './unsynced.ts'
 import type { Work } from './work.ts'
 import type { ReportLimit } from './report-limit.ts'
 
 export class EngineHost {
   readonly commits = new CommitQueue()
+  readonly unsynced = new Unsynced((work) => this.commits.submit(work))
   readonly #counters = new Map<string, number>()
   #effects: CoreEffect[] = []
   #now: Now

@@ -138,6 +138,7 @@ export function connectParts(
     replica,
     staging,
     recent: broadcasts.recent,
+    unsynced: host.unsynced,
     format,
     collecting: {
       history,

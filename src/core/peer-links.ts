@@ -36,9 +36,25 @@ import type { MapRole } from '../api/maps.ts'
 import { ReaderLinks } from './readers/reader-links.ts'
 import type { ReaderLinksHost } from './readers/reader-links.ts'
 import { LeafGuard } from './peers/leaf-guard.ts'
+import type { Unsynced } from './unsynced.ts'
+import type { CoreEffect } from './events.ts'
+
+/** Messages that need not wait for a sync (R18). They say nothing of the map, or only what is synced already. */
+const SENT_AT_ONCE: ReadonlySet<LinkType> = new Set([
+  'hello',
+  'refused',
+  'neighbours',
+  'memberDigest',
+  'memberUpdates',
+  'coverAsk',
+  'coverAnswer',
+])
+/** Messages for one peer that wait for a sync. So many come only while the disk does not answer. */
+const UNSENT_MAX = 4096
 
 export interface PeerLinksHost extends SessionsHost {
   recent: RecentDots
+  unsynced: Unsynced
   /** Absent if a network key tells maps apart. */
   identity: MapIdentity | undefined
   format: FormatSwitch
@@ -68,6 +84,8 @@ export class PeerLinks {
   readonly #schedule: Schedule
   readonly #neighbours = new NeighbourTracker(this.peers)
   readonly #catchUp: CatchUp
+  /** By link, the messages that wait until what they say is on disk (R18). */
+  readonly #unsent = new Map<string, CoreEffect[]>()
 
   constructor(host: PeerLinksHost) {
     const { options, replica } = host
@@ -155,6 +173,7 @@ export class PeerLinks {
 
   up(id: string, dialled: boolean, role: MapRole = 'member'): void {
     this.down(id)
+    this.#unsent.delete(id)
     if (role === 'reader') return this.readers.up(id)
     this.readers.down(id)
     const { mono } = this.#host.now()
@@ -182,6 +201,7 @@ export class PeerLinks {
 
   /** Ends everything that belongs to a link. `silentMs`: for how long nothing had come. */
   down(id: string, silentMs = 0): void {
+    this.#unsent.delete(id)
     const peer = this.peers.get(id)
     if (peer === undefined) return
     this.peers.delete(id)
@@ -215,6 +235,9 @@ export class PeerLinks {
   }
 
   message(id: string, bytes: Uint8Array): void {
+    if ((this.#unsent.get(id)?.length ?? 0) > UNSENT_MAX) {
+      return this.#disconnect({ id }, 'the disk does not answer')
+    }
     const peer = this.peers.get(id)
     if (peer === undefined) return
     peer.unansweredSince = undefined
@@ -256,6 +279,13 @@ export class PeerLinks {
       return
     }
     peer.answerer.handle(message)
+  }
+
+  /** Sends the messages that have waited for a sync, if it has come. */
+  sendIfSynced(): void {
+    if (this.#host.unsynced.any || this.#unsent.size === 0) return
+    for (const effects of this.#unsent.values()) effects.forEach((one) => this.#host.emit(one))
+    this.#unsent.clear()
   }
 
   /** Deltas arrived by gossip. A gap or an announcement may need a pull earlier than planned. */
@@ -401,7 +431,7 @@ export class PeerLinks {
     this.#disconnect(peer, `PROTOCOL_VIOLATION: ${what}`)
   }
 
-  #disconnect(peer: Peer, reason: string, retryMs = REFUSED_RETRY_MS): void {
+  #disconnect(peer: { id: string }, reason: string, retryMs = REFUSED_RETRY_MS): void {
     this.down(peer.id)
     this.#host.emit({ type: 'disconnect', peer: peer.id, reason, retryMs })
   }
@@ -447,7 +477,14 @@ export class PeerLinks {
   #send<T extends LinkType>(peer: { id: string }, type: T, body: LinkBodies[T]): number {
     const bytes = encodeLink(type, body)
     const lane = type === 'chunk' || type === 'pullEnd' || type === 'pullOpen' ? 'bulk' : 'control'
-    this.#host.emit({ type: 'send', peer: peer.id, lane, bytes })
+    const effect: CoreEffect = { type: 'send', peer: peer.id, lane, bytes }
+    const { unsynced } = this.#host
+    if (unsynced.any && !SENT_AT_ONCE.has(type)) {
+      const unsent = this.#unsent.get(peer.id) ?? []
+      this.#unsent.set(peer.id, unsent)
+      unsent.push(effect)
+      unsynced.requestSync()
+    } else this.#host.emit(effect)
     return bytes.length
   }
 }

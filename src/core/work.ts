@@ -7,7 +7,7 @@ export const MUTATION_OVERHEAD_BYTES = 512
 export interface Work {
   /** Its size for the queue and the batch, bytes. */
   bytes: number
-  /** Whether a caller waits until it is on disk. This is so for local writes, but not for changes of peers. */
+  /** Whether it is done only when it is on disk, with all before it. Only gossip is shown earlier (R18). */
   needsSync: boolean
   /** Adds its part to the change. It must not fail, so everything that can be wrong was checked before. */
   run(change: Change): void

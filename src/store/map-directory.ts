@@ -12,6 +12,7 @@ import { codeOf, makeDirectory, sweepTemporaryFiles } from './durable-files.ts'
 import { StateFile } from './state-file.ts'
 import { NEW_STORE_DIRECTORY, OpenStoreDirectory, openStoreIn } from './store-directory.ts'
 import type { StoreDirectory } from './store-directory.ts'
+import { readEpoch } from './epoch.ts'
 
 const MAPS_DIRECTORY = 'maps'
 const NOTE_FILE = 'map.json'
@@ -37,7 +38,8 @@ export async function openMapDirectory(at: string, bytesMax: number): Promise<St
   const isNew = await makeDirectory(at, DIRECTORY_MODE)
   const open = () => openStoreIn(at, Math.ceil(WRITE_BUFFER_SHARE * bytesMax))
   if (!isNew) await sweepTemporaryFiles(at)
-  const directory = new OpenStoreDirectory({ path: at, isNew, store: await open() }, open)
+  const epoch = await readEpoch(at)
+  const directory = new OpenStoreDirectory({ path: at, isNew, epoch, store: await open() }, open)
   // After the opening, which finishes a replacement that was complete.
   await rm(path.join(at, NEW_STORE_DIRECTORY), { recursive: true, force: true }).catch(() => {})
   return directory

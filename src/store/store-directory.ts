@@ -2,6 +2,7 @@
 import { readdir, rename, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { syncDirectory } from './durable-files.ts'
+import type { Epoch } from './epoch.ts'
 import { openLevelStore } from './level-store.ts'
 import type { Store, StoreBatch } from './store.ts'
 
@@ -15,6 +16,7 @@ export interface StoreDirectory {
   readonly path: string
   /** Whether this is the first time that the directory is opened. */
   readonly isNew: boolean
+  readonly epoch: Epoch
   /** The store that is open now. */
   readonly store: Store
   /**
@@ -69,16 +71,18 @@ async function writeStore(
 export class OpenStoreDirectory implements StoreDirectory {
   readonly path: string
   readonly isNew: boolean
+  readonly epoch: Epoch
   readonly #open: () => Promise<Store>
   #store: Store
   #closed = false
 
   constructor(
-    opened: Pick<StoreDirectory, 'path' | 'isNew' | 'store'>,
+    opened: Pick<StoreDirectory, 'path' | 'isNew' | 'epoch' | 'store'>,
     open: () => Promise<Store>,
   ) {
     this.path = opened.path
     this.isNew = opened.isNew
+    this.epoch = opened.epoch
     this.#store = opened.store
     this.#open = open
   }

@@ -1,6 +1,6 @@
 /**
  * `npm run kills`: kills real daemons under load, a thousand times with SIGKILL, and two hundred times more with what was
- * not synced lost. `scenarios/killed.ts` says what is checked. Then ends one fifty times while its store merges tables (`scenarios/merges.ts`).
+ * not synced lost. `scenarios/killed.ts` and `shown.ts` say what is checked. Then ends one fifty times while its store merges tables (`scenarios/merges.ts`).
  *
  *     npm run kills -- --kills 1000 --lost 200 --seed 1
  *     npm run kills -- --kills 0 --lost 50 --without-sync     shows that losses are found: it must fail
@@ -36,8 +36,16 @@ const options = program(
 const KILLS_PER_WORLD = 20
 const DAEMONS = [1, 3] as const
 
-const tally = new Tally('under load', 'while starting', 'lagging')
-const totals = { worlds: 0, starts: 0, acknowledged: 0, aloneChecks: 0, writes: 0, names: 0 }
+const tally = new Tally('under load', 'while starting', 'lagging', 'showing')
+const totals = {
+  worlds: 0,
+  starts: 0,
+  acknowledged: 0,
+  aloneChecks: 0,
+  takenBack: 0,
+  writes: 0,
+  names: 0,
+}
 let { seed } = options
 
 async function runWorld(daemons: number, losesPower: boolean, most: number): Promise<number> {
@@ -59,6 +67,7 @@ async function runWorld(daemons: number, losesPower: boolean, most: number): Pro
     totals.worlds++
     totals.starts += kills.starts
     totals.acknowledged += kills.acknowledged
+    totals.takenBack += kills.takenBack
     totals.aloneChecks += kills.aloneChecks
   })
   console.log(`seed ${seed}: ${count} kills of ${kind}: nothing is missing`)
@@ -81,11 +90,12 @@ async function runMerges(ends: number): Promise<void> {
 }
 
 process.once('exit', () => {
-  const { worlds, starts, acknowledged, aloneChecks, writes, names } = totals
+  const { worlds, starts, acknowledged, aloneChecks, takenBack, writes, names } = totals
   console.log(tally.text())
   console.log(
     `${worlds} worlds, ${starts} starts, ${acknowledged} writes acknowledged; looked at ${aloneChecks} times before a peer could help`,
   )
+  console.log(`${takenBack} kills took back a change that a watcher had seen`)
   console.log(`lost for want of a sync: ${writes} pages of writes, ${names} changes of names`)
 })
 await campaign(async () => {

@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict'
 import { keysFrom } from '../../src/core/data-types/cells/user-keys.ts'
 import { ITEM, MAP } from '../../src/core/map/records/record-layout.ts'
+import { makeRegister } from '../../src/core/map/item.ts'
+import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
 import { loadEngine } from '../../src/daemon/engine/load-engine.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { until } from '../support/control.ts'
@@ -10,6 +12,16 @@ import type { MemoryData } from '../support/memory-data.ts'
 import { writeTo } from '../support/writes.ts'
 
 const OUTDATED = 'commits that were acknowledged are missing'
+
+/** Resolves when the driver shows a key of another daemon. */
+async function gossip(driver: CoreDriver, key: string): Promise<void> {
+  const dot = { actor: key.padEnd(16, '.'), counter: 1 }
+  const fields = { ...dot, ms: 1, tick: 0, key, value: new Uint8Array(0), expiry: 0 }
+  const item = makeRegister(fields, engineOptions().hash)
+  const deltas = [{ dot, item, supersedes: [], announcedBytes: 0 }]
+  driver.handle({ type: 'gossip', author: 'b', deltas, bytes: 100 })
+  await until('the key is shown', () => driver.map.siblings(key).length === 1)
+}
 
 describe('opening the store again', () => {
   let log: CollectedLog
@@ -57,6 +69,26 @@ describe('opening the store again', () => {
   })
 
   for (const reachesDisk of [false, true]) {
+    it(`stores the gossip that was shown before a commit that ${reachesDisk ? 'has' : 'has not'} reached the disk`, async () => {
+      const data = await dataWith(['a'])
+      const driver = await drivers.open({ data })
+      await writeTo(driver, [{ op: 'put', key: 'b' }])
+      const { view } = driver
+      const commit = data.store.commit.bind(data.store)
+      data.store.commit = async (...what) => {
+        if (reachesDisk) await commit(...what)
+        throw new Error('no space left')
+      }
+      await gossip(driver, 'before')
+      await assert.rejects(writeTo(driver, [{ op: 'delete', key: 'before' }]))
+      await until('the store is open again', () => driver.view !== view)
+      await gossip(driver, 'last')
+      await driver.stop()
+      const { engine, loss } = await loadEngine(data, engineOptions(), log.logger)
+      assert.deepEqual([loss, data.kept], [undefined, []])
+      assert.deepEqual([...keysFrom(engine.replica, '')], ['a', 'b', 'before', 'last'])
+    })
+
     for (const [what, harm, damage] of [
       ['its map record', (data: MemoryData) => data.lose(MAP), /the record of the map is missing/],
       ['an item', (data: MemoryData) => data.lose(ITEM), /1 items are intact/],

@@ -54,6 +54,10 @@ class Failing implements DataDirectory {
     return this.#data.identity
   }
 
+  get epoch(): DataDirectory['epoch'] {
+    return this.#data.epoch
+  }
+
   get store(): Store {
     const { store } = this.#data
     const fails = this.failNext

@@ -23,6 +23,7 @@ describe('what writes to the store', () => {
           events.push('given')
           return data.store
         },
+        epoch: data.epoch,
         inFormat: (format, write) => data.inFormat(format, write),
       },
       committed: () => void events.push('committed'),
@@ -43,6 +44,27 @@ describe('what writes to the store', () => {
       assert.deepEqual([events, writer.commitMs], [['given', outcome], undefined])
     })
   }
+
+  it('answers batches without a sync at once, and writes them in order with the next one', async () => {
+    const put = (key: number, value: number) => ({
+      key: Uint8Array.of(key),
+      value: Uint8Array.of(value),
+    })
+    writer.commit({ puts: [put(1, 1), put(2, 1), put(3, 1)], deletes: [] }, false, 1)
+    writer.commit({ puts: [put(3, 2)], deletes: [Uint8Array.of(1), Uint8Array.of(2)] }, false, 1)
+    await turns()
+    assert.deepEqual([events, data.disk.batches], [['committed', 'committed'], 0])
+    writer.commit({ puts: [put(2, 3)], deletes: [] }, true, 1)
+    await turns()
+    assert.deepEqual([data.disk.records(), data.disk.durable], [[put(2, 3), put(3, 2)], 1])
+  })
+
+  it('syncs every batch while a crash would not end the epoch', async () => {
+    data.epoch.endsAtCrash = () => false
+    writer.commit(BATCH, false, 1)
+    await turns()
+    assert.deepEqual(events, ['given', 'committed'])
+  })
 
   it('replaces the store between two commits, one replacement at a time', async () => {
     const replace = async (): Promise<void> => {

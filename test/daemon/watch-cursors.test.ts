@@ -12,6 +12,7 @@ import { binary, Fleet, SETTINGS } from '../support/fleet.ts'
 import type { SimNode } from '../support/fleet.ts'
 import { Seeded } from '../support/seeded.ts'
 
+const EPOCH = new Uint8Array(8).fill(7)
 const SEEDS = 20
 const STEPS = 60
 const KEYS = ['a/1', 'a/2', 'a/3', 'b/1', 'b/2', 'c'].map(binary)
@@ -35,6 +36,7 @@ class Watched {
         this.watchers = new Watchers(
           { watchKeys, watchersMax: 10 },
           {
+            epoch: EPOCH,
             read: (key) => this.#views.get(node.live.replica, key, fleet.now(node).wall),
             position: () => node.live.watchPosition,
             missedSince: (position) => node.live.missedSince(position),
@@ -203,17 +205,17 @@ describe('a cursor', () => {
   const at = (ms: number) => ({ state: 'abcdefgh', expiredBefore: boundAt(1, ms) })
 
   it('names a state of the map, and up to when expiries were told', () => {
-    assert.deepEqual(decodeCursor(encodeCursor(at(500)), at(501)), at(500))
+    assert.deepEqual(decodeCursor(encodeCursor(at(500), EPOCH), at(501), EPOCH), at(500))
   })
 
   it('covers its whole last millisecond if the clock is not past it', () => {
     for (const now of [500, 100])
-      assert.deepEqual(decodeCursor(encodeCursor(at(500)), at(now)), at(501))
+      assert.deepEqual(decodeCursor(encodeCursor(at(500), EPOCH), at(now), EPOCH), at(501))
   })
 
   it('is none with another length', () => {
-    const cursor = encodeCursor(at(500))
+    const cursor = encodeCursor(at(500), EPOCH)
     for (const text of ['', cursor.slice(2), `${cursor}AA`])
-      assert.equal(decodeCursor(text, at(501)), undefined, text)
+      assert.equal(decodeCursor(text, at(501), EPOCH), undefined, text)
   })
 })

@@ -23,6 +23,7 @@ class Numbered {
     this.watchers = new Watchers(
       { watchKeys, watchersMax: 2 },
       {
+        epoch: new Uint8Array(8),
         read: (key) =>
           this.deleted.has(key) ? undefined : { key: Buffer.from(key), siblings: [], token: '' },
         position: () => this.position(),

@@ -358,6 +358,20 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     replace: `this.#pulls.at(-1).covers(dot)`,
   },
   {
+    name: 'R18 peers',
+    what: 'digests and answers to pulls do not wait for the sync of what they say',
+    file: 'peer-links.js',
+    find: `if (unsynced.any && !SENT_AT_ONCE.has(type))`,
+    replace: `if (false)`,
+  },
+  {
+    name: 'R18 sync',
+    what: 'work that changes nothing does not sync the commits before it',
+    file: 'unsynced.js',
+    find: `if (sync && this.#any)`,
+    replace: `if (false)`,
+  },
+  {
     name: 'repair resends',
     what: 'a pull brings all that the answerer has of an actor, whatever the asker has said',
     file: 'anti-entropy/pull/pull-answer.js',

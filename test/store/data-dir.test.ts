@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url'
 import { openDataDirectory } from '../../src/store/data-dir.ts'
 import { openLevelStore } from '../../src/store/level-store.ts'
 import { contentOf, isCode, put } from '../contract/store-model.ts'
+import { until } from '../support/control.ts'
 import { useWatchedDisk } from '../support/watched-disk.ts'
 
 const CHILD = fileURLToPath(new URL('./store-child.js', import.meta.url))
@@ -33,6 +34,21 @@ describe('data directory', () => {
     await data.close()
     return data.identity.publicKey.toString()
   }
+
+  it('begins a new epoch only after a run that showed unsynced commits, and did not store them', async () => {
+    const run = async (showsEarly: boolean, storesAll: boolean): Promise<string> => {
+      const data = await openDataDirectory(directory)
+      if (showsEarly) await until('the file is empty', () => data.epoch.endsAtCrash())
+      if (storesAll) await data.epoch.keep()
+      await data.close()
+      return Buffer.from(data.epoch.id).toString('hex')
+    }
+    const first = [await run(false, false), await run(true, true), await run(true, false)]
+    assert.deepEqual(new Set(first), new Set(['0'.repeat(16)]))
+    const second = [await run(false, false), await run(true, true), await run(true, false)]
+    assert.equal(new Set(second).size, 1)
+    assert.equal(new Set([first[0], second[0], await run(false, true)]).size, 3)
+  })
 
   it('is created for its owner alone, and keeps identity and data', async () => {
     const data = await openDataDirectory(directory)

@@ -158,6 +158,7 @@ export class FleetChecks implements Observer {
       else if (effect.type === 'publish') this.#messages.checkPublished(effect.bytes)
       else if (effect.type === 'send') this.#messages.checkSent(node, effect.bytes)
       else if (effect.type === 'written') {
+        if (effect.outcome.ok) this.#messages.checkSynced(node, 'acknowledges a write')
         const mutations = this.#known.account(node).pending.get(effect.id) ?? []
         this.#known.account(node).pending.delete(effect.id)
         if (effect.outcome.ok) this.#answers.check(node, mutations, effect.outcome.results)

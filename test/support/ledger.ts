@@ -54,9 +54,13 @@ export class Ledger {
   }
 
   /** Puts a key once that nobody else writes. False if the daemon did not answer. */
-  async putOwn(client: ControlClient, key: string): Promise<boolean> {
+  async putOwn(
+    client: ControlClient,
+    key: string,
+    options?: Parameters<ControlClient['put']>[2],
+  ): Promise<boolean> {
     const attempt = this.#attempt(client, key, this.value(), [])
-    return this.#acknowledge(attempt, () => client.put(bytes(key), bytes(attempt.value!)))
+    return this.#acknowledge(attempt, () => client.put(bytes(key), bytes(attempt.value!), options))
   }
 
   /** Reads a key and replaces or deletes exactly what was seen. False if the daemon did not answer. */

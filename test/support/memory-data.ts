@@ -11,6 +11,7 @@ export class MemoryData implements DataDirectory {
   path = '/nowhere/data'
   isNew = true
   isClosed = false
+  epoch = { id: new Uint8Array(8), endsAtCrash: (): boolean => true, keep: () => Promise.resolve() }
   disk = new SimDisk()
   store = this.#open()
   /** The names under which replaced stores were kept. */

@@ -50,7 +50,7 @@ export class SessionChannel {
     this.#commitsUnderWay++
     this.host.submit({
       bytes,
-      needsSync: false,
+      needsSync: true,
       run,
       done: (committed) => {
         this.#commitsUnderWay--

@@ -101,7 +101,7 @@ export class Purge {
     const due = purgeable.filter((item) => isDue(item) && !host.keeps(item))
     host.submit({
       bytes: 0,
-      needsSync: false,
+      needsSync: true,
       run: (change) => {
         for (const item of due) {
           if (change.held(item.actor, item.counter) === item) change.purge(item)

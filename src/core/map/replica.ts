@@ -1,6 +1,6 @@
 /**
  * The replica in memory: the context, the held items and their three orders.
- * `docs/internals/protocol.md` explains the words, and the rules R1 to R17.
+ * `docs/internals/protocol.md` explains the words, and the rules R1 to R18.
  *
  * It does not interpret items. It reports each insert and removal to the secondary indexes, which belong to the data types.
  *

@@ -177,7 +177,7 @@ export class OrderKeeper {
   #commit(run: (change: Change) => void): void {
     this.#isCommitting = true
     const done = (committed: boolean): void => void (this.#isCommitting = !committed)
-    this.#host.submit({ bytes: 0, needsSync: false, run, done })
+    this.#host.submit({ bytes: 0, needsSync: true, run, done })
   }
 
   #hashOf(peer: string): string | undefined {

@@ -63,7 +63,7 @@ export class EarlyRemovals {
     const items = [...this.#kept]
     this.#submit({
       bytes: 0,
-      needsSync: false,
+      needsSync: true,
       run: (change) => {
         for (const item of items) {
           if (!this.#kept.has(item)) continue

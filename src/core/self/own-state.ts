@@ -99,7 +99,7 @@ export class OwnState {
   requestCommit(): void {
     this.#host.submit({
       bytes: 0,
-      needsSync: false,
+      needsSync: true,
       run: (change) => change.forceCommit(),
       done: () => undefined,
     })

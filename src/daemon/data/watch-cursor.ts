@@ -1,6 +1,7 @@
 /**
  * A cursor as programs hold it: the position of a watcher, in 19 characters. It names a state of the map (8 bytes, see
  * `core/map/change-log/change-log.ts`) and the moment up to which expiries were delivered (milliseconds, 6 bytes).
+ * The state is XORed with the epoch (`store/epoch.ts`), so in another epoch it names a state that the change log does not know.
  */
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { STATE_BYTES } from '../../core/map/change-log/change-entry.ts'
@@ -9,21 +10,29 @@ import { boundAt, compareBounds } from '../../core/map/replica.ts'
 
 const MS_BYTES = 6
 
-export function encodeCursor({ state, expiredBefore }: WatchPosition): string {
+export function encodeCursor({ state, expiredBefore }: WatchPosition, epoch: Uint8Array): string {
   const bytes = Buffer.alloc(STATE_BYTES + MS_BYTES)
-  bytes.set(fromBinary(state))
+  bytes.set(xor(fromBinary(state), epoch))
   bytes.writeUIntBE(expiredBefore.ms, STATE_BYTES, MS_BYTES)
   return bytes.toString('base64url')
 }
 
 /** Undefined if the text is no cursor. `now`: the current position of watchers. */
-export function decodeCursor(cursor: string, now: WatchPosition): WatchPosition | undefined {
+export function decodeCursor(
+  cursor: string,
+  now: WatchPosition,
+  epoch: Uint8Array,
+): WatchPosition | undefined {
   const bytes = Buffer.from(cursor, 'base64url')
   if (bytes.length !== STATE_BYTES + MS_BYTES) return undefined
-  const state = toBinary(bytes.subarray(0, STATE_BYTES))
+  const state = toBinary(xor(bytes.subarray(0, STATE_BYTES), epoch))
   const ms = bytes.readUIntBE(STATE_BYTES, MS_BYTES)
   const expiredBefore = boundAt(1, ms)
   // Some expiries of that millisecond may have been delivered. If the clock was set back, all of them are delivered again.
   const clockWentBack = compareBounds(expiredBefore, now.expiredBefore) >= 0
   return { state, expiredBefore: clockWentBack ? boundAt(1, ms + 1) : expiredBefore }
+}
+
+function xor(state: Uint8Array, epoch: Uint8Array): Uint8Array {
+  return state.map((byte, i) => byte ^ epoch[i]!)
 }

@@ -3,6 +3,7 @@
  *
  * Memory has all acknowledged writes, and none of that commit. So the map stays where it is, and the store is only checked against
  * it: there may be no room for a second copy. Nobody has learned of the failed commit, so it is undone if it has reached the disk.
+ * If it has not, the store first gets the unsynced commits that were to be written with it (R18).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -10,6 +11,7 @@ import { setImmediate } from 'node:timers/promises'
 import { sameBytes, toBinary } from '../../core/dots/bytes.ts'
 import { Engine } from '../../core/engine.ts'
 import { Loader } from '../../core/map/records/loader.ts'
+import { mergeBatches } from '../../core/map/records/raw-batch.ts'
 import type { RawBatch, RawRecord } from '../../core/map/records/raw-batch.ts'
 import { formatOf } from '../../core/map/records/record-layout.ts'
 import type { Meta } from '../../core/map/records/record-layout.ts'
@@ -20,6 +22,7 @@ import type { Log } from '../../log.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import { nowOfProcess } from '../now.ts'
 import { ofOtherCluster, rewrite, REWRITTEN } from './load-engine.ts'
+import type { FailedCommit } from './store-writer.ts'
 
 const OUTDATED = 'commits that were acknowledged are missing'
 
@@ -36,7 +39,7 @@ export async function reopenEngine(
   data: StoreDirectory,
   options: EngineOptions,
   log: Log,
-  { failed, ...memory }: Memory & { failed: RawBatch },
+  { failed, unsynced, ...memory }: Memory & FailedCommit,
 ): Promise<Engine> {
   const { loader, stored } = await readStore(data, options, failed)
   const { map } = loader
@@ -45,11 +48,15 @@ export async function reopenEngine(
   }
   const { replica } = memory
   let { meta } = memory
+  const commit = (batch: RawBatch): Promise<void> =>
+    data.inFormat(formatOf(meta), () => data.store.commit(batch, { sync: true }))
   const damage = loader.check()
   const isIntact = damage.length === 0 && map !== undefined
   if (isIntact && failed.puts.every((record) => isStored(record, stored))) {
-    const batch = await undoBatch(stored, memory, options)
-    await data.inFormat(formatOf(meta), () => data.store.commit(batch, { sync: true }))
+    await commit(await undoBatch(stored, memory, options))
+  } else if (isIntact && unsynced.length > 0) {
+    await commit(mergeBatches(unsynced))
+    return reopenEngine(data, options, log, { ...memory, failed, unsynced: [] })
   } else if (isIntact && loader.hasSumsOf(replica)) meta = loader.meta
   else {
     log.error({ code: 'STORE_DAMAGED', damage: damage.length > 0 ? damage : [OUTDATED] }, REWRITTEN)

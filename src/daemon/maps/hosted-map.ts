@@ -131,6 +131,7 @@ export class HostedMap implements DaemonMap {
     })
     this.kinds = new KindsView(host.views, () => driver.read())
     this.#watchers = new Watchers(host.config.limits, {
+      epoch: data.epoch.id,
       read: (key) => host.views.get(driver.map, key, Date.now()),
       position: () => driver.view.watchPosition,
       missedSince: (position) => driver.view.missedSince(position),
@@ -271,10 +272,11 @@ export class HostedMap implements DaemonMap {
     return this.#checker.verify()
   }
 
-  snapshot(): AsyncIterable<SnapshotPart> {
+  async *snapshot(): AsyncIterable<SnapshotPart> {
     const { config, cluster } = this.#host
     const { data, options } = this.#parts
-    return snapshot(data.store, options.hash, {
+    await this.driver.sync()
+    yield* snapshot(data.store, options.hash, {
       version: VERSION,
       name: config.name,
       peerId: options.peerId,

@@ -19,9 +19,10 @@ import { PowerLoss, traced } from '../../support/power-loss.ts'
 import type { Loss } from '../../support/power-loss.ts'
 import { isBeingWritten } from '../../support/strace.ts'
 import { World } from '../world.ts'
+import { killWhileShowing } from './shown.ts'
 
-/** When a kill came. `lagging`: the daemon had just answered, and lacked writes of its peers. */
-export type Moment = 'under load' | 'while starting' | 'lagging'
+/** When a kill came. `lagging`: the daemon had just answered, and lacked writes of its peers. `showing`: see `shown.ts`. */
+export type Moment = 'under load' | 'while starting' | 'lagging' | 'showing'
 
 export interface KillOptions {
   seed: number
@@ -59,6 +60,8 @@ export class Kills {
   #writers = 0
   /** Checks of a daemon that no peer could have helped. */
   aloneChecks = 0
+  /** Kills that took back a change of a peer that a watcher had seen. */
+  takenBack = 0
   starts = 0
 
   private constructor(world: World, options: KillOptions) {
@@ -87,18 +90,44 @@ export class Kills {
   async run(): Promise<Killed[]> {
     const { random, ledger } = this.#world
     const victim = this.#options.losesPower ? this.#daemons.at(-1)! : random.pick(this.#daemons)
-    const others = this.#daemons.filter((one) => one !== victim)
     const killed = await this.#killUnderLoad(victim)
-    const isAlone = others.length === 0 || random.chance(0.5)
-    if (isAlone) for (const other of others) other.pause()
+    const isAlone = this.#daemons.length === 1 || random.chance(0.5)
+    await this.#startAndCheck(victim, isAlone, () =>
+      ledger.checkOwn(victim.client, `${victim.name}, after a kill`),
+    )
+    if (this.#daemons.length > 1) killed.push(...(await this.#killWhileShowing(victim)))
+    return killed
+  }
+
+  /** `isAlone`: its peers are paused meanwhile. */
+  async #startAndCheck(
+    victim: TestDaemon,
+    isAlone: boolean,
+    check: () => Promise<void>,
+  ): Promise<void> {
+    const paused = isAlone ? this.#daemons.filter((one) => one !== victim) : []
+    for (const other of paused) other.pause()
     try {
       await this.#start(victim)
-      await ledger.checkOwn(victim.client, `${victim.name}, after a kill`)
+      await check()
     } finally {
-      if (isAlone) for (const other of others) other.resume()
+      for (const other of paused) other.resume()
     }
     if (isAlone) this.aloneChecks++
     await undamaged(victim)
+  }
+
+  async #killWhileShowing(daemon: TestDaemon): Promise<Killed[]> {
+    const killed: Killed[] = []
+    const receiver = {
+      daemon,
+      kill: async () => {
+        await daemon.kill()
+        killed.push(await this.#ended(daemon, 'showing'))
+      },
+      startAlone: (check: () => Promise<void>) => this.#startAndCheck(daemon, true, check),
+    }
+    if (await killWhileShowing(this.#world, receiver, `w${this.#kills}/`)) this.takenBack++
     return killed
   }
 

@@ -1,6 +1,6 @@
 /**
  * At every message and broadcast: bounds of size; it tells of durable mutations only (R6), and supersedes nothing but what
- * its mutation had observed (R1).
+ * its mutation had observed (R1). Peers and writers are told nothing while memory is ahead of the disk (R18).
  */
 import { toBinary } from '../../../src/core/dots/bytes.ts'
 import { decodeGossip } from '../../../src/core/gossip/codec.ts'
@@ -14,6 +14,8 @@ import type { Knowledge } from './knowledge.ts'
 
 /** First bytes of the messages that tell of the sender's own counters. */
 const DIGEST_TYPES = new Set([3, 4])
+/** Messages that say nothing of the map, or of single writes whose confirmation has checks of its own. */
+const NOT_OF_THE_MAP = /^(hello|refused|neighbours|member|cover)/
 
 export class Messages {
   readonly #known: Knowledge
@@ -22,10 +24,27 @@ export class Messages {
     this.#known = known
   }
 
+  checkSynced(node: SimNode, what: string): void {
+    check(!this.#isAheadOfDisk(node), 'synced first', () => {
+      return `${node.id} ${what} while it shows a commit that is not on its disk (R18)`
+    })
+  }
+
+  /** A node whose store has failed serves its peers from memory. */
+  #isAheadOfDisk(node: SimNode): boolean {
+    const { committed } = this.#known.account(node)
+    return (committed?.number ?? 0) > node.disk.durable && node.live.storeFailed === undefined
+  }
+
   checkSent(node: SimNode, bytes: Uint8Array): void {
     check(bytes.length <= MESSAGE_BYTES_MAX, 'bounds', () => {
       return `${node.id} sends a message of ${bytes.length} bytes`
     })
+    if (this.#isAheadOfDisk(node)) {
+      const sent = decodeLink(bytes)
+      const type = typeof sent === 'string' ? sent : sent.type
+      if (!NOT_OF_THE_MAP.test(type)) this.checkSynced(node, `sends ${type}`)
+    }
     if (!DIGEST_TYPES.has(bytes[0]!) || node.broken) return
     const message = decodeLink(bytes)
     if (typeof message === 'string') {

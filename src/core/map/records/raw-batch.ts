@@ -1,4 +1,5 @@
 /** What the core hands to a store, and gets back: bytes under bytes. */
+import { toBinary } from '../../dots/bytes.ts'
 
 export interface RawRecord {
   key: Uint8Array
@@ -8,4 +9,20 @@ export interface RawRecord {
 export interface RawBatch {
   puts: RawRecord[]
   deletes: Uint8Array[]
+}
+
+/** One batch with the effect of these in their order. */
+export function mergeBatches(batches: readonly RawBatch[]): RawBatch {
+  if (batches.length === 1) return batches[0]!
+  const puts = new Map<string, RawRecord>()
+  const deletes: Uint8Array[] = []
+  for (const batch of batches) {
+    for (const key of batch.deletes) {
+      puts.delete(toBinary(key))
+      deletes.push(key)
+    }
+    for (const record of batch.puts) puts.set(toBinary(record.key), record)
+  }
+  // A store applies deletes before puts, so a key may be in both.
+  return { puts: [...puts.values()], deletes }
 }

@@ -1,0 +1,79 @@
+/**
+ * Commits that readers see already, and that are not on disk yet (R18). They hold only gossip, which is durable at its writer.
+ * The next synced commit covers them. This asks for one when they are too old or too large, or when a message waits for them.
+ *
+ * Rules: docs/internals/protocol.md#the-rules
+ */
+import type { Change } from './map/change.ts'
+import { sizeOf } from './map/item.ts'
+import { MUTATION_OVERHEAD_BYTES } from './work.ts'
+import type { Work } from './work.ts'
+
+const UNSYNCED_MS_MAX = 200
+const UNSYNCED_BYTES_MAX = 1024 * 1024
+
+export class Unsynced {
+  readonly #submit: (work: Work) => void
+  #any = false
+  #bytes = 0
+  /** Monotonic time when a sync is due. Infinite if none is needed, or one is on its way. */
+  #syncAt = Infinity
+  /** Whether the commit in progress is synced. */
+  #isSyncing = false
+
+  constructor(submit: (work: Work) => void) {
+    this.#submit = submit
+  }
+
+  /** Whether memory is ahead of the disk. */
+  get any(): boolean {
+    return this.#any
+  }
+
+  deadline(): number {
+    return this.#syncAt
+  }
+
+  /** Decides whether a commit is synced. Then it covers all before it, also if it changes nothing itself. */
+  begin(change: Change, needsSync: boolean, mono: number): boolean {
+    const bytes = needsSync ? Infinity : this.#bytes + bytesOf(change)
+    // Peers rely on the format that a daemon has announced.
+    const sync = bytes > UNSYNCED_BYTES_MAX || change.format !== change.replica.format
+    if (sync && this.#any) change.forceCommit()
+    if (change.empty) return sync
+    this.#isSyncing = sync
+    if (sync) this.#syncAt = Infinity
+    else {
+      if (!this.#any) this.#syncAt = mono + UNSYNCED_MS_MAX
+      this.#any = true
+      this.#bytes = bytes
+    }
+    return sync
+  }
+
+  /** The store has answered the commit in progress. */
+  committed(): void {
+    if (this.#isSyncing) this.clear()
+  }
+
+  /** Forgets them: they are on disk, or the store has failed and no sync will come. */
+  clear(): void {
+    this.#any = false
+    this.#bytes = 0
+    this.#syncAt = Infinity
+    this.#isSyncing = false
+  }
+
+  /** Asks for a synced commit, unless none is needed or one is on its way. */
+  requestSync(): void {
+    if (this.#syncAt === Infinity) return
+    this.#syncAt = Infinity
+    this.#submit({ bytes: 0, needsSync: true, run: () => undefined, done: () => undefined })
+  }
+}
+
+function bytesOf({ added, removed }: Change): number {
+  let bytes = removed.size * MUTATION_OVERHEAD_BYTES
+  for (const item of added) bytes += sizeOf(item)
+  return bytes
+}

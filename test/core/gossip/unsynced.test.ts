@@ -1,0 +1,62 @@
+/** A receiver shows gossip before it is on its disk, and only its readers can tell (R18). */
+import assert from 'node:assert/strict'
+import { FleetChecks } from '../../support/fleet-checks.ts'
+import { Fleet } from '../../support/fleet.ts'
+import type { SimNode } from '../../support/fleet.ts'
+
+const isSynced = ({ disk }: SimNode): boolean => disk.durable === disk.batches
+
+describe('gossip that is not synced', () => {
+  let fleet: Fleet
+  let writer: SimNode
+  let receiver: SimNode
+
+  beforeEach(() => {
+    fleet = new Fleet({ seed: 1, nodes: 2 })
+    void new FleetChecks(fleet)
+    fleet.startAll()
+    fleet.pass(3_000)
+    ;[writer, receiver] = fleet.nodes as [SimNode, SimNode]
+    fleet.write(writer, [{ op: 'put', key: 'key' }])
+    assert.ok(fleet.until(() => receiver.live.replica.keys === 1, 100))
+    assert.ok(!isSynced(receiver))
+  })
+
+  it('reaches the disk soon, and then causes no more commits', () => {
+    assert.ok(fleet.until(() => isSynced(receiver), 300))
+    const { batches } = receiver.disk
+    fleet.pass(10_000)
+    assert.equal(receiver.disk.batches, batches)
+  })
+
+  it('comes again after a crash', () => {
+    fleet.crash(receiver, receiver.disk.durable)
+    fleet.start(receiver)
+    assert.equal(receiver.live.replica.keys, 0)
+    fleet.connect(writer, receiver)
+    assert.ok(fleet.until(() => receiver.live.replica.keys === 1, 10_000))
+  })
+
+  it('is synced at once for a digest', () => {
+    fleet.repair(receiver, writer)
+    assert.ok(fleet.until(() => isSynced(receiver), 50))
+  })
+
+  it('is synced for a write that changes nothing', () => {
+    fleet.write(receiver, [{ op: 'delete', key: 'absent' }])
+    assert.ok(fleet.until(() => isSynced(receiver), 50))
+  })
+
+  it('is still offered to peers when the disk is full', () => {
+    receiver.disk.full = true
+    const outcomes: string[] = []
+    fleet.observers.push({
+      after: (_node, _event, effects) => {
+        for (const one of effects) if (one.type === 'repaired') outcomes.push(one.receipt.outcome)
+      },
+    })
+    fleet.repair(writer, receiver)
+    fleet.pass(100)
+    assert.deepEqual(outcomes, ['equal'])
+  })
+})
