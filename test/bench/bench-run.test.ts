@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { Bench, summarise } from './bench-run.ts'
 import type { Workload } from './bench-run.ts'
 import type { System } from './systems/system.ts'
-import { failureText, tableOf } from './tables.ts'
+import { failureText, regressions, tableOf } from './tables.ts'
 
 /** A system that is only named. */
 function named(name: string): System {
@@ -48,6 +48,34 @@ describe('the benchmark', () => {
       '| --- | ---: | ---: | ---: |',
       '| a fleet: a put, ms | 4 (3–9) | 2 (1–50) |  |',
       '| a fleet: a put, times etcd | 2 |  | ≤ 1 |',
+    ])
+  })
+
+  it('shows the ratio to another build, and names what is clearly worse', async () => {
+    const figures = {
+      slower: { unit: 'ms', hearsay: [12, 13, 14], old: [9, 10, 11] },
+      noisy: { unit: 'ms', hearsay: [10, 13, 14], old: [9, 10, 11] },
+      faster: { unit: 'keys/s', hearsay: [12, 13, 14], old: [9, 10, 11] },
+      fewer: { unit: 'keys/s', hearsay: [4, 5, 6], old: [9, 10, 11] },
+    }
+    const bench = benchOf(3)
+    const run: Workload['run'] = () =>
+      bench.alternate(
+        'a',
+        [named('hearsay'), named('old')],
+        async ({ system, repetition, note }) => {
+          for (const [figure, { unit, hearsay, old }] of Object.entries(figures)) {
+            note(figure, unit, (system.name === 'old' ? old : hearsay)[repetition - 1]!)
+          }
+        },
+      )
+    const workload = { id: 'W', title: 'a test', run }
+    await bench.run(workload)
+    const summaries = summarise(bench.measurements)
+    assert.match(tableOf(workload, summaries, ['old']), /\| 10 \(9–11\) \| 1\.3 \|/)
+    assert.deepEqual(regressions(summaries, 'old'), [
+      'WORSE: W, a: slower, ms: 13 (12–14), old: 10 (9–11)',
+      'WORSE: W, a: fewer, keys/s: 5 (4–6), old: 10 (9–11)',
     ])
   })
 

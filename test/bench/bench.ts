@@ -26,6 +26,8 @@
  * - W2 has all watches and the writer in one process, so there is only one clock.
  * - W3: "wire bytes per byte of payload and receiver" is all wire bytes, including framing and repair, divided by the published
  *   gossip and by the number of other daemons. Copies are copies of gossip payloads, as their receivers counted them.
+ * - With `--beside`, a line `WORSE` names each figure that is more than a tenth worse than that of the other build, beyond the
+ *   ranges of both. The exit code is then 1, as after a failure.
  * - The header of each workload's file explains the rest.
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync, appendFileSync } from 'node:fs'
@@ -45,7 +47,7 @@ import { Screen } from './screen.ts'
 import { hearsay, otherBuild, profileInto } from './systems/hearsay.ts'
 import { installedRivals } from './systems/rivals.ts'
 import type { System } from './systems/system.ts'
-import { failureText, tableOf } from './tables.ts'
+import { failureText, regressions, tableOf } from './tables.ts'
 import { w1 } from './workloads/w1-writes.ts'
 import { w2 } from './workloads/w2-propagation.ts'
 import { w3 } from './workloads/w3-convergence.ts'
@@ -119,7 +121,10 @@ function optionsOf(): Options {
     .option('--repetitions <n>', 'in which the systems take turns', wholeNumber(1), REPETITIONS)
     .option('--rivals', 'the others too, also with --quick')
     .option('--no-rivals', 'hearsay alone')
-    .option('--beside <dir...>', 'other built checkouts of hearsay, which take turns as rivals do')
+    .option(
+      '--beside <dir...>',
+      'other built checkouts, such as the previous release, to compare with',
+    )
     .option('--no-pin', 'not also pinned to one core')
     .option('--dir <dir>', 'for the data directories: the disk that is measured', tmpdir())
     .option('--json <file>', 'write JSON lines; - is standard output, instead of the tables')
@@ -191,7 +196,9 @@ async function main(): Promise<void> {
   enterNamespace()
   const directory = useDirectory()
   const alone = flags.profile !== undefined || !(flags.rivals ?? !flags.quick)
-  const rivals = [...(flags.beside ?? []).map(otherBuild), ...(alone ? [] : installedRivals())]
+  const builds = (flags.beside ?? []).map(otherBuild)
+  const buildNames = builds.map(({ name }) => name)
+  const rivals = [...builds, ...(alone ? [] : installedRivals())]
   const profiles = flags.profile === undefined ? undefined : profileDirectory()
 
   const screen = new Screen()
@@ -233,16 +240,20 @@ async function main(): Promise<void> {
     measured: (measurement) => json('measurement', measurement),
     progress: (text) => screen.show(text),
   })
+  const worse: string[] = []
   for (const workload of workloads) {
     await bench.run(workload)
     const summaries = summarise(bench.measurements.filter((m) => m.workload === workload.id))
     for (const summary of summaries) json('summary', summary)
-    print(tableOf(workload, summaries))
+    print(tableOf(workload, summaries, buildNames))
+    worse.push(...buildNames.flatMap((build) => regressions(summaries, build)))
     for (const failure of bench.failures.filter((f) => f.workload === workload.id)) {
       json('failure', failure)
       print(failureText(failure))
     }
   }
+  for (const text of worse) json('regression', { text })
+  if (worse.length > 0) print(worse.join('\n'))
   if (profiles !== undefined) {
     print(`profiles in ${profiles}\n\n${profileText(profiles)}`)
   }
@@ -253,7 +264,7 @@ async function main(): Promise<void> {
   if (flags.picture !== undefined) writeFileSync(flags.picture, pictureOf(title, all))
   if (flags.plot !== undefined) writeFileSync(flags.plot, latencyPlot(title, all))
   // A failed turn may leave connections behind, which would keep this process alive.
-  process.exit(bench.failures.length === 0 ? 0 : 1)
+  process.exit(bench.failures.length + worse.length === 0 ? 0 : 1)
 }
 
 await main()

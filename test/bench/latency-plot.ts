@@ -1,4 +1,4 @@
-/** Latency against offered load (W18, three nodes): a panel for p50 and one for p99, with a line for each system. */
+/** Latency against offered load (W18, three warm nodes): a panel for p50 and one for p99, with a line for each system. */
 import { svg, svgText } from '../support/svg.ts'
 import { groupBy } from './bench-run.ts'
 import type { Summary } from './bench-run.ts'
@@ -12,7 +12,7 @@ const TOP = 80
 const BOTTOM = 340
 const PANEL_WIDTH = 350
 const PANELS = { p50: 70, p99: 510 }
-const COLORS = ['#0072b2', '#d55e00', '#009e73']
+const COLORS = ['#0072b2', '#d55e00', '#009e73', '#cc79a7']
 
 interface Point extends Summary {
   percentile: string
@@ -34,7 +34,7 @@ export function latencyPlot(title: string, summaries: readonly Summary[]): strin
     svgText(PANELS.p50, 22, `Time until the last of ${SETTING} has a put`, 'font-size="15"'),
     svgText(PANELS.p50, 40, title, 'fill="#555"'),
     ...systems.map(([system], i) =>
-      svgText(620 + 85 * i, 22, system, `fill="${COLORS[i]}" font-weight="bold"`),
+      svgText(PANELS.p99 + 230, 16 + 16 * i, system, `fill="${COLORS[i]}" font-weight="bold"`),
     ),
   ]
   for (const [percentile, left] of Object.entries(PANELS)) {

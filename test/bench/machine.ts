@@ -1,5 +1,5 @@
 /** Reads figures of processes, the network and the machine from the operating system. Linux only. */
-import { spawnSync } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { readFileSync, readdirSync, statSync, statfsSync, writeFileSync } from 'node:fs'
 import { cpus, release, totalmem } from 'node:os'
 import path from 'node:path'
@@ -100,6 +100,17 @@ export async function besideAnotherMachine<T>(
   const [, ...others] = canPin() ? coreNumbers(coresAllowed()) : []
   if (others.length === 0) return work(['nice', '-n', '19'])
   return pinnedToOneCore(() => work(['taskset', '-c', others.join(',')]))
+}
+
+/** Runs `work` while another process keeps one core busy. That process also ends if this one is killed. */
+export async function besideBusyCore<T>(work: () => Promise<T>): Promise<T> {
+  const spin = 'while kill -0 "$PPID"; do :; done'
+  const spinner = spawn('sh', ['-c', spin], { stdio: 'ignore' })
+  try {
+    return await work()
+  } finally {
+    spinner.kill()
+  }
 }
 
 const INSIDE = 'HEARSAY_BENCH_NAMESPACE'

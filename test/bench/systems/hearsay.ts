@@ -182,6 +182,7 @@ export const hearsay = {
   name: 'hearsay',
   version: VERSION,
   durability: 'on the disk (fsync) of the daemon that took it',
+  isHearsay: true,
   open: openFleet,
 } satisfies System
 

@@ -44,7 +44,7 @@ export interface System {
   readonly version: string
   /** What an acknowledged write survives. */
   readonly durability: string
-  /** Whether it is another build of hearsay. That takes part wherever any rival does. */
+  /** Whether it is a build of hearsay. Another build takes part wherever any rival does. */
   readonly isHearsay?: boolean
   /** Starts a fleet in which all nodes know each other. */
   open(count: number): Promise<Cluster>

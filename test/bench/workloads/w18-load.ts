@@ -2,20 +2,26 @@
  * W18: replication latency against offered load. One client puts new keys at a fixed rate, and does not wait for
  * acknowledgements (open loop). The latency of a put ends when the last node reports it to a watch.
  *
- * The fleet of five first does the work of W3, for its throughput.
+ * Each system starts one fleet, which is measured once while it is cold. It then works for a while, because V8 optimises only
+ * code that has run often. The warm fleets take turns, and the others are idle meanwhile. At the end the warm fleets of five do
+ * the work of W3, for their throughput.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Bench, Notes, Turn, Workload } from '../bench-run.ts'
+import { besideBusyCore } from '../machine.ts'
 import { metered, quantile } from '../meter.ts'
 import { hearsay } from '../systems/hearsay.ts'
 import { newPuts, waitFor } from '../systems/system.ts'
 import type { Cluster, System, Writer } from '../systems/system.ts'
 import { measureConvergence } from './w3-convergence.ts'
 
-/** Lets a JIT compiler see the code. */
-const WARM_UP = { rate: 1_000, seconds: 2 }
-const THROUGHPUT_FIGURES = ['until all have all', 'wire bytes per key per other node']
+/** Every fleet gets the burst. Only hearsay has a JIT compiler, so only its fleets get the steady load too. */
+const BURST = { rate: 1_000, seconds: 2 }
+const STEADY = { rate: 100, seconds: 16 }
 const EVENT_WAIT_MS = 60_000
+
+/** Makes the keys of each run new. */
+let runs = 0
 
 /** A writer at the first node, and a watch at every node. */
 export class Load {
@@ -24,7 +30,6 @@ export class Load {
   #ends: (() => void)[] = []
   readonly #pending = new Map<string, { from: number; missing: number }>()
   #latencies: number[] = []
-  #runs = 0
 
   private constructor(cluster: Cluster, writer: Writer) {
     this.#cluster = cluster
@@ -44,7 +49,7 @@ export class Load {
     this.#latencies = []
     const acknowledged: Promise<void>[] = []
     const begun = performance.now()
-    for (const put of newPuts(`l${this.#runs++}-`, rate * seconds)) {
+    for (const put of newPuts(`l${runs++}-`, rate * seconds)) {
       const early = begun + (acknowledged.length * 1000) / rate - performance.now()
       if (early > 0) await sleep(early)
       this.#pending.set(put.key, { from: performance.now(), missing: this.#cluster.nodes.length })
@@ -58,7 +63,9 @@ export class Load {
     return this.#latencies
   }
 
-  async measure(rate: number, seconds: number, note: Notes): Promise<void> {
+  async measure(rate: number, note: Notes): Promise<void> {
+    // At least 150 puts, for the p99.
+    const seconds = rate < 100 ? 3 : rate < 1_000 ? 2 : 1
     const { result, window } = await metered(this.#cluster.nodes, () => this.offer(rate, seconds))
     note(`p50 at ${rate} writes/s`, 'ms', quantile(result, 0.5))
     note(`p99 at ${rate} writes/s`, 'ms', quantile(result, 0.99))
@@ -78,44 +85,83 @@ export class Load {
   }
 }
 
-/** `first` runs on the fleet that has just started. */
-async function measureFleet(
-  bench: Bench,
-  nodes: number,
-  rates: readonly number[],
-  first?: (cluster: Cluster, turn: Turn) => Promise<void>,
-): Promise<void> {
-  const systems: System[] = [hearsay, ...bench.rivalsAmong('etcd', 'NATS KV')]
-  await bench.alternate(`${nodes} nodes`, systems, async (turn) => {
-    const cluster = await turn.system.open(nodes)
-    try {
-      await first?.(cluster, turn)
-      const load = await Load.on(cluster)
-      await load.offer(WARM_UP.rate, bench.size(1, WARM_UP.seconds))
-      for (const rate of rates) await load.measure(rate, bench.size(1, secondsAt(rate)), turn.note)
-      await load.close()
-    } finally {
-      await cluster.close()
-    }
-  })
+async function underLoad(cluster: Cluster, work: (load: Load) => Promise<void>): Promise<void> {
+  const load = await Load.on(cluster)
+  try {
+    await work(load)
+  } finally {
+    await load.close()
+  }
 }
 
-/** At least 150 puts, for the p99. */
-function secondsAt(rate: number): number {
-  return rate < 100 ? 3 : rate < 1_000 ? 2 : 1
+/** Lets the warm fleets take turns. */
+type Alternate = (
+  setting: string,
+  work: (cluster: Cluster, turn: Turn) => Promise<void>,
+) => Promise<void>
+
+/** Starts a fleet of each system, measures it at `coldRate`, and warms it up for `work`. */
+async function withWarmFleets(
+  bench: Bench,
+  nodes: number,
+  coldRate: number,
+  work: (alternate: Alternate) => Promise<void>,
+): Promise<void> {
+  const opened: Cluster[] = []
+  const warm = new Map<System, Cluster>()
+  try {
+    for (const system of [hearsay, ...bench.rivalsAmong('etcd', 'NATS KV')]) {
+      await bench.once(`${nodes} nodes, cold`, system, async ({ note }) => {
+        const cluster = await system.open(nodes)
+        opened.push(cluster)
+        await underLoad(cluster, async (load) => {
+          await load.measure(coldRate, note)
+          await load.offer(BURST.rate, BURST.seconds)
+          if (system.isHearsay === true)
+            await load.offer(STEADY.rate, bench.size(1, STEADY.seconds))
+        })
+        warm.set(system, cluster)
+      })
+    }
+    await work((setting, measure) =>
+      bench.alternate(setting, [...warm.keys()], (turn) => measure(warm.get(turn.system)!, turn)),
+    )
+  } finally {
+    await Promise.all(opened.map((cluster) => cluster.close()))
+  }
+}
+
+function latencyAt(...rates: number[]): Parameters<Alternate>[1] {
+  return (cluster, { note }) =>
+    underLoad(cluster, async (load) => {
+      for (const rate of rates) await load.measure(rate, note)
+    })
+}
+
+function throughput(cluster: Cluster, turn: Turn): Promise<void> {
+  const note: Notes = (figure, unit, value) => {
+    if (figure === 'until all have all') turn.note(figure, unit, value)
+  }
+  const costs: Turn['costs'] = ({ cpuSeconds }) =>
+    turn.note('CPU of all processes', 's', cpuSeconds)
+  return measureConvergence(cluster, { ...turn, note, costs }, 10_000)
 }
 
 export const w18: Workload = {
   id: 'W18',
   title: 'latency until the last node has a put, against offered load',
   async run(bench) {
-    await measureFleet(bench, 3, bench.size([50, 500], [50, 200, 500, 1_000, 2_000]))
-    if (bench.quick) return
-    await measureFleet(bench, 5, [50], (cluster, turn) => {
-      const note: Notes = (figure, unit, value) => {
-        if (THROUGHPUT_FIGURES.includes(figure)) turn.note(figure, unit, value)
-      }
-      return measureConvergence(cluster, { ...turn, note }, 10_000)
+    await withWarmFleets(bench, 3, 500, async (alternate) => {
+      await alternate('3 nodes', latencyAt(...bench.size([50, 500], [50, 200, 500, 1_000, 2_000])))
+      await besideBusyCore(() => alternate('3 nodes, one core busy', latencyAt(500)))
     })
+    bench.compare('3 nodes', 'p50 at 500 writes/s', 'etcd', '≤ 1.6')
+    bench.compare('3 nodes, one core busy', 'p50 at 500 writes/s', 'etcd', '≤ 3')
+    if (bench.quick) return
+    await withWarmFleets(bench, 5, 50, async (alternate) => {
+      await alternate('5 nodes', latencyAt(50))
+      await alternate('5 nodes, all write', throughput)
+    })
+    bench.compare('5 nodes', 'p50 at 50 writes/s', 'etcd', '≤ 1.1')
   },
 }
