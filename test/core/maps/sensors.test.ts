@@ -21,7 +21,7 @@ for (const [kind, prefix] of [
     const write = (world: World, leaf: SimNode, seconds: number): void =>
       world.do(leaf, `SET ${prefix}${readings++} v EX ${seconds}`)
 
-    it('costs its member little more than a commit for each of them (N5)', () => {
+    it('costs its member little more than a synced commit for each of them (N5)', () => {
       const world = sensorWorld()
       const [member, leaf] = world.nodes
       const cost = { commits: 0, messages: 0 }
@@ -32,9 +32,11 @@ for (const [kind, prefix] of [
         }
       }
       world.fleet.observers.push({
+        committed: (node, sync) => {
+          if (node === member && sync) cost.commits++
+        },
         after: (node, { type }, effects) => {
           if (node !== member) return
-          if (type === 'committed') cost.commits++
           if (type === 'message' || type === 'gossip') cost.messages++
           cost.messages += effects.filter((one) => ['send', 'publish'].includes(one.type)).length
         },
