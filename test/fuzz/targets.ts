@@ -42,6 +42,7 @@ import { hash } from '../support/fleet.ts'
 import { listOptions } from '../support/member-lists.ts'
 import type { Seeded } from '../support/seeded.ts'
 import { mutateBytes, mutateProtobuf, mutateText } from './mutate.ts'
+import { readerTarget } from './reader-target.ts'
 import { rosterTargets } from './roster-targets.ts'
 import { gossipSample, linkSamples, recordSamples } from './samples.ts'
 import { decodeChannelMessage, encodeChannelMessage } from '../../src/net/channels/messages.ts'
@@ -79,6 +80,7 @@ export function fuzzTargets(): Target[] {
   const links = [...linkSamples()].map(([type, samples]) => linkTarget(type, samples))
   return [
     ...links,
+    readerTarget(),
     gossipTarget(),
     memberTarget(),
     itemTarget(),

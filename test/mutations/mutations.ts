@@ -19,9 +19,16 @@ import { KIND_MUTATIONS } from './data-types.ts'
 import { RULE_MUTATIONS } from './rules.ts'
 import type { Mutation } from './rules.ts'
 import { ORDER_MUTATIONS } from './order.ts'
+import { READER_MUTATIONS } from './readers.ts'
 
 const ROOT = path.join(path.dirname(fileURLToPath(import.meta.url)), '..', '..')
-const MUTATIONS = [...RULE_MUTATIONS, ...KIND_MUTATIONS, ...EXPIRY_MUTATIONS, ...ORDER_MUTATIONS]
+const MUTATIONS = [
+  ...RULE_MUTATIONS,
+  ...KIND_MUTATIONS,
+  ...EXPIRY_MUTATIONS,
+  ...ORDER_MUTATIONS,
+  ...READER_MUTATIONS,
+]
 const WORKER = fileURLToPath(new URL('worker.js', import.meta.url))
 /** CPU time for one seed: most take a fraction of a second, a heavy one some seconds. */
 const HANG_CPU_MS = 60_000

@@ -6,6 +6,7 @@ import { EXPIRY_MUTATIONS } from './expiry.ts'
 import { KIND_MUTATIONS } from './data-types.ts'
 import { RULE_MUTATIONS } from './rules.ts'
 import { ORDER_MUTATIONS } from './order.ts'
+import { READER_MUTATIONS } from './readers.ts'
 
 const CORE = new URL('../../src/core/', import.meta.url)
 
@@ -15,6 +16,7 @@ describe('mutations of the rules', () => {
     ...KIND_MUTATIONS,
     ...EXPIRY_MUTATIONS,
     ...ORDER_MUTATIONS,
+    ...READER_MUTATIONS,
   ]) {
     it(`${mutation.name}: ${mutation.what}`, () => {
       const mutated = new Map<string, string>()

@@ -20,7 +20,7 @@ export interface Mutation extends Edit {
   /** First of the seeds that are tried, else 1: for what takes a history that few seeds have. */
   from?: number
   /** Which simulation has to notice; else that of fleets. */
-  world?: 'counting' | 'expiry' | 'order'
+  world?: 'counting' | 'expiry' | 'order' | 'leaves'
 }
 
 export const RULE_MUTATIONS: readonly Mutation[] = [

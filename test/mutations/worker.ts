@@ -8,6 +8,7 @@ const WORLDS: Record<string, string> = {
   counting: 'counting.js',
   expiry: 'expiry/seeds.js',
   order: 'order.js',
+  leaves: 'leaves.js',
 }
 const simulation = WORLDS[world!] ?? 'batch.js'
 const { runSeed } = (await import(

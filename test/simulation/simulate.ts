@@ -26,6 +26,7 @@ import { search, withSearchOptions } from './search.ts'
 import type { Failure, SearchOptions } from './search.ts'
 import { commandFor, reduce, shrink, stepsOf } from './shrink.ts'
 import type { Reduction } from './shrink.ts'
+import { runSeed as runLeafSeed } from './leaves.ts'
 import { runSeed as runOrderSeed } from './order.ts'
 
 const SHRINK_MS = 60_000
@@ -39,6 +40,7 @@ interface Options extends SearchOptions {
   large: number[]
   counting: boolean
   order: boolean
+  leaves: boolean
 }
 
 function optionsOf(): Options {
@@ -54,6 +56,7 @@ function optionsOf(): Options {
     .option('--large <list>', 'measure fleets of so many nodes instead', wholeNumbers(1), [])
     .option('--counting', 'counters, sets and hashes in small worlds instead of fleets', false)
     .option('--order', 'fleets whose clients depend on the order of writes', false)
+    .option('--leaves', 'fleets with readers', false)
     .parse()
     .opts()
 }
@@ -125,14 +128,15 @@ function countingWorlds({ from, seeds }: Options): boolean {
   return true
 }
 
-function orderWorlds({ from, seeds }: Options): boolean {
+/** `claim`: what is true of all worlds if none fails. */
+function worlds({ from, seeds }: Options, run: typeof runOrderSeed, claim: string): boolean {
   for (let seed = from; seed < from + seeds; seed++) {
-    const result = runOrderSeed(seed)
+    const result = run(seed)
     if (!('failure' in result)) continue
     console.log(`seed ${seed} fails: ${result.message}`)
     return false
   }
-  console.log(`${seeds} worlds, and every node kept the order of writes or said otherwise`)
+  console.log(`${seeds} worlds, and ${claim}`)
   return true
 }
 
@@ -153,7 +157,11 @@ if (options.large.length > 0) {
 } else if (options.challenge) {
   for (const [nodes, intervalMs] of CHALLENGES) console.log(challenge(nodes, intervalMs))
 } else if (options.order) {
-  process.exitCode = orderWorlds(options) ? 0 : 1
+  const claim = 'every node kept the order of writes or said otherwise'
+  process.exitCode = worlds(options, runOrderSeed, claim) ? 0 : 1
+} else if (options.leaves) {
+  const claim = 'every reader ended equal to the members, or said that it had diverged'
+  process.exitCode = worlds(options, runLeafSeed, claim) ? 0 : 1
 } else if (options.counting) {
   process.exitCode = countingWorlds(options) ? 0 : 1
 } else {

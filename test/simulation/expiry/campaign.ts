@@ -29,7 +29,7 @@ const options = withSearchOptions(
       '1: strings, counters, hashes, sets; 2: sorted sets, lists, floats; by default in turn',
     ).choices(['1', '2']),
   )
-  .option('--leaves', 'a named map with writing leaves, which move between its members', false)
+  .option('--leaves', 'with writing leaves or readers, which move between the members', false)
   .option('--reports <n>', 'failing histories to print for each property', wholeNumber(0), 1)
   .option('--trace', 'print them with every event of the fleet', false)
   .parse()

@@ -22,7 +22,7 @@ for (const { what, family, seeds } of RUNS) {
   })
 }
 
-describe('a named map with writing leaves', function () {
+describe('a map with writing leaves or readers', function () {
   this.timeout(120_000)
 
   it('keeps these promises while leaves move, stay offline and lose their grant (10 seeds)', () => {

@@ -272,7 +272,7 @@ export class HistoryRun {
   #allowCollection(): void {
     const { fleet } = this
     for (const node of fleet.running) this.#knowledge.readContext(node)
-    const members = fleet.nodes.filter((node) => !this.#forgotten.has(node))
+    const members = fleet.peers.filter((node) => !this.#forgotten.has(node))
     const walls = fleet.nodes.map((node) => fleet.now(node).wall)
     const readers = members.map((node) => this.#member(node, walls))
     // A quorum does not wait while a member is full.

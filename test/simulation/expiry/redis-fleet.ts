@@ -88,11 +88,14 @@ export class RedisFleet extends Fleet {
       trace,
       topology: (a, b) => shape.isStar !== true || a.index === 0 || b.index === 0,
       engine: (node) => ({
+        ...(shape.readers !== undefined && {
+          isFormatFinal: () => true,
+          hasPeers: shape.nodes > 1,
+        }),
         formatMax: shape.isOld !== true || upgraded.has(node.index) ? 2 : 1,
         ...(shape.writers === undefined
           ? { members: lists.open(node, this.now(node)) }
           : ofNamedMap({ members: lists.openNamed(node, this.#holders(node), this.now(node)) })),
-        ...(shape.readers !== undefined && { isFormatFinal: () => true }),
         ...shape.options?.(node),
       }),
     })

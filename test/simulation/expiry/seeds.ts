@@ -8,6 +8,7 @@ import { HistoryRun } from './history.ts'
 import type { History } from './history.ts'
 import { historyOf, STORIES } from './stories.ts'
 import { withWriters } from './draw-writers.ts'
+import { withReaders } from './draw-readers.ts'
 
 interface Outcome {
   /** Absent if the history has passed. */
@@ -33,13 +34,14 @@ function run(history: History, trace = false): Outcome {
 export interface Choice {
   /** Without a family, the seeds take them in turn. */
   family?: Family | undefined
-  /** The map is a named one with writing leaves. */
+  /** Half of the maps are named ones with writing leaves, and the others have readers. */
   leaves?: boolean
 }
 
 export function historyFor(seed: number, { family, leaves = false }: Choice): History {
   const history = drawHistory(seed, family ?? (seed % 2 === 0 ? 1 : 2))
-  return leaves ? withWriters(history) : history
+  if (!leaves) return history
+  return seed % 4 < 2 ? withWriters(history) : withReaders(history)
 }
 
 /** The work of a thread of `npm run expiry`. */

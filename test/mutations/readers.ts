@@ -1,0 +1,49 @@
+/** For each rule of readers in docs/internals/maps.md, mutations of the compiled core that break just that rule. */
+import type { Mutation } from './rules.ts'
+
+const MUTATIONS: readonly Omit<Mutation, 'world'>[] = [
+  {
+    name: 'L5',
+    what: 'a reader is a peer',
+    file: 'peer-links.js',
+    find: `return this.readers.up(id);`,
+    replace: `;`,
+  },
+  {
+    name: 'L6',
+    what: 'a reader writes by itself, as a peer does',
+    file: 'engine.js',
+    find: `return void reader.earlyRemovals.keep(change);`,
+    replace: `;`,
+  },
+  {
+    name: 'L7',
+    what: 'a reader removes an expiry record before its values',
+    file: 'engine.js',
+    find: `return void reader.earlyRemovals.keep(change);`,
+    replace: `return undefined;`,
+  },
+  {
+    name: 'L8 ahead',
+    what: 'a reader does not notice dots that its member lacks',
+    file: 'anti-entropy/pull/pull-step.js',
+    find: `this.#channel.host.reader?.pulled(this.#view.ahead());`,
+    replace: `;`,
+  },
+  {
+    name: 'L8 dead',
+    what: 'a reader does not notice items of its member that are dead here',
+    file: 'anti-entropy/ranges/range-step.js',
+    find: `candidates.unmatched = [];`,
+    replace: `;`,
+  },
+  {
+    name: 'L8 resync',
+    what: 'a resync keeps the context',
+    file: 'readers/resync.js',
+    find: `change.forgetDeadDots();`,
+    replace: `;`,
+  },
+]
+
+export const READER_MUTATIONS = MUTATIONS.map((one): Mutation => ({ ...one, world: 'leaves' }))
