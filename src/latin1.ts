@@ -4,9 +4,12 @@ import { Buffer } from 'node:buffer'
 
 /** Bytes as a string with one character of 0 to 255 for each. Eight times as fast as the means of the language itself. */
 export function latin1Of(bytes: Uint8Array): string {
-  const { buffer, byteOffset, byteLength } = bytes
-  const view = bytes instanceof Buffer ? bytes : Buffer.from(buffer, byteOffset, byteLength)
-  return view.toString('latin1')
+  return latin1At(bytes, 0, bytes.length)
+}
+
+export function latin1At(bytes: Uint8Array, from: number, length: number): string {
+  if (bytes instanceof Buffer) return bytes.toString('latin1', from, from + length)
+  return Buffer.from(bytes.buffer, bytes.byteOffset + from, length).toString('latin1')
 }
 
 export function hexOfLatin1(text: string): string {

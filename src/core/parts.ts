@@ -5,8 +5,7 @@ import type { EngineHost } from './host.ts'
 import type { Command } from './data-types/write/transaction.ts'
 import { KeyDeadlines } from './expiry/key-deadlines.ts'
 import { Compactor } from './data-types/compaction/compactor.ts'
-import { updateKeyEnds } from './data-types/read/key-ends.ts'
-import { updateOrders } from './data-types/read/ordered.ts'
+import { completeIndexes } from './data-types/read/key-ends.ts'
 import { LocalWrites } from './local-writes.ts'
 import { Purge } from './map/purge.ts'
 import { NO_HISTORY } from './map/records/record-layout.ts'
@@ -62,8 +61,7 @@ export function connectParts(
   const { now, emit, submit, count, commits } = host
   replica.memory.isConfined = options.members?.hasHolders === true
   if (replica.memory.isConfined) host.reportLimit = new ReportLimit(replica.memory)
-  updateOrders(replica, now().wall)
-  updateKeyEnds(replica, now().wall)
+  completeIndexes(replica, now().wall)
   const shared = { now, emit, submit, count }
   const clock = new ClockMonitor(settings.expiry.skew, hasPeers, now(), meta.clock)
   const isEmpty = replica.context.dots === 0

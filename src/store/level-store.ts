@@ -63,7 +63,6 @@ import {
   CRC_BYTES,
   CRC_RESIDUE,
   firstKeys,
-  RECORD,
   recordKey,
   seal,
   unsealed,
@@ -71,7 +70,7 @@ import {
 import { damageOf, openChained } from './level-salvage.ts'
 import type { Opened } from './level-salvage.ts'
 import { readRawFiles } from './plain-read.ts'
-import type { LoadOptions, Store, StoreBatch, StoreRecord } from './store.ts'
+import type { KeyRange, LoadOptions, Store, StoreBatch, StoreRecord } from './store.ts'
 
 type Batch = ChainedBatch<Level, Uint8Array, Uint8Array>
 
@@ -159,7 +158,7 @@ class LevelStore implements Store {
 
   async *load(
     onDamage: (what: string) => void,
-    { isExclusive = false }: LoadOptions = {},
+    { isExclusive = false, ...range }: LoadOptions = {},
   ): AsyncIterable<StoreRecord[]> {
     this.#refuseClosed()
     for (const what of this.#damage) onDamage(what)
@@ -169,7 +168,7 @@ class LevelStore implements Store {
     for (;;) {
       let slices = 0
       try {
-        for await (const entries of this.#read(LOAD_SLICE_RECORDS_MAX, last)) {
+        for await (const entries of this.#read(LOAD_SLICE_RECORDS_MAX, range, last)) {
           last = entries.at(-1)?.[0]
           yield this.#intactRecords(entries, onDamage)
           if (++slices === slicesMax) break
@@ -177,7 +176,7 @@ class LevelStore implements Store {
       } catch (error) {
         this.#refuseClosed()
         onDamage(reasonText(error))
-        yield* this.#loadRest(last, onDamage)
+        yield* this.#loadRest(range, last, onDamage)
         return
       }
       if (slices < slicesMax) return
@@ -190,20 +189,27 @@ class LevelStore implements Store {
    * So that slice is read again, record by record, until the error comes again.
    */
   async *#loadRest(
+    range: KeyRange,
     last: Uint8Array | undefined,
     onDamage: (what: string) => void,
   ): AsyncIterable<StoreRecord[]> {
     try {
-      for await (const entries of this.#read(1, last)) yield this.#intactRecords(entries, onDamage)
+      for await (const entries of this.#read(1, range, last))
+        yield this.#intactRecords(entries, onDamage)
     } catch {
       this.#refuseClosed()
     }
   }
 
-  /** Entries after the key `after`, in slices of at most `records`. */
-  async *#read(records: number, after?: Uint8Array): AsyncIterable<[Uint8Array, Uint8Array][]> {
+  /** Entries of a range after the key `after`, in slices of at most `records`. */
+  async *#read(
+    records: number,
+    { from = new Uint8Array(0), before }: KeyRange,
+    after?: Uint8Array,
+  ): AsyncIterable<[Uint8Array, Uint8Array][]> {
     const iterator = this.#level.iterator({
-      ...(after === undefined ? { gte: Uint8Array.of(RECORD) } : { gt: after }),
+      ...(after === undefined ? { gte: recordKey(from) } : { gt: after }),
+      ...(before !== undefined && { lt: recordKey(before) }),
       fillCache: false,
       highWaterMarkBytes: LOAD_SLICE_BYTES_MAX,
     })

@@ -2,7 +2,7 @@
  * The directories of named maps: `maps/ID` in the data directory, where ID is the map's id in hexadecimal. A name would not do,
  * because some file systems ignore case.
  *
- * Each has a `store/` as the data directory has, and `map.json`. The lock of the data directory covers them.
+ * Each has a `store/` and perhaps an `image`, as the data directory has, and `map.json`. The lock of the data directory covers them.
  */
 import { readdir, rename, rm } from 'node:fs/promises'
 import path from 'node:path'

@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
-import type { Store, StoreBatch, StoreRecord } from '../../src/store/store.ts'
+import type { KeyRange, Store, StoreBatch, StoreRecord } from '../../src/store/store.ts'
 import { bytes, contentOf, isCode, Model, put, textKey, undamaged } from './store-model.ts'
 
 export interface StoreFixture {
@@ -98,6 +98,20 @@ export function storeContract(
         loaded.push(...slice.map(({ key }) => Buffer.from(key).toString('hex')))
       }
       assert.deepEqual(loaded, keys)
+    })
+
+    it('loads a range of keys', async () => {
+      await store.commit(put(['a', '1'], ['b', '2'], ['bb', '3'], ['c', '4']), { sync: true })
+      const valuesIn = async (range: KeyRange): Promise<string> => {
+        const values: Uint8Array[] = []
+        for await (const slice of store.load(undamaged, range)) {
+          values.push(...slice.map(({ value }) => value))
+        }
+        return Buffer.concat(values).toString()
+      }
+      assert.equal(await valuesIn({ before: textKey('b') }), '1')
+      assert.equal(await valuesIn({ from: textKey('b') }), '234')
+      assert.equal(await valuesIn({ from: textKey('b'), before: textKey('c') }), '23')
     })
 
     it('applies deletes before puts, and keeps the later of two puts', async () => {

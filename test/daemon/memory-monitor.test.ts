@@ -5,7 +5,7 @@ import type { MemoryBounds } from '../../src/core/map/memory-bound.ts'
 import type { RequestMemory } from '../../src/core/map/request-memory.ts'
 import { MemoryBudget } from '../../src/daemon/memory/memory-budget.ts'
 import type { MemoryShare } from '../../src/daemon/memory/memory-budget.ts'
-import { LoadGuard } from '../../src/daemon/memory/memory-monitor.ts'
+import { LoadGuard } from '../../src/daemon/memory/load-guard.ts'
 import type { Collection, ProcessMemory } from '../../src/daemon/memory/process-memory.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 
@@ -22,10 +22,12 @@ class Memory implements ProcessMemory {
 
   heapLimit = () => this.limit
   heapUsed = () => this.live + this.garbage
+  youngUsed = () => this.young
   youngSize = () => this.young
   external = () => 500
   machineMemory = () => this.machine
-  collect = () => {
+  collect = (collection: Collection = 'full') => {
+    if (collection === 'young') return
     this.collections++
     this.garbage = 0
   }
@@ -220,6 +222,15 @@ describe('the guard of the memory while a store is read', () => {
       assert.ok(memory.heapUsed() < 0.9 * memory.limit, 'garbage fills the heap')
     }
     assert.ok(memory.collections < 20, `${memory.collections} collections`)
+  })
+
+  it('counts young objects, and what the next step will take', () => {
+    const memory = Object.assign(new Memory(), { limit: 100, live: 50 })
+    const guard = new LoadGuard('/data', memory)
+    guard.check(20)
+    assert.throws(() => guard.check(40), { code: 'MEMORY_FULL' })
+    memory.young = 45
+    assert.throws(() => guard.check(), { code: 'MEMORY_FULL' })
   })
 
   it('refuses a map that takes 80 % of the heap, and says how to double the heap', () => {

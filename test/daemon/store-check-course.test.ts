@@ -57,6 +57,15 @@ describe('the course of a check of the store', () => {
     assert.ok(hasWorked)
   })
 
+  it('soon checks a store that the start has not read, once if there is no scrub', async () => {
+    data.lose(ITEM)
+    const checker = start({ isUnchecked: true })
+    await time.pass(15_000)
+    while (checker.latest === undefined) await soon(time.pass(1))
+    assert.ok(checker.latest.rewritten)
+    assert.equal(time.timers(), 0)
+  })
+
   it('takes an empty store for damaged, and counts what it did', async () => {
     data = new MemoryData()
     const checker = start()

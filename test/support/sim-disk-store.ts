@@ -1,7 +1,7 @@
 /** The simulated disk as a store, so that the contract suite can check its promises. */
 import { closed, commitFailed, failedBefore, locked } from '../../src/store/level-errors.ts'
 import type { HearsayError } from '../../src/errors.ts'
-import type { Store, StoreBatch, StoreRecord } from '../../src/store/store.ts'
+import type { KeyRange, Store, StoreBatch, StoreRecord } from '../../src/store/store.ts'
 import type { SimDisk } from './sim-disk.ts'
 
 const NAME = 'simulated'
@@ -27,9 +27,12 @@ class SimDiskStore implements Store {
     this.#disk = disk
   }
 
-  async *load(): AsyncIterable<StoreRecord[]> {
+  async *load(_damaged?: unknown, { from, before }: KeyRange = {}): AsyncIterable<StoreRecord[]> {
     this.#refuseClosed()
-    for (const slice of slicesOf(this.#disk.records())) {
+    const isInRange = ({ key }: StoreRecord): boolean =>
+      (from === undefined || Buffer.compare(key, from) >= 0) &&
+      (before === undefined || Buffer.compare(key, before) < 0)
+    for (const slice of slicesOf(this.#disk.records().filter(isInRange))) {
       this.#refuseClosed()
       yield slice
     }

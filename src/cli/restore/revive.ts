@@ -101,7 +101,7 @@ async function readMap(
     }
   }
   const replica = new Replica(clusterOf(undefined).hash)
-  replica.load(items)
+  replica.load([...items])
   const isExpired = (item: Item): boolean =>
     (replica.generations.of(item)?.deadline ?? Infinity) <= Date.now()
   return {

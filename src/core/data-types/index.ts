@@ -11,6 +11,7 @@ export type { KeyInterval } from './cells/user-keys.ts'
 export { parseDecimal } from './counter/decimals.ts'
 export { isTombstone } from './counter/item-counts.ts'
 export { isOver, keyTtlOf, keyTtlState, isInGenerations } from './format1/expiry.ts'
+export { completeIndexes } from './read/key-ends.ts'
 export { rankRange, ranksOf } from './read/ordered.ts'
 export {
   bytesOf,

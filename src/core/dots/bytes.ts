@@ -5,7 +5,7 @@
  * it in byte order. Keys, fields and actors are kept in this form.
  */
 import { fromString } from 'uint8arrays/from-string'
-import { bytesOfLatin1, hexOfLatin1, latin1Of } from '../../latin1.ts'
+import { bytesOfLatin1, hexOfLatin1, latin1At } from '../../latin1.ts'
 
 /** The identity of one run of a daemon: a binary string of 16 bytes. */
 export type ActorId = string
@@ -16,10 +16,15 @@ const SHORT_BYTES_MAX = 12
 const LOOP_BYTES_MAX = 64
 
 export function toBinary(bytes: Uint8Array): string {
-  if (bytes.length === 16) return toBinary16(bytes)
-  if (bytes.length > SHORT_BYTES_MAX) return latin1Of(bytes)
+  return binaryAt(bytes, 0, bytes.length)
+}
+
+/** `toBinary` of a part of the bytes, without a view of it. */
+export function binaryAt(bytes: Uint8Array, from: number, length: number): string {
+  if (length === 16) return toBinary16(bytes, from)
+  if (length > SHORT_BYTES_MAX) return latin1At(bytes, from, length)
   let text = ''
-  for (let i = 0; i < bytes.length; i++) text += String.fromCharCode(bytes[i]!)
+  for (let i = 0; i < length; i++) text += String.fromCharCode(bytes[from + i]!)
   return text
 }
 
@@ -41,25 +46,30 @@ export function fromHex(hex: string): string | undefined {
 }
 
 /** Twice as fast as the call, for the length of an actor or a hash. */
-function toBinary16(b: Uint8Array): string {
+function toBinary16(b: Uint8Array, at: number): string {
   return String.fromCharCode(
-    b[0]!,
-    b[1]!,
-    b[2]!,
-    b[3]!,
-    b[4]!,
-    b[5]!,
-    b[6]!,
-    b[7]!,
-    b[8]!,
-    b[9]!,
-    b[10]!,
-    b[11]!,
-    b[12]!,
-    b[13]!,
-    b[14]!,
-    b[15]!,
+    b[at]!,
+    b[at + 1]!,
+    b[at + 2]!,
+    b[at + 3]!,
+    b[at + 4]!,
+    b[at + 5]!,
+    b[at + 6]!,
+    b[at + 7]!,
+    b[at + 8]!,
+    b[at + 9]!,
+    b[at + 10]!,
+    b[at + 11]!,
+    b[at + 12]!,
+    b[at + 13]!,
+    b[at + 14]!,
+    b[at + 15]!,
   )
+}
+
+/** Compares binary strings in byte order. */
+export function compareText(a: string, b: string): number {
+  return a === b ? 0 : a < b ? -1 : 1
 }
 
 export function sameBytes(a: Uint8Array, b: Uint8Array): boolean {

@@ -17,12 +17,11 @@ import type { MapView } from '../data-types/cells/map-view.ts'
 
 /** When a generation expires. `written`: the deadline of values that may not be committed yet. */
 function deadlineOf(view: MapView, key: string, id: string, written: () => number): number {
-  const name = recordName(key, id)
-  if (view.changed(key, 'e').some((names) => names.has(name))) {
-    const records = view.siblings(name)
+  if (view.changed(key, 'e').some((names) => names.size > 0 && names.has(recordName(key, id)))) {
+    const records = view.siblings(recordName(key, id))
     if (records.length > 0) return latestDeadline(records)
   }
-  const known = view.committed.generations.named(name)
+  const known = view.committed.generations.get(key, id)
   return known === undefined || known.values + known.records === 0 ? written() : known.deadline
 }
 

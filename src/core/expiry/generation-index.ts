@@ -1,5 +1,5 @@
 /**
- * The generations of a replica (`generation.ts`), by name and by deadline. So no command, watcher or collector reads the members
+ * The generations of a replica (`generation.ts`), by key and by deadline. So no command, watcher or collector reads the members
  * of a key to learn when it expires (E3).
  *
  * A plain string without a TTL has no entry until something else joins its generation.
@@ -8,6 +8,7 @@
  */
 import { NEVER, sizeOf } from '../map/item.ts'
 import type { Item } from '../map/item.ts'
+import { compareText } from '../dots/bytes.ts'
 import { RangeIndex } from '../map/range-index.ts'
 import type { Cursor } from '../map/range-index.ts'
 import { cellPrefix, keyOfCell, parseCell } from '../data-types/cells/cells.ts'
@@ -20,12 +21,14 @@ import {
   latestDeadline,
   recordName,
 } from './generation.ts'
+import { GenerationTable } from './generation-table.ts'
 
 /** What an entry takes in memory, about. */
-const ENTRY_BYTES = 300
+const ENTRY_BYTES = 200
+/** What a collection takes besides: its counts here and in `CellCounter`. */
+const CELLS_BYTES = 400
 /** The index adds up sizes in 32 bits, so it counts them in this unit. */
 const SIZE_UNIT = 64
-const NONE: readonly Generation[] = []
 
 interface HeldItems {
   findSiblings(name: string): readonly Item[]
@@ -39,11 +42,11 @@ class Cells extends CellCounts {
   bytes = 0
   latest = 0
   atLatest = 0
+  /** The greatest timestamp that these items have had, milliseconds. */
+  writtenAt = 0
 }
 
 export class Generation {
-  /** The name of the cell with its expiry records. */
-  readonly name: string
   readonly key: string
   readonly id: string
   /** Wall-clock milliseconds. */
@@ -55,14 +58,21 @@ export class Generation {
   bytes = 0
   /** `GenerationIndex.version` at its latest change. */
   changedAt = 0
-  /** The greatest timestamp that its items have had, milliseconds. */
-  writtenAt = 0
   cells: Cells | undefined = undefined
 
-  constructor(name: string, key: string, id: string) {
-    this.name = name
+  constructor(key: string, id: string) {
     this.key = key
     this.id = id
+  }
+
+  /** The name of the cell with its expiry records. */
+  get name(): string {
+    return recordName(this.key, this.id)
+  }
+
+  /** Its deadline, as `KeyCounts` reads it. */
+  get expiry(): number {
+    return this.deadline
   }
 
   has(item: Item): boolean {
@@ -97,13 +107,13 @@ export class GenerationIndex {
   /** Grows with each commit that changes a generation. */
   version = 0
   readonly #held: HeldItems
-  readonly #byName = new Map<string, Generation>()
-  /** The generations with fields or members. */
-  readonly #byKey = new Map<string, Generation[]>()
+  readonly #table = new GenerationTable<Generation>()
+  /** How many have fields or members. */
+  #collections = 0
   /** The generations with values and a deadline. */
   readonly #byDeadline = new RangeIndex<Generation>({
     compare: (a, b) =>
-      a.deadline - b.deadline || (a.name === b.name ? 0 : a.name < b.name ? -1 : 1),
+      a.deadline - b.deadline || compareText(a.key, b.key) || compareText(a.id, b.id),
     lanes: true,
   })
   /** The generations with only records, and their size. */
@@ -112,15 +122,16 @@ export class GenerationIndex {
   /** The generations that have changed since `settle`. Until the next one they are in neither `#byDeadline` nor `#empty`. */
   readonly #changed = new Set<Generation>()
 
-  readonly #onChange: (key: string) => void
+  readonly #onChange: (generation: Generation) => void
 
-  constructor(held: HeldItems, onChange: (key: string) => void) {
+  /** @param onChange is called while a changed generation still has its old deadline */
+  constructor(held: HeldItems, onChange: (generation: Generation) => void) {
     this.#onChange = onChange
     this.#held = held
   }
 
   get bytes(): number {
-    return this.#byName.size * ENTRY_BYTES
+    return this.#table.size * ENTRY_BYTES + this.#collections * CELLS_BYTES
   }
 
   /** Whether anything is garbage, or will be. */
@@ -129,21 +140,30 @@ export class GenerationIndex {
   }
 
   all(): Iterable<Generation> {
-    return this.#byName.values()
+    return this.#table.all()
   }
 
-  named(name: string): Generation | undefined {
-    return this.#byName.get(name)
+  get(key: string, id: string): Generation | undefined {
+    return this.#table.get(key, id)
   }
 
   /** The generation that decides when a value expires, if it has an entry. */
   of(item: Item): Generation | undefined {
-    if (this.#byName.size === 0 || !followsGeneration(item)) return undefined
-    return this.#byName.get(recordName(keyOfCell(item.key), generationOf(item)))
+    if (this.#table.size === 0 || !followsGeneration(item)) return undefined
+    const key = keyOfCell(item.key)
+    // The id of a plain string takes time to make, and few of them have an entry.
+    if (item.generation === undefined && !this.#table.has(key)) return undefined
+    return this.#table.get(key, generationOf(item))
   }
 
   withCells(key: string): readonly Generation[] {
-    return this.#byKey.get(key) ?? NONE
+    return this.#table.withCells(key)
+  }
+
+  /** The greatest timestamp of its items, milliseconds. */
+  writtenAt(generation: Generation): number {
+    const items = [...this.#stringsOf(generation), ...this.#recordsOf(generation)]
+    return items.reduce((latest, { ms }) => Math.max(latest, ms), generation.cells?.writtenAt ?? 0)
   }
 
   /** The generations with values and a deadline after this moment, the earliest first. */
@@ -192,13 +212,15 @@ export class GenerationIndex {
 
   #countCell(generation: Generation, item: Item, tag: PartTag, by: 1 | -1): void {
     if (generation.cells === undefined) {
-      this.#byKey.set(generation.key, [...this.withCells(generation.key), generation])
+      generation.cells = new Cells()
+      this.#collections++
+      this.#table.cellsChanged(generation)
     }
-    const cells = (generation.cells ??= new Cells())
+    const { cells } = generation
     cells.count(item, tag, by)
     if (!followsGeneration(item)) return
     share(generation, item)
-    generation.writtenAt = Math.max(generation.writtenAt, item.ms)
+    cells.writtenAt = Math.max(cells.writtenAt, item.ms)
     cells.items += by
     cells.bytes += by * sizeOf(item)
     const deadline = item.deadline()
@@ -207,10 +229,8 @@ export class GenerationIndex {
   }
 
   #entryToChange(key: string, id: string): Generation {
-    const name = recordName(key, id)
-    let generation = this.#byName.get(name)
-    if (generation === undefined)
-      this.#byName.set(name, (generation = new Generation(name, key, id)))
+    let generation = this.#table.get(key, id)
+    if (generation === undefined) this.#table.add((generation = new Generation(key, id)))
     this.#markChanged(generation)
     return generation
   }
@@ -233,37 +253,41 @@ export class GenerationIndex {
     this.version++
     for (const generation of this.#changed) {
       if (generation.cells?.isEmpty === true) this.#dropCells(generation)
+      this.#onChange(generation)
       this.#measure(generation)
-      this.#onChange(generation.key)
-      const { name, values, records, deadline, cells } = generation
+      const { values, records, deadline, cells } = generation
       if (values > 0) {
         if (deadline !== NEVER) this.#byDeadline.insert(generation)
       } else if (records > 0) {
         this.#empty.add(generation)
         this.#addUpEmpty(generation, 1)
-      } else if (cells === undefined) this.#byName.delete(name)
+      } else if (cells === undefined) this.#table.delete(generation)
     }
     this.#changed.clear()
   }
 
   #dropCells(generation: Generation): void {
-    const others = this.withCells(generation.key).filter((one) => one !== generation)
-    if (others.length === 0) this.#byKey.delete(generation.key)
-    else this.#byKey.set(generation.key, others)
     generation.cells = undefined
+    this.#collections--
+    this.#table.cellsChanged(generation)
+  }
+
+  #stringsOf(generation: Generation): Item[] {
+    return this.#held.findSiblings(generation.key).filter((item) => generation.has(item))
+  }
+
+  #recordsOf(generation: Generation): readonly Item[] {
+    return generation.records === 0 ? [] : this.#held.findSiblings(generation.name)
   }
 
   #measure(generation: Generation): void {
-    const { key, name, cells } = generation
-    const strings = this.#held.findSiblings(key).filter((item) => generation.has(item))
-    const records = generation.records === 0 ? [] : this.#held.findSiblings(name)
+    const { cells } = generation
+    const strings = this.#stringsOf(generation)
+    const records = this.#recordsOf(generation)
     generation.changedAt = this.version
     generation.values = strings.length + (cells?.items ?? 0)
-    generation.bytes = ENTRY_BYTES + (cells?.bytes ?? 0)
-    for (const item of [...strings, ...records]) {
-      generation.bytes += sizeOf(item)
-      generation.writtenAt = Math.max(generation.writtenAt, item.ms)
-    }
+    generation.bytes = ENTRY_BYTES + (cells === undefined ? 0 : CELLS_BYTES + cells.bytes)
+    for (const item of [...strings, ...records]) generation.bytes += sizeOf(item)
     if (records.length > 0) generation.deadline = latestDeadline(records)
     else if (generation.values === 0) generation.deadline = NEVER
     else generation.deadline = Math.max(latestDeadline(strings), this.#latestOfCells(generation))

@@ -16,10 +16,10 @@ const POSITIONS = 2 ** 28
 const LOOKAHEAD = 64
 
 /** Stable: items with the same key keep their order. */
-export function sortedByKey<T extends Keyed>(items: readonly T[]): T[] {
-  const keys = items.map(({ key }) => key)
+export function sortedByKey<T extends Keyed>(items: readonly T[]): readonly T[] {
   // Keys that contain a time or a serial number are often written in their order.
-  if (keys.every((key, at) => at === 0 || keys[at - 1]! <= key)) return [...items]
+  if (items.every(({ key }, at) => at === 0 || items[at - 1]!.key <= key)) return items
+  const keys = items.map(({ key }) => key)
   const numbers = new Float64Array(items.length).map((_, position) => position)
   const keyAt = (at: number): string => keys[positionIn(numbers[at]!)]!
 

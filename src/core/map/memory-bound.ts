@@ -28,6 +28,11 @@ export interface MemoryBounds {
   peers: number
 }
 
+/** Called between the steps of a load, with the memory that the next step will take at once. Throws if the map does not fit. */
+export type MemoryCheck = (bytesToCome?: number) => void
+/** How many items or keys one such step has. */
+export const LOAD_STEP_ITEMS = 1024
+
 /** A change of the map, with the memory that its items take afterwards. */
 interface Sized {
   readonly bytes: number

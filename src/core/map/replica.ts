@@ -11,7 +11,7 @@
  *   removed.
  * - A removal leaves only its dot in the context, which tells removed from never seen. The tombstones of counters are ordinary items.
  */
-import { toBinary } from '../dots/bytes.ts'
+import { compareText, toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { ChangeLog } from './change-log/change-log.ts'
 import { Context } from '../dots/context.ts'
@@ -21,7 +21,8 @@ import { ReplicaIndexes } from '../data-types/hooks/replica-indexes.ts'
 import { compareDots, compareStamps, isOfFormat2, sizeOf, winnerFirst } from './item.ts'
 import type { Dot, Format, Hash, Item } from './item.ts'
 import { sortedByKey } from './key-sort.ts'
-import { MemoryBound } from './memory-bound.ts'
+import { LOAD_STEP_ITEMS, MemoryBound } from './memory-bound.ts'
+import type { MemoryCheck } from './memory-bound.ts'
 import { RangeIndex } from './range-index.ts'
 import type { Cursor, RangeIndexOptions, Sum } from './range-index.ts'
 import { RecentItems } from './recent-items.ts'
@@ -80,10 +81,6 @@ function itemAgainst(bound: Bound): (item: Item) => number {
   }
 }
 
-function compareText(a: string, b: string): number {
-  return a === b ? 0 : a < b ? -1 : 1
-}
-
 const BY_KEY: RangeIndexOptions<Item> = {
   compare: (a, b) => compareText(a.key, b.key) || compareDots(a, b),
 }
@@ -125,7 +122,8 @@ export class Replica {
   readonly #recent = new RecentItems()
   /** All items of an actor share one string. */
   readonly #actors = new Map<ActorId, { id: ActorId; items: number }>()
-  readonly #slabs = new Slabs(
+  /** The envelopes of the held items. */
+  readonly slabs = new Slabs(
     (place) => this.#move(place),
     () => this.memory.bufferBytes * SLAB_SHARE,
   )
@@ -281,33 +279,37 @@ export class Replica {
     return this.#byOrder.at(rank)
   }
 
-  /** Only for loading: copies the item into a slab, so that its store record can be freed. */
-  expect(item: Item): void {
-    item.moveTo(this.#slabs)
-  }
-
-  /** Only for loading: adds all items to an empty replica at once, in ascending order of their dots. */
-  load(items: readonly Item[]): void {
-    for (const item of items) {
+  /** Only for loading: moves all items into an empty replica, and leaves the array empty. They ascend by dot. */
+  load(items: Item[], checkMemory?: MemoryCheck): void {
+    this.#buildOrders(items)
+    items.length = 0
+    let count = 0
+    let last: string | undefined
+    const cursor = this.#byKey.from()
+    for (let item = cursor.take(); item !== undefined; item = cursor.take()) {
       this.#shareActor(item)
-      if (!item.isIn(this.#slabs)) item.moveTo(this.#slabs)
+      if (!item.isIn(this.slabs)) item.moveTo(this.slabs)
       this.#count(item, 1)
-    }
-    this.#byDot = RangeIndex.fromSorted(items, BY_DOT)
-    const byKey = sortedByKey(items)
-    this.#byKey = RangeIndex.fromSorted(byKey, BY_KEY)
-    this.#byOrder = RangeIndex.fromSorted(items.toSorted(compareOrder), BY_ORDER)
-    for (const [index, item] of byKey.entries()) {
-      this.#index(item, byKey[index - 1]?.key === item.key)
+      this.#index(item, item.key === last)
+      last = item.key
+      if (++count % LOAD_STEP_ITEMS > 0) continue
+      this.#indexes.settle()
+      checkMemory?.()
     }
     this.settle()
     this.#indexes.loaded()
   }
 
+  #buildOrders(items: Item[]): void {
+    this.#byDot = RangeIndex.fromSorted(items, BY_DOT)
+    this.#byKey = RangeIndex.fromSorted(sortedByKey(items), BY_KEY)
+    this.#byOrder = RangeIndex.fromSorted(items.sort(compareOrder), BY_ORDER)
+  }
+
   /** Only for `Change`. */
   insert(item: Item): void {
     this.#shareActor(item)
-    item.moveTo(this.#slabs)
+    item.moveTo(this.slabs)
     this.#count(item, 1)
     let hasSiblings = false
     this.#byKey.insert(item, ({ key }) => (hasSiblings ||= key === item.key))
@@ -331,7 +333,7 @@ export class Replica {
   /** Only for `Change`: puts a string in the place of another one that is the only item of its key. */
   replace(old: Item, item: Item): void {
     this.#shareActor(item)
-    item.moveTo(this.#slabs)
+    item.moveTo(this.slabs)
     this.#count(old, -1)
     this.#count(item, 1)
     this.#byKey.replace(old, item)
@@ -347,7 +349,7 @@ export class Replica {
   /** Only for `Change`, after its last step. */
   settle(): void {
     this.#indexes.settle()
-    this.#slabs.compact()
+    this.slabs.compact()
     if (this.hasFormat2) this.format = 2
   }
 
@@ -380,7 +382,7 @@ export class Replica {
   #move(place: Place): void {
     const { actor, counter } = Envelope.decode(place.slab.envelopeAt(place.at))
     const item = this.held(toBinary(actor!), counter)
-    if (item?.isAt(place) === true) item.moveTo(this.#slabs)
+    if (item?.isAt(place) === true) item.moveTo(this.slabs)
   }
 
   #shareActor(item: Item): void {

@@ -71,6 +71,9 @@ export class Slabs {
   readonly #move: (place: Place) => void
   readonly #bytesMax: () => number
   #newest = new Slab(this, 0)
+  /** Empty slabs for a load. */
+  readonly #reserved: Slab[] = []
+  #liveBytes = 0
   /** Sparse slabs that have lost envelopes since the latest `compact`, and before it. */
   #released = new Set<Slab>()
   #releasedBefore = new Set<Slab>()
@@ -84,22 +87,40 @@ export class Slabs {
     this.#move = move
   }
 
+  /** Bytes in use in all slabs. */
+  get liveBytes(): number {
+    return this.#liveBytes
+  }
+
+  /**
+   * Allocates slabs for a load of this many bytes. V8 collects the whole heap after every 64 MiB of new arrays, and that is cheap only
+   * before the items exist.
+   */
+  reserve(bytes: number): void {
+    for (let left = bytes; left >= 2 * SLAB_BYTES_MAX; left -= SLAB_BYTES_MAX) {
+      this.#reserved.push(new Slab(this, SLAB_BYTES_MAX))
+    }
+  }
+
   /** Copies an envelope into a slab, and returns its place; undefined if it is too long. */
   add(envelope: Uint8Array): Place | undefined {
     if (envelope.length > ENVELOPE_BYTES_MAX) return undefined
+    this.#liveBytes += LENGTH_BYTES + envelope.length
     for (;;) {
       const slab = this.#newest
       const at = slab.append(envelope)
       if (at !== undefined) return { slab, at }
       const size = Math.min(2 * slab.bytes.length, SLAB_BYTES_MAX, Math.floor(this.#bytesMax()))
-      this.#newest = new Slab(this, Math.max(size, SLAB_BYTES_MIN))
+      this.#newest = this.#reserved.pop() ?? new Slab(this, Math.max(size, SLAB_BYTES_MIN))
       this.#evacuateIfSparse(slab)
     }
   }
 
   /** Releases the envelope at a place. */
   release({ slab, at }: Place): void {
-    slab.live -= LENGTH_BYTES + slab.lengthAt(at)
+    const bytes = LENGTH_BYTES + slab.lengthAt(at)
+    slab.live -= bytes
+    this.#liveBytes -= bytes
     if (slab.live * 2 < slab.bytes.length) this.#released.add(slab)
   }
 
@@ -116,6 +137,7 @@ export class Slabs {
   #evacuateIfSparse(slab: Slab): void {
     if (slab.live * 2 >= slab.bytes.length || slab.live === 0) return
     for (const at of slab.places()) this.#move({ slab, at })
+    this.#liveBytes -= slab.live
     slab.live = 0
   }
 }

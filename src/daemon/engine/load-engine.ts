@@ -3,8 +3,10 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import { completeIndexes } from '../../core/data-types/index.ts'
 import { toBinary } from '../../core/dots/bytes.ts'
 import { Engine } from '../../core/engine.ts'
+import type { Hash } from '../../core/map/item.ts'
 import { Loader } from '../../core/map/records/loader.ts'
 import type { Meta } from '../../core/map/records/record-layout.ts'
 import { encodeAll, encodeBirth } from '../../core/map/records/records.ts'
@@ -13,10 +15,12 @@ import { IDENTITY_BYTES } from '../../core/self/map-identity.ts'
 import type { EngineOptions } from '../../core/settings.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
+import { removeImage } from '../../store/image-file.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import { adoptEmptyStore } from './adoption.ts'
 import { clusterOf } from './cluster.ts'
-import { LoadGuard } from '../memory/memory-monitor.ts'
+import { loadWithImage } from './image.ts'
+import { LoadGuard } from '../memory/load-guard.ts'
 import { nowOfProcess } from '../now.ts'
 
 export const REWRITTEN =
@@ -35,6 +39,8 @@ export interface Loss {
 export interface LoadedEngine {
   engine: Engine
   loss: Loss | undefined
+  /** The items came from an image, so their records in the store were not checked. */
+  isFromImage?: boolean
 }
 
 /**
@@ -47,21 +53,19 @@ export async function loadEngine(
   options: EngineOptions & { isFirstJoin?: boolean },
   log: Log,
 ): Promise<LoadedEngine> {
-  const loader = new Loader(options.hash)
   const guard = new LoadGuard(data.path)
-  for await (const records of data.store.load((what) => loader.damaged(what), {
-    isExclusive: true,
-  })) {
-    loader.add(records)
-    guard.check()
-  }
-  const loaded = loader.finish()
+  const withImage = await loadWithImage(data, options.hash, guard, log)
+  const loader = withImage ?? (await loadStore(data, options.hash, guard))
+  const loaded = loader.finish(guard.check)
   const { replica, map } = loaded
   // Checked first: with the key of another fleet, everything else looks damaged.
   if (map !== undefined && Buffer.compare(map, options.map) !== 0) {
     if (await adoptEmptyStore(data, options, log)) return loadEngine(data, options, log)
     throw ofOtherCluster(data.path, map, options)
   }
+  completeIndexes(replica, Date.now(), guard.check)
+  // The first commit outdates the image. If it stays all the same, its label tells.
+  await removeImage(data.path).catch(() => undefined)
   const now = nowOfProcess()
   if (loaded.damage.length === 0) {
     await data.store.releaseMemory()
@@ -73,7 +77,8 @@ export async function loadEngine(
       const meta = identity === undefined ? loaded.meta : { ...loaded.meta, identity }
       return { engine: new Engine(options, replica, meta, now), loss: undefined }
     }
-    return { engine: new Engine(options, replica, loaded.meta, now), loss: undefined }
+    const engine = new Engine(options, replica, loaded.meta, now)
+    return { engine, loss: undefined, isFromImage: withImage !== undefined }
   }
   if (loader.strange) throw unreadableStore(data.path, loaded.damage)
   const loss = { at: Math.floor(now.wall), items: loaded.itemsLost, damage: loaded.damage }
@@ -85,6 +90,15 @@ export async function loadEngine(
   const meta = { ...loaded.meta, lossAt: loss.at }
   await rewrite(data, { replica, meta }, options)
   return { engine: new Engine(options, replica, meta, now), loss }
+}
+
+async function loadStore({ store }: StoreDirectory, hash: Hash, guard: LoadGuard): Promise<Loader> {
+  const loader = new Loader(hash)
+  for await (const records of store.load((what) => loader.damaged(what), { isExclusive: true })) {
+    loader.add(records)
+    guard.check(loader.bytesToCome)
+  }
+  return loader
 }
 
 /** If the daemon knows a peer, it takes the identity of that peer's map (`map-identity.ts`). */

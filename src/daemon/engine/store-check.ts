@@ -27,6 +27,8 @@ const STEP_RECORDS = 128
 const SCRUB_RATE_MIN = 4 * 1024 * 1024
 /** If a store is too large for that speed, it is read within this part of the interval. */
 const SCRUB_PART = 0.5
+/** The delay before the check of a store that the start has not read: clients and peers go first. */
+const UNCHECKED_DELAY_MS = 10_000
 /** How often a failed check is retried. */
 const ATTEMPTS_MAX = 3
 /** The delay before a retry. */
@@ -48,6 +50,8 @@ export interface StoreCheckHost {
   log: Log
   /** Time between two checks, milliseconds; 0 for none. */
   intervalMs: number
+  /** The start has not read all records. They are then checked soon, whatever the interval is. */
+  isUnchecked?: boolean
   /** Evenly distributed in [0, 1). */
   random(): number
 }
@@ -62,7 +66,7 @@ export class StoreChecker {
 
   constructor(host: StoreCheckHost) {
     this.#host = host
-    if (host.intervalMs > 0) this.#scrubbing = this.#scrub()
+    if (host.intervalMs > 0 || host.isUnchecked === true) this.#scrubbing = this.#scrub()
   }
 
   get latest(): StoreCheck | undefined {
@@ -85,11 +89,13 @@ export class StoreChecker {
     await Promise.allSettled([this.#scrubbing, this.#verifying])
   }
 
-  /** The whole store was checked when it was opened. So the first check comes after most of an interval, at a random time. */
+  /** If the whole store was checked when it was opened, the first check comes after most of an interval, at a random time. */
   async #scrub(): Promise<void> {
-    const { intervalMs, log } = this.#host
+    const { isUnchecked, log } = this.#host
+    const intervalMs = this.#host.intervalMs || Infinity
     let pause = intervalMs * (0.5 + 0.5 * this.#host.random())
-    while (await this.#sleep(pause)) {
+    if (isUnchecked === true) pause = Math.min(pause, UNCHECKED_DELAY_MS)
+    while (pause < Infinity && (await this.#sleep(pause))) {
       pause = intervalMs
       try {
         const sizeBytes = await this.#host.store().sizeBytes()

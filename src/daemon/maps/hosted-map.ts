@@ -39,6 +39,7 @@ import { writeAll } from '../data/writes.ts'
 import type { Cluster } from '../engine/cluster.ts'
 import { CoreDriver, stopping } from '../engine/core-driver.ts'
 import type { CoreDriverHost } from '../engine/core-driver.ts'
+import { leaveImage } from '../engine/image.ts'
 import type { LoadedEngine } from '../engine/load-engine.ts'
 import { snapshot } from '../engine/snapshot.ts'
 import { StoreChecker } from '../engine/store-check.ts'
@@ -144,6 +145,7 @@ export class HostedMap implements DaemonMap {
       rewrite: (damaged) => driver.rewriteStore(damaged),
       log,
       intervalMs: host.config.store.scrubInterval,
+      isUnchecked: loaded.isFromImage === true,
       random: () => options.random.float(),
     })
     host.views.knowPeer(transport.self)
@@ -296,13 +298,15 @@ export class HostedMap implements DaemonMap {
     return this.#checker.stop()
   }
 
-  /** Ends the watches, commits the work in progress, and closes the transport and the store. */
-  async close(): Promise<void> {
+  /** Ends the watches, commits the work in progress, and closes the transport and the store. `imageBy`: the deadline of an image, if one is wanted. */
+  async close(imageBy?: number): Promise<void> {
     await this.stopChecks()
     this.#watchers.close()
     await this.membership.stop()
     await this.driver.stop()
-    await this.#parts.transport.close()
-    await this.#parts.data.close()
+    const { transport, data, log } = this.#parts
+    await transport.close()
+    if (imageBy !== undefined) await leaveImage(data, this.driver.map, imageBy, log)
+    await data.close()
   }
 }

@@ -108,8 +108,8 @@ export class HostedMaps {
   }
 
   /** Call it after `freeze`. */
-  async closeNamed(): Promise<void> {
-    await Promise.all([...this.#named.values()].map((map) => this.#closeLogged(map)))
+  async closeNamed(imageBy?: number): Promise<void> {
+    await Promise.all([...this.#named.values()].map((map) => this.#closeLogged(map, imageBy)))
   }
 
   /** Makes this member's copy of a map complete, on disk. Its record is signed afterwards (N1). */
@@ -179,8 +179,8 @@ export class HostedMaps {
     await this.#closeLogged(map)
   }
 
-  #closeLogged(map: HostedMap): Promise<void> {
-    return map.close().catch((err: unknown) => {
+  #closeLogged(map: HostedMap, imageBy?: number): Promise<void> {
+    return map.close(imageBy).catch((err: unknown) => {
       this.#log.error({ err, map: map.name }, 'the map could not be closed')
     })
   }

@@ -14,7 +14,6 @@
 import type { MemoryBounds } from '../../core/map/memory-bound.ts'
 import type { Spare } from '../../core/map/request-memory.ts'
 import type { MapRoom } from '../../api/daemon.ts'
-import { HearsayError } from '../../errors.ts'
 import { everySecond } from '../every-second.ts'
 import { processMemory } from './process-memory.ts'
 import type { ProcessMemory } from './process-memory.ts'
@@ -168,42 +167,5 @@ export class MemoryMonitor {
       this.#boundBy = ofHeap(WRITES_SHARE) <= ofAll(WRITES_SHARE) ? 'heap' : other
     }
     this.#host.measured(this.#bounds, () => this.#spare())
-  }
-}
-
-/** Share of the heap's limit. Above it there is no room for the indexes of the map, which are built last. */
-const LOAD_SHARE = 0.8
-/**
- * While a store is read, a garbage collection is worth its time when this much more of the limit is in use than after the
- * last one.
- */
-const LOAD_STEP = 0.03
-
-/** Called many times while a store is read. Throws MEMORY_FULL, because otherwise the process would crash without a message. */
-export class LoadGuard {
-  readonly #path: string
-  readonly #memory: ProcessMemory
-  readonly #limit: number
-  #next: number
-
-  constructor(path: string, memory = processMemory) {
-    this.#path = path
-    this.#memory = memory
-    this.#limit = memory.heapLimit()
-    this.#next = LOAD_SHARE * this.#limit
-  }
-
-  check(): void {
-    if (this.#memory.heapUsed() < this.#next) return
-    this.#memory.collect()
-    const used = this.#memory.heapUsed()
-    this.#next = Math.max(LOAD_SHARE * this.#limit, used + LOAD_STEP * this.#limit)
-    if (used < LOAD_SHARE * this.#limit) return
-    const has = Math.round(this.#limit / MiB)
-    throw new HearsayError(
-      'MEMORY_FULL',
-      `the map in ${this.#path} does not fit into the memory of this process (${has} MiB of heap). Start hearsayd with more memory, ` +
-        `for example NODE_OPTIONS=--max-old-space-size=${2 * has}. Nothing was changed`,
-    )
   }
 }

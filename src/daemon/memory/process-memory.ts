@@ -12,6 +12,7 @@ export type Collection = 'full' | 'young'
 export const processMemory = {
   heapLimit: oldGenerationLimit,
   heapUsed,
+  youngUsed,
   youngSize,
   external,
   machineMemory,
@@ -23,9 +24,18 @@ export type ProcessMemory = typeof processMemory
 
 /** What is in use in the old generation of the heap. */
 function heapUsed(): number {
+  return usedIn((space) => !space.startsWith('new'))
+}
+
+/** What is in use in the young generation, with garbage. */
+function youngUsed(): number {
+  return usedIn((space) => space.startsWith('new'))
+}
+
+function usedIn(isCounted: (space: string) => boolean): number {
   let bytes = 0
   for (const { space_name: name, space_used_size: used } of getHeapSpaceStatistics()) {
-    if (!name.startsWith('new')) bytes += used
+    if (isCounted(name)) bytes += used
   }
   return bytes
 }
@@ -45,15 +55,16 @@ function machineMemory(): number {
   return Math.min(memorySeenByNode(), cgroupLimit())
 }
 
-let collector: (() => void) | undefined
+let collector: ((options?: { type: 'minor' }) => void) | undefined
 
-function collect(): void {
+function collect(collection: Collection = 'full'): void {
   if (collector === undefined) {
     // V8 offers the function only to contexts that are created after this call.
     setFlagsFromString('--expose-gc')
     collector = runInNewContext('gc') as () => void
   }
-  collector()
+  if (collection === 'full') collector()
+  else collector({ type: 'minor' })
 }
 
 /** Reports garbage collections soon after they ended. Returns a function that ends the reports. */

@@ -15,7 +15,7 @@ const MiB = 1024 * 1024
 const REST_MS = 1_000
 const FILL_IN_FLIGHT = 512
 
-const rest = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, REST_MS))
+export const rest = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, REST_MS))
 
 /** One node of each system. It is filled in its first turn. */
 class Filled {

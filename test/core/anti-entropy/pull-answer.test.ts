@@ -42,7 +42,7 @@ function randomReplica(random: Seeded): Replica {
         items.push(item(actor, counter, random.pick(KEYS), random.pick(VALUE_BYTES)))
     }
   }
-  replica.load(items)
+  replica.load([...items])
   for (let i = random.int(0, 12); i > 0; i--) {
     const [mutation, removed] = [randomDot(random), randomDot(random)]
     if (replica.held(removed.actor, removed.counter) !== undefined) continue

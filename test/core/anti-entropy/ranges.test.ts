@@ -25,7 +25,7 @@ describe('a list of a range in which the asker has far more items', () => {
   const replica = new Replica(quickHash)
   before(() => {
     replica.context.add(ACTOR, [1, COUNT])
-    replica.load(items)
+    replica.load([...items])
   })
 
   const listOf = (entries: readonly Item[], from = 0, to = 2 ** 40): RangeClaim => ({

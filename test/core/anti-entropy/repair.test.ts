@@ -1,6 +1,5 @@
 /** Repair sessions: interrupted at every message, on maps that change, and in situations that have their own code path. */
 import assert from 'node:assert/strict'
-import { fromBinary } from '../../../src/core/dots/bytes.ts'
 import { covers } from '../../../src/core/dots/intervals.ts'
 import { Item, KEY_BYTES_MAX, lanesToBytes, makeRegister } from '../../../src/core/map/item.ts'
 import type { NewItem } from '../../../src/core/map/item.ts'
@@ -12,6 +11,7 @@ import type { SimNode } from '../../support/fleet.ts'
 import { FleetChecks } from '../../support/fleet-checks.ts'
 import { CHUNK } from '../../support/faulty-peer.ts'
 import { Seeded } from '../../support/seeded.ts'
+import { readHead } from '../../../src/core/map/envelope-head.ts'
 
 function agreed(fleet: Fleet): boolean {
   const [first, ...others] = fleet.nodes
@@ -405,10 +405,8 @@ describe('repair', function () {
 function withFlippedBit(item: Item): Item {
   const bytes = item.envelope.slice()
   bytes[bytes.length - 1]! ^= 2
-  const { counter, kind, ms, tick, expiry } = item
-  const names = { actor: fromBinary(item.actor), key: fromBinary(item.key) }
   const hashBytes = lanesToBytes([item.lane0, item.lane1, item.lane2, item.lane3])
-  return new Item({ ...names, counter, kind, ms, tick, expiry, deadline: 0 }, bytes, hashBytes)
+  return new Item(readHead(item.envelope), bytes, hashBytes)
 }
 
 describe('what is left to gossip', () => {

@@ -12,20 +12,27 @@ import { DATABASES } from './databases.ts'
 /** Actors whose latest change of one key is remembered. Those that changed it longest ago are forgotten. */
 const WRITERS_MAX = 16
 
-/** Cells with a held item, by tag. */
-export interface CellCounts extends ByTag {
-  t: number
+/** A class, because V8 gives its instances room for all fields. An object literal with a spread takes several times as much. */
+class KeyCells {
+  t = 0
   /** Cells in which a tombstone may cancel the items beside it. Readers drop those where it does not. */
-  doubtful?: Set<string>
+  declare doubtful?: Set<string>
   /** No field or member expires before this moment, wall-clock milliseconds. */
-  endsFrom: number
+  endsFrom = Infinity
   /** A cell that readers have seen last, while others are hidden. It may be gone. */
-  shown?: string
+  declare shown?: string
   /** The cell at which a delete has stopped. Those before it have probably only tombstones. */
-  cleared?: string
+  declare cleared?: string
   /** Each actor's latest change of these cells, for version tokens. Removals from before the start of this daemon are not known. */
   latest: (Dot & { ms: number })[]
+
+  constructor({ actor, counter, ms }: Item) {
+    this.latest = [{ actor, counter, ms }]
+  }
 }
+
+/** Cells with a held item, by tag. */
+export type CellCounts = KeyCells & ByTag
 
 export class CellCounter {
   readonly #keys = new Map<string, CellCounts>()
@@ -68,13 +75,7 @@ export class CellCounter {
     if (cell.tag === 'e') return undefined
     const known = this.#keys.get(cell.key)
     if (known !== undefined) noteChange(known, item, item.ms)
-    const { actor, counter, ms } = item
-    const counts = known ?? {
-      ...zeroByTag(),
-      t: 0,
-      endsFrom: Infinity,
-      latest: [{ actor, counter, ms }],
-    }
+    const counts = known ?? Object.assign(new KeyCells(item), zeroByTag())
     if (isFirst) {
       counts[cell.tag]++
       this.#cells++

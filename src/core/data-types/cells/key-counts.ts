@@ -3,8 +3,9 @@
  * `read/key-ends.ts` keeps the ends up to date.
  *
  * Invariant: after a commit, a key has an entry if it has held items and is not visible for ever. So a plain string costs nothing.
- * A lone string with a fixed TTL is its own entry, and is not in `#byKey`.
+ * A lone string is not in `#byKey`, and its entry is what has its TTL: the item if that is fixed, else the generation.
  */
+import { compareText } from '../../dots/bytes.ts'
 import { KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { RangeIndex } from '../../map/range-index.ts'
@@ -23,7 +24,7 @@ interface End {
 }
 
 function compare(a: End, b: End): number {
-  return a.expiry - b.expiry || (a.key === b.key ? 0 : a.key < b.key ? -1 : 1)
+  return a.expiry - b.expiry || compareText(a.key, b.key)
 }
 
 function placeOf(key: string): number {
@@ -36,13 +37,15 @@ export class KeyCounts {
   /** Keys whose end may have changed in this commit. */
   readonly touched = new Set<string>()
   readonly #heldInAll: () => number
+  readonly #generationOf: (item: Item) => End | undefined
   /** How many keys with held items each database has, except database 0. */
   readonly #held = Array.from({ length: RESERVED + 1 }, () => 0)
   readonly #byKey = new Map<string, End>()
   /** The ends of each database's keys, in their order. */
   readonly #ends: (RangeIndex<End> | undefined)[] = []
 
-  constructor(heldInAll: () => number) {
+  constructor(heldInAll: () => number, generationOf: (item: Item) => End | undefined) {
+    this.#generationOf = generationOf
     this.#heldInAll = heldInAll
   }
 
@@ -55,27 +58,37 @@ export class KeyCounts {
     if (keys !== 0 && isCell(key)) this.#held[placeOf(key)]! += keys
   }
 
+  /** Call it before the deadline of a generation changes. */
+  generationChanges(generation: End): void {
+    this.touched.add(generation.key)
+    this.#dropLone(generation)
+  }
+
   /** Sets when a key stops being visible; `NEVER` also for a key without held items. `strings` are the items under its own name. */
   setEnd(key: string, expiry: number, strings: readonly Item[]): void {
-    for (const item of strings) if (item.isFixed) this.#dropLone(item)
+    let lone: End | undefined
+    for (const item of strings) {
+      const own = item.isFixed ? item : this.#generationOf(item)
+      if (own !== undefined) this.#dropLone(own)
+      if (strings.length === 1 && own?.expiry === expiry) lone = own
+    }
     const old = this.#byKey.get(key)
     if ((old?.expiry ?? NEVER) === expiry) return
     const ends = (this.#ends[placeOf(key)] ??= new RangeIndex({ compare }))
     if (old !== undefined) ends.delete(old)
-    const [only, other] = strings
-    const isLone = other === undefined && only?.isFixed === true && only.expiry === expiry
-    if (isLone) ends.insert(only)
-    if (isLone || expiry === NEVER) return void this.#byKey.delete(key)
+    if (expiry === NEVER || lone !== undefined) this.#byKey.delete(key)
+    if (expiry === NEVER) return
+    if (lone !== undefined) return void ends.insert(lone)
     const end = { key, expiry }
     this.#byKey.set(key, end)
     ends.insert(end)
   }
 
-  #dropLone(item: Item): void {
-    if (!this.#byKey.has(item.key)) this.#ends[placeOf(item.key)]?.delete(item)
+  #dropLone(end: End): void {
+    if (end.expiry !== NEVER && !this.#byKey.has(end.key)) this.#ends[placeOf(end.key)]?.delete(end)
   }
 
-  /** Whether a key is known to have expired. False for a lone string with a fixed TTL, which is quick to read. */
+  /** Whether a key is known to have expired. False for a lone string, which is quick to read. */
   hasEnded(key: string, wallMs: number): boolean {
     return (this.#byKey.get(key)?.expiry ?? NEVER) <= wallMs
   }

@@ -7,10 +7,9 @@ import { CountChanges } from '../../expiry/generation.ts'
 import type { Item } from '../../map/item.ts'
 import type { Removal } from '../../map/removal-log.ts'
 import type { Replica } from '../../map/replica.ts'
-import { CellNames, cellPrefix, cellsOf, isOfKinds, isRecordName } from '../cells/cells.ts'
+import { CellNames, cellPrefix, cellsOf, isOfKinds, parseCell } from '../cells/cells.ts'
 import type { Tag } from '../cells/cells.ts'
-import { updateKeyEnds } from '../read/key-ends.ts'
-import { updateOrders } from '../read/ordered.ts'
+import { completeIndexes } from '../read/key-ends.ts'
 
 export { renewedIn } from '../write/renewed.ts'
 
@@ -66,8 +65,9 @@ export class CellChanges {
    */
   isRemovalVisible(item: Item, expiredUntil: number): boolean {
     const { generations } = this.#replica
-    const isRecord = isRecordName(item.key)
-    const generation = isRecord ? generations.named(item.key) : generations.of(item)
+    const cell = parseCell(item.key)
+    const isRecord = cell?.tag === 'e'
+    const generation = isRecord ? generations.get(cell.key, cell.field) : generations.of(item)
     // The removal of a record matters only to values, whose deadline can then be earlier.
     if (isRecord && !generation?.values) return false
     return (generation?.deadline ?? Infinity) > expiredUntil
@@ -75,8 +75,7 @@ export class CellChanges {
 
   /** The replica has the change now. Updates the indexes that read whole keys. */
   applied(removals: readonly Removal[], wall: number): void {
-    updateOrders(this.#replica, wall)
-    updateKeyEnds(this.#replica, wall)
+    completeIndexes(this.#replica, wall)
     for (const removal of removals) this.#replica.cellCounts.removedBy(removal, removal.key, wall)
   }
 }

@@ -24,7 +24,10 @@ interface HeldItems {
 export class ReplicaIndexes {
   readonly cellCounts = new CellCounter()
   readonly orders = new Orders()
-  readonly keyCounts = new KeyCounts(() => this.keys)
+  readonly keyCounts: KeyCounts = new KeyCounts(
+    () => this.keys,
+    (item) => this.generations.of(item),
+  )
   readonly generations: GenerationIndex
   /** The tombstones of resets, and their memory. */
   readonly tombstones = { items: 0, bytes: 0 }
@@ -39,7 +42,7 @@ export class ReplicaIndexes {
 
   constructor(held: HeldItems) {
     this.#held = held
-    this.generations = new GenerationIndex(held, (key) => this.keyCounts.touched.add(key))
+    this.generations = new GenerationIndex(held, (one) => this.keyCounts.generationChanges(one))
   }
 
   /** Approximate memory of the indexes. */
@@ -109,7 +112,7 @@ export class ReplicaIndexes {
 
   #addToName(item: Item, others: number): void {
     const { key: name } = item
-    const tombstones = this.#tombstonesByName.get(name) ?? 0
+    const tombstones = this.#tombstonesOf(name)
     if (isTombstone(item)) {
       this.#tombstonesByName.set(name, tombstones + 1)
       this.cellCounts.removedBy(item, name, item.ms)
@@ -124,7 +127,7 @@ export class ReplicaIndexes {
 
   #removeFromName(item: Item, others: number): void {
     const { key: name } = item
-    const tombstones = this.#tombstonesByName.get(name) ?? 0
+    const tombstones = this.#tombstonesOf(name)
     if (isTombstone(item)) {
       if (tombstones === 1) this.#tombstonesByName.delete(name)
       else this.#tombstonesByName.set(name, tombstones - 1)
@@ -150,7 +153,12 @@ export class ReplicaIndexes {
 
   /** Whether a key has an item under its own name that is no tombstone. */
   #hasValue(key: string): boolean {
-    return this.#held.siblings(key).length > (this.#tombstonesByName.get(key) ?? 0)
+    return this.#held.siblings(key).length > this.#tombstonesOf(key)
+  }
+
+  /** Even an empty Map would hash the name. */
+  #tombstonesOf(name: string): number {
+    return this.#tombstonesByName.size === 0 ? 0 : (this.#tombstonesByName.get(name) ?? 0)
   }
 
   #hasCells(key: string): boolean {

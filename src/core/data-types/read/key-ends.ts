@@ -1,20 +1,26 @@
 /** When keys stop being visible, for `cells/key-counts.ts`. */
 import { KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
+import { LOAD_STEP_ITEMS } from '../../map/memory-bound.ts'
+import type { MemoryCheck } from '../../map/memory-bound.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellsWith, viewOf } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
+import { updateOrders } from './ordered.ts'
 import { expiryOf, isTombstone, kindOf } from './reading.ts'
 import { ttlEndsOf } from '../format1/expiry.ts'
 
-/** Updates when the touched keys stop being visible. It runs after a commit and after loading. */
-export function updateKeyEnds(replica: Replica, wallMs: number): void {
+/** Updates the indexes that read whole keys: the ranks, and when the touched keys stop being visible. It runs after a commit and after loading. */
+export function completeIndexes(replica: Replica, wallMs: number, checkMemory?: MemoryCheck): void {
+  updateOrders(replica, wallMs, checkMemory)
   const { keyCounts } = replica
   if (keyCounts.touched.size === 0) return
+  let count = 0
   for (const key of keyCounts.touched) {
     const strings = replica.findSiblings(key)
     keyCounts.setEnd(key, endOf(replica, key, strings, wallMs), strings)
+    if (++count % LOAD_STEP_ITEMS === 0) checkMemory?.()
   }
   keyCounts.touched.clear()
 }

@@ -8,11 +8,12 @@
  */
 import { cellGenerations, unexpired } from '../../expiry/expiring.ts'
 import type { Item } from '../../map/item.ts'
+import type { MemoryCheck } from '../../map/memory-bound.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellPrefix } from '../cells/cells.ts'
 import { cellsWith, viewOf } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
-import { Order } from '../cells/orders.ts'
+import { Order, RANKED_BYTES } from '../cells/orders.ts'
 import type { Ranks } from '../cells/orders.ts'
 import { BY_TAG } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
@@ -90,12 +91,16 @@ function markChanged({ stale, included }: Order, logs: readonly (readonly string
 }
 
 /** Updates the touched indexes after a commit and after loading. So no reader has to build one, and none is kept for a key that is gone. */
-export function updateOrders(replica: Replica, wallMs: number): void {
+export function updateOrders(replica: Replica, wallMs: number, checkMemory?: MemoryCheck): void {
   const { kept, touched } = replica.orders
   if (touched.size === 0) return
   for (const [prefix, { key, tag }] of touched) {
-    if (replica.ranksWith(prefix).count <= UNINDEXED_MAX) kept.delete(prefix)
-    else ranksOf(viewOf(replica), key, tag, wallMs)
+    const { count } = replica.ranksWith(prefix)
+    if (count <= UNINDEXED_MAX) kept.delete(prefix)
+    else {
+      checkMemory?.(count * RANKED_BYTES)
+      ranksOf(viewOf(replica), key, tag, wallMs)
+    }
   }
   touched.clear()
 }

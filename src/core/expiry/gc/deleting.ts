@@ -106,14 +106,14 @@ export function* recordsRemovedEarly(change: Change): Generator<Item> {
     const { key: name } = item
     if (!isRecordName(name) || change.siblings(name).length > 0) continue
     const { key, field } = parseCell(name)!
-    if (hasValues(change, name, key, field)) yield item
+    if (hasValues(change, key, field)) yield item
   }
 }
 
-function hasValues(change: Change, name: string, key: string, id: string): boolean {
+function hasValues(change: Change, key: string, id: string): boolean {
   if (change.siblings(key).some((item) => followsGeneration(item) && generationOf(item) === id))
     return true
-  const all = [change.replica.generations.named(name)?.cells, change.cells.counts.of(key)?.get(id)]
+  const all = [change.replica.generations.get(key, id)?.cells, change.cells.counts.of(key)?.get(id)]
   return (
     all.reduce((sum, counts) => sum + (counts ? counts.parts + counts.old - counts.timed : 0), 0) >
     0

@@ -202,10 +202,11 @@ function generationsToEvict(
   bytes: number,
   creator: string | undefined,
 ): Generation[] {
-  const garbage = [...generations.allGarbage(wall)].filter(
-    ({ id }) => creator === undefined || peerOf(creatorOf(id).actor) === creator,
-  )
-  garbage.sort((a, b) => b.writtenAt - a.writtenAt)
+  const garbage = [...generations.allGarbage(wall)]
+    .filter(({ id }) => creator === undefined || peerOf(creatorOf(id).actor) === creator)
+    .map((generation) => ({ generation, writtenAt: generations.writtenAt(generation) }))
+    .sort((a, b) => b.writtenAt - a.writtenAt)
+    .map(({ generation }) => generation)
   let count = 0
   for (let left = bytes; left > 0 && count < garbage.length; count++) left -= garbage[count]!.bytes
   return garbage.slice(0, count)

@@ -6,11 +6,13 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { RoundHistory } from '../../map/records/record-layout.ts'
+import type { Replica } from '../../map/replica.ts'
 import type { Peer } from '../../peers/peer.ts'
 import type { Generation } from '../generation-index.ts'
 import type { RoundsHost } from './round.ts'
 
 interface MarkHost extends Pick<RoundsHost, 'peers' | 'send'> {
+  replica: Replica
   /** Asks for a commit, which stores the history. */
   store(): void
 }
@@ -37,8 +39,9 @@ export class HighWaterMark {
   /** Call it before generations are deleted without the confirmation of some member. */
   raiseOver(generations: readonly Generation[]): void {
     let latest = -1
-    for (const { values, writtenAt } of generations)
-      if (values > 0) latest = Math.max(latest, writtenAt)
+    const index = this.#host.replica.generations
+    for (const one of generations)
+      if (one.values > 0) latest = Math.max(latest, index.writtenAt(one))
     if (latest >= 0) this.raise(latest)
   }
 

@@ -5,11 +5,12 @@
  */
 import { toBinary, toHex } from '../../dots/bytes.ts'
 import { gather, rangeOf } from '../../dots/codec.ts'
-import { decodeIntervals } from '../../dots/intervals.ts'
+import { covers, decodeIntervals, EMPTY } from '../../dots/intervals.ts'
 import { isEntry, watermarksIn } from '../change-log/change-log.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { compareDots, lanesToBytes } from '../item.ts'
 import type { Format, Hash, Item } from '../item.ts'
+import { readImageBlock, readImageLabel } from './image.ts'
 import type { RawRecord } from './raw-batch.ts'
 import {
   addItem,
@@ -31,9 +32,12 @@ import {
 import type { Meta, Sum, Sums } from './record-layout.ts'
 import { sumsOf } from './records.ts'
 import { Replica } from '../replica.ts'
+import type { MemoryCheck } from '../memory-bound.ts'
 
 /** How many faults of a store are named; the rest is only counted. */
 const DAMAGE_NAMED_MAX = 16
+/** What the three orders of a replica take for an item, beyond its place in the list of the loaded ones. */
+const ORDERS_BYTES = 20
 
 export interface Loaded {
   replica: Replica
@@ -73,6 +77,8 @@ export class Loader {
   #unreadable = 0
   readonly #sum: Sum = [0, 0, 0, 0]
   #last: Item | undefined
+  /** The dots of its actor in the context. */
+  #seen = EMPTY
 
   /** @param keepsItems false to check a store without keeping all of it in memory; then `finish` cannot be used */
   constructor(hash: Hash, keepsItems = true) {
@@ -93,6 +99,24 @@ export class Loader {
         this.damaged(`record ${toHex(toBinary(record.key.subarray(0, 32)))} cannot be read`)
       }
     }
+  }
+
+  /** Prepares for the image with this label, after all other records were added. False if the store should have other items. */
+  expectImage(label: Uint8Array): boolean {
+    const slabBytes = this.#meta && readImageLabel(label, this.#meta.sums)
+    if (slabBytes !== undefined) this.#replica.slabs.reserve(slabBytes)
+    return slabBytes !== undefined
+  }
+
+  /** Adds a block of that image in place of the records of its items. Nothing refers to the block afterwards. */
+  addImage(block: Uint8Array): void {
+    const isWhole = readImageBlock(block, (item) => this.#take(item))
+    if (!isWhole) this.damaged('a block of the image cannot be read')
+  }
+
+  /** The memory that `finish` will take in its first step. */
+  get bytesToCome(): number {
+    return this.#items.length * ORDERS_BYTES
   }
 
   /** The store could not read something. Everything before and after it is still used. */
@@ -145,18 +169,18 @@ export class Loader {
     }
   }
 
-  /** What is wrong with the store. Call it once, when all records were added. */
+  /** What is wrong with the store. Call it when all records were added. */
   check(): readonly string[] {
     if (this.#records > 0) this.#checkSums()
     const more = this.#damagedMore === 0 ? [] : [`and ${this.#damagedMore} more`]
     return [...this.#damage, ...more]
   }
 
-  finish(): Loaded {
+  finish(checkMemory?: MemoryCheck): Loaded {
     const damage = this.check()
     const map = this.#map
     if (damage.length === 0) {
-      this.#replica.load(this.#items)
+      this.#replica.load(this.#items, checkMemory)
       return {
         replica: this.#replica,
         meta: this.meta,
@@ -167,7 +191,7 @@ export class Loader {
     }
     const replica = new Replica(this.#hash)
     for (const [actor, seen] of gather(this.#items.map(rangeOf))) replica.context.add(actor, seen)
-    replica.load(this.#items)
+    replica.load(this.#items, checkMemory)
     replica.watermarks.set({ ...replica.watermarks.state, isDamaged: true })
     const meta = this.#withIdentity({ ...NO_META, clock: this.#meta?.meta.clock ?? 0 })
     const format2 = this.#meta?.meta.format2
@@ -244,21 +268,28 @@ export class Loader {
 
   #addItem(key: Uint8Array, value: Uint8Array): boolean {
     const item = itemIn(value, this.#hash)
-    if (item === undefined || !hasHash(item, value) || !hasKey(item, key) || this.#repeats(item)) {
+    if (item === undefined || !hasHash(item, value) || !hasKey(item, key) || !this.#take(item)) {
       this.#unreadable++
       return false
     }
+    return true
+  }
+
+  #take(item: Item): boolean {
+    if (this.#repeats(item)) return false
     // Shared at once: a million copies would survive the garbage collector until the end of the load.
     if (item.actor === this.#last?.actor) item.actor = this.#last.actor
+    // Contexts come before items, so they are complete by now.
+    else this.#seen = this.#replica.context.get(item.actor)
     this.#last = item
     this.#intact++
     addItem(this.#sum, item, 1)
     if (this.#keepsItems) {
-      this.#replica.expect(item)
+      // The copy lets the record be freed.
+      item.moveTo(this.#replica.slabs)
       this.#items.push(item)
     }
-    // Contexts come before items, so they are complete by now.
-    if (!this.#replica.context.covers(item.actor, item.counter)) {
+    if (!covers(this.#seen, item.counter)) {
       this.damaged(`the context lacks the held item ${toHex(item.actor)}:${item.counter}`)
     }
     return true

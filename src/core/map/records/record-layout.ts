@@ -44,7 +44,7 @@ export const HEARSAY = 0x68
 export const ITEM = 0x69
 export const META = 0x6d
 export const MAP = 0x76
-const HASH_BYTES = 16
+export const HASH_BYTES = 16
 export const MAP_BYTES = 16
 /** How many numbers the meta record has, by format: the format, count, two sums of four lanes, completeness, clock, loss. Format 2 adds five. */
 const META_NUMBERS = [undefined, 13, 18]
@@ -171,12 +171,16 @@ export function itemKey({ actor, counter }: Item): Uint8Array {
 
 export function itemValue(item: Item): Uint8Array {
   const value = new Uint8Array(HASH_BYTES + item.envelopeBytes)
-  setLane(value, 0, item.lane0)
-  setLane(value, 4, item.lane1)
-  setLane(value, 8, item.lane2)
-  setLane(value, 12, item.lane3)
-  value.set(item.envelope, HASH_BYTES)
+  writeItemValue(item, value, 0)
   return value
+}
+
+export function writeItemValue(item: Item, into: Uint8Array, at: number): void {
+  setLane(into, at, item.lane0)
+  setLane(into, at + 4, item.lane1)
+  setLane(into, at + 8, item.lane2)
+  setLane(into, at + 12, item.lane3)
+  into.set(item.envelope, at + HASH_BYTES)
 }
 
 /** Compared in place, like `hasKey`: this runs for every item at the start. */

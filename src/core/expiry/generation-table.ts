@@ -1,0 +1,82 @@
+/**
+ * Finds generations by their key and id.
+ *
+ * Nearly every key has one generation, which then needs nothing but its place in one Map. A key that expires and is created again
+ * while a member is away may have thousands, so no lookup reads all of them.
+ */
+interface Entry {
+  readonly key: string
+  readonly id: string
+  readonly cells: object | undefined
+}
+
+const NONE: readonly never[] = []
+
+/** The generations of a key that has more than one, by id. */
+class Several<T> extends Map<string, T> {
+  withCells: readonly T[] = NONE
+}
+
+export class GenerationTable<T extends Entry> {
+  readonly #byKey = new Map<string, T | Several<T>>()
+  #size = 0
+
+  get size(): number {
+    return this.#size
+  }
+
+  *all(): Generator<T, undefined> {
+    for (const found of this.#byKey.values()) {
+      if (found instanceof Several) yield* found.values()
+      else yield found
+    }
+    return undefined
+  }
+
+  has(key: string): boolean {
+    return this.#byKey.has(key)
+  }
+
+  get(key: string, id: string): T | undefined {
+    const found = this.#byKey.get(key)
+    if (found instanceof Several) return found.get(id)
+    return found?.id === id ? found : undefined
+  }
+
+  /** The generations of a key that have fields or members. */
+  withCells(key: string): readonly T[] {
+    const found = this.#byKey.get(key)
+    if (found instanceof Several) return found.withCells
+    return found?.cells === undefined ? NONE : [found]
+  }
+
+  /** Adds a generation that has no cells yet. */
+  add(entry: T): void {
+    this.#size++
+    const found = this.#byKey.get(entry.key)
+    if (found === undefined) this.#byKey.set(entry.key, entry)
+    else if (found instanceof Several) found.set(entry.id, entry)
+    else {
+      const several = new Several<T>().set(found.id, found).set(entry.id, entry)
+      several.withCells = this.withCells(entry.key)
+      this.#byKey.set(entry.key, several)
+    }
+  }
+
+  /** Call it when a generation has got its first cell, or lost its last. */
+  cellsChanged(entry: T): void {
+    const found = this.#byKey.get(entry.key)
+    if (!(found instanceof Several)) return
+    const others = found.withCells.filter((one) => one !== entry)
+    found.withCells = entry.cells === undefined ? others : [...others, entry]
+  }
+
+  /** Removes a generation that has no cells any more. */
+  delete({ key, id }: T): void {
+    this.#size--
+    const found = this.#byKey.get(key)
+    if (!(found instanceof Several)) return void this.#byKey.delete(key)
+    found.delete(id)
+    if (found.size === 1) for (const last of found.values()) this.#byKey.set(key, last)
+  }
+}

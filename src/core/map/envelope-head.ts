@@ -1,0 +1,65 @@
+/**
+ * Reads what an item keeps of its envelope. This runs for every item that arrives or is loaded, and `Envelope.decode` spends most of
+ * its time on views of the fields.
+ *
+ * Invariant: it throws exactly where `Envelope.decode` does, so the value of an accepted item can be read later.
+ */
+import { reader } from 'protons-runtime'
+import type { Reader } from 'protons-runtime'
+import { binaryAt } from '../dots/bytes.ts'
+
+/** The fields of `Envelope` in `wire/messages.proto`. Absent bytes are empty, except the generation. */
+export class EnvelopeHead {
+  actor = ''
+  counter = 0
+  kind = 0
+  key = ''
+  fieldBytes = 0
+  ms = 0
+  tick = 0
+  expiry = 0
+  valueBytes = 0
+  hasTallies = false
+  generation: string | undefined = undefined
+  deadline = 0
+  isFixed = false
+}
+
+/** No name is longer. A longer one is cut to this, so that an envelope cannot make a large string. */
+const NAME_BYTES_READ = 8192
+
+export function readHead(envelope: Uint8Array): EnvelopeHead {
+  const head = new EnvelopeHead()
+  const input = reader(envelope)
+  while (input.pos < input.len) {
+    const tag = input.uint32()
+    const number = tag >>> 3
+    if (number === 1) head.actor = readName(input, envelope)
+    else if (number === 2) head.counter = input.uint64Number()
+    else if (number === 3) head.kind = input.uint32()
+    else if (number === 4) head.key = readName(input, envelope)
+    else if (number === 5) head.fieldBytes = skipBytes(input)
+    else if (number === 6) head.ms = input.uint64Number()
+    else if (number === 7) head.tick = input.uint32()
+    else if (number === 8) head.expiry = input.uint64Number()
+    else if (number === 9) head.valueBytes = skipBytes(input)
+    else if (number === 10) head.hasTallies = skipBytes(input) >= 0
+    else if (number === 11) head.generation = readName(input, envelope)
+    else if (number === 12) head.deadline = input.uint64Number()
+    else if (number === 13) head.isFixed = input.bool()
+    else input.skipType(tag & 7)
+  }
+  return head
+}
+
+/** Skips a field of bytes, and returns its length. */
+function skipBytes(input: Reader): number {
+  const length = input.uint32()
+  input.skip(length)
+  return length
+}
+
+function readName(input: Reader, envelope: Uint8Array): string {
+  const length = skipBytes(input)
+  return binaryAt(envelope, input.pos - length, Math.min(length, NAME_BYTES_READ))
+}

@@ -1,0 +1,72 @@
+/**
+ * A clean stop leaves an image of a large map (`core/map/records/image.ts`), and the next start loads the items from there.
+ * The image is a cache: if anything about it or the store is doubtful, the store is read as usual.
+ */
+import type { Hash } from '../../core/map/item.ts'
+import { encodeImage } from '../../core/map/records/image.ts'
+import { Loader } from '../../core/map/records/loader.ts'
+import { ITEM } from '../../core/map/records/record-layout.ts'
+import type { Replica } from '../../core/map/replica.ts'
+import { HearsayError } from '../../errors.ts'
+import type { Log } from '../../log.ts'
+import { readImage, writeImage } from '../../store/image-file.ts'
+import type { StoreDirectory } from '../../store/store-directory.ts'
+import type { LoadGuard } from '../memory/load-guard.ts'
+
+/** With fewer items, an image saves less than a tenth of a second. */
+export const IMAGE_ITEMS_MIN = 20_000
+
+/** The keys of all records except the items. */
+const BESIDE_ITEMS = [{ before: Uint8Array.of(ITEM) }, { from: Uint8Array.of(ITEM + 1) }]
+
+/** Call it when the replica no longer changes. It gives up at the monotonic time `deadline`, and never throws. */
+export async function leaveImage(
+  data: StoreDirectory,
+  replica: Replica,
+  deadline: number,
+  log: Log,
+): Promise<void> {
+  if (replica.size < IMAGE_ITEMS_MIN) return
+  try {
+    await writeImage(data.path, encodeImage(replica), { bytes: replica.bytes, deadline })
+  } catch (error) {
+    const { message: reason } = error as Error
+    log.info({ reason }, 'no image of the map was written, so the next start reads the whole store')
+  }
+}
+
+/** A loader that has the whole map; undefined if there is no image that can be used. */
+export async function loadWithImage(
+  data: StoreDirectory,
+  hash: Hash,
+  guard: LoadGuard,
+  log: Log,
+): Promise<Loader | undefined> {
+  const blocks = readImage(data.path)
+  try {
+    const { value: label } = await blocks.next()
+    if (label === undefined) return undefined
+    const loader = new Loader(hash)
+    for (const range of BESIDE_ITEMS) {
+      for await (const records of data.store.load((what) => loader.damaged(what), range)) {
+        loader.add(records)
+        guard.check()
+      }
+    }
+    if (!loader.expectImage(label)) throw new Error('the store has other items')
+    for await (const block of blocks) {
+      loader.addImage(block)
+      guard.check(loader.bytesToCome)
+    }
+    const [damage] = loader.check()
+    if (damage !== undefined) throw new Error(damage)
+    return loader
+  } catch (error) {
+    if (error instanceof HearsayError) throw error
+    const { message: reason } = error as Error
+    log.info({ reason }, 'the image of the map cannot be used, so the whole store is read')
+    return undefined
+  } finally {
+    await blocks.return(undefined)
+  }
+}

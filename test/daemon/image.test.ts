@@ -1,0 +1,103 @@
+/** A clean stop leaves an image of a large map. The next start uses it only if it has the items of the store. */
+import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { ITEM } from '../../src/core/map/records/record-layout.ts'
+import { IMAGE_ITEMS_MIN } from '../../src/daemon/engine/image.ts'
+import type { Daemon, DaemonConfig } from '../../src/index.ts'
+import { writeImage } from '../../src/store/image-file.ts'
+import { openLevelStore } from '../../src/store/level-store.ts'
+import { CollectedLog } from '../support/collected-log.ts'
+import { EmbeddedDaemons } from '../support/embedded.ts'
+
+const REFUSED = /image of the map cannot be used/
+const key = (name: string): Buffer => Buffer.from(name)
+
+describe('the image of a map', () => {
+  const daemons = new EmbeddedDaemons()
+  const image = (): string => daemons.path('copy', 'image')
+  /** Outside of the slabs, and larger than a block of the image. */
+  const values = { long: randomBytes(3_000), huge: randomBytes(300_000), last: key('small') }
+  let log: CollectedLog
+  let original: unknown
+
+  function start(settings: Partial<DaemonConfig> = {}): Promise<Daemon> {
+    log = new CollectedLog()
+    return daemons.start('copy', settings, { log: log.logger })
+  }
+
+  async function contentOf(daemon: Daemon): Promise<unknown> {
+    const { keys, digest, memory } = await daemon.status()
+    const entries = [...Object.keys(values), 'hash', 'key 7'].map((name) => daemon.get(key(name)))
+    return { keys, digest, bytes: memory.mapBytes, entries }
+  }
+
+  before(async () => {
+    const daemon = await daemons.start('original')
+    for (const [name, value] of Object.entries(values)) {
+      await daemon.put(key(name), value, { expiresAt: Date.now() + 3_600_000 })
+    }
+    await daemon.write([{ op: 'hset', key: key('hash'), field: key('f'), value: key('v') }])
+    for (let from = 0; from < IMAGE_ITEMS_MIN; from += 1_000) {
+      const names = Array.from({ length: 1_000 }, (_, i) => key(`key ${from + i}`))
+      await daemon.write(names.map((name) => ({ op: 'put', key: name, value: name })))
+    }
+    original = await contentOf(daemon)
+    await daemons.stop()
+  })
+  beforeEach(() => {
+    rmSync(daemons.path('copy'), { recursive: true, force: true })
+    cpSync(daemons.path('original'), daemons.path('copy'), { recursive: true })
+  })
+  afterEach(() => daemons.stop())
+  after(() => daemons.end())
+
+  it('gives the whole map although the store has lost an item, and is removed at the start', async () => {
+    const store = await openLevelStore(daemons.path('copy', 'store'))
+    for await (const [first] of store.load(assert.fail, { from: Uint8Array.of(ITEM) })) {
+      await store.commit({ puts: [], deletes: [first!.key] }, { sync: true })
+      break
+    }
+    await store.close()
+    const daemon = await start()
+    assert.deepEqual(await contentOf(daemon), original)
+    assert.ok(!existsSync(image()))
+    assert.ok((await daemon.verify()).rewritten)
+  })
+
+  it('is not used after a daemon has written without replacing it', async () => {
+    await (await start({ drainTimeout: 0 })).put(key('last'), key('newer'))
+    await daemons.stop()
+    log.take('info', /no image of the map was written/)
+    assert.doesNotMatch(readdirSync(daemons.path('copy')).join(), /image/)
+    cpSync(daemons.path('original', 'image'), image())
+    const daemon = await start()
+    assert.match(String(log.take('info', REFUSED)['reason']), /other items/)
+    assert.deepEqual(Buffer.from(daemon.get(key('last'))!.siblings[0]!.value), key('newer'))
+  })
+
+  const DAMAGES: Record<string, (bytes: Buffer) => Buffer> = {
+    'a bit of a value is flipped': (bytes) => {
+      bytes[bytes.indexOf(values.long)]! ^= 1
+      return bytes
+    },
+    'only its first block is left': (bytes) => bytes.subarray(0, 8 + bytes.readUInt32BE(0)),
+  }
+  for (const [what, damage] of Object.entries(DAMAGES)) {
+    it(`is not used if ${what}`, async () => {
+      writeFileSync(image(), damage(readFileSync(image())))
+      assert.deepEqual(await contentOf(await start()), original)
+      log.take('info', REFUSED)
+    })
+  }
+
+  it('is not written if the disk has little room, or the map is small', async () => {
+    const limits = { bytes: 2 ** 60, deadline: Infinity }
+    await assert.rejects(writeImage(daemons.path('copy'), [key('block')], limits), /little room/)
+    await (await daemons.start('small')).put(key('a'), key('b'))
+    await daemons.stop()
+    for (const name of ['copy', 'small']) {
+      assert.doesNotMatch(readdirSync(daemons.path(name)).join(), /image/)
+    }
+  })
+})
