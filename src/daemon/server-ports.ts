@@ -6,18 +6,14 @@ import type { Daemon, HttpStatus, RedisStatus } from '../api/daemon.ts'
 import type { DaemonConfig } from '../config/config.ts'
 import type { Log } from '../log.ts'
 import type { HostedMaps } from './maps/hosted-maps.ts'
+import type { PubsubPort } from './network-events.ts'
 
 export interface Server {
   /** Clients stay connected while `isWriting`: they could not know whether their writes were applied. */
   close(isWriting?: () => boolean): Promise<void>
 }
 
-/** The Redis server also follows the network, for Pub/Sub. */
-export interface RedisPort extends Server {
-  /** A peer has connected, which may not know the subscriptions here yet. */
-  peerConnected(): void
-  /** Takes a Pub/Sub payload of another daemon. False if it is malformed. */
-  receive(author: string, bytes: Uint8Array): boolean
+export interface RedisPort extends Server, PubsubPort {
   /** Undefined while the map of the main socket is not held. */
   status(): RedisStatus | undefined
   /** Throws BAD_CONFIG. */

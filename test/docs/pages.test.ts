@@ -73,7 +73,7 @@ describe('pages', () => {
     const cited = new Set<string>()
     for (const file of [...filesOf('src', '.ts'), ...filesOf('test', '.ts')]) {
       for (const [rule] of read(file).matchAll(
-        /\b(?:R(?:1[0-7]|[1-9])|O(?:1[01]|[1-9])|K(?:10|[1-9])|E(?:1[0-5]|[1-9]))\b/g,
+        /\b(?:R(?:1[0-8]|[1-9])|O(?:1[01]|[1-9])|K(?:10|[1-9])|E(?:1[0-5]|[1-9]))\b/g,
       ))
         cited.add(rule)
     }
@@ -86,7 +86,7 @@ describe('pages', () => {
 
   it('with the rules are named in every source file that cites one', () => {
     const isCiting = /\b(?:R(?:1[0-7]|[1-9])|O(?:1[01]|[1-9])|K(?:10|[1-9])|E(?:1[0-5]|[1-9]))\b/
-    const isNaming = /docs\/internals\/(?:protocol|data-types|expiry|order)\.md/
+    const isNaming = /docs\/internals\/(?:protocol|data-types|expiry|order|maps)\.md/
     assert.deepEqual(
       filesOf('src', '.ts').filter(
         (file) => isCiting.test(read(file)) && !isNaming.test(read(file)),

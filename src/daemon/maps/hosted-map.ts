@@ -46,11 +46,11 @@ import { StoreChecker } from '../engine/store-check.ts'
 import type { EventLoopMonitor } from '../health/event-loop-monitor.ts'
 import { Health } from '../health/health.ts'
 import { peersOf, receiptView, statusOf } from '../health/status.ts'
-import type { MapMembership } from '../members/map-members.ts'
+import type { MapMembership } from '../members/map-membership.ts'
 import type { MemoryBudget } from '../memory/memory-budget.ts'
 import { networkEvents } from '../network-events.ts'
+import type { PubsubPort } from '../network-events.ts'
 import { nowOfProcess } from '../now.ts'
-import type { RedisPort } from '../server-ports.ts'
 
 /** What all maps of a daemon share. */
 export interface MapHost {
@@ -152,7 +152,7 @@ export class HostedMap implements DaemonMap {
   }
 
   /** Connects the map with its peers. `redis` gets the Pub/Sub messages that travel with it. Throws LISTEN_FAILED. */
-  async start(redis: () => RedisPort | undefined = () => undefined): Promise<void> {
+  async start(redis: () => PubsubPort | undefined = () => undefined): Promise<void> {
     const { transport, options } = this.#parts
     await transport.start(
       networkEvents({

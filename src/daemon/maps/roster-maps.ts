@@ -5,7 +5,7 @@
  */
 import type { Logger } from 'pino'
 import { MAP_BYTES } from '../../api/limits.ts'
-import { DEFAULT_MAP, OWN_MAP } from '../../api/maps.ts'
+import { OWN_MAP } from '../../api/maps.ts'
 import type { MapRole } from '../../api/maps.ts'
 import { FORGET_AFTER_MS } from '../../config/config.ts'
 import type { DaemonConfig } from '../../config/config.ts'
@@ -26,7 +26,8 @@ import { VERSION } from '../../version.ts'
 import { mapId } from '../engine/cluster.ts'
 import type { Cluster } from '../engine/cluster.ts'
 import { loadEngine } from '../engine/load-engine.ts'
-import { MapMembers, NO_MEMBERS } from '../members/map-members.ts'
+import { MapMembers } from '../members/map-members.ts'
+import { NO_MEMBERS } from '../members/map-membership.ts'
 import type { MapParts } from './hosted-map.ts'
 import type { HostedMaps, MapSource } from './hosted-maps.ts'
 

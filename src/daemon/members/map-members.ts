@@ -8,39 +8,11 @@ import type { NamedPeer } from '../../api/roster.ts'
 import { MemberList } from '../../core/members/member-list.ts'
 import type { MemberListOptions } from '../../core/members/member-list.ts'
 import type { PeerId, Transport } from '../../net/transport.ts'
-import type { CoreDriver } from '../engine/core-driver.ts'
 import type { Health } from '../health/health.ts'
 import { nowOfProcess } from '../now.ts'
 import { linkedMembers } from './fleet-admin.ts'
+import type { Driver, MapMembership } from './map-membership.ts'
 import { membersOf } from './member-states.ts'
-
-type Driver = Pick<CoreDriver, 'peers' | 'dotCount' | 'handle'>
-
-/** Who else holds a map. */
-export interface MapMembership {
-  /** Called when the transport runs. */
-  start(driver: Driver, health: Pick<Health, 'timesOf'>): void
-  members(): Member[]
-  /** Members that are not listed, although nobody has said that they are gone. */
-  silent(): Member[]
-  /** Whether having no peer means being cut off. */
-  expectsPeers(): boolean
-  /** The roster has changed, or a member is gone. */
-  recheck?(): void
-  /** The drain begins. `leaves`: it announces that it leaves the fleet for good. */
-  stopping(leaves: boolean): void
-  stop(): Promise<void>
-}
-
-/** A reader keeps no member list (L5). Without its link it is cut off. */
-export const NO_MEMBERS: MapMembership = {
-  start: () => undefined,
-  members: () => [],
-  silent: () => [],
-  expectsPeers: () => true,
-  stopping: () => undefined,
-  stop: () => Promise.resolve(),
-}
 
 export interface MapMembersOptions extends Omit<MemberListOptions, 'keeps'> {
   /** That of the map. */
