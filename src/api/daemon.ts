@@ -132,7 +132,7 @@ export interface WatchEvent {
   map?: string
 }
 
-/** The description of a backup. Identifiers and hashes are hexadecimal digits. */
+/** The description of one map in a backup. Identifiers and hashes are hexadecimal digits. */
 export const BackupManifest = z.strictObject({
   format: z.literal([1, 2]).describe('The format of the store.'),
   at: wallClock.describe('Wall clock, milliseconds, when the snapshot was taken.'),
@@ -149,6 +149,9 @@ export const BackupManifest = z.strictObject({
   context: hex32.describe('Hash of the context.'),
   fingerprint: hex32.describe('Hash of all values, expired ones included.'),
   checksum: text.regex(/^[0-9a-f]{64}$/).describe('SHA-256 over all records.'),
+  mapName: text.describe('Absent for `default`.').exactOptional(),
+  bytesMax: count.describe('The size of a named map.').exactOptional(),
+  role: z.enum(['writer', 'reader']).describe('Present if the daemon is a leaf.').exactOptional(),
 })
 export type BackupManifest = z.infer<typeof BackupManifest>
 
@@ -316,6 +319,8 @@ export interface Daemon extends DaemonMap {
   readonly maps: {
     /** The names of the maps that this daemon holds: `default` first, the others in order. */
     names(): string[]
+    /** The maps that it should hold, but has not opened. `map(name)` throws the reason. */
+    unopened(): string[]
     /** The name of the own map of a leaf. */
     own(): string | undefined
     /** These maps, with their sizes. */

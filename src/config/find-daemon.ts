@@ -38,7 +38,7 @@ type Named = UrlOptions & MapOptions & { socket?: string | undefined; data?: str
 
 /** Throws BAD_ARGUMENT, BAD_CONFIG. */
 export function findDaemon(at: Surroundings, named: Named): DaemonAddress {
-  const map = named.map ?? (at.env['HEARSAY_MAP'] || undefined)
+  const map = chosenMap(at, named)
   return { ...findServer(at, named), ...(map === undefined ? {} : { map }) }
 }
 
@@ -66,4 +66,9 @@ function findServer(at: Surroundings, named: Named): AtSocket | AtUrl {
   const caFile = named.caFile ?? pathOfVariable(env, 'HEARSAY_CA_FILE')
   const plainHttp = named.plainHttp ?? /^(?:true|1)$/i.test(env['HEARSAY_PLAIN_HTTP'] ?? '')
   return { url, tokenFile, plainHttp, ...(caFile === undefined ? {} : { caFile }) }
+}
+
+/** The map that the options or the environment name. */
+export function chosenMap({ env }: Surroundings, { map }: MapOptions): string | undefined {
+  return map ?? (env['HEARSAY_MAP'] || undefined)
 }

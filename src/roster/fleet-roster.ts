@@ -30,6 +30,7 @@ import type {
   NamedPeer,
   Removed,
   RosterAdmin,
+  RosterMap,
   RosterSummary,
   RosterView,
 } from '../api/roster.ts'
@@ -68,6 +69,8 @@ export interface RosterFleet {
   members: { all(): Member[] }
   /** Commits a complete store for a map, before its record is signed (N1). It does nothing for a map that has data. */
   createMap?(name: string): Promise<void>
+  /** The maps that were restored from a backup, and that the roster does not know. */
+  restoredMaps?(): Promise<RosterMap[]>
   /** Resolves when the daemon holds the maps that the roster gives it now. */
   applied?(): Promise<void>
   /** Throws NEEDS_UPGRADE unless every member can serve leaves and named maps (L3). */
@@ -248,6 +251,7 @@ export class FleetRoster implements RosterAdmin {
         const message = 'this fleet has a roster already; "hearsay fleet status" shows it'
         throw new HearsayError('ROSTER_EXISTS', message)
       }
+      await this.#fleet.applied?.()
       const isReady = !this.#isKeyless && !this.#isLoopbackOnly()
       return {
         ...this.view()!,
@@ -414,6 +418,7 @@ export class FleetRoster implements RosterAdmin {
     }
     for (const statement of before?.roster.maps.statements() ?? [])
       await roster.append(key, statement)
+    await this.#addRestoredMaps(roster, key)
     const state = {
       joinedWith: [],
       ...before,
@@ -438,8 +443,15 @@ export class FleetRoster implements RosterAdmin {
   async #addSelf({ roster }: RosterState): Promise<void> {
     const key = await this.#keeper.files.readAdminKey(roster)
     await roster.append(key, { type: 'member', ...this.#self() })
+    await this.#addRestoredMaps(roster, key)
     await this.#keeper.commit()
     this.#host.log.info({ admin: roster.label }, 'this daemon was added to its roster')
+  }
+
+  /** Their fleet has met L3 and N1 when it created them. If it has dropped one since, the drop wins. */
+  async #addRestoredMaps(roster: Roster, key: PrivateKey): Promise<void> {
+    for (const { name, bytesMax } of (await this.#fleet.restoredMaps?.()) ?? [])
+      await roster.append(key, { type: 'map', map: name, bytesMax })
   }
 
   #self(): NamedPeer {

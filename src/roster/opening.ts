@@ -8,7 +8,7 @@ import type { LeafKey, NetworkKey } from '../config/key-file.ts'
 import { replaceKeyFile } from '../config/key-rotation.ts'
 import { HearsayError } from '../errors.ts'
 import type { Log } from '../log.ts'
-import { hasRosterFormat, writeRosterFormat } from '../store/data-dir.ts'
+import { needsRoster, writeRosterFormat } from '../store/data-dir.ts'
 import type { DataDirectory } from '../store/data-dir.ts'
 import { codeOf } from '../store/durable-files.ts'
 import { RosterFiles } from './files.ts'
@@ -69,7 +69,7 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   if (joins) state = await join(joining, state)
   else if (isOwn && joining !== undefined) state = await repair(joining, stored)
   if (state === undefined) {
-    if (await hasRosterFormat(data)) throw files.unusable('is missing')
+    if (await needsRoster(data)) throw files.unusable('is missing')
     return { files, state: undefined, config: given }
   }
   const { roster } = state

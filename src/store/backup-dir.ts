@@ -4,9 +4,13 @@
  * | name            | what                                                                                           |
  * |-----------------|------------------------------------------------------------------------------------------------|
  * | `store/`        | the records, in a store like that of a data directory                                          |
+ * | `store.N/`      | the same for each further map, by its place in the manifest, from 1                            |
  * | `identity.key`  | the peer's private key, only where it was asked for                                            |
  * | `manifest.json` | of which map, of when, how much, and a checksum over all records; written last, so that a      |
  * |                 | directory without it is no backup                                                              |
+ *
+ * A member's `default` alone has a plain manifest, which every release reads. Any other backup has `{ format: 3, maps }`, with
+ * one plain manifest for each map. Older releases refuse that: they would restore a part, or make a member of a reader's copy.
  *
  * The checksum is SHA-256 over every record in the order of keys. Key and value each come after their length (4 bytes,
  * big-endian). It needs no network key: everybody who has the backup can check whether it is complete.
@@ -25,8 +29,20 @@ import { openLevelStore } from './level-store.ts'
 import type { Store, StoreRecord } from './store.ts'
 
 export const MANIFEST_FILE = 'manifest.json'
-export const STORE_DIRECTORY = 'store'
 export const IDENTITY_FILE = 'identity.key'
+
+const MAPS_FORMAT = 3
+
+/** The store of the map that has this place in the manifest. */
+export const storePath = (directory: string, place: number): string =>
+  path.join(directory, place === 0 ? 'store' : `store.${place}`)
+
+/** The contents of the manifest file. */
+export function manifestOfMaps(maps: readonly BackupManifest[]): object {
+  const [only] = maps
+  const isPlain = maps.length === 1 && only?.mapName === undefined && only?.role === undefined
+  return isPlain ? only! : { format: MAPS_FORMAT, maps }
+}
 
 export class RecordsChecksum {
   readonly #hash = createHash('sha256')
@@ -74,7 +90,29 @@ const Manifest = z.object({
   context: z.string(),
   fingerprint: z.string(),
   checksum: z.string(),
+  mapName: z.string().exactOptional(),
+  bytesMax: count.exactOptional(),
+  role: z.enum(['writer', 'reader']).exactOptional(),
 })
+const Manifests = z.union([
+  Manifest.transform((only) => [only]),
+  z
+    .object({ format: z.literal(MAPS_FORMAT), maps: z.array(Manifest).min(1) })
+    .transform(({ maps }) => maps),
+])
+
+/** A map in a backup. */
+export interface BackedUpMap {
+  /** That of the backup. */
+  directory: string
+  place: number
+  manifest: BackupManifest
+}
+
+/** Throws BAD_ARGUMENT, STORE_DAMAGED. */
+export async function mapsOfBackup(directory: string): Promise<BackedUpMap[]> {
+  return (await readManifests(directory)).map((manifest, place) => ({ directory, place, manifest }))
+}
 
 async function makeScratch(): Promise<string> {
   try {
@@ -85,6 +123,7 @@ async function makeScratch(): Promise<string> {
   }
 }
 
+/** One map of a backup, open for reading. */
 export class Backup {
   readonly directory: string
   readonly manifest: BackupManifest
@@ -99,11 +138,10 @@ export class Backup {
     this.scratch = scratch
   }
 
-  static async open(directory: string): Promise<Backup> {
-    const manifest = await readManifest(directory)
+  static async open({ directory, place, manifest }: BackedUpMap): Promise<Backup> {
     const scratch = await makeScratch()
     try {
-      await borrowStore(path.join(directory, STORE_DIRECTORY), scratch)
+      await borrowStore(storePath(directory, place), scratch)
       return new Backup(directory, manifest, await openLevelStore(scratch), scratch)
     } catch (error) {
       await rm(scratch, { recursive: true, force: true })
@@ -115,9 +153,11 @@ export class Backup {
   async *records(): AsyncGenerator<StoreRecord[]> {
     const checksum = new RecordsChecksum()
     const refuse = (what: string): never => {
+      const { mapName } = this.manifest
+      const where = mapName === undefined ? '' : ` in the map ${mapName}`
       throw new HearsayError(
         'STORE_DAMAGED',
-        `the backup in ${this.directory} is damaged: ${what}. Use another one`,
+        `the backup in ${this.directory} is damaged${where}: ${what}. Use another one`,
       )
     }
     for await (const records of this.#store.load(refuse)) {
@@ -131,19 +171,19 @@ export class Backup {
     if (checksum.digest() !== expected) refuse('its checksum is wrong')
   }
 
-  /** Contents of the identity file; undefined if the backup was made without it. */
-  async identity(): Promise<Uint8Array | undefined> {
-    try {
-      return await readFile(path.join(this.directory, IDENTITY_FILE))
-    } catch (error) {
-      if (codeOf(error) === 'ENOENT') return undefined
-      throw error
-    }
-  }
-
   async close(): Promise<void> {
     await this.#store.close()
     await rm(this.scratch, { recursive: true, force: true })
+  }
+}
+
+/** Contents of the identity file; undefined if the backup was made without it. */
+export async function identityOfBackup(directory: string): Promise<Uint8Array | undefined> {
+  try {
+    return await readFile(path.join(directory, IDENTITY_FILE))
+  } catch (error) {
+    if (codeOf(error) === 'ENOENT') return undefined
+    throw error
   }
 }
 
@@ -169,7 +209,7 @@ function refused(message: string, cause: unknown): HearsayError {
   return new HearsayError('BAD_ARGUMENT', `${message}. ${accessAdvice()}`, { cause })
 }
 
-async function readManifest(directory: string): Promise<BackupManifest> {
+async function readManifests(directory: string): Promise<BackupManifest[]> {
   const file = path.join(directory, MANIFEST_FILE)
   let text: string
   try {
@@ -184,7 +224,7 @@ async function readManifest(directory: string): Promise<BackupManifest> {
     )
   }
   try {
-    return Manifest.parse(JSON.parse(text))
+    return Manifests.parse(JSON.parse(text))
   } catch (error) {
     throw new HearsayError(
       'STORE_DAMAGED',

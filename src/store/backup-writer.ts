@@ -6,7 +6,13 @@ import { HearsayError } from '../errors.ts'
 import { makeDirectory, syncDirectory, writeFileAtomic } from './durable-files.ts'
 import { openLevelStore } from './level-store.ts'
 import type { StoreRecord } from './store.ts'
-import { IDENTITY_FILE, MANIFEST_FILE, RecordsChecksum, STORE_DIRECTORY } from './backup-dir.ts'
+import {
+  IDENTITY_FILE,
+  MANIFEST_FILE,
+  manifestOfMaps,
+  RecordsChecksum,
+  storePath,
+} from './backup-dir.ts'
 
 const DIRECTORY_MODE = 0o700
 const FILE_MODE = 0o600
@@ -16,23 +22,27 @@ const BATCH_BYTES_MAX = 1024 * 1024
 
 /**
  * Writes a backup into `directory`, which must be new or empty. If it cannot be finished, everything that was written is
- * removed again. `identity`: the contents of the identity file.
+ * removed again. `snapshots`: one for each map, read in turn. `identity`: the contents of the identity file.
  */
 export async function writeBackup(
   directory: string,
-  parts: AsyncIterable<SnapshotPart>,
+  snapshots: readonly AsyncIterable<SnapshotPart>[],
   identity: Uint8Array | undefined,
-): Promise<BackupManifest> {
+): Promise<BackupManifest[]> {
   const isNew = await prepare(directory)
   const file = (name: string): string => path.join(directory, name)
   try {
-    const manifest = await writeRecords(file(STORE_DIRECTORY), parts)
+    const maps: BackupManifest[] = []
+    for (const [place, parts] of snapshots.entries())
+      maps.push(await writeRecords(storePath(directory, place), parts))
     if (identity !== undefined) await writeFileAtomic(file(IDENTITY_FILE), identity, FILE_MODE)
-    await writeFileAtomic(file(MANIFEST_FILE), `${JSON.stringify(manifest, null, 2)}\n`, FILE_MODE)
-    return manifest
+    const manifest = JSON.stringify(manifestOfMaps(maps), null, 2)
+    await writeFileAtomic(file(MANIFEST_FILE), `${manifest}\n`, FILE_MODE)
+    return maps
   } catch (error) {
-    const written = isNew ? [directory] : [file(STORE_DIRECTORY), file(IDENTITY_FILE)]
-    for (const one of written) await rm(one, { recursive: true, force: true })
+    const stores = snapshots.map((_, place) => storePath(directory, place))
+    for (const one of isNew ? [directory] : [...stores, file(IDENTITY_FILE)])
+      await rm(one, { recursive: true, force: true })
     throw error
   }
 }

@@ -27,6 +27,8 @@ const MapNote = z.object({
   role: z.enum(['member', 'writer', 'reader']),
   /** How many of the roster's resync records a reader has obeyed. A former writer owes one more, so it has -1. */
   resyncs: z.number().int(),
+  /** The size that the map had in the backup from which it was restored. */
+  restoredBytesMax: z.number().int().optional(),
 })
 export type MapNote = z.infer<typeof MapNote>
 
@@ -45,13 +47,35 @@ export async function openMapDirectory(at: string, bytesMax: number): Promise<St
   return directory
 }
 
-/** Deletes these maps. Each is renamed first, so a crash leaves no half store under its id. */
-export async function removeMapDirectories(data: string, ids: Iterable<Uint8Array>): Promise<void> {
-  const maps = path.join(data, MAPS_DIRECTORY)
-  const names = await readdir(maps).catch((error: unknown): string[] => {
+function directoriesIn(maps: string): Promise<string[]> {
+  return readdir(maps).catch((error: unknown): string[] => {
     if (codeOf(error) === 'ENOENT') return []
     throw error
   })
+}
+
+/** The maps that were restored from a backup, except those with these ids. */
+export async function restoredMaps(
+  data: string,
+  except: Iterable<Uint8Array>,
+): Promise<{ at: string; name: string; bytesMax: number }[]> {
+  const maps = path.join(data, MAPS_DIRECTORY)
+  const skipped = new Set(Array.from(except, (id) => mapPath(data, id)))
+  const found = []
+  for (const entry of await directoriesIn(maps)) {
+    const at = path.join(maps, entry)
+    if (skipped.has(at) || !/^[\da-f]+$/.test(entry)) continue
+    const note = await readMapNote(at)
+    if (note?.restoredBytesMax !== undefined)
+      found.push({ at, name: note.name, bytesMax: note.restoredBytesMax })
+  }
+  return found
+}
+
+/** Deletes these maps. Each is renamed first, so a crash leaves no half store under its id. */
+export async function removeMapDirectories(data: string, ids: Iterable<Uint8Array>): Promise<void> {
+  const maps = path.join(data, MAPS_DIRECTORY)
+  const names = await directoriesIn(maps)
   const dropped = new Set(Array.from(ids, (id) => path.basename(mapPath(data, id))))
   for (const name of names) {
     const at = path.join(maps, name)

@@ -37,6 +37,7 @@ const ONLY_DEFAULT = {
   sweep: () => Promise.resolve(),
   follow: () => undefined,
   recheckHolders: () => undefined,
+  unlisted: () => Promise.resolve([]),
 }
 
 describe('the parts of a running daemon', () => {

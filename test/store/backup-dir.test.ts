@@ -6,7 +6,7 @@ import { mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { BackupManifest, SnapshotPart } from '../../src/api/daemon.ts'
-import { Backup } from '../../src/store/backup-dir.ts'
+import { Backup, identityOfBackup, mapsOfBackup } from '../../src/store/backup-dir.ts'
 import { writeBackup } from '../../src/store/backup-writer.ts'
 import { openLevel } from '../../src/store/level-open.ts'
 import { firstKeys } from '../../src/store/level-records.ts'
@@ -30,15 +30,15 @@ describe('a backup', () => {
     records: StoreRecord[],
     manifest: Partial<BackupManifest> = {},
     identity?: Uint8Array,
-  ): Promise<BackupManifest> =>
+  ): Promise<BackupManifest[]> =>
     writeBackup(
       directory,
-      sent({ records }, { manifest: { ...manifestOf(records), ...manifest } }),
+      [sent({ records }, { manifest: { ...manifestOf(records), ...manifest } })],
       identity,
     )
 
   async function read(): Promise<StoreRecord[]> {
-    const backup = await Backup.open(directory)
+    const backup = await Backup.open((await mapsOfBackup(directory))[0]!)
     try {
       const records: StoreRecord[] = []
       for await (const some of backup.records()) records.push(...some)
@@ -62,7 +62,7 @@ describe('a backup', () => {
     const { puts } = put(...([...small, ...large] as [string, string][]))
     // As a daemon sends them.
     puts.sort((a, b) => Buffer.compare(a.key, b.key))
-    const manifest = await write(puts)
+    const [manifest] = await write(puts)
     assert.deepEqual(manifest, manifestOf(puts))
     const before = await files()
     const text = ({ key, value }: StoreRecord): string =>
@@ -74,19 +74,15 @@ describe('a backup', () => {
 
   it('has the manifest and the identity that it was given, for their owner alone', async () => {
     await write(FEW, {}, IDENTITY)
-    const backup = await Backup.open(directory)
-    assert.deepEqual(backup.manifest, manifestOf(FEW))
-    assert.deepEqual(await backup.identity(), IDENTITY)
-    await backup.close()
+    assert.deepEqual((await mapsOfBackup(directory))[0]!.manifest, manifestOf(FEW))
+    assert.deepEqual(await identityOfBackup(directory), IDENTITY)
     for (const name of ['manifest.json', 'identity.key']) {
       const { mode } = await stat(path.join(directory, name))
       assert.equal((mode & 0o777).toString(8), '600', name)
     }
     await rm(directory, { recursive: true })
     await write(FEW)
-    const without = await Backup.open(directory)
-    assert.equal(await without.identity(), undefined)
-    await without.close()
+    assert.equal(await identityOfBackup(directory), undefined)
   })
 
   const incomplete: Record<string, [(SnapshotPart | Error)[], RegExp]> = {
@@ -99,10 +95,10 @@ describe('a backup', () => {
   }
   for (const [why, [parts, message]] of Object.entries(incomplete)) {
     it(`leaves nothing on the disk if ${why}`, async () => {
-      await assert.rejects(writeBackup(directory, sent(...parts), IDENTITY), message)
+      await assert.rejects(writeBackup(directory, [sent(...parts)], IDENTITY), message)
       assert.deepEqual(disk.names(), [])
       await mkdir(directory)
-      await assert.rejects(writeBackup(directory, sent(...parts), IDENTITY), message)
+      await assert.rejects(writeBackup(directory, [sent(...parts)], IDENTITY), message)
       assert.deepEqual(await readdir(directory), [])
     })
   }
@@ -115,7 +111,7 @@ describe('a backup', () => {
       await mkdir(path.join(directory, 'manifest.json'))
       yield { manifest: manifestOf(FEW) }
     })()
-    await assert.rejects(writeBackup(directory, blocked, IDENTITY), { code: 'EISDIR' })
+    await assert.rejects(writeBackup(directory, [blocked], IDENTITY), { code: 'EISDIR' })
     assert.deepEqual(await readdir(directory), ['manifest.json'])
     await rm(path.join(directory, 'manifest.json'), { recursive: true })
     await write(FEW)
@@ -230,9 +226,7 @@ describe('a backup', () => {
     }
     disk.fail(/^readFile backup\/manifest/, 'EIO')
     await assert.rejects(read(), isCode('BAD_ARGUMENT', 'i/o error'))
-    const backup = await Backup.open(directory)
     disk.fail(/^readFile backup\/identity/, 'EIO')
-    await assert.rejects(backup.identity(), { code: 'EIO' })
-    await backup.close()
+    await assert.rejects(identityOfBackup(directory), { code: 'EIO' })
   })
 })

@@ -71,6 +71,7 @@ export class MapDaemon implements Daemon {
   )
   readonly maps = {
     names: () => ['default'],
+    unopened: () => [],
     own: () => undefined,
     list: () => [],
     onChange: () => () => undefined,

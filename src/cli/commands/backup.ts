@@ -3,12 +3,14 @@ import path from 'node:path'
 import { Command } from 'commander'
 
 import type { ControlClient } from '../../control/client/client.ts'
-import type { BackupManifest, Status } from '../../api/daemon.ts'
+import type { BackupManifest, SnapshotPart } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
+import { clientsByMap } from '../options/all-maps.ts'
 import { printJson, say, warnIfIncomplete } from '../output/output.ts'
 import { count } from '../../text/quantities.ts'
+import { someOf } from '../../text/some-of.ts'
 
 type Options = GlobalOptions & { withIdentity?: boolean }
 
@@ -28,25 +30,48 @@ damaged store gives no backup. "hearsay help restore" says how to use it. It
 contains every value: keep it as safe as the data directory. With
 --with-identity run this as the daemon's user.
 
+It has every map of the daemon, each as of its own moment, or the one that --map
+names. If one of them cannot be read, there is no backup. The copy of a map that
+a leaf only reads is good for "restore --revive" and nothing else.
+
 It has neither the network key, nor the roster and admin.key. A restored daemon
 starts only with the key file of its fleet: keep a copy of that file.`,
     )
   return withExamples(command, [
     'hearsay backup /backup/$(date +%F)',
+    'hearsay --map orders backup /backup/orders',
     'hearsay --json backup /backup/today | jq .items',
   ])
 }
 
 async function backup(dir: string, options: Options): Promise<void> {
-  const [status, manifest] = await withClient(options, async (client) => {
-    const found = await client.status()
-    return [found, await copy(client, found, dir, options)] as const
+  // Loaded only here: no other command opens a store.
+  const { writeBackup } = await import('../../store/backup-writer.ts')
+  const { jsonOf, nameOf, totalOf } = await import('../restore/manifests.ts')
+  const [status, maps] = await withClient(options, async (client) => {
+    const clients = await clientsByMap(client, options)
+    const found = await [...clients.values()][0]!.status()
+    if (clients.size === 1) warnIfIncomplete(found.completeness)
+    const identity = options.withIdentity === true ? await readIdentity(found.dataDir) : undefined
+    const snapshots = Array.from(clients, ([name, one]) =>
+      snapshotOf(one, clients.size === 1 ? undefined : name),
+    )
+    return [found, await writeBackup(dir, snapshots, identity)] as const
   })
-  if (options.json === true) return printJson(manifest)
+  const namesOf = (is: (map: BackupManifest) => boolean): string =>
+    someOf(maps.filter(is).map(nameOf))
+  const behind = namesOf(({ completeness }) => completeness.state !== 'complete')
+  if (maps.length > 1 && behind !== '')
+    say(`this daemon may lack the latest changes of these maps: ${behind}`)
+  if (options.json === true) return printJson(jsonOf(maps))
+  const { items, dots, asOf, inMaps } = totalOf(maps)
   say(
-    `${count(manifest.items, 'value')} and ${count(manifest.dots, 'change')} seen, as of ${new Date(manifest.at).toISOString()}, are in ${dir}`,
+    `${count(items, 'value')} and ${count(dots, 'change')} seen${inMaps}, as of ${asOf}, are in ${dir}`,
   )
-  if (status.cluster.local) return
+  const read = namesOf(({ role }) => role === 'reader')
+  if (read !== '')
+    say(`this leaf only reads ${read}: such a copy is good only for "restore --revive"`)
+  if (status.cluster.local || maps[0]!.role !== undefined) return
   say(
     'the backup does not have the network key, and a restored daemon needs it: keep a copy of the key file',
   )
@@ -54,17 +79,15 @@ async function backup(dir: string, options: Options): Promise<void> {
     say('nor does it have admin.key and roster.json: keep copies of them, too')
 }
 
-async function copy(
-  client: ControlClient,
-  { dataDir, completeness }: Status,
-  dir: string,
-  options: Options,
-): Promise<BackupManifest> {
-  warnIfIncomplete(completeness)
-  const identity = options.withIdentity === true ? await readIdentity(dataDir) : undefined
-  // Loaded only here: no other command opens a store.
-  const { writeBackup } = await import('../../store/backup-writer.ts')
-  return writeBackup(dir, await client.snapshot(), identity)
+/** Asks for the snapshot only when it is read. `name`: of a map that is one of several. */
+async function* snapshotOf(client: ControlClient, name?: string): AsyncGenerator<SnapshotPart> {
+  try {
+    yield* await client.snapshot()
+  } catch (cause) {
+    if (name === undefined || !(cause instanceof HearsayError)) throw cause
+    const message = `no backup was made, because it would lack the map ${name} (--map takes a single one): ${cause.message}`
+    throw new HearsayError(cause.code, message, { cause })
+  }
 }
 
 async function readIdentity(dataDir: string): Promise<Uint8Array> {

@@ -13,7 +13,8 @@ import { printJson, printLine, say, sayOnTerminal } from '../output/output.ts'
 import { rosterViewLines } from '../output/roster-lines.ts'
 import { namesOf } from '../../text/roster.ts'
 import { quote, invocationOf } from '../output/shell-words.ts'
-import { count, span } from '../../text/quantities.ts'
+import { bytesInWords, count, span } from '../../text/quantities.ts'
+import { someOf } from '../../text/some-of.ts'
 import { grantCommand } from './grant.ts'
 import { withMaps, withRoster } from './with-roster.ts'
 
@@ -112,7 +113,7 @@ function daemonFlag({ socket, data }: GlobalOptions): string {
 }
 
 function initLines(
-  { members, adminKeyFile, keptAdminKey, restartWith, needsRestart }: Initialised,
+  { members, maps = [], adminKeyFile, keptAdminKey, restartWith, needsRestart }: Initialised,
   hearsay: string,
 ) {
   const lines = [
@@ -121,6 +122,10 @@ function initLines(
       ? `The admin key ${adminKeyFile} was there already, and is kept. Members of its roster accept this daemon.`
       : `The admin key is ${adminKeyFile}. Keep a copy in a safe place.`,
   ]
+  if (maps.length > 0) {
+    const sized = maps.map(({ name, bytesMax }) => `${name} (${bytesInWords(bytesMax)})`)
+    lines.splice(1, 0, `It has ${count(maps.length, 'named map')}: ${someOf(sized)}.`)
+  }
   if (members.length > 1 && keptAdminKey !== true) {
     lines.push(
       'The other members work as before. Each enforces the roster after it has joined with a ticket.',

@@ -2,7 +2,14 @@ import { existsSync } from 'node:fs'
 import path from 'node:path'
 import { Command, Option } from 'commander'
 
+import { DEFAULT_MAP } from '../../api/maps.ts'
+import { surroundings } from '../../config/config.ts'
+import { chosenMap } from '../../config/find-daemon.ts'
+import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
+import type { BackedUpMap } from '../../store/backup-dir.ts'
+import { someOf } from '../../text/some-of.ts'
+import { clientsByMap } from '../options/all-maps.ts'
 import { formOf, parseKey, withFormOptions } from '../options/bytes.ts'
 import type { FormOptions } from '../options/bytes.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
@@ -18,6 +25,7 @@ interface Options extends GlobalOptions, FormOptions, WholeMapOptions {
   dryRun?: boolean
   revive?: string | true
   overwrite?: boolean
+  from?: string
 }
 
 export function restoreCommand(): Command {
@@ -36,6 +44,7 @@ export function restoreCommand(): Command {
       ).conflicts(['withIdentity', 'dryRun']),
     )
     .option('--overwrite', 'with --revive: also replace keys that exist')
+    .option('--from <map>', 'with --revive and --map: take the values of this map of the backup')
     .action(async (dir: string, _options: unknown, self: Command) =>
       restore(dir, self.optsWithGlobals<Options>()),
     )
@@ -60,6 +69,10 @@ Of a key with several types, only the one that "get" shows is written.
 that is syncing, and refuses one that is cut off and older than the backup: a
 key that is missing there may not be deleted. The exit code is then 5.
 
+MAPS: each map of the backup goes into the map of its name. --map chooses one.
+For --revive it must exist; --from fills it from another, such as a dropped one.
+The copy of a map that a leaf could only read is good only for --revive.
+
 A damaged backup is refused. The backup is not changed, and may be on a
 read-only disk.`,
     )
@@ -71,47 +84,107 @@ read-only disk.`,
 }
 
 async function restore(dir: string, options: Options): Promise<void> {
-  const flag = (['overwrite', 'timeout', 'force'] as const).find((name) => name in options)
+  const flag = (['overwrite', 'from', 'timeout', 'force'] as const).find((name) => name in options)
   if (flag !== undefined && options.revive === undefined) {
     throw new HearsayError('BAD_ARGUMENT', `--${flag} goes with --revive`)
   }
+  if (options.revive !== undefined) return reviveMaps(dir, options.revive, options)
+  return options.dryRun === true ? forecastMaps(dir, options) : rejoinMaps(dir, options)
+}
+
+async function reviveMaps(dir: string, text: string | true, options: Options): Promise<void> {
   // Loaded only here and below: no other command opens a store.
-  if (options.revive !== undefined) {
-    const { revive } = await import('../restore/revive.ts')
-    const text = options.revive === true ? '' : options.revive
-    const prefix = parseKey(text, formOf(options), '--revive')
-    const overwrite = options.overwrite === true
-    const done = await withClient(options, (client) =>
-      revive(client, dir, { ...options, prefix, overwrite }),
-    )
-    if (options.json === true) return printJson(done)
-    return say(
-      `${count(done.keys, 'key')} written again; ${count(done.present, 'key')} skipped because ${done.present === 1 ? 'it exists' : 'they exist'}; ` +
-        `${count(done.expired, 'expired value')} skipped`,
-    )
-  }
-  if (options.dryRun === true) {
-    const { forecast } = await import('../restore/forecast.ts')
-    const found = await withClient(dryRunDaemon(options), async (client) => {
+  const { revive } = await import('../restore/revive.ts')
+  const prefix = parseKey(text === true ? '' : text, formOf(options), '--revive')
+  const overwrite = options.overwrite === true
+  const target = chosenMap(surroundings(), options)
+  if (options.from !== undefined && target === undefined)
+    throw new HearsayError('BAD_ARGUMENT', '--from goes with --map, which names the map to write')
+  const isOtherMap = options.from !== undefined && options.from !== target
+  return inEachMap(
+    dir,
+    options,
+    (client, map) => revive(client, map, { ...options, prefix, overwrite, isOtherMap }),
+    (done, label) =>
+      say(
+        `${label}${count(done.keys, 'key')} written again; ${count(done.present, 'key')} skipped because ${done.present === 1 ? 'it exists' : 'they exist'}; ` +
+          `${count(done.expired, 'expired value')} skipped`,
+      ),
+  )
+}
+
+async function forecastMaps(dir: string, options: Options): Promise<void> {
+  const { forecast } = await import('../restore/forecast.ts')
+  return inEachMap(
+    dir,
+    dryRunDaemon(options),
+    async (client, map) => {
       warnIfIncomplete((await client.ready()).completeness)
-      return forecast(client, dir)
-    })
-    return options.json === true ? printJson(found) : printLine(forecastText(found))
+      return forecast(client, map)
+    },
+    (found, label) => printLine(label + forecastText(found)),
+  )
+}
+
+/** Runs `task` for each chosen map of the backup, with the daemon's map of that name. Throws NO_SUCH_MAP at the end if it lacks some. */
+async function inEachMap<T extends object>(
+  dir: string,
+  options: Options,
+  task: (client: ControlClient, map: BackedUpMap) => Promise<T>,
+  show: (result: T, label: string) => Promise<void> | void,
+): Promise<void> {
+  const { chooseMaps, nameOf } = await import('../restore/manifests.ts')
+  const chosen = daemonAddress(options).map
+  const maps = await chooseMaps(dir, options.from ?? chosen)
+  const results = new Map<string, T>()
+  const lacking: string[] = []
+  await withClient(options, async (client) => {
+    const clients = await clientsByMap(client, options)
+    for (const map of maps) {
+      const name = chosen ?? nameOf(map.manifest)
+      const target = clients.get(name)
+      if (target === undefined) lacking.push(name)
+      else {
+        const result = await task(target, map)
+        results.set(name, result)
+        if (options.json !== true) await show(result, maps.length > 1 ? `${name}: ` : '')
+      }
+    }
+  })
+  if (options.json === true && results.size > 0) {
+    const each = Array.from(results, ([map, result]) => ({ map, ...result }))
+    const [only] = results.values()
+    await printJson(maps.length === 1 ? only : { ...results.get(DEFAULT_MAP), maps: each })
   }
+  if (lacking.length === 0) return
+  const message = `left out, because this daemon has no such map: ${someOf(lacking)}. "hearsay map create" makes one, and "--map NEW --revive --from OLD" writes the values of a dropped map into another`
+  throw new HearsayError('NO_SUCH_MAP', message)
+}
+
+async function rejoinMaps(dir: string, options: Options): Promise<void> {
   if (options.url !== undefined) {
     const message = 'a restore writes the data directory: run it on that machine, without --url'
     throw new HearsayError('NEEDS_SOCKET', message)
   }
   const data = dataDirectory(options)
+  const { chooseMaps, jsonOf, totalOf } = await import('../restore/manifests.ts')
   const { rejoin } = await import('../restore/rejoin.ts')
-  const manifest = await rejoin(dir, data, options.withIdentity === true)
-  if (options.json === true) return printJson({ data, manifest })
+  const chosen = await chooseMaps(dir, chosenMap(surroundings(), options))
+  const maps = await rejoin(chosen, data, options.withIdentity === true)
+  if (options.json === true) return printJson({ data, manifest: jsonOf(maps) })
   const { clusterOf } = await import('../../daemon/engine/cluster.ts')
-  const isLocal = manifest.cluster === Buffer.from(clusterOf(undefined).id).toString('hex')
-  const key = isLocal ? '' : ' with the key file of its fleet (--network-key), which no backup has'
-  return say(
-    `${data} now has the backup of ${new Date(manifest.at).toISOString()}, ${count(manifest.items, 'value')}. Start hearsayd${key}: its peers ` +
+  const { cluster, role } = maps[0]!
+  const isLocal = cluster === Buffer.from(clusterOf(undefined).id).toString('hex')
+  const needsKey = !isLocal && role === undefined
+  const key = needsKey ? ' with the key file of its fleet (--network-key), which no backup has' : ''
+  const { items, asOf, inMaps } = totalOf(maps)
+  say(
+    `${data} now has the backup of ${asOf}, ${count(items, 'value')}${inMaps}. Start hearsayd${key}: its peers ` +
       'send what was written since, and it deletes what they have deleted since',
+  )
+  if (maps.every(({ mapName }) => mapName === undefined)) return
+  say(
+    'a named map is served when the roster lists it. If this directory has none, start with --join and a new ticket, or, if all disks were lost, run "hearsay fleet init"',
   )
 }
 

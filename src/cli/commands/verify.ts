@@ -4,6 +4,7 @@ import type { StoreCheck } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
+import { clientsByMap } from '../options/all-maps.ts'
 import { printJson, printLine } from '../output/output.ts'
 import { bytesInWords, count, span } from '../../text/quantities.ts'
 
@@ -18,7 +19,9 @@ It checks the checksum of every record, the hash of every value, and their sums
 and count. If there is damage, the daemon writes the store again from memory,
 and nothing is lost. The exit code is then 1: look at the disk. The daemon also
 checks its store slowly in the background, once in each store.scrubInterval. The
-internal lists of the store are checked only at start.`,
+internal lists of the store are checked only at start.
+
+It checks every map of the daemon, or the one that --map names.`,
     )
   return withExamples(command, ['hearsay verify', 'hearsay verify --json'])
 }
@@ -27,17 +30,49 @@ async function verify(options: GlobalOptions): Promise<void> {
   await withClient(
     options,
     async (client) => {
-      const check = await client.verify()
-      if (options.json === true) await printJson(check)
-      else await printLine(checkText(check))
+      const checks = new Map<string, StoreCheck>()
+      let failure: HearsayError | undefined
+      const clients = await clientsByMap(client, options)
+      for (const [name, one] of clients) {
+        try {
+          checks.set(name, await one.verify())
+        } catch (error) {
+          // A map that cannot be opened must not leave the others unchecked.
+          if (!(error instanceof HearsayError) || error.code !== 'STORE_FAILED') throw error
+          failure ??= error
+        }
+      }
+      if (failure !== undefined && checks.size === 0) throw failure
+      const isOne = clients.size === 1
+      const check = isOne ? [...checks.values()][0]! : sumOf(checks)
+      if (options.json === true)
+        await printJson(isOne ? check : { ...check, maps: [...checks.keys()] })
+      else
+        await printLine(checkText(check, isOne ? '' : ` in ${checks.size} of ${clients.size} maps`))
       if (check.damage.length > 0) throw damaged(check)
+      if (failure !== undefined) throw failure
     },
     'the daemon to read its whole store',
   )
 }
 
-function checkText({ records, bytes, durationMs, damage }: StoreCheck): string {
-  const read = `${count(records, 'record')}, ${bytesInWords(bytes)}, read in ${span(durationMs)}`
+/** It has the outcome of the worst check. */
+function sumOf(checks: Map<string, StoreCheck>): StoreCheck {
+  const all = [...checks.values()]
+  const sum = (field: 'records' | 'bytes' | 'durationMs'): number =>
+    all.reduce((total, check) => total + check[field], 0)
+  const bad = all.filter(({ damage }) => damage.length > 0)
+  return {
+    ...(bad.find(({ rewritten }) => !rewritten) ?? bad[0] ?? all[0]!),
+    records: sum('records'),
+    bytes: sum('bytes'),
+    durationMs: sum('durationMs'),
+    damage: [...checks].flatMap(([name, { damage }]) => damage.map((what) => `${name}: ${what}`)),
+  }
+}
+
+function checkText({ records, bytes, durationMs, damage }: StoreCheck, inMaps: string): string {
+  const read = `${count(records, 'record')}${inMaps}, ${bytesInWords(bytes)}, read in ${span(durationMs)}`
   return damage.length === 0
     ? `OK: ${read}`
     : ['DAMAGED: ' + read, ...damage.map((what) => `  ${what}`)].join('\n')

@@ -13,7 +13,7 @@ import { compareDots } from '../../core/map/item.ts'
 import type { Item } from '../../core/map/item.ts'
 import { contentOf } from '../../core/map/records/record-layout.ts'
 import { HearsayError } from '../../errors.ts'
-import type { Backup } from '../../store/backup-dir.ts'
+import type { BackedUpMap, Backup } from '../../store/backup-dir.ts'
 import type { StoreRecord } from '../../store/store.ts'
 import { formatKey } from '../options/bytes.ts'
 import { withBackup } from './with-backup.ts'
@@ -31,8 +31,8 @@ export interface Forecast {
   newer: number
 }
 
-export function forecast(client: ControlClient, directory: string): Promise<Forecast> {
-  return withBackup(directory, async (backup) => {
+export function forecast(client: ControlClient, map: BackedUpMap): Promise<Forecast> {
+  return withBackup(map, async (backup) => {
     const { cluster } = await client.id()
     refuseOtherFleet(backup, cluster.id)
     return compare(client, backup)

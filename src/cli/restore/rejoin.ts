@@ -1,5 +1,5 @@
 /**
- * Puts the store of a backup into a data directory. A daemon that starts on it is an old replica with a new actor (R7). It
+ * Puts the stores of a backup into a data directory. A daemon that starts on one is an old replica with a new actor (R7). It
  * pulls the changes that it lacks, and repair removes the values that the fleet has removed.
  *
  * Rules: docs/internals/protocol.md#the-rules
@@ -8,39 +8,83 @@ import { readFile } from 'node:fs/promises'
 import path from 'node:path'
 import type { BackupManifest } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import type { Backup } from '../../store/backup-dir.ts'
-import { openDataDirectory } from '../../store/data-dir.ts'
+import { identityOfBackup } from '../../store/backup-dir.ts'
+import type { BackedUpMap, Backup } from '../../store/backup-dir.ts'
+import { openDataDirectory, writeMapsFormat } from '../../store/data-dir.ts'
+import { mapPath, openMapDirectory, writeMapNote } from '../../store/map-directory.ts'
 import { writeRestoredAt } from '../../store/restored-at.ts'
+import type { StoreDirectory } from '../../store/store-directory.ts'
 import type { StoreBatch } from '../../store/store.ts'
+import { someOf } from '../../text/some-of.ts'
 import { whenInterrupted } from '../interrupt.ts'
 import { say } from '../output/output.ts'
+import { nameOf } from './manifests.ts'
 import { withBackup } from './with-backup.ts'
 
 const IDENTITY_FILE = 'identity.key'
 
-/** Throws DATA_DIR_LOCKED while a daemon runs on `data`. Changes nothing until the whole backup has been checked. */
-export function rejoin(
-  directory: string,
+/**
+ * Returns the maps that were restored. Changes nothing until all of them have been checked. After a crash, each map has its old
+ * store or the new one. Throws DATA_DIR_LOCKED while a daemon runs on `data`.
+ */
+export async function rejoin(
+  chosen: readonly BackedUpMap[],
   data: string,
   withIdentity: boolean,
-): Promise<BackupManifest> {
-  return withBackup(directory, async (backup) => {
-    const identity = withIdentity ? await identityFor(backup, data) : undefined
-    // Opening gives the directory a private key, which would be in the way of the next attempt with another backup.
-    for await (const _checked of backup.records()) continue
-    const opened = await openDataDirectory(data, identity)
-    const removeHandler = whenInterrupted(() =>
-      say('interrupted; to restore, run the command again'),
-    )
-    try {
-      await writeRestoredAt(opened.path, Date.now())
-      const replace = (): Promise<unknown> => opened.replaceStore(batches(backup), 'store.replaced')
-      await opened.inFormat(backup.manifest.format, replace)
-    } finally {
-      removeHandler()
-      await opened.close()
-    }
-    return backup.manifest
+): Promise<BackupManifest[]> {
+  const maps = withoutReaders(chosen)
+  const identity = withIdentity ? await identityFor(maps[0]!.directory, data) : undefined
+  // Opening gives the directory a private key, which would be in the way of the next attempt with another backup.
+  for (const map of maps) await withBackup(map, check)
+  const opened = await openDataDirectory(data, identity)
+  const removeHandler = whenInterrupted(() => say('interrupted; to restore, run the command again'))
+  try {
+    const named = maps.filter(({ manifest }) => manifest.mapName !== undefined)
+    if (named.length > 0) await writeMapsFormat(opened.path)
+    for (const map of named) await restoreNamed(map, opened.path)
+    // Last, because replacing this store gives up the lock for a moment.
+    const ofDefault = maps.find(({ manifest }) => manifest.mapName === undefined)
+    if (ofDefault !== undefined) await replace(opened, ofDefault)
+  } finally {
+    removeHandler()
+    await opened.close()
+  }
+  return maps.map(({ manifest }) => manifest)
+}
+
+/** A reader holds keys from behind the fence, and expiry records that others have freed. No peer may get them (L7, L9). */
+function withoutReaders(maps: readonly BackedUpMap[]): BackedUpMap[] {
+  const read = maps.filter(({ manifest }) => manifest.role === 'reader')
+  const names = someOf(read.map(({ manifest }) => nameOf(manifest)))
+  const message = `not restored, because the leaf could only read them: ${names}. A reader copies its maps from a member. If no member has the values, use --revive`
+  if (read.length === maps.length) throw new HearsayError('BAD_ARGUMENT', message)
+  if (read.length > 0) say(message)
+  return maps.filter(({ manifest }) => manifest.role !== 'reader')
+}
+
+async function check(backup: Backup): Promise<void> {
+  for await (const _checked of backup.records()) continue
+}
+
+async function restoreNamed(map: BackedUpMap, data: string): Promise<void> {
+  const { manifest } = map
+  const { role = 'member', bytesMax } = manifest
+  const at = mapPath(data, Buffer.from(manifest.map, 'hex'))
+  const directory = await openMapDirectory(at, bytesMax!)
+  try {
+    await replace(directory, map)
+    // After the store: the old one may be a reader's, and must not pass for a writer's after a crash (L9).
+    await writeMapNote(at, { name: nameOf(manifest), role, resyncs: 0, restoredBytesMax: bytesMax })
+  } finally {
+    await directory.close()
+  }
+}
+
+function replace(directory: StoreDirectory, map: BackedUpMap): Promise<unknown> {
+  return withBackup(map, async (backup) => {
+    await writeRestoredAt(directory.path, Date.now())
+    const write = (): Promise<unknown> => directory.replaceStore(batches(backup), 'store.replaced')
+    return directory.inFormat(backup.manifest.format, write)
   })
 }
 
@@ -48,12 +92,12 @@ async function* batches(backup: Backup): AsyncGenerator<StoreBatch> {
   for await (const puts of backup.records()) yield { puts, deletes: [] }
 }
 
-async function identityFor(backup: Backup, data: string): Promise<Uint8Array> {
-  const identity = await backup.identity()
+async function identityFor(backup: string, data: string): Promise<Uint8Array> {
+  const identity = await identityOfBackup(backup)
   if (identity === undefined) {
     throw new HearsayError(
       'BAD_ARGUMENT',
-      `--with-identity: ${backup.directory} does not have the private key`,
+      `--with-identity: ${backup} does not have the private key`,
     )
   }
   const file = path.join(data, IDENTITY_FILE)

@@ -16,7 +16,7 @@ import { Replica } from '../../core/map/replica.ts'
 import { KindsView, Views } from '../../daemon/data/views.ts'
 import { clusterOf } from '../../daemon/engine/cluster.ts'
 import { HearsayError } from '../../errors.ts'
-import type { Backup } from '../../store/backup-dir.ts'
+import type { BackedUpMap, Backup } from '../../store/backup-dir.ts'
 import { formatKey } from '../options/bytes.ts'
 import { Import } from '../../import/import-run.ts'
 import type { FileKey } from '../../import/file-key.ts'
@@ -37,17 +37,24 @@ export interface Revived {
   expired: number
 }
 
+interface ReviveOptions extends WholeMapOptions {
+  prefix: Uint8Array
+  overwrite: boolean
+  /** The values go into another map than the one that they come from. */
+  isOtherMap: boolean
+}
+
 export function revive(
   client: ControlClient,
-  directory: string,
-  { prefix, overwrite, ...options }: { prefix: Uint8Array; overwrite: boolean } & WholeMapOptions,
+  map: BackedUpMap,
+  { prefix, overwrite, isOtherMap, ...options }: ReviveOptions,
 ): Promise<Revived> {
   const awaitWholeMap = wholeMapWait(options)
-  return withBackup(directory, async (backup) => {
+  return withBackup(map, async (backup) => {
     await client.ready()
     const { replica, expired } = await readMap(backup, toBinary(prefix))
     await awaitWholeMap(client)
-    if (options.force !== true) await refuseIfBehind(client, backup)
+    if (options.force !== true && !isOtherMap) await refuseIfBehind(client, backup)
     const keys = new Set(keysUnder(replica, toBinary(prefix)))
     const before = keys.size
     if (!overwrite) {
@@ -55,7 +62,7 @@ export function revive(
         for await (const { key } of await client.list({ prefix: one })) keys.delete(toBinary(key))
       }
     }
-    const run = new Import(client, directory, { lines: false, onClockDoubt: warnOfClock })
+    const run = new Import(client, map.directory, { lines: false, onClockDoubt: warnOfClock })
     const removeHandler = whenInterrupted(() => say(`interrupted; ${run.soFar}`))
     const progress = new Progress('reviving', undefined)
     try {

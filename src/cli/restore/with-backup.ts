@@ -1,13 +1,14 @@
-/** Opens a backup, and removes what was unpacked of it at the end, also when a person interrupts the command. */
+/** Opens a map of a backup, and removes what was unpacked of it at the end, also when a person interrupts the command. */
 import { rmSync } from 'node:fs'
 import { Backup } from '../../store/backup-dir.ts'
+import type { BackedUpMap } from '../../store/backup-dir.ts'
 import { whenInterrupted } from '../interrupt.ts'
 
 export async function withBackup<T>(
-  directory: string,
+  map: BackedUpMap,
   task: (backup: Backup) => Promise<T>,
 ): Promise<T> {
-  const backup = await Backup.open(directory)
+  const backup = await Backup.open(map)
   const removeHandler = whenInterrupted(() =>
     rmSync(backup.scratch, { recursive: true, force: true }),
   )

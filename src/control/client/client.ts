@@ -118,7 +118,7 @@ export class ControlClient extends DaemonClient {
 
   /** A client for another map of the same daemon. With a pattern, `list` and `watch` cover all maps that match. */
   map(name: string): ControlClient {
-    return new ControlClient({ ...this.#options, ...this.#requests.address, map: name })
+    return new ControlClient(this.#requests.optionsForMap(this.#options, name))
   }
 
   /** The key's winner as raw bytes. */

@@ -146,6 +146,14 @@ export class DaemonClient {
     return (await this.#requests.json({ method: 'GET', path: '/v1/maps' })).maps as HeldMap[]
   }
 
+  /** The maps that the daemon should hold, also those that it has not opened. None from a daemon of 0.3.0 or older. */
+  async mapNames(): Promise<string[]> {
+    type Maps = { maps?: HeldMap[]; unopened?: string[] }
+    const call = { method: 'GET' as const, path: '/v1/maps', accept: [404] }
+    const { maps = [], unopened = [] } = await this.#requests.json<Maps>(call)
+    return [...maps.map(({ name }) => name), ...unopened]
+  }
+
   /** For a map that exists, it can only raise the size. Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT, NEEDS_UPGRADE. */
   async createMap(request: MapRequest): Promise<MapChanged> {
     const body = JSON.stringify(request)

@@ -29,6 +29,9 @@ export interface ClientOptions extends UrlOptions, MapOptions {
 
 export type Call = Omit<HttpCall, 'timeoutMs'> & { timeoutMs?: number }
 
+/** The connections that the client of a map shares with the one that made it. A daemon takes fewer connections than it has maps. */
+const shared = new WeakMap<ClientOptions, Agent>()
+
 export class Requests {
   readonly address: DaemonAddress
   readonly endpoint: Endpoint
@@ -44,13 +47,22 @@ export class Requests {
         ? { socketPath, ...(map === undefined ? {} : { map }) }
         : findDaemon(surroundings(), { ...options, socket: socketPath })
     this.endpoint = endpointOf(this.address)
-    this.#kept = this.endpoint.newAgent({
-      keepAlive: true,
-      maxFreeSockets: CLIENT_IDLE_CONNECTIONS_MAX,
-      timeout: CLIENT_IDLE_MS,
-    })
+    this.#kept =
+      shared.get(options) ??
+      this.endpoint.newAgent({
+        keepAlive: true,
+        maxFreeSockets: CLIENT_IDLE_CONNECTIONS_MAX,
+        timeout: CLIENT_IDLE_MS,
+      })
     this.#refusesSyncing = refusesSyncing === true
     this.timeoutMs = timeoutMs
+  }
+
+  /** The options of a client for another map of the same daemon. */
+  optionsForMap(own: ClientOptions, map: string): ClientOptions {
+    const options = { ...own, ...this.address, map }
+    shared.set(options, this.#kept)
+    return options
   }
 
   /** The timeout of a request that waits for other daemons: their time, and that of the answer. */

@@ -143,8 +143,9 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
     (request) => {
       const only = confinedTo(request)
       const name = only === OWN_MAP ? daemon.maps.own() : only
-      const maps = daemon.maps.list().filter((map) => only === undefined || map.name === name)
-      return Promise.resolve({ maps })
+      const isShown = (map: string): boolean => only === undefined || map === name
+      const maps = daemon.maps.list().filter((map) => isShown(map.name))
+      return Promise.resolve({ maps, unopened: daemon.maps.unopened().filter(isShown) })
     },
   )
 }

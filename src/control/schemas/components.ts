@@ -50,7 +50,10 @@ const Members = z.strictObject({
   members: z.array(Member),
   roster: RosterSummary.exactOptional(),
 })
-const Maps = z.strictObject({ maps: z.array(HeldMap) })
+const Maps = z.strictObject({
+  maps: z.array(HeldMap),
+  unopened: z.array(z.string()).describe('The maps that it should hold, but has not opened.'),
+})
 const AddressBook = z.strictObject({ peers: z.array(KnownPeer) })
 const Forgotten = z.strictObject({ peer: text })
 const AllowListChanged = AllowView.extend(HungUp.shape)

@@ -19,7 +19,15 @@ import type { Store } from '../../store/store.ts'
 /** What the manifest says about the daemon. */
 export type Origin = Pick<
   BackupManifest,
-  'version' | 'name' | 'peerId' | 'cluster' | 'map' | 'completeness'
+  | 'version'
+  | 'name'
+  | 'peerId'
+  | 'cluster'
+  | 'map'
+  | 'completeness'
+  | 'mapName'
+  | 'bytesMax'
+  | 'role'
 >
 
 /** Records in ascending order of their keys, and the manifest last. Throws STORE_DAMAGED instead of the manifest. */

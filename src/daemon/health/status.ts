@@ -1,4 +1,5 @@
 /** The status of a daemon, collected from the engine, the network, the store and its health. */
+import path from 'node:path'
 import type { DaemonConfig } from '../../config/config.ts'
 import { toBinary, toHex } from '../../core/dots/bytes.ts'
 import type { Receipt } from '../../core/anti-entropy/receipt.ts'
@@ -40,7 +41,7 @@ export async function statusOf(sources: StatusSources): Promise<Status> {
     peerId: transport.self,
     ...(core.actor === undefined ? {} : { actor: toHex(core.actor) }),
     startedAt: sources.startedAt,
-    dataDir: data.path,
+    dataDir: path.resolve(config.data),
     socket: config.socket.path,
     addresses: transport.addresses(),
     bootstrap: config.bootstrap,

@@ -276,7 +276,8 @@ export class HostedMap implements DaemonMap {
 
   async *snapshot(): AsyncIterable<SnapshotPart> {
     const { config, cluster } = this.#host
-    const { data, options } = this.#parts
+    const { name, data, options, bytesMax } = this.#parts
+    const { role } = this
     await this.driver.sync()
     yield* snapshot(data.store, options.hash, {
       version: VERSION,
@@ -285,6 +286,8 @@ export class HostedMap implements DaemonMap {
       cluster: toHex(toBinary(cluster.id)),
       map: toHex(toBinary(options.map)),
       completeness: this.completeness(),
+      ...(bytesMax && { mapName: name, bytesMax: bytesMax() }),
+      ...(role !== 'member' && { role }),
     })
   }
 

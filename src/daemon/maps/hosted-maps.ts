@@ -74,6 +74,12 @@ export class HostedMaps {
     return [this.default, ...this.#named.values()]
   }
 
+  /** The named maps that are being opened, or could not be. */
+  unopened(): string[] {
+    const wanted = [...this.#source.wanted().keys()]
+    return wanted.filter((name) => name !== DEFAULT_MAP && !this.#named.has(name))
+  }
+
   /** The maps that could not be opened, with the reasons. */
   get failures(): ReadonlyMap<string, HearsayError> {
     return this.#failures

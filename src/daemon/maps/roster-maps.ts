@@ -8,6 +8,7 @@ import { MAP_BYTES } from '../../api/limits.ts'
 import { OWN_MAP } from '../../api/maps.ts'
 import type { MapRole } from '../../api/maps.ts'
 import { FORGET_AFTER_MS } from '../../config/config.ts'
+import type { RosterMap } from '../../api/roster.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { ofNamedMap } from '../../core/settings.ts'
 import type { EngineOptions } from '../../core/settings.ts'
@@ -19,9 +20,12 @@ import {
   openMapDirectory,
   readMapNote,
   removeMapDirectories,
+  restoredMaps,
   writeMapNote,
 } from '../../store/map-directory.ts'
+import { readRestoredAt } from '../../store/restored-at.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
+import { someOf } from '../../text/some-of.ts'
 import { VERSION } from '../../version.ts'
 import { mapId } from '../engine/cluster.ts'
 import type { Cluster } from '../engine/cluster.ts'
@@ -49,8 +53,8 @@ export class RosterMaps implements MapSource {
   readonly #parts: RosterMapsParts
   #maps: HostedMaps | undefined
   #wanted: { all: readonly WantedMap[]; byName: Map<string, WantedMap> } | undefined
-  /** How many dropped maps were deleted here since the start. */
-  #swept = 0
+  /** How many dropped maps were deleted here since the start. Undefined before the first sweep. */
+  #swept: number | undefined
 
   constructor(parts: RosterMapsParts) {
     this.#parts = parts
@@ -109,11 +113,12 @@ export class RosterMaps implements MapSource {
     try {
       const isEmptied = await this.takeRole(data, name, role)
       const members = role === 'reader' ? undefined : this.#membersOf(name, transport)
-      const { members: _ofDefault, restoredAt: _restoredAt, ...shared } = this.#parts.options
+      const { members: _ofDefault, ...shared } = this.#parts.options
       const options = ofNamedMap({
         ...shared,
         map,
         role,
+        restoredAt: await readRestoredAt(data.path),
         ...(members && { members: members.list }),
       })
       const loaded = await loadEngine(data, { ...options, isFirstJoin: isEmptied }, log)
@@ -135,7 +140,7 @@ export class RosterMaps implements MapSource {
     const before = await readMapNote(data.path)
     if (before?.role === role) return false
     if (before?.role === 'reader') await data.replaceStore([], 'store.replaced')
-    const resyncs = before?.role === 'writer' ? -1 : (this.wanted().get(name)?.resyncs ?? 0)
+    const resyncs = before === undefined ? (this.wanted().get(name)?.resyncs ?? 0) : -1
     await writeMapNote(data.path, { name, role, resyncs })
     return before === undefined || before.role === 'reader'
   }
@@ -147,8 +152,48 @@ export class RosterMaps implements MapSource {
     const running = new Set(this.#maps?.all().map(({ name }) => name))
     const ids = dropped.filter((name) => !running.has(name)).map((name) => mapId(cluster.id, name))
     if (ids.length === this.#swept) return
+    await this.#reportUnserved().catch((err: unknown) => {
+      this.#parts.log.warn({ err }, 'a map that is not served could not be examined')
+    })
     await removeMapDirectories(data, ids)
     this.#swept = ids.length
+  }
+
+  /** The restored maps of this fleet that its roster does not know. */
+  async unlisted(): Promise<RosterMap[]> {
+    const { roster, cluster, data } = this.#parts
+    return (await this.#unserved())
+      .filter(({ at, name }) => at === mapPath(data, mapId(cluster.id, name)))
+      .filter(({ name }) => !roster.droppedMaps().has(name))
+      .map(({ name, bytesMax }) => ({ name, bytesMax }))
+  }
+
+  #unserved(): ReturnType<typeof restoredMaps> {
+    const { cluster, data } = this.#parts
+    return restoredMaps(
+      data,
+      Array.from(this.wanted().keys(), (name) => mapId(cluster.id, name)),
+    )
+  }
+
+  /** Whoever has restored a map expects it to be served. */
+  async #reportUnserved(): Promise<void> {
+    const { roster, log } = this.#parts
+    const names = (await this.#unserved()).map(({ name }) => name).sort()
+    const dropped = names.filter((name) => roster.droppedMaps().has(name))
+    const unlisted = names.filter((name) => !roster.droppedMaps().has(name))
+    if (dropped.length > 0) {
+      log.warn(
+        { code: 'NO_SUCH_MAP' },
+        `restored maps are deleted, because the fleet has dropped them: ${someOf(dropped)}. "hearsay --map NEW restore BACKUP --revive --from OLD" writes their values into another map`,
+      )
+    }
+    if (unlisted.length > 0) {
+      log.warn(
+        { code: 'NO_SUCH_MAP' },
+        `restored maps are kept, but not served until the roster gives them to this daemon: ${someOf(unlisted)}. After the loss of all disks run "hearsay fleet init", or else "hearsay map create NAME"`,
+      )
+    }
   }
 
   #membersOf(name: string, transport: Transport): MapMembers {

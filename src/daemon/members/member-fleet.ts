@@ -5,6 +5,7 @@ import { isDismissed } from '../../core/members/member-list.ts'
 import { HearsayError } from '../../errors.ts'
 import { readAddress } from '../../net/address/address-text.ts'
 import type { FleetTransport } from '../../net/fleet-transport.ts'
+import { someOf } from '../../text/some-of.ts'
 import { everySecond } from '../every-second.ts'
 import type { Fleet } from '../fleet.ts'
 import type { HostedMap } from '../maps/hosted-map.ts'
@@ -15,9 +16,7 @@ import { awaitFormation, formationOf } from './formation.ts'
 import { greet } from './greet.ts'
 import { search } from './search.ts'
 
-const NAMED_MAX = 10
-
-type FollowedMaps = MapSource & Pick<RosterMaps, 'follow' | 'recheckHolders'>
+type FollowedMaps = MapSource & Pick<RosterMaps, 'follow' | 'recheckHolders' | 'unlisted'>
 
 export interface MemberFleetParts {
   config: DaemonConfig
@@ -56,6 +55,7 @@ export class MemberFleet implements Fleet {
       transport: this.#transport,
       members: { all: () => this.membership.members() },
       createMap: (name) => maps.found(name),
+      restoredMaps: () => this.maps.unlisted(),
       applied: () => maps.update(),
       assertMapsOffered: () => this.#assertMapsOffered(),
     })
@@ -90,11 +90,10 @@ export class MemberFleet implements Fleet {
       return !isGone && !(holdsMaps && format >= 2)
     })
     if (older.length === 0) return
-    const names = older.slice(0, NAMED_MAX).map(({ name }) => name)
-    const more = older.length > NAMED_MAX ? ` and ${older.length - NAMED_MAX} more` : ''
+    const names = someOf(older.map(({ name }) => name))
     throw new HearsayError(
       'NEEDS_UPGRADE',
-      `leaves and named maps need 0.4.0 or later on every member, without the setting upgrade.format. This daemon has not heard that of ${names.join(', ')}${more}. Upgrade and start them, or run "hearsay remove --revoke NAME"`,
+      `leaves and named maps need 0.4.0 or later on every member, without the setting upgrade.format. This daemon has not heard that of ${names}. Upgrade and start them, or run "hearsay remove --revoke NAME"`,
     )
   }
 

@@ -13,7 +13,7 @@ describe('hearsay restore --dry-run', () => {
   async function compare(backup: Write[], now: Write[], flags = ''): Promise<string> {
     const { daemon } = control()
     const { cluster } = await daemon.status()
-    await writeBackup(disk.at('backup'), snapshotOf(backup, { cluster: cluster.id }), undefined)
+    await writeBackup(disk.at('backup'), [snapshotOf(backup, { cluster: cluster.id })], undefined)
     daemon.snapshot = () => snapshotOf(now)
     return printed(await hearsay(`restore ~/backup --dry-run${flags}`))
   }
@@ -77,7 +77,7 @@ and 3 values of the map are not in the backup: they stay
   })
 
   it('warns of a daemon that is syncing, and refuses the backup of another fleet', async () => {
-    await writeBackup(disk.at('backup'), snapshotOf(['a'], { cluster: 'another' }), undefined)
+    await writeBackup(disk.at('backup'), [snapshotOf(['a'], { cluster: 'another' })], undefined)
     control().daemon.completenessNow = { state: 'syncing' }
     assert.deepEqual(
       await hearsay('restore ~/backup --dry-run'),

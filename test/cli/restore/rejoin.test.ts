@@ -22,7 +22,7 @@ describe('hearsay restore into a data directory', () => {
   const { disk, hearsay } = useFileCommands()
   const { puts: records } = put(['a', '1'], ['b', '2'])
   const backUp = (identity?: Uint8Array, manifest = manifestOf(records)) =>
-    writeBackup(disk.at('backup'), sent({ records }, { manifest }), identity)
+    writeBackup(disk.at('backup'), [sent({ records }, { manifest })], identity)
   const identityNow = (): Buffer => readFileSync(disk.at('data/identity.key'))
 
   const { HEARSAY_DATA } = process.env
@@ -48,7 +48,7 @@ describe('hearsay restore into a data directory', () => {
   it('takes the directory from HEARSAY_DATA, and never guesses it', async () => {
     process.env['HEARSAY_DATA'] = ''
     assert.match((await hearsay('restore ~/backup')).err, /name the data directory/)
-    const manifest = await backUp()
+    const [manifest] = await backUp()
     process.env['HEARSAY_DATA'] = disk.at('data')
     assert.deepEqual(JSON.parse(printed(await hearsay('restore ~/backup --json'))), {
       data: '~/data',

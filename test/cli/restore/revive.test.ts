@@ -21,7 +21,7 @@ const REVIVE = 'restore ~/backup --revive'
 describe('hearsay restore --revive', () => {
   const { disk, hearsay, map, control, beforeWrite } = useFileCommands()
   const backUp = (...writes: Write[]) =>
-    writeBackup(disk.at('backup'), snapshotOf(writes), undefined)
+    writeBackup(disk.at('backup'), [snapshotOf(writes)], undefined)
 
   it('writes missing keys with their concurrent values, and others only with --overwrite', async () => {
     await backUp('a', 'a', 'b')
