@@ -178,6 +178,8 @@ describe('backups with named maps', () => {
       assert.equal(textOf(shop, 'price'), '2')
       await ok('new', 'map resync default')
       await Promise.all([sees(shop, 'default', 'price', '1'), sees(pump, 'default', 'price', '1')])
+      // Before its member, or it would wait for one to drain to.
+      await pump.stop()
     })
   }
 })
