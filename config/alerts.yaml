@@ -204,6 +204,31 @@ groups:
           summary: 'The memory of {{ $labels.instance }} is nearly full'
           description: Writes there that make the map larger are refused, or will be soon. Delete keys, or give it more memory; "hearsay doctor" says how.
 
+      - alert: HearsayMapsFailing
+        # The other alerts are about the map default.
+        expr: hearsay_maps_with_problem{problem=~"unopened|store-failing|store-damaged|removals-held"} > 0
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: '{{ $value }} maps of {{ $labels.instance }}: {{ $labels.problem }}'
+          description: '"hearsay doctor" there names them.'
+
+      - alert: HearsayMapsNeedAttention
+        expr: hearsay_maps_with_problem{problem=~"diverged|readers-diverged|full|incomplete|behind"} > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $value }} maps of {{ $labels.instance }}: {{ $labels.problem }}'
+          description: '"hearsay doctor" there names them.'
+
+      - alert: HearsayLeavesRefused
+        expr: hearsay_leaves_connected >= hearsay_leaves_limit and hearsay_leaves > hearsay_leaves_connected
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} has no room for more leaves'
+          description: Raise connections.leaves, or add a member.
+
       - alert: HearsayWritesRefused
         expr: increase(hearsay_writes_refused_total[5m]) > 0
         labels: { severity: ticket }

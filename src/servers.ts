@@ -36,7 +36,13 @@ async function startRedis(host: ServerHost): Promise<RedisPort> {
 
 async function startMetrics(host: ServerHost): Promise<Server | undefined> {
   const address = host.config.metrics?.listen
-  return address === undefined ? undefined : startMetricsPort({ ...host, address })
+  if (address === undefined) return undefined
+  const daemon = {
+    metrics: () => host.daemon.metrics(),
+    ailment: () => host.daemon.ailment(),
+    completeness: () => host.maps.find(host.config.socket.map ?? DEFAULT_MAP)?.completeness(),
+  }
+  return startMetricsPort({ ...host, daemon, address })
 }
 
 /** The control socket opens last: if it answers, all do. Throws as `startHttpPort` and `startControlServer`. */

@@ -21,10 +21,19 @@ import type {
   Status,
   StoreCheck,
 } from './status.ts'
-import type { Converged, ConvergedFleet, Drained, Freshness, WaitOptions } from './waits.ts'
+import type {
+  Converged,
+  ConvergedFleet,
+  ConvergedLeaves,
+  LeavesWaitOptions,
+  Drained,
+  Freshness,
+  WaitOptions,
+} from './waits.ts'
 
 export type { KindMutation, KindWritten } from './data-types.ts'
 export type * from './held-maps.ts'
+export type { LeafStatus, LeavesStatus, MapProblem, MapStatus } from './map-status.ts'
 export type { MapAccess, MapRole } from './maps.ts'
 export type * from './membership.ts'
 export type {
@@ -243,6 +252,8 @@ export interface DaemonMap {
     converged(options: WaitOptions): Promise<Converged>
     /** Whether everything that was written before this call is on all daemons that can be reached, also through others. */
     convergedFleet(options: WaitOptions): Promise<ConvergedFleet>
+    /** `converged`, and then whether each leaf that holds the map has it all. Each step may take `timeoutMs`. Throws NOT_A_MEMBER. */
+    convergedLeaves(options: LeavesWaitOptions): Promise<ConvergedLeaves>
     /**
      * The peers that have a write of this daemon on disk. Resolves when there are `peers` of them, or when the time is over.
      * The write stays here in either case.

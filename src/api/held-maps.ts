@@ -2,12 +2,11 @@
 import * as z from 'zod'
 import { count, flag, text } from './fields.ts'
 import { Completeness } from './status.ts'
+import { Role } from './map-status.ts'
 
 export const HeldMap = z.strictObject({
   name: text,
-  role: z
-    .enum(['member', 'writer', 'reader'])
-    .describe('What this daemon is to the map: a member, or a leaf that writes or only reads it.'),
+  role: Role,
   keys: count,
   bytes: count.describe('Size of the map in memory.'),
   bytesMax: count.describe('Writes may make the map larger up to this size.'),

@@ -22,6 +22,10 @@ export const RosterLeaf = NamedPeer.extend({
     'False: `fleet init --new-key` has listed it, and it still obeys the old admin key.',
   ),
   ownMap: flag.describe('Whether it writes a map of its own name.'),
+  connected: flag.describe('Present, and true, if it is connected to this member.').exactOptional(),
+  lastSeen: wallClock
+    .describe('Else when it last was, if that was since the start of this member.')
+    .exactOptional(),
 })
 export type RosterLeaf = z.infer<typeof RosterLeaf>
 

@@ -3,6 +3,7 @@ import * as z from 'zod'
 import { count, duration, flag, hex32, ms, text, texts, typed, wallClock } from './fields.ts'
 import { Formation, MemberSummary } from './membership.ts'
 import { NamedPeer, RosterSummary } from './roster.ts'
+import { LeafStatus, LeavesStatus, MapProblem, MapStatus, Role } from './map-status.ts'
 
 /**
  * While `syncing`, an absent key may still arrive. With `complete-as-of`, everything that the fleet knew at `asOf` is here,
@@ -49,6 +50,7 @@ export const PeerStatus = z.strictObject({
   connectedAt: wallClock,
   gossip: flag.describe('Whether gossip streams are open both ways.'),
   name: text.exactOptional(),
+  role: Role.describe('Only in a named map, for a leaf that writes it.').exactOptional(),
   lastDigest: z
     .strictObject({ at: wallClock, agreed: flag })
     .describe('Absent before the first comparison on this connection.')
@@ -275,6 +277,21 @@ export interface TransportCounters {
 const format = typed<1 | 2>(count)
 const counters = z.record(text, z.number())
 
+/** All maps of a daemon. With a thousand of them it can be five seconds old. */
+export const MapsStatus = z.strictObject({
+  held: count.describe('With `default`.'),
+  problems: z.array(MapProblem),
+  each: z
+    .array(z.strictObject({ name: text, role: Role, completeness: Completeness, diverged: flag }))
+    .describe('On a leaf: its first hundred maps.')
+    .exactOptional(),
+  openFiles: z
+    .strictObject({ needed: count, limit: count })
+    .describe('On a member under Linux: an estimate for its maps and leaves, and the limit.')
+    .exactOptional(),
+})
+export type MapsStatus = z.infer<typeof MapsStatus>
+
 export const Cluster = z.strictObject({ id: text, local: flag })
 
 export const Status = z.strictObject({
@@ -360,6 +377,12 @@ export const Status = z.strictObject({
     'Only with `bootstrapExpect`, while the daemon is syncing.',
   ).exactOptional(),
   roster: RosterSummary.describe('Absent without a roster.').exactOptional(),
+  map: MapStatus.describe('Absent in a fleet without leaves and named maps.').exactOptional(),
+  maps: MapsStatus.describe(
+    'Absent then too, and if the path, the socket or the token of the request names one map.',
+  ).exactOptional(),
+  leaf: LeafStatus.describe('Only on a leaf.').exactOptional(),
+  leaves: LeavesStatus.describe('On a member of a fleet with leaves or maps.').exactOptional(),
   http: HttpStatus.describe('Absent without `http.listen`.').exactOptional(),
   redis: RedisStatus.describe('Absent for daemons before version 0.3.0.').exactOptional(),
   counters,

@@ -1,6 +1,7 @@
 /** Options and answers of `Daemon.waits`: what other daemons have, and what this one has of theirs. */
 import * as z from 'zod'
 import { count, flag, ms, text, texts, wallClock } from './fields.ts'
+import { NamedPeer } from './roster.ts'
 
 export interface WaitOptions {
   /** How long to wait for other daemons, milliseconds. */
@@ -68,6 +69,10 @@ const verdict = {
     'Wall clock of this daemon when the question was asked. Milliseconds since 1970.',
   ),
   durationMs: ms,
+  absentWriters: z
+    .array(NamedPeer)
+    .describe('In a named map: the leaves among the daemons that the answer does not include.')
+    .exactOptional(),
 }
 
 /** Whether this daemon and its connected peers have converged. */
@@ -101,3 +106,21 @@ export const ConvergedFleet = z.strictObject({
   reason: z.enum(['alone']).exactOptional(),
 })
 export type ConvergedFleet = z.infer<typeof ConvergedFleet>
+
+/** Whether the leaves that hold a map have it all, too. */
+export const ConvergedLeaves = Converged.extend({
+  leaves: z.strictObject({
+    listed: count.describe('Leaves that hold the map, by the roster.'),
+    confirmed: count.describe('Those that have everything.'),
+    laggards: z
+      .array(FleetLaggard)
+      .describe('Connected readers that do not. `why` may be `diverged`.'),
+    absent: z.array(NamedPeer).describe('Offline, or connected to another member.'),
+  }),
+})
+export type ConvergedLeaves = z.infer<typeof ConvergedLeaves>
+
+export interface LeavesWaitOptions extends WaitOptions {
+  /** Absent leaves are listed, but do not make the answer no. */
+  connected?: boolean
+}

@@ -1,6 +1,9 @@
 /** What the server of the web UI answers, besides what it proxies from the daemon. The browser code has the same types. */
 import type { SiblingView } from './daemon.ts'
 
+/** The header in which the page names its map, percent-encoded. Without it, the map is that of the command. */
+export const MAP_HEADER = 'hearsay-map'
+
 /** What the token of a link is exchanged for. */
 export interface Session {
   token: string

@@ -35,7 +35,7 @@ export class EngineView {
     const { replica, links, holdBack, staging } = this.#parts
     const { context, memory } = replica
     const self = { writer: undefined, complete: false }
-    const divergence = this.#parts.reader?.divergence.state()
+    const { divergence } = this
     return {
       actor: this.actor,
       completeness: this.completeness(now),
@@ -81,6 +81,11 @@ export class EngineView {
   /** The linked readers, which are not among the peers. */
   readers(): ReaderState[] {
     return this.#parts.links.readers.states()
+  }
+
+  /** Present on a reader that has diverged (L8). */
+  get divergence(): CoreStatus['divergence'] {
+    return this.#parts.reader?.divergence.state()
   }
 
   get readerCount(): number {

@@ -1,5 +1,5 @@
 /** The place of a daemon in its fleet, as a member or as a leaf. */
-import type { Membership, PeerId, Status } from '../api/daemon.ts'
+import type { Membership, NamedPeer, PeerId, Status } from '../api/daemon.ts'
 import type { HostedMaps, MapSource } from './maps/hosted-maps.ts'
 
 export interface Fleet {
@@ -18,5 +18,9 @@ export interface Fleet {
   connect(address: string): Promise<PeerId>
   /** Broadcasts Pub/Sub messages. Absent if they stay on this daemon. */
   readonly publishPubsub: ((bytes: Uint8Array) => void) | undefined
+  /** Whether the fleet has leaves or named maps. */
+  hasMaps(): boolean
+  /** The leaves that hold a map, by the roster. */
+  leavesOf(map: string): NamedPeer[]
   status(): Partial<Status>
 }

@@ -4,7 +4,7 @@
  */
 import { createServer } from 'node:http'
 import type { IncomingMessage } from 'node:http'
-import type { Daemon } from '../api/daemon.ts'
+import type { Completeness, Daemon } from '../api/daemon.ts'
 import type { Log } from '../log.ts'
 import { listenOnPort, tcpAddressOf } from './tcp.ts'
 
@@ -16,7 +16,10 @@ const METRICS = 'text/plain; version=0.0.4; charset=utf-8'
 
 export interface MetricsPortOptions {
   address: string
-  daemon: Pick<Daemon, 'metrics' | 'completeness' | 'ailment'>
+  daemon: Pick<Daemon, 'metrics' | 'ailment'> & {
+    /** Of the map that clients get. Undefined while the daemon does not hold it. */
+    completeness(): Completeness | undefined
+  }
   isStopping: () => boolean
   log: Pick<Log, 'info' | 'error'>
 }
@@ -70,9 +73,12 @@ function answerer({
         return [200, await rendering, METRICS]
       case '/healthz':
         return daemon.ailment() === undefined ? [200, 'ok\n'] : [503, 'the store is failing\n']
-      case '/readyz':
+      case '/readyz': {
         if (isStopping()) return [503, 'stopping\n']
-        return daemon.completeness().state === 'syncing' ? [503, 'syncing\n'] : [200, 'ready\n']
+        const state = daemon.completeness()?.state
+        if (state === undefined) return [503, 'the map of the setting socket.map is not held\n']
+        return state === 'syncing' ? [503, 'syncing\n'] : [200, 'ready\n']
+      }
       default:
         return [404, 'this port has only /metrics, /healthz and /readyz\n']
     }

@@ -30,6 +30,7 @@ import type {
   NamedPeer,
   Removed,
   RosterAdmin,
+  RosterLeaf,
   RosterMap,
   RosterSummary,
   RosterView,
@@ -75,6 +76,8 @@ export interface RosterFleet {
   applied?(): Promise<void>
   /** Throws NEEDS_UPGRADE unless every member can serve leaves and named maps (L3). */
   assertMapsOffered?(): void
+  /** The leaves that were connected since the start. */
+  leavesSeen?(): ReadonlyMap<PeerId, Pick<RosterLeaf, 'connected' | 'lastSeen'>>
 }
 
 /** A map that this daemon must hold. */
@@ -145,7 +148,11 @@ export class FleetRoster implements RosterAdmin {
 
   view(): RosterView | undefined {
     const roster = this.#keeper.state?.roster
-    return roster && { ...this.#membersView(roster), ...mapsViewOf(roster) }
+    if (roster === undefined) return undefined
+    const maps = mapsViewOf(roster)
+    const seen = maps.leaves && this.#fleet.leavesSeen?.()
+    for (const leaf of maps.leaves ?? []) Object.assign(leaf, seen?.get(leaf.peer))
+    return { ...this.#membersView(roster), ...maps }
   }
 
   #membersView(roster: Roster): MembersView {
@@ -208,6 +215,14 @@ export class FleetRoster implements RosterAdmin {
   /** The peers of a map: the members, and the leaves that may write it. */
   holders(map: string): NamedPeer[] {
     return [...this.listed(), ...(this.#rosterInForce()?.maps.writersOf(map) ?? [])]
+  }
+
+  /** The leaves that may read or write a map. */
+  leavesOf(map: string): NamedPeer[] {
+    const table = this.#rosterInForce()?.maps
+    return (table?.leaves() ?? [])
+      .filter(({ peer }) => table?.accessOf(peer).has(map))
+      .map(({ peer, name }) => ({ peer, name }))
   }
 
   /** Throws NOT_A_MEMBER on a leaf. */

@@ -1,6 +1,7 @@
 /** The roster as text: for `members`, `doctor` and `fleet status`. */
+import type { LeavesStatus } from '../api/map-status.ts'
 import type { Grant, Invitation, NamedPeer, RosterMember, RosterSummary } from '../api/roster.ts'
-import { count, span } from './quantities.ts'
+import { count, number, span } from './quantities.ts'
 
 const NAMED_MAX = 10
 
@@ -13,6 +14,10 @@ export function namesOf(some: readonly Pick<NamedPeer, 'name'>[], total = some.l
 export function ticketState({ usesLeft, expiresAt, leaf }: Invitation, now: number): string {
   const uses = usesLeft === 1 ? '' : `${count(usesLeft, 'use')} left, `
   return `${leaf === true ? 'as a leaf, ' : ''}${uses}expires in ${span(expiresAt - now)}`
+}
+
+export function leavesWords({ listed, connected }: LeavesStatus): string {
+  return `${number(listed)} listed, ${number(connected)} connected to this member`
 }
 
 export function grantText({ pattern, access, map }: Grant): string {

@@ -7,7 +7,8 @@ import { FleetView } from './fleet/fleet.tsx'
 import { addressOf, useNow, usePlace, usePolled } from './hooks.ts'
 import type { Place, Polled } from './hooks.ts'
 import { MapView } from './map/map.tsx'
-import { askJson, LOST, NO_ACCESS } from './server.ts'
+import { MapChoice } from './map-choice.tsx'
+import { askJson, CHOSEN_MAP, LOST, NO_ACCESS } from './server.ts'
 import { Sign } from './signs.tsx'
 
 const EVERY_MS = 1_000
@@ -22,7 +23,9 @@ export function App() {
   const status = usePolled(askStatus, EVERY_MS)
   const members = usePolled(askMembers, EVERY_MS)
   // Polled, because the next run of the command may have other flags.
-  const readOnly = usePolled(askAccess, ACCESS_EVERY_MS).value?.readOnly === true
+  const access = usePolled(askAccess, ACCESS_EVERY_MS)
+  const map = status.value?.map
+  const readOnly = access.value?.readOnly === true || map?.role === 'reader'
   const [place, go] = usePlace()
   const name = status.value?.name
   useEffect(() => {
@@ -42,6 +45,7 @@ export function App() {
             Map
           </Tab>
         </nav>
+        {(map !== undefined || CHOSEN_MAP !== null) && <MapChoice current={map} />}
         {readOnly && <span class="tag">read-only</span>}
       </header>
       <Outage status={status} />
@@ -82,7 +86,10 @@ function Outage({ status: { failure, at } }: { status: Polled<Status> }) {
       ? ['The web UI has lost its server', `${failure.message} Start it again, and open its link.`]
       : failure.code === NO_ACCESS
         ? ['Access denied', `Open the link that "hearsay web" has printed.`]
-        : ['The daemon does not answer', `${failure.message.replace(/\.$/, '')}.`]
+        : [
+            failure.code === 'NO_SUCH_MAP' ? 'No such map' : 'The daemon does not answer',
+            `${failure.message.replace(/\.$/, '')}.`,
+          ]
   return (
     <div class="outage" role="alert">
       <Sign level="bad" />

@@ -1,5 +1,6 @@
 /** Requests to the server of the web UI, and the bytes of keys in them. Keys are percent-encoded wherever they are not shown. */
 import type { Changes, Finding, Rows } from '../api/web-ui.ts'
+import { MAP_HEADER } from '../api/web-ui.ts'
 import type { Operation } from '../api/daemon.ts'
 import { authorization } from './access.ts'
 import { withoutDatabase } from './map/databases.ts'
@@ -19,8 +20,12 @@ export const LOST = 'LOST'
 /** The page was opened without the link. */
 export const NO_ACCESS = 'NO_ACCESS'
 
+/** The map that the address of the page names. */
+export const CHOSEN_MAP = new URLSearchParams(globalThis.location?.search).get('map')
+
 async function ask(path: string, options: RequestInit = {}): Promise<Response> {
-  const response = await fetch(path, { ...options, headers: authorization() }).catch(
+  const map = CHOSEN_MAP === null ? {} : { [MAP_HEADER]: encodeURIComponent(CHOSEN_MAP) }
+  const response = await fetch(path, { ...options, headers: { ...authorization(), ...map } }).catch(
     (cause: unknown) => {
       if (options.signal?.aborted === true) throw cause
       throw new Refused(LOST, 'The command "hearsay web" has stopped, or cannot be reached.')

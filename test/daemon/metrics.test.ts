@@ -15,6 +15,7 @@ import { zeroCounters } from '../../src/net/transport.ts'
 import type { Member } from '../../src/api/membership.ts'
 import { peer, status } from '../support/status-fixture.ts'
 import { PROJECT_ROOT, skipBecause } from '../support/daemons.ts'
+import { MAP_METRICS } from '../../src/daemon/metrics/map-metrics.ts'
 
 const LISTED = [
   ...GAUGES,
@@ -24,6 +25,7 @@ const LISTED = [
   ...COUNTERS,
   ...REDIS_METRICS,
   ...HTTP_METRICS,
+  ...MAP_METRICS,
 ]
 
 /** The names of our metrics in the output, with their types. */

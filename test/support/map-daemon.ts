@@ -8,6 +8,7 @@ import type {
   Completeness,
   Converged,
   ConvergedFleet,
+  ConvergedLeaves,
   Daemon,
   Drained,
   EntryView,
@@ -303,6 +304,10 @@ export class MapDaemon implements Daemon {
       const answer = { converged: true, asOf: Date.now(), durationMs: 0, peers, unlinked: [] }
       return Promise.resolve(answer)
     },
+    convergedLeaves: async (): Promise<ConvergedLeaves> => ({
+      ...(await this.waits.converged()),
+      leaves: { listed: 0, confirmed: 0, laggards: [], absent: [] },
+    }),
     convergedFleet: (): Promise<ConvergedFleet> => {
       const laggards = [{ peer: 'p', name: '', why: 'behind', lacking: 3, missingMs: 5 }]
       const members = [this.peerId, ...this.#links.keys()]

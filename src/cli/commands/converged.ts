@@ -1,4 +1,4 @@
-import { Command } from 'commander'
+import { Command, Option } from 'commander'
 
 import type { ControlClient } from '../../control/client/client.ts'
 import { CONVERGED_FLEET_TIMEOUT_MS, CONVERGED_TIMEOUT_MS } from '../../api/limits.ts'
@@ -6,7 +6,11 @@ import { HearsayError } from '../../errors.ts'
 import { askUntil } from '../../api/ask-until.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { convergedFleetLines, convergedLines } from '../output/converged-text.ts'
+import {
+  convergedFleetLines,
+  convergedLeavesLines,
+  convergedLines,
+} from '../output/converged-text.ts'
 import { olderWaitOption, parseTimeout } from '../options/durations.ts'
 import type { TimeoutOptions } from '../options/durations.ts'
 import { printJson, printLine, sayOnTerminal } from '../output/output.ts'
@@ -16,6 +20,8 @@ import { span } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions, TimeoutOptions {
   fleet?: true
+  leaves?: true
+  connectedLeaves?: true
 }
 
 export function convergedCommand(): Command {
@@ -24,6 +30,15 @@ export function convergedCommand(): Command {
     .option('--timeout <duration>', 'ask again until the answer is yes, at most this long: 30s, 5m')
     .addOption(olderWaitOption('--wait <seconds>'))
     .option('--fleet', 'ask every daemon that can be reached, also through others')
+    .addOption(
+      new Option('--leaves', 'also ask the leaves; an absent one means no').conflicts('fleet'),
+    )
+    .addOption(
+      new Option('--connected-leaves', 'the same, but absent leaves are only named').conflicts([
+        'fleet',
+        'leaves',
+      ]),
+    )
     .action(async (_options: unknown, self: Command) => converged(self.optsWithGlobals<Options>()))
     .addHelpText(
       'after',
@@ -37,7 +52,11 @@ shows that it has all of that.
 The answer covers this daemon and its connected peers; with --fleet, every
 daemon that can be reached. It lists known daemons that it does not cover. If
 the answer is no, it lists which daemons are behind, by how much, and for how
-long.`,
+long.
+
+With --leaves, yes also means that every leaf that holds the map has it all.
+A member reaches only the leaves that are connected to it. If there are several
+members, or leaves may be offline, use --connected-leaves on each member.`,
     )
   return withExamples(command, [
     'hearsay converged',
@@ -49,7 +68,8 @@ long.`,
 
 async function converged(options: Options): Promise<void> {
   const waitMs = parseTimeout(options) ?? 0
-  const ask = options.fleet === true ? ofFleet : ofPeers
+  const asksLeaves = options.leaves ?? options.connectedLeaves
+  const ask = asksLeaves ? ofLeaves : options.fleet === true ? ofFleet : ofPeers
   const answer = withClient(options, (client) => ask(client, options, waitMs), null)
   const isYes = await notifyIfSlow(answer, () => {
     if (options.json !== true) sayOnTerminal('waiting for the other daemons')
@@ -77,6 +97,17 @@ async function ofFleet(
   const ask = (timeoutMs: number) => client.convergedFleet({ timeoutMs })
   const answer = await askUntil({ withinMs, firstMs: CONVERGED_FLEET_TIMEOUT_MS }, ask)
   return show(options, answer, convergedFleetLines(answer, await fleetNames(client)))
+}
+
+async function ofLeaves(
+  client: ControlClient,
+  options: Options,
+  withinMs: number,
+): Promise<boolean> {
+  const connected = options.connectedLeaves === true
+  const ask = (timeoutMs: number) => client.convergedLeaves({ timeoutMs, connected })
+  const answer = await askUntil({ withinMs, firstMs: CONVERGED_FLEET_TIMEOUT_MS }, ask)
+  return show(options, answer, convergedLeavesLines(answer, await fleetNames(client)))
 }
 
 async function show(

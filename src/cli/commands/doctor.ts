@@ -12,6 +12,7 @@ import { printJson, printLine, styleFor } from '../output/output.ts'
 import { count } from '../../text/quantities.ts'
 import { members } from '../health/member-checks.ts'
 import type { Style } from '../output/output.ts'
+import { holdsNoMap } from '../health/map-checks.ts'
 
 export function doctorCommand(): Command {
   const command = new Command('doctor')
@@ -59,7 +60,7 @@ const NEAR_BOUND = 0.9
 async function crowdedKeys(client: ControlClient, status: Status): Promise<Probes['crowded']> {
   const near = Math.max(2, Math.floor(status.siblingsMax * NEAR_BOUND))
   // With so few siblings in total, no key can have that many: the map need not be listed.
-  if (status.digest.items - status.keys < near - 1) return []
+  if (holdsNoMap(status) || status.digest.items - status.keys < near - 1) return []
   const crowded: Probes['crowded'] = []
   for await (const { key, siblingCount } of await client.list({})) {
     if (siblingCount >= near) crowded.push({ key: formatKey(key, 'text'), siblings: siblingCount })

@@ -7,6 +7,7 @@ import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine } from '../output/output.ts'
 import { namesOf } from '../options/peer-argument.ts'
 import { count } from '../../text/quantities.ts'
+import { nameList } from '../output/names.ts'
 
 export function leaveCommand(): Command {
   const command = new Command('leave')
@@ -49,7 +50,7 @@ async function leave(options: GlobalOptions): Promise<void> {
   await printLine(`left the fleet; all changes are on ${peers}. The daemon stops now`)
 }
 
-function notHandedOver({ outcome, unconfirmed }: Drained, peers: string): HearsayError {
+function notHandedOver({ outcome, unconfirmed, maps }: Drained, peers: string): HearsayError {
   const why =
     outcome === 'no-peer'
       ? 'no peer was connected'
@@ -57,8 +58,12 @@ function notHandedOver({ outcome, unconfirmed }: Drained, peers: string): Hearsa
         ? `all its peers (${peers}) are stopping too`
         : `${peers} did not confirm in time`
   const what = unconfirmed === 0 ? 'changes' : `up to ${count(unconfirmed, 'change')}`
+  const where =
+    maps === undefined
+      ? ''
+      : ` of the ${maps.length === 1 ? 'map' : 'maps'} ${nameList(maps.map((name) => ({ peer: name, name })))}`
   return new HearsayError(
     'TOO_FEW_PEERS',
-    `the daemon stops, but ${why}: ${what} may be on no running daemon, and the fleet may still expect it. Start it again, and repeat this when it is connected`,
+    `the daemon stops, but ${why}: ${what}${where} may be on no running daemon, and the fleet may still expect it. Start it again, and repeat this when it is connected`,
   )
 }

@@ -1,6 +1,6 @@
 import { Command } from 'commander'
 
-import { withClient, withExamples } from '../command.ts'
+import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { namesAmong } from '../output/names.ts'
 import { printJson, printLine, say, styleFor, table } from '../output/output.ts'
@@ -28,7 +28,8 @@ export function peersCommand(): Command {
 
 async function peers(options: GlobalOptions): Promise<void> {
   await withClient(options, async (client) => {
-    const connected = await client.peers()
+    const isOfAMap = daemonAddress(options).map !== undefined
+    const connected = isOfAMap ? (await client.status()).peers : await client.peers()
     if (options.json === true) return printJson(connected)
     if (connected.length === 0) say('no peer is connected; "hearsay members" says who is missing')
     const lines = peerLines(connected, namesAmong(connected), Date.now(), styleFor(process.stdout))

@@ -15,6 +15,7 @@ import { completeness, difference, doubts, gossip, lost, removals, silence } fro
 import { lag, packets } from './lag-checks.ts'
 import { order } from './order-check.ts'
 import { httpCheck } from './http-check.ts'
+import { holdsNoMap, leafCompleteness, leaves, link, mapChecks } from './map-checks.ts'
 
 /** The most important first. */
 export const CHECKS: readonly Check[] = [
@@ -41,9 +42,25 @@ export const CHECKS: readonly Check[] = [
   format,
 ]
 
-/** A daemon without a roster or an HTTP port gets no check of it. */
-export function checksFor({ roster, http }: Status): readonly Check[] {
-  return [...CHECKS, ...(roster ? [rosterCheck] : []), ...(http ? [httpCheck(http)] : [])]
+/** A leaf has no list of members, no network key, and no say in the format. */
+const LEAF_CHECKS = [
+  link,
+  ...CHECKS.filter((check) => !memberChecks.includes(check) && check !== format).map((check) =>
+    check === completeness ? leafCompleteness : check,
+  ),
+]
+
+/** A daemon without a roster, leaves, maps or an HTTP port gets no check of them. */
+export function checksFor(status: Status): readonly Check[] {
+  const { roster, http, leaf } = status
+  const ofLeaf = holdsNoMap(status) ? [link, space, loop, heap] : LEAF_CHECKS
+  return [
+    ...(leaf ? ofLeaf : CHECKS),
+    ...(status.leaves ? [leaves] : []),
+    ...mapChecks(status),
+    ...(roster ? [rosterCheck] : []),
+    ...(http ? [httpCheck(http)] : []),
+  ]
 }
 
 /** Problems and notes as whole sentences, the most important first. */

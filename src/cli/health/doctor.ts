@@ -38,7 +38,7 @@ export function diagnose(status: Status, probes: Probes, now: number): Finding[]
   })
   return [
     ...checked,
-    bootstrapFinding(status, probes),
+    ...(status.leaf === undefined ? [bootstrapFinding(status, probes)] : []),
     siblingsFinding(status, probes),
     clonesFinding(status),
     droppedFinding(status),
@@ -160,7 +160,8 @@ const REACH_MAX = 16
  * connection without a handshake as an unauthenticated one.
  */
 export function reachAll(status: Status): Promise<Probes['reach']> {
-  const { bootstrap, peers } = status
+  const { peers, leaf } = status
+  const bootstrap = leaf === undefined ? status.bootstrap : []
   return Promise.all(
     bootstrap
       .filter((address) => !peers.some((peer) => isAt(peer, address)))

@@ -34,13 +34,14 @@ export const format: Check = {
 
 export const expired: Check = {
   name: 'expired data',
-  problem({ garbage, memory, counters }) {
+  problem({ garbage, memory, counters, leaf }) {
     if (garbage === undefined || garbage.waitsFor.length === 0) return undefined
     const isShort = memory.nearlyFull === true || (counters['writesRefusedForMemory'] ?? 0) > 0
     if (!isShort || garbage.bytes < GARBAGE_SHARE * (memory.mapBytesMax ?? 0)) return undefined
+    const gone = leaf ? '' : ' If one is gone for good: "hearsay remove NAME".'
     return (
       `Memory is short, and ${bytesInWords(garbage.bytes)} of expired data cannot be freed without ${nameList(garbage.waitsFor)}, ` +
-      'which may have extended these TTLs. Bring them back. If one is gone for good: "hearsay remove NAME". To delete such data rather than refuse writes, set expiry.evict to all.'
+      `which may have extended these TTLs. Bring them back.${gone} To delete such data rather than refuse writes, set expiry.evict to all.`
     )
   },
   note({ counters: { extensionsLost = 0 } }) {

@@ -111,7 +111,7 @@ const versions: Check = {
 }
 
 /** Ends a text with a full stop, unless it has one. */
-function sentence(text: string): string {
+export function sentence(text: string): string {
   return /[.?]$/.test(text) ? text : `${text}.`
 }
 

@@ -104,7 +104,8 @@ function toGo(dots: number | undefined): string {
 export const silence: Check = {
   name: 'answers',
   problem(status) {
-    const silent = status.peers.filter(isSilent)
+    // A leaf that falls silent has gone offline, which it may.
+    const silent = status.peers.filter((peer) => peer.role === undefined && isSilent(peer))
     if (silent.length === 0) return undefined
     return (
       `No answer from ${namesOf(silent, status)}. Check that it is running, reachable and not overloaded. ` +

@@ -12,6 +12,7 @@ export const rosterCheck: Check = {
     if (roster!.wasRemoved === true) {
       return 'A member says that this daemon was removed from the fleet, so its writes stay here. It can return only with an empty data directory and a new ticket.'
     }
+    if (roster!.isLeaf === true) return undefined
     if (roster!.needsRestart) {
       return 'The roster is in force only after a restart. "hearsay fleet init" prints the command again.'
     }
@@ -27,12 +28,14 @@ export const rosterCheck: Check = {
     )
   },
   note({ roster }, now) {
+    if (roster!.isLeaf === true) return undefined
     const { invited, removed, notJoined, unconfirmed } = rosterFacts(roster!, now)
     if (invited.length + notJoined.length + unconfirmed.length === 0) return undefined
     return `Roster: ${[...invited, ...notJoined, ...removed, ...unconfirmed].join('; ')}.`
   },
   fine({ roster }) {
-    const { removed, counts } = roster!
+    const { removed, counts, isLeaf } = roster!
+    if (isLeaf === true) return `lists this leaf, and ${count(counts.members, 'member')}`
     const gone =
       removed.length === 0
         ? ''

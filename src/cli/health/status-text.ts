@@ -2,21 +2,23 @@
  * `hearsay status`: first the verdict, then the problems and what to do, then the facts. A pure function of the status, so
  * that every sentence can be tested.
  */
-import type { Completeness, PeerStatus, Status } from '../../api/daemon.ts'
+import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { evaluateChecks } from './checks.ts'
 import { formatWords, garbageWords, tombstoneWords } from './expiry-checks.ts'
 import { missingCount, namesIn } from '../output/names.ts'
 import { table } from '../output/output.ts'
 import type { Style } from '../output/output.ts'
 import { peerLines } from '../output/peer-lines.ts'
-import { bytesInWords, count, instant, number, span } from '../../text/quantities.ts'
+import { bytesInWords, count, number, span } from '../../text/quantities.ts'
 import { lag } from './lag-checks.ts'
 import { orderWords } from './order-check.ts'
 import { httpWords } from './http-check.ts'
+import { completenessWords, holdsNoMap, memberWords } from './map-checks.ts'
+import { leavesWords } from '../../text/roster.ts'
 
 export function statusText(status: Status, now: number, style: Style): string {
   const title = `${status.name}  hearsay ${status.version}, up ${span(status.upMs ?? now - status.startedAt)}`
-  const missing = missingCount(status)
+  const missing = status.leaf === undefined ? missingCount(status) : 0
   const lines = [
     style('bold', title),
     '',
@@ -39,6 +41,12 @@ function verdict(status: Status, now: number, style: Style): string[] {
     const marked = problems.map((problem) => `${style(['bold', 'yellow'], '!')} ${problem}`)
     return [...marked, ...notes]
   }
+  if (holdsNoMap(status)) {
+    const { completeness } = status
+    const isWell = completeness.state === 'complete' && notes.length === 0
+    const said = `This leaf is connected to ${memberWords(status)}`
+    return isWell ? [style('green', `All is well. ${said}.`)] : [`${said}.`, ...notes]
+  }
   const { peers } = status
   const agreeing = peers.filter((peer) => peer.lastDigest?.agreed === true).length
   // The note of the lag says more than the comparisons do.
@@ -47,7 +55,7 @@ function verdict(status: Status, now: number, style: Style): string[] {
   if (agreeing < peers.length) return [`Complete, and ${differing(peers, agreeing)}`, ...notes]
   const state = peers.length === 0 ? 'no peer is connected' : agreement(agreeing)
   if (notes.length > 0) return [`Complete, and ${state}.`, ...notes]
-  const alone = 'no other daemon is known'
+  const alone = status.leaves ? 'no peer is connected' : 'no other daemon is known'
   return [style('green', `All is well: complete, and ${peers.length === 0 ? alone : state}.`)]
 }
 
@@ -72,7 +80,48 @@ function agreement(peers: number): string {
   return peers === 1 ? 'the connected peer agrees' : `all ${peers} connected peers agree`
 }
 
+/** The facts that say nothing on a leaf without the map. */
+const OF_A_MAP = new Set([
+  'answers',
+  'order',
+  'keys',
+  'changes',
+  'digest',
+  'clock',
+  'format',
+  'actor',
+])
+
 function facts(status: Status, now: number): string[][] {
+  const own = ownFacts(status, now).filter(([name = '']) => {
+    if (name === 'address') return status.leaf === undefined
+    return !(holdsNoMap(status) && OF_A_MAP.has(name))
+  })
+  return [...mapFacts(status, now), ...own]
+}
+
+function mapFacts(status: Status, now: number): string[][] {
+  const { map, maps, leaf, leaves } = status
+  if (map === undefined) return []
+  const readers = map.readers?.connected ?? 0
+  const as = leaf
+    ? `, as a ${map.role}`
+    : readers > 0
+      ? `, ${count(readers, 'reader')} connected`
+      : ''
+  const each = (maps?.each ?? []).map(({ name, role, completeness, diverged }) => [
+    '',
+    `${name} (${role}): ${diverged ? 'DIVERGED, ' : ''}${completenessWords(completeness, now)}`,
+  ])
+  return [
+    ...(leaf ? [['leaf of', memberWords(status)]] : []),
+    ...(leaves ? [['leaves', leavesWords(leaves)]] : []),
+    ...(maps ? [['maps', `${number(maps.held)} held: "hearsay map list"`], ...each] : []),
+    ...(holdsNoMap(status) ? [] : [['map', map.name + as]]),
+  ]
+}
+
+function ownFacts(status: Status, now: number): string[][] {
   const { context, digest, cluster, store } = status
   const waits = garbageWords(status)
   const tombstones = tombstoneWords(status)
@@ -98,7 +147,7 @@ function facts(status: Status, now: number): string[][] {
       `${status.dataDir}, ${bytesInWords(store.sizeBytes)}${store.failing === undefined ? '' : ', FAILED'}`,
     ],
     ['format', formatWords(status)],
-    ['memory', memoryWords(status.memory)],
+    ['memory', memoryWords(status)],
     ...(tombstones === undefined ? [] : [['resets', tombstones]]),
     ...(status.socket === undefined ? [] : [['socket', status.socket]]),
     ...(status.http === undefined ? [] : [['http', httpWords(status.http)]]),
@@ -109,18 +158,14 @@ function facts(status: Status, now: number): string[][] {
   ]
 }
 
-function memoryWords({ rssBytes, mapBytes, mapBytesMax }: Status['memory']): string {
-  if (mapBytes === undefined || mapBytesMax === undefined) return bytesInWords(rssBytes)
+function memoryWords(status: Status): string {
+  const { rssBytes, mapBytes, mapBytesMax } = status.memory
+  if (holdsNoMap(status) || mapBytes === undefined || mapBytesMax === undefined)
+    return bytesInWords(rssBytes)
   return `${bytesInWords(rssBytes)}; the map has ${bytesInWords(mapBytes)}, and room for ${bytesInWords(mapBytesMax)}`
 }
 
 function clockWords({ doubt, reason }: Status['clock']): string {
   if (!doubt) return 'fine'
   return `not trusted yet${reason === undefined ? '' : `: ${reason}`}; expired keys are hidden and will be deleted later`
-}
-
-function completenessWords(completeness: Completeness, now: number): string {
-  if (completeness.state === 'complete') return 'complete'
-  if (completeness.state === 'syncing') return 'syncing: missing keys may arrive soon'
-  return `complete as of ${instant(completeness.asOf, now)}`
 }

@@ -23,6 +23,7 @@ import { welcome } from './welcome.ts'
 import { count } from '../../text/quantities.ts'
 import { EXIT, exitCodeOf, refusalText } from '../exit.ts'
 import { createLogger } from './log.ts'
+import { DEFAULT_MAP } from '../../api/maps.ts'
 
 /** Exit code of a process that was ended by a second signal: the one that shells show for SIGINT. */
 const EXIT_AT_ONCE = 130
@@ -106,8 +107,12 @@ async function serve(
 function conditionOf(daemon: Daemon): Condition {
   const peers = daemon.peers()
   const agreeing = peers.filter((peer) => peer.lastDigest?.agreed === true).length
+  const maps = daemon.maps.names()
+  const state = maps.includes(DEFAULT_MAP)
+    ? daemon.completeness().state
+    : `leaf with ${count(maps.length, 'map')}`
   return {
-    summary: `${daemon.completeness().state}, ${count(peers.length, 'peer')}, ${agreeing} agreed when last compared`,
+    summary: `${state}, ${count(peers.length, 'peer')}, ${agreeing} agreed when last compared`,
     ailment: daemon.ailment(),
   }
 }

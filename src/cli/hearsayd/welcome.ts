@@ -30,7 +30,7 @@ export function welcome(
     ],
   ]
   const next = [
-    ['write', `${cliCommandFor(config)} put greeting hello`],
+    ...(status.leaf ? [] : [['write', `${cliCommandFor(config)} put greeting hello`]]),
     ['look', `${cliCommandFor(config)} status`],
     ...(status.roster === undefined
       ? [['a second one', secondDaemonCommand(config, status.addresses[0])]]

@@ -1,7 +1,14 @@
 /** Formats the answer to "has the fleet converged?". */
-import type { Converged, ConvergedFleet, ConvergedPeer, ConvergedSide } from '../../api/daemon.ts'
+import type {
+  Converged,
+  ConvergedFleet,
+  ConvergedLeaves,
+  ConvergedPeer,
+  ConvergedSide,
+} from '../../api/daemon.ts'
 import { printable } from '../options/bytes.ts'
-import { count, span } from '../../text/quantities.ts'
+import { namesOf } from '../../text/roster.ts'
+import { count, number, span } from '../../text/quantities.ts'
 
 const REASONS: Record<NonNullable<Converged['reason']>, string> = {
   alone: 'no peer is connected, although some are configured or known',
@@ -29,12 +36,26 @@ const STANDINGS: Record<string, string> = {
 /** The name of a daemon, by its peer id. */
 type NameOf = (peer: string) => string
 
-export function convergedLines(answer: Converged, nameOf: NameOf): string[] {
-  const { converged, asOf, peers, unlinked, reason } = answer
+/** Leaves are in no list of members, so an answer has their names. */
+function withNames(nameOf: NameOf, more: readonly { peer: string; name?: string }[]): NameOf {
+  const names = new Map(more.map(({ peer, name }) => [peer, name]))
+  return (peer) => (nameOf(peer) === peer ? printable(names.get(peer) || peer) : nameOf(peer))
+}
+
+function aloneLine({ asOf, absentWriters }: Converged | ConvergedFleet): string {
+  const alone = absentWriters
+    ? 'there is no other member, and no leaf is connected'
+    : 'no other daemon is known'
+  return `yes: ${alone} (as of ${new Date(asOf).toISOString()})`
+}
+
+export function convergedLines(answer: Converged, memberName: NameOf): string[] {
+  const { converged, asOf, peers, unlinked, reason, absentWriters = [] } = answer
+  const nameOf = withNames(memberName, [...peers, ...absentWriters])
   const moment = new Date(asOf).toISOString()
   const lines: string[] = []
   if (converged && peers.length === 0) {
-    lines.push(`yes: no other daemon is known (as of ${moment})`)
+    lines.push(aloneLine(answer))
   } else if (converged) {
     const all = `this daemon and ${count(peers.length, 'connected peer')}`
     lines.push(`yes: everything written before ${moment} is on ${all}`)
@@ -49,12 +70,37 @@ export function convergedLines(answer: Converged, nameOf: NameOf): string[] {
   return lines
 }
 
-export function convergedFleetLines(answer: ConvergedFleet, nameOf: NameOf): string[] {
-  const { converged, asOf, laggards, unreached, reason } = answer
+/** Of the readers that lag. `--json` has all. */
+const LAGGARDS_MAX = 20
+
+export function convergedLeavesLines(answer: ConvergedLeaves, nameOf: NameOf): string[] {
+  const { converged, asOf, peers, unlinked, absentWriters = [], leaves } = answer
+  const { listed, confirmed, laggards, absent } = leaves
+  const writers = new Set(absentWriters.map(({ peer }) => peer))
+  const members = { ...answer, unlinked: unlinked.filter((peer) => !writers.has(peer)) }
+  const [first = '', ...rest] = convergedLines(members, nameOf)
+  const more = laggards.length - LAGGARDS_MAX
+  return [
+    converged && peers.length === 0 ? `yes, as of ${new Date(asOf).toISOString()}` : first,
+    ...rest,
+    `confirmed by ${number(confirmed)} of ${count(listed, 'leaf', 'leaves')}`,
+    ...laggards
+      .slice(0, LAGGARDS_MAX)
+      .map(
+        ({ name, why, ...lag }) => `  ${printable(name)}: ${lagText({ standing: why, ...lag })}`,
+      ),
+    ...(more > 0 ? [`  and ${number(more)} more: see --json`] : []),
+    ...(absent.length > 0 ? [`  offline, or with another member: ${namesOf(absent)}`] : []),
+  ]
+}
+
+export function convergedFleetLines(answer: ConvergedFleet, memberName: NameOf): string[] {
+  const { converged, asOf, laggards, unreached, reason, absentWriters = [] } = answer
+  const nameOf = withNames(memberName, absentWriters)
   const moment = new Date(asOf).toISOString()
   const lines: string[] = []
   if (converged && answer.count === 1) {
-    lines.push(`yes: no other daemon is known (as of ${moment})`)
+    lines.push(aloneLine(answer))
   } else if (converged) {
     const all = `all ${count(answer.count, 'daemon')} that can be reached`
     lines.push(`yes: everything written before ${moment} is on ${all}`)

@@ -24,7 +24,11 @@ export function rosterViewLines(view: RosterView, showsAll: boolean, now: number
     ['NAME', 'STATE', 'PEER ID'],
     [
       ...members.map((member) => [member.name, memberState(member), member.peer]),
-      ...some(joinedLast, 'leaf', 'leaves').map((leaf) => [leaf.name, leafState(leaf), leaf.peer]),
+      ...some(joinedLast, 'leaf', 'leaves').map((leaf) => [
+        leaf.name,
+        leafState(leaf, now),
+        leaf.peer,
+      ]),
       ...some(invited, 'ticket').map((ticket) => [
         ticket.name,
         `invited, ${ticketState(ticket, now)}`,
@@ -63,8 +67,10 @@ function section(titles: string[], rows: string[][]): string[] {
   return [styleFor(process.stdout)('dim', head), ...lines, '']
 }
 
-function leafState({ ownMap, joined }: RosterLeaf): string {
-  return `leaf${ownMap ? ' with its own map' : ''}${joined ? '' : ', has not joined'}`
+function leafState({ ownMap, joined, connected, lastSeen }: RosterLeaf, now: number): string {
+  const seen = lastSeen === undefined ? '' : `, seen ${span(now - lastSeen)} ago`
+  const link = connected === true ? ', connected' : seen
+  return `leaf${ownMap ? ' with its own map' : ''}${joined ? '' : ', has not joined'}${link}`
 }
 
 function totals({ members, leaves, maps = [], admin, isAdmin, isLeaf }: RosterView): string {

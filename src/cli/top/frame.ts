@@ -10,6 +10,8 @@ import { table } from '../output/output.ts'
 import type { Style } from '../output/output.ts'
 import { clockIsOff, clockOf, isSilent } from '../output/peer-lines.ts'
 import { bytesInWords, count, number, span } from '../../text/quantities.ts'
+import { holdsNoMap } from '../health/map-checks.ts'
+import { printable } from '../options/bytes.ts'
 
 export interface Sample {
   status: Status
@@ -52,12 +54,23 @@ export function frame(sample: Sample, before: Sample | undefined, options: Frame
 }
 
 function title(status: Status, at: number): string {
-  const { name, version, startedAt, upMs, completeness, peers } = status
+  const { name, version, startedAt, upMs, completeness } = status
   const state =
     completeness.state === 'complete-as-of' ? 'not complete as of now' : completeness.state
-  const missing = missingCount(status)
-  const fleet = `${count(peers.length, 'peer')}${missing === 0 ? '' : `, ${missing} missing`}`
+  const fleet = fleetWords(status)
   return `${name}  hearsay ${version}  up ${span(upMs ?? at - startedAt)}  ${state}  ${fleet}  ${new Date(at).toISOString().slice(11, 19)}Z`
+}
+
+function fleetWords(status: Status): string {
+  const { peers, leaf, leaves } = status
+  if (leaf !== undefined)
+    return leaf.member ? `leaf of ${printable(leaf.member.name)}` : 'no member'
+  const missing = missingCount(status)
+  return [
+    count(peers.length, 'peer'),
+    ...(missing === 0 ? [] : [`${missing} missing`]),
+    ...(leaves?.listed ? [`${leaves.connected}/${leaves.listed} leaves`] : []),
+  ].join(', ')
 }
 
 function summary(sample: Sample, before: Sample | undefined): string[] {
@@ -71,7 +84,9 @@ function summary(sample: Sample, before: Sample | undefined): string[] {
   return table([
     [
       'map',
-      `${count(status.keys, 'key')}, ${count(context.dots, 'change')} of ${count(context.actors, 'writer')}${gaps}`,
+      holdsNoMap(status)
+        ? 'default is not held here: choose one with --map'
+        : `${status.map ? `${status.map.name}: ` : ''}${count(status.keys, 'key')}, ${count(context.dots, 'change')} of ${count(context.actors, 'writer')}${gaps}`,
     ],
     [
       'host',

@@ -2,9 +2,14 @@
 import { FLEET_GAUGES, MEMBER_GAUGES } from '../../daemon/metrics/member-metrics.ts'
 import { COUNTERS } from '../../daemon/metrics/counter-list.ts'
 import { HTTP_METRICS } from '../../daemon/metrics/http-metrics.ts'
+import { MAP_METRICS } from '../../daemon/metrics/map-metrics.ts'
 import { GAUGES, PEER_GAUGES } from '../../daemon/metrics/metric-list.ts'
 import { REDIS_METRICS } from '../../daemon/metrics/redis-metrics.ts'
 import { definitions } from './layout.ts'
+
+function labelled({ name, label, help }: { name: string; label?: string; help: string }) {
+  return [label === undefined ? name : `${name}{${label}="..."}`, help] as const
+}
 
 export function metrics(): string {
   const counters = COUNTERS.map(
@@ -41,12 +46,16 @@ COUNTERS
 
 ${definitions(counters)}
 
+LEAVES AND NAMED MAPS
+
+${definitions(MAP_METRICS.map(labelled))}
+
 THE HTTP PORT
 
 ${definitions(HTTP_METRICS.map(({ name, help }) => [name, help]))}
 
 REDIS CLIENTS
 
-${definitions(REDIS_METRICS.map(({ name, label, help }) => [label === undefined ? name : `${name}{${label}="..."}`, help]))}
+${definitions(REDIS_METRICS.map(labelled))}
 `
 }

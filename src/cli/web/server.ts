@@ -7,6 +7,7 @@ import { createServer } from 'node:http'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import path from 'node:path'
+import { unescape } from 'node:querystring'
 import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 
@@ -22,6 +23,7 @@ import { HearsayError } from '../../errors.ts'
 import { PACKAGE_ROOT } from '../../version.ts'
 import { examine } from '../commands/doctor.ts'
 import type { Access, Rows, Session } from '../../api/web-ui.ts'
+import { MAP_HEADER } from '../../api/web-ui.ts'
 import { changesOf } from './changes.ts'
 import { Guard } from './guard.ts'
 import { matchingRows, rowsOf, withCounts } from './rows.ts'
@@ -77,15 +79,14 @@ export async function startWeb(
   port: number,
   readOnly = false,
 ): Promise<Web> {
-  const client = new ControlClient(daemon)
-  const endpoint = endpointOf(daemon)
+  const inMap = connections(daemon)
   const server = createServer()
   await listen(server, port)
   const { port: own } = server.address() as AddressInfo
   const guard = new Guard()
   server.on('request', (request, response) => {
     for (const [name, value] of Object.entries(HEADERS)) response.setHeader(name, value)
-    answer({ client, endpoint, guard, readOnly }, request, response).catch((error: unknown) =>
+    answer({ inMap, guard, readOnly }, request, response).catch((error: unknown) =>
       fail(response, error),
     )
   })
@@ -111,19 +112,45 @@ function listen(server: Server, port: number): Promise<void> {
   })
 }
 
-interface Context {
+interface Connection {
   client: ControlClient
   endpoint: Endpoint
+}
+
+/** Clients of maps are kept for their open connections. */
+const CLIENTS_MAX = 16
+
+/** Throws BAD_ARGUMENT, and so does the result. */
+function connections(daemon: DaemonAddress): (map: string | undefined) => Connection {
+  const connect = (address: DaemonAddress): Connection => {
+    return { client: new ControlClient(address), endpoint: endpointOf(address) }
+  }
+  const usual = connect(daemon)
+  const kept = new Map<string, Connection>()
+  return (map) => {
+    if (map === undefined) return usual
+    if (kept.size > CLIENTS_MAX) kept.clear()
+    const connection = kept.get(map) ?? connect({ ...daemon, map })
+    kept.set(map, connection)
+    return connection
+  }
+}
+
+interface Context extends Connection {
+  readOnly: boolean
+}
+
+interface Site {
+  inMap: (map: string | undefined) => Connection
   guard: Guard
   readOnly: boolean
 }
 
 async function answer(
-  context: Context,
+  { inMap, guard, readOnly }: Site,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
-  const { guard } = context
   const foreign = guard.crossOriginReason(request)
   if (foreign !== undefined) return refuse(response, foreign)
   const { method = '', url = '' } = request
@@ -138,11 +165,14 @@ async function answer(
   if (!guard.hasToken(request)) {
     return refuse(response, 'open the link that "hearsay web" has printed')
   }
-  if (name === WRITE && context.readOnly) {
+  const map = request.headers[MAP_HEADER]
+  const context = { ...inMap(typeof map === 'string' ? unescape(map) : undefined), readOnly }
+  if (name === WRITE && readOnly) {
     throw new HearsayError('READ_ONLY', 'the web UI is read-only: it was started with --read-only')
   }
   if (PROXIED.has(name) || name === WRITE) return proxy(context, request, response, url)
   if (name === 'GET /access') return sendJson(response, await access(context))
+  if (name === 'GET /maps') return sendJson(response, await mapNames(context))
   if (name === 'GET /key') return proxy(context, request, response, keyPath(url))
   if (name === 'GET /rows') return sendJson(response, await rows(context, url, response))
   if (name === 'GET /doctor') return sendJson(response, await examine(context.client))
@@ -155,6 +185,10 @@ async function access({ client, readOnly }: Context): Promise<Access> {
   if (readOnly) return { readOnly }
   const refusal: unknown = await client.batch([]).catch((error: unknown) => error)
   return { readOnly: refusal instanceof HearsayError && refusal.code === 'READ_ONLY' }
+}
+
+async function mapNames({ client }: Context): Promise<string[]> {
+  return (await client.maps()).map(({ name }) => name)
 }
 
 function refuse(response: ServerResponse, why: string): void {

@@ -2,6 +2,8 @@
 import type {
   Converged,
   ConvergedFleet,
+  ConvergedLeaves,
+  LeavesWaitOptions,
   Drained,
   HeldMap,
   Resynced,
@@ -224,6 +226,13 @@ export class DaemonClient {
   async convergedFleet({ timeoutMs }: { timeoutMs: number }): Promise<ConvergedFleet> {
     const path = `/v1/converged/fleet${queryOf({ timeout: timeoutMs })}`
     const call: Call = { method: 'GET', path, timeoutMs: this.#requests.timeoutMs + timeoutMs }
+    return this.#requests.json(call)
+  }
+
+  /** `converged`, and then whether each leaf that holds the map has it all. Each step may take `timeoutMs`. Throws NOT_A_MEMBER. */
+  async convergedLeaves({ timeoutMs, connected }: LeavesWaitOptions): Promise<ConvergedLeaves> {
+    const path = `/v1/converged/leaves${queryOf({ timeout: timeoutMs, connected })}`
+    const call: Call = { method: 'GET', path, timeoutMs: this.#requests.timeoutMs + 2 * timeoutMs }
     return this.#requests.json(call)
   }
 

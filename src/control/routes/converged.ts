@@ -1,5 +1,6 @@
 /** Whether everything that was written before the question has reached all daemons. */
 import * as z from 'zod'
+import { flag } from '../../api/fields.ts'
 import { CONVERGED_FLEET_TIMEOUT_MS, CONVERGED_TIMEOUT_MS, WAIT_MS_MAX } from '../../api/limits.ts'
 import type { App } from '../schemas/openapi.ts'
 import { answer, named } from '../schemas/responses.ts'
@@ -29,6 +30,27 @@ export function convergedRoutes(app: App, context: ControlContext): void {
       context
         .mapOf(request)
         .waits.converged({ timeoutMs: request.query.timeout ?? CONVERGED_TIMEOUT_MS }),
+  )
+
+  app.get(
+    '/v1/converged/leaves',
+    {
+      schema: {
+        summary:
+          'Whether everything that was written before this question is on every connected peer, and on every leaf that holds the map',
+        querystring: querystring.extend({
+          connected: flag.describe('absent leaves do not make the answer no').exactOptional(),
+        }),
+        response: answer(
+          'yes, or no with the leaves that are behind or absent',
+          named('ConvergedLeaves'),
+        ),
+      },
+    },
+    (request) => {
+      const { timeout: timeoutMs = CONVERGED_FLEET_TIMEOUT_MS, connected = false } = request.query
+      return context.mapOf(request).waits.convergedLeaves({ timeoutMs, connected })
+    },
   )
 
   app.get(

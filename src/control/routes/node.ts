@@ -6,6 +6,7 @@ import { COMPLETENESS_HEADER, completenessHeader, mapHeaders } from '../format/h
 import type { App } from '../schemas/openapi.ts'
 import { answer, COMPLETENESS_HEADERS, ERRORS, json, named } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
+import { confinedTo, mapInPath } from '../server/map-choice.ts'
 
 /** Longer than any multiaddr with the longest DNS name and a peer id, characters. */
 const ADDRESS_LENGTH_MAX = 1024
@@ -50,7 +51,11 @@ export function nodeRoutes(app: App, context: ControlContext): void {
       },
     },
     async (request, reply) => {
-      const status = await context.mapOf(request).status()
+      const map = context.mapOf(request)
+      const status = await map.status()
+      // A request for one map learns nothing of the others.
+      if ((mapInPath(request) ?? confinedTo(request)) !== undefined) delete status.maps
+      else if (map !== daemon) Object.assign(status, { maps: (await daemon.status()).maps })
       return reply.header(COMPLETENESS_HEADER, completenessHeader(status.completeness)).send(status)
     },
   )

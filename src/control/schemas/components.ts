@@ -26,7 +26,7 @@ import {
   StoreCheck,
   StoreLoss,
 } from '../../api/status.ts'
-import { Converged, ConvergedFleet, Drained } from '../../api/waits.ts'
+import { Converged, ConvergedFleet, ConvergedLeaves, Drained } from '../../api/waits.ts'
 import {
   base64,
   Change,
@@ -109,6 +109,7 @@ export const COMPONENTS = {
   Drained,
   Converged,
   ConvergedFleet,
+  ConvergedLeaves,
   HeldRemovals,
   RemovalsDecided,
   AllowList: AllowView,

@@ -18,6 +18,7 @@ const READS = new Set([
   '/v1/metrics',
   '/v1/converged',
   '/v1/converged/fleet',
+  '/v1/converged/leaves',
   '/v1/maps',
   '/v1/members',
   '/v1/peers',

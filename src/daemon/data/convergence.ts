@@ -1,10 +1,24 @@
 /** The answers of the core about convergence, with the known peers that are not connected added for operators. */
-import type { Convergence, FleetConvergence } from '../../core/answers.ts'
-import type { Converged, ConvergedFleet } from '../../api/daemon.ts'
+import type { Convergence, FleetConvergence, ReaderConvergence } from '../../core/answers.ts'
+import type { Converged, ConvergedFleet, ConvergedLeaves, NamedPeer } from '../../api/daemon.ts'
 import type { KnownPeer } from '../../api/membership.ts'
 
 /** An answer lists at most this many of the peers that it does not cover. */
 const UNLINKED_NAMED_MAX = 100
+
+/** Another daemon that may write the map. */
+export interface Other extends Pick<KnownPeer, 'peer' | 'linked'> {
+  leaf?: NamedPeer | undefined
+}
+
+/** Leaves are often offline, so a daemon that lacks only them is not cut off. */
+const isMember = ({ leaf }: Other): boolean => leaf === undefined
+
+function absentWriters(known: readonly Other[], absent: readonly string[]) {
+  const named = new Set(absent.slice(0, UNLINKED_NAMED_MAX))
+  const leaves = known.flatMap(({ peer, leaf }) => (leaf && named.has(peer) ? [leaf] : []))
+  return leaves.length > 0 && { absentWriters: leaves }
+}
 
 /**
  * @param known the other members
@@ -12,12 +26,12 @@ const UNLINKED_NAMED_MAX = 100
  */
 export function convergedView(
   result: Convergence,
-  known: readonly Pick<KnownPeer, 'peer' | 'linked'>[],
+  known: readonly Other[],
   expectsPeers: boolean,
 ): Converged {
   const unlinked = known.filter(({ linked }) => !linked).map(({ peer }) => peer)
   const alone = result.peers.length === 0
-  const isCutOff = alone && (expectsPeers || known.length > 0)
+  const isCutOff = alone && (expectsPeers || known.some(isMember))
   const reason = isCutOff ? 'alone' : result.reason
   const { asOf, durationMs, peers } = result
   return {
@@ -26,6 +40,7 @@ export function convergedView(
     durationMs,
     peers,
     unlinked: unlinked.slice(0, UNLINKED_NAMED_MAX),
+    ...absentWriters(known, unlinked),
     ...(reason === undefined ? {} : { reason }),
   }
 }
@@ -33,13 +48,13 @@ export function convergedView(
 /** @param known the other members */
 export function convergedFleetView(
   result: FleetConvergence,
-  known: readonly Pick<KnownPeer, 'peer' | 'linked'>[],
+  known: readonly Other[],
   expectsPeers: boolean,
 ): ConvergedFleet {
   const { converged, asOf, durationMs, count, members, laggards } = result
   const named = new Set([...members, ...laggards.map(({ peer }) => peer)])
   const unreached = known.map(({ peer }) => peer).filter((peer) => !named.has(peer))
-  const isCutOff = count === 1 && (expectsPeers || known.length > 0)
+  const isCutOff = count === 1 && (expectsPeers || known.some(isMember))
   return {
     converged: converged && !isCutOff,
     asOf: Math.floor(asOf),
@@ -49,6 +64,31 @@ export function convergedFleetView(
     laggards,
     // One answer lists only so many peers, so the others that were reached are not known by name.
     unreached: members.length < count ? [] : unreached.slice(0, UNLINKED_NAMED_MAX),
+    ...absentWriters(known, members.length < count ? [] : unreached),
     ...(isCutOff ? { reason: 'alone' as const } : {}),
+  }
+}
+
+/** @param ofPeers it covers the connected writers */
+export function convergedLeavesView(
+  ofPeers: Converged,
+  { converged, readers }: ReaderConvergence,
+  listed: readonly NamedPeer[],
+  isAbsenceAllowed: boolean,
+): ConvergedLeaves {
+  const standings = new Map<string, string>([
+    ...ofPeers.peers.map(({ peer, there }) => [peer, there.standing] as const),
+    ...readers.map(({ peer, standing }) => [peer, standing] as const),
+  ])
+  const names = new Map(listed.map(({ peer, name }) => [peer, name]))
+  const absent = listed.filter(({ peer }) => !standings.has(peer))
+  const confirmed = listed.filter(({ peer }) => standings.get(peer) === 'has-all').length
+  const laggards = readers.flatMap(({ standing: why, name, ...reader }) =>
+    why === 'has-all' ? [] : [{ ...reader, name: names.get(reader.peer) ?? name, why }],
+  )
+  return {
+    ...ofPeers,
+    converged: ofPeers.converged && converged && (isAbsenceAllowed || absent.length === 0),
+    leaves: { listed: listed.length, confirmed, laggards, absent },
   }
 }

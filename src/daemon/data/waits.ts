@@ -5,15 +5,20 @@ import { AWAITED_DOTS_MAX } from '../../core/convergence/write-confirmations.ts'
 import type {
   Converged,
   ConvergedFleet,
+  ConvergedLeaves,
   DotView,
   Freshness,
+  LeavesWaitOptions,
+  MapRole,
+  NamedPeer,
   WaitOptions,
   Written,
 } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Member } from '../../api/membership.ts'
 import type { PeerId } from '../../net/transport.ts'
-import { convergedFleetView, convergedView } from './convergence.ts'
+import { convergedFleetView, convergedLeavesView, convergedView } from './convergence.ts'
+import type { Other } from './convergence.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
 import { ageOf, FleetFreshness } from './fleet-freshness.ts'
 import { isMissing } from '../members/member-states.ts'
@@ -24,7 +29,9 @@ import { DOTS_MAX, readToken } from './token.ts'
 export interface WaitsHost {
   driver(): CoreDriver
   /** A reader sees only its member, so it can say nothing of the fleet. */
-  isReader?: boolean
+  role?: MapRole
+  /** The leaves that hold the map, by the roster. */
+  leaves?(): NamedPeer[]
   members(): Member[]
   /** Whether peers are configured or remembered, also if `members` lists none. */
   expectsPeers(): boolean
@@ -59,11 +66,21 @@ export class Waits {
   }
 
   async convergedFleet({ timeoutMs }: WaitOptions): Promise<ConvergedFleet> {
-    if (this.#host.isReader === true)
+    if (this.#host.role === 'reader')
       throw new HearsayError('NOT_A_MEMBER', `${READER_SEES}: ask a member about the fleet`)
     const asked = { type: 'fleetConverged', withinMs: timeoutMs } as const
     const { result } = await this.#host.driver().ask(asked)
     return convergedFleetView(result, this.#othersOrSilent(), this.#host.expectsPeers())
+  }
+
+  async convergedLeaves(options: LeavesWaitOptions): Promise<ConvergedLeaves> {
+    if ((this.#host.role ?? 'member') !== 'member')
+      throw new HearsayError('NOT_A_MEMBER', 'a leaf sees no other leaves: ask a member')
+    const ofPeers = await this.converged(options)
+    const asked = { type: 'readersConverged', withinMs: options.timeoutMs } as const
+    const { result } = await this.#host.driver().ask(asked)
+    const listed = this.#host.leaves?.() ?? []
+    return convergedLeavesView(ofPeers, result, listed, options.connected === true)
   }
 
   /** The peers that have the write on disk. Resolves when there are enough of them, or when the time is over. */
@@ -108,7 +125,7 @@ export class Waits {
 
   /** Resolves when this replica is known to be recent enough. Throws TOO_STALE. */
   async freshen(options: WaitOptions & { staleMs: number }): Promise<Freshness> {
-    if (this.#host.isReader === true) {
+    if (this.#host.role === 'reader') {
       const message = `${READER_SEES}, so it cannot bound the age of its data. Wait for a write with its token instead, or look at the completeness`
       throw new HearsayError('TOO_STALE', message)
     }
@@ -144,8 +161,11 @@ export class Waits {
   }
 
   /** A daemon without a link is cut off from the silent members, too. */
-  #othersOrSilent(): { peer: PeerId; linked: boolean }[] {
-    const others = this.#others()
+  #othersOrSilent(): Other[] {
+    const leaves = new Map(this.#host.leaves?.().map((leaf) => [leaf.peer, leaf]))
+    const others = this.#others().map(({ peer, linked }): Other => {
+      return { peer, linked, leaf: leaves.get(peer) }
+    })
     if (others.some(({ linked }) => linked)) return others
     const listed = new Set(others.map(({ peer }) => peer))
     const silent = this.#host

@@ -103,12 +103,11 @@ function lossView(loss: Loss | undefined, lossAt: number): Pick<Status['store'],
   return { loss: { at, madeUp: lossAt === 0, ...found } }
 }
 
-/** The connected peers, without the times that `health.ts` adds. */
+/** The connected peers, without the times that `health.ts` adds. A reader is no peer (L5). */
 export function peersOf(driver: CoreDriver, transport: Transport): PeerStatus[] {
   const peers = driver.peers()
-  // A reader is no peer (L5).
   const neighbours = transport.neighbours().filter(({ role }) => role !== 'reader')
-  return neighbours.map(({ role: _role, ...neighbour }): PeerStatus => {
+  return neighbours.map((neighbour): PeerStatus => {
     const peer = peers.get(neighbour.peer)
     if (peer === undefined) return { ...neighbour, repairing: false }
     const { hello, lastDigest, dotsBehind, clockOffsetMs, unansweredMs, lastReceipt } = peer

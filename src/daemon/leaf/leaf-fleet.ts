@@ -1,5 +1,5 @@
 /** The fleet as a leaf has it: one link to a member, and the roster. Rules: docs/internals/maps.md */
-import type { Member, Membership, PeerId, Status } from '../../api/daemon.ts'
+import type { LeafStatus, Member, Membership, NamedPeer, PeerId, Status } from '../../api/daemon.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import type { Log } from '../../log.ts'
 import type { LeafNetwork } from '../../net/leaves/leaf-network.ts'
@@ -27,6 +27,7 @@ export class LeafFleet implements Fleet {
   readonly publishPubsub = undefined
   readonly #parts: LeafFleetParts
   #resyncs: Resyncs | undefined
+  #hosted: HostedMaps | undefined
 
   constructor(parts: LeafFleetParts) {
     const { roster } = parts
@@ -50,6 +51,7 @@ export class LeafFleet implements Fleet {
 
   async start(maps: HostedMaps): Promise<void> {
     const { network, roster, log } = this.#parts
+    this.#hosted = maps
     this.maps.follow(maps)
     const resyncs = new Resyncs(maps, (name) => this.maps.wanted().get(name)?.resyncs ?? 0, log)
     this.#resyncs = resyncs
@@ -84,9 +86,32 @@ export class LeafFleet implements Fleet {
     return this.#parts.network.transportOf('default').connect(address)
   }
 
+  hasMaps(): boolean {
+    return true
+  }
+
+  leavesOf(map: string): NamedPeer[] {
+    return this.#parts.roster.leavesOf(map)
+  }
+
   status(): Partial<Status> {
     const roster = this.#parts.roster.summary()
-    return { members: summaryOf(this.#members(), false), ...(roster && { roster }) }
+    const members = summaryOf(this.#members(), false)
+    return { members, leaf: this.#link(), ...(roster && { roster }) }
+  }
+
+  #link(): LeafStatus {
+    const { network, roster } = this.#parts
+    const { member, failure } = network.status()
+    if (member === undefined) return failure === undefined ? {} : { failure }
+    const { name = member.peer } = roster.listed().find(({ peer }) => peer === member.peer) ?? {}
+    return { member: { ...member, name } }
+  }
+
+  /** A member says its release in the hello of each map. */
+  #releaseOf(member: PeerId): { release?: string } {
+    const release = this.#hosted?.held()[0]?.driver.peers().get(member)?.hello?.release
+    return release === undefined ? {} : { release }
   }
 
   /** A leaf sees only its own member. Without one, all are away. */
@@ -104,7 +129,14 @@ export class LeafFleet implements Fleet {
       if (member === undefined)
         return [{ ...listed, addresses: [], state: 'away', ...(failure && { reason: failure }) }]
       return listed.peer === member.peer
-        ? [{ ...listed, addresses: [member.address], state: 'linked' }]
+        ? [
+            {
+              ...listed,
+              ...this.#releaseOf(member.peer),
+              addresses: [member.address],
+              state: 'linked',
+            },
+          ]
         : []
     })
     return member === undefined ? [...others, self] : [self, ...others]

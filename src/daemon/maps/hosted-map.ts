@@ -5,6 +5,8 @@ import type {
   EntryView,
   HeldMap,
   HeldRemovals,
+  MapStatus,
+  NamedPeer,
   Operation,
   OrderState,
   PeerStatus,
@@ -62,6 +64,8 @@ export interface MapHost {
   /** Wall-clock milliseconds. */
   startedAt: number
   isStopping(): boolean
+  /** The leaves that hold a map, by the roster. */
+  leavesOf(map: string): NamedPeer[]
   /** The parts of a status that belong to no map. */
   ownStatus(): Partial<Status>
 }
@@ -125,7 +129,8 @@ export class HostedMap implements DaemonMap {
     this.driver = driver
     this.waits = new Waits({
       driver: () => driver,
-      isReader: options.role === 'reader',
+      role: this.role,
+      leaves: () => host.leavesOf(this.name),
       members: () => membership.members(),
       expectsPeers: () => membership.expectsPeers(),
       silent: () => membership.silent(),
@@ -229,7 +234,26 @@ export class HostedMap implements DaemonMap {
     const { driver, health } = this
     const own = { driver, health, checker: this.#checker, watchers: this.#watchers.count }
     const status = await statusOf({ ...this.#host, ...this.#parts, ...own })
-    return { ...status, ...this.#host.ownStatus() }
+    const ofDaemon = this.#host.ownStatus()
+    const hasMaps = (ofDaemon.leaf ?? ofDaemon.leaves) !== undefined
+    return { ...status, ...ofDaemon, ...(hasMaps && { map: this.#mapStatus() }) }
+  }
+
+  #mapStatus(): MapStatus {
+    const { name, role } = this
+    const { view } = this.driver
+    const { divergence } = view
+    if (role !== 'member') return { name, role, ...(divergence && { divergence }) }
+    const diverged = view
+      .readers()
+      .flatMap((one) => (one.isDiverged ? [{ peer: one.peer, name: one.name }] : []))
+    return { name, role, readers: { connected: view.readerCount, diverged } }
+  }
+
+  /** Whether its status reports damage of the store. */
+  get wasDamaged(): boolean {
+    const { loss, view } = this.driver
+    return loss !== undefined || view.lossAt !== 0 || (this.#checker.latest?.damage.length ?? 0) > 0
   }
 
   peers(): PeerStatus[] {

@@ -54,19 +54,30 @@ export class HostedMaps {
     this.#holdsDefault = source.wanted().has(DEFAULT_MAP)
   }
 
+  find(asked: string): HostedMap | undefined {
+    if (asked === DEFAULT_MAP && this.#holdsDefault) return this.default
+    return this.#named.get(this.#nameOf(asked))
+  }
+
+  #nameOf(asked: string): string {
+    return asked === OWN_MAP ? (this.#source.ownMap() ?? asked) : asked
+  }
+
   /** Throws NO_SUCH_MAP, or the reason why the map could not be opened. */
   get(asked: string): HostedMap {
-    if (asked === DEFAULT_MAP && this.#holdsDefault) return this.default
-    const name = asked === OWN_MAP ? (this.#source.ownMap() ?? asked) : asked
-    const map = this.#named.get(name)
+    const map = this.find(asked)
     if (map !== undefined) return map
-    throw this.#notHeld(name)
+    throw this.#notHeld(this.#nameOf(asked))
   }
 
   /** `default` first if it is held, the others in the order of their names. */
   held(): HostedMap[] {
     const named = [...this.#named.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
     return this.#holdsDefault ? [this.default, ...named] : named
+  }
+
+  get holdsDefault(): boolean {
+    return this.#holdsDefault
   }
 
   /** Every map that runs, `default` first. */

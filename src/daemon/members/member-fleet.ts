@@ -1,7 +1,8 @@
 /** The fleet as a member has it: links with other members, their list, and the search for them at the start. */
-import type { Formation, PeerId, Status } from '../../api/daemon.ts'
+import type { Formation, LeavesStatus, NamedPeer, PeerId, Status } from '../../api/daemon.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { isDismissed } from '../../core/members/member-list.ts'
+import type { MemberEntry } from '../../core/members/member-list.ts'
 import { HearsayError } from '../../errors.ts'
 import { readAddress } from '../../net/address/address-text.ts'
 import type { FleetTransport } from '../../net/fleet-transport.ts'
@@ -15,6 +16,7 @@ import type { FleetAdmin } from './fleet-admin.ts'
 import { awaitFormation, formationOf } from './formation.ts'
 import { greet } from './greet.ts'
 import { search } from './search.ts'
+import { networkTuning } from '../network-tuning.ts'
 
 type FollowedMaps = MapSource & Pick<RosterMaps, 'follow' | 'recheckHolders' | 'unlisted'>
 
@@ -34,6 +36,8 @@ export class MemberFleet implements Fleet {
   #stopPolling: () => void = () => undefined
   readonly #config: DaemonConfig
   readonly #transport: FleetTransport
+  /** Wall clock when each leaf was last connected here. */
+  readonly #leafSeenAt = new Map<PeerId, number>()
   #default!: HostedMap
 
   constructor({ config, transport, membership, maps }: MemberFleetParts) {
@@ -50,12 +54,13 @@ export class MemberFleet implements Fleet {
   async start(maps: HostedMaps): Promise<void> {
     this.#default = maps.default
     this.maps.follow(maps)
-    this.#watchGoneMembers()
+    this.#watchFleet()
     await this.membership.roster?.start({
       transport: this.#transport,
       members: { all: () => this.membership.members() },
       createMap: (name) => maps.found(name),
       restoredMaps: () => this.maps.unlisted(),
+      leavesSeen: () => this.#leavesSeen(),
       applied: () => maps.update(),
       assertMapsOffered: () => this.#assertMapsOffered(),
     })
@@ -70,11 +75,12 @@ export class MemberFleet implements Fleet {
     await this.membership.roster?.stop()
   }
 
-  /** A member that has left `default` has left every map (N3). */
-  #watchGoneMembers(): void {
+  /** Notes the leaves that are here. A member that has left `default` has left every map (N3). */
+  #watchFleet(): void {
     let known = ''
     this.#stopPolling = everySecond(() => {
-      if (this.membership.roster?.hasMapsOrLeaves !== true) return
+      if (!this.hasMaps()) return
+      this.#noteLeaves()
       const gone = this.membership.entries().filter(isDismissed)
       const now = gone.map(({ record }) => record.peer).join()
       if (now !== known) this.maps.recheckHolders()
@@ -82,13 +88,45 @@ export class MemberFleet implements Fleet {
     })
   }
 
+  /** Returns the leaves that are connected now. */
+  #noteLeaves(): PeerId[] {
+    const connected = this.#transport.leaves().map(({ peer }) => peer)
+    const now = Date.now()
+    for (const peer of connected) this.#leafSeenAt.set(peer, now)
+    return connected
+  }
+
+  #leavesSeen(): Map<PeerId, { connected: true } | { lastSeen: number }> {
+    const connected = new Set(this.#noteLeaves())
+    return new Map(
+      Array.from(this.#leafSeenAt, ([peer, lastSeen]) => [
+        peer,
+        connected.has(peer) ? { connected: true } : { lastSeen },
+      ]),
+    )
+  }
+
+  hasMaps(): boolean {
+    return this.membership.roster?.hasMapsOrLeaves === true
+  }
+
+  leavesOf(map: string): NamedPeer[] {
+    return this.membership.roster?.leavesOf(map) ?? []
+  }
+
+  /** The listed members that have not offered maps, each with its record if one has arrived. */
+  #withoutMaps(): (NamedPeer & { record: MemberEntry['record'] | undefined })[] {
+    const records = new Map(this.membership.entries().map(({ record }) => [record.peer, record]))
+    return (this.membership.roster?.listed() ?? []).flatMap(({ peer, name }) => {
+      const record = records.get(peer)
+      const { holdsMaps = false, format = 1, isGone = false } = record ?? {}
+      return isGone || (holdsMaps && format >= 2) ? [] : [{ peer, name, record }]
+    })
+  }
+
   /** An older member would neither hold the maps nor serve the leaves (L3). Throws NEEDS_UPGRADE. */
   #assertMapsOffered(): void {
-    const entries = new Map(this.membership.entries().map((entry) => [entry.record.peer, entry]))
-    const older = (this.membership.roster?.listed() ?? []).filter(({ peer }) => {
-      const { holdsMaps = false, format = 1, isGone = false } = entries.get(peer)?.record ?? {}
-      return !isGone && !(holdsMaps && format >= 2)
-    })
+    const older = this.#withoutMaps()
     if (older.length === 0) return
     const names = someOf(older.map(({ name }) => name))
     throw new HearsayError(
@@ -118,7 +156,19 @@ export class MemberFleet implements Fleet {
     const members = this.membership.summary(this.#default.driver.map.hasKinds)
     const formation = this.#formation()
     const roster = this.membership.roster?.summary()
-    return { members, ...(formation && { formation }), ...(roster && { roster }) }
+    const leaves = this.hasMaps() && { leaves: this.#leaves(roster?.counts.leaves ?? 0) }
+    return { members, ...(formation && { formation }), ...(roster && { roster }), ...leaves }
+  }
+
+  #leaves(listed: number): LeavesStatus {
+    return {
+      listed,
+      connected: this.#transport.leaves().length,
+      connectedMax: networkTuning(this.#config).leavesMax,
+      olderMembers: this.#withoutMaps().flatMap(({ record, ...member }) =>
+        record ? [member] : [],
+      ),
+    }
   }
 
   #formation(): Formation | undefined {

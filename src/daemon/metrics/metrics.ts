@@ -6,6 +6,7 @@ import { FLEET_GAUGES, MEMBER_GAUGES } from './member-metrics.ts'
 import { COUNTERS, describedSources } from './counter-list.ts'
 import type { CounterSource } from './counter-list.ts'
 import { HTTP_METRICS } from './http-metrics.ts'
+import { MAP_METRICS } from './map-metrics.ts'
 import { GAUGES, PEER_GAUGES } from './metric-list.ts'
 import { REDIS_METRICS } from './redis-metrics.ts'
 import type { Sample } from './redis-metrics.ts'
@@ -34,6 +35,7 @@ export class Metrics {
       this.#buildInfo(),
       ...this.#gauges(),
       ...this.#counters(),
+      ...MAP_METRICS.map((metric) => this.#sampled({ ...metric, type: 'gauge' }, metric.read)),
       ...REDIS_METRICS.map((metric) =>
         this.#sampled(metric, ({ redis }) => (redis === undefined ? [] : metric.read(redis))),
       ),

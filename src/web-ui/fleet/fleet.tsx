@@ -11,6 +11,8 @@ import { askJson } from '../server.ts'
 import { Sign } from '../signs.tsx'
 import { Time } from '../time.tsx'
 import { sinceOf, verdictOf } from './verdict.ts'
+import { DEFAULT_MAP } from '../../api/maps.ts'
+import { leavesWords } from '../../text/roster.ts'
 
 const FLEET_EVERY_MS = 3_000
 const HOUR_EVERY_MS = 2_000
@@ -27,6 +29,9 @@ interface Seen {
 export function FleetView({ status, members, isOld }: Seen & { isOld: boolean }) {
   const fleet = usePolled(askFleet, FLEET_EVERY_MS)
   const hour = usePolled(askHour, HOUR_EVERY_MS)
+  // The daemon samples only `default`.
+  const hasHour = (status.map?.name ?? DEFAULT_MAP) === DEFAULT_MAP
+  const lastHour = hasHour ? hour.value : undefined
   const now = useNow()
   const nameOf = namesOf(members)
   const verdict = verdictOf(status, members, fleet.value, nameOf)
@@ -40,10 +45,13 @@ export function FleetView({ status, members, isOld }: Seen & { isOld: boolean })
             {verdict.title}
           </h2>
           <p>
-            {verdict.detail} <Since hour={hour.value} level={verdict.level} now={now} />
+            {verdict.detail} <Since hour={lastHour} level={verdict.level} now={now} />
           </p>
+          {status.leaves !== undefined && status.leaves.listed > 0 && (
+            <p>Leaves, which this does not cover: {leavesWords(status.leaves)}.</p>
+          )}
         </div>
-        <Figures status={status} hour={hour.value} />
+        <Figures status={status} hour={lastHour} />
       </section>
       <Members
         status={status}
@@ -54,7 +62,7 @@ export function FleetView({ status, members, isOld }: Seen & { isOld: boolean })
       />
       {status.roster !== undefined && <Roster roster={status.roster} now={now} />}
       <Findings />
-      <Charts hour={hour.value} failure={hour.failure} />
+      {hasHour && <Charts hour={hour.value} failure={hour.failure} />}
     </>
   )
 }

@@ -20,6 +20,7 @@ export function verdictOf(
   fleet: ConvergedFleet | undefined,
   nameOf: (member: Pick<Member, 'peer' | 'name' | 'addresses'>) => string,
 ): Verdict {
+  if (status.leaf !== undefined) return leafVerdict(status)
   const present = members.filter(({ state }) => state !== 'replaced')
   const missing = present.filter(isMissing)
   const all = count(present.length, 'daemon')
@@ -58,6 +59,19 @@ export function verdictOf(
   const detail =
     late.length === 0 ? 'Changes are replicating.' : `Still exchanging changes: ${listed(late)}.`
   return { level: 'busy', title: 'Converging', detail }
+}
+
+/** A leaf sees only its member. */
+function leafVerdict({ leaf, map, completeness, roster }: Status): Verdict {
+  const name = leaf?.member?.name
+  if (name === undefined) {
+    const title = roster?.wasRemoved === true ? 'Removed from the fleet' : 'Offline'
+    return { level: 'bad', title, detail: 'This leaf has no member, and serves what it has.' }
+  }
+  const detail = `This daemon is a leaf of ${name}.`
+  if (map?.divergence !== undefined) return { level: 'bad', title: 'Diverged', detail }
+  if (completeness.state === 'complete') return { level: 'good', title: 'Complete', detail }
+  return { level: 'busy', title: 'Catching up', detail }
 }
 
 /**

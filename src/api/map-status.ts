@@ -1,0 +1,69 @@
+/** What a status says of leaves and named maps. A fleet that has neither gets none of these fields. */
+import * as z from 'zod'
+import { count, flag, text, texts, wallClock } from './fields.ts'
+import { NamedPeer } from './roster.ts'
+
+export const Role = z
+  .enum(['member', 'writer', 'reader'])
+  .describe('What this daemon is to the map: a member, or a leaf that writes or only reads it.')
+
+/** The map that a status is about. */
+export const MapStatus = z.strictObject({
+  name: text,
+  role: Role.describe(
+    'Absent on a leaf that does not hold `default`. Then `completeness` is the worst of its maps, and `peers` has its member.',
+  ).exactOptional(),
+  divergence: z
+    .strictObject({ since: wallClock, changesAhead: count, itemsMissing: count })
+    .describe('Present on a reader that differs from its member in a way that only a resync cures.')
+    .exactOptional(),
+  readers: z
+    .strictObject({ connected: count, diverged: z.array(NamedPeer) })
+    .describe('On a member: the leaves that read this map from it. They are not among `peers`.')
+    .exactOptional(),
+})
+export type MapStatus = z.infer<typeof MapStatus>
+
+/** The one link of a leaf. */
+export const LeafStatus = z.strictObject({
+  member: NamedPeer.extend({
+    address: text,
+    connectedAt: wallClock,
+    isCutOff: flag.describe('The member reaches none of the other members.'),
+  }).exactOptional(),
+  failure: text.describe('Why there is no member; absent during the first dial.').exactOptional(),
+})
+export type LeafStatus = z.infer<typeof LeafStatus>
+
+export const LeavesStatus = z.strictObject({
+  listed: count.describe('In the roster.'),
+  connected: count.describe('To this member. The others are offline, or with another member.'),
+  connectedMax: count.describe('The setting `connections.leaves`.'),
+  olderMembers: z
+    .array(NamedPeer)
+    .describe('Members that serve no leaves and hold no named maps, because of their release.'),
+})
+export type LeavesStatus = z.infer<typeof LeavesStatus>
+
+/** The most serious first. */
+export const MAP_PROBLEMS = [
+  'unopened',
+  'store-failing',
+  'store-damaged',
+  'removals-held',
+  'diverged',
+  'readers-diverged',
+  'full',
+  'incomplete',
+  'behind',
+  'out-of-order',
+] as const
+export type MapProblemKind = (typeof MAP_PROBLEMS)[number]
+
+export const MapProblem = z.strictObject({
+  kind: text.describe(`One of ${MAP_PROBLEMS.join(', ')}. Later releases may add more.`),
+  count: count.describe('How many maps have it.'),
+  names: texts.describe('The first few of them.'),
+  reason: text.describe('Of the first one.').exactOptional(),
+})
+export type MapProblem = z.infer<typeof MapProblem>

@@ -1,0 +1,155 @@
+/** Checks of leaves and named maps. A leaf that is offline is no problem of a member. */
+import type { Completeness, MapProblem, Status } from '../../api/daemon.ts'
+import type { MapProblemKind } from '../../api/map-status.ts'
+import { count, instant, number, placeOf, span } from '../../text/quantities.ts'
+import { leavesWords, namesOf } from '../../text/roster.ts'
+import { printable } from '../options/bytes.ts'
+import { nameList } from '../output/names.ts'
+import type { Check } from './check.ts'
+import { sentence } from './member-checks.ts'
+
+/** Whether the status is of a leaf that does not hold the map `default`. It then says nothing of one map. */
+export function holdsNoMap({ map }: Status): boolean {
+  return map !== undefined && map.role === undefined
+}
+
+export function completenessWords(completeness: Completeness, now: number): string {
+  if (completeness.state === 'complete') return 'complete'
+  if (completeness.state === 'syncing') return 'syncing: missing keys may arrive soon'
+  return `complete as of ${instant(completeness.asOf, now)}`
+}
+
+export function memberWords({ leaf }: Status): string {
+  const member = leaf?.member
+  return member ? `${printable(member.name)} at ${placeOf(member.address)}` : 'none'
+}
+
+/** Only for a leaf. */
+export const link: Check = {
+  name: 'member',
+  problem({ leaf, roster }) {
+    if (leaf?.member !== undefined) return undefined
+    if (roster?.wasRemoved === true) return 'This leaf has no member, because it was removed.'
+    const why = sentence(printable(leaf?.failure ?? 'the first dial has not ended'))
+    return (
+      `This leaf has no member: ${why} It serves what it has, and keeps dialling. ` +
+      'Check the network, and that a member runs.'
+    )
+  },
+  note({ leaf }) {
+    if (leaf?.member?.isCutOff !== true) return undefined
+    return `Its member ${printable(leaf.member.name)} reaches no other member, so their writes may be missing. This leaf looks for another one.`
+  },
+  fine: memberWords,
+}
+
+/** Only for a leaf, in place of the check of a member. */
+export const leafCompleteness: Check = {
+  name: 'completeness',
+  problem({ completeness, map, leaf }, now) {
+    if (map?.divergence !== undefined) {
+      const { since, changesAhead, itemsMissing } = map.divergence
+      return (
+        `The map ${map.name} has differed from that of the member for ${span(now - since)}: ${count(changesAhead, 'change is', 'changes are')} only here, and at least ` +
+        `${count(itemsMissing, 'value is', 'values are')} missing. If the member is right, "hearsay map resync ${map.name}" saves what differs, and copies the member.`
+      )
+    }
+    if (completeness.state === 'complete') return undefined
+    const until =
+      leaf?.member === undefined
+        ? 'It has no member.'
+        : `If this lasts, run "hearsay doctor" on its member ${printable(leaf.member.name)}.`
+    return completeness.state === 'syncing'
+      ? `Syncing: data is still being copied, so missing keys may arrive soon. ${until}`
+      : `Complete as of ${instant(completeness.asOf, now)}. Later writes may be missing here. ${until}`
+  },
+  fine: () => 'complete, as its member confirms',
+}
+
+/** Only for a member. */
+export const leaves: Check = {
+  name: 'leaves',
+  problem({ leaves: all, map }) {
+    const { listed, connected, connectedMax, olderMembers } = all!
+    const diverged = map?.readers?.diverged ?? []
+    const texts = [
+      diverged.length > 0 &&
+        `Readers of ${map?.name} have diverged: ${nameList(diverged)}. If this member has the right data: "hearsay map resync ${map?.name}".`,
+      listed > connected &&
+        connected >= connectedMax &&
+        `Further leaves are refused, because ${number(connected)} are connected: raise connections.leaves, or add a member.`,
+      olderMembers.length > 0 &&
+        `No leaves and no named maps are served by ${nameList(olderMembers)}: upgrade to 0.4.0 or later, without the setting upgrade.format.`,
+    ]
+    return texts.filter(Boolean).join(' ') || undefined
+  },
+  fine: ({ leaves: all }) => leavesWords(all!),
+}
+
+const openFiles: Check = {
+  name: 'open files',
+  problem({ maps }) {
+    const { needed, limit } = maps!.openFiles!
+    if (needed <= limit) return undefined
+    return (
+      `The maps and leaves need about ${number(needed)} open files, and the limit is ${number(limit)}. ` +
+      'Raise it (LimitNOFILE under systemd, or ulimit -Hn), and restart the daemon.'
+    )
+  },
+  fine: ({ maps }) =>
+    `about ${number(maps!.openFiles!.needed)} are needed, of ${number(maps!.openFiles!.limit)}`,
+}
+
+const ASK = '"hearsay --map NAME doctor" says what to do.'
+
+const PROBLEMS: Record<MapProblemKind, [what: string, advice: string]> = {
+  unopened: ['Cannot be opened', 'The daemon tries again every minute.'],
+  'store-failing': ['The store fails', ASK],
+  'store-damaged': ['The store was damaged', ASK],
+  'removals-held': ['Removals are held back', '"hearsay --map NAME removals" shows them.'],
+  diverged: ['Diverged from the member', 'If the member is right: "hearsay map resync NAME".'],
+  'readers-diverged': ['Readers have diverged', ASK],
+  full: ['Full, or nearly so', ASK],
+  incomplete: ['Not complete for minutes', ASK],
+  behind: ['Behind a member for minutes', ASK],
+  'out-of-order': ['Writes may show out of order', ASK],
+}
+
+function problemCheck({ kind, count: many, names, reason }: MapProblem): Check {
+  const [what, advice] = PROBLEMS[kind as MapProblemKind] ?? [printable(kind), ASK]
+  const maps = namesOf(
+    names.map((name) => ({ name })),
+    many,
+  )
+  const why = reason === undefined ? '' : ` (${printable(reason)})`
+  const text = `${what}: ${count(many, 'map')}, ${maps}${why}. ${advice}`
+  // As for one map, the order is no problem.
+  const isNote = kind === 'out-of-order'
+  return {
+    name: `maps ${kind}`,
+    problem: () => (isNote ? undefined : text),
+    note: () => text,
+    fine: () => text,
+  }
+}
+
+const allMaps: Check = {
+  name: 'maps',
+  problem: () => undefined,
+  note({ maps }) {
+    if (maps!.held > 0 || maps!.problems.length > 0) return undefined
+    return 'This leaf holds no map yet. On a member, "hearsay fleet grant" gives it one.'
+  },
+  fine: ({ maps }) => `${number(maps!.held)} held`,
+}
+
+/** One check for each kind of problem that a map has. The other checks report those of the status's own map. */
+export function mapChecks({ maps, map, leaf }: Status): Check[] {
+  if (maps === undefined) return []
+  const isOffline = leaf !== undefined && leaf.member === undefined
+  const problems = maps.problems.filter(
+    ({ kind, count: many, names }) =>
+      !(many === 1 && names[0] === map?.name) && !(isOffline && kind === 'incomplete'),
+  )
+  return [allMaps, ...problems.map(problemCheck), ...(maps.openFiles ? [openFiles] : [])]
+}

@@ -1,0 +1,43 @@
+/** Chooses among the maps that the daemon holds. The browser searches the names, so there may be a thousand. */
+import { useEffect } from 'preact/hooks'
+import type { MapStatus } from '../api/daemon.ts'
+import { usePolled } from './hooks.ts'
+import { askJson, CHOSEN_MAP } from './server.ts'
+
+const EVERY_MS = 30_000
+
+const askNames = (): Promise<string[]> => askJson('/maps')
+
+/** The page is loaded again, so that nothing of the earlier map stays. */
+const addressIn = (map: string): string =>
+  `/?map=${encodeURIComponent(map)}${location.hash.split('/', 1)[0]}`
+
+/** `current` is absent if the chosen map does not answer. */
+export function MapChoice({ current }: { current: MapStatus | undefined }) {
+  const { value: names = [], again } = usePolled(askNames, EVERY_MS)
+  const [first] = names
+  const isNotHeld = current !== undefined && current.role === undefined
+  useEffect(() => {
+    if (isNotHeld && first !== undefined) location.replace(addressIn(first))
+  }, [isNotHeld, first])
+  if (names.every((name) => name === current?.name)) return null
+  return (
+    <label class="map-choice">
+      Map <strong>{current?.name ?? CHOSEN_MAP}</strong>
+      <input
+        type="search"
+        list="maps"
+        placeholder="choose another"
+        onFocus={again}
+        onChange={({ currentTarget: { value } }) => {
+          if (names.includes(value)) location.assign(addressIn(value))
+        }}
+      />
+      <datalist id="maps">
+        {names.map((name) => (
+          <option key={name} value={name} />
+        ))}
+      </datalist>
+    </label>
+  )
+}
