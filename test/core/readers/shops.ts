@@ -1,7 +1,7 @@
 /** A simulated fleet of members with readers, and short ways to use it. */
 import assert from 'node:assert/strict'
 import type { Answer, Question } from '../../../src/core/asking.ts'
-import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
+import type { CoreEffect } from '../../../src/core/events.ts'
 import { RedisFleet } from '../../simulation/expiry/redis-fleet.ts'
 import type { FleetShape } from '../../simulation/expiry/redis-fleet.ts'
 import { cellsText } from '../../simulation/expiry/redis-model.ts'
@@ -60,7 +60,7 @@ export class Shops extends RedisFleet {
   }
 
   answer<Q extends Question>(node: SimNode, question: Q): Answer<Q['type']> {
-    const id = this.ask(node, (next) => ({ ...question, id: next }) as CoreEvent)
+    const id = this.ask(node, (next) => ({ ...question, id: next }))
     const find = (): CoreEffect | undefined =>
       this.effects.findLast(({ effect }) => 'id' in effect && effect.id === id)?.effect
     assert.ok(
