@@ -233,10 +233,10 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'the index of a deleted key stays',
     world: 'expiry',
     file: 'data-types/read/ordered.js',
-    find: `if (replica.ranksWith(prefix).count <= UNINDEXED_MAX)`,
-    replace: `if (replica.ranksWith(prefix).count === 0)
+    find: `if (count <= UNINDEXED_MAX)`,
+    replace: `if (count === 0)
             continue;
-        if (replica.ranksWith(prefix).count <= UNINDEXED_MAX)`,
+        if (count <= UNINDEXED_MAX)`,
   },
   {
     name: 'K15',
