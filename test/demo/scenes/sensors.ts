@@ -8,12 +8,12 @@ export async function play({ berlin, rome, partition, heal }: Scene): Promise<vo
   const measure = async (times: number): Promise<void> => {
     for (let i = 0; i < times; i++) {
       clock += 60_000
-      await record(rome, 'ship', new Date(clock), 15 + 10 * Math.sin(measured++ / 100))
+      await record(rome, new Date(clock), 15 + 10 * Math.sin(measured++ / 100))
     }
   }
   const report = async (): Promise<void> => {
     let [count, sum] = [0, 0]
-    for await (const { value } of readings(berlin, 'ship')) [count, sum] = [count + 1, sum + value]
+    for await (const { value } of readings(berlin)) [count, sum] = [count + 1, sum + value]
     console.log(
       `  berlin has ${count} of ${measured} readings, ${(sum / count).toFixed(1)} degrees on average`,
     )
