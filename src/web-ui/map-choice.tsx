@@ -1,6 +1,7 @@
 /** Chooses among the maps that the daemon holds. The browser searches the names, so there may be a thousand. */
 import { useEffect } from 'preact/hooks'
 import type { MapStatus } from '../api/daemon.ts'
+import { DEFAULT_MAP } from '../api/maps.ts'
 import { usePolled } from './hooks.ts'
 import { askJson, CHOSEN_MAP } from './server.ts'
 
@@ -20,7 +21,8 @@ export function MapChoice({ current }: { current: MapStatus | undefined }) {
   useEffect(() => {
     if (isNotHeld && first !== undefined) location.replace(addressIn(first))
   }, [isNotHeld, first])
-  if (names.every((name) => name === current?.name)) return null
+  if (names.every((name) => name === current?.name))
+    return first === undefined || first === DEFAULT_MAP ? null : <strong>{first}</strong>
   return (
     <label class="map-choice">
       Map <strong>{current?.name ?? CHOSEN_MAP}</strong>

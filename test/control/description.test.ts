@@ -104,6 +104,7 @@ describe('control: the API description', () => {
         types: [
           'key: string',
           'keyBase64: string',
+          'map: string',
           'token: string',
           'siblings: array',
           'cursor: string',

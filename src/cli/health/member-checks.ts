@@ -78,7 +78,7 @@ export const members: Check = {
   fine(status) {
     const { peers } = status
     const known = status.members?.known ?? peers.length + 1
-    if (known === 1) return 'no other daemon is known'
+    if (known === 1) return `no other ${status.leaves ? 'member' : 'daemon'} is known`
     // Any other missing daemon is a problem or a note of this check.
     const refused = otherKey(status).length
     const missing = refused === 0 ? 'none is missing' : `${refused} with another network key`

@@ -45,7 +45,8 @@ export function verdictOf(
     }
   }
   if (present.length === 1) {
-    return { level: 'good', title: 'Single daemon', detail: 'No other daemon is known.' }
+    const what = status.leaves === undefined ? 'daemon' : 'member'
+    return { level: 'good', title: `Single ${what}`, detail: `No other ${what} is known.` }
   }
   if (fleet === undefined) return { level: 'busy', title: 'Checking', detail: `Comparing ${all}.` }
   if (fleet.converged) {
