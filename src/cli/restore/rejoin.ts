@@ -22,6 +22,8 @@ import { nameOf } from './manifests.ts'
 import { withBackup } from './with-backup.ts'
 
 const IDENTITY_FILE = 'identity.key'
+/** Maps at a time. A small one mostly waits for the disk. */
+const PARALLEL_MAX = 8
 
 /**
  * Returns the maps that were restored. Changes nothing until all of them have been checked. After a crash, each map has its old
@@ -35,13 +37,13 @@ export async function rejoin(
   const maps = withoutReaders(chosen)
   const identity = withIdentity ? await identityFor(maps[0]!.directory, data) : undefined
   // Opening gives the directory a private key, which would be in the way of the next attempt with another backup.
-  for (const map of maps) await withBackup(map, check)
+  await forEach(maps, (map) => withBackup(map, check))
   const opened = await openDataDirectory(data, identity)
   const removeHandler = whenInterrupted(() => say('interrupted; to restore, run the command again'))
   try {
     const named = maps.filter(({ manifest }) => manifest.mapName !== undefined)
     if (named.length > 0) await writeMapsFormat(opened.path)
-    for (const map of named) await restoreNamed(map, opened.path)
+    await forEach(named, (map) => restoreNamed(map, opened.path))
     // Last, because replacing this store gives up the lock for a moment.
     const ofDefault = maps.find(({ manifest }) => manifest.mapName === undefined)
     if (ofDefault !== undefined) await replace(opened, ofDefault)
@@ -60,6 +62,18 @@ function withoutReaders(maps: readonly BackedUpMap[]): BackedUpMap[] {
   if (read.length === maps.length) throw new HearsayError('BAD_ARGUMENT', message)
   if (read.length > 0) say(message)
   return maps.filter(({ manifest }) => manifest.role !== 'reader')
+}
+
+/** After a failure it begins no further step, and throws when the others have ended: they need the lock. */
+async function forEach<T>(all: readonly T[], step: (one: T) => Promise<void>): Promise<void> {
+  const todo = all.values()
+  const errors: unknown[] = []
+  const work = async (): Promise<void> => {
+    for (const one of todo)
+      if (errors.length === 0) await step(one).catch((error: unknown) => errors.push(error))
+  }
+  await Promise.all(Array.from({ length: PARALLEL_MAX }, work))
+  if (errors.length > 0) throw errors[0]
 }
 
 async function check(backup: Backup): Promise<void> {
