@@ -16,6 +16,15 @@ export const Completeness = z.discriminatedUnion('state', [
 ])
 export type Completeness = z.infer<typeof Completeness>
 
+/** What can be said of several maps together. Of none, nothing is missing. */
+export function worstCompleteness(maps: readonly { completeness(): Completeness }[]): Completeness {
+  const asOf = (one: Completeness): number =>
+    one.state === 'complete' ? Infinity : one.state === 'syncing' ? -Infinity : one.asOf
+  return maps
+    .map((map) => map.completeness())
+    .reduce((worst, one) => (asOf(one) < asOf(worst) ? one : worst), { state: 'complete' })
+}
+
 /** The result of one anti-entropy session. */
 export const RepairReceipt = z.strictObject({
   peer: text,

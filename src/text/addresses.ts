@@ -2,3 +2,8 @@
 export function isWebSocket(address: string): boolean {
   return /\/tcp\/\d+\/(?:tls\/ws|wss?)(?:\/|$)/.test(address)
 }
+
+/** Whether the `hostname` of a URL names this machine. */
+export function isLoopbackHost(hostname: string): boolean {
+  return /^(?:localhost|127\.\d+\.\d+\.\d+|\[::1\])$/.test(hostname)
+}

@@ -7,11 +7,10 @@ import type { AtUrl } from '../../config/find-daemon.ts'
 import { readTokens, tokenFileFault } from '../../config/token-file.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Endpoint, Outgoing } from './http.ts'
+import { isLoopbackHost } from '../../text/addresses.ts'
 
 /** A daemon on another machine may vanish silently, while a watch waits. TCP probes after this time without data. */
 const KEEP_ALIVE_MS = 15_000
-
-const LOOPBACK = /^(?:localhost|127\.\d+\.\d+\.\d+|\[::1\])$/
 
 export class UrlEndpoint implements Endpoint {
   readonly name: string
@@ -29,7 +28,7 @@ export class UrlEndpoint implements Endpoint {
     this.#prefix = this.#url.pathname.replace(/\/+$/, '')
     this.name = this.#url.origin + this.#prefix
     const hasTls = this.#url.protocol === 'https:'
-    if (!hasTls && plainHttp !== true && !LOOPBACK.test(this.#url.hostname)) {
+    if (!hasTls && plainHttp !== true && !isLoopbackHost(this.#url.hostname)) {
       throw badArgument(
         `${this.name} is not encrypted, so the network could read the token. Use https://, or allow it (--plain-http, plainHttp, HEARSAY_PLAIN_HTTP=true)`,
       )

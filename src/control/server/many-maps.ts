@@ -1,7 +1,8 @@
 /** Listings and watches of all maps that a pattern matches. Each line names its map. */
 import { setMaxListeners } from 'node:events'
-import type { Completeness, Daemon, DaemonMap, WatchEvent } from '../../api/daemon.ts'
+import type { Daemon, DaemonMap, WatchEvent } from '../../api/daemon.ts'
 import { isPattern, matches } from '../../api/maps.ts'
+import { worstCompleteness } from '../../api/status.ts'
 import { HearsayError } from '../../errors.ts'
 
 /** Throws NO_SUCH_MAP if there is none. */
@@ -14,11 +15,8 @@ export function mapsMatching({ maps }: Daemon, pattern: string): string[] {
 
 /** Several maps are as complete and as ordered as the worst of them. */
 export function worstOf(maps: DaemonMap[]): Pick<DaemonMap, 'completeness' | 'order'> {
-  const asOf = (one: Completeness): number =>
-    one.state === 'complete-as-of' ? one.asOf : one.state === 'complete' ? Infinity : 0
   return {
-    completeness: () =>
-      maps.map((map) => map.completeness()).reduce((a, b) => (asOf(b) < asOf(a) ? b : a)),
+    completeness: () => worstCompleteness(maps),
     order: () => maps.map((map) => map.order()).find((state) => state !== 'kept') ?? 'kept',
   }
 }

@@ -1,6 +1,6 @@
 /** The problems of all maps of a daemon, by kind. Its size does not grow with the number of maps. */
 import { readFileSync } from 'node:fs'
-import type { Completeness, MapProblem, MapsStatus } from '../../api/daemon.ts'
+import type { MapProblem, MapsStatus } from '../../api/daemon.ts'
 import { MAP_PROBLEMS } from '../../api/map-status.ts'
 import type { MapProblemKind } from '../../api/map-status.ts'
 import type { HostedMap } from '../maps/hosted-map.ts'
@@ -100,15 +100,6 @@ function stateOf(map: HostedMap): NonNullable<MapsStatus['each']>[number] {
   const { name, role, driver } = map
   const diverged = driver.view.divergence !== undefined
   return { name, role, completeness: map.completeness(), diverged }
-}
-
-/** What can be said of several maps together. Of none, nothing is missing. */
-export function worstCompleteness(maps: readonly HostedMap[]): Completeness {
-  const asOf = (one: Completeness): number =>
-    one.state === 'complete' ? Infinity : one.state === 'syncing' ? -Infinity : one.asOf
-  return maps
-    .map((map) => map.completeness())
-    .reduce((worst, one) => (asOf(one) < asOf(worst) ? one : worst), { state: 'complete' })
 }
 
 /** Infinity where it is not known. */

@@ -6,13 +6,13 @@ import type { Socket } from 'node:net'
 import { unescape } from 'node:querystring'
 import { getProxyForUrl } from 'proxy-from-env'
 import { WebSocketError } from '../dial/connect-errors.ts'
+import { isLoopbackHost } from '../../text/addresses.ts'
 
-const LOOPBACK = /^(?:localhost|127\.[\d.]+|\[::1\])$/
 const PROXY_AUTHENTICATION_REQUIRED = 407
 
 /** The proxy for a `ws` or `wss` URL, by HTTPS_PROXY and NO_PROXY. Throws WebSocketError. */
 export function proxyFor(target: URL): URL | undefined {
-  if (LOOPBACK.test(target.hostname)) return undefined
+  if (isLoopbackHost(target.hostname)) return undefined
   const found = getProxyForUrl(`https://${authorityOf(target)}`)
   if (found === '') return undefined
   // The library puts https:// before a value without a scheme. For curl and most other programs, it means http://.
