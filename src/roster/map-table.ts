@@ -127,6 +127,8 @@ export class MapTable {
     this.isUsed = true
     this.#emptyCaches()
     switch (statement.type) {
+      case 'inviteLeaf':
+        return
       case 'leaf':
         return this.#addLeaf(statement)
       case 'map':

@@ -272,7 +272,11 @@ export class Roster {
       case 'revoke':
         this.#ticket(statement.ticket).isRevoked = true
         return
-      default:
+      case 'grant':
+      case 'ungrant':
+      case 'map':
+      case 'drop':
+      case 'resync':
         this.maps.apply(hash, statement)
     }
   }

@@ -76,6 +76,7 @@ describe('config', () => {
       'data',
       'socket.path',
       'socket.group',
+      'socket.map',
       'http.listen',
       'http.tlsCertFile',
       'http.tlsKeyFile',
@@ -168,6 +169,7 @@ describe('config', () => {
         'socket.path': ['/f/s', '/e/s', '/e/s'],
         'socket.mode': ['0600', '0660', 0o660],
         'socket.group': ['f', 'staff', 'staff'],
+        'socket.map': ['f', 'own', 'own'],
         extraSockets: [
           '[{path: /f, access: full}]',
           '[{"path": "/e", "access": "read"}]',

@@ -62,8 +62,8 @@ export interface ChannelLinkOptions extends Pick<Neighbour, 'peer' | 'address' |
   tuning: LinkTuning & { leafBacklogBytes: number }
   counters: TransportCounters
   /** These two are absent where the peer may not send them. */
-  roster?(bytes: Uint8Array): void
-  status?(isCutOff: boolean): void
+  roster?: (bytes: Uint8Array) => void
+  status?: (isCutOff: boolean) => void
   /** The last call. */
   down(reason: string, isViolation: boolean): void
 }

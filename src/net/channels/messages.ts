@@ -66,8 +66,8 @@ function restOf(message: ChannelMessage): Uint8Array[] {
       return [message.id, Uint8Array.of(author.length), author, message.bytes]
     }
     case 'status':
-      return [Uint8Array.of(Number(message.isCutOff))]
   }
+  return [Uint8Array.of(Number(message.isCutOff))]
 }
 
 /** The channel of a message, from its first bytes. Undefined if they are malformed. */
@@ -104,8 +104,8 @@ export function decodeChannelMessage(bytes: Uint8Array): ChannelMessage | undefi
     case 'status':
       return { kind, channel, isCutOff: ((rest[0] ?? 0) & 1) === 1 }
     case undefined:
-      return undefined
   }
+  return undefined
 }
 
 function decodePayload(rest: Uint8Array): Payload {

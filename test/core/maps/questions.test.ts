@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict'
 import type { Answer, Question } from '../../../src/core/asking.ts'
-import type { CoreEvent } from '../../../src/core/events.ts'
 import type { SimNode } from '../../support/fleet.ts'
 import { HOUR_MS, World } from '../expiry/world.ts'
 
 function ask<Q extends Question>(world: World, node: SimNode, question: Q): Answer<Q['type']> {
   const from = world.effects.length
-  const id = world.fleet.ask(node, (n) => ({ ...question, id: n }) as CoreEvent)
+  const id = world.fleet.ask(node, (n) => ({ ...question, id: n }))
   const answer = (): unknown =>
     world.effects.slice(from).find((one) => 'id' in one && one.id === id)
   assert.ok(world.fleet.until(() => answer() !== undefined, 20_000))
