@@ -189,7 +189,7 @@ describe('recipes with leaves', function () {
     await setPrices(oslo, { 5: 15 })
     await sell([berlin, oslo, a, b], { ...merged, 4: 14, 5: 15 })
     for (const shop of [a, b]) await site.isIn(shop, 'complete')
-    for (const one of [berlin, oslo, a, b]) await ok(one, 'converged --timeout 30s')
+    for (const hub of site.hubs) await ok(hub, 'converged --connected-leaves --timeout 30s')
     assert.deepEqual(await pricesAt(c), { ...merged, 4: 14 })
   })
 
