@@ -68,6 +68,7 @@ import { w17 } from './workloads/w17-expiry.ts'
 import { w18 } from './workloads/w18-load.ts'
 import { w19 } from './workloads/w19-start.ts'
 import { w21 } from './workloads/w21-redis.ts'
+import { w22 } from './workloads/w22-leaves.ts'
 
 const WORKLOADS: readonly Workload[] = [
   w1,
@@ -90,6 +91,7 @@ const WORKLOADS: readonly Workload[] = [
   w18,
   w19,
   w21,
+  w22,
 ]
 const REPETITIONS = 3
 
