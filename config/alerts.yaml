@@ -214,7 +214,7 @@ groups:
           description: '"hearsay doctor" there names them.'
 
       - alert: HearsayMapsNeedAttention
-        expr: hearsay_maps_with_problem{problem=~"diverged|readers-diverged|full|incomplete|behind"} > 0
+        expr: hearsay_maps_with_problem{problem=~"not-held|diverged|readers-diverged|full|incomplete|behind"} > 0
         for: 5m
         labels: { severity: ticket }
         annotations:

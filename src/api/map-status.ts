@@ -51,12 +51,14 @@ export const MAP_PROBLEMS = [
   'store-failing',
   'store-damaged',
   'removals-held',
+  'not-held',
   'diverged',
   'readers-diverged',
   'full',
   'incomplete',
   'behind',
   'out-of-order',
+  'resynced',
 ] as const
 export type MapProblemKind = (typeof MAP_PROBLEMS)[number]
 

@@ -308,3 +308,9 @@ export function defaultConfig(data?: string, at: Surroundings = surroundings()):
     store: { scrubInterval: 24 * HOUR_MS },
   }
 }
+
+/** The maps that sockets and tokens name. */
+export function mapsInSettings({ socket, extraSockets = [], http }: DaemonConfig): string[] {
+  const all = [socket, ...extraSockets, ...(http?.tokens ?? [])]
+  return [...new Set(all.flatMap(({ map }) => map ?? []))]
+}

@@ -5,6 +5,7 @@
 import type { Daemon, HttpStatus, RedisStatus } from '../api/daemon.ts'
 import type { DaemonConfig } from '../config/config.ts'
 import type { Log } from '../log.ts'
+import type { ExportedLines } from './data/resync.ts'
 import type { HostedMaps } from './maps/hosted-maps.ts'
 import type { PubsubPort } from './network-events.ts'
 
@@ -38,6 +39,8 @@ export interface ServerHost {
 }
 
 export interface Servers {
+  /** A reader saves what it drops in the format of an export. */
+  exportedLines: ExportedLines
   startRedis(host: ServerHost): Promise<RedisPort>
   /** Undefined if the settings name no port for metrics. */
   startMetrics(host: ServerHost): Promise<Server | undefined>

@@ -77,6 +77,8 @@ describe('the choice of a map', () => {
   it('serves Redis clients of a map only while the daemon holds it', async () => {
     const say = (command: string) => new WireClient(fleet.path('jobs.sock')).say(command)
     assert.match(await say('SET job 1'), /^-ERR NO_SUCH_MAP: there is no map "jobs"/)
+    const { problems } = (await fleet.hub.status()).maps!
+    assert.deepEqual(problems, [{ kind: 'not-held', count: 1, names: ['jobs'] }])
     await fleet.admin.createMap({ name: 'jobs' })
     const client = new WireClient(fleet.path('jobs.sock'))
     assert.equal(await client.say('SET job 1'), '+OK')

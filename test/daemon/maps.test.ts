@@ -1,10 +1,11 @@
 /** Named maps and leaves in whole daemons. */
 import assert from 'node:assert/strict'
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { mock } from 'node:test'
-import { Engine } from '../../src/index.ts'
+import { defaultConfig, Engine } from '../../src/index.ts'
 import { until, utf8 } from '../support/control.ts'
 import { MapFleet, sees, textOf } from '../support/map-fleet.ts'
+import { typingAt } from '../support/typing.ts'
 
 describe('named maps and leaves', () => {
   const fleet = new MapFleet()
@@ -72,11 +73,13 @@ describe('named maps and leaves', () => {
     await pump.map('own').put(utf8('t/1'), utf8('20'))
     await sees(hub, 'pump', 't/1', '20')
     const { addresses } = await hub.status()
+    await until('it is complete', () => pump.map('own').completeness().state === 'complete')
     await hub.stop()
+    await until('it is cut off', () => pump.map('own').completeness().state === 'complete-as-of')
 
     await pump.map('own').put(utf8('t/2'), utf8('21'))
     const large = pump.map('own').put(utf8('big'), new Uint8Array(2 ** 16))
-    await assert.rejects(large, { code: 'MEMORY_FULL' })
+    await assert.rejects(large, { code: 'MEMORY_FULL', message: /^this map is/ })
     const { outcome, maps } = await pump.leave()
     assert.deepEqual([outcome, maps], ['no-peer', ['pump']])
     await pump.stop()
@@ -113,12 +116,12 @@ describe('named maps and leaves', () => {
     await until('it has saved', () => files().some((name) => name.startsWith('resync-')))
     await sees(former, 'notes', 'b', undefined)
     await sees(former, 'notes', 'a', 'kept')
-    const saved = files().find((name) => name.startsWith('resync-'))!
-    assert.match(
-      readFileSync(fleet.path('pad', 'maps', directory, saved), 'utf8'),
-      new RegExp(btoa('unsent')),
-    )
     assert.equal(textOf(back.map('notes'), 'b'), undefined)
+    const [problem] = (await former.status()).maps!.problems
+    assert.equal(problem?.kind, 'resynced')
+    const socket = defaultConfig(fleet.path('hub')).socket.path
+    await typingAt(socket)(['--map', 'notes', 'import', problem.reason!])
+    await sees(former, 'notes', 'b', 'unsent')
   })
 
   it('runs without a named map that cannot be opened, and says why (N4)', async () => {

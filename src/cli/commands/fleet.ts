@@ -207,6 +207,10 @@ export async function revoke(
   else {
     if (ticketsRevoked > 0)
       await printLine(`revoked ${count(ticketsRevoked, 'ticket')} of ${removed?.name ?? member}`)
+    if (ticketsRevoked > 0 && removed !== undefined)
+      sayOnTerminal(
+        'it knows the ticket with which it joined, so other machines need a new one too',
+      )
     const confirmed = unconfirmed.length === 0 ? '; every member has confirmed' : ''
     if (removed !== undefined) await printLine(`removed ${removed.name}${confirmed}`)
   }

@@ -43,6 +43,8 @@ async function grant(pattern: string, options: Options): Promise<void> {
   const text = grantText(request)
   if (undo) {
     await printLine(`${result.changed ? 'undone' : 'there is no such grant'}: ${text}`)
+    if (result.changed && request.access === 'write')
+      say('writes that these leaves have not handed over yet will stay on their disks')
     return warnOfRest(request, result)
   }
   const leaves = count(result.leaves, 'leaf matches', 'leaves match')

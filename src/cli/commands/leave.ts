@@ -34,11 +34,12 @@ is dead already: "hearsay remove NAME" on any other one.`,
 }
 
 async function leave(options: GlobalOptions): Promise<void> {
-  const [members, result] = await withClient(
+  const [{ members, roster }, result] = await withClient(
     options,
-    async (client) => [await client.members(), await client.leave()] as const,
+    async (client) => [await client.membersAndRoster(), await client.leave()] as const,
     'a peer to store the last writes',
   )
+  const isLeaf = roster?.isLeaf === true
   const isAlone = members.length === 1 && result.hasFleet !== true
   const peers = result.peers.map(namesOf(members)).join(', ')
   if (options.json === true) await printJson(result)
@@ -46,6 +47,10 @@ async function leave(options: GlobalOptions): Promise<void> {
     throw notHandedOver(result, peers)
   }
   if (options.json === true) return
+  if (isLeaf)
+    return printLine(
+      'this leaf stops now. The roster lists it until "hearsay remove --revoke" is run on a member',
+    )
   if (peers === '') return printLine('no other daemon is known. The daemon stops now')
   await printLine(`left the fleet; all changes are on ${peers}. The daemon stops now`)
 }

@@ -45,8 +45,8 @@ async function web(options: Options): Promise<void> {
     const message = `--port: expected a number up to ${PORT_MAX}, found ${options.port}`
     throw new HearsayError('BAD_ARGUMENT', message)
   }
-  // A wrong socket is an error here, and not in the web UI.
-  await withClient(options, (client) => client.id())
+  // A wrong socket or map is an error here, and not in the web UI.
+  await withClient(options, (client) => client.status())
   const { startWeb } = await import('../web/server.ts')
   const page = await startWeb(daemonAddress(options), port, options.readOnly)
   if (options.json === true) await printJson({ link: page.link })

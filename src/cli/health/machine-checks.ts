@@ -69,7 +69,7 @@ export const heap: Check = {
     const refused = 'Writes that make the map larger are refused, or will be soon.'
     if (nearlyFull === true) {
       return (
-        `The memory is nearly full: the map has ${bytesInWords(mapBytes)} of at most ${bytesInWords(mapBytesMax)}. ` +
+        `The ${memory.boundBy === 'size' ? 'map' : 'memory'} is nearly full: the map has ${bytesInWords(mapBytes)} of at most ${bytesInWords(mapBytesMax)}. ` +
         `${refused} ${memoryAdvice(status, memory.boundBy)}`
       )
     }
@@ -98,7 +98,7 @@ const TOMBSTONES_NAMED_SHARE = 0.1
 const TOMBSTONES_DOMINANT_SHARE = 0.5
 
 function memoryAdvice(
-  { memory, tombstones }: Status,
+  { memory, tombstones, map }: Status,
   boundBy: Status['memory']['boundBy'] = 'heap',
 ): string {
   const { heapLimitBytes, mapBytes = 0 } = memory
@@ -106,7 +106,7 @@ function memoryAdvice(
     heap: `Restart the daemon with more memory (NODE_OPTIONS=--max-old-space-size=${Math.ceil((2 * heapLimitBytes) / MiB)})`,
     'limits.memory': 'Raise limits.memory and restart the daemon',
     machine: 'Give the machine or container more memory',
-    size: 'Give the map a larger size with "hearsay map create NAME --size SIZE"',
+    size: `Give the map a larger size with "hearsay map create ${map?.name} --size SIZE" on a member`,
   }
   const { items = 0, bytes = 0 } = tombstones ?? {}
   if (items === 0 || bytes < TOMBSTONES_NAMED_SHARE * mapBytes)

@@ -43,6 +43,10 @@ export const link: Check = {
   fine: memberWords,
 }
 
+export function resyncAdvice(map: string): string {
+  return `If the members were restored from a backup, "hearsay map resync ${map}" saves what differs, and copies them.`
+}
+
 /** Only for a leaf, in place of the check of a member. */
 export const leafCompleteness: Check = {
   name: 'completeness',
@@ -58,7 +62,7 @@ export const leafCompleteness: Check = {
     const until =
       leaf?.member === undefined
         ? 'It has no member.'
-        : `If this lasts, run "hearsay doctor" on its member ${printable(leaf.member.name)}.`
+        : `If this lasts, run "hearsay doctor" on its member ${printable(leaf.member.name)}.${map?.role === 'reader' ? ` ${resyncAdvice(map.name)}` : ''}`
     return completeness.state === 'syncing'
       ? `Syncing: data is still being copied, so missing keys may arrive soon. ${until}`
       : `Complete as of ${instant(completeness.asOf, now)}. Later writes may be missing here. ${until}`
@@ -107,6 +111,14 @@ const PROBLEMS: Record<MapProblemKind, [what: string, advice: string]> = {
   'store-failing': ['The store fails', ASK],
   'store-damaged': ['The store was damaged', ASK],
   'removals-held': ['Removals are held back', '"hearsay --map NAME removals" shows them.'],
+  'not-held': [
+    'Named by a socket or a token, but not held',
+    'Their clients get NO_SUCH_MAP. Create or grant the map, or correct the settings.',
+  ],
+  resynced: [
+    'A resync has dropped values that the members lack',
+    'If they are still wanted, run "hearsay --map NAME import FILE" on a member. Then delete the file.',
+  ],
   diverged: ['Diverged from the member', 'If the member is right: "hearsay map resync NAME".'],
   'readers-diverged': ['Readers have diverged', ASK],
   full: ['Full, or nearly so', ASK],
@@ -123,8 +135,8 @@ function problemCheck({ kind, count: many, names, reason }: MapProblem): Check {
   )
   const why = reason === undefined ? '' : ` (${printable(reason)})`
   const text = `${what}: ${count(many, 'map')}, ${maps}${why}. ${advice}`
-  // As for one map, the order is no problem.
-  const isNote = kind === 'out-of-order'
+  // As for one map, the order is no problem. A resync was asked for.
+  const isNote = kind === 'out-of-order' || kind === 'resynced'
   return {
     name: `maps ${kind}`,
     problem: () => (isNote ? undefined : text),
@@ -143,13 +155,16 @@ const allMaps: Check = {
   fine: ({ maps }) => `${number(maps!.held)} held`,
 }
 
+const OF_NO_OTHER_CHECK = new Set(['not-held', 'resynced'])
+
 /** One check for each kind of problem that a map has. The other checks report those of the status's own map. */
 export function mapChecks({ maps, map, leaf }: Status): Check[] {
   if (maps === undefined) return []
   const isOffline = leaf !== undefined && leaf.member === undefined
   const problems = maps.problems.filter(
     ({ kind, count: many, names }) =>
-      !(many === 1 && names[0] === map?.name) && !(isOffline && kind === 'incomplete'),
+      !(many === 1 && names[0] === map?.name && !OF_NO_OTHER_CHECK.has(kind)) &&
+      !(isOffline && kind === 'incomplete'),
   )
   return [allMaps, ...problems.map(problemCheck), ...(maps.openFiles ? [openFiles] : [])]
 }

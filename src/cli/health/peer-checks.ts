@@ -7,6 +7,7 @@ import { otherKey } from './member-checks.ts'
 import { namesIn } from '../output/names.ts'
 import { isSilent } from '../output/peer-lines.ts'
 import { count, instant, span } from '../../text/quantities.ts'
+import { resyncAdvice } from './map-checks.ts'
 
 const MINUTE_MS = 60_000
 const NOBODY = 'no peer is connected'
@@ -133,6 +134,8 @@ export const difference: Check = {
     )
     if (differing.length === 0) return undefined
     const each = differing.map((peer) => `${nameOf(peer)} for ${span(peer.differsMs ?? 0)}`)
+    if (status.map?.role === 'reader')
+      return `The data differs from that of ${each.join(', ')}. ${resyncAdvice(status.map.name)}`
     return (
       `The data differs, although no change is known to be missing here: ${each.join(', ')}. The other daemon may be behind: run ` +
       '"hearsay status" there. Then run "hearsay repair" on both. If the data still differs, keep the logs of both for a bug report.'

@@ -162,7 +162,7 @@ function memoryWords(status: Status): string {
   const { rssBytes, mapBytes, mapBytesMax } = status.memory
   if (holdsNoMap(status) || mapBytes === undefined || mapBytesMax === undefined)
     return bytesInWords(rssBytes)
-  return `${bytesInWords(rssBytes)}; the map has ${bytesInWords(mapBytes)}, and room for ${bytesInWords(mapBytesMax)}`
+  return `${bytesInWords(rssBytes)}; the map has ${bytesInWords(mapBytes)} of at most ${bytesInWords(mapBytesMax)}`
 }
 
 function clockWords({ doubt, reason }: Status['clock']): string {

@@ -43,6 +43,8 @@ const PULL_AGAIN_MS = 5 * 60_000
 /** Each log beside the map may take this share of what the map may take. */
 const LOG_SHARE = 1 / 16
 const NAMED_MAX = 5
+/** A limit that has grown by this factor has room for what was skipped. A measurement of the memory moves it by less. */
+const RAISED_FACTOR = 1.25
 /** The buffers of a confined map are large enough for the usual messages, however small the map is. */
 const BUFFER_BYTES_MIN = 1024 * 1024
 /** One for each possible member. Every change of a key takes time for each of its siblings. */
@@ -55,6 +57,8 @@ export class MemoryBound {
   #fullAt: number | undefined
   /** Monotonic time of the latest pull after items were skipped. */
   #pulledAt = -Infinity
+  /** The limit for peers at that time. */
+  #boundWhenFull = Infinity
   #skipsAll = false
   /** Whether this is a named map, which leaves may write. */
   isConfined = false
@@ -68,6 +72,7 @@ export class MemoryBound {
 
   set(bounds: MemoryBounds): void {
     this.#bounds = bounds
+    if (bounds.peers > RAISED_FACTOR * this.#boundWhenFull) this.#forgetSkipped()
   }
 
   /**
@@ -115,9 +120,10 @@ export class MemoryBound {
     if (bytes <= 0 || change.bytes + bytes <= this.#bounds.writes) return undefined
     this.writesRefused++
     this.refusedBytes = bytes
-    const message =
-      'the memory of this daemon is nearly full, and this write would make the map larger: delete keys, or restart the daemon ' +
-      'with more memory ("hearsay doctor" says how). Reads, deletes and other writes still work'
+    const cause = this.isConfined
+      ? 'this map is nearly full, and this write would make it larger: delete keys, or give it more room'
+      : 'the memory of this daemon is nearly full, and this write would make the map larger: delete keys, or restart the daemon with more memory'
+    const message = `${cause} ("hearsay doctor" says how). Reads, deletes and other writes still work`
     const absent = this.waitsFor().slice(0, NAMED_MAX).join(', ')
     if (absent === '') return { code: 'MEMORY_FULL', message }
     const advice = `Expired keys cannot be freed without ${absent}: bring them back, run "hearsay remove NAME", or set expiry.evict to all`
@@ -143,6 +149,7 @@ export class MemoryBound {
   #skip({ bytes }: Sized): void {
     this.itemsLeftOut++
     this.#fullAt = bytes
+    this.#boundWhenFull = this.#bounds.peers
   }
 
   /** Whether all of these items fit. A no skips nothing yet. */
@@ -163,9 +170,14 @@ export class MemoryBound {
     if (this.#fullAt === undefined) return true
     const hasRoom = bytes < Math.min(this.#bounds.writes, this.#fullAt)
     if (!hasRoom && mono < this.#pulledAt + PULL_AGAIN_MS) return false
-    this.#fullAt = undefined
-    this.#skipsAll = false
+    this.#forgetSkipped()
     this.#pulledAt = mono
     return true
+  }
+
+  #forgetSkipped(): void {
+    this.#fullAt = undefined
+    this.#boundWhenFull = Infinity
+    this.#skipsAll = false
   }
 }

@@ -1,10 +1,21 @@
 /** The resync of a reader (L8), as clients see it. */
-import type { Resynced } from '../../api/daemon.ts'
+import path from 'node:path'
+import type { DaemonMap, EntryView, Resynced } from '../../api/daemon.ts'
+import { keyOfCell } from '../../core/data-types/index.ts'
+import { fromBinary } from '../../core/dots/bytes.ts'
+import type { Item } from '../../core/map/item.ts'
 import { HearsayError } from '../../errors.ts'
+import { appendDurably } from '../../store/durable-files.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
 
 /** How long a resync waits for its member, and for the pull. */
 const RESYNC_MS = 20_000
+
+/** The file of dropped keys is written in pieces of about this size. */
+const PIECE_BYTES = 4 * 1024 * 1024
+
+/** The lines of a key in an export, in pieces, without the last line feed. */
+export type ExportedLines = (map: DaemonMap, entry: EntryView) => Iterable<string>
 
 const REFUSALS = {
   'no-member': ['TIMEOUT', 'no member has answered'],
@@ -20,4 +31,23 @@ export async function resync(driver: Pick<CoreDriver, 'ask'>): Promise<Resynced>
     return { ...result, changed: outcome === 'resynced' }
   const [code, reason] = REFUSALS[outcome]
   throw new HearsayError(code, `the reader has dropped nothing, because ${reason}`)
+}
+
+/** Saves the keys of these items as the reader shows them, in a file that `hearsay import` reads. Returns its path. */
+export async function saveKeys(
+  map: DaemonMap & { path: string },
+  items: readonly Item[],
+  exportedLines: ExportedLines,
+): Promise<string> {
+  const file = path.join(map.path, `resync-${new Date().toISOString().replaceAll(':', '')}.jsonl`)
+  let text = ''
+  for (const key of new Set(items.map((item) => keyOfCell(item.key)))) {
+    const entry = map.get(fromBinary(key))
+    if (entry !== undefined) text += `${[...exportedLines(map, entry)].join('')}\n`
+    if (text.length < PIECE_BYTES) continue
+    await appendDurably(file, text, 0o600)
+    text = ''
+  }
+  await appendDurably(file, text, 0o600)
+  return file
 }

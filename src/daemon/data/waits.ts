@@ -145,7 +145,9 @@ export class Waits {
     const away = others
       .filter(isMissing)
       .map(({ peer }): [PeerId, string] => [peer, 'is not connected'])
-    if (away.length > 0) refuse([...stale, ...away], FORGET_HINT)
+    const isLeafAway = this.#host.leaves?.().some(({ peer }) => away.some(([one]) => one === peer))
+    if (away.length > 0)
+      refuse([...stale, ...away], isLeafAway === true ? REVOKE_HINT : FORGET_HINT)
     if (stale.length > 0) refuse(stale)
     if (peers.length === 0 && this.#host.expectsPeers())
       throw new HearsayError('TOO_STALE', cutOffMessage(staleMs, this.#host.silent()))
@@ -233,6 +235,7 @@ function cutOffMessage(staleMs: number, silent: readonly Member[]): string {
 
 const READER_SEES = 'a leaf that only reads a map sees no daemon but its member'
 const LAST_MEMBER_HINT = '; if this daemon is the whole fleet now: "hearsay remove --away 0s"'
+const REVOKE_HINT = '; if a leaf will not return: "hearsay remove --revoke NAME"'
 const FORGET_HINT = '; if one of them will not return: "hearsay remove NAME"'
 
 /** How many peers one error message names. */

@@ -3,8 +3,6 @@
  * one JSON object per line, so that no acknowledged write disappears silently. The size is limited: a full file is
  * renamed to `conflicts.old.jsonl`, and replaces the previous one.
  *
- * What a resync drops (L8) goes to a file of its own, `resync-TIME.jsonl`, which has no limit.
- *
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { rename, stat } from 'node:fs/promises'
@@ -18,9 +16,6 @@ const FILE = 'conflicts.jsonl'
 const OLD_FILE = 'conflicts.old.jsonl'
 /** A file of this size gets no more lines. */
 const FILE_BYTES_MAX = 16 * 1024 * 1024
-
-/** Dropped items are written in pieces of about this size. */
-const PIECE_BYTES = 4 * 1024 * 1024
 
 export class ConflictFile {
   readonly #directory: string
@@ -47,19 +42,6 @@ export class ConflictFile {
       })
   }
 
-  /** Resolves with the path of the file when the items are on disk, or with undefined if that has failed. */
-  async saveDropped(items: readonly Item[]): Promise<string | undefined> {
-    const time = new Date().toISOString().replaceAll(':', '')
-    const file = path.join(this.#directory, `resync-${time}.jsonl`)
-    try {
-      await writeItems(file, items)
-      return file
-    } catch (error) {
-      this.#log.error({ err: error }, `${file} cannot be written, so the resync drops nothing`)
-      return undefined
-    }
-  }
-
   /** Resolves when everything that was added so far is written. */
   flushed(): Promise<void> {
     return this.#tail
@@ -73,17 +55,6 @@ export class ConflictFile {
     )
     if (size >= FILE_BYTES_MAX) await rename(file, path.join(this.#directory, OLD_FILE))
     await appendDurably(file, line, 0o600)
-  }
-}
-
-async function writeItems(file: string, items: readonly Item[]): Promise<void> {
-  let text = ''
-  for (const [at, item] of items.entries()) {
-    const dot = { actor: toHex(item.actor), counter: item.counter }
-    text += `${JSON.stringify({ dot, lost: contentOf(item) })}\n`
-    if (text.length < PIECE_BYTES && at < items.length - 1) continue
-    await appendDurably(file, text, 0o600)
-    text = ''
   }
 }
 

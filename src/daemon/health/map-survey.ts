@@ -1,8 +1,9 @@
 /** The problems of all maps of a daemon, by kind. Its size does not grow with the number of maps. */
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import type { MapProblem, MapsStatus } from '../../api/daemon.ts'
 import { MAP_PROBLEMS } from '../../api/map-status.ts'
 import type { MapProblemKind } from '../../api/map-status.ts'
+import type { HearsayError } from '../../errors.ts'
 import type { HostedMap } from '../maps/hosted-map.ts'
 import type { HostedMaps } from '../maps/hosted-maps.ts'
 import { nowOfProcess } from '../now.ts'
@@ -23,12 +24,15 @@ const FILES_RESERVED = 256
 
 export class MapSurvey {
   readonly #maps: HostedMaps
+  readonly #inSettings: readonly string[]
   /** Monotonic time since which a map has not been complete. */
   readonly #incompleteSince = new WeakMap<HostedMap, number>()
   #latest = { at: -Infinity, held: 0, problems: [] as MapProblem[] }
   #filesMax: number | undefined
 
-  constructor(maps: HostedMaps) {
+  /** @param inSettings the maps that sockets and tokens name */
+  constructor(maps: HostedMaps, inSettings: readonly string[] = []) {
+    this.#inSettings = inSettings
     this.#maps = maps
   }
 
@@ -61,6 +65,13 @@ export class MapSurvey {
       found.set(kind, problem)
     }
     for (const [name, { message }] of this.#maps.failures) add('unopened', name, message)
+    for (const name of this.#inSettings) {
+      try {
+        this.#maps.get(name)
+      } catch (error) {
+        if ((error as HearsayError).code === 'NO_SUCH_MAP') add('not-held', name, true)
+      }
+    }
     const held = this.#maps.held()
     for (const map of held) {
       const signs = this.#signsOf(map)
@@ -74,6 +85,7 @@ export class MapSurvey {
   #signsOf(map: HostedMap): Partial<Record<MapProblemKind, string | boolean | undefined>> {
     const now = nowOfProcess()
     const { view } = map.driver
+    const { resyncFile } = map
     const order = view.order(now)
     if (map.completeness().state === 'complete') this.#incompleteSince.delete(map)
     else if (!this.#incompleteSince.has(map)) this.#incompleteSince.set(map, now.mono)
@@ -82,6 +94,7 @@ export class MapSurvey {
       'store-failing': storeProblem(storeState(map.driver)),
       'store-damaged': map.wasDamaged,
       'removals-held': view.doubts().removals > 0,
+      resynced: resyncFile !== undefined && existsSync(resyncFile) && resyncFile,
       diverged: isDiverged,
       'readers-diverged': view.readers().some((reader) => reader.isDiverged),
       full: map.driver.room.nearlyFull,

@@ -25,6 +25,7 @@ import type { MapRole } from '../../api/maps.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { keysFrom } from '../../core/data-types/index.ts'
 import { toBinary, toHex } from '../../core/dots/bytes.ts'
+import type { Item } from '../../core/map/item.ts'
 import type { EngineOptions } from '../../core/settings.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
@@ -32,7 +33,8 @@ import type { PeerId, Transport } from '../../net/transport.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import { VERSION } from '../../version.ts'
 import { removalsView } from '../data/removals.ts'
-import { resync } from '../data/resync.ts'
+import { resync, saveKeys } from '../data/resync.ts'
+import type { ExportedLines } from '../data/resync.ts'
 import { KindsView } from '../data/views.ts'
 import type { Views } from '../data/views.ts'
 import { Waits } from '../data/waits.ts'
@@ -63,6 +65,7 @@ export interface MapHost {
   loop: EventLoopMonitor
   /** Wall-clock milliseconds. */
   startedAt: number
+  exportedLines: ExportedLines
   isStopping(): boolean
   /** The leaves that hold a map, by the roster. */
   leavesOf(map: string): NamedPeer[]
@@ -92,6 +95,8 @@ export class HostedMap implements DaemonMap {
   readonly waits: Waits
   readonly kinds: KindsView
   readonly membership: MapMembership
+  /** Where the latest resync of this run has saved what it dropped. */
+  resyncFile: string | undefined
   readonly #host: MapHost
   /** Without `loaded`: a failed commit replaces the engine, and the old one must not be kept. */
   readonly #parts: Omit<MapParts, 'loaded'>
@@ -121,6 +126,7 @@ export class HostedMap implements DaemonMap {
           for (const listener of this.#listeners) listener(keys)
         },
         onEngineReplaced: () => this.#watchers.reread(),
+        saveDropped: (items) => this.#saveDropped(items),
         fatal: this.#fatal,
         crashed,
       },
@@ -292,6 +298,20 @@ export class HostedMap implements DaemonMap {
     if (this.role === 'reader') return resync(this.driver)
     const message = `only a reader can resync, and this daemon is a ${this.role} of the map ${this.name}`
     throw new HearsayError('BAD_REQUEST', message)
+  }
+
+  async #saveDropped(items: readonly Item[]): Promise<string | undefined> {
+    const { log } = this.#parts
+    try {
+      const file = await saveKeys(this, items, this.#host.exportedLines)
+      const message =
+        'a resync drops values that the members lack. If they are still wanted, run "hearsay import" with this file on a member'
+      log.warn({ code: 'RESYNC_DROPS', values: items.length, file }, message)
+      return (this.resyncFile = file)
+    } catch (err) {
+      log.error({ err }, 'what a resync would drop cannot be saved, so it drops nothing')
+      return undefined
+    }
   }
 
   verify(): Promise<StoreCheck> {

@@ -94,6 +94,8 @@ export class RosterMaps implements MapSource {
 
   whyNotHeld(name: string): string {
     const { roster } = this.#parts
+    if (name === OWN_MAP && roster.isLeaf && roster.droppedMaps().has(this.#parts.config.name))
+      return 'the own map of this leaf was dropped'
     if (name === OWN_MAP)
       return 'this daemon has no own map: only a leaf that was invited with --own-map has one'
     const quoted = JSON.stringify(name)

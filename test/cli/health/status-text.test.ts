@@ -287,7 +287,7 @@ All is well: complete, and the connected peer agrees.
     ],
     [
       { memory: { ...status.memory, mapBytes: 1024, mapBytesMax: 4096 } },
-      'memory   88.0 MiB; the map has 1.0 KiB, and room for 4.0 KiB',
+      'memory   88.0 MiB; the map has 1.0 KiB of at most 4.0 KiB',
     ],
     [{ cluster: { id: '', local: true } }, 'cluster  local: no network key, this machine only'],
     [{ actor: 'ab12' }, 'actor    ab12'],

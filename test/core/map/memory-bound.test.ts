@@ -51,6 +51,16 @@ describe('the memory bound', () => {
     change.apply()
   }
 
+  it('is no longer full, and pulls again at once, when its limit has been raised', () => {
+    bound(0, 0)
+    gossip(itemOf('d', 1))
+    assert.equal(replica.memory.leavesOut, true)
+    bound(1, 1)
+    assert.equal(replica.memory.leavesOut, true)
+    bound(replica.bytes, replica.bytes)
+    assert.equal(replica.memory.leavesOut, false)
+  })
+
   it('counts the items after writes, overwrites, deletes and loading', () => {
     const held = (): Item[] => [...replica.fromDot('', 0)]
     const sum = (): number => held().reduce((bytes, item) => bytes + sizeOf(item), 0)

@@ -63,7 +63,7 @@ describe('a writing leaf that has filled its map offline', () => {
     const world = new LeafWorld()
     const { fleet, member, leaf } = world
     fleet.move(leaf, undefined)
-    for (let from = 0; from < 4_000; from += 100) {
+    for (let from = 0; leaf.live.replica.memory.writesRefused === 0; from += 100) {
       const keys = Array.from({ length: 100 }, (_, n) => `k${from + n}`)
       fleet.write(
         leaf,
@@ -72,7 +72,6 @@ describe('a writing leaf that has filled its map offline', () => {
       fleet.pass(10)
     }
     const { size } = leaf.live.replica
-    assert.ok(leaf.live.replica.memory.writesRefused > 0)
     fleet.move(leaf, member)
     assert.ok(fleet.until(() => member.live.replica.size === size, 10_000))
     fleet.write(leaf, [{ op: 'delete', key: 'k0' }])
