@@ -24,6 +24,8 @@ export class ServedMaps {
   /** By the driver, because `own` and the name of that map are the same. */
   readonly #served = new Map<MapPort, { name: string; state: ServerState; stop: () => void }>()
 
+  #isStopped = false
+
   /** @param mapOf throws a `HearsayError` for a map that is not held */
   constructor(mapOf: (name: string) => ServedMap, shared: Shared) {
     this.#mapOf = mapOf
@@ -46,8 +48,9 @@ export class ServedMaps {
     return state
   }
 
-  /** Undefined while the map is not held. */
+  /** Undefined while the map is not held, and after `stop`: peers still connect during the drain. */
   find(name: string): ServerState | undefined {
+    if (this.#isStopped) return undefined
     try {
       return this.stateOf(name)
     } catch {
@@ -62,6 +65,7 @@ export class ServedMaps {
   }
 
   stop(): void {
+    this.#isStopped = true
     for (const one of this.#served.values()) this.#end(one)
   }
 
