@@ -14,6 +14,7 @@ import { Drivers } from './driver.ts'
 import { encodeCommand, readReply, shown } from './redis.ts'
 import { liveNetwork } from './sim-transport.ts'
 import { stopTimers } from './stopped-time.ts'
+import { MemoryData } from './memory-data.ts'
 
 /** Nothing waits for the system here. So all work is done when the core was idle for some turns of the event loop. */
 const IDLE_TURNS = 6
@@ -137,7 +138,14 @@ export class MemoryRedis {
       },
     }
     const inFormat = (_format: number, write: () => unknown): unknown => write()
-    const data = { path: '/nonexistent', isNew: true, store, inFormat } as unknown as DataDirectory
+    const { epoch } = new MemoryData()
+    const data = {
+      path: '/nonexistent',
+      isNew: true,
+      store,
+      inFormat,
+      epoch,
+    } as unknown as DataDirectory
     const transport = liveNetwork().transport('a')
     this.driver = await this.#drivers.start('a', transport, data, undefined, (names) =>
       this.serverState.events.changed(names, () => committedView(this.driver.map, Date.now())),
