@@ -46,7 +46,9 @@ async function web(options: Options): Promise<void> {
     throw new HearsayError('BAD_ARGUMENT', message)
   }
   // A wrong socket or map is an error here, and not in the web UI.
-  await withClient(options, (client) => client.status())
+  await withClient(options, async (client) => {
+    await (daemonAddress(options).map === undefined ? client.id() : client.ready())
+  })
   const { startWeb } = await import('../web/server.ts')
   const page = await startWeb(daemonAddress(options), port, options.readOnly)
   if (options.json === true) await printJson({ link: page.link })
