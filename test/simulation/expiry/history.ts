@@ -265,7 +265,13 @@ export class HistoryRun {
   }
 
   #reader(node: SimNode): Reader {
-    return { name: node.id, known: this.#knowledge.of(node), wall: this.fleet.now(node).wall }
+    const { wall } = this.fleet.now(node)
+    return {
+      name: node.id,
+      known: this.#knowledge.of(node),
+      wall,
+      isReadOnly: node.role === 'reader',
+    }
   }
 
   /** Before any node is sure of more, and before a clock is set: until then a round may have run with less. */

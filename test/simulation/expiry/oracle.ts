@@ -32,6 +32,8 @@ export interface Reader {
   name: string
   known: Known
   wall: number
+  /** A leaf that only reads shows what its member has, and that member raises the alarms. */
+  isReadOnly?: boolean
 }
 
 /** A member, as garbage collection may judge it. */
@@ -268,7 +270,7 @@ export class KeyOracle {
     }
   }
 
-  #verdicts({ known, wall }: Reader): Verdict[] {
+  #verdicts({ known, wall, isReadOnly = false }: Reader): Verdict[] {
     return this.#writes.map((write) => {
       const earliest = earliestOf(write, known)
       const latest = latestOf(write, known)
@@ -285,7 +287,8 @@ export class KeyOracle {
       else if (latest <= wall) ban = ['outlived', `which expired at ${timeText(latest)}`]
       const isKept = surelyKnows(known, write.stamp) && write.mayBeRemovedBy.length === 0
       const mustBeLive = isKept && !write.mayBeCollected && earliest > wall
-      const isExtended = isKept && write.mayBeCollected && extendedUntil(write, known) > wall
+      const isExtended =
+        !isReadOnly && isKept && write.mayBeCollected && extendedUntil(write, known) > wall
       return { write, earliest, latest, mustBeLive, isExtended, ban }
     })
   }
