@@ -17,7 +17,7 @@ function loggedCodes(): string[] {
   const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
   const sources = files.filter((file) => file.endsWith('.ts'))
   const text = sources.map((file) => readFileSync(path.join('src', file), 'utf8')).join('\n')
-  const found = text.matchAll(/(?:\bcode: |#report\('\w+', )'([A-Z]+(?:_[A-Z]+)+)'/g)
+  const found = text.matchAll(/(?:\bcode: |#report\('\w+', )'([A-Z][A-Z_]+)'/g)
   return [...new Set(Array.from(found, ([, code]) => code!))]
 }
 
@@ -68,6 +68,7 @@ describe('help on the command line', function () {
         'lrange',
         'lrem',
         'ltrim',
+        'map',
         'members',
         'metrics',
         'network-key',

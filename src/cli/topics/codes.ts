@@ -139,6 +139,10 @@ const LOGGED: Record<string, string> = {
     'The daemon stopped before a peer had stored its last changes. Keep its data directory, and start it again to pass them on.',
   REMOVED_FROM_FLEET:
     'The roster of a peer says that this daemon was removed, so its writes reach nobody. It can return only with an empty data directory and a new ticket.',
+  DIVERGED:
+    'This reader has changes that its member lacks, as after all members were restored from a backup. It goes on serving. "hearsay map resync NAME" makes it equal to its member.',
+  RESYNC_DROPS:
+    'A resync has dropped values that only this reader had. They are in the file that the log names: "hearsay --map NAME import FILE" on a member brings them back.',
   DOT_CONFLICT:
     'A change has two different contents: a data directory was copied, or replaced by an older copy. All daemons keep the same content; the other one is in conflicts.jsonl in the data directory.',
   EVENT_LOOP_STALLED:
