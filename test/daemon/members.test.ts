@@ -246,6 +246,14 @@ describe('what a daemon remembers of the members', () => {
       await members.stop()
     })
 
+    it('is the whole fleet if the only other member is removed right after the start', async () => {
+      const members = await cutOff({})
+      world.removed = 'b'
+      look(members)
+      assert.equal(members.isLast(), true)
+      await members.stop()
+    })
+
     it('has a fleet by its roster if the file is lost', async () => {
       const members = await start([], { roster, keepsRoster: true })
       assert.deepEqual(

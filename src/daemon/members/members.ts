@@ -88,6 +88,8 @@ export class Members implements MemberView {
 
   start(host: MembersHost): void {
     this.#host = host
+    // The last other member may be removed before the first upkeep.
+    this.#hadOthers = this.#hasOthers
     for (const notes of this.#notes.values()) {
       // The setting may have changed since.
       notes.configuredAt = notes.configuredAt?.filter((one) => host.bootstrap.includes(one))
