@@ -142,7 +142,6 @@ describe('a peer of the fleet that sends garbage', function () {
   it('in well-formed frames, before and after a good hello', async () => {
     const [a, b] = await honest()
     const raw = await rawPeer()
-    let closed = 0
     for (let i = 0; i < GARBAGE_LINKS; i++) {
       const stream = await link(raw, a)
       if (i % 4 !== 0) write(stream, hello())
@@ -150,11 +149,14 @@ describe('a peer of the fleet that sends garbage', function () {
         write(stream, message(garbage()))
         await new Promise((resolve) => setImmediate(resolve))
       }
-      if (stream.status !== 'open') closed++
       if (i % 10 === 9) assert.ok((await a.client.get(bytes('before'))).found)
     }
-    assert.ok((await violations(a)) > 0)
-    assert.ok(closed > 0)
+    const last = await link(raw, a)
+    await until('the end of the link', () => {
+      write(last, message(garbage()))
+      return last.status !== 'open'
+    })
+    await until('a count of it', async () => (await violations(a)) > 0)
     await othersAreWell([a, b])
   })
 
