@@ -78,6 +78,11 @@ export class Purge {
     return this.#notifiedBefore
   }
 
+  /** Watchers know of all expiries up to this moment, wall-clock milliseconds. */
+  get notifiedUntil(): number {
+    return this.#notifiedBefore.ms - 1
+  }
+
   run(now: Now, clockInDoubt: boolean, host: PurgeHost): void {
     const until = afterExpiry(now.wall)
     // This runs with every event, and many happen in one millisecond.

@@ -46,6 +46,11 @@ export class EarlyRemovals {
     }
   }
 
+  /** The expiry records that a change removes from over their values, which may show again. Call it before `apply`. */
+  uncovering(change: Change): string[] {
+    return change.cells.hasKinds ? Array.from(recordsRemovedEarly(change), ({ key }) => key) : []
+  }
+
   committed({ removed }: Change): void {
     if (this.#kept.size === 0) return
     for (const item of removed) {

@@ -60,10 +60,11 @@ export class CellChanges {
   }
 
   /**
-   * Whether readers may notice that a committed item goes. They know that generations have expired up to `expiredUntil`, so the
-   * removal of their items is silent (E12).
+   * Whether readers may notice that a committed item goes. They know what has expired up to `expiredUntil`, so the removal of that
+   * is silent (E12).
    */
   isRemovalVisible(item: Item, expiredUntil: number): boolean {
+    if (item.isFixed) return item.expiry > expiredUntil
     const { generations } = this.#replica
     const cell = parseCell(item.key)
     const isRecord = cell?.tag === 'e'
