@@ -97,7 +97,6 @@ export class HistoryRun {
   #hadWrongClock = false
   #commands = 0
   #lastDeadline = 0
-  #judgedAt = 0
 
   constructor(history: History, trace = false) {
     this.#history = history
@@ -286,9 +285,8 @@ export class HistoryRun {
     for (const { oracle } of this.#keys.values()) {
       oracle.isExcused ||= this.#hadWrongClock
       oracle.mayUndoResets = this.#hasLostResets
-      oracle.allowCollection(readers, hold, this.#judgedAt, fleet.time)
+      oracle.allowCollection(readers, hold)
     }
-    this.#judgedAt = fleet.time
   }
 
   /** `walls`: the clocks of all nodes. */

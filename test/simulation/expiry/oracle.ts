@@ -47,8 +47,6 @@ export interface Member extends Reader {
 /** It begins with a SET, or with a write to a key that shows nothing. A TTL belongs to it. */
 interface Generation {
   deadline: number
-  /** Since when each node may hold none of its values; time of the fleet. */
-  emptySince: Map<string, number>
   /** A quorum may have collected values of it. */
   isPastHold: boolean
 }
@@ -69,8 +67,8 @@ interface Write extends Timed {
   /** Commands that saw it and removed it, and those that may have. */
   removedBy: { stamp: Stamp; label: string; isSeen: boolean }[]
   mayBeRemovedBy: Stamp[]
-  /** EXPIRE and PERSIST that are for its generation. */
-  ttls: { ttl: Ttl; isSure: boolean }[]
+  /** EXPIRE and PERSIST that are for its generation. `isLate`: the write may have been collected before. */
+  ttls: { ttl: Ttl; isSure: boolean; isLate: boolean }[]
   mayBeCollected: boolean
   /** Members on which it has expired at some time. */
   expiredOn: Set<string>
@@ -78,6 +76,8 @@ interface Write extends Timed {
 
 interface Ttl {
   stamp: Stamp
+  /** The clock of its writer. */
+  wall: number
   deadline: number
   sureFor: Set<Generation>
   maybeFor: Set<Generation>
@@ -130,7 +130,8 @@ export class KeyOracle {
     const live = verdicts.filter((one) => one.mustBeLive || shown.has(one.write))
     const possible = verdicts.filter(({ ban }) => ban === undefined)
     if (effect.does === 'nothing') return
-    if (effect.does === 'expire') return this.#expire(stamp, effect.deadline, live, possible)
+    if (effect.does === 'expire')
+      return this.#expire({ stamp, wall, deadline: effect.deadline }, live, possible)
     if (effect.does !== 'add' && effect.does !== 'push')
       this.#remove(stamp, label, type, effect, live)
     if (effect.does === 'remove') return
@@ -178,11 +179,11 @@ export class KeyOracle {
   }
 
   /**
-   * Notes what garbage collection may have deleted between `since` and `now`. `members` are all that are not forgotten, also those
+   * Notes what garbage collection may have deleted so far. `members` are all that are not forgotten, also those
    * that are down. A value may go when it has expired for every member that knows it; or `hold` ago for one, and at some time for
-   * another: the smallest quorum.
+   * another: the smallest quorum. A TTL may go `hold` after it was set, when a quorum holds none of its values.
    */
-  allowCollection(members: readonly Member[], hold: number, since: number, now: number): void {
+  allowCollection(members: readonly Member[], hold: number): void {
     for (const write of this.#writes) {
       let isKnownLive = false
       let isPastHold = false
@@ -208,17 +209,13 @@ export class KeyOracle {
     for (const generation of this.#generations) {
       const ttls = this.#ttls.filter((ttl) => !ttl.mayBeGone && ttl.maybeFor.has(generation))
       if (ttls.length === 0) continue
-      const { emptySince, isPastHold } = generation
-      const quorum = members.filter(({ name, known }) => {
-        if (this.#holdsSome(generation, known)) emptySince.delete(name)
-        else if (!emptySince.has(name)) emptySince.set(name, since)
-        return emptySince.has(name) && (isPastHold || now - emptySince.get(name)! >= hold)
-      })
+      const empty = members.filter(({ known }) => !this.#holdsSome(generation, known))
       for (const ttl of ttls) {
-        const knows = ({ known }: Member): boolean => mayKnow(known, ttl.stamp)
-        ttl.mayBeGone =
-          quorum.filter(knows).length >= 2 ||
-          members.some((one) => one.mayForce && emptySince.has(one.name) && knows(one))
+        const knowing = empty.filter(({ known }) => mayKnow(known, ttl.stamp))
+        const quorum = knowing.filter(
+          ({ wall }) => generation.isPastHold || ttl.wall + hold <= wall,
+        )
+        ttl.mayBeGone = quorum.length >= 2 || knowing.some(({ mayForce }) => mayForce)
       }
     }
   }
@@ -234,16 +231,19 @@ export class KeyOracle {
   }
 
   #begin(deadline: number): Generation {
-    const generation = { deadline, emptySince: new Map<string, number>(), isPastHold: false }
+    const generation = { deadline, isPastHold: false }
     this.#generations.push(generation)
     return generation
   }
 
-  #expire(stamp: Stamp, deadline: number, live: Verdict[], possible: Verdict[]): void {
+  #expire(
+    command: Pick<Ttl, 'stamp' | 'wall' | 'deadline'>,
+    live: Verdict[],
+    possible: Verdict[],
+  ): void {
     const certain = live.filter(({ write }) => write.generations.length === 1)
     const ttl: Ttl = {
-      stamp,
-      deadline,
+      ...command,
       sureFor: new Set(certain.flatMap(({ write }) => write.generations)),
       maybeFor: new Set(possible.flatMap(({ write }) => write.generations)),
       mayBeGone: false,
@@ -251,7 +251,8 @@ export class KeyOracle {
     this.#ttls.push(ttl)
     for (const write of this.#writes) {
       if (write.isFixed) continue
-      if (live.some((one) => one.write === write)) write.ttls.push({ ttl, isSure: true })
+      if (live.some((one) => one.write === write))
+        write.ttls.push({ ttl, isSure: true, isLate: false })
       else attach(write, ttl)
     }
   }
@@ -409,7 +410,8 @@ function checkAsRedis(
 
 function attach(write: Write, ttl: Ttl): void {
   if (!write.generations.some((one) => ttl.maybeFor.has(one))) return
-  write.ttls.push({ ttl, isSure: write.generations.every((one) => ttl.sureFor.has(one)) })
+  const isSure = write.generations.every((one) => ttl.sureFor.has(one))
+  write.ttls.push({ ttl, isSure, isLate: write.mayBeCollected })
 }
 
 function knowsOf(known: Known, { stamp, ttls }: Write): boolean {
@@ -440,8 +442,9 @@ function earliestOf({ generations, ttls }: Write, known: Known): number {
 /** By the TTLs whose writers saw the write. One that only joined a generation is lost without an alarm. */
 function extendedUntil({ stamp, ttls }: Write, known: Known): number {
   let until = 0
-  for (const { ttl, isSure } of ttls) {
-    if (!isSure || !surelyKnows(known, ttl.stamp) || !surelyKnows(ttl.stamp.knew, stamp)) continue
+  for (const { ttl, isSure, isLate } of ttls) {
+    const hasSeen = isSure && !isLate && surelyKnows(ttl.stamp.knew, stamp)
+    if (!hasSeen || !surelyKnows(known, ttl.stamp)) continue
     const later = ttls.filter((one) => mayKnow(one.ttl.stamp.knew, ttl.stamp))
     until = Math.max(until, Math.min(ttl.deadline, ...later.map((one) => one.ttl.deadline)))
   }

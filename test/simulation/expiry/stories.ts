@@ -375,4 +375,54 @@ export const STORIES: readonly Story[] = [
     steps:
       'split 2 | 2: HSET k a 1 | 0: RPUSH k # # | pass 500 | split 0 | 0: LTRIM k 1 0 | 1: RPUSH k # | pass 500 | heal | expect k a=1 | 0: HDEL k a | pass 500 | expect k e3',
   },
+  {
+    name: 'a reader that lets go of an expiry record reports the value that it had hidden',
+    seed: 2131,
+    nodes: 3,
+    isStar: true,
+    readers: 2,
+    ...HOLD,
+    steps:
+      'split 1 0 | 2: SET sensor * KEEPTTL | heal | gossip 1 | pass 475 | 0: PEXPIRE sensor 8000 | move 4 0 | pass 50 | split 0 | 0: SET sensor * PX 6000 | pass 1838 | 2: SET sensor * KEEPTTL | pass 12000 | only 0 1 | pass 3000',
+  },
+  {
+    name: 'a reader keeps the tombstone of a reset that a full member has deleted',
+    seed: 3303,
+    nodes: 3,
+    isStar: true,
+    readers: 2,
+    ...HOLD,
+    steps:
+      'move 4 2 | 0: INCRBYFLOAT balance *.5 | pass 50 | split 2 | 0: INCRBYFLOAT balance *.5 | 2: SET balance *.5 PX 2000 | pass 334 | 0: DEL balance | heal | pass 2500 | room 1 600 | 1: INCRBYFLOAT balance *.5 | move 4 1',
+  },
+  {
+    name: 'the removal of a value whose fixed TTL has ended is silent',
+    seed: 5836,
+    nodes: 5,
+    writers: 3,
+    ...HOLD,
+    expiry: { purgeInterval: 500 },
+    steps:
+      'only 0 4 | 0: INCRBY limiter *; PEXPIRE limiter 1000 NX | pass 12000 | 4: SET sensor2 * PX 2000 | pass 12 | 3: SET sensor2 * PX 5000',
+  },
+  {
+    name: 'a quorum collects an old expiry record as soon as its values are replaced',
+    seed: 2309,
+    nodes: 3,
+    writers: 1,
+    ...HOLD,
+    expiry: { purgeInterval: 500 },
+    steps:
+      'split 2 | sleep 172800000 | pass 20321 | heal | 0: INCRBYFLOAT balance *.5 | pass 45 | pass 407 | pass 50 | 2: PEXPIRE balance 2000 | pass 50 | split 2 | 0: PERSIST balance | pass 500 | 0: DEL balance | pass 2291 | gossip 1 | 1: INCRBY balance * | pass 6119 | 0: INCRBYFLOAT balance *.1; PEXPIRE balance 199780000 NX | heal | 1: PEXPIRE balance 2000 | pass 372 | 2: SET balance *.5 PX 494199000 | crash 0 | 1: INCRBYFLOAT balance *.5 | sleep 172800000 | pass 29231 | start 0 | pass 814',
+  },
+  {
+    name: 'a PERSIST after the collection of a value extends nothing that is lost',
+    seed: 4377,
+    nodes: 3,
+    writers: 2,
+    ...HOLD,
+    expiry: { purgeInterval: 500 },
+    steps:
+      '1: ZREMRANGEBYSCORE window 0 5000; ZADD window * b; PEXPIRE window 175000 | pass 355 | move 1 - | 1: ZREMRANGEBYSCORE window 0 5000; ZADD window * b; PEXPIRE window 116000 | 0: ZREMRANGEBYSCORE window 0 5000; ZADD window * a; PEXPIRE window 173000 | pass 15152 | 0: PEXPIRE window 4000 | pass 30000 | move 1 0 | pass 5464 | 1: PERSIST window',
+  },
 ]

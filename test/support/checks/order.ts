@@ -20,6 +20,7 @@ import type { Fleet, Observer, SimNode } from '../fleet.ts'
 import { readBatch } from './batch-account.ts'
 import { check } from './check-failure.ts'
 import { isRecordName } from '../../../src/core/data-types/cells/cells.ts'
+import { isTombstone } from '../../../src/core/data-types/counter/item-counts.ts'
 
 interface Mutation extends Dot {
   /** Whether it adds an item that only another mutation can remove. One with an expiry of its own is purged. */
@@ -225,10 +226,12 @@ export class OrderOracle implements Observer {
     }
   }
 
-  /** One of some superseded items that still shows. A reader may keep an expiry record (L7). */
+  /** One of some superseded items that still shows. A reader may keep an expiry record or a tombstone (L7). */
   #leftOf(node: SimNode, superseded: readonly Dot[]): Dot | undefined {
-    const mayStay = ({ actor, counter }: Dot): boolean =>
-      node.role === 'reader' && isRecordName(node.live.replica.held(actor, counter)?.key ?? '')
+    const mayStay = ({ actor, counter }: Dot): boolean => {
+      const item = node.role === 'reader' ? node.live.replica.held(actor, counter) : undefined
+      return item !== undefined && (isRecordName(item.key) || isTombstone(item))
+    }
     return this.#shownAmong(
       node,
       superseded.filter((dot) => !mayStay(dot)),
