@@ -32,7 +32,7 @@ import { Knowledge, surelyKnows } from './knowledge.ts'
 import type { FirstDot, Stamp } from './knowledge.ts'
 import { KeyOracle, viewText } from './oracle.ts'
 import type { Member, Reader } from './oracle.ts'
-import { PURGE_INTERVAL_MS, RedisFleet } from './redis-fleet.ts'
+import { holdTheSame, PURGE_INTERVAL_MS, RedisFleet } from './redis-fleet.ts'
 import type { Exchange, FleetShape } from './redis-fleet.ts'
 import { cellsText, typeFor } from './redis-model.ts'
 import type { Words } from './redis-model.ts'
@@ -264,13 +264,7 @@ export class HistoryRun {
   }
 
   #reader(node: SimNode): Reader {
-    const { wall } = this.fleet.now(node)
-    return {
-      name: node.id,
-      known: this.#knowledge.of(node),
-      wall,
-      isReadOnly: node.role === 'reader',
-    }
+    return { name: node.id, known: this.#knowledge.of(node), wall: this.fleet.now(node).wall }
   }
 
   /** Before any node is sure of more, and before a clock is set: until then a round may have run with less. */
@@ -282,7 +276,12 @@ export class HistoryRun {
     const readers = members.map((node) => this.#member(node, walls))
     // A quorum does not wait while a member is full.
     const hold = this.#shortOfMemory.size > 0 ? 0 : this.#history.hold
+    // A reader raises no alarm, and can carry the knowledge of an extension from one member to another.
+    const mayAlarmFollow =
+      fleet.readers.length > 0 &&
+      !fleet.peers.every((node, _at, [first]) => node.isOn && holdTheSame(node, first!))
     for (const { oracle } of this.#keys.values()) {
+      oracle.mayAlarmFollow = mayAlarmFollow
       oracle.isExcused ||= this.#hadWrongClock
       oracle.mayUndoResets = this.#hasLostResets
       oracle.allowCollection(readers, hold)

@@ -32,8 +32,6 @@ export interface Reader {
   name: string
   known: Known
   wall: number
-  /** A leaf that only reads shows what its member has, and that member raises the alarms. */
-  isReadOnly?: boolean
 }
 
 /** A member, as garbage collection may judge it. */
@@ -101,6 +99,8 @@ interface Verdict {
 export class KeyOracle {
   /** Whether its loss needs no alarm any more: a node has raised one, or a wrong clock may have hidden the loss. */
   isExcused = false
+  /** Whether the member that will raise the alarm may not know of the loss yet. */
+  mayAlarmFollow = false
   /** Whether values may have been collected without some member. */
   mayBeForced = false
   /** Whether increments that a reset has removed may return. */
@@ -271,7 +271,7 @@ export class KeyOracle {
     }
   }
 
-  #verdicts({ known, wall, isReadOnly = false }: Reader): Verdict[] {
+  #verdicts({ known, wall }: Reader): Verdict[] {
     return this.#writes.map((write) => {
       const earliest = earliestOf(write, known)
       const latest = latestOf(write, known)
@@ -288,8 +288,7 @@ export class KeyOracle {
       else if (latest <= wall) ban = ['outlived', `which expired at ${timeText(latest)}`]
       const isKept = surelyKnows(known, write.stamp) && write.mayBeRemovedBy.length === 0
       const mustBeLive = isKept && !write.mayBeCollected && earliest > wall
-      const isExtended =
-        !isReadOnly && isKept && write.mayBeCollected && extendedUntil(write, known) > wall
+      const isExtended = isKept && write.mayBeCollected && extendedUntil(write, known) > wall
       return { write, earliest, latest, mustBeLive, isExtended, ban }
     })
   }
@@ -309,7 +308,7 @@ export class KeyOracle {
     check(isFixed === (view.isFixed === true), 'fixed', () => `${at()}, fixed: ${view.isFixed}`)
     const live = verdicts.filter(({ mustBeLive }) => mustBeLive)
     for (const one of verdicts) {
-      if (!one.mustBeLive && (!one.isExtended || this.isExcused)) continue
+      if (!one.mustBeLive && (!one.isExtended || this.isExcused || this.mayAlarmFollow)) continue
       const { type, cell, isIncrement, value, label } = one.write
       if (view.type !== undefined && hides(view.type, type)) continue
       // Of concurrent strings one is shown, and one add of a member is as good as another.

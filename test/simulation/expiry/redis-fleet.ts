@@ -57,7 +57,8 @@ export interface Exchange {
 export const SKEW_MS = 3_000
 export const PURGE_INTERVAL_MS = 10_000
 const MODELLED_REFUSALS = new Set(['NEEDS_UPGRADE', 'FIXED_TTL'])
-const AGREE_MS = 10 * 60_000
+/** A lone member purges ten minutes after its clock has jumped, and its readers may have done so before. */
+const AGREE_MS = 11 * 60_000
 
 function settingsOf({ hold, expiry: more }: FleetShape): CoreSettings {
   const times = { skew: SKEW_MS, grace: 2_000, purgeInterval: PURGE_INTERVAL_MS, hold }

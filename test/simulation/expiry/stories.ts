@@ -425,4 +425,22 @@ export const STORIES: readonly Story[] = [
     steps:
       '1: ZREMRANGEBYSCORE window 0 5000; ZADD window * b; PEXPIRE window 175000 | pass 355 | move 1 - | 1: ZREMRANGEBYSCORE window 0 5000; ZADD window * b; PEXPIRE window 116000 | 0: ZREMRANGEBYSCORE window 0 5000; ZADD window * a; PEXPIRE window 173000 | pass 15152 | 0: PEXPIRE window 4000 | pass 30000 | move 1 0 | pass 5464 | 1: PERSIST window',
   },
+  {
+    name: 'the alarm of a lost extension may come after a reader has seen the loss',
+    seed: 7935,
+    nodes: 2,
+    readers: 1,
+    ...HOLD,
+    steps:
+      '0: HINCRBYFLOAT totals b *.5 | 1: HINCRBY totals a * | move 2 1 | pass 13 | 0: HSET totals c *.5 | pass 50 | 0: PEXPIRE totals 2000 | pass 50 | split 0 | 1: PERSIST totals | pass 2500 | room 0 4000 | 0: HINCRBYFLOAT totals c *.5 | pass 450 | 0: HINCRBYFLOAT totals c *.5 | pass 273 | move 2 0',
+  },
+  {
+    name: 'a lone member purges later than its readers',
+    seed: 8810,
+    nodes: 1,
+    readers: 2,
+    ...HOLD,
+    steps:
+      '0: SET sensor2 * PX 3000 | pass 15457 | clock 0 86400000 | 0: SET lease2 * XX PX 202398000',
+  },
 ]
