@@ -7,8 +7,9 @@
  * Rules: docs/internals/order.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
+import { gather, rangeOf } from '../dots/codec.ts'
+import type { DotRange } from '../dots/codec.ts'
 import type { Dot } from '../dots/dot.ts'
-import { GrowingDots } from '../dots/growing-set.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import { encodeLogEntry } from './superseded-log.ts'
@@ -34,7 +35,7 @@ export class WatermarkChange {
   readonly #marks = new Map<ActorId, Mark>()
   /** The entry of the log: mutations, and what they superseded (O5). */
   readonly #logged = new Map<ActorId, Intervals>()
-  readonly #superseded = new GrowingDots()
+  readonly #superseded: DotRange[] = []
   #isVerified: boolean
   #lastRun: ActorId | undefined
   /** Whether a mark was changed in a way that the context does not show. */
@@ -80,8 +81,7 @@ export class WatermarkChange {
   applyWrite({ first, last }: WriteSpan, deltas: readonly Mutation[]): void {
     const { actor } = deltas[0]!.dot
     for (const { supersedes } of deltas) {
-      for (const gone of supersedes)
-        this.#superseded.addRange(gone.actor, gone.counter, gone.counter)
+      for (const gone of supersedes) this.#superseded.push(rangeOf(gone))
     }
     this.#log(actor, first, last)
     this.advance(actor, last)
@@ -93,8 +93,7 @@ export class WatermarkChange {
     superseded: Iterable<[ActorId, Intervals]>,
   ): void {
     for (const [actor, dots] of superseded) {
-      for (const { from, to } of intervals.rangesOf(dots))
-        this.#superseded.addRange(actor, from, to)
+      for (const range of intervals.rangesOf(dots)) this.#superseded.push({ actor, ...range })
     }
     for (const [actor, counter] of applied) {
       this.#log(actor, this.of(actor).applied + 1, counter)
@@ -152,7 +151,7 @@ export class WatermarkChange {
   }
 
   get logEntry(): Uint8Array {
-    return encodeLogEntry(this.#logged, new Map(this.#superseded))
+    return encodeLogEntry(this.#logged, gather(this.#superseded))
   }
 
   /** The state after the commit. */
