@@ -11,7 +11,7 @@
  *   removed.
  * - A removal leaves only its dot in the context, which tells removed from never seen. The tombstones of counters are ordinary items.
  */
-import { compareText, toBinary } from '../dots/bytes.ts'
+import { compareText } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { ChangeLog } from './change-log/change-log.ts'
 import { Context } from '../dots/context.ts'
@@ -29,10 +29,10 @@ import { RecentItems } from './recent-items.ts'
 import { RemovalLog } from './removal-log.ts'
 import { Slabs } from './slabs.ts'
 import type { Place } from './slabs.ts'
-import { Envelope } from '../wire/messages.ts'
 import { Watermarks } from '../order/watermarks.ts'
 import type { ContextPart } from '../dots/context.ts'
 import { rangesOf } from '../dots/intervals.ts'
+import { readHead } from './envelope-head.ts'
 
 /**
  * A place in the order of the range step. Items without expiry are ordered by (timestamp, dot) in space 0, and items with
@@ -380,8 +380,8 @@ export class Replica {
   }
 
   #move(place: Place): void {
-    const { actor, counter } = Envelope.decode(place.slab.envelopeAt(place.at))
-    const item = this.held(toBinary(actor!), counter)
+    const { actor, counter } = readHead(place.slab.envelopeAt(place.at))
+    const item = this.held(actor, counter)
     if (item?.isAt(place) === true) item.moveTo(this.slabs)
   }
 

@@ -165,7 +165,7 @@ export class Output {
     if (length > SHORT_TEXT_MAX) return this.#text(`$${length}\r\n${text}\r\n`)
     this.#ensureSpace(length + HEAD_BYTES_MAX + 2)
     putHead(length)
-    for (let at = 0; at < length; at++) pool[used++] = text.charCodeAt(at)
+    putText(text)
     putLineEnd()
   }
 
@@ -176,7 +176,7 @@ export class Output {
       return this.#push(Buffer.from(text, 'latin1'))
     }
     this.#ensureSpace(text.length)
-    used += pool.write(text, used, 'latin1')
+    putText(text)
   }
 
   /** Takes the pool over from another connection, and gets a new one if it is full. */
@@ -216,6 +216,11 @@ function putHead(length: number): void {
     rest -= digit * unit
   }
   putLineEnd()
+}
+
+function putText(text: string): void {
+  if (text.length > SHORT_TEXT_MAX) used += pool.write(text, used, 'latin1')
+  else for (let at = 0; at < text.length; at++) pool[used++] = text.charCodeAt(at)
 }
 
 function putLineEnd(): void {
