@@ -277,7 +277,8 @@ export class Loader {
 
   #take(item: Item): boolean {
     if (this.#repeats(item)) return false
-    // Shared at once: a million copies would survive the garbage collector until the end of the load.
+    // Strings are shared at once: a million copies would survive the garbage collector until the end of the load.
+    if (item.generation === this.#last?.generation) item.generation = this.#last?.generation
     if (item.actor === this.#last?.actor) item.actor = this.#last.actor
     // Contexts come before items, so they are complete by now.
     else this.#seen = this.#replica.context.get(item.actor)
