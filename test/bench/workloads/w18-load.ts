@@ -15,9 +15,12 @@ import { newPuts, waitFor } from '../systems/system.ts'
 import type { Cluster, System, Writer } from '../systems/system.ts'
 import { measureConvergence } from './w3-convergence.ts'
 
-/** Every fleet gets the burst. Only hearsay has a JIT compiler, so only its fleets get the steady load too. */
+/**
+ * Every fleet gets the burst. Only hearsay has a JIT compiler, so only its fleets get the steady load too. That load must leave
+ * CPU time to the compiler, and last until it has finished: otherwise the measurement pays for it.
+ */
 const BURST = { rate: 1_000, seconds: 2 }
-const STEADY = { rate: 100, seconds: 16 }
+const STEADY = { rate: 50, seconds: 60 }
 const EVENT_WAIT_MS = 60_000
 
 /** Makes the keys of each run new. */
@@ -65,7 +68,7 @@ export class Load {
 
   async measure(rate: number, note: Notes): Promise<void> {
     // At least 150 puts, for the p99.
-    const seconds = rate < 100 ? 3 : rate < 1_000 ? 2 : 1
+    const seconds = rate < 100 ? 3 : 2
     const { result, window } = await metered(this.#cluster.nodes, () => this.offer(rate, seconds))
     note(`p50 at ${rate} writes/s`, 'ms', quantile(result, 0.5))
     note(`p99 at ${rate} writes/s`, 'ms', quantile(result, 0.99))
@@ -117,8 +120,8 @@ async function withWarmFleets(
         await underLoad(cluster, async (load) => {
           await load.measure(coldRate, note)
           await load.offer(BURST.rate, BURST.seconds)
-          if (system.isHearsay === true)
-            await load.offer(STEADY.rate, bench.size(1, STEADY.seconds))
+          if (system.isHearsay !== true) return
+          await load.offer(STEADY.rate, bench.size(1, STEADY.seconds))
         })
         warm.set(system, cluster)
       })

@@ -1,20 +1,23 @@
 /**
  * W21: what Redis clients cost one daemon, beside other builds (`--beside`). The clients are 50 of `redis-benchmark`: a client in
- * Node would be slower than the daemon. Each load runs once before it is measured, so that its code is optimised.
+ * Node would be slower than the daemon. The daemons stay, and take short turns at each load, because the speed of a machine
+ * drifts. Each load runs before it is measured, so that its code is optimised.
  */
 import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { promisify } from 'node:util'
 import { redisSocketOf } from '../../../src/config/config.ts'
-import type { Workload } from '../bench-run.ts'
+import type { Turn, Workload } from '../bench-run.ts'
 import { metered } from '../meter.ts'
 import { hearsay } from '../systems/hearsay.ts'
 import type { HearsayNode } from '../systems/hearsay.ts'
 import { versionOf } from '../systems/server.ts'
 import { VALUE_BYTES } from '../systems/system.ts'
+import type { Cluster, System } from '../systems/system.ts'
 
 const CLIENTS = 50
 const KEYS = 1_000
+const WARM_UPS = 4
 const VALUE = 'v'.repeat(VALUE_BYTES)
 /** A rate limiter with a fixed window. */
 const LIMITER = `local count = redis.call('INCR', KEYS[1])
@@ -32,14 +35,14 @@ interface Load {
 const SET = ['SET', 'key:__rand_int__', VALUE]
 const GET = ['GET', 'key:__rand_int__']
 const LOADS: Record<string, Load> = {
-  SET: { requests: 10_000, pipeline: 1, words: SET },
-  'SET, pipeline of 16': { requests: 24_000, pipeline: 16, words: SET },
-  GET: { requests: 50_000, pipeline: 1, words: GET },
-  'GET, pipeline of 16': { requests: 240_000, pipeline: 16, words: GET },
-  INCR: { requests: 10_000, pipeline: 1, words: ['INCR', 'count:__rand_int__'] },
+  SET: { requests: 5_000, pipeline: 1, words: SET },
+  'SET, pipeline of 16': { requests: 16_000, pipeline: 16, words: SET },
+  GET: { requests: 30_000, pipeline: 1, words: GET },
+  'GET, pipeline of 16': { requests: 160_000, pipeline: 16, words: GET },
 }
+const INCR: Load = { requests: 3_000, pipeline: 1, words: ['INCR', 'count:__rand_int__'] }
 const SCRIPT: Load = {
-  requests: 10_000,
+  requests: 3_000,
   pipeline: 1,
   words: ['EVALSHA', LIMITER_SHA, '1', 'limit:__rand_int__', '600000'],
 }
@@ -52,6 +55,30 @@ async function send(socket: string, { requests, pipeline, words }: Load): Promis
   await run('redis-benchmark', ['-q', ...Object.entries(flags).flat().map(String), ...words])
 }
 
+function socketOf({ nodes }: Cluster): string {
+  return redisSocketOf({ socket: { path: (nodes[0] as HearsayNode).daemon.socket, mode: 0 } })
+}
+
+/** Returns the requests per second. */
+async function measure(cluster: Cluster, name: string, load: Load, turn: Turn): Promise<number> {
+  const { requests } = load
+  const socket = socketOf(cluster)
+  if (turn.repetition === 1) await send(socket, { ...load, requests: WARM_UPS * requests })
+  const { window } = await metered(cluster.nodes, () => send(socket, load))
+  turn.note(name, 'requests/s', requests / window.seconds)
+  turn.note(`${name}, CPU`, 'µs each', (window.cpuSeconds / requests) * 1e6)
+  return requests / window.seconds
+}
+
+async function measureScript(cluster: Cluster, turn: Turn): Promise<void> {
+  const increments = await measure(cluster, 'INCR', INCR, turn)
+  const { stdout } = await run('redis-cli', ['-s', socketOf(cluster), 'SCRIPT', 'LOAD', LIMITER])
+  // An older build may have no scripts.
+  if (stdout.trim() !== LIMITER_SHA && turn.system !== hearsay) return
+  const rate = await measure(cluster, 'rate limiter in Lua', SCRIPT, turn)
+  turn.note('rate limiter in Lua, times the rate of INCR', '', rate / increments, '≥ 0.5')
+}
+
 export const w21: Workload = {
   id: 'W21',
   title: 'Redis clients on one node',
@@ -61,32 +88,19 @@ export const w21: Workload = {
     }
     const setting = `${CLIENTS} clients, ${KEYS} keys`
     const builds = bench.rivalsAmong()
-    await bench.alternate(setting, [hearsay, ...builds], async ({ system, note }) => {
-      const cluster = await system.open(1)
-      try {
-        const node = cluster.nodes[0]!
-        const socket = redisSocketOf({
-          socket: { path: (node as HearsayNode).daemon.socket, mode: 0 },
-        })
-        const measure = async (name: string, load: Load): Promise<number> => {
-          const requests = load.requests * bench.size(1, 5)
-          await send(socket, load)
-          const { window } = await metered([node], () => send(socket, { ...load, requests }))
-          note(name, 'requests/s', requests / window.seconds)
-          note(`${name}, CPU`, 'µs each', (window.cpuSeconds / requests) * 1e6)
-          return requests / window.seconds
-        }
-        const rates = new Map<string, number>()
-        for (const [name, load] of Object.entries(LOADS)) rates.set(name, await measure(name, load))
-        const { stdout } = await run('redis-cli', ['-s', socket, 'SCRIPT', 'LOAD', LIMITER])
-        // An older build may have no scripts.
-        if (stdout.trim() !== LIMITER_SHA && system !== hearsay) return
-        const rate = await measure('rate limiter in Lua', SCRIPT)
-        note('rate limiter in Lua, times the rate of INCR', '', rate / rates.get('INCR')!, '≥ 0.5')
-      } finally {
-        await cluster.close()
-      }
-    })
+    const clusters = new Map<System, Cluster>()
+    const alternate = (work: (cluster: Cluster, turn: Turn) => Promise<unknown>): Promise<void> =>
+      bench.alternate(setting, [...clusters.keys()], async (turn) => {
+        await work(clusters.get(turn.system)!, turn)
+      })
+    try {
+      for (const system of [hearsay, ...builds]) clusters.set(system, await system.open(1))
+      for (const [name, load] of Object.entries(LOADS))
+        await alternate((cluster, turn) => measure(cluster, name, load, turn))
+      await alternate(measureScript)
+    } finally {
+      await Promise.all(Array.from(clusters.values(), (cluster) => cluster.close()))
+    }
     for (const { name: build } of builds) {
       for (const name of Object.keys(LOADS)) bench.compare(setting, `${name}, CPU`, build, '≤ 1')
     }
