@@ -324,8 +324,16 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'watchers are told when expired items are collected',
     world,
     file: 'data-types/hooks/cell-changes.js',
-    find: `> expiredUntil;`,
-    replace: `> -Infinity;`,
+    find: `Infinity) > expiredUntil;`,
+    replace: `Infinity) > -Infinity;`,
+  },
+  {
+    name: 'E12 fixed',
+    what: 'watchers are told when a value goes whose fixed TTL has ended',
+    world,
+    file: 'data-types/hooks/cell-changes.js',
+    find: `item.expiry > expiredUntil;`,
+    replace: `true;`,
   },
   {
     name: 'E12 deadline',
