@@ -17,7 +17,7 @@ import { measureConvergence } from './w3-convergence.ts'
 
 /**
  * Every fleet gets the burst. Only hearsay has a JIT compiler, so only its fleets get the steady load too. That load must leave
- * CPU time to the compiler, and last until it has finished: otherwise the measurement pays for it.
+ * CPU time to the compiler, and last until most of its work is done: the measurement pays for the rest.
  */
 const BURST = { rate: 1_000, seconds: 2 }
 const STEADY = { rate: 50, seconds: 60 }
