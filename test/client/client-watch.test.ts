@@ -11,6 +11,8 @@ import * as view from '../support/entry-views.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 import { turns } from '../support/turns.ts'
 
+const ABSENT = { found: false, completeness: { state: 'complete' } }
+
 describe('the watch of the small client', () => {
   it('reports a change that is made while the existing keys are listed', async () => {
     const sibling = { value: utf8('v'), kind: 'register' }
@@ -52,10 +54,9 @@ describe('the watch of the small client', () => {
     const asked: string[] = []
     const control = {
       follow: () => Promise.resolve(events()),
-      ready: () => Promise.resolve({ ready: true }),
       get: (key: Uint8Array) => {
         asked.push(Buffer.from(key).toString())
-        return Promise.resolve({ found: false })
+        return Promise.resolve(ABSENT)
       },
     } as unknown as ControlClient
     const options = { retryTimeoutMs: 0, signal: undefined }
@@ -82,8 +83,7 @@ function watching(options: Pick<WatchOptions, 'changesOnly' | 'signal'> = {}) {
   const daemon = {
     follow: async (_prefix: Uint8Array, { signal }: FollowOptions) =>
       addAbortSignal(signal!, events),
-    ready: async () => ({ ready: true }),
-    get: async (_key: Uint8Array) => ({ found: false }),
+    get: async (_key: Uint8Array) => ABSENT,
   }
   const map = new Client(daemon as unknown as ControlClient, { socket: '', retryTimeoutMs: 0 })
   const seen: string[] = []
@@ -126,18 +126,17 @@ describe('a program that watches with the small client', () => {
 
   it('sees a key as deleted only when the daemon has the whole map, and lacks the key', async () => {
     const { daemon, send } = watching()
+    await send('anew early=1 late=1 copied=1 arriving=1 gone=1 caught-up')
+    daemon.get = away
+    assert.equal(await send('anew -early caught-up'), '-early')
+    daemon.get = async () => ({ found: false, completeness: { state: 'syncing' } })
+    time.tick(500)
+    assert.equal(await send('-late copied=2'), '-late copied=2')
     const asked: string[] = []
     daemon.get = async (key) => {
       asked.push(Buffer.from(key).toString())
-      return { found: asked.at(-1) === 'arriving' }
+      return { ...ABSENT, found: asked.at(-1) === 'arriving' }
     }
-    await send('anew early=1 late=1 copied=1 arriving=1 gone=1 caught-up')
-    daemon.ready = away
-    assert.equal(await send('anew -early caught-up'), '-early')
-    daemon.ready = async () => ({ ready: false })
-    time.tick(500)
-    assert.equal(await send('-late copied=2'), '-late copied=2')
-    daemon.ready = async () => ({ ready: true })
     time.tick(500)
     assert.equal(await send(), '-gone')
     assert.equal(await send('caught-up'), '')
@@ -146,7 +145,7 @@ describe('a program that watches with the small client', () => {
 
   it('leaves no request and no timer behind when it leaves the loop', async () => {
     const { daemon, events, send } = watching()
-    daemon.ready = away
+    daemon.get = away
     await send('a=1 anew caught-up')
     assert.equal(await send('b=leave'), 'end')
     assert.deepEqual({ open: !events.destroyed, timers: time.timers() }, { open: false, timers: 0 })

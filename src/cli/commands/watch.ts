@@ -1,5 +1,6 @@
 import { Command, Option } from 'commander'
 
+import { followWithLostDeletes } from '../../client/lost-deletes.ts'
 import { parseDuration } from '../../config/units.ts'
 import type { FollowEvent } from '../../control/client/client.ts'
 import { changeJsonPieces } from '../../control/format/entry-json.ts'
@@ -64,9 +65,12 @@ one.
 ${PIPED_VALUES}
 
 When the daemon is restarted, the watch resumes automatically, and prints what
-has changed meanwhile. A script can do the same: with --json, each line has a
-"cursor". Keep the last one, and give it to --after. If the daemon does not know
-the cursor, or it is empty, every key is printed. Lines with a "notice" then say
+has changed meanwhile. After a crash the daemon may not know that. Then the watch
+prints every key, and "- KEY" for each one that it printed earlier and is gone.
+
+A script can resume a watch itself: with --json, lines have a "cursor". Keep the
+last one, and give it to --after. If the daemon does not know the cursor, or it
+is empty, every key is printed, without a cursor. Lines with a "notice" then say
 where this begins ("anew") and when it is done ("caught-up"). Keys that were not
 printed in between are gone, unless the daemon is still syncing.
 
@@ -109,7 +113,7 @@ async function watch(prefix: string, options: Options): Promise<void> {
   }
   const what = prefix === '' ? 'all keys' : `keys with the prefix ${formatKey(prefixBytes, form)}`
   await withClient({ ...options, takesPattern: true }, async (client) => {
-    const changes = await client.follow(prefixBytes, {
+    const changes = await followWithLostDeletes(client, prefixBytes, {
       retryTimeoutMs,
       ...(after === undefined ? {} : { after }),
     })

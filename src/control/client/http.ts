@@ -214,7 +214,7 @@ export function connectionBroke(cause: unknown): HearsayError {
   if (cause instanceof HearsayError) return cause
   return new HearsayError(
     'DAEMON_FAILED',
-    'the daemon closed the connection before the answer was complete; see its log. A write that was not answered may be done or not',
+    'the daemon closed the connection before the answer was complete; see its log. If this was a write, it may be done or not',
     { cause },
   )
 }

@@ -42,7 +42,9 @@ export const Time = z.strictObject({ ms, tick: count })
 const stamp = {
   dot: DotView,
   time: Time,
-  writer: text,
+  writer: text.describe(
+    'The peer id of the writer, or 16 hex digits of its hash until this daemon has met it since its start.',
+  ),
   expiresAt: wallClock.exactOptional(),
   fixed: z.literal(true).describe('The TTL is fixed.').exactOptional(),
 }

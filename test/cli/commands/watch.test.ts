@@ -53,6 +53,15 @@ describe('watch', () => {
     assert.deepEqual(asked, ['"g" after c0'])
   })
 
+  it('prints the delete of a key that a crash has taken back', async () => {
+    const shown = { key: utf8('gone'), entry: entry('gone', sibling('1')) }
+    sends([CAUGHT_UP, shown], [ANEW, CAUGHT_UP])
+    assert.equal((await type('watch')).out, lines('+ gone\t1', '- gone'))
+    sends([CAUGHT_UP, shown], [ANEW, CAUGHT_UP])
+    const { out } = await type('watch --json')
+    assert.equal(out.split('\n')[1], '{"key":"gone","siblings":[],"cursor":"c1"}')
+  })
+
   it('prints notices as JSON only for a script that gives a cursor', async () => {
     const change = '{"key":"gone","siblings":[],"cursor":"c2"}'
     const notice = '{"key":"","siblings":[],"cursor":"c1","notice":"caught-up"}'

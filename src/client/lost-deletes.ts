@@ -1,0 +1,129 @@
+/**
+ * A watch that also reports the deletes which its daemon can no longer name.
+ *
+ * After a crash, a long absence or a new disk, the daemon does not know the cursor, and sends every key again. A key that the reader
+ * has seen and that is not among them no longer exists, unless the daemon is still copying the map. So it is reported as deleted only
+ * when the daemon is complete. This keeps the name of every key that the reader has seen, until its delete.
+ */
+import { setTimeout } from 'node:timers/promises'
+
+import type { ControlClient, FollowEvent } from '../control/client/client.ts'
+import { isOutage } from '../control/client/follow.ts'
+import type { FollowOptions } from '../control/client/follow.ts'
+import type { Stream } from '../control/client/requests.ts'
+import { HearsayError } from '../errors.ts'
+import { bytesOfLatin1, latin1Of } from '../latin1.ts'
+
+/** How often to ask a daemon that is away or copying the map, in milliseconds. */
+const POLL_MS = 500
+
+/** `wasSeen`: whether the key existed before this event, as far as the reader knows. */
+export type SeenEvent = FollowEvent & { wasSeen: boolean }
+
+type MapKey = Pick<FollowEvent, 'map' | 'key'>
+
+export async function followWithLostDeletes(
+  control: ControlClient,
+  prefix: Uint8Array,
+  options: FollowOptions,
+): Promise<Stream<SeenEvent>> {
+  const ended = new AbortController()
+  const signal = AbortSignal.any([ended.signal, options.signal ?? ended.signal])
+  const stream = await control.follow(prefix, { ...options, signal })
+  return {
+    completeness: stream.completeness,
+    async *[Symbol.asyncIterator]() {
+      try {
+        yield* withLostDeletes(control, stream[Symbol.asyncIterator](), signal)
+      } finally {
+        ended.abort()
+      }
+    },
+  }
+}
+
+async function* withLostDeletes(
+  control: ControlClient,
+  events: AsyncIterator<FollowEvent>,
+  signal: AbortSignal,
+): AsyncGenerator<SeenEvent> {
+  const keys = new SeenKeys()
+  let next = events.next()
+  let pause: Promise<void> | undefined
+  let cursor: string | undefined
+  for (;;) {
+    const got = await (pause === undefined ? next : Promise.race([next, pause]))
+    if (signal.aborted || got?.done === true) return
+    if (got === undefined) pause = undefined
+    else {
+      next = events.next()
+      // The next round awaits it, unless the reader leaves before.
+      next.catch(() => undefined)
+      cursor = got.value.cursor ?? cursor
+      yield keys.note(got.value)
+    }
+    if (pause !== undefined) continue
+    for (const name of keys.missing) {
+      const key = keyOf(name)
+      const exists = await existsIfKnown(control, key)
+      if (exists === undefined) {
+        pause = setTimeout(POLL_MS, undefined, { signal }).catch(() => undefined)
+        break
+      }
+      // If the key has arrived in the meantime, the watch reports it.
+      if (exists) keys.missing.delete(name)
+      else yield keys.note({ ...key, ...(cursor !== undefined && { cursor }) })
+    }
+  }
+}
+
+/** Undefined if the daemon cannot tell yet. */
+async function existsIfKnown(
+  control: ControlClient,
+  { map, key }: MapKey,
+): Promise<boolean | undefined> {
+  try {
+    const { found, completeness } = await (map === undefined ? control : control.map(map)).get(key)
+    return found || completeness.state !== 'syncing' ? found : undefined
+  } catch (error) {
+    const code = error instanceof HearsayError ? error.code : undefined
+    if (isOutage(error) || code === 'NOT_READY') return undefined
+    if (code === 'NO_SUCH_MAP') return false
+    throw error
+  }
+}
+
+/** The name of a map has no slash. */
+function nameOf({ map = '', key }: MapKey): string {
+  return `${map}/${latin1Of(key)}`
+}
+
+function keyOf(name: string): MapKey {
+  const slash = name.indexOf('/')
+  const key = bytesOfLatin1(name.slice(slash + 1))
+  return slash === 0 ? { key } : { map: name.slice(0, slash), key }
+}
+
+class SeenKeys {
+  readonly #seen = new Set<string>()
+  /** While the daemon sends every key: the seen keys that it has not sent yet. */
+  #notResent: Set<string> | undefined
+  /** The seen keys that it had not sent at the end. */
+  missing = new Set<string>()
+
+  note(event: FollowEvent): SeenEvent {
+    if (event.notice === 'anew') this.#notResent = new Set(this.#seen)
+    if (event.notice === 'caught-up') {
+      this.missing = this.#notResent ?? this.missing
+      this.#notResent = undefined
+    }
+    if (event.notice !== undefined) return { ...event, wasSeen: false }
+    const name = nameOf(event)
+    const wasSeen = this.#seen.has(name)
+    if (event.entry === undefined) this.#seen.delete(name)
+    else this.#seen.add(name)
+    this.#notResent?.delete(name)
+    this.missing.delete(name)
+    return { ...event, wasSeen }
+  }
+}
