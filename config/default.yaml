@@ -151,6 +151,7 @@ bootstrapExpect:
 
 # A stopping daemon refuses writes, and waits until a peer has stored what only it has. This is the longest wait. Give the daemon
 # some seconds more before it is killed: Docker allows 10s by default, Kubernetes 30s. 0s: do not wait. At most 1h.
+# The rest of this time may be used to write an image of a large map, which makes the next start faster.
 drainTimeout: 20s
 
 # Who is expected to be running (docs/fleets.md).

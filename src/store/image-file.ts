@@ -67,6 +67,7 @@ export async function* readImage(directory: string): AsyncGenerator<Uint8Array, 
     const header = Buffer.alloc(HEADER_BYTES)
     let buffer = new Uint8Array(0)
     let { bytesRead: headerBytes } = await handle.readv([header])
+    if (headerBytes < HEADER_BYTES) throw new Error('it is empty')
     while (headerBytes === HEADER_BYTES) {
       const [length, checksum] = [header.readUInt32BE(0), header.readUInt32BE(4)]
       if (length > BLOCK_BYTES_MAX) throw new Error('the length of a block is wrong')

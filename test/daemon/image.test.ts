@@ -65,6 +65,27 @@ describe('the image of a map', () => {
     assert.ok((await daemon.verify()).rewritten)
   })
 
+  it('restores the items of a damaged table', async () => {
+    await (await start()).verify()
+    await daemons.stop()
+    const store = daemons.path('copy', 'store')
+    const tables = readdirSync(store).filter((name) => name.endsWith('.ldb'))
+    const [table, bytes] = tables
+      .map((name) => [`${store}/${name}`, readFileSync(`${store}/${name}`)] as const)
+      .find(([, all]) => all.includes(values.huge.subarray(100_000, 100_032)))!
+    bytes[bytes.indexOf(values.huge.subarray(100_000, 100_032))]! ^= 1
+    writeFileSync(table, bytes)
+    assert.deepEqual(await contentOf(await start()), original)
+    assert.equal(log.take('error', /store is damaged/)['itemsLost'], 0)
+  })
+
+  it('is named in the log when it is written and when it is used', async () => {
+    await start()
+    await daemons.stop()
+    log.take('info', /was loaded from its image/)
+    log.take('info', /an image of the map was written/)
+  })
+
   it('is not used after a daemon has written without replacing it', async () => {
     await (await start({ drainTimeout: 0 })).put(key('last'), key('newer'))
     await daemons.stop()
@@ -81,6 +102,7 @@ describe('the image of a map', () => {
       bytes[bytes.indexOf(values.long)]! ^= 1
       return bytes
     },
+    'it is empty': () => Buffer.alloc(0),
     'only its first block is left': (bytes) => bytes.subarray(0, 8 + bytes.readUInt32BE(0)),
   }
   for (const [what, damage] of Object.entries(DAMAGES)) {

@@ -1,6 +1,7 @@
 /**
  * A clean stop leaves an image of a large map (`core/map/records/image.ts`), and the next start loads the items from there.
- * The image is a cache: if anything about it or the store is doubtful, the store is read as usual.
+ * The image is a cache: unless it has exactly the items of the store's last commit, the store is read as usual. If it has them, it
+ * also stands in for the items of a damaged store.
  */
 import type { Hash } from '../../core/map/item.ts'
 import { encodeImage } from '../../core/map/records/image.ts'
@@ -29,13 +30,14 @@ export async function leaveImage(
   if (replica.size < IMAGE_ITEMS_MIN) return
   try {
     await writeImage(data.path, encodeImage(replica), { bytes: replica.bytes, deadline })
+    log.info({ items: replica.size }, 'an image of the map was written, for a faster start')
   } catch (error) {
     const { message: reason } = error as Error
     log.info({ reason }, 'no image of the map was written, so the next start reads the whole store')
   }
 }
 
-/** A loader that has the whole map; undefined if there is no image that can be used. */
+/** A loader that has all items; undefined if there is no image that can be used. */
 export async function loadWithImage(
   data: StoreDirectory,
   hash: Hash,
@@ -55,11 +57,11 @@ export async function loadWithImage(
     }
     if (!loader.expectImage(label)) throw new Error('the store has other items')
     for await (const block of blocks) {
-      loader.addImage(block)
+      if (!loader.addImage(block)) throw new Error('a block cannot be read')
       guard.check(loader.bytesToCome)
     }
-    const [damage] = loader.check()
-    if (damage !== undefined) throw new Error(damage)
+    if (!loader.hasAllItems) throw new Error('it lacks items')
+    log.info({ items: loader.sums.count }, 'the map was loaded from its image')
     return loader
   } catch (error) {
     if (error instanceof HearsayError) throw error

@@ -108,10 +108,15 @@ export class Loader {
     return slabBytes !== undefined
   }
 
-  /** Adds a block of that image in place of the records of its items. Nothing refers to the block afterwards. */
-  addImage(block: Uint8Array): void {
-    const isWhole = readImageBlock(block, (item) => this.#take(item))
-    if (!isWhole) this.damaged('a block of the image cannot be read')
+  /** Adds a block of that image in place of the records of its items; false if it is malformed. Nothing refers to the block afterwards. */
+  addImage(block: Uint8Array): boolean {
+    return readImageBlock(block, (item) => this.#take(item))
+  }
+
+  /** Whether the added items are those of the store's last commit. */
+  get hasAllItems(): boolean {
+    const sums = this.#meta?.sums
+    return sums?.count === this.#intact && sameSum(sums.items, this.#sum)
   }
 
   /** The memory that `finish` will take in its first step. */
@@ -121,6 +126,7 @@ export class Loader {
 
   /** The store could not read something. Everything before and after it is still used. */
   damaged(what: string): void {
+    if (this.#damage.includes(what)) return
     if (this.#damage.length < DAMAGE_NAMED_MAX) this.#damage.push(what)
     else this.#damagedMore++
   }
