@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import path from 'node:path'
 import type { Mutation, Status } from '../../../src/api/daemon.ts'
+import { redisSocketOf } from '../../../src/config/config.ts'
 import { Fleet } from '../../support/daemons.ts'
 import type { Settings, TestDaemon } from '../../support/daemons.ts'
 import { profileSettings } from '../../support/default-settings.ts'
@@ -86,6 +87,10 @@ export class HearsayNode implements Node {
 
   get data(): string {
     return this.daemon.data
+  }
+
+  get redisSocket(): string {
+    return redisSocketOf({ socket: { path: this.daemon.socket, mode: 0 } })
   }
 
   async writer(): Promise<StreamWriter> {

@@ -46,7 +46,7 @@ class RedisNode implements Node {
     return this.#server.pid
   }
 
-  get #socket(): string {
+  get redisSocket(): string {
     return path.join(this.data, SOCKET)
   }
 
@@ -55,7 +55,7 @@ class RedisNode implements Node {
   }
 
   async writer(): Promise<Writer> {
-    const client = await connect(this.#socket).connect()
+    const client = await connect(this.redisSocket).connect()
     return {
       async put({ key, value }) {
         await client.set(key, Buffer.from(value.buffer, value.byteOffset, value.byteLength))
@@ -67,7 +67,7 @@ class RedisNode implements Node {
   }
 
   async watch(changed: (key: string) => void): Promise<() => void> {
-    const client = await connect(this.#socket).connect()
+    const client = await connect(this.redisSocket).connect()
     const channel = '__keyspace@0__:'
     await client.pSubscribe(`${channel}*`, (_event, from) => changed(from.slice(channel.length)))
     return () => client.destroy()
@@ -75,7 +75,7 @@ class RedisNode implements Node {
 
   async keys(): Promise<number | undefined> {
     try {
-      this.#asking ??= await connect(this.#socket).connect()
+      this.#asking ??= await connect(this.redisSocket).connect()
       return await this.#asking.dbSize()
     } catch {
       // It also refuses while it loads its data.

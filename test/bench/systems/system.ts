@@ -32,6 +32,8 @@ export interface Node extends Metered {
   /** Starts it again, and does not wait until it answers. */
   launch(): void
   readonly data: string
+  /** Where it answers Redis clients, if it does. */
+  readonly redisSocket?: string
 }
 
 export interface Cluster<N extends Node = Node> {

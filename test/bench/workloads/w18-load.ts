@@ -10,9 +10,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Bench, Notes, Turn, Workload } from '../bench-run.ts'
 import { besideBusyCore } from '../machine.ts'
 import { metered, quantile } from '../meter.ts'
+import { withFleets } from '../running-fleets.ts'
+import type { FleetWork, RunningFleets } from '../running-fleets.ts'
 import { hearsay } from '../systems/hearsay.ts'
 import { newPuts, waitFor } from '../systems/system.ts'
-import type { Cluster, System, Writer } from '../systems/system.ts'
+import type { Cluster, Writer } from '../systems/system.ts'
 import { measureConvergence } from './w3-convergence.ts'
 
 /**
@@ -97,44 +99,25 @@ async function underLoad(cluster: Cluster, work: (load: Load) => Promise<void>):
   }
 }
 
-/** Lets the warm fleets take turns. */
-type Alternate = (
-  setting: string,
-  work: (cluster: Cluster, turn: Turn) => Promise<void>,
-) => Promise<void>
-
-/** Starts a fleet of each system, measures it at `coldRate`, and warms it up for `work`. */
-async function withWarmFleets(
+/** Starts a fleet of each system, measures it at `coldRate`, and warms it up. */
+async function warmUp(
   bench: Bench,
+  fleets: RunningFleets,
   nodes: number,
   coldRate: number,
-  work: (alternate: Alternate) => Promise<void>,
 ): Promise<void> {
-  const opened: Cluster[] = []
-  const warm = new Map<System, Cluster>()
-  try {
-    for (const system of [hearsay, ...bench.rivalsAmong('etcd', 'NATS KV')]) {
-      await bench.once(`${nodes} nodes, cold`, system, async ({ note }) => {
-        const cluster = await system.open(nodes)
-        opened.push(cluster)
-        await underLoad(cluster, async (load) => {
-          await load.measure(coldRate, note)
-          await load.offer(BURST.rate, BURST.seconds)
-          if (system.isHearsay !== true) return
-          await load.offer(STEADY.rate, bench.size(1, STEADY.seconds))
-        })
-        warm.set(system, cluster)
+  for (const system of [hearsay, ...bench.rivalsAmong('etcd', 'NATS KV')]) {
+    await bench.once(`${nodes} nodes, cold`, system, async ({ note }) => {
+      await underLoad(await fleets.open(system, nodes), async (load) => {
+        await load.measure(coldRate, note)
+        await load.offer(BURST.rate, BURST.seconds)
+        if (system.isHearsay === true) await load.offer(STEADY.rate, bench.size(1, STEADY.seconds))
       })
-    }
-    await work((setting, measure) =>
-      bench.alternate(setting, [...warm.keys()], (turn) => measure(warm.get(turn.system)!, turn)),
-    )
-  } finally {
-    await Promise.all(opened.map((cluster) => cluster.close()))
+    })
   }
 }
 
-function latencyAt(...rates: number[]): Parameters<Alternate>[1] {
+function latencyAt(...rates: number[]): FleetWork {
   return (cluster, { note }) =>
     underLoad(cluster, async (load) => {
       for (const rate of rates) await load.measure(rate, note)
@@ -154,16 +137,21 @@ export const w18: Workload = {
   id: 'W18',
   title: 'latency until the last node has a put, against offered load',
   async run(bench) {
-    await withWarmFleets(bench, 3, 500, async (alternate) => {
-      await alternate('3 nodes', latencyAt(...bench.size([50, 500], [50, 200, 500, 1_000, 2_000])))
-      await besideBusyCore(() => alternate('3 nodes, one core busy', latencyAt(500)))
+    await withFleets(bench, async (fleets) => {
+      await warmUp(bench, fleets, 3, 500)
+      await fleets.alternate(
+        '3 nodes',
+        latencyAt(...bench.size([50, 500], [50, 200, 500, 1_000, 2_000])),
+      )
+      await besideBusyCore(() => fleets.alternate('3 nodes, one core busy', latencyAt(500)))
     })
     bench.compare('3 nodes', 'p50 at 500 writes/s', 'etcd', '≤ 1.6')
     bench.compare('3 nodes, one core busy', 'p50 at 500 writes/s', 'etcd', '≤ 3')
     if (bench.quick) return
-    await withWarmFleets(bench, 5, 50, async (alternate) => {
-      await alternate('5 nodes', latencyAt(50))
-      await alternate('5 nodes, all write', throughput)
+    await withFleets(bench, async (fleets) => {
+      await warmUp(bench, fleets, 5, 50)
+      await fleets.alternate('5 nodes', latencyAt(50))
+      await fleets.alternate('5 nodes, all write', throughput)
     })
     bench.compare('5 nodes', 'p50 at 50 writes/s', 'etcd', '≤ 1.1')
   },

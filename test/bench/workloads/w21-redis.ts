@@ -1,22 +1,22 @@
 /**
- * W21: what Redis clients cost one daemon, beside other builds (`--beside`). The clients are 50 of `redis-benchmark`: a client in
- * Node would be slower than the daemon. The daemons stay, and take short turns at each load, because the speed of a machine
- * drifts. Each load runs before it is measured, so that its code is optimised.
+ * W21: what Redis clients cost one daemon, beside redis-server and other builds (`--beside`). The clients are 50 of
+ * `redis-benchmark`: a client in Node would be slower than the daemon. Each load runs before it is measured, so that its code is
+ * optimised.
  */
 import { execFile } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { promisify } from 'node:util'
-import { redisSocketOf } from '../../../src/config/config.ts'
 import type { Turn, Workload } from '../bench-run.ts'
 import { metered } from '../meter.ts'
+import { withFleets } from '../running-fleets.ts'
 import { hearsay } from '../systems/hearsay.ts'
-import type { HearsayNode } from '../systems/hearsay.ts'
 import { versionOf } from '../systems/server.ts'
 import { VALUE_BYTES } from '../systems/system.ts'
-import type { Cluster, System } from '../systems/system.ts'
+import type { Cluster } from '../systems/system.ts'
 
 const CLIENTS = 50
 const KEYS = 1_000
+const MANY_KEYS = 100_000
 const WARM_UPS = 4
 const VALUE = 'v'.repeat(VALUE_BYTES)
 /** A rate limiter with a fixed window. */
@@ -28,7 +28,8 @@ const LIMITER_SHA = createHash('sha1').update(LIMITER).digest('hex')
 interface Load {
   requests: number
   pipeline: number
-  /** `redis-benchmark` replaces `__rand_int__` by a number below `KEYS`. */
+  /** `redis-benchmark` replaces `__rand_int__` by a number below this. */
+  keys?: number
   words: string[]
 }
 
@@ -40,6 +41,11 @@ const LOADS: Record<string, Load> = {
   GET: { requests: 30_000, pipeline: 1, words: GET },
   'GET, pipeline of 16': { requests: 160_000, pipeline: 16, words: GET },
 }
+/** The writes come first, and make nearly all keys that the reads ask for. */
+const LOADS_OF_MANY_KEYS: Record<string, Load> = {
+  'SET, pipeline of 16': { requests: 48_000, pipeline: 16, words: SET, keys: MANY_KEYS },
+  'GET, pipeline of 16': { requests: 160_000, pipeline: 16, words: GET, keys: MANY_KEYS },
+}
 const INCR: Load = { requests: 3_000, pipeline: 1, words: ['INCR', 'count:__rand_int__'] }
 const SCRIPT: Load = {
   requests: 3_000,
@@ -50,13 +56,16 @@ const SCRIPT: Load = {
 const run = promisify(execFile)
 
 /** Fails at the first error reply. */
-async function send(socket: string, { requests, pipeline, words }: Load): Promise<void> {
-  const flags = { '-s': socket, '-c': CLIENTS, '-r': KEYS, '-n': requests, '-P': pipeline }
+async function send(
+  socket: string,
+  { requests, pipeline, words, keys = KEYS }: Load,
+): Promise<void> {
+  const flags = { '-s': socket, '-c': CLIENTS, '-r': keys, '-n': requests, '-P': pipeline }
   await run('redis-benchmark', ['-q', ...Object.entries(flags).flat().map(String), ...words])
 }
 
 function socketOf({ nodes }: Cluster): string {
-  return redisSocketOf({ socket: { path: (nodes[0] as HearsayNode).daemon.socket, mode: 0 } })
+  return nodes[0]!.redisSocket!
 }
 
 /** Returns the requests per second. */
@@ -87,21 +96,18 @@ export const w21: Workload = {
       return bench.progress('W21  left out: redis-benchmark is not installed')
     }
     const setting = `${CLIENTS} clients, ${KEYS} keys`
-    const builds = bench.rivalsAmong()
-    const clusters = new Map<System, Cluster>()
-    const alternate = (work: (cluster: Cluster, turn: Turn) => Promise<unknown>): Promise<void> =>
-      bench.alternate(setting, [...clusters.keys()], async (turn) => {
-        await work(clusters.get(turn.system)!, turn)
-      })
-    try {
-      for (const system of [hearsay, ...builds]) clusters.set(system, await system.open(1))
-      for (const [name, load] of Object.entries(LOADS))
-        await alternate((cluster, turn) => measure(cluster, name, load, turn))
-      await alternate(measureScript)
-    } finally {
-      await Promise.all(Array.from(clusters.values(), (cluster) => cluster.close()))
-    }
-    for (const { name: build } of builds) {
+    const rivals = bench.rivalsAmong('redis, always')
+    await withFleets(bench, async (fleets) => {
+      const alternate = async (at: string, loads: Record<string, Load>): Promise<void> => {
+        for (const [name, load] of Object.entries(loads))
+          await fleets.alternate(at, (cluster, turn) => measure(cluster, name, load, turn))
+      }
+      for (const system of [hearsay, ...rivals]) await fleets.open(system, 1)
+      await alternate(setting, LOADS)
+      await fleets.alternate(setting, measureScript)
+      if (!bench.quick) await alternate(`${CLIENTS} clients, ${MANY_KEYS} keys`, LOADS_OF_MANY_KEYS)
+    })
+    for (const { name: build } of bench.rivalsAmong()) {
       for (const name of Object.keys(LOADS)) bench.compare(setting, `${name}, CPU`, build, '≤ 1')
     }
   },
