@@ -53,11 +53,12 @@ describe('the fast path of GET', () => {
 
   it('gives the same replies, events and statistics as the general path', async function () {
     this.timeout(60_000)
-    const { get } = Object.getOwnPropertyDescriptors(Execution.prototype)
+    const { getAll } = Object.getOwnPropertyDescriptors(Execution.prototype)
     let taken = 0
-    Execution.prototype.get = function (request) {
-      taken++
-      get.value!.call(this, request)
+    Execution.prototype.getAll = function (next) {
+      const hasAnswered = getAll.value!.call(this, next)
+      if (hasAnswered) taken++
+      return hasAnswered
     }
     const isSame = async (session: Session): Promise<void> => {
       const fast = await outcomeOf(session)
@@ -67,8 +68,8 @@ describe('the fast path of GET', () => {
     try {
       await fc.assert(fc.asyncProperty(sessions, isSame), { seed: 1, numRuns: 150 })
     } finally {
-      Execution.prototype.get = get.value!
+      Execution.prototype.getAll = getAll.value!
     }
-    assert.ok(taken > 100, `${taken} GETs took the fast path`)
+    assert.ok(taken > 100, `the fast path was taken ${taken} times`)
   })
 })

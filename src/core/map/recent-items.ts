@@ -12,7 +12,7 @@ type Places = (Item | undefined)[]
 const PLACES_MIN = 64
 const PLACES_MAX = 512 * 1024
 /** With fewer places for each item, many would lose theirs. */
-const PLACES_PER_ITEM = 2
+const PLACES_PER_ITEM = 4
 
 export class RecentItems {
   #places = placesFor(0)

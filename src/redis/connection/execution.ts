@@ -93,7 +93,8 @@ export class Execution {
   execute(request: Request): void {
     const { args, tooLarge, lacksMemory } = request
     const { client } = this
-    this.#beginCommand()
+    client.beginCommand(this.#endedAt ?? performance.now())
+    this.#endedAt = undefined
     const found = commandOf(args)
     const refusal = lacksMemory ? noMemory('command') : this.#reasonToRefuse(found, args, tooLarge)
     if (refusal !== undefined) return this.#refuse(refusal, found)
@@ -115,25 +116,32 @@ export class Execution {
     return isPlain && isAuthenticated && !this.#serverState.isLoading()
   }
 
-  /** The fast path of the most common command. It does what `execute` would, without the words and the checks. */
-  get(request: PlainGet): void {
+  /**
+   * The fast path of the most common command. It answers GETs while `next` gives one, and returns false if there was none. It does what
+   * `execute` would, without the words and the checks. Reading the clock costs as much as a lookup, so the GETs share their time.
+   */
+  getAll(next: () => PlainGet | undefined): boolean {
+    let request = next()
+    if (request === undefined) return false
     const { client } = this
     const { stats } = this.#serverState
-    this.#beginCommand()
+    const view = this.#readView()
+    const began = this.#endedAt ?? performance.now()
+    const requests: PlainGet[] = []
     client.lastCommand = 'get'
-    this.#call = { name: 'get', request, began: client.activeAt }
-    try {
-      client.sendReply(stats.lookups.get(this.#readView(), coreKey(client.database, request.key)))
-    } catch (error) {
-      client.sendReply(failureOrThrow(error))
+    for (; request !== undefined; request = next()) {
+      requests.push(request)
+      client.beginCommand(began)
+      try {
+        client.sendReply(stats.lookups.get(view, coreKey(client.database, request.key)))
+      } catch (error) {
+        client.sendReply(failureOrThrow(error))
+      }
     }
-    this.#endedAt = this.#recordLatency()
-    stats.commands++
-  }
-
-  #beginCommand(): void {
-    this.client.beginCommand(this.#endedAt ?? performance.now())
-    this.#endedAt = undefined
+    this.#endedAt = performance.now()
+    stats.byCommand.endedTogether('get', requests, client, this.#endedAt - began)
+    stats.commands += requests.length
+    return true
   }
 
   /** Ends a run of commands, before the connection does other work. Their writes go to the core together. */
