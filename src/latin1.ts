@@ -22,17 +22,21 @@ let pool = Buffer.allocUnsafeSlow(POOL_BYTES)
 let poolUsed = 0
 
 /**
- * The way back. Small arrays share a pool, in which space costs a tenth of a separate array, so copy an array that is kept
+ * An array with any contents. Small ones share a pool, in which space costs a tenth of a separate array, so copy an array that is kept
  * for long. The pool of Node cannot be used: it returns a view, of which a second view would have to be made.
  */
-export function bytesOfLatin1(text: string): Uint8Array<ArrayBuffer> {
-  const { length } = text
+export function pooledBytes(length: number): Uint8Array<ArrayBuffer> {
   if (poolUsed + length > POOL_BYTES) {
     pool = Buffer.allocUnsafeSlow(Math.max(length, POOL_BYTES))
     poolUsed = 0
   }
-  pool.write(text, poolUsed, 'latin1')
-  const bytes = new Uint8Array(pool.buffer, poolUsed, length)
   poolUsed += length
+  return new Uint8Array(pool.buffer, poolUsed - length, length)
+}
+
+/** The way back from `latin1Of`, into `pooledBytes`. */
+export function bytesOfLatin1(text: string): Uint8Array<ArrayBuffer> {
+  const bytes = pooledBytes(text.length)
+  pool.write(text, poolUsed - text.length, 'latin1')
   return bytes
 }

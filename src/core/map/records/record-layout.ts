@@ -37,6 +37,7 @@ import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { decodeItem, lane, setLane } from '../item.ts'
 import type { Format, Hash, Item } from '../item.ts'
 import type { RawRecord } from './raw-batch.ts'
+import { pooledBytes } from '../../../latin1.ts'
 
 /** The first byte of a key: the kind of its record. */
 export const CONTEXT = 0x63
@@ -170,7 +171,7 @@ export function itemKey({ actor, counter }: Item): Uint8Array {
 }
 
 export function itemValue(item: Item): Uint8Array {
-  const value = new Uint8Array(HASH_BYTES + item.envelopeBytes)
+  const value = pooledBytes(HASH_BYTES + item.envelopeBytes)
   writeItemValue(item, value, 0)
   return value
 }
