@@ -65,8 +65,8 @@ one.
 ${PIPED_VALUES}
 
 When the daemon is restarted, the watch resumes automatically, and prints what
-has changed meanwhile. After a crash the daemon may not know that. Then the watch
-prints every key, and "- KEY" for each one that it printed earlier and is gone.
+has changed meanwhile. After a crash the daemon may not know that. The watch
+then prints every key, and "- KEY" for each one that it had printed and is gone.
 
 A script can resume a watch itself: with --json, lines have a "cursor". Keep the
 last one, and give it to --after. If the daemon does not know the cursor, or it
