@@ -110,6 +110,22 @@ describe('the watch over the memory', () => {
     share.stop()
   })
 
+  it('takes a thousand small maps without visiting the others for each', () => {
+    start()
+    let visits = 0
+    const shares = Array.from({ length: 1_000 }, () => {
+      const named = { bytes: 0, memory: new MemoryBound() }
+      const replica = (): typeof named => {
+        visits++
+        return named
+      }
+      return budget.share({ replica, bytesMax: () => 100 })
+    })
+    assert.ok(visits < 10_000, `${visits} visits`)
+    assert.equal(shares.at(-1)!.room().mapBytesMax, 100)
+    for (const share of shares) share.stop()
+  })
+
   it('refuses nothing because of garbage, and follows the memory that stays in use', () => {
     start()
     const room = (): number => watch.room().mapBytesMax

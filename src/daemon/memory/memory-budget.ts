@@ -21,6 +21,9 @@ const NEARLY_FULL_SHARE = 0.05
 /** After a refused write a map counts as nearly full for this long, even if a garbage collection has made some room. */
 const REFUSED_RECENTLY_MS = 60_000
 
+/** A new map below this size gets its share of the latest measurement. A measurement visits all maps, and a start may open thousands. */
+const SMALL_MAP_BYTES = 1024 * 1024
+
 export interface BudgetedMap {
   /** A failed commit may replace it. */
   replica(): Pick<Replica, 'bytes' | 'memory'>
@@ -41,6 +44,8 @@ export class MemoryBudget {
   readonly #maps = new Set<BudgetedMap>()
   /** It runs while there are maps. */
   #monitor: MemoryMonitor | undefined
+  /** Sets the bounds of one map, by the latest measurement. */
+  #setBounds: (map: BudgetedMap) => void = () => undefined
 
   /** @param limit the setting `limits.memory` */
   constructor(limit: number | undefined, memory = processMemory) {
@@ -52,7 +57,8 @@ export class MemoryBudget {
   share(map: BudgetedMap): MemoryShare {
     this.#maps.add(map)
     const monitor = (this.#monitor ??= this.#startMonitor())
-    monitor.measure()
+    if (this.#maps.size > 1 && map.replica().bytes < SMALL_MAP_BYTES) this.#setBounds(map)
+    else monitor.measure()
     let refusedAt = -Infinity
     const isAtSize = (): boolean => map.replica().memory.capacity === map.bytesMax?.()
     return {
@@ -94,7 +100,7 @@ export class MemoryBudget {
   }
 
   #divide({ writes, peers }: MemoryBounds, total: number, spare: () => Spare): void {
-    for (const map of this.#maps) {
+    this.#setBounds = (map) => {
       const { bytes, memory } = map.replica()
       const others = total - bytes
       const size = map.bytesMax?.()
@@ -107,5 +113,6 @@ export class MemoryBudget {
         })
       }
     }
+    this.#maps.forEach(this.#setBounds)
   }
 }
