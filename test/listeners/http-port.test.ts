@@ -239,6 +239,8 @@ describe('the HTTP port', function () {
     await assert.rejects(connect(access), coded('TLS_FAILED', /not trusted: self-signed/))
     const plain = { ...access, url: url.replace('http:', 'https:') }
     await assert.rejects(connect(plain), coded('TLS_FAILED', /does that port use TLS/))
+    const unencrypted = { ...access, url: secure.url.replace('https:', 'http:') }
+    await assert.rejects(new ControlClient(unencrypted).id(), coded('DAEMON_FAILED', /use https/))
     const doctor = `--url ${secure.url} --ca-file ${caFile} doctor`
     assert.match((await type(doctor)).out, /note +http +The certificate .* expires/)
     certify(files)

@@ -68,6 +68,11 @@ export class UrlEndpoint implements Endpoint {
       const text = `the certificate of ${this.name} is not trusted: ${message}. It must name this host, and come from a usual authority or from the CA that you give (--ca-file, caFile, HEARSAY_CA_FILE)`
       return new HearsayError('TLS_FAILED', text, options)
     }
+    const isHangUp = error.code === 'ECONNRESET' && sent?.socket?.bytesRead === 0
+    if (isHangUp && this.#url.protocol === 'http:') {
+      const text = `${this.name} closed the connection without an answer. If that port uses TLS, use https://. If not, see the daemon's log; a write may be done or not`
+      return new HearsayError('DAEMON_FAILED', text, options)
+    }
     if (error.code !== 'EPROTO' && error.code !== 'ERR_SSL_WRONG_VERSION_NUMBER') return undefined
     const text = `the TLS handshake with ${this.name} failed; does that port use TLS?`
     return new HearsayError('TLS_FAILED', text, options)
