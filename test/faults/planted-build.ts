@@ -11,7 +11,7 @@ import { sandboxed } from './sandbox.ts'
 /** The core has `npm run mutations`, the page runs in a browser, and the build is not shipped. */
 const NOT_SHELL = /^src\/(core|page|build)\//
 const NOT_OF_SHELL =
-  /^test\/(core|support|simulation|fuzz|mutations|faults|long\/(converge|dissem))/
+  /^test\/(core|support|simulation|fuzz|mutations|faults|long\/(converge|dissem|counting|comparisons))/
 
 export function makePlantedBuild(build: string): Fault[] {
   cpSync(path.join(PROJECT_ROOT, 'dist'), build, { recursive: true })

@@ -4,10 +4,10 @@ import { getEventListeners, once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import type { AddressInfo } from 'node:net'
 import { timeoutSignal, awakeTimeout } from '../../src/net/deadlines.ts'
-import { Proxy } from './libp2p-support.ts'
+import { Proxy } from '../net/libp2p-support.ts'
 import { libp2pWorld, TEST_TUNING, until } from '../contract/libp2p-world.ts'
 import type { Libp2pWorld } from '../contract/libp2p-world.ts'
-import { useTimeAndChance } from './time-and-chance.ts'
+import { useTimeAndChance } from '../net/time-and-chance.ts'
 
 /** Stops the event loop of this thread, as a long computation does. */
 function stall(ms: number): void {

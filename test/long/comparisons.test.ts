@@ -1,9 +1,9 @@
 /** How often daemons compare their data, and in which order they pull from several peers. */
 import assert from 'node:assert/strict'
-import { decodeLink } from '../../../src/core/wire/link.ts'
-import { binary, Fleet, SETTINGS } from '../../support/fleet.ts'
-import { summaryOf } from '../../support/fleet-text.ts'
-import type { SimNode } from '../../support/fleet.ts'
+import { decodeLink } from '../../src/core/wire/link.ts'
+import { binary, Fleet, SETTINGS } from '../support/fleet.ts'
+import { summaryOf } from '../support/fleet-text.ts'
+import type { SimNode } from '../support/fleet.ts'
 
 const NODES = 12
 const INTERVALS = 10

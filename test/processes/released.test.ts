@@ -11,8 +11,8 @@ import { resolveConfig } from '../../src/config/resolve.ts'
 import { Home } from '../support/cli.ts'
 import { PROJECT_ROOT, useFleet } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
-import { surfaceOf } from './surface.ts'
-import type { Surface } from './surface.ts'
+import { surfaceOf } from '../released/surface.ts'
+import type { Surface } from '../released/surface.ts'
 
 const RELEASES = path.join(PROJECT_ROOT, 'test/released')
 

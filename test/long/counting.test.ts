@@ -1,7 +1,7 @@
 /** Counters, sets and hashes under some random histories; `npm run simulate -- --counting` runs more of them. */
-import { countInFleet } from './counting-fleets.ts'
-import { runCounting } from './counting.ts'
-import { liveInFleet } from './ttls.ts'
+import { countInFleet } from '../simulation/counting-fleets.ts'
+import { runCounting } from '../simulation/counting.ts'
+import { liveInFleet } from '../simulation/ttls.ts'
 
 const SEEDS = 20
 const FLEETS = 4
