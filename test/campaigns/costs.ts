@@ -7,7 +7,7 @@ import type { Usage } from './costs/probe.ts'
 import { isBulk, ROWS } from './costs/rows.ts'
 import type { Row } from './costs/rows.ts'
 
-const USAGE = `npm run costs -- [--only PATTERN] [--small N] [--large N]
+const USAGE = `npm run campaign -- costs [--only PATTERN] [--small N] [--large N]
 
 Runs each Redis command on a small and a large key or database: alone, inside
 MULTI and inside a script. Prints the CPU time of one call at both sizes, its

@@ -1,5 +1,5 @@
 /**
- * `npm run damage -- --count N --from SEED`: damages the data directory of a real daemon N times, and reports the results.
+ * `npm run campaign -- damage --count N --from SEED`: damages the data directory of a real daemon N times, and reports the results.
  * Seeds that find nothing to damage do not count.
  */
 import { program, wholeNumber } from '../support/program.ts'
@@ -8,7 +8,7 @@ import { Damaged } from './scenarios/damaged.ts'
 import { Tally } from './tally.ts'
 
 const options = program(
-  'npm run damage --',
+  'npm run campaign -- damage',
   'Damages the files of a daemon again and again, and says what became of it.',
 )
   .option('--count <n>', 'how many damages', wholeNumber(1), 300)

@@ -1,9 +1,9 @@
 /**
- * `npm run edge`: two hubs, and devices on slow links that are online in turn and take readings all the time. Devices and one
+ * `npm run campaign -- edge`: two hubs, and devices on slow links that are online in turn and take readings all the time. Devices and one
  * hub restart, and the other hub is replaced. Then the readings stop and the turns go on, until both hubs have every reading
  * and have freed those that expired. Needs root.
  *
- *     npm run edge -- --old DIR       every fourth device is from a checkout of 0.3.0 or later that is built
+ *     npm run campaign -- edge --old DIR       every fourth device is from a checkout of 0.3.0 or later that is built
  */
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -121,7 +121,7 @@ class Run {
 }
 
 const options = program(
-  'npm run edge --',
+  'npm run campaign -- edge',
   'Runs two hubs, and devices on slow links that are never all online.',
 )
   .option(

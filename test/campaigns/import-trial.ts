@@ -8,7 +8,7 @@ import { SAMPLE_COMMANDS, SNAPSHOTS } from '../import/snapshot-sample.ts'
 import { Fleet, PROJECT_ROOT } from '../support/daemons.ts'
 import { compareImports, rewriteAppendOnlyFile, startRedis } from '../support/redis-source.ts'
 
-const USAGE = `npm run import-trial -- [--seeds N] [--keys N] [--record] [PROGRAM...]
+const USAGE = `npm run campaign -- import-trial [--seeds N] [--keys N] [--record] [PROGRAM...]
 
 Each PROGRAM is a redis-server or a valkey-server. Random data must be equal in
 hearsay after an import of its snapshot, its append-only file, and the server.

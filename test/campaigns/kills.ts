@@ -1,9 +1,9 @@
 /**
- * `npm run kills`: kills real daemons under load, a thousand times with SIGKILL, and two hundred times more with what was
+ * `npm run campaign -- kills`: kills real daemons under load, a thousand times with SIGKILL, and two hundred times more with what was
  * not synced lost. `scenarios/killed.ts` and `shown.ts` say what is checked. Then ends one fifty times while its store merges tables (`scenarios/merges.ts`).
  *
- *     npm run kills -- --kills 1000 --lost 200 --seed 1
- *     npm run kills -- --kills 0 --lost 50 --without-sync     shows that losses are found: it must fail
+ *     npm run campaign -- kills --kills 1000 --lost 200 --seed 1
+ *     npm run campaign -- kills --kills 0 --lost 50 --without-sync     shows that losses are found: it must fail
  */
 import { spawnSync } from 'node:child_process'
 import { program, wholeNumber } from '../support/program.ts'
@@ -21,7 +21,7 @@ interface Options {
 }
 
 const options = program(
-  'npm run kills --',
+  'npm run campaign -- kills',
   'Kills daemons under load, and looks for what they had acknowledged.',
 )
   .option('--kills <n>', 'with SIGKILL', wholeNumber(0), 1_000)

@@ -1,9 +1,9 @@
 /**
- * `npm run merging`: both sides of a partition count, add, remove and expire under load, and a daemon is killed twice. Then every
+ * `npm run campaign -- merging`: both sides of a partition count, add, remove and expire under load, and a daemon is killed twice. Then every
  * value is compared with what clients were told (`scenarios/apart.ts`).
  *
- *     npm run merging -- --seconds 60 --runs 5 --seed 1
- *     npm run merging -- --old DIR       with a daemon of an earlier release, from a checkout of it that is built
+ *     npm run campaign -- merging --seconds 60 --runs 5 --seed 1
+ *     npm run campaign -- merging --old DIR       with a daemon of an earlier release, from a checkout of it that is built
  */
 import path from 'node:path'
 import { PARTITION_SETTINGS } from '../support/partition-cases.ts'
@@ -17,7 +17,7 @@ const DAEMONS = 4
 const OLD = 1
 
 const { seconds, runs, seed, old } = program(
-  'npm run merging --',
+  'npm run campaign -- merging',
   'Counts, adds, removes and expires on both sides of a partition, and compares every value with what clients were told.',
 )
   .option('--seconds <n>', 'how long the fleet is cut', wholeNumber(1), 60)

@@ -1,5 +1,5 @@
 /**
- * `npm run nightly`: the life of whole fleets of real daemons in several scenarios. All the time, one daemon after the
+ * `npm run campaign -- nightly`: the life of whole fleets of real daemons in several scenarios. All the time, one daemon after the
  * other is asked `hearsay converged`, over the socket and as a command, also with `--fleet`. An external checker (judge.ts)
  * checks every yes against what clients know.
  *
@@ -43,7 +43,7 @@ interface Options {
 }
 
 const { daemons, minutes, seed, only } = program(
-  'npm run nightly --',
+  'npm run campaign -- nightly',
   'The life of fleets of real daemons, and a checker of every yes of converged.',
 )
   .option('--daemons <list>', 'sizes of fleets', wholeNumbers(4), [10])

@@ -1,10 +1,10 @@
-/** `npm run pods`: replaces every one of five identical daemons ten times under writes (`scenarios/pods.ts`). Needs root. */
+/** `npm run campaign -- pods`: replaces every one of five identical daemons ten times under writes (`scenarios/pods.ts`). Needs root. */
 import { program, wholeNumber } from '../support/program.ts'
 import { campaign, withFleet } from './campaign.ts'
 import { replacePods } from './scenarios/pods.ts'
 
 const { pods, rounds } = program(
-  'npm run pods --',
+  'npm run campaign -- pods',
   'Replaces identical daemons behind one DNS name.',
 )
   .option('--pods <n>', 'daemons at a time', wholeNumber(2), 5)

@@ -1,5 +1,5 @@
 /**
- * `npm run proxied`: a device that can reach only an HTTP proxy joins by ticket through nginx, as a member and as a leaf.
+ * `npm run campaign -- proxied`: a device that can reach only an HTTP proxy joins by ticket through nginx, as a member and as a leaf.
  * nginx has the lines of docs/fleets.md. Needs root, openssl, nginx and tinyproxy.
  */
 import assert from 'node:assert/strict'
@@ -171,7 +171,10 @@ async function run(fleet: Fleet, old: string | undefined): Promise<void> {
   console.log('a leaf has joined, and has handed over its writes after a restart of nginx')
 }
 
-const { old } = program('npm run proxied --', 'Joins a device through an HTTP proxy and nginx.')
+const { old } = program(
+  'npm run campaign -- proxied',
+  'Joins a device through an HTTP proxy and nginx.',
+)
   .option('--old <dir>', 'a built older release, for the member that uses TCP')
   .parse()
   .opts<{ old?: string }>()

@@ -14,7 +14,7 @@ import type { Program } from './redis-programs/programs.ts'
 import { PASSWORD, TOOLS } from './redis-programs/tools.ts'
 import type { Servers } from './redis-programs/tools.ts'
 
-const USAGE = `npm run redis-programs -- [--dir DIR] [--checkout DIR] [--write] [NAME...]
+const USAGE = `npm run campaign -- redis-programs [--dir DIR] [--checkout DIR] [--write] [NAME...]
 
 Unpacks programs from npm and Debian 12 into a scratch folder. Tries each one whose
 name has a NAME (all) on redis-server, and on two daemons with redis.allowFlush.
@@ -26,7 +26,7 @@ Exits with 1 if a trial fails on redis-server, or differs from docs/redis.md.
 
 const TRIAL_MS = 40_000
 const PAGE = path.join(PROJECT_ROOT, 'docs/redis.md')
-const TABLE = /(?<=<!-- written by npm run redis-programs -->\n\n)(?:\|.*\n)*/
+const TABLE = /(?<=<!-- written by npm run campaign -- redis-programs -->\n\n)(?:\|.*\n)*/
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,

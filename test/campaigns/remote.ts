@@ -1,4 +1,4 @@
-/** `npm run remote`: a Python program in a network namespace of its own uses the HTTP port of a fleet of two. Needs root. */
+/** `npm run campaign -- remote`: a Python program in a network namespace of its own uses the HTTP port of a fleet of two. Needs root. */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -19,7 +19,7 @@ const PORT = 7480
 /** Fewer than the silent connections that the client opens. */
 const OPEN_FILES_MAX = 512
 
-program('npm run remote --', 'Uses the HTTP port from another machine, over TLS.').parse()
+program('npm run campaign -- remote', 'Uses the HTTP port from another machine, over TLS.').parse()
 
 async function run(fleet: Fleet): Promise<void> {
   const network = Namespaces.create(fleet, 3)

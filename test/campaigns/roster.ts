@@ -1,5 +1,5 @@
 /**
- * `npm run roster`: random histories of real daemons in network namespaces, with partitions, kills, two admin machines, and
+ * `npm run campaign -- roster`: random histories of real daemons in network namespaces, with partitions, kills, two admin machines, and
  * removed members that keep trying, also under new peer ids. Needs root.
  */
 import assert from 'node:assert/strict'
@@ -141,7 +141,10 @@ class History {
   }
 }
 
-const { runs, seed, steps } = program('npm run roster --', 'Changes the roster of real daemons.')
+const { runs, seed, steps } = program(
+  'npm run campaign -- roster',
+  'Changes the roster of real daemons.',
+)
   .option('--runs <n>', 'histories', wholeNumber(1), 5)
   .option('--seed <n>', 'of the first history', wholeNumber(0), 1)
   .option('--steps <n>', 'in each history', wholeNumber(1), 25)

@@ -1,4 +1,4 @@
-/** A part of the life of a fleet, for `npm run nightly`. */
+/** A part of the life of a fleet, for `npm run campaign -- nightly`. */
 import type { Operator } from './operator.ts'
 import type { World } from './world.ts'
 

@@ -1,5 +1,5 @@
 /**
- * `npm run soak -- --minutes N`: whether anything grows in a small fleet under load and churn (`growth/`).
+ * `npm run campaign -- soak --minutes N`: whether anything grows in a small fleet under load and churn (`growth/`).
  *
  * Three daemons stay all the time and are measured. The others come and go every quarter of a minute: restarted, killed and
  * started again, or thrown away for a new one. A fixed number of keys is written and deleted over and over; watches are opened
@@ -51,7 +51,7 @@ const {
   daemons: count,
   seed,
   svg,
-} = program('npm run soak --', 'Whether anything grows in a fleet under load and churn.')
+} = program('npm run campaign -- soak', 'Whether anything grows in a fleet under load and churn.')
   .option('--minutes <m>', 'how long', wholeNumber(2), 60)
   .option('--daemons <n>', 'how many', wholeNumber(STAYING + 1), 5)
   .option('--seed <s>', 'what is drawn', wholeNumber(0), 1)

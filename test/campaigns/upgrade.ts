@@ -1,5 +1,5 @@
 /**
- * `npm run upgrade`: a fleet of released daemons is upgraded one at a time, while Redis clients keep sessions, limiters and counters
+ * `npm run campaign -- upgrade`: a fleet of released daemons is upgraded one at a time, while Redis clients keep sessions, limiters and counters
  * in it. A fleet of 0.1.0 and 0.2.0 switches to format 2 at the end; then an old daemon is refused, and joins with its data once it is
  * upgraded. A fleet of 0.3.0 has that format throughout, and also sorted sets and lists. It builds the releases from the git history.
  */
@@ -23,7 +23,7 @@ const FLEETS = ['0.2.0', '0.3.0'] as const
 const TTL_S = 3_600
 
 const { builds, from, quick } = program(
-  'npm run upgrade --',
+  'npm run campaign -- upgrade',
   'Upgrades a fleet of released daemons under load.',
 )
   .option(

@@ -1,4 +1,4 @@
-/** Whether the tests would notice: `npm run faults` plants faults outside of the core, and lists those that pass. */
+/** Whether the tests would notice: `npm run campaign -- faults` plants faults outside of the core, and lists those that pass. */
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
@@ -25,7 +25,7 @@ interface Options {
 
 const list = (text: string): string[] => text.split(',')
 const command = program(
-  'npm run faults --',
+  'npm run campaign -- faults',
   'Plants one fault after the other outside of the core: would the tests notice?',
 )
   .option('--only <paths>', 'source files that begin so, such as src/redis/', list, ['src/'])

@@ -4,7 +4,7 @@ import { Seeded } from '../support/seeded.ts'
 import { corpusOf } from './corpus.ts'
 import { fuzzTargets } from './targets.ts'
 
-/** `npm run fuzz` does more. */
+/** `npm run campaign -- fuzz` does more. */
 const RUNS = Number(process.env['HEARSAY_FUZZ_RUNS'] ?? 3_000)
 
 describe('decoders', function () {

@@ -1,5 +1,5 @@
 /**
- * Fuzzes every decoder: `npm run fuzz -- --runs 5000000` (each). It may be stopped at any time: with `--ledger FILE` the next
+ * Fuzzes every decoder: `npm run campaign -- fuzz --runs 5000000` (each). It may be stopped at any time: with `--ledger FILE` the next
  * call goes on where this one ended, as long as the code is the same.
  *
  * Inputs are mutations of the samples, of what is in `corpus/`, and of what was accepted lately. They run in threads with a
@@ -40,7 +40,7 @@ interface Options {
 
 function optionsOf(): Options {
   const names = fuzzTargets().map(({ name }) => name)
-  return program('npm run fuzz --', 'Fuzzes every decoder.')
+  return program('npm run campaign -- fuzz', 'Fuzzes every decoder.')
     .option(
       '--runs <n>',
       `of each decoder, rounded up to ${STRETCH_RUNS}s`,

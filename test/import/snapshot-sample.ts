@@ -1,4 +1,4 @@
-/** What the snapshots in `snapshots/` hold. `npm run import-trial -- --record` lets real servers write them. */
+/** What the snapshots in `snapshots/` hold. `npm run campaign -- import-trial --record` lets real servers write them. */
 import path from 'node:path'
 import { PROJECT_ROOT } from '../support/daemons.ts'
 import type { Words } from '../support/redis-source.ts'

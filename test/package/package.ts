@@ -1,10 +1,10 @@
 /**
- * `npm run package-check`: the package as users get it. Packs it, looks at what is inside, installs it globally into an empty
+ * `npm run campaign -- package-check`: the package as users get it. Packs it, looks at what is inside, installs it globally into an empty
  * prefix and as a library into an empty project, and uses both: daemons that agree, commands, help, profiles, completion,
  * types. Then the same with the archive and the .deb for this machine. Needs the registry, and some minutes; so it is for the
  * night and for releases, not for `npm test`.
  *
- * As root, `npm run package-check -- ROOT` also installs, upgrades and removes the .deb in a root that debootstrap has made.
+ * As root, `npm run campaign -- package-check ROOT` also installs, upgrades and removes the .deb in a root that debootstrap has made.
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'

@@ -176,7 +176,7 @@ describe('a damaged store', () => {
 describe('damage to any file of a data directory', () => {
   const fleet = useFleet()
 
-  // One sixth of the kinds of damage. `npm run damage` tries all of them.
+  // One sixth of the kinds of damage. `npm run campaign -- damage` tries all of them.
   const SEEDS = [0, 6, 11, 19, 25, 76]
 
   it('is repaired, or refuses the start with one line that says what to do, and no daemon loses anything', async function () {

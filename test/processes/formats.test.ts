@@ -1,4 +1,4 @@
-/** The switch of real daemons to format 2, and what operators see of it. `npm run upgrade` does the same with the releases. */
+/** The switch of real daemons to format 2, and what operators see of it. `npm run campaign -- upgrade` does the same with the releases. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'

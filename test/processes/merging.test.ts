@@ -1,4 +1,4 @@
-/** `npm run merging` does the same for longer, with more daemons. */
+/** `npm run campaign -- merging` does the same for longer, with more daemons. */
 import { useFleet } from '../support/daemons.ts'
 import { relayedSides } from '../support/relayed.ts'
 import { writeApart } from '../campaigns/scenarios/apart.ts'

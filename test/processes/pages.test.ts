@@ -8,7 +8,7 @@ import { PROJECT_ROOT, skipBecause } from '../support/daemons.ts'
 
 /** The languages of the blocks that are run. */
 const RUN = ['console', 'ts', 'python']
-/** Their commands need machines of their own, which `roster.test.ts` and `npm run remote` have. */
+/** Their commands need machines of their own, which `roster.test.ts` and `npm run campaign -- remote` have. */
 const RUN_ELSEWHERE = ['docs/roster.md', 'docs/remote.md']
 const PAGES = [
   'README.md',

@@ -1,6 +1,6 @@
-/** Makes failures of tests readable, and decides which get a retry. Mocha loads this before all tests. */
+/** Makes failures of tests readable. Mocha loads this before all tests. */
 import { AssertionError } from 'node:assert'
-import { appendFileSync, existsSync, readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import Mocha from 'mocha'
 
 /** Source maps give the places in the TypeScript files. */
@@ -38,30 +38,12 @@ export function makeSendable(error: unknown): void {
   }
 }
 
-const PROCESS_TEST = /[/\\]test[/\\]((?:processes|smoke)[/\\].+)\.js$/
-
-/**
- * With TEST_RETRY_LOG=FILE, a test of real processes gets one retry, which is written to that file. Other tests get none:
- * retries would hide their races.
- */
-function retryOnce(test: Mocha.Runnable, error: unknown): void {
-  const log = process.env['TEST_RETRY_LOG']
-  const file = PROCESS_TEST.exec(test.file ?? '')?.[1]
-  if (log === undefined || file === undefined || !(test instanceof Mocha.Test)) return
-  // Mocha repeats a copy of the test, which has this number already.
-  if (test.retries() > 0) return
-  test.retries(1)
-  const reason = (error instanceof Error ? error.message : String(error)).replaceAll(/\s+/g, ' ')
-  appendFileSync(log, `retried ${file}.ts: ${test.title}\n    ${reason.slice(0, 180)}\n`)
-}
-
-// No hook sees the error of a test that is tried again, or that of another hook.
+// No hook sees the error of another hook.
 const run = Reflect.get(Mocha.Runnable.prototype, 'run')
 Mocha.Runnable.prototype.run = function (done) {
   run.call(this, (error: unknown) => {
     explain(error)
     makeSendable(error)
-    if (error !== undefined && !this.isPending()) retryOnce(this, error)
     done(error)
   })
 }

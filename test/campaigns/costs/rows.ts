@@ -1,5 +1,5 @@
 /**
- * What `npm run costs` sends. Every command of the table needs a row (`rows.test.ts`).
+ * What `npm run campaign -- costs` sends. Every command of the table needs a row (`rows.test.ts`).
  *
  * A line has one command, or several with `; ` between them. `#` counts up from call to call. A word that names a fixture makes
  * sure that the fixture is there.

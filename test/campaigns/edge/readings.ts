@@ -1,4 +1,4 @@
-/** The readings of the devices of `npm run edge`: takes them, and knows which ones a hub must have. */
+/** The readings of the devices of `npm run campaign -- edge`: takes them, and knows which ones a hub must have. */
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { HearsayError } from '../../../src/errors.ts'

@@ -1,4 +1,4 @@
-/** The machines of `npm run edge`: two hubs on a fast network, and devices that dial them over slow links. All are in a roster. */
+/** The machines of `npm run campaign -- edge`: two hubs on a fast network, and devices that dial them over slow links. All are in a roster. */
 import path from 'node:path'
 import { until } from '../../support/daemons.ts'
 import type { DaemonOptions, Fleet, Settings, TestDaemon } from '../../support/daemons.ts'
