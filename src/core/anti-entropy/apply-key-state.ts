@@ -102,6 +102,7 @@ interface KeyComparison {
 function removeGone(change: Change, gone: readonly Item[], comparison: KeyComparison): void {
   const { state, shown, judge, applied } = comparison
   const mutations = new Map(state.logged.map((one) => [dotText(one.removed), one.mutation]))
+  for (const mutation of mutations.values()) change.noteDelete(mutation, state.key)
   const bare: Item[] = []
   for (const own of gone) {
     const mutation = mutations.get(dotText(own))

@@ -18,6 +18,8 @@ import { isOfFormat2, sizeOf, winnerFirst } from './item.ts'
 import type { Dot, Format, Item } from './item.ts'
 import type { Removal } from './removal-log.ts'
 import type { Replica } from './replica.ts'
+import { addLast, inWriteOrder } from './write-order.ts'
+import type { CellMutation } from './write-order.ts'
 import { WatermarkChange } from '../order/watermark-change.ts'
 import { gather, rangeOf } from '../dots/codec.ts'
 
@@ -37,6 +39,8 @@ export class Change {
   readonly #addedByKey = new Map<string, Item[]>()
   readonly #addedByDot = new Map<ActorId, Map<number, Item>>()
   readonly #removals: Removal[] = []
+  readonly #deletes: CellMutation[] = []
+  #mutations: readonly CellMutation[] | undefined
   readonly #dropped = new Set<Item>()
   readonly #readmitted = new Set<Item>()
   readonly #purged = new Set<Item>()
@@ -252,6 +256,11 @@ export class Change {
     })
   }
 
+  /** Notes a delete for `mutations`. It may have removed a later value than the one held here. */
+  noteDelete({ actor, counter }: Dot, key: string): void {
+    this.#deletes.push({ actor, counter, key })
+  }
+
   /** Applies this change to the replica. Only when its batch is in the store. */
   apply(): void {
     this.watermarks.apply()
@@ -291,14 +300,30 @@ export class Change {
     return (this.#renewed ??= renewedIn(this))
   }
 
-  /** Keys that may read differently after this change, for readers who know of expiries up to `expiredUntil`. Call it before `apply`. */
+  /** Added items and known deletes in the order of the writes. Call it when `renewed` may be. */
+  get mutations(): readonly CellMutation[] {
+    return (this.#mutations ??= inWriteOrder(
+      [...this.added, ...this.#removals, ...this.#deletes],
+      this.replica.context,
+    ))
+  }
+
+  /**
+   * Keys that may read differently after this change, for readers who know of expiries up to
+   * `expiredUntil`. They have the order of the writes; removals without a known delete come last.
+   * Call it before `apply`.
+   */
   keysChanged(expiredUntil = -Infinity): Set<string> {
-    const keys = new Set<string>()
+    const gone = new Set<string>()
     for (const item of this.removed) {
       if (!this.#purged.has(item) && this.cells.isRemovalVisible(item, expiredUntil))
-        keys.add(item.key)
+        gone.add(item.key)
     }
-    for (const item of this.added) keys.add(item.key)
+    const keys = new Set<string>()
+    for (const { key, ms } of this.mutations) {
+      if (ms !== undefined || gone.has(key)) addLast(keys, key)
+    }
+    for (const key of gone) keys.add(key)
     for (const name of this.#renewed ?? []) keys.delete(name)
     return keys
   }

@@ -65,8 +65,8 @@ class Written {
     run(change)
     this.#meta.clock++
     const batch = encodeBatch(change, this.#meta, hash)
-    const { added, removed, watermarks } = change
-    this.log.write(batch, { added, removed, renewed, watermarks }, stateAfter(batch))
+    const { added, removed, mutations, watermarks } = change
+    this.log.write(batch, { added, removed, mutations, renewed, watermarks }, stateAfter(batch))
     this.disk.write(batch)
     this.disk.sync()
     change.apply()

@@ -3,6 +3,10 @@
  * section. The sections are the added dots, with a field for each actor; keys; and, of cells that read as before, the new dots
  * and the old ones.
  *
+ * Dots and keys each have the order of the writes. If a delete came before an added item, a fifth
+ * section has the place of each key: the number of added dots before it. Releases up to 0.4.0
+ * ignore that section.
+ *
  * The very first field is the commit's entry in the log of superseded dots (`order/superseded-log.ts`). It looks like the dots of an
  * actor of zeros, of which releases up to 0.3.0 find no items.
  */
@@ -13,6 +17,7 @@ import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { decodeIntervals, encodeIntervals } from '../../dots/intervals.ts'
 import { isMetadata } from '../../data-types/hooks/item-rules.ts'
 import type { Item } from '../item.ts'
+import type { CellMutation } from '../write-order.ts'
 import type { Dots, Renewal } from './renewals.ts'
 
 export const STATE_BYTES = 8
@@ -25,6 +30,7 @@ const NO_ACTOR = '\0'.repeat(ACTOR_BYTES)
 export interface Changed {
   readonly added: ReadonlySet<Item>
   readonly removed: ReadonlySet<Item>
+  readonly mutations: readonly CellMutation[]
   /** Cells that read as before. */
   readonly renewed?: ReadonlySet<string>
   readonly watermarks: { readonly logEntry: Uint8Array }
@@ -41,33 +47,50 @@ export function stateAfter(entry: string): string {
 export function encodeEntry(change: Changed, before: string, after: string): string {
   const { renewed } = change
   const start = before + after + joined([[NO_ACTOR + toBinary(change.watermarks.logEntry)]])
-  if (renewed === undefined || renewed.size === 0) {
-    return start + joined(sections(change.added, change.removed))
-  }
-  const [added, fresh] = split(change.added, renewed)
-  const [removed, old] = split(change.removed, renewed)
-  const [dots, gone = []] = sections(added, removed)
-  return start + joined([dots!, gone, fieldsFor(fresh), fieldsFor(old)])
+  const { added, gone } = changesOf(change)
+  const renewalOf = (items: ReadonlySet<Item>): string[] =>
+    renewed?.size ? fieldsFor([...items].filter(({ key }) => renewed.has(key))) : []
+  const places = [...gone.values()].filter((place) => place < added.length)
+  const sections = [
+    fieldsFor(added),
+    [...gone.keys()],
+    renewalOf(change.added),
+    renewalOf(change.removed),
+    places.length === 0 ? [] : [places.map(lengthText).join('')],
+  ]
+  while (sections.at(-1)?.length === 0) sections.pop()
+  return start + joined(sections)
 }
 
-/** The added dots, and the keys that are gone. The second section is absent if there are none. */
-function sections(added: ReadonlySet<Item>, removed: ReadonlySet<Item>): string[][] {
-  const dots = fieldsFor(added)
-  if (removed.size === 0) return [dots]
-  const gone = new Set<string>()
+/** The added items, and the keys that are gone with their places, in the order of the writes. */
+function changesOf(change: Changed): { added: CellMutation[]; gone: Map<string, number> } {
+  const { renewed } = change
+  const names = new Set<string>()
   // A record goes only after its values, which changes nothing for readers.
-  for (const item of removed) if (!isMetadata(item)) gone.add(item.key)
-  for (const { key } of added) gone.delete(key)
-  return gone.size === 0 ? [dots] : [dots, [...gone]]
+  for (const item of change.removed) {
+    if (!isMetadata(item) && renewed?.has(item.key) !== true) names.add(item.key)
+  }
+  if (names.size > 0) for (const { key } of change.added) names.delete(key)
+  const added: CellMutation[] = []
+  const gone = new Map<string, number>()
+  for (const mutation of change.mutations) {
+    const { key, ms } = mutation
+    if (names.has(key)) {
+      gone.delete(key)
+      gone.set(key, added.length)
+    } else if (ms !== undefined && renewed?.has(key) !== true) added.push(mutation)
+  }
+  for (const key of names) if (!gone.has(key)) gone.set(key, added.length)
+  return { added, gone }
 }
 
-function split(items: ReadonlySet<Item>, renewed: ReadonlySet<string>): [Set<Item>, Set<Item>] {
-  const parts: [Set<Item>, Set<Item>] = [new Set(), new Set()]
-  for (const item of items) parts[renewed.has(item.key) ? 1 : 0].add(item)
-  return parts
+/** How many added dots precede the key with this index. `places`: the field of the fifth section. */
+export function placeOf(places: string, index: number): number {
+  const at = index * LENGTH_BYTES
+  return at < places.length ? lengthAt(places, at) : Infinity
 }
 
-function fieldsFor(items: ReadonlySet<Item>): string[] {
+function fieldsFor(items: readonly CellMutation[]): string[] {
   const ranges = rangesIn(items)
   // Nearly every commit has one.
   if (ranges.length === 1) {
@@ -87,7 +110,7 @@ function joined(all: readonly (readonly string[])[]): string {
 }
 
 /** The dots of a writer usually follow each other. */
-function rangesIn(added: Changed['added']): DotRange[] {
+function rangesIn(added: readonly CellMutation[]): DotRange[] {
   const ranges: DotRange[] = []
   let last: DotRange | undefined
   for (const { actor, counter } of added) {
@@ -116,7 +139,7 @@ export function renewalsOf(entry: string): Renewal[] {
   // Few entries have more than one section.
   if (!entry.includes(SECTION)) return []
   const [, , fresh, old] = sectionsOf(entry)
-  return fresh === undefined || old === undefined
+  return fresh === undefined || old === undefined || old.length === 0
     ? []
     : [{ entry, old: dotsOf(old), fresh: dotsOf(fresh) }]
 }
@@ -133,10 +156,14 @@ export function dotsOf(fields: readonly string[]): Dots {
 function* fieldsOf(entry: string): Generator<string> {
   let at = 2 * STATE_BYTES
   while (at < entry.length) {
-    let length = 0
-    for (let i = 0; i < LENGTH_BYTES; i++) length = length * 256 + entry.charCodeAt(at++)
+    const length = lengthAt(entry, at)
+    at += LENGTH_BYTES
     yield entry.slice(at, (at += length))
   }
+}
+
+function lengthAt(text: string, at: number): number {
+  return (text.charCodeAt(at) << 16) | (text.charCodeAt(at + 1) << 8) | text.charCodeAt(at + 2)
 }
 
 function lengthText(length: number): string {

@@ -23,6 +23,7 @@ import { rangesOf } from '../../dots/intervals.ts'
 import {
   dotsOf,
   encodeEntry,
+  placeOf,
   renewalsOf,
   sectionsOf,
   stateAfter,
@@ -34,6 +35,7 @@ import type { Changed } from './change-entry.ts'
 import type { Item } from '../item.ts'
 import { lane, setLane } from '../item.ts'
 import type { RawBatch, RawRecord } from '../records/raw-batch.ts'
+import { addLast } from '../write-order.ts'
 import { RenewalIndex } from './renewals.ts'
 import type { Dots, Renewal } from './renewals.ts'
 
@@ -157,7 +159,7 @@ export class ChangeLog {
   /**
    * Keys that changed after a state, and the state up to which these are all; the next call continues from there. It ends
    * with the commit that brings the number of keys to `wanted`. Undefined if the log does not know that state, or no longer
-   * does.
+   * does. The keys have the order of their latest changes.
    */
   since(
     state: string,
@@ -173,7 +175,7 @@ export class ChangeLog {
     const end = Math.min(entries.length, at + ENTRIES_PER_STEP)
     const reached = new Set<Renewal>()
     for (; at < end && keys.size < wanted; at++) {
-      for (const key of this.#keysOf(entries[at]!, held, reached)) keys.add(key)
+      for (const key of this.#keysOf(entries[at]!, held, reached)) addLast(keys, key)
     }
     return { keys, state: stateAfter(entries[at - 1]!) }
   }
@@ -205,14 +207,20 @@ export class ChangeLog {
 
   /** The keys that an entry has changed, without those that renewals in `reached` have already led to. */
   *#keysOf(entry: string, held: HeldItems, reached: Set<Renewal>): Generator<string> {
-    const [added, gone] = sectionsOf(entry)
-    for (const field of gone ?? []) yield field
+    const [added, gone = [], , , [places = ''] = []] = sectionsOf(entry)
     const dots = dotsOf(added!)
-    yield* keysHeld(dots, held)
+    let next = 0
+    for (const { key, place } of keysHeld(dots, held)) {
+      while (placeOf(places, next) <= place) yield gone[next++]!
+      yield key
+    }
+    yield* gone.slice(next)
     if (this.#renewals.length === 0) return
     // Cells that had one of these dots before they were written again, and some that were written again together with them.
     this.#renewalIndex ??= new RenewalIndex(this.#renewals)
-    for (const { fresh } of this.#renewalIndex.from(dots, reached)) yield* keysHeld(fresh, held)
+    for (const { fresh } of this.#renewalIndex.from(dots, reached)) {
+      for (const { key } of keysHeld(fresh, held)) yield key
+    }
   }
 
   #forget(): void {
@@ -248,13 +256,16 @@ function slotOf(key: Uint8Array): number {
   return lane(key, 1 + ZEROS) >>> 0
 }
 
-function* keysHeld(dots: Dots, held: HeldItems): Generator<string> {
+/** `place`: how many of the dots come before that of the key. */
+function* keysHeld(dots: Dots, held: HeldItems): Generator<{ key: string; place: number }> {
+  let before = 0
   for (const [actor, intervals] of dots) {
     for (const { from, to } of rangesOf(intervals)) {
       for (const item of held.fromDot(actor, from)) {
         if (item.actor !== actor || item.counter > to) break
-        yield item.key
+        yield { key: item.key, place: before + item.counter - from }
       }
+      before += to - from + 1
     }
   }
 }

@@ -1,0 +1,37 @@
+/**
+ * The order in which watchers get the changes of one commit. A commit can have many writes, and a
+ * pull brings them in any order. Their dots restore the order of each writer.
+ */
+import type { ActorId } from '../dots/bytes.ts'
+import type { Context } from '../dots/context.ts'
+import type { Dot } from '../dots/dot.ts'
+
+/** An added item, which has a timestamp, or the dot of a delete with the name of its cell. */
+export interface CellMutation extends Dot {
+  readonly key: string
+  readonly ms?: number
+}
+
+/**
+ * Sorts mutations by actor, and then by counter. Of two runs of one daemon, the later one is not in
+ * the context `before` the commit (O3). If both are new, only their timestamps can tell.
+ */
+export function inWriteOrder(mutations: CellMutation[], before: Context): CellMutation[] {
+  mutations.sort((a, b) => a.counter - b.counter)
+  if (mutations.every(({ actor }) => actor === mutations[0]!.actor)) return mutations
+  const runs = new Map<ActorId, { ms: number; mutations: CellMutation[] }>()
+  for (const mutation of mutations) {
+    let run = runs.get(mutation.actor)
+    if (run === undefined) runs.set(mutation.actor, (run = { ms: Number.MAX_VALUE, mutations: [] }))
+    run.ms = mutation.ms ?? run.ms
+    run.mutations.push(mutation)
+  }
+  for (const [actor, run] of runs) if (before.get(actor).length > 0) run.ms = 0
+  return [...runs.values()].sort((a, b) => a.ms - b.ms).flatMap((run) => run.mutations)
+}
+
+/** Adds a name, or moves it to the end: a name has the place of its latest change. */
+export function addLast(names: Set<string>, name: string): void {
+  names.delete(name)
+  names.add(name)
+}
