@@ -1,3 +1,4 @@
+import type { WriteLimits } from './map/refusal.ts'
 import type { MapRole } from '../api/maps.ts'
 import type { Format, Hash } from './map/item.ts'
 import type { MemberList } from './members/member-list.ts'
@@ -42,9 +43,7 @@ export interface CoreSettings {
     wait: number
   }
   /** Limits for local writes and for memory. The protocol limits what peers send. */
-  limits: {
-    valueBytes: number
-    siblings: number
+  limits: WriteLimits & {
     writeQueueBytes: number
     inboxBytes: number
   }

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { pino } from 'pino'
 import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
-import type { EngineOptions } from '../../src/core/settings.ts'
+import type { CoreSettings, EngineOptions } from '../../src/core/settings.ts'
 import { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
 import { loadEngine } from '../../src/daemon/engine/load-engine.ts'
 import type { CoreDriverHost } from '../../src/daemon/engine/core-driver.ts'
@@ -19,9 +19,12 @@ import { Seeded } from './seeded.ts'
 import { liveNetwork } from './sim-transport.ts'
 import { writeTo } from './writes.ts'
 
-export function engineOptions(peerId = 'a'): EngineOptions {
+/** Splits smaller commands than a daemon does, so that tests of several commits stay cheap. */
+const SPLITTING = { ...SETTINGS, limits: { ...SETTINGS.limits, wholeMutations: 1_000 } }
+
+export function engineOptions(peerId = 'a', settings: CoreSettings = SPLITTING): EngineOptions {
   return {
-    settings: SETTINGS,
+    settings,
     sizes: SIZES,
     hash,
     random: new Seeded(peerId.charCodeAt(0)),
@@ -91,10 +94,10 @@ export class Drivers {
     data: DataDirectory,
     /** Called for what the driver publishes, instead of sending it. */
     publish: Transport['publish'] = () => undefined,
-    changed: CoreDriverHost['changed'] = () => undefined,
+    parts: Partial<CoreDriverHost> = {},
   ): Promise<CoreDriver> {
     transport.publish = publish
-    const driver = await this.open({ data, options: engineOptions(peerId), transport, changed })
+    const driver = await this.open({ data, options: engineOptions(peerId), transport, ...parts })
     this.#ends.push(() => transport.close())
     await transport.start({
       linkUp: (peer) => driver.handle({ type: 'linkUp', peer }),

@@ -3,6 +3,7 @@ import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import type { Clock } from '@sinonjs/fake-timers'
 import type { Format } from '../../src/core/map/item.ts'
+import type { CoreSettings } from '../../src/core/settings.ts'
 import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
 import { Connection } from '../../src/redis/connection/connection.ts'
 import { ServerState } from '../../src/redis/server-state.ts'
@@ -10,7 +11,7 @@ import type { ServerStateOptions } from '../../src/redis/server-state.ts'
 import { committedView } from '../../src/redis/db/read-view.ts'
 import type { DataDirectory } from '../../src/store/data-dir.ts'
 import { CollectedLog } from './collected-log.ts'
-import { Drivers } from './driver.ts'
+import { Drivers, engineOptions } from './driver.ts'
 import { encodeCommand, readReply, shown } from './redis.ts'
 import { liveNetwork } from './sim-transport.ts'
 import { stopTimers } from './stopped-time.ts'
@@ -119,14 +120,14 @@ export class MemoryRedis {
   #release: (failure?: Error) => void = () => undefined
 
   /** Gives each test of the current suite an empty map. */
-  static forEachTest(format: Format = 2): MemoryRedis {
+  static forEachTest(format: Format = 2, settings?: CoreSettings): MemoryRedis {
     const redis = new MemoryRedis()
-    beforeEach(() => redis.#start(format))
+    beforeEach(() => redis.#start(format, settings))
     afterEach(() => redis.#end())
     return redis
   }
 
-  async #start(format: Format): Promise<void> {
+  async #start(format: Format, settings?: CoreSettings): Promise<void> {
     this.clock = stoppedClock()
     this.log = new CollectedLog()
     const store = {
@@ -147,9 +148,11 @@ export class MemoryRedis {
       epoch,
     } as unknown as DataDirectory
     const transport = liveNetwork().transport('a')
-    this.driver = await this.#drivers.start('a', transport, data, undefined, (names) =>
-      this.serverState.events.changed(names, () => committedView(this.driver.map, Date.now())),
-    )
+    this.driver = await this.#drivers.start('a', transport, data, undefined, {
+      options: engineOptions('a', settings),
+      changed: (names) =>
+        this.serverState.events.changed(names, () => committedView(this.driver.map, Date.now())),
+    })
     this.driver.map.format = format
     this.serverState = this.anotherServer()
     this.commits = 0

@@ -152,9 +152,9 @@ export class RedisWorld {
     const data = await this.#drivers.dataDirectory()
     let changed: (keys: Iterable<string>) => void = () => undefined
     const transport = network.transport('a')
-    const driver = await this.#drivers.start('a', transport, data, undefined, (keys) =>
-      changed(keys),
-    )
+    const driver = await this.#drivers.start('a', transport, data, undefined, {
+      changed: (keys) => changed(keys),
+    })
     driver.map.format = format
     const socket = { path: path.join(data.path, 'hearsay.sock'), mode: 0o600 }
     const config = options.config ?? { ...defaultConfig(data.path), socket }

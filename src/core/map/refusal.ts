@@ -24,6 +24,8 @@ export interface Refusal {
 export interface WriteLimits {
   valueBytes: number
   siblings: number
+  /** A command with more mutations takes several commits. If absent, the limit of a transaction. */
+  wholeMutations?: number
 }
 
 export function valueTooLarge(bytes: number, { valueBytes }: WriteLimits): Refusal | undefined {

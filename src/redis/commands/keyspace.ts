@@ -7,7 +7,6 @@ import {
   integerOf,
   kindOf,
   removeKey,
-  STEP_MUTATIONS_MAX,
 } from '../../core/data-types/index.ts'
 import type { KeyKind, WriteTransaction } from '../../core/data-types/index.ts'
 import { sizeOf } from '../../core/map/item.ts'
@@ -31,8 +30,6 @@ import type { Cursors } from '../db/cursors.ts'
 
 /** Parts that MEMORY USAGE reads. */
 const SAMPLES_MAX = 100
-/** Keys that a flush lists in one step. */
-const LISTED_MAX = 5_000
 
 function typeAt(view: ReadView, key: string): string {
   const kind = kindOf(view, key, view.wall)
@@ -109,7 +106,7 @@ function listing(databases: readonly number[], found: string[]): (txn: WriteTran
       const added = new Set(view.keysAdded(databases[at]!))
       for (const key of view.keysFrom(databases[at]!, from)) {
         from = key
-        if (++read > LISTED_MAX) txn.step.yieldNow()
+        if (++read > txn.step.wholeMax) txn.step.yieldNow()
         if (!isDeleted(view.committed, key) || added.has(key)) found.push(key)
       }
     }
@@ -126,7 +123,7 @@ function flush(args: Arguments, notify: Notify, databases = [args.database]): Wr
   let at = 0
   return (txn) => {
     list(txn)
-    if (found.length > STEP_MUTATIONS_MAX) txn.step.shorten()
+    txn.step.expect(found.length)
     for (; at < found.length; at++) {
       txn.step.yieldIfFull()
       removeKey(txn, found[at]!)

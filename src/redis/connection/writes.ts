@@ -145,6 +145,7 @@ class WriteBatch {
     const first = this.#replies.length
     for (let at = first; at < this.#commands.length; at++) {
       const command = this.#commands[at]!
+      if (at > first) txn.step.allowSplit()
       try {
         const reply = runStep(command.run, txn)
         if (reply === UNFINISHED && at > first) return postpone(command, txn)

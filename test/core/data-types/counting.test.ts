@@ -236,14 +236,10 @@ describe('a key with a TTL', () => {
 describe('a set of very many members', () => {
   it('is deleted in several commits, and its last one answers', () => {
     const { fleet, a, b } = twoNodes()
-    const members = Array.from({ length: 3_500 }, (_, i) => String(i))
-    fleet.command(
-      a,
-      (txn) => {
-        for (const member of members) addMember(txn, KEY, member)
-      },
-      true,
-    )
+    const members = Array.from({ length: 10_100 }, (_, i) => String(i))
+    fleet.command(a, (txn) => {
+      for (const member of members) addMember(txn, KEY, member)
+    })
     agree(fleet)
     const view = viewOf(b.live.replica)
     assert.equal([...entriesOf(view, KEY, 'm', fleet.now(b).wall)].length, members.length)

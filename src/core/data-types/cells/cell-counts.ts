@@ -22,7 +22,7 @@ class KeyCells {
   /** A cell that readers have seen last, while others are hidden. It may be gone. */
   declare shown?: string
   /** The cell at which a delete has stopped. Those before it have probably only tombstones. */
-  declare cleared?: string
+  declare cleared?: string | undefined
   /** Each actor's latest change of these cells, for version tokens. Removals from before the start of this daemon are not known. */
   latest: (Dot & { ms: number })[]
 
@@ -122,7 +122,7 @@ export class CellCounter {
     else counts.doubtful?.delete(name)
   }
 
-  stoppedClearing(key: string, name: string): void {
+  stoppedClearing(key: string, name: string | undefined): void {
     const counts = this.#keys.get(key)
     if (counts !== undefined) counts.cleared = name
   }

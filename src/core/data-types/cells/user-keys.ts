@@ -2,7 +2,7 @@
 import type { Item } from '../../map/item.ts'
 import type { MapView } from './map-view.ts'
 import type { Replica } from '../../map/replica.ts'
-import { cellPrefix, isCell, parseCell } from './cells.ts'
+import { cellPrefix, isCell, parseCell, sumByTag } from './cells.ts'
 import { ranksOf } from '../read/ordered.ts'
 import { isOrdered } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
@@ -211,6 +211,18 @@ export function sizeOfKey(replica: Replica, key: string, tag: PartTag, wallMs: n
   let size = 0
   for (const _ of entriesOf(view, key, tag, wallMs)) size++
   return size
+}
+
+/** How many parts a key holds, without reading them. With `wallMs`, only unexpired ones count. */
+export function heldParts(view: MapView, key: string, wallMs = -Infinity): number {
+  const cells = view.committed.cellCounts.of(key)
+  if (cells === undefined) return 0
+  let items = 0
+  for (const { deadline, counts } of cellGenerations(view, key)) {
+    if (deadline > wallMs) items += counts.parts + counts.old
+  }
+  // Items include siblings, and cells include tombstones.
+  return Math.min(items, sumByTag(cells))
 }
 
 /** The members that a set shows now, in the order of their bytes. Later writes do not change the result. */

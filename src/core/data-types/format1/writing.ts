@@ -231,7 +231,7 @@ function renewCells(
   for (const name of cellsAfter(txn, key, progress.cell, isWanted)) {
     for (const item of visible(txn, name, ofThisGeneration(txn.siblings(name), hidden))) {
       if (isTombstone(item) || isRight(item.expiry)) continue
-      if (txn.step.isFull) beforeYield?.()
+      if (txn.step.isFull()) beforeYield?.()
       txn.step.yieldIfFull()
       renew(txn, name, item, { expiry })
       // Elsewhere, this generation may be over, by an end that has not arrived here yet.

@@ -18,6 +18,8 @@ const MUTATION_HEAP_BYTES = 1_000
 const COPIES = 3
 /** A write within these is never refused for its footprint, so that a full daemon can still delete in steps. */
 const SMALL_WRITE = { mutations: 2_000, bytes: 1024 * 1024 }
+/** By how much the footprint of a large command may grow between two chances to yield. */
+const HEADROOM = 1.1
 
 /** The refusal of a request that may fit when the commands before it have left memory. */
 export class NoRequestMemory extends RefusedWrite {
@@ -69,6 +71,15 @@ export class WriteBudget {
     this.#readExternal += external
     if (this.#readHeap + this.#readExternal <= SMALL_BYTES || this.#fits) return
     throw new NoRequestMemory('what this request reads', 'read less at once')
+  }
+
+  /** Whether request memory has room for a few more mutations, and for a value of this size. */
+  hasHeadroom(valueBytes: number): boolean {
+    const { heap, external } = this.#footprint
+    return this.#change.replica.memory.requests.fits({
+      heap: HEADROOM * heap,
+      external: HEADROOM * external + COPIES * valueBytes,
+    })
   }
 
   /** Releases what `run` has reserved when it ends. Its reads must be garbage by then. */

@@ -23,7 +23,8 @@ import { PART_TAGS } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
 import type { NewItem, WriteTransaction } from './transaction.ts'
 import { checkValueSize } from './refusals.ts'
-import { STEP_MUTATIONS_MAX } from './step-limit.ts'
+import { Yield } from './step-limit.ts'
+import { heldParts } from '../cells/user-keys.ts'
 import type { FormatRules, IncrementBase, ResultMember, Target } from './format-rules.ts'
 import type { Progress } from './progress.ts'
 import { dotOf } from '../../dots/dot.ts'
@@ -179,14 +180,17 @@ function removeKey(txn: WriteTransaction, key: string): boolean {
 
 /** Removes all parts of a key, and its TTL of format 1. It may yield. */
 function clearCells(txn: WriteTransaction, key: string): void {
-  const hasCells = cellGenerations(txn, key).length > 0
-  for (const tag of hasCells ? PART_TAGS : []) {
+  if (cellGenerations(txn, key).length > 0) {
+    const { cellCounts } = txn.committed
     // Tombstones stay, and a delete in steps must not pass all of them again in each commit.
-    const counts = txn.committed.cellCounts.of(key)
-    const cleared = counts?.cleared
-    if (cleared !== undefined || (counts?.[tag] ?? 0) > STEP_MUTATIONS_MAX) txn.step.shorten()
-    if (cleared?.startsWith(cellPrefix(key, tag))) clearAfter(txn, key, tag, cleared)
-    clearAfter(txn, key, tag, undefined)
+    const cleared = cellCounts.of(key)?.cleared
+    const isLarge = txn.step.expect(cleared === undefined ? heldParts(txn, key) : Infinity)
+    for (const tag of PART_TAGS) {
+      if (cleared?.startsWith(cellPrefix(key, tag)))
+        clearAfter(txn, { key, tag, after: cleared }, isLarge)
+      clearAfter(txn, { key, tag }, isLarge)
+    }
+    if (cleared !== undefined) cellCounts.stoppedClearing(key, undefined)
   }
   removeKeyTtl(txn, key)
 }
@@ -194,9 +198,8 @@ function clearCells(txn: WriteTransaction, key: string): void {
 /** Removes the parts with one tag, after the cell `after`. It may yield. */
 function clearAfter(
   txn: WriteTransaction,
-  key: string,
-  tag: PartTag,
-  after: string | undefined,
+  { key, tag, after }: { key: string; tag: PartTag; after?: string },
+  isLarge: boolean,
 ): void {
   const hasValues = cellGenerations(txn, key).some(
     ({ counts }) => counts.byTag[tag] > 0 || counts.old > 0,
@@ -206,8 +209,10 @@ function clearAfter(
   for (const name of cellsWith(txn, { key, tag, after }, (item) => !isTombstone(item))) {
     const items = txn.siblings(name)
     if (items.every(isTombstone)) continue
-    if (txn.step.isFull && last !== undefined) txn.committed.cellCounts.stoppedClearing(key, last)
-    txn.step.yieldIfFull()
+    if (txn.step.isFull()) {
+      if (isLarge && last !== undefined) txn.committed.cellCounts.stoppedClearing(key, last)
+      throw new Yield()
+    }
     clearCell(txn, key, name, items)
     last = name
   }

@@ -46,7 +46,7 @@ export function removeRanked(
   const state = (progress.ranked ??= { parts: choose(ranks), at: 0, removed: 0 })
   // Only then: a pipeline that is interrupted takes one commit for each of its commands.
   const isLarge = state.parts.length > STEP_MUTATIONS_MAX
-  if (isLarge) txn.step.shorten()
+  txn.step.expect(state.parts.length)
   for (; state.at < state.parts.length; state.at++) {
     if (isLarge) txn.step.yieldIfFull()
     const { field, score } = state.parts[state.at]!

@@ -11,6 +11,7 @@ import { newLifetime } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { cellName, cellPrefix } from '../cells/cells.ts'
 import { cellsInOrder } from '../cells/map-view.ts'
+import { heldParts } from '../cells/user-keys.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 import { kindOf } from '../read/reading.ts'
 import { BY_TAG, PART_TAGS } from '../../../api/data-types.ts'
@@ -54,12 +55,11 @@ export function replacing<T>(
         return (names = new Set(all.map(collection.name)))
       })
       rest = parts[Symbol.iterator]()
-      page = take(rest, STEP_MUTATIONS_MAX + 1)
+      page = take(rest, txn.step.wholeMax + 1)
       const { label, format } = BY_TAG[tag]
       if (format > 1 && page.length > 0) needFormat2(txn, `${label}s`)
       outcome.existed = kindOf(txn, key, txn.wall) !== undefined
-      const isLarge = page.length > STEP_MUTATIONS_MAX
-      replacement = new Replacement(txn, { key, tag, isLarge }, names)
+      replacement = new Replacement(txn, { key, tag, size: page.length }, names)
     }
     replacement.begin(txn)
     for (; page.length > 0; page = take(rest, PAGE_PARTS), at = 0) {
@@ -82,27 +82,25 @@ class Replacement {
   #isOld: ((item: Item) => boolean) | undefined
   #lifetime = newLifetime(0)
   /** Whether it may yield between two mutations. A small replacement is atomic. */
-  #isLarge: boolean
+  readonly #isLarge: boolean
+  readonly #mutationsMin: number
 
   /** `names`: all members of the result, where memory is short. The others are then removed first. */
   constructor(
     txn: WriteTransaction,
-    { key, tag, isLarge }: { key: string; tag: PartTag; isLarge: boolean },
+    { key, tag, size }: { key: string; tag: PartTag; size: number },
     names?: ReadonlySet<string>,
   ) {
     this.#key = key
     this.#tag = tag
-    const held = cellGenerations(txn, key).reduce(
-      (n, { counts }) => n + counts.parts + counts.old,
-      0,
-    )
-    this.#isLarge = isLarge || held > STEP_MUTATIONS_MAX
+    this.#mutationsMin = Math.max(size, heldParts(txn, key))
+    this.#isLarge = this.#mutationsMin > STEP_MUTATIONS_MAX
     this.#prepare = txn.rules.prepareReplacement(txn, key)
     this.#makeRoom = names && this.#removing((of, name) => isSource(of, tag) && names.has(name))
   }
 
   begin(txn: WriteTransaction): void {
-    if (this.#isLarge) txn.step.shorten()
+    txn.step.expect(this.#mutationsMin)
     if (this.#isOld === undefined) {
       this.#prepare(txn)
       this.#isOld = heldNow(txn, this.#key)
@@ -135,7 +133,7 @@ class Replacement {
         const start = cellPrefix(key, tag).length
         for (const name of cellsInOrder(txn, { key, tag, after }, () => true)) {
           if (this.#isLarge) txn.step.yieldIfFull()
-          if (this.#isLarge && ++visited > VISITED_MAX) txn.step.yieldNow()
+          if (this.#mutationsMin > txn.step.wholeMax && ++visited > VISITED_MAX) txn.step.yieldNow()
           if (!isSpared(tag, name.slice(start))) this.#removeOld(txn, name)
           after = name
         }

@@ -120,7 +120,7 @@ export class WriteTransaction extends Overlay {
     this.rules = rules
     const { mutations } = this
     this.budget = new WriteBudget(host.change, mutations)
-    this.step = new StepLimit(host.change, mutations, this.budget, host.isWhole)
+    this.step = new StepLimit(host.change, mutations, this.budget, host)
     this.#head = this.#headAtSavepoint = host.writer.head
   }
 

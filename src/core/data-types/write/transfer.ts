@@ -7,6 +7,7 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { cellPrefix } from '../cells/cells.ts'
+import { heldParts } from '../cells/user-keys.ts'
 import {
   bytesOf,
   entriesInOrder,
@@ -21,7 +22,7 @@ import { MODULES } from '../types/all.ts'
 import { setString } from '../types/string.ts'
 import { removePart, removeKey, setExpiry } from './key-writes.ts'
 import { allowMove, needRoomForTransfer, withRoomToFinish } from './map-room.ts'
-import { PAGE_PARTS, STEP_MUTATIONS_MAX, take } from './step-limit.ts'
+import { PAGE_PARTS, take, Yield } from './step-limit.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
 import { isHalfRenamed, markHalfRenamed, removeRenameMarkers } from './rename-marker.ts'
 
@@ -35,12 +36,16 @@ interface Transfer {
 export function transferring(transfer: Transfer): Command<void> {
   const { from, to, isMove } = transfer
   let mustClear: boolean | undefined
+  let mutations = 0
   let transferParts: Command<void> | undefined
   return withRoomToFinish((txn) => {
     if (mustClear === undefined) {
       mustClear = !(isMove && isHalfRenamed(txn, from, to))
       needRoomForTransfer(txn, transfer, mustClear)
+      mutations = heldParts(txn, from, txn.wall) * (isMove ? 2 : 1)
+      if (mustClear) mutations += heldParts(txn, to)
     }
+    txn.step.expect(mutations)
     if (mustClear) removeKey(txn, to)
     mustClear = false
     if (transferParts === undefined) {
@@ -71,19 +76,19 @@ function transferringParts(
   const until = expiryOf(start, from, start.wall)
   // So it ends, however fast others add to the key.
   const last = lastField(start, from, tag)
-  const isLarge = (start.committed.cellCounts.of(from)?.[tag] ?? 0) > STEP_MUTATIONS_MAX
   const progress = {}
   let needsTtl = until !== 0
   let after: string | undefined
   return (txn) => {
-    if (isLarge) txn.step.shorten()
     // Pages grow, because each one looks at all that the transaction has changed.
     for (let size = PAGE_PARTS; ; size *= 2) {
       const page = take(entriesInOrder(txn, from, tag, txn.wall, after), size)
       for (const { field, value } of page) {
         if (field > last) return
-        if (isMove && txn.step.isFull) markHalfRenamed(txn, from, to)
-        txn.step.yieldIfFull()
+        if (txn.step.isFull(value.register?.envelopeBytes)) {
+          if (isMove) markHalfRenamed(txn, from, to)
+          throw new Yield()
+        }
         const first = txn.mutations.length
         MODULES[kind].copy(txn, to, field, value)
         // The later parts get the TTL that the key has by then.

@@ -72,7 +72,7 @@ export function popping<T>(
       const { size } = ranks
       const left = Math.min(count - popped.length, size)
       isLarge ||= left > STEP
-      if (isLarge) txn.step.shorten()
+      txn.step.expect(popped.length + left)
       const some = isLarge ? Math.min(left, SHORT_STEP) : left
       const first = isLast ? size - some : 0
       const parts = sliceOf(txn, ranks, first, first + some)
