@@ -46,7 +46,11 @@ interface Pending {
   commit: ReturnType<typeof readBatch> | undefined
 }
 
-const ENDS_THE_GUARANTEE: ReadonlySet<unknown> = new Set(['ORDER_BROKEN', 'ORDER_PRESUMED'])
+const ENDS_THE_GUARANTEE: ReadonlySet<unknown> = new Set([
+  'ORDER_BROKEN',
+  'ORDER_PRESUMED',
+  'EXPIRY_REVOKED',
+])
 
 /** Gets the deltas of each write while an observed node handles an event. */
 let recorder: ((deltas: readonly Delta[]) => void) | undefined
