@@ -79,7 +79,7 @@ export function connectParts(
     ...shared,
     settings,
     holdBack,
-    mayPublish: () => links.peers.size + links.readers.size > 0 && !format.isProvisional,
+    mayPublish: () => links.mayGossip && !format.isProvisional,
     bufferBytes: () => replica.memory.bufferBytes,
     otherMembers: () => Math.max(links.peers.size, (options.members?.size ?? 0) - 1),
   })

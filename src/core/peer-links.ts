@@ -169,6 +169,13 @@ export class PeerLinks {
     })
   }
 
+  /** Whether anybody listens to gossip, and all of them may learn of removals (E19). */
+  get mayGossip(): boolean {
+    if (this.peers.size + this.readers.size === 0) return false
+    if (this.#host.replica.tentative.entries.size === 0) return true
+    return ![...this.peers.values()].some((peer) => this.sessions.tentative.withholdsFrom(peer))
+  }
+
   // Events.
 
   up(id: string, dialled: boolean, role: MapRole = 'member'): void {
@@ -445,6 +452,10 @@ export class PeerLinks {
         return peer === undefined ? 0 : this.#send(peer, type, body)
       },
       mayPull: () => this.pulls.mayBegin(this.#host.now().mono),
+      withholdsRemovals: () => {
+        const peer = peerOf()
+        return peer !== undefined && this.sessions.tentative.withholdsFrom(peer)
+      },
       isSentToNeighbour: (transfer) => {
         const peer = peerOf()
         return peer !== undefined && isSentToNeighbour(peer, this.peers.values(), transfer)

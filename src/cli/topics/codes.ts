@@ -169,6 +169,8 @@ const LOGGED: Record<string, string> = {
     'The data directory was in use before, but its store is missing. The daemon starts with an empty store, and copies the map from its peers.',
   EXPIRED_EVICTED:
     'Memory was full, so this daemon deleted expired keys without asking absent members (expiry.evict). If one of them has extended a TTL, it logs EXTENSION_LOST. Give the daemon more memory, or remove members that are gone.',
+  EXPIRY_REVOKED:
+    'This daemon freed values as expired while it could not compare its clock, and by the clock of a peer they have not expired. Peers send back what they have. Values that no peer had received are lost. Run NTP on both machines.',
   EXTENSION_LOST:
     'Keys whose TTL was extended are gone: a daemon that did not know of that deleted them as expired. Keys that clients deleted meanwhile can be among them. Write them again. Raise expiry.hold, or renew with put instead of expire on machines that are often offline.',
   STORE_ROLLED_BACK:

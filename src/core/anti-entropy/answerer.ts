@@ -49,6 +49,8 @@ export interface AnswererHost {
   recent(): ContextPart
   /** Whether one more pull may be answered now. */
   mayPull(): boolean
+  /** Whether the asker must not learn of removals now (E19). */
+  withholdsRemovals?(): boolean
   /** Whether this daemon's own link is known to be slow. */
   isMetered: boolean
   /** Whether the asker can get some of these dots from a peer to which they are on their way (R17). */
@@ -132,7 +134,10 @@ export class Answerer {
 
   handle(message: LinkMessage): void {
     this.#progressAt = this.#host.mono()
-    if (message.type === 'pullRequest') this.#onPullRequest(message.body)
+    const tellsRemovals = message.type === 'pullRequest' || message.type === 'resolve'
+    if (tellsRemovals && this.#host.withholdsRemovals?.() === true)
+      this.#abortAsBusy(message.body.session)
+    else if (message.type === 'pullRequest') this.#onPullRequest(message.body)
     else if (message.type === 'credit') this.#onCredit(message.body)
     else if (message.type === 'rangesAsk') this.#onRanges(message.body)
     else if (message.type === 'resolve') this.#onResolve(message.body)

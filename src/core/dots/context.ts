@@ -1,6 +1,7 @@
 /**
  * The causal context: every dot that this replica has seen. It is a version vector with gaps: intervals of counters for each
- * actor. Nothing is removed from it: a replica that forgot a dot would take a removed item for a new one. Only a resync wants that.
+ * actor. Nothing is removed from it: a replica that forgot a dot would take a removed item for a new one. Only a resync (L8)
+ * and a revoked expiry (E19) want that.
  *
  * It has two parts, to keep it small. `open` has the actors that changed recently or have gaps. An actor whose dots are
  * exactly 1..head waits there until there are enough of them. Then they move together to `packed`, an immutable table that
@@ -99,7 +100,7 @@ export abstract class ContextView implements Iterable<[ActorId, Intervals]> {
   }
 
   /** Whether this context has every dot of another one. */
-  includes(other: ContextView): boolean {
+  includes(other: ContextView | ContextPart): boolean {
     for (const [actor, seen] of other) {
       if (intervals.subtract(seen, this.get(actor)).length > 0) return false
     }
@@ -171,12 +172,15 @@ export class Context extends ContextView {
     if (this.#packable > Math.max(PACKABLE_MAX, this.packed.size * PACKABLE_PART)) this.#pack()
   }
 
-  clear(): void {
+  /** Removes all dots of some actors. It rebuilds the context, because the packed part is immutable. */
+  remove(actors: { has(actor: ActorId): boolean }): void {
+    const others = [...this].filter(([actor]) => !actors.has(actor))
     this.open.fill(undefined)
     this.packed = PackedHeads.EMPTY
-    this.dotCount = this.missingCount = this.#packable = 0
+    this.dotCount = this.missingCount = this.#packable = this.#openBytes = 0
     this.#dirty.clear()
     for (const numbers of [this.actorCounts, this.#sums, this.#total]) numbers.fill(0)
+    for (const [actor, seen] of others) this.grow(actor, seen)
   }
 
   snapshot(): ContextSnapshot {

@@ -17,7 +17,7 @@ import { RecentDots } from './recent-dots.ts'
 export interface BroadcastsHost {
   settings: CoreSettings
   now(): Now
-  /** Whether a peer is linked, and the format is not provisional. */
+  /** Whether a peer is linked and may get gossip, and the format is not provisional. */
   mayPublish(): boolean
   /** See `MemoryBound.bufferBytes`. */
   bufferBytes(): number

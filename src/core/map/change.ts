@@ -8,6 +8,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
+import { intervalsIn } from '../dots/context.ts'
 import { GrowingDots } from '../dots/growing-set.ts'
 import * as intervals from '../dots/intervals.ts'
 import { invariant } from '../invariant.ts'
@@ -20,6 +21,7 @@ import type { Removal } from './removal-log.ts'
 import type { Replica } from './replica.ts'
 import { addLast, inWriteOrder } from './write-order.ts'
 import type { CellMutation } from './write-order.ts'
+import { TentativeChange } from './tentative-log.ts'
 import { WatermarkChange } from '../order/watermark-change.ts'
 import { gather, rangeOf } from '../dots/codec.ts'
 
@@ -36,6 +38,9 @@ export class Change {
   readonly hearsay = new GrowingDots()
   readonly cells: CellChanges
   readonly watermarks: WatermarkChange
+  readonly tentative: TentativeChange
+  /** Dead dots that leave the context. */
+  #forgotten: Map<ActorId, Intervals> | undefined
   readonly #addedByKey = new Map<string, Item[]>()
   readonly #addedByDot = new Map<ActorId, Map<number, Item>>()
   readonly #removals: Removal[] = []
@@ -58,6 +63,7 @@ export class Change {
   constructor(replica: Replica, wall = 0) {
     this.replica = replica
     this.wall = wall
+    this.tentative = new TentativeChange(replica.tentative)
     this.cells = new CellChanges(replica)
     this.watermarks = new WatermarkChange(replica.watermarks, this)
   }
@@ -140,11 +146,31 @@ export class Change {
 
   /** Everything seen of the actors whose dots this change has marked. Call it when nothing more is added. */
   get seenAfter(): ReadonlyMap<ActorId, Intervals> {
-    if (this.#forgetsDeadDots) return (this.#seenAfter ??= this.#heldDots())
+    return (this.#seenAfter ??= this.#forgetsDeadDots ? this.#heldDots() : this.#changedDots())
+  }
+
+  #changedDots(): Map<ActorId, Intervals> {
     const { context } = this.replica
-    return (this.#seenAfter ??= new Map(
+    const after = new Map(
       Array.from(this.#seen, ([actor, seen]) => [actor, intervals.union(context.get(actor), seen)]),
-    ))
+    )
+    if (this.#forgotten === undefined) return after
+    // Held implies seen, and a dead dot can have got another content (R14).
+    const items = [...this.replica.heldOf(this.#forgotten), ...this.added]
+    const held = gather(items.filter((item) => !this.removed.has(item)).map(rangeOf))
+    for (const [actor, dots] of this.#forgotten) {
+      const dead = intervals.subtract(dots, intervalsIn(held, actor))
+      after.set(actor, intervals.subtract(after.get(actor) ?? context.get(actor), dead))
+    }
+    return after
+  }
+
+  /** Takes dead dots out of the context, so that peers send their items again (E19). */
+  forget(actor: ActorId, dots: Intervals): void {
+    this.#forgotten ??= new Map()
+    this.#forgotten.set(actor, intervals.union(intervalsIn(this.#forgotten, actor), dots))
+    this.#touched = true
+    this.watermarks.markUnverified()
   }
 
   /** Makes the context after this change exactly the dots of the held items, so that peers send all else again (L8). */
@@ -264,6 +290,7 @@ export class Change {
   /** Applies this change to the replica. Only when its batch is in the store. */
   apply(): void {
     this.watermarks.apply()
+    this.tentative.apply()
     const placed = new Set<Item>()
     for (const item of this.removed) {
       const successor = this.#successorOf(item)
@@ -277,7 +304,8 @@ export class Change {
     this.replica.settle()
     this.cells.applied(this.#removals, this.wall)
     const { seenAfter } = this
-    if (this.#forgetsDeadDots) this.replica.context.clear()
+    if (this.#forgetsDeadDots || this.#forgotten !== undefined)
+      this.replica.context.remove(seenAfter)
     for (const [actor, after] of seenAfter) this.replica.context.grow(actor, after)
     for (const [actor, dots] of this.hearsay) this.replica.hearsay.add(actor, dots)
     for (const item of this.#dropped) this.replica.dropped.add(item)

@@ -32,6 +32,8 @@ interface PurgeHost {
   /** Whether the item must stay for now, because it hides others (`data-types/compaction/compactor.ts`). */
   keeps(item: Item): boolean
   changed(keys: Set<string>): void
+  /** Whether a removal by this clock is tentative (E19). */
+  isTentative(): boolean
 }
 
 export class Purge {
@@ -104,13 +106,14 @@ export class Purge {
     const next = { ...boundOf(last), counter: last.counter + 1 }
     const isDue = ({ expiry, isFixed }: Item): boolean => expiry + this.#keptMs(isFixed) < now.wall
     const due = purgeable.filter((item) => isDue(item) && !host.keeps(item))
+    const isTentative = host.isTentative()
     host.submit({
       bytes: 0,
       needsSync: true,
       run: (change) => {
-        for (const item of due) {
-          if (change.held(item.actor, item.counter) === item) change.purge(item)
-        }
+        const held = due.filter((item) => change.held(item.actor, item.counter) === item)
+        for (const item of held) change.purge(item)
+        if (isTentative) change.tentative.add(held, 'purged', last.expiry)
       },
       done: (committed) => {
         if (!committed || purgeable.length < PURGED_MAX) return

@@ -29,6 +29,7 @@ import { RecentItems } from './recent-items.ts'
 import { RemovalLog } from './removal-log.ts'
 import { Slabs } from './slabs.ts'
 import type { Place } from './slabs.ts'
+import { TentativeLog } from './tentative-log.ts'
 import { Watermarks } from '../order/watermarks.ts'
 import type { ContextPart } from '../dots/context.ts'
 import { rangesOf } from '../dots/intervals.ts'
@@ -99,6 +100,7 @@ export class Replica {
   readonly context: Context
   readonly watermarks: Watermarks
   readonly removals = new RemovalLog(() => this.memory.logBytes)
+  readonly tentative = new TentativeLog(() => this.memory.logBytes)
   readonly hearsay = new HearsayDots()
   readonly dropped = new Dropped(() => this.memory.bufferBytes * DROPPED_SHARE)
   /** Held items that were removed, and that a reader keeps for now (`readers/early-removals.ts`). */

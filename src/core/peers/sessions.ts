@@ -6,6 +6,7 @@
 import type { ContextPart } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { CoreEffect } from '../events.ts'
+import { TentativeReview } from './tentative-review.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Writer } from '../dots/writer.ts'
 import type { Proofs } from './proofs.ts'
@@ -65,6 +66,7 @@ interface Parts {
 
 export class Sessions {
   readonly rollback: RollbackDetector
+  readonly tentative: TentativeReview
   readonly #host: SessionsHost
   readonly #parts: Parts
   #nextSession = 1
@@ -75,6 +77,17 @@ export class Sessions {
     this.#host = host
     this.#parts = parts
     this.rollback = new RollbackDetector(host.options.peerHash)
+    this.tentative = new TentativeReview({ ...host, onRevoked: () => this.#restartAll() })
+  }
+
+  /** The context has shrunk, so what sessions have reported and confirmed no longer holds. */
+  #restartAll(): void {
+    const now = this.#host.now()
+    this.#host.completeness.timeMoved(now.wall)
+    for (const peer of this.#parts.peers.values()) {
+      peer.session?.fail('the removal of expired values was revoked', now)
+      this.#parts.schedule.pullMissing(peer.id)
+    }
   }
 
   /** Starts the session of a `repair` command, which is answered when it ends. */
@@ -106,6 +119,7 @@ export class Sessions {
     const theirs = decodeDigest(wire)
     if (theirs === undefined) return false
     const now = this.#host.now()
+    this.tentative.noteClock(peer, theirs.clock)
     const mine = this.digest(theirs.clock)
     this.#parts.send(peer, 'digestAnswer', encodeDigest(mine, wire.session))
     // The exchange serves this side as well, unless it has a session of its own in progress.
@@ -174,6 +188,7 @@ export class Sessions {
       compared: (theirs, comparison) => {
         const now = this.#host.now()
         this.#noteDigest(peer, theirs, now)
+        if (comparison.contextsEqual) this.tentative.noteEqualContext(peer)
         reader?.divergence.compared(comparison)
         if (comparison.contextsEqual && comparison.fingerprintsEqual)
           reader?.earlyRemovals.release()
@@ -192,7 +207,7 @@ export class Sessions {
       },
       mayContinue: () => mayContinue(peer, peers.values(), this.#host.now().mono),
       onOpened: (part, wholeContext) => {
-        this.#noteRollback(peer, part)
+        this.#noteRollback(peer, this.tentative.withoutRevoked(part))
         if (part.size > 0) completeness.withdrawClaim()
         const { mono } = this.#host.now()
         peer.noteMissing(part, replica.context, { mono, isPart: !wholeContext })
@@ -243,6 +258,7 @@ export class Sessions {
   #noteDigest(peer: Peer, theirs: Digest, now: Now): void {
     const { clock, options } = this.#host
     const offset = theirs.clock - now.wall
+    this.tentative.noteClock(peer, theirs.clock)
     // Devices often have wrong clocks. A leaf can end a member's doubt, but never cause one (N4).
     if (peer.isLeaf && Math.abs(offset) > options.settings.expiry.skew) clock.peerGone(peer.id)
     else clock.peerClock(peer.id, offset)

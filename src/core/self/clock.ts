@@ -116,6 +116,11 @@ export class ClockMonitor {
     return doubt && this.#isContradicted ? reason : undefined
   }
 
+  /** Whether peers have confirmed this clock. A daemon that is alone trusts it without that. */
+  get isConfirmed(): boolean {
+    return this.#agreed
+  }
+
   state(now: Now): ClockState {
     if (this.#agreed) return { doubt: false }
     const isAlone = this.#offsets.size === 0 && (!this.#hasPeersConfigured || this.isLast)

@@ -42,6 +42,7 @@ class Expired {
         mono: () => this.now.mono,
         keeps: (item) => keeps(item.counter),
         changed: () => undefined,
+        isTentative: () => false,
         submit: (work) => {
           const change = new Change(this.replica)
           work.run(change)

@@ -99,6 +99,8 @@ export class WriteTransaction extends Overlay {
   readonly step: StepLimit
   /** Whether its deletes are those of garbage collection (E17). */
   isCollecting = false
+  /** If its deletes are tentative (E19): the wall-clock time at which their items had expired. */
+  tentativeExpiry: number | undefined
   /** What `putPart` has looked up for the latest part. It is valid while the next dot is still `next`. */
   latestPart: { key: string; kind: Collection; lifetime: Lifetime; next: number } | undefined
   readonly #host: TransactionHost
@@ -201,6 +203,8 @@ export class WriteTransaction extends Overlay {
       if (this.isCollecting) delta.isCollected = true
       deltas.push(delta)
     }
+    if (this.tentativeExpiry !== undefined)
+      change.tentative.add(removed, 'deleted', this.tentativeExpiry)
     writer.head = this.#head
     this.#increments?.forEach((counter, name) => rememberCount(writer, name, counter))
     return { deltas, removed }

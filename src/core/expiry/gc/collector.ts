@@ -96,7 +96,7 @@ export class Collector {
     this.#fence = new Fence(options.peerId, NO_ROUND)
     this.#lostExtensions = new LostExtensions(host)
     this.#mark = new HighWaterMark({ ...host, store: () => this.#store() }, history)
-    this.#evictor = new Evictor(host, this.#mark)
+    this.#evictor = new Evictor({ ...host, isTentative: () => this.isTentative }, this.#mark)
     this.#members = options.members && new MemberWatcher(options.members)
     this.#rounds = new Rounds({
       ...host,
@@ -122,6 +122,13 @@ export class Collector {
         waitsFor.push({ peer, name })
     }
     return { ...generations.garbage(wall), waitsFor }
+  }
+
+  /** Whether a removal by this clock alone needs the later review of a peer (E19). */
+  get isTentative(): boolean {
+    const { clock, options } = this.#host
+    if (clock.isConfirmed || options.role === 'reader') return false
+    return options.hasPeers || this.history.hadFleet || this.#memberIds().size > 1
   }
 
   // Links.
@@ -305,7 +312,7 @@ export class Collector {
   #evictionScope(): EvictionScope {
     const { clock, peers, options } = this.#host
     // Peers that have another time are a better guess than this clock.
-    if (peers.size > 0 && clock.state(this.#host.now()).doubt) return 'none'
+    if (peers.size > 0 && !clock.isConfirmed) return 'none'
     return this.#memberIds().size === 1 ? 'all' : (options.settings.expiry.evict ?? 'own')
   }
 

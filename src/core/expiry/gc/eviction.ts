@@ -4,6 +4,7 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
+import type { Command } from '../../data-types/write/transaction.ts'
 import { toBinary } from '../../dots/bytes.ts'
 import { peerOf } from '../../dots/dot.ts'
 import { sizeOf } from '../../map/item.ts'
@@ -36,11 +37,16 @@ export interface EvictorHost extends TombstoneLimitHost {
   queuedBytes(): number
 }
 
+interface Host extends EvictorHost {
+  /** Whether a removal by this clock is tentative (E19). */
+  isTentative(): boolean
+}
+
 /** Whose expired generations may be evicted. */
 export type EvictionScope = 'none' | 'own' | 'all'
 
 export class Evictor {
-  readonly #host: EvictorHost
+  readonly #host: Host
   readonly #mark: HighWaterMark
   readonly tombstones: TombstoneLimit
   /** Monotonic time until which the writes wait; undefined if none does. */
@@ -51,7 +57,7 @@ export class Evictor {
   #retryForPeersAt = -Infinity
   #isEvicting = false
 
-  constructor(host: EvictorHost, mark: HighWaterMark) {
+  constructor(host: Host, mark: HighWaterMark) {
     this.#host = host
     this.#mark = mark
     this.tombstones = new TombstoneLimit(host)
@@ -92,7 +98,7 @@ export class Evictor {
     if (this.#isEvicting) return
     if (!this.#needsMemory()) return this.#release(false)
     this.#isEvicting = true
-    const stages = [this.#evictFixed.bind(this)]
+    const stages = scope === 'none' ? [] : [this.#evictFixed.bind(this)]
     if (mayEvictGenerations) stages.push(this.#evictGenerations.bind(this))
     stages.push(
       (_, done) => this.tombstones.forget(this.#excess(), 'own', done),
@@ -134,11 +140,10 @@ export class Evictor {
   #evictFixed(scope: EvictionScope, done: (count: number) => void): void {
     const now = this.#host.now()
     const { doubt } = this.#host.clock.state(now)
-    if (doubt && scope === 'none') return done(0)
     const creator = doubt ? this.#creatorFor(scope) : undefined
     const items = fixedToEvict(this.#host.replica, now.wall, this.#excess(), creator)
     if (items.length === 0) return done(0)
-    this.#host.write(deletingItems(items), (count = 0) => {
+    this.#evict(deletingItems(items), items.at(-1)!.expiry, (count = 0) => {
       if (doubt && count > 0) this.#report(count, [])
       done(count)
     })
@@ -157,10 +162,22 @@ export class Evictor {
     const keys = evicted.filter(({ values }) => values > 0).length
     const absent = replica.memory.waitsFor()
     this.#mark.raiseOver(evicted)
-    this.#host.write(deleting(evicted, replica.generations.version), (count = 0) => {
+    const latest = evicted.reduce((ms, { deadline }) => Math.max(ms, deadline), 0)
+    // A generation without values is garbage before its deadline.
+    const expiredBy = Math.min(latest, this.#host.now().wall)
+    this.#evict(deleting(evicted, replica.generations.version), expiredBy, (count = 0) => {
       if (keys > 0 && count > 0) this.#report(keys, absent)
       done(count)
     })
+  }
+
+  /** Runs the deletes of items that had expired at the wall-clock time `expiredBy`. */
+  #evict(deletes: Command<number>, expiredBy: number, done: (count?: number) => void): void {
+    const isTentative = this.#host.isTentative()
+    this.#host.write((txn) => {
+      if (isTentative) txn.tentativeExpiry = expiredBy
+      return deletes(txn)
+    }, done)
   }
 
   /** The last resort: the tombstones of all daemons, if there are enough of them to help (K18). */

@@ -241,15 +241,29 @@ export function isEntry({ key }: RawRecord): boolean {
   return key.length === KEY_BYTES && key.subarray(1, 1 + ZEROS).every((byte) => byte === 0)
 }
 
-/** The record of the watermarks looks like an entry, so that older releases ignore it too. Its number is outside of the ring. */
+/** A record that looks like an entry, so that older releases ignore it too. Its number is outside of the ring. */
+export function sideRecord(slot: number, bytes: Uint8Array): RawRecord {
+  return recordOf(slot, toBinary(bytes))
+}
+
+/** The content of such a record; undefined unless its number is in `from`..`to`. */
+export function sideRecordIn(
+  { key, value }: RawRecord,
+  from: number,
+  to = from,
+): { slot: number; bytes: Uint8Array } | undefined {
+  const slot = slotOf(key)
+  if (slot < from || slot > to) return undefined
+  return { slot, bytes: fromBinary(decodeBase64(value) ?? '') }
+}
+
 export function watermarksRecord(bytes: Uint8Array): RawRecord {
-  return recordOf(WATERMARKS_SLOT, toBinary(bytes))
+  return sideRecord(WATERMARKS_SLOT, bytes)
 }
 
 /** The watermarks in their record; undefined for any other entry. */
-export function watermarksIn({ key, value }: RawRecord): Uint8Array | undefined {
-  if (slotOf(key) !== WATERMARKS_SLOT) return undefined
-  return fromBinary(decodeBase64(value) ?? '')
+export function watermarksIn(record: RawRecord): Uint8Array | undefined {
+  return sideRecordIn(record, WATERMARKS_SLOT)?.bytes
 }
 
 function slotOf(key: Uint8Array): number {

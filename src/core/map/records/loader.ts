@@ -260,6 +260,7 @@ export class Loader {
 
   #addHearsay(record: RawRecord): boolean {
     if (isEntry(record)) {
+      if (this.#replica.tentative.load(record)) return true
       const watermarks = watermarksIn(record)
       if (watermarks !== undefined) this.#replica.watermarks.load(watermarks)
       else if (this.#keepsItems) this.#replica.changes.load(record)

@@ -11,6 +11,7 @@
  * | `v`                          | map id (16)                                                   |
  * | `c` identity (16)            | nothing: the identity of a map without a key                  |
  * | `h` zeros (12) number (4)    | an entry of the change log (`change-log.ts`)                  |
+ * | `h` zeros (12) 2^31 + n (4)  | tentative removals (`tentative-log.ts`)                       |
  * | `h` zeros (12) ones (4)      | the watermarks (`order/watermarks.ts`)                        |
  *
  * Every batch has `m`. So if a store lost, kept or changed a record by itself, it does not agree with its own sums. This

@@ -64,6 +64,7 @@ export function encodeBatch(change: Change, meta: Meta, hash: Hash): RawBatch {
     const value = encodeIntervals(replica.hearsay.with(actor, dots))
     puts.push({ key: actorKey(HEARSAY, actor), value })
   }
+  change.tentative.write({ puts, deletes })
   const { watermarks } = change
   if (watermarks.needsRecord) puts.push(watermarksRecord(encodeOrderState(watermarks.after)))
   puts.push({ key: Uint8Array.of(META), value: encodeMeta(meta, sums, hash) })
@@ -127,6 +128,7 @@ export function* encodeAll(
     { key: Uint8Array.of(MAP), value: map },
     ...identityRecords(meta.identity),
     watermarksRecord(encodeOrderState(replica.watermarks.state)),
+    ...replica.tentative.records(),
   ]
   let bytes = 0
   for (const [actor, dots] of replica.hearsay) {

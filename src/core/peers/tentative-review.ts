@@ -1,0 +1,153 @@
+/**
+ * Checks tentative removals (`map/tentative-log.ts`) against the clocks of peers (E19).
+ *
+ * If the items have expired by a peer's clock too, their removal is final. Otherwise it is revoked:
+ * the dots leave the context, so this replica calls none of them removed, and pulls the items again.
+ * Until one of the two holds for a peer, that peer learns of no removal.
+ *
+ * Rules: docs/internals/expiry.md#the-rules
+ */
+import { intervalsIn } from '../dots/context.ts'
+import type { ContextPart } from '../dots/context.ts'
+import * as intervals from '../dots/intervals.ts'
+import type { CoreEffect } from '../events.ts'
+import type { Change } from '../map/change.ts'
+import type { Replica } from '../map/replica.ts'
+import { dotsIn } from '../map/tentative-log.ts'
+import type { TentativeEntry } from '../map/tentative-log.ts'
+import type { Now } from '../now.ts'
+import type { Peer } from './peer.ts'
+import type { EngineOptions } from '../settings.ts'
+import type { Work } from '../work.ts'
+
+interface ReviewHost {
+  options: EngineOptions
+  replica: Replica
+  now(): Now
+  submit(work: Work): void
+  emit(effect: CoreEffect): void
+  /** Dots have left the context. */
+  onRevoked(): void
+}
+
+/** `close`: no member has the revoked dots that are still missing, so they are dead after all. */
+type Verdict = 'keep' | 'drop' | 'revoke' | 'close'
+
+export class TentativeReview {
+  readonly #host: ReviewHost
+  /** Each peer's wall clock minus the monotonic time here, which does not jump. */
+  readonly #clocks = new WeakMap<Peer, number>()
+  /** The peers whose context has been equal to this one since the latest revocation. */
+  readonly #exhausted = new Set<string>()
+  #isCommitting = false
+
+  constructor(host: ReviewHost) {
+    this.#host = host
+  }
+
+  get #entries(): TentativeEntry[] {
+    return [...this.#host.replica.tentative.entries.values()]
+  }
+
+  /** Whether a peer must not learn of removals now, by anti-entropy or by gossip. */
+  withholdsFrom(peer: Peer): boolean {
+    return this.#entries.some(
+      (entry) => entry.state !== 'revoked' && this.#verdictByClock(entry, peer) === 'revoke',
+    )
+  }
+
+  /** Some dots, without those that are missing here because their removal was revoked. */
+  withoutRevoked(dots: ContextPart): ContextPart {
+    const rest = new Map(dots)
+    for (const entry of this.#entries) {
+      for (const [actor, set] of entry.state === 'revoked' ? dotsIn(entry) : [])
+        rest.set(actor, intervals.subtract(intervalsIn(rest, actor), set))
+    }
+    return rest
+  }
+
+  /** The digest of a peer has arrived. */
+  noteClock(peer: Peer, clock: number): void {
+    this.#clocks.set(peer, clock - this.#host.now().mono)
+    this.#review(peer, (entry) =>
+      entry.state === 'revoked' ? 'keep' : this.#verdictByClock(entry, peer),
+    )
+  }
+
+  /** A peer has the same context, so it has nothing more to send back. */
+  noteEqualContext(peer: Peer): void {
+    if (!this.#entries.some(({ state }) => state === 'revoked')) return
+    const { options, replica } = this.#host
+    this.#exhausted.add(peer.id).add(options.peerId)
+    const expected = options.members?.expected() ?? []
+    const isLast = expected.every(({ record }) => this.#exhausted.has(record.peer))
+    this.#review(peer, (entry) => {
+      if (entry.state !== 'revoked') return 'keep'
+      if (replica.context.includes(dotsIn(entry))) return 'drop'
+      return isLast ? 'close' : 'keep'
+    })
+  }
+
+  #verdictByClock({ state, expiredBy }: TentativeEntry, peer: Peer): Verdict {
+    const { mono, wall } = this.#host.now()
+    const earliest = expiredBy - this.#host.options.settings.expiry.skew
+    if (earliest <= mono + (this.#clocks.get(peer) ?? -Infinity)) return 'drop'
+    // A leaf causes no doubt (N4), so the items would be purged and pulled without end. It keeps
+    // its copies for as long as they have expired by this clock (R12).
+    return state === 'purged' && peer.isLeaf && expiredBy <= wall ? 'keep' : 'revoke'
+  }
+
+  /** One commit at a time: the next digest repeats a review that is skipped. */
+  #review(peer: Peer, verdictOn: (entry: TentativeEntry) => Verdict): void {
+    if (this.#isCommitting || this.#entries.every((entry) => verdictOn(entry) === 'keep')) return
+    this.#isCommitting = true
+    let revoked = 0
+    this.#host.submit({
+      bytes: 0,
+      needsSync: true,
+      run: (change) => void (revoked = applyVerdicts(change, verdictOn)),
+      done: (committed) => {
+        this.#isCommitting = !committed
+        if (committed && revoked > 0) this.#onRevoked(peer, revoked)
+      },
+    })
+  }
+
+  #onRevoked(peer: Peer, count: number): void {
+    this.#exhausted.clear()
+    this.#host.emit({
+      type: 'log',
+      level: 'warn',
+      message:
+        'this daemon has freed values that have not expired by the clock of a peer: one of the two clocks is or was wrong. Peers send back what they have. Values that no peer had received are lost',
+      fields: { code: 'EXPIRY_REVOKED', count, peer: peer.id },
+    })
+    this.#host.onRevoked()
+  }
+}
+
+/** Returns how many removals it has revoked. */
+function applyVerdicts(change: Change, verdictOn: (entry: TentativeEntry) => Verdict): number {
+  const { entries } = change.tentative
+  let revoked = 0
+  for (const [slot, entry] of entries) {
+    const verdict = verdictOn(entry)
+    if (verdict === 'close') markDead(change, dotsIn(entry))
+    if (verdict === 'close' || verdict === 'drop') entries.delete(slot)
+    if (verdict !== 'revoke') continue
+    entries.set(slot, { ...entry, state: 'revoked' })
+    for (const [actor, set] of dotsIn(entry)) {
+      change.forget(actor, set)
+      revoked += intervals.count(set)
+    }
+  }
+  change.forceCommit()
+  return revoked
+}
+
+function markDead(change: Change, dots: ContextPart): void {
+  for (const [actor, set] of dots)
+    for (const { from, to } of intervals.rangesOf(set)) change.markSeen(actor, from, to)
+  // The watermarks have stopped at these gaps. A proof sets them anew (O9).
+  change.watermarks.markUnverified()
+}
