@@ -135,10 +135,20 @@ export interface WatchEvent {
   /**
    * Only in a watch with `after`; it is no change of a key. `anew`: the daemon does not know the cursor, so it now sends
    * every key that is there. `caught-up`: everything up to `cursor` has been sent.
+   *
+   * `checkpoint`, only in a watch that asks for it: the events so far give the keys as the daemon
+   * had them at one moment.
    */
-  notice?: 'anew' | 'caught-up'
+  notice?: 'anew' | 'caught-up' | 'checkpoint'
+  /** Only in a checkpoint. If it is `kept`, that moment has whole writes, in their order. */
+  order?: OrderState
   /** Only in a watch of a pattern of maps. */
   map?: string
+}
+
+export interface WatchNotices {
+  /** Send the notice `checkpoint` wherever the reader's copy is that of one moment. */
+  checkpoints?: boolean | undefined
 }
 
 /** The description of one map in a backup. Identifiers and hashes are hexadecimal digits. */
@@ -244,6 +254,18 @@ export interface ScanOptions extends KeyRange {
   limit: number
 }
 
+/** The reads that a map and a view of it share. */
+export type MapReader = Pick<DaemonMap, 'get' | 'scan' | 'kinds' | 'completeness' | 'order'>
+
+/**
+ * The map as it was when the view was opened. Reads throw VIEW_ENDED after `close`, after two
+ * minutes, or when the values that were overwritten since take too much memory.
+ */
+export interface ReadView extends MapReader {
+  readonly id: string
+  close(): void
+}
+
 /** One map of a daemon. While the daemon does not hold it, every member throws NO_SUCH_MAP. */
 export interface DaemonMap {
   /** Operations that wait for other daemons, and questions about what they have. */
@@ -292,15 +314,28 @@ export interface DaemonMap {
   /** Visible keys in byte order, at most `limit` of them. */
   scan(options: ScanOptions): EntryView[]
   /**
-   * Changes of keys under `prefix` from now on, until `signal` aborts. If a key changes again before the reader takes the
-   * change, the reader gets only the latest state. A reader that is too far behind ends with WATCH_OVERFLOW, and must read
+   * Changes of keys under `prefix` from now on, until `signal` aborts. They have the order of the writes. A slow reader
+   * gets several changes of a key as one, in the place of the latest. A reader that is too far behind ends with WATCH_OVERFLOW, and must read
    * the keys again.
    *
    * `after` is a cursor of this daemon, also from before a restart: the reader first gets every key that has changed since, as
    * it is now. If the daemon does not know the cursor, or it is empty, the reader gets every key of the map. The word `now`
    * in its place means: from now on, with notices. Such a watch does not end with WATCH_OVERFLOW.
    */
-  watch(prefix: Uint8Array, signal: AbortSignal, after?: string): AsyncIterable<WatchEvent>
+  watch(
+    prefix: Uint8Array,
+    signal: AbortSignal,
+    after?: string,
+    notices?: WatchNotices,
+  ): AsyncIterable<WatchEvent>
+  readonly views: {
+    /** Throws OVERLOADED if too many are open. */
+    open(): ReadView
+    /** Throws VIEW_ENDED. */
+    get(id: string): ReadView
+    /** Reads one collection as it is now until `signal` aborts, as far as the limits of views allow. */
+    pin(key: Uint8Array, signal: AbortSignal): Kinds
+  }
   completeness(): Completeness
   /** Whether the writes of other daemons show whole and in their order. */
   order(): OrderState

@@ -108,6 +108,7 @@ export const METHODS = {
   list: { before: 1, options: { as, ...QUERY, fields: flag }, streams: true },
   count: { before: 1, options: QUERY },
   watch: { before: 1, options: { as, changesOnly: flag, signal }, streams: true },
+  watchBatches: { before: 1, options: { as, signal }, streams: true },
   batch: { before: 1, options: CONFIRM },
   incr: { before: 2 },
   expire: { before: 2 },

@@ -15,6 +15,8 @@ import { retryWrite, retryRead } from './restarts.ts'
 import { bytesOfKey, bytesOfValue, textOf, textOfKey } from './text.ts'
 import type { Value } from './text.ts'
 import { keyChanges } from './watch.ts'
+import type { KeyChange } from './watch.ts'
+import type { OrderState } from '../api/status.ts'
 
 /** Asks for values as bytes. Without it they are text. */
 export interface AsBytes {
@@ -130,6 +132,15 @@ export interface WatchOptions {
   changesOnly?: boolean
   /** Ends the loop without an error. */
   signal?: AbortSignal
+}
+
+type BatchOptions = Omit<WatchOptions, 'changesOnly'>
+
+export interface ChangeBatch<V = string> {
+  /** Each key once. */
+  changes: Change<V>[]
+  /** If it is `kept`, the copy now has whole writes, in their order. */
+  order: OrderState
 }
 
 /** The options of `put`. If a misspelt one were ignored, a value that should expire would be kept forever. */
@@ -269,14 +280,42 @@ export class Client {
   ): AsyncGenerator<Change<Value>, void> {
     const begin = bytesOfKey(prefix, 'the prefix')
     const options = { retryTimeoutMs: this.#retryTimeoutMs, signal }
-    for await (const { key, value, kind, isFirst } of keyChanges(this.#control, begin, options)) {
-      const name = textOfKey(key)
-      if (name === undefined || (isFirst && changesOnly)) continue
-      yield {
-        key: name,
-        value: value === undefined ? undefined : valueAs(value, as),
-        ...kindOf(kind),
+    for await (const event of keyChanges(this.#control, begin, options)) {
+      if ('order' in event || (event.isFirst && changesOnly)) continue
+      const change = changeOf(event, as)
+      if (change !== undefined) yield change
+    }
+  }
+
+  /**
+   * The changes of `watch` in batches. After each batch, a copy has the keys as the daemon had them
+   * at one moment. The first batch has all keys, and may be empty. Daemons up to 0.4.0 reject it.
+   */
+  watchBatches(
+    prefix: string,
+    options: BatchOptions & AsBytes,
+  ): AsyncGenerator<ChangeBatch<Uint8Array>, void>
+  watchBatches(
+    prefix?: string,
+    options?: BatchOptions & { as?: 'text' },
+  ): AsyncGenerator<ChangeBatch, void>
+  async *watchBatches(
+    prefix = '',
+    { as, signal }: BatchOptions = {},
+  ): AsyncGenerator<ChangeBatch<Value>, void> {
+    const begin = bytesOfKey(prefix, 'the prefix')
+    const options = { retryTimeoutMs: this.#retryTimeoutMs, signal, checkpoints: true }
+    const changes = new Map<string, Change<Value>>()
+    for await (const event of keyChanges(this.#control, begin, options)) {
+      if ('order' in event) {
+        yield { changes: [...changes.values()], order: event.order }
+        changes.clear()
+        continue
       }
+      const change = changeOf(event, as)
+      if (change === undefined) continue
+      changes.delete(change.key)
+      changes.set(change.key, change)
     }
   }
 
@@ -539,4 +578,11 @@ function refuseCollection(key: string, kind: SiblingView['kind'] | undefined): v
 
 function kindOf(kind: SiblingView['kind'] | undefined): { kind?: Kind } {
   return kind === 'counter' || isCollection(kind) ? { kind } : {}
+}
+
+/** Undefined if the key is not UTF-8. */
+function changeOf({ key, value, kind }: KeyChange, as: As['as']): Change<Value> | undefined {
+  const name = textOfKey(key)
+  if (name === undefined) return undefined
+  return { key: name, value: value === undefined ? undefined : valueAs(value, as), ...kindOf(kind) }
 }

@@ -3,6 +3,7 @@ export { connect } from './connect.ts'
 export type { ConnectOptions } from './connect.ts'
 export type {
   Change,
+  ChangeBatch,
   Client,
   ConfirmOptions,
   Entry,

@@ -4,6 +4,8 @@
  * After a crash, a long absence or a new disk, the daemon does not know the cursor, and sends every key again. A key that the reader
  * has seen and that is not among them no longer exists, unless the daemon is still copying the map. So it is reported as deleted only
  * when the daemon is complete. This keeps the name of every key that the reader has seen, until its delete.
+ *
+ * A checkpoint waits for these deletes: before them, the reader's copy is not that of the daemon.
  */
 import { setTimeout } from 'node:timers/promises'
 
@@ -60,10 +62,10 @@ async function* withLostDeletes(
       // The next round awaits it, unless the reader leaves before.
       next.catch(() => undefined)
       cursor = got.value.cursor ?? cursor
-      yield keys.note(got.value)
+      const event = keys.note(got.value)
+      if (event.notice !== 'checkpoint') yield event
     }
-    if (pause !== undefined) continue
-    for (const name of keys.missing) {
+    for (const name of pause === undefined ? keys.missing : []) {
       const key = keyOf(name)
       const exists = await existsIfKnown(control, key)
       if (exists === undefined) {
@@ -71,9 +73,10 @@ async function* withLostDeletes(
         break
       }
       // If the key has arrived in the meantime, the watch reports it.
-      if (exists) keys.missing.delete(name)
-      else yield keys.note({ ...key, ...(cursor !== undefined && { cursor }) })
+      if (exists) keys.expect(name)
+      else yield keys.noteKey({ ...key, ...(cursor !== undefined && { cursor }) })
     }
+    yield* keys.takeCheckpoints()
   }
 }
 
@@ -110,15 +113,42 @@ class SeenKeys {
   #notResent: Set<string> | undefined
   /** The seen keys that it had not sent at the end. */
   missing = new Set<string>()
+  /** Missing keys that exist again, until the watch reports them. */
+  readonly #expected = new Set<string>()
+  /** By map, the checkpoint that no change has followed, until the reader gets it. */
+  readonly #checkpoints = new Map<string | undefined, FollowEvent>()
+
+  expect(name: string): void {
+    this.missing.delete(name)
+    this.#expected.add(name)
+  }
+
+  *takeCheckpoints(): Generator<SeenEvent> {
+    if (this.#notResent !== undefined || this.missing.size + this.#expected.size > 0) return
+    for (const [map, event] of this.#checkpoints) {
+      this.#checkpoints.delete(map)
+      yield { ...event, wasSeen: false }
+    }
+  }
 
   note(event: FollowEvent): SeenEvent {
-    if (event.notice === 'anew') this.#notResent = new Set(this.#seen)
+    if (event.notice === 'checkpoint') this.#checkpoints.set(event.map, event)
+    if (event.notice === 'anew') {
+      this.#notResent = new Set(this.#seen)
+      this.#checkpoints.clear()
+    }
     if (event.notice === 'caught-up') {
       this.missing = this.#notResent ?? this.missing
       this.#notResent = undefined
     }
     if (event.notice !== undefined) return { ...event, wasSeen: false }
+    this.#checkpoints.delete(event.map)
+    return this.noteKey(event)
+  }
+
+  noteKey(event: FollowEvent): SeenEvent {
     const name = nameOf(event)
+    this.#expected.delete(name)
     const wasSeen = this.#seen.has(name)
     if (event.entry === undefined) this.#seen.delete(name)
     else this.#seen.add(name)

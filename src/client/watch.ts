@@ -2,7 +2,7 @@
  * Keeps a copy of a part of the map up to date: it reports each existing key, then each change. Nothing is missing in
  * between, nor after a restart of the daemon.
  */
-import type { SiblingView } from '../api/daemon.ts'
+import type { OrderState, SiblingView } from '../api/daemon.ts'
 import type { ControlClient } from '../control/client/client.ts'
 import { followWithLostDeletes } from './lost-deletes.ts'
 import { retryRead } from './restarts.ts'
@@ -16,17 +16,25 @@ export interface KeyChange {
   isFirst: boolean
 }
 
+interface Options {
+  retryTimeoutMs: number
+  signal: AbortSignal | undefined
+  checkpoints?: boolean
+}
+
+/** A checkpoint has only its order. */
 export async function* keyChanges(
   control: ControlClient,
   prefix: Uint8Array,
-  { retryTimeoutMs, signal }: { retryTimeoutMs: number; signal: AbortSignal | undefined },
-): AsyncGenerator<KeyChange> {
+  { retryTimeoutMs, signal, checkpoints }: Options,
+): AsyncGenerator<KeyChange | { order: OrderState }> {
   let isCaughtUp = false
   try {
     const events = await retryRead(retryTimeoutMs, () =>
-      followWithLostDeletes(control, prefix, { after: '', ...(signal && { signal }) }),
+      followWithLostDeletes(control, prefix, { after: '', checkpoints, ...(signal && { signal }) }),
     )
-    for await (const { notice, key, entry, cursor, wasSeen } of events) {
+    for await (const { notice, key, entry, cursor, order, wasSeen } of events) {
+      if (order !== undefined) yield { order }
       if (notice === 'caught-up') isCaughtUp = true
       // A change that is made during the first listing has a cursor.
       const isFirst = !isCaughtUp && cursor === undefined

@@ -1,9 +1,9 @@
 /** What the small client reports of a watch. */
 import assert from 'node:assert/strict'
-import { addAbortSignal, PassThrough } from 'node:stream'
+import { addAbortSignal, PassThrough, Readable } from 'node:stream'
 import { setImmediate } from 'node:timers/promises'
 import { Client, type WatchOptions } from '../../src/client/client.ts'
-import { keyChanges } from '../../src/client/watch.ts'
+import { keyChanges, type KeyChange } from '../../src/client/watch.ts'
 import type { ControlClient, FollowEvent, FollowOptions } from '../../src/control/client/client.ts'
 import { HearsayError } from '../../src/errors.ts'
 import { utf8 } from '../support/control.ts'
@@ -33,7 +33,8 @@ describe('the watch of the small client', () => {
     const control = { follow: () => Promise.resolve(events()) } as unknown as ControlClient
     const seen: string[] = []
     const options = { retryTimeoutMs: 0, signal: undefined }
-    for await (const { key, isFirst } of keyChanges(control, utf8(''), options)) {
+    for await (const event of keyChanges(control, utf8(''), options)) {
+      const { key, isFirst } = event as KeyChange
       seen.push(`${Buffer.from(key).toString()} ${isFirst ? 'was there' : 'is a change'}`)
     }
     assert.deepEqual(seen, ['there was there', 'changed is a change', 'later is a change'])
@@ -60,12 +61,40 @@ describe('the watch of the small client', () => {
       },
     } as unknown as ControlClient
     const options = { retryTimeoutMs: 0, signal: undefined }
-    for await (const { key, value } of keyChanges(control, utf8(''), options)) {
+    for await (const event of keyChanges(control, utf8(''), options)) {
+      const { key, value } = event as KeyChange
       if (value !== undefined) continue
       assert.equal(Buffer.from(key).toString(), 'b', 'told as deleted')
       break
     }
     assert.deepEqual(asked, ['b'])
+  })
+
+  it('holds a checkpoint back until the keys that were not sent again are accounted for', async () => {
+    const there = (key: string) => ({ key: utf8(key), entry: view.entry(key, view.sibling('v')) })
+    const checkpoint = { notice: 'checkpoint', order: 'kept' }
+    const anew = [{ notice: 'anew' }, { notice: 'caught-up' }, checkpoint]
+    const sent = [
+      there('gone'),
+      checkpoint,
+      ...anew,
+      there('back'),
+      ...anew,
+      there('back'),
+      checkpoint,
+    ]
+    const control = {
+      follow: async () => Readable.from(sent),
+      get: async (key: Uint8Array) => ({ ...ABSENT, found: Buffer.from('back').equals(key) }),
+    } as unknown as ControlClient
+    const seen: string[] = []
+    for await (const one of keyChanges(control, utf8(''), {
+      retryTimeoutMs: 0,
+      signal: undefined,
+    })) {
+      seen.push('order' in one ? '=' : (one.value ? '+' : '-') + Buffer.from(one.key).toString())
+    }
+    assert.equal(seen.join(' '), '+gone = -gone = +back +back =')
   })
 })
 

@@ -109,6 +109,7 @@ describe('control: the API description', () => {
           'siblings: array',
           'cursor: string',
           'notice: choice',
+          'order: choice',
         ],
         required: ['siblings'],
         additionalProperties: false,

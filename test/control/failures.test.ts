@@ -38,6 +38,7 @@ const CODES_BY_STATUS: Record<number, readonly ErrorCode[]> = {
     'NOT_A_MEMBER',
     'BAD_KEY_FILE',
   ],
+  410: ['VIEW_ENDED'],
   413: ['KEY_TOO_LARGE', 'VALUE_TOO_LARGE', 'WRITE_TOO_LARGE'],
   421: ['NO_SUCH_MAP'],
   // Another daemon refused, or did not answer in time.

@@ -68,6 +68,8 @@ const CASES: Case[] = [
   ['/v1/roster/drops', 'POST', '/v1/roster/drops', 409, '{"name":"m"}'],
   ['/v1/roster/resyncs', 'POST', '/v1/roster/resyncs', 409, '{"name":"m"}'],
   ['/v1/maps', 'GET', '/v1/maps', 200],
+  ['/v1/views', 'POST', '/v1/views', 200],
+  ['/v1/views/{view}', 'DELETE', '/v1/views/unknown', 410],
   ['/v1/removals', 'GET', '/v1/removals', 200],
   ['/v1/removals', 'POST', '/v1/removals', 400, '{"decision":"perhaps"}'],
   ['/v1/removals', 'POST', '/v1/removals', 200, '{"decision":"refuse"}'],

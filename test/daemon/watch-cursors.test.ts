@@ -37,6 +37,8 @@ class Watched {
           { watchKeys, watchersMax: 10 },
           {
             epoch: EPOCH,
+            order: () => node.live.replica.watermarks.verdict,
+            heldBytesMax: () => 4_000,
             read: (key) => this.#views.get(node.live.replica, key, fleet.now(node).wall),
             position: () => node.live.watchPosition,
             missedSince: (position) => node.live.missedSince(position),

@@ -6,7 +6,7 @@ import { toBinary } from '../../src/core/dots/bytes.ts'
 import type { WatchPosition } from '../../src/core/map/change-log/missed.ts'
 import { boundAt } from '../../src/core/map/replica.ts'
 import { Watchers } from '../../src/daemon/data/watchers.ts'
-import type { WatchEvent } from '../../src/api/daemon.ts'
+import type { OrderState, WatchEvent } from '../../src/api/daemon.ts'
 import { DATABASES } from '../../src/core/data-types/cells/databases.ts'
 import { soon } from '../support/turns.ts'
 
@@ -14,6 +14,8 @@ import { soon } from '../support/turns.ts'
 class Numbered {
   readonly commits: string[][] = []
   logFrom = 0
+  order: OrderState = 'kept'
+  heldBytesMax = Infinity
   /** How many commits the log gives at a time. */
   logStep = Infinity
   readonly deleted = new Set<string>()
@@ -26,6 +28,8 @@ class Numbered {
         epoch: new Uint8Array(8),
         read: (key) =>
           this.deleted.has(key) ? undefined : { key: Buffer.from(key), siblings: [], token: '' },
+        order: () => this.order,
+        heldBytesMax: () => this.heldBytesMax,
         position: () => this.position(),
         missedSince: ({ state }) => {
           if (Number(state) < this.logFrom) return undefined
@@ -51,18 +55,18 @@ class Numbered {
     this.watchers.changed(keys, this.position())
   }
 
-  watch(prefix: string, after?: string): () => Promise<string> {
-    const events = this.watchers.watch(prefix, new AbortController().signal, after)
+  watch(prefix: string, after?: string, checkpoints = false): () => Promise<string> {
+    const events = this.watchers.watch(prefix, new AbortController().signal, after, { checkpoints })
     const iterator = events[Symbol.asyncIterator]()
     return async () => textOf((await iterator.next()).value as WatchEvent)
   }
 }
 
 /** The key or the notice, and the number of the state that the cursor names. */
-function textOf({ key, entry, notice, cursor }: WatchEvent): string {
+function textOf({ key, entry, notice, order, cursor }: WatchEvent): string {
   const state = cursor && Number(Buffer.from(cursor, 'base64url').subarray(0, 8).toString())
   const change = entry === undefined ? `no ${toBinary(key)}` : toBinary(key)
-  return `${notice ?? change} ${state ?? '-'}`
+  return `${order ?? notice ?? change} ${state ?? '-'}`
 }
 
 const cursorOf = (state: number): string =>
@@ -77,7 +81,52 @@ describe('watchers', () => {
     map.commit('a', 'b')
     map.commit('c')
     map.commit('a')
-    assert.deepEqual([await next(), await next(), await next()], ['a 0', 'b 1', 'c 3'])
+    assert.deepEqual([await next(), await next(), await next()], ['b 0', 'c 0', 'a 3'])
+  })
+
+  /** The next events, without their cursors. */
+  async function take(next: () => Promise<string>, count: number): Promise<string> {
+    const texts: string[] = []
+    while (texts.length < count) texts.push((await next()).replace(/ \S+$/, ''))
+    return texts.join(', ')
+  }
+
+  it('send a coalesced pointer after its latest data, also from the log', async () => {
+    const map = new Numbered(10)
+    map.logStep = 1
+    const live = map.watch('')
+    for (const key of ['v1', 'pointer', 'v2', 'pointer']) map.commit(key)
+    assert.equal(await take(live, 3), 'v1, v2, pointer')
+    assert.equal(
+      await take(map.watch('', cursorOf(0), true), 5),
+      'v1, v2, pointer, caught-up, kept',
+    )
+  })
+
+  for (const [what, heldBytesMax, expected] of [
+    ['end a round with the values of its beginning', Infinity, 'b, kept, no a, no b, kept'],
+    ['send no checkpoint after a value that was read too late', 0, 'no b, no a, no b, kept'],
+  ] as const) {
+    it(what, async () => {
+      const map = Object.assign(new Numbered(10), { heldBytesMax })
+      const next = map.watch('', undefined, true)
+      map.commit('a', 'b')
+      assert.equal(await take(next, 1), 'a')
+      map.deleted.add('a').add('b')
+      map.commit('a', 'b')
+      assert.equal(await take(next, expected.split(',').length), expected)
+    })
+  }
+
+  it('say in a checkpoint that the order is not kept, and when it is again', async () => {
+    const map = new Numbered(10)
+    map.order = 'catching-up'
+    const next = map.watch('', undefined, true)
+    assert.equal(await next(), 'catching-up 0')
+    const later = next()
+    assert.equal(await soon(later), 'waits')
+    map.order = 'kept'
+    assert.equal(await later, 'kept 0')
   })
 
   it('tell a reader that follows how far it is after each 1,024 changes of other keys, and no other reader', async () => {
@@ -122,9 +171,9 @@ describe('watchers', () => {
     const next = map.watch('a/', cursorOf(1))
     let hasWorked = false
     setImmediate(() => (hasWorked = true))
-    assert.equal(await next(), 'a/1 2')
+    assert.equal(await next(), 'a/1 3')
     assert.ok(hasWorked)
-    // It keeps its place in the log.
+    // It keeps its place.
     map.watchers.reread()
     assert.deepEqual([await next(), await next()], ['a/2 4', 'caught-up 4'])
   })

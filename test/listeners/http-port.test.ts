@@ -84,7 +84,7 @@ describe('the HTTP port', function () {
     assert.equal(components.securitySchemes.bearer.scheme, 'bearer')
     const changes = Object.entries(paths).flatMap(([path, methods]) =>
       Object.keys(methods)
-        .filter((method) => method !== 'get' && method !== 'head')
+        .filter((method) => method !== 'get' && method !== 'head' && !path.startsWith('/v1/views'))
         .map((method) => `${method.toUpperCase()} ${path.replace(/\{\w+\}/, 'k')}`),
     )
     assert.ok(changes.length > 10)
@@ -93,6 +93,8 @@ describe('the HTTP port', function () {
       assert.equal(await outcome(READ, line), isOfMap ? '403 READ_ONLY' : '403 NEEDS_SOCKET', line)
       assert.equal((await outcome(WRITE, line)) === '403 NEEDS_SOCKET', !isOfMap, line)
     }
+    assert.equal(await outcome(READ, 'POST /v1/views'), 'ok')
+    assert.equal(await outcome(READ, 'DELETE /v1/views/k'), '410 VIEW_ENDED')
     assert.equal(await outcome(WRITE, 'PUT /v1/keys/k'), 'ok')
     assert.equal(await outcome(READ, 'GET /v1/keys/k'), 'ok')
   })

@@ -114,7 +114,9 @@ describe('read-only sockets', function () {
     for (const [method, path] of routes) {
       const answer = await send(method, path.replace(/\{\w+\}/, 'k'))
       const reads = (method === 'GET' || method === 'HEAD') && path !== '/v1/snapshot'
-      if (reads) assert.equal(answer.destroy().statusCode, 200, `${method} ${path}`)
+      if (path === '/v1/views/{view}') assert.equal(answer.destroy().statusCode, 410)
+      else if (reads || path === '/v1/views')
+        assert.equal(answer.destroy().statusCode, 200, `${method} ${path}`)
       else assert.match(`${answer.statusCode} ${await text(answer)}`, /^403 .*"READ_ONLY"/, path)
     }
     for (const path of ['/v1/%6beys/k', 'http://localhost/v1/keys/k', '/v1/keys/k?x=/v1/id']) {

@@ -92,6 +92,23 @@ export class MapDaemon implements Daemon {
     field: () => undefined,
     has: () => false,
   }
+  /** A view shows the current map. */
+  readonly views: Daemon['views'] = {
+    open: () => ({
+      id: 'view',
+      get: (key) => this.get(key),
+      scan: (options) => this.scan(options),
+      kinds: this.kinds,
+      completeness: () => this.completeness(),
+      order: () => this.order(),
+      close: () => undefined,
+    }),
+    get: (id) => {
+      if (id === 'view') return this.views.open()
+      throw new HearsayError('VIEW_ENDED', 'no such view')
+    },
+    pin: () => this.kinds,
+  }
   readonly #startedAt = Date.now()
   #sortedKeys: string[] | undefined
   #counter = 0

@@ -6,6 +6,7 @@ import { isOutage } from '../../control/client/follow.ts'
 import { HearsayError } from '../../errors.ts'
 import { say, warnIfIncomplete } from '../output/output.ts'
 import { span } from '../../text/quantities.ts'
+import { OneMoment } from './one-moment.ts'
 import { refuseSyncing, View } from './view.ts'
 
 const POLL_MS = 200
@@ -17,6 +18,7 @@ const CATCH_UP_MS = 10_000
 
 export class CompleteReader {
   readonly #client: ControlClient
+  readonly #moment: OneMoment
   readonly #timeoutMs: number
   /** If no daemon answers at the start, the socket is probably the wrong one. */
   #hasAnswered = false
@@ -26,6 +28,7 @@ export class CompleteReader {
   /** `timeoutMs`: how long each read waits. */
   constructor(client: ControlClient, timeoutMs: number) {
     this.#client = client
+    this.#moment = new OneMoment(client)
     this.#timeoutMs = timeoutMs
   }
 
@@ -34,13 +37,13 @@ export class CompleteReader {
     this.#mayHaveRestarted = true
   }
 
-  /** `task` may run several times, so it must only read. */
-  async read<T>(task: (view: View) => Promise<T>): Promise<T> {
+  /** `task` may run several times, so it must only read. `begin` precedes the moment it reads. */
+  async read<T>(task: (view: View) => Promise<T>, begin?: () => void): Promise<T> {
     const deadline = performance.now() + this.#timeoutMs
     for (;;) {
       try {
         await this.#caughtUp(Math.min(deadline, performance.now() + CATCH_UP_MS))
-        const result = await task(new View(this.#client))
+        const result = await this.#moment.read((client) => task(new View(client)), begin)
         if (this.#awaited !== undefined) say('the daemon is ready')
         this.#awaited = undefined
         return result

@@ -45,8 +45,11 @@ export async function react<T>(
   let retryMs = RETRY_MS.first
   try {
     for (;;) {
-      const result = await reader.read((view) => changes.during(view, () => reaction.read(view)))
-      // A reading is no snapshot: if something changed meanwhile, it may have half of a batch.
+      const result = await reader.read(
+        (view) => changes.during(view, () => reaction.read(view)),
+        () => changes.begin(),
+      )
+      // A change during the reading is debounced like any other.
       if (!changes.isOutdated || performance.now() >= dueAt) {
         const isDone = (await reaction.act(result)) === 'done'
         await changes.next(isDone ? undefined : retryMs)
@@ -83,17 +86,21 @@ class Changes {
     return this.#changedAt !== undefined
   }
 
-  /** Runs `read`, which fills `view`. From its beginning on, no change of what it reads is missed. */
-  async during<T>(view: View, read: () => Promise<T>): Promise<T> {
-    const early = new Map<string, FollowEvent>()
-    this.#eventsDuringRead = early
+  /** Begins a reading. From now on, no change of what it reads is missed. */
+  begin(): void {
+    this.#eventsDuringRead = new Map()
     this.#changedAt = undefined
+  }
+
+  /** Runs `read`, which fills `view`. */
+  async during<T>(view: View, read: () => Promise<T>): Promise<T> {
     try {
       const result = await read()
       // Nothing has reported the changes before a new watch began.
       if (await this.#ensureWatched(view.prefixes)) this.#changedAt = -Infinity
       this.#view = view
-      if ([...early.values()].some((event) => view.isOutdatedBy(event))) this.#changed()
+      const early = [...(this.#eventsDuringRead?.values() ?? [])]
+      if (early.some((event) => view.isOutdatedBy(event))) this.#changed()
       return result
     } finally {
       this.#eventsDuringRead = undefined

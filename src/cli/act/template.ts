@@ -77,8 +77,8 @@ export async function loadTemplate(file: string): Promise<Template> {
       return String(await liquid.render(parsed, { daemon }))
     } catch (error) {
       const cause = error instanceof LiquidError ? error.originalError : undefined
-      const isSyncing = cause instanceof HearsayError && cause.code === 'NOT_HERE_YET'
-      if (isSyncing || isOutage(cause)) throw cause
+      const code = cause instanceof HearsayError ? cause.code : undefined
+      if (code === 'NOT_HERE_YET' || code === 'VIEW_ENDED' || isOutage(cause)) throw cause
       return bad(error)
     }
   }

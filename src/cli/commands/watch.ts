@@ -17,6 +17,7 @@ import { valueText } from '../output/printed-value.ts'
 type Options = GlobalOptions &
   FormOptions & {
     after?: string
+    checkpoints?: boolean
     timeout: string
     exec?: boolean
     debounce: string
@@ -31,13 +32,15 @@ export function watchCommand(): Command {
     .argument('[prefix]', 'only keys with this prefix')
     .argument('[command...]', 'for --exec, after --')
     .addOption(
-      new Option('--exec', 'run the command at the start, and when values have changed').conflicts(
+      new Option('--exec', 'run the command at the start, and when values have changed').conflicts([
         'after',
-      ),
+        'checkpoints',
+      ]),
     )
     .addOption(debounceOption())
     .addOption(commandTimeoutOption())
     .option('--after <cursor>', 'first print what has changed since this cursor')
+    .option('--checkpoints', 'mark where the lines so far are consistent')
     .option('--timeout <duration>', 'how long to wait for a daemon that is being restarted', '1m')
     .action(
       async (prefix: string | undefined, command: string[], _options: unknown, self: Command) => {
@@ -60,8 +63,10 @@ export function watchCommand(): Command {
       'after',
       `
 Each line is the state of one key after a change: "+ KEY<tab>VALUE", or "- KEY"
-when the key is gone. Several changes of a key in quick succession may come as
-one.
+when the key is gone. Lines have the order of the writes. Several changes of a
+key in quick succession may come as one, in the place of the latest. With
+--checkpoints, "= kept" marks where the lines so far have only whole writes, in
+order; "= catching-up" or "= off" says that the daemon cannot promise that.
 ${PIPED_VALUES}
 
 When the daemon is restarted, the watch resumes automatically, and prints what
@@ -105,7 +110,7 @@ async function exec(self: Command, options: Options): Promise<void> {
 async function watch(prefix: string, options: Options): Promise<void> {
   const form = formOf(options)
   const prefixBytes = parseKey(prefix, form, 'PREFIX')
-  const { after, timeout } = options
+  const { after, checkpoints, timeout } = options
   const retryTimeoutMs = parseDuration(timeout)
   if (retryTimeoutMs === undefined) {
     const message = `--timeout: expected a duration such as 30s or 5m, found ${timeout}`
@@ -115,18 +120,20 @@ async function watch(prefix: string, options: Options): Promise<void> {
   await withClient({ ...options, takesPattern: true }, async (client) => {
     const changes = await followWithLostDeletes(client, prefixBytes, {
       retryTimeoutMs,
+      checkpoints,
       ...(after === undefined ? {} : { after }),
     })
     warnIfIncomplete(changes.completeness)
     const reporter = new WatchReporter(what, timeout)
     for await (const change of changes) {
-      if (change.notice !== undefined) reporter.note(change.notice)
+      const notice = change.notice === 'checkpoint' ? undefined : change.notice
+      if (notice !== undefined) reporter.note(notice)
       if (options.json === true) {
         // A script that gives no cursor expects a change on each line.
-        if (change.notice !== undefined && after === undefined) continue
+        if (notice !== undefined && after === undefined) continue
         for (const piece of changeJsonPieces(change)) await print(piece)
         await print('\n')
-      } else if (change.notice === undefined) await printLine(textOf(change, form))
+      } else if (notice === undefined) await printLine(textOf(change, form))
     }
   })
 }
@@ -161,7 +168,9 @@ class WatchReporter {
 
 function textOf(change: FollowEvent, form: Form): string {
   const style = styleFor(process.stdout)
-  const key = (change.map === undefined ? '' : `${change.map}\t`) + formatKey(change.key, form)
+  const map = change.map === undefined ? '' : `${change.map}\t`
+  if (change.order !== undefined) return `= ${map}${change.order}`
+  const key = map + formatKey(change.key, form)
   const siblings = change.entry?.siblings ?? []
   const [winner] = siblings
   if (winner === undefined) return `${style('red', '-')} ${key}`

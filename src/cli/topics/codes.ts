@@ -66,6 +66,8 @@ const MEANINGS: Record<ErrorCode, string> = {
     'The disk refused a write. This write may or may not be on disk: read the key after the daemon has recovered. Is the disk full or broken? Reads still work. Writes resume soon after the disk works again, without a restart.',
   MEMORY_FULL:
     'The memory of the daemon is nearly full, and this write would make the map larger. Nothing was written. Delete keys, or restart the daemon with more memory: "hearsay doctor" says how. Reads, deletes and other writes still work. Or a request is too large for the free memory: send several smaller ones. From hearsayd: the map does not fit into its memory.',
+  VIEW_ENDED:
+    'The read view was closed, is two minutes old, or kept too many old values. Open another one, and read again.',
   WATCH_OVERFLOW:
     'The reader of a watch was too slow, and missed changes. List the keys again, then watch again.',
   BUSY: 'The peer is busy with other repairs. The daemon asks it again by itself.',

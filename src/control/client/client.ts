@@ -17,8 +17,10 @@ import type {
   EntryView,
   KeyRange,
   Operation,
+  OrderState,
   SiblingView,
   WatchEvent,
+  WatchNotices,
   WriteOptions,
   Written,
 } from '../../api/daemon.ts'
@@ -94,6 +96,13 @@ export interface PutOptions extends WriteOptions, ConfirmOptions {
   ttlMs?: number
 }
 
+export interface OpenView {
+  client: ControlClient
+  /** The order of writes at the moment of the view. */
+  order: OrderState
+  close(): Promise<void>
+}
+
 export class ControlClient extends DaemonClient {
   readonly #options: ClientOptions
   readonly #requests: Requests
@@ -118,7 +127,27 @@ export class ControlClient extends DaemonClient {
 
   /** A client for another map of the same daemon. With a pattern, `list` and `watch` cover all maps that match. */
   map(name: string): ControlClient {
-    return new ControlClient(this.#requests.optionsForMap(this.#options, name))
+    return new ControlClient(this.#requests.optionsWith(this.#options, { map: name }))
+  }
+
+  /**
+   * Opens a read view. `get`, `getAll`, `list`, `count` and `kinds` of its client read the map as it
+   * is now, or throw VIEW_ENDED. Daemons up to 0.4.0 reject it.
+   */
+  async openView(): Promise<OpenView> {
+    const requests = this.#requests
+    const { view, order } = await requests.json<{ view: string; order: OrderState }>({
+      method: 'POST',
+      path: '/v1/views',
+    })
+    return {
+      client: new ControlClient(requests.optionsWith(this.#options, { view })),
+      order,
+      async close() {
+        // A view that cannot be closed has ended already, or will time out.
+        await requests.text({ method: 'DELETE', path: `/v1/views/${view}` }).catch(() => undefined)
+      },
+    }
   }
 
   /** The key's winner as raw bytes. */
@@ -286,14 +315,15 @@ export class ControlClient extends DaemonClient {
    * Changes from the moment this resolves until `signal` aborts or the loop is left. Ends with WATCH_OVERFLOW if the reader
    * is too far behind, and with STOPPING when the daemon stops.
    *
-   * `after`: as in `Daemon.watch`. Daemons of version 0.1.0 refuse it with BAD_REQUEST.
+   * `after`: as in `Daemon.watch`. Daemons of version 0.1.0 refuse it with BAD_REQUEST, as those up
+   * to 0.4.0 do with `checkpoints`.
    */
   async watch(
     prefix: Uint8Array,
-    options: { signal?: AbortSignal; after?: string } = {},
+    options: WatchNotices & { signal?: AbortSignal; after?: string } = {},
   ): Promise<Stream<WatchEvent>> {
-    const { signal, after } = options
-    const path = `/v1/watch${queryOf({ prefix, after })}`
+    const { signal, after, checkpoints } = options
+    const path = `/v1/watch${queryOf({ prefix, after, checkpoints })}`
     return this.#requests.stream(
       { method: 'GET', path, ...(signal === undefined ? {} : { signal }) },
       (text) => entryOfJson(parseObject(text)),
@@ -305,7 +335,8 @@ export class ControlClient extends DaemonClient {
    * says that the watch has begun.
    */
   follow(prefix: Uint8Array, options: FollowOptions = {}): Promise<Stream<FollowEvent>> {
-    return follow((after, signal) => this.watch(prefix, { signal, ...after }), options)
+    const { checkpoints } = options
+    return follow((after, signal) => this.watch(prefix, { signal, checkpoints, ...after }), options)
   }
 
   /**

@@ -6,7 +6,7 @@
  * one then sends every key.
  */
 import { setTimeout } from 'node:timers/promises'
-import type { WatchEvent } from '../../api/daemon.ts'
+import type { WatchEvent, WatchNotices } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import type { ErrorCode } from '../../errors.ts'
 import type { Stream } from './requests.ts'
@@ -23,7 +23,7 @@ const OUTAGES = new Set<ErrorCode>([
   'OVERLOADED',
 ])
 
-export interface FollowOptions {
+export interface FollowOptions extends WatchNotices {
   /** A cursor after which to continue; empty to get every key first; `now` if absent. */
   after?: string
   /**

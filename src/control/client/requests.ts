@@ -25,6 +25,8 @@ export interface ClientOptions extends UrlOptions, MapOptions {
   timeoutMs?: number
   /** Reads of keys throw NOT_READY if the daemon answers them while it is syncing. */
   refusesSyncing?: boolean
+  /** The id of the read view in which keys are read. */
+  view?: string
 }
 
 export type Call = Omit<HttpCall, 'timeoutMs'> & { timeoutMs?: number }
@@ -36,6 +38,7 @@ export class Requests {
   readonly address: DaemonAddress
   readonly endpoint: Endpoint
   readonly #refusesSyncing: boolean
+  readonly #view: string | undefined
   readonly #kept: Agent
   /** How long to wait for answers that need no other machine. */
   readonly timeoutMs: number
@@ -55,12 +58,13 @@ export class Requests {
         timeout: CLIENT_IDLE_MS,
       })
     this.#refusesSyncing = refusesSyncing === true
+    this.#view = options.view
     this.timeoutMs = timeoutMs
   }
 
-  /** The options of a client for another map of the same daemon. */
-  optionsForMap(own: ClientOptions, map: string): ClientOptions {
-    const options = { ...own, ...this.address, map }
+  /** The options of a client for another map or view of the same daemon. */
+  optionsWith(own: ClientOptions, other: Pick<ClientOptions, 'map' | 'view'>): ClientOptions {
+    const options = { ...own, ...this.address, ...other }
     shared.set(options, this.#kept)
     return options
   }
@@ -92,7 +96,14 @@ export class Requests {
   #open(call: Call): Promise<Answer> {
     const kept = call.stream === true ? undefined : this.#kept
     const refusesSyncing = this.#refusesSyncing && readsKeys(call)
-    return openAnswer(this.endpoint, { timeoutMs: this.timeoutMs, refusesSyncing, ...call }, kept)
+    let { path } = call
+    if (this.#view !== undefined && readsKeys(call))
+      path += `${path.includes('?') ? '&' : '?'}view=${encodeURIComponent(this.#view)}`
+    return openAnswer(
+      this.endpoint,
+      { timeoutMs: this.timeoutMs, refusesSyncing, ...call, path },
+      kept,
+    )
   }
 
   /** Sends a request, and reads its whole response. */

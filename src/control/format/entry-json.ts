@@ -5,7 +5,7 @@
  *     S         {"value":V,"kind":"register","time":{"ms":1,"tick":0},"dot":{"actor":A,"counter":1},"writer":W,
  *                "expiresAt":E,"fixed":true}; a counter has its digits as value; a collection has an empty value and "size":N
  *     change    an entry, and "cursor":C; "siblings":[] and no token if nothing of the key is visible any more
- *     notice    {"key":"","siblings":[],"notice":"caught-up","cursor":C}
+ *     notice    {"key":"","siblings":[],"notice":"caught-up","cursor":C}; a checkpoint also has "order"
  *     listed    {"key":K,"siblingCount":1,"token":T,"time":…,"dot":…,"writer":W,"expiresAt":E,"value":V,
  *                "fields":[{"field":F,"value":V}, …]}
  *     folder    {"folder":K}
@@ -103,8 +103,12 @@ export function* entryJsonPieces(
 }
 
 export function changeJsonPieces(event: FollowEvent): Generator<string> {
-  const { key, entry, cursor, notice, map } = event
-  const fields = textField('cursor', cursor) + textField('notice', notice) + textField('map', map)
+  const { key, entry, cursor, notice, order, map } = event
+  const fields =
+    textField('cursor', cursor) +
+    textField('notice', notice) +
+    textField('order', order) +
+    textField('map', map)
   return entryJsonPieces(entry ?? { key, siblings: [] }, entry?.token, fields)
 }
 
@@ -135,7 +139,7 @@ export function siblingOf(object: JsonObject): SiblingView {
 export function entryOfJson(object: JsonObject): WatchEvent {
   const key = requiredBytes(object, 'key')
   const siblings = (object.siblings as JsonObject[]).map(siblingOf)
-  const { cursor, notice } = object as Pick<WatchEvent, 'cursor' | 'notice'>
+  const { cursor, notice, order } = object as Pick<WatchEvent, 'cursor' | 'notice' | 'order'>
   return {
     key,
     ...(siblings.length === 0
@@ -143,6 +147,7 @@ export function entryOfJson(object: JsonObject): WatchEvent {
       : { entry: { key, siblings, token: tokenOf(object).token ?? '' } }),
     ...(cursor === undefined ? {} : { cursor }),
     ...(notice === undefined ? {} : { notice }),
+    ...(order === undefined ? {} : { order }),
     ...mapOf(object),
   }
 }

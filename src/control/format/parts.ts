@@ -6,7 +6,7 @@
  *     element  {"value":V}
  *     field    {"field":F,"siblingCount":1,"kind":"register","value":V}, or with all values {"field":F,"siblings":[S, …]}
  *
- * S is as in `entry-json.ts`. They are read in steps, like a listing: each is shown as it is at that moment.
+ * S is as in `entry-json.ts`. They are read in steps, like a listing.
  */
 import { setImmediate } from 'node:timers/promises'
 import { COLLECTIONS, scoreOfText } from '../../api/data-types.ts'

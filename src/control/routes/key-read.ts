@@ -9,7 +9,7 @@
  */
 import type { FastifyReply } from 'fastify'
 import * as z from 'zod'
-import type { Completeness, DaemonMap, EntryView, SiblingView } from '../../api/daemon.ts'
+import type { Completeness, EntryView, MapReader, SiblingView } from '../../api/daemon.ts'
 import { count, flag, text } from '../../api/fields.ts'
 import {
   BY_PARTS,
@@ -29,7 +29,7 @@ import { WAIT_TIMEOUT_MS } from '../../api/limits.ts'
 import { partPages, partLines } from '../format/parts.ts'
 import { queryBytes } from '../format/percent.ts'
 import type { App } from '../schemas/openapi.ts'
-import { KeyPath, WaitQuery } from '../schemas/parameters.ts'
+import { KeyPath, ViewId, WaitQuery } from '../schemas/parameters.ts'
 import {
   binary,
   COMPLETENESS_HEADERS,
@@ -95,6 +95,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
             .describe('answer only if the data is at most this old, milliseconds')
             .exactOptional(),
           timeout: WaitQuery.shape.timeout,
+          view: ViewId,
         }),
         response: {
           200: {
@@ -116,19 +117,22 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       },
     },
     async (request, reply) => {
-      const { all, after, timeout: timeoutMs = WAIT_TIMEOUT_MS } = request.query
+      const { all, after, view, timeout: timeoutMs = WAIT_TIMEOUT_MS } = request.query
       const staleMs = request.query['max-staleness']
-      const map = context.mapOf(request)
+      const { waits, views } = context.mapOf(request)
+      if (view !== undefined && (after ?? staleMs) !== undefined) {
+        const message = 'a view does not change: use after or max-staleness before you open it'
+        throw new HearsayError('BAD_REQUEST', message)
+      }
       const name = keyOf(request)
       const scores = scoresOf(request.query)
       if (after !== undefined) {
-        const awaited = await map.waits.arrival(name, after, { timeoutMs })
+        const awaited = await waits.arrival(name, after, { timeoutMs })
         void reply.header(header.AWAITED_HEADER, awaited)
       }
-      if (staleMs !== undefined) await map.waits.freshen({ staleMs, timeoutMs })
+      if (staleMs !== undefined) await waits.freshen({ staleMs, timeoutMs })
+      const map = context.readerOf(reply, view)
       const entry = map.get(name)
-      // These headers were made before the wait, so they are made again.
-      void reply.headers(header.mapHeaders(map))
       if (entry === undefined) throw notFoundError(map.completeness())
       const field = queryBytes(request.originalUrl, 'field')
       const member = queryBytes(request.originalUrl, 'member')
@@ -154,11 +158,13 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       }
       if (type !== undefined) {
         const { from: _from, before: _before, ...ranks } = request.query
+        const signal = context.streamSignal(reply)
+        // The pages are read in later turns, between which a write could show in part.
+        const kinds = view === undefined ? views.pin(name, signal) : map.kinds
         const pages =
           type.order === undefined
-            ? partPages(map.kinds, name, type)
-            : map.kinds.range(name, type.kind, { ...ranks, ...scores })
-        const signal = context.streamSignal(reply)
+            ? partPages(kinds, name, type)
+            : kinds.range(name, type.kind, { ...ranks, ...scores })
         sendNdjson(reply, partLines(pages, { type, all: all === true, signal }))
       } else if (all === true) {
         // In pieces, because all siblings together can be longer than the longest possible string.
@@ -188,7 +194,7 @@ function scoresOf(query: { from?: string; before?: string }): { from?: number; b
 
 function sendField(
   reply: FastifyReply,
-  map: DaemonMap,
+  map: MapReader,
   entry: EntryView,
   name: Uint8Array,
 ): FastifyReply {
@@ -201,7 +207,7 @@ function sendField(
 
 function sendMember(
   reply: FastifyReply,
-  map: DaemonMap,
+  map: MapReader,
   entry: EntryView,
   name: Uint8Array,
 ): FastifyReply {
@@ -215,7 +221,7 @@ function sendMember(
 
 function sendScore(
   reply: FastifyReply,
-  map: DaemonMap,
+  map: MapReader,
   entry: EntryView,
   name: Uint8Array,
 ): FastifyReply {

@@ -2,7 +2,7 @@
 import { Readable } from 'node:stream'
 import type { FastifyReply } from 'fastify'
 import * as z from 'zod'
-import type { DaemonMap, EntryView, KeyRange } from '../../api/daemon.ts'
+import type { EntryView, KeyRange, MapReader } from '../../api/daemon.ts'
 import { count, flag, text, texts } from '../../api/fields.ts'
 import { DATABASE_COUNT, DATABASES, prefixOf } from '../../core/data-types/index.ts'
 import { fromBinary } from '../../core/dots/bytes.ts'
@@ -14,6 +14,7 @@ import { CHUNK_BYTES, CONDITIONS_MAX } from '../format/limits.ts'
 import { withFields } from '../format/parts.ts'
 import { queryBytes, queryValues } from '../format/percent.ts'
 import type { App } from '../schemas/openapi.ts'
+import { ViewId } from '../schemas/parameters.ts'
 import { COMPLETENESS_HEADERS, lines, orFailure } from '../schemas/responses.ts'
 import { filterOf } from '../server/conditions.ts'
 import type { ControlContext } from '../server/context.ts'
@@ -56,6 +57,7 @@ const ListQuery = z.strictObject({
   values: flag.describe("whether to send the winners' values").exactOptional(),
   fields: flag.describe('whether to send the fields of hashes').exactOptional(),
   count: flag.describe('send only the summary').exactOptional(),
+  view: ViewId,
   database: count
     .max(DATABASE_COUNT - 1)
     .describe('keys that Redis clients wrote after SELECT; 0 has all others')
@@ -75,7 +77,7 @@ function rangeOf(url: string): KeyRange & { prefix: Uint8Array } {
 }
 
 function listingOf(
-  { kinds }: DaemonMap,
+  { kinds }: MapReader,
   url: string,
   query: z.infer<typeof ListQuery>,
 ): Omit<Pages, 'signal'> {
@@ -122,7 +124,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
     '/v1/keys',
     {
       schema: {
-        summary: 'Keys in byte order, one line each; not a snapshot',
+        summary: 'Keys in byte order, one line each; not a snapshot without `view`',
         querystring: ListQuery,
         response: lines(
           'one line for each key',
@@ -134,12 +136,12 @@ export function streamRoutes(app: App, context: ControlContext): void {
     (request, reply) => {
       const { originalUrl, query } = request
       const signal = context.streamSignal(reply)
-      const bodyOf = (map: DaemonMap): AsyncIterable<string> =>
+      const bodyOf = (map: MapReader): AsyncIterable<string> =>
         listingBody(map, { ...listingOf(map, originalUrl, query), signal })
       const pattern = context.patternOf(request)
       const body =
-        pattern === undefined
-          ? bodyOf(context.mapOf(request))
+        pattern === undefined || query.view !== undefined
+          ? bodyOf(context.readerOf(reply, query.view))
           : oneAfterAnother(
               mapsMatching(daemon, pattern).map((name) =>
                 withMapField(name, bodyOf(daemon.map(name))),
@@ -196,6 +198,9 @@ export function streamRoutes(app: App, context: ControlContext): void {
                 'map first; now: changes from now on',
             )
             .exactOptional(),
+          checkpoints: flag
+            .describe('send a notice wherever the changes so far give the keys of one moment')
+            .exactOptional(),
         }),
         response: lines('one line for each change', orFailure('Change'), COMPLETENESS_HEADERS),
       },
@@ -206,7 +211,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
       const pattern = context.patternOf(request)
       const events =
         pattern === undefined
-          ? context.mapOf(request).watch(prefix, signal, request.query.after)
+          ? context.mapOf(request).watch(prefix, signal, request.query.after, request.query)
           : new PatternWatch(daemon, pattern, { ...request.query, prefix, signal })
       void reply.type(NDJSON).send(new WatchBody(events, signal, context.watchHeartbeatMs))
     },

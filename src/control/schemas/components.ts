@@ -19,6 +19,7 @@ import {
   Completeness,
   Identity,
   LastHour,
+  OrderState,
   PeerStatus,
   Readiness,
   RepairReceipt,
@@ -71,6 +72,7 @@ const HeldRemovals = z.strictObject({
     }),
   ),
 })
+const ReadView = z.strictObject({ view: text, order: OrderState })
 const RemovalsDecided = z.strictObject({ keys: count })
 
 const SnapshotLine = z.xor([
@@ -112,6 +114,7 @@ export const COMPONENTS = {
   ConvergedLeaves,
   HeldRemovals,
   RemovalsDecided,
+  ReadView,
   AllowList: AllowView,
   AllowListChanged,
   NetworkKey: NetworkKeyView,

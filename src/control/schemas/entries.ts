@@ -6,6 +6,7 @@ import * as z from 'zod'
 import { DotView, WriteResult } from '../../api/daemon.ts'
 import type { Written as WrittenType } from '../../api/daemon.ts'
 import { count, flag, ms, text, wallClock } from '../../api/fields.ts'
+import { OrderState } from '../../api/status.ts'
 import {
   COLLECTION_KINDS,
   COLLECTION_TYPES,
@@ -122,9 +123,10 @@ export const Change = withBytes(['key'], {
   token: text.exactOptional(),
   siblings,
   cursor: text.exactOptional(),
-  notice: z.enum(['anew', 'caught-up']).exactOptional(),
+  notice: z.enum(['anew', 'caught-up', 'checkpoint']).exactOptional(),
+  order: OrderState.exactOptional(),
 }).describe(
-  'the key after its change; no siblings and no token if nothing of it is visible any more. If the key is empty, this is a notice; only a watch with "after" gets notices',
+  'the key after its change; no siblings and no token if nothing of it is visible any more. If the key is empty, this is a notice; only a watch with "after" or "checkpoints" gets notices',
 )
 
 export const ListedKey = withBytes(['key'], {

@@ -20,3 +20,7 @@ export const WaitQuery = z.strictObject({
     .exactOptional(),
 })
 export type WaitQuery = z.infer<typeof WaitQuery>
+
+export const ViewId = text
+  .describe('read at the moment of this view, from POST /v1/views')
+  .exactOptional()

@@ -5,12 +5,17 @@ import { HearsayError } from '../../errors.ts'
 import { KEY_ROUTE, pathOf } from './key-path.ts'
 import { confine } from './map-choice.ts'
 
-/** For GET and HEAD. `/v1/snapshot` is left out: it copies the daemon's own records too, and pins files of the store. */
+/**
+ * For GET and HEAD, unless a method is named. `/v1/snapshot` is left out: it copies the daemon's own
+ * records too, and pins files of the store.
+ */
 const READS = new Set([
   KEY_ROUTE,
   '/v1/keys',
   '/v1/export',
   '/v1/watch',
+  'POST /v1/views',
+  'DELETE /v1/views/:view',
   '/v1/ready',
   '/v1/status',
   '/v1/last-hour',
@@ -76,7 +81,8 @@ function isWrite({ method, routeOptions }: FastifyRequest): boolean {
 }
 
 function isRead({ method, routeOptions }: FastifyRequest, routes: Set<string>): boolean {
-  return (method === 'GET' || method === 'HEAD') && routes.has(routeOptions.url ?? '')
+  const { url = '' } = routeOptions
+  return routes.has(method === 'GET' || method === 'HEAD' ? url : `${method} ${url}`)
 }
 
 function nameOf({ method, originalUrl }: FastifyRequest): string {

@@ -1,11 +1,12 @@
 /** What the routes share: the daemon, the limit for unfinished input, and the streams that end when the server closes. */
 import type { FastifyReply, FastifyRequest } from 'fastify'
-import type { Daemon, DaemonMap } from '../../api/daemon.ts'
+import type { Daemon, DaemonMap, MapReader } from '../../api/daemon.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import { noMemoryFor, RequestMemory, Reservation } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
 import { confinedTo, mapInPath } from './map-choice.ts'
 import { onRequestEnd } from './request-end.ts'
+import { mapHeaders } from '../format/headers.ts'
 import { INPUT_BYTES_RESERVED_MAX } from '../format/limits.ts'
 
 /** Bytes of bodies and lines that have not arrived completely, for all requests together. */
@@ -64,6 +65,14 @@ export class ControlContext {
     if (!name.endsWith('*')) return this.daemon.map(name)
     const message = `${name} is a pattern, which only a listing and a watch take: name one map`
     throw new HearsayError('BAD_REQUEST', message)
+  }
+
+  /** The map of a read, or its view. The headers then describe that. Also throws VIEW_ENDED. */
+  readerOf(reply: FastifyReply, view: string | undefined): MapReader {
+    const map = this.mapOf(reply.request)
+    const reader = view === undefined ? map : map.views.get(view)
+    void reply.headers(mapHeaders(reader))
+    return reader
   }
 
   /** The pattern in the path of a request, which stands for several maps. */

@@ -1,6 +1,6 @@
 /** Listings and watches of all maps that a pattern matches. Each line names its map. */
 import { setMaxListeners } from 'node:events'
-import type { Daemon, DaemonMap, WatchEvent } from '../../api/daemon.ts'
+import type { Daemon, DaemonMap, WatchEvent, WatchNotices } from '../../api/daemon.ts'
 import { isPattern, matches } from '../../api/maps.ts'
 import { worstCompleteness } from '../../api/status.ts'
 import { HearsayError } from '../../errors.ts'
@@ -53,6 +53,7 @@ export class PatternWatch implements AsyncIterable<WatchEvent> {
   readonly #daemon: Daemon
   readonly #prefix: Uint8Array
   readonly #after: string | undefined
+  readonly #notices: WatchNotices
   readonly #ended = new AbortController()
   readonly #steps: Step[] = []
   /** The maps of the beginning that have not caught up. */
@@ -63,7 +64,12 @@ export class PatternWatch implements AsyncIterable<WatchEvent> {
   constructor(
     daemon: Daemon,
     pattern: string,
-    { prefix, after, signal }: { prefix: Uint8Array; after?: string; signal: AbortSignal },
+    {
+      prefix,
+      after,
+      signal,
+      checkpoints,
+    }: WatchNotices & { prefix: Uint8Array; after?: string; signal: AbortSignal },
   ) {
     if (after !== undefined && after !== '' && after !== 'now') {
       const message = 'a cursor belongs to one map: with a pattern, after must be empty or "now"'
@@ -72,6 +78,7 @@ export class PatternWatch implements AsyncIterable<WatchEvent> {
     this.#daemon = daemon
     this.#prefix = prefix
     this.#after = after
+    this.#notices = { checkpoints }
     this.#behind = new Set(mapsMatching(daemon, pattern))
     const stopListening = daemon.maps.onChange((map) => {
       if (matches(pattern, map) && daemon.maps.names().includes(map)) this.#add(map, '')
@@ -111,6 +118,7 @@ export class PatternWatch implements AsyncIterable<WatchEvent> {
         throw new HearsayError('WATCH_OVERFLOW', message)
       }
       if (change.key.length > 0) yield { ...change, map: source.map }
+      else if (notice === 'checkpoint') yield { ...change, notice, map: source.map }
       source.hasCaughtUp ||= notice === 'caught-up'
       this.#pull(source)
       if (!source.hasCaughtUp) return
@@ -126,7 +134,7 @@ export class PatternWatch implements AsyncIterable<WatchEvent> {
 
   /** A generator, so that a refusal becomes an error of the watch. Its first step runs at once. */
   async *#open(map: string, after: string): AsyncGenerator<WatchEvent> {
-    yield* this.#daemon.map(map).watch(this.#prefix, this.#ended.signal, after)
+    yield* this.#daemon.map(map).watch(this.#prefix, this.#ended.signal, after, this.#notices)
   }
 
   #pull(source: Source): void {

@@ -46,6 +46,7 @@ import { removalRoutes } from '../routes/removals.ts'
 import { nodeRoutes } from '../routes/node.ts'
 import { storeRoutes } from '../routes/store.ts'
 import { streamRoutes } from '../routes/streams.ts'
+import { viewRoutes } from '../routes/views.ts'
 import { WRITE_ROUTE, writeRoute } from '../routes/write.ts'
 import { abortWhenStalled } from './request-body.ts'
 import { useSchemas } from '../schemas/openapi.ts'
@@ -224,6 +225,7 @@ function registerRoutes(app: FastifyInstance, context: ControlContext): void {
     keyReadRoute,
     keyWriteRoutes,
     streamRoutes,
+    viewRoutes,
     storeRoutes,
     writeRoute,
     batchRoute,

@@ -12,6 +12,7 @@ export { parseDecimal } from './counter/decimals.ts'
 export { isTombstone } from './counter/item-counts.ts'
 export { isOver, keyTtlOf, keyTtlState, isInGenerations } from './format1/expiry.ts'
 export { completeIndexes } from './read/key-ends.ts'
+export { PastView } from './read/past-view.ts'
 export { rankRange, ranksOf } from './read/ordered.ts'
 export {
   bytesOf,

@@ -17,6 +17,8 @@ import type { MapView } from '../data-types/cells/map-view.ts'
 
 /** When a generation expires. `written`: the deadline of values that may not be committed yet. */
 function deadlineOf(view: MapView, key: string, id: string, written: () => number): number {
+  const past = view.pastDeadlines?.(key)
+  if (past !== undefined) return past.get(id) ?? written()
   if (view.changed(key, 'e').some((names) => names.size > 0 && names.has(recordName(key, id)))) {
     const records = view.siblings(recordName(key, id))
     if (records.length > 0) return latestDeadline(records)

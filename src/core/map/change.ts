@@ -289,6 +289,7 @@ export class Change {
 
   /** Applies this change to the replica. Only when its batch is in the store. */
   apply(): void {
+    this.replica.beforeChange?.(this)
     this.watermarks.apply()
     this.tentative.apply()
     const placed = new Set<Item>()

@@ -32,6 +32,7 @@ export interface MemoryBounds {
 export type MemoryCheck = (bytesToCome?: number) => void
 /** How many items or keys one such step has. */
 export const LOAD_STEP_ITEMS = 1024
+const READER_BYTES = { least: 2 ** 20, most: 2 ** 26 }
 
 /** A change of the map, with the memory that its items take afterwards. */
 interface Sized {
@@ -81,6 +82,11 @@ export class MemoryBound {
    */
   get logBytes(): number {
     return LOG_SHARE * this.#bounds.writes
+  }
+
+  /** What the old values for watches, and those for read views, may take, each. */
+  get readerBytes(): number {
+    return Math.min(Math.max(this.logBytes, READER_BYTES.least), READER_BYTES.most)
   }
 
   /** What the context, the inbox or the staged changes of a confined map may take, each. */

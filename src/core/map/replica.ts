@@ -96,6 +96,11 @@ const BY_ORDER: RangeIndexOptions<Item> = {
 const DROPPED_SHARE = 1 / 64
 const SLAB_SHARE = 1 / 128
 
+export interface ItemChanges {
+  readonly added: ReadonlySet<Item>
+  readonly removed: ReadonlySet<Item>
+}
+
 export class Replica {
   readonly context: Context
   readonly watermarks: Watermarks
@@ -106,6 +111,8 @@ export class Replica {
   /** Held items that were removed, and that a reader keeps for now (`readers/early-removals.ts`). */
   readonly kept = new Set<Item>()
   readonly changes = new ChangeLog(undefined, () => this.memory.logBytes)
+  /** Is called before each change is applied, while a read view is open. */
+  beforeChange: ((change: ItemChanges) => void) | undefined
   readonly #indexes = new ReplicaIndexes(this)
   // The secondary indexes, for readers.
   readonly cellCounts = this.#indexes.cellCounts

@@ -1,6 +1,8 @@
 /**
  * The order in which watchers get the changes of one commit. A commit can have many writes, and a
  * pull brings them in any order. Their dots restore the order of each writer.
+ *
+ * Rules: docs/internals/order.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
 import type { Context } from '../dots/context.ts'

@@ -18,6 +18,7 @@ import type {
   Status,
   StoreCheck,
   WatchEvent,
+  WatchNotices,
   WriteOptions,
   Written,
 } from '../../api/daemon.ts'
@@ -37,6 +38,7 @@ import { resync, saveKeys } from '../data/resync.ts'
 import type { ExportedLines } from '../data/resync.ts'
 import { KindsView } from '../data/views.ts'
 import type { Views } from '../data/views.ts'
+import { ReadViews } from '../data/read-views.ts'
 import { Waits } from '../data/waits.ts'
 import { Watchers } from '../data/watchers.ts'
 import { writeAll } from '../data/writes.ts'
@@ -94,6 +96,7 @@ export class HostedMap implements DaemonMap {
   readonly health: Health
   readonly waits: Waits
   readonly kinds: KindsView
+  readonly views: ReadViews
   readonly membership: MapMembership
   /** Where the latest resync of this run has saved what it dropped. */
   resyncFile: string | undefined
@@ -125,7 +128,10 @@ export class HostedMap implements DaemonMap {
           this.#watchers.changed(keys, position)
           for (const listener of this.#listeners) listener(keys)
         },
-        onEngineReplaced: () => this.#watchers.reread(),
+        onEngineReplaced: () => {
+          this.#watchers.reread()
+          this.views.closeAll()
+        },
         saveDropped: (items) => this.#saveDropped(items),
         fatal: this.#fatal,
         crashed,
@@ -148,7 +154,10 @@ export class HostedMap implements DaemonMap {
       position: () => driver.view.watchPosition,
       missedSince: (position) => driver.view.missedSince(position),
       keysFrom: (key) => keysFrom(driver.map, key),
+      order: () => this.order(),
+      heldBytesMax: () => driver.map.memory.readerBytes,
     })
+    this.views = new ReadViews(host.views, () => driver.read(), this)
     this.health = new Health({ loop: host.loop, dots: () => driver.dotCount })
     this.#checker = new StoreChecker({
       store: () => data.store,
@@ -218,8 +227,13 @@ export class HostedMap implements DaemonMap {
     return [...this.#host.views.scan(this.driver.read(), options, Date.now())]
   }
 
-  watch(prefix: Uint8Array, signal: AbortSignal, after?: string): AsyncIterable<WatchEvent> {
-    return this.#watchers.watch(toBinary(prefix), signal, after)
+  watch(
+    prefix: Uint8Array,
+    signal: AbortSignal,
+    after?: string,
+    notices?: WatchNotices,
+  ): AsyncIterable<WatchEvent> {
+    return this.#watchers.watch(toBinary(prefix), signal, after, notices)
   }
 
   order(): OrderState {
@@ -349,6 +363,7 @@ export class HostedMap implements DaemonMap {
   async close(imageBy?: number): Promise<void> {
     await this.stopChecks()
     this.#watchers.close()
+    this.views.closeAll()
     await this.membership.stop()
     await this.driver.stop()
     const { transport, data, log } = this.#parts

@@ -19,6 +19,7 @@ import type {
   Status,
   StoreCheck,
   WatchEvent,
+  WatchNotices,
   WriteOptions,
   Written,
 } from '../../api/daemon.ts'
@@ -30,6 +31,10 @@ export abstract class MapHandle implements DaemonMap {
 
   get waits(): DaemonMap['waits'] {
     return this.held().waits
+  }
+
+  get views(): DaemonMap['views'] {
+    return this.held().views
   }
 
   get kinds(): Kinds {
@@ -56,8 +61,13 @@ export abstract class MapHandle implements DaemonMap {
     return this.held().scan(options)
   }
 
-  watch(prefix: Uint8Array, signal: AbortSignal, after?: string): AsyncIterable<WatchEvent> {
-    return this.held().watch(prefix, signal, after)
+  watch(
+    prefix: Uint8Array,
+    signal: AbortSignal,
+    after?: string,
+    notices?: WatchNotices,
+  ): AsyncIterable<WatchEvent> {
+    return this.held().watch(prefix, signal, after, notices)
   }
 
   completeness(): Completeness {

@@ -243,6 +243,39 @@ describe('acting on changes', function () {
     assert.equal(await askedBeforeReading(0), 4)
   })
 
+  it('reads one moment, although a pointer moves and its data is deleted meanwhile', async () => {
+    await Promise.all([put('site/v1', 'one'), put('site/current', 'site/v1')])
+    const page = await new CompleteReader(client, 0).read(async (view) => {
+      const pointer = await view.get(bytes('site/current'))
+      await Promise.all([put('site/v2', 'two'), put('site/current', 'site/v2')])
+      await client.delete(bytes('site/v1'))
+      assert.equal(await view.count(bytes('site/v2')), 0)
+      return view.get(pointer!.value)
+    })
+    assert.equal(Buffer.from(page!.value).toString(), 'one')
+  })
+
+  it('says when the order is not kept, and when it gets no view that lasts', async () => {
+    writeFileSync(daemons.path('t'), '{{ "one" | get }}')
+    const template = await loadTemplate(daemons.path('t'))
+    const reader = new CompleteReader(client, 0)
+    const open = client.openView.bind(client)
+    async function said(openView: typeof open): Promise<string> {
+      let text = ''
+      replace(process.stderr, 'write', (line: unknown) => (text += String(line)) !== '')
+      replace(client, 'openView', openView)
+      assert.equal(await reader.read(template), '1')
+      return text
+    }
+    const unordered: typeof open = async () => ({ ...(await open()), order: 'catching-up' })
+    const ended: typeof open = () => open().then((view) => view.close().then(() => view))
+    assert.equal(await said(open), '')
+    assert.match(await said(unordered), /order of writes is not kept \(catching-up\)/)
+    assert.equal(await said(unordered), '')
+    assert.match(await said(open), /in order again/)
+    assert.match(await said(ended), /no read view \(VIEW_ENDED\)/)
+  })
+
   const ENOUGH = new Error('enough')
   const timing = { debounceMs: 20, timeoutMs: Infinity }
 

@@ -41,6 +41,21 @@ describe('watch', () => {
     assert.deepEqual(asked, ['"" after now'])
   })
 
+  it('prints checkpoints, also as JSON without a cursor to begin with', async () => {
+    const events: WatchEvent[] = [
+      CAUGHT_UP,
+      GONE,
+      { ...CAUGHT_UP, notice: 'checkpoint', order: 'off' },
+    ]
+    sends(events)
+    assert.equal((await type('watch --checkpoints')).out, lines('- gone', '= off'))
+    sends(events)
+    assert.match(
+      (await type('watch --checkpoints --json')).out,
+      /^.*"gone".*\n.*"notice":"checkpoint","order":"off"}\n$/,
+    )
+  })
+
   it('says when the daemon is syncing, and when it prints all keys again', async () => {
     replace(daemon, 'completeness', () => ({ state: 'syncing' }))
     const asked = sends([CAUGHT_UP, ANEW, CAUGHT_UP])

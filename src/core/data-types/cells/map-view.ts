@@ -23,6 +23,8 @@ export interface MapView {
   logs(key: string, tag: Tag): readonly (readonly string[])[]
   /** How the counts of the key's generations differ from the committed ones. */
   countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[]
+  /** In a view of the past: the deadlines that the generations of a changed key had. */
+  pastDeadlines?(key: string): ReadonlyMap<string, number> | undefined
   /** Whether anything may be more than a plain string. */
   readonly hasKinds: boolean
   readonly format: Format

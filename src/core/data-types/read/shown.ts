@@ -10,7 +10,7 @@ import type { Replica } from '../../map/replica.ts'
 import { cellName, parseCell } from '../cells/cells.ts'
 import { deadlineOfItem, unexpiredIn } from '../../expiry/expiring.ts'
 import {
-  entriesOf,
+  entriesInOrder,
   expiryOf,
   isVisible,
   numberBytes,
@@ -19,6 +19,7 @@ import {
   viewOf,
 } from './reading.ts'
 import type { CellValue } from './reading.ts'
+import type { PastView } from './past-view.ts'
 import { isCounted } from '../counter/shards.ts'
 import { COLLECTION_TYPES } from '../../../api/data-types.ts'
 import type { ValueKind } from '../../../api/data-types.ts'
@@ -37,10 +38,11 @@ export interface Shown {
 
 const NO_BYTES = new Uint8Array(0)
 
-export function shownOf(replica: Replica, key: string, wallMs: number): Shown[] {
+/** `past`: the view in which to read a key that has changed since. */
+export function shownOf(replica: Replica, key: string, wallMs: number, past?: PastView): Shown[] {
   // A cell's own name is not a key, even if somebody has guessed it.
   if (replica.hasKinds && parseCell(key) !== undefined) return []
-  const view = viewOf(replica)
+  const view = past ?? viewOf(replica)
   const held = unexpiredIn(view, key, key, wallMs)
   const withExpiry = (one: Shown): Shown => {
     const isValue = one.kind === 'register' || one.kind === 'unknown'
@@ -48,14 +50,14 @@ export function shownOf(replica: Replica, key: string, wallMs: number): Shown[] 
     one.expiry = expiry === NEVER ? 0 : expiry
     return one
   }
-  const hasCells = replica.hasKinds && replica.cellCounts.of(key) !== undefined
+  const hasCells = view.hasKinds && (past ?? replica.cellCounts.of(key)) !== undefined
   if (!hasCells && !held.some(({ hasCounts }) => hasCounts)) {
     return held.filter((item) => isVisible(item, wallMs)).map((item) => withExpiry(plain(item)))
   }
   const all = shownOfCell(held, wallMs)
   for (const { tag, kind } of COLLECTION_TYPES) {
-    const size = sizeOfKey(replica, key, tag, wallMs)
-    const [first] = size === 0 ? [] : entriesOf(view, key, tag, wallMs)
+    const size = past?.sizeOf(key, tag, wallMs) ?? sizeOfKey(replica, key, tag, wallMs)
+    const [first] = size === 0 ? [] : entriesInOrder(view, key, tag, wallMs)
     const cell = first && unexpiredIn(view, key, cellName(key, tag, first.field), wallMs)
     const item = cell?.find((one) => isVisible(one, wallMs))
     if (item !== undefined) all.push({ kind, item, value: NO_BYTES, expiry: 0, size })

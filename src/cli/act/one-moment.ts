@@ -1,0 +1,62 @@
+/** Runs the reads of a task in one read view, and warns where they may still show half a write. */
+import { setTimeout } from 'node:timers/promises'
+
+import type { ControlClient, OpenView } from '../../control/client/client.ts'
+import { HearsayError } from '../../errors.ts'
+import { say } from '../output/output.ts'
+
+const ATTEMPTS_MAX = 5
+/** The first pause when the daemon has too many views. It doubles with each attempt. */
+const BACKOFF_MS = 200
+
+export class OneMoment {
+  readonly #client: ControlClient
+  /** Why the latest reading may be inconsistent. Each reason is said once. */
+  #doubt: string | undefined
+
+  constructor(client: ControlClient) {
+    this.#client = client
+  }
+
+  /**
+   * `task` may run several times. Its last run has no view if none can be had, as from an older
+   * daemon or through a proxy that passes only GET: the result must still follow the map.
+   * `begin` is called before the moment of each run.
+   */
+  async read<T>(task: (client: ControlClient) => Promise<T>, begin?: () => void): Promise<T> {
+    let reason = ''
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      let view: OpenView | undefined
+      try {
+        begin?.()
+        view = await this.#client.openView()
+        const result = await task(view.client)
+        this.#report(
+          view.order === 'kept' ? undefined : `the order of writes is not kept (${view.order})`,
+        )
+        return result
+      } catch (error) {
+        if (!(error instanceof HearsayError)) throw error
+        if (view === undefined ? error.code === 'TIMEOUT' : error.code !== 'VIEW_ENDED') throw error
+        reason = error.code
+        if (error.code === 'OVERLOADED') await setTimeout(BACKOFF_MS * 2 ** attempt)
+      } finally {
+        await view?.close()
+      }
+    }
+    begin?.()
+    const result = await task(this.#client)
+    this.#report(`the daemon gave no read view (${reason}), and the keys were read one by one`)
+    return result
+  }
+
+  #report(doubt: string | undefined): void {
+    if (doubt === this.#doubt) return
+    this.#doubt = doubt
+    say(
+      doubt === undefined
+        ? 'writes are whole and in order again'
+        : `warning: ${doubt}, so the result may have a part of a write`,
+    )
+  }
+}

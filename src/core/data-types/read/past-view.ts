@@ -1,0 +1,168 @@
+/**
+ * The map as it was at an earlier moment, for snapshot isolation. It is copy-on-write: before a
+ * commit first changes a cell, the view keeps the cell's items. Readers take them for an overlay
+ * over the replica, as they do with an uncommitted write.
+ */
+import { isOrdered } from '../../../api/data-types.ts'
+import type { PartTag } from '../../../api/data-types.ts'
+import { cellGenerations } from '../../expiry/expiring.ts'
+import { CountChanges, generationOf } from '../../expiry/generation.ts'
+import { sizeOf } from '../../map/item.ts'
+import type { Format, Item } from '../../map/item.ts'
+import type { ItemChanges, Replica } from '../../map/replica.ts'
+import { CellNames, cellPrefix, parseCell } from '../cells/cells.ts'
+import type { Tag } from '../cells/cells.ts'
+import { DATABASES } from '../cells/databases.ts'
+import { cellsWith, viewOf } from '../cells/map-view.ts'
+import type { MapView } from '../cells/map-view.ts'
+import { keysIn, mergedNames, sizeOfKey } from '../cells/user-keys.ts'
+import type { KeyInterval } from '../cells/user-keys.ts'
+import { ranksOf } from './ordered.ts'
+import { entriesOf, readCellOf } from './reading.ts'
+
+/** What a changed cell takes besides its name and its items, as estimated. */
+const CELL_BYTES = 300
+
+export class PastView implements MapView {
+  readonly committed: Replica
+  readonly format: Format
+  readonly hasKinds: boolean
+  /** The memory that it keeps. */
+  bytes = 0
+  readonly #onlyKey: string | undefined
+  readonly #cells = new Map<string, readonly Item[]>()
+  readonly #names = new CellNames()
+  readonly #counts = new CountChanges()
+  /** Each changed key, with the old deadlines of its generations. */
+  readonly #keys = new Map<string, Map<string, number>>()
+  #sortedKeys: string[] = []
+  #unsortedKeys: string[] = []
+
+  /** With `onlyKey`, no other key may be read. */
+  constructor(replica: Replica, onlyKey?: string) {
+    this.committed = replica
+    this.format = replica.format
+    this.hasKinds = replica.hasKinds
+    this.#onlyKey = onlyKey
+  }
+
+  /** Keeps what a change will replace. Call it before each `Change.apply`. */
+  preserve({ added, removed }: ItemChanges): void {
+    for (const item of removed) this.#preserve(item, 1)
+    for (const item of added) this.#preserve(item, -1)
+  }
+
+  #preserve(item: Item, undo: 1 | -1): void {
+    const { key: name } = item
+    const key = parseCell(name)?.key ?? name
+    if (key !== (this.#onlyKey ?? key)) return
+    this.#counts.count(item, undo)
+    if (this.#cells.has(name)) return
+    if (!this.#keys.has(key)) {
+      this.#keys.set(key, deadlinesOf(this.committed, key))
+      this.#unsortedKeys.push(key)
+    }
+    const items = [...this.committed.findSiblings(name)]
+    this.#cells.set(name, items)
+    this.#names.add(name)
+    this.bytes += items.reduce((sum, one) => sum + sizeOf(one), CELL_BYTES + name.length)
+  }
+
+  /** Whether the replica may show the key differently. */
+  hasChanged(key: string): boolean {
+    return this.#keys.has(key)
+  }
+
+  siblings(name: string): readonly Item[] {
+    return this.#cells.get(name) ?? this.committed.siblings(name)
+  }
+
+  cells(key: string, tag: Tag, after?: string): Iterable<string> {
+    return cellsWith(this, { key, tag, after }, () => true)
+  }
+
+  changed(key: string, tag: Tag): readonly ReadonlySet<string>[] {
+    return [this.#names.with(cellPrefix(key, tag))]
+  }
+
+  logs(key: string, tag: Tag): readonly (readonly string[])[] {
+    const log = this.#names.log(cellPrefix(key, tag))
+    return log === undefined ? [] : [log]
+  }
+
+  countChanges(key: string): ReturnType<MapView['countChanges']> {
+    return [this.#counts.of(key)]
+  }
+
+  pastDeadlines(key: string): ReadonlyMap<string, number> | undefined {
+    return this.#keys.get(key)
+  }
+
+  /** How many parts a collection had. It reads only the changed ones, unless a TTL has changed. */
+  sizeOf(key: string, tag: PartTag, wallMs: number): number {
+    if (isOrdered(tag)) return ranksOf(this, key, tag, wallMs).size
+    const now = viewOf(this.committed)
+    const before = this.#keys.get(key)
+    const hidesOthers = cellGenerations(now, key).some(
+      ({ id, deadline }) => deadline > wallMs !== (before?.get(id) ?? deadline) > wallMs,
+    )
+    let size = 0
+    if (hidesOthers || this.logs(key, 't').length > 0) {
+      for (const _ of entriesOf(this, key, tag, wallMs)) size++
+      return size
+    }
+    for (const name of this.#names.with(cellPrefix(key, tag))) {
+      if (readCellOf(this, key, name, wallMs) !== undefined) size++
+      if (readCellOf(now, key, name, wallMs) !== undefined) size--
+    }
+    return size + sizeOfKey(this.committed, key, tag, wallMs)
+  }
+
+  /** The keys that an interval may have had. */
+  keysIn(interval: KeyInterval, isReverse: boolean): Iterable<string> {
+    const held = keysIn(this.committed, interval, isReverse)
+    return mergedNames(held, this.#changedIn(interval, isReverse), isReverse)
+  }
+
+  *#changedIn(
+    { prefix, from, before }: KeyInterval,
+    isReverse: boolean,
+  ): Generator<string, undefined> {
+    if (this.#unsortedKeys.length > 0) {
+      this.#sortedKeys = this.#sortedKeys.concat(this.#unsortedKeys).sort()
+      this.#unsortedKeys = []
+    }
+    const keys = this.#sortedKeys
+    const first = Math.max(countBelow(keys, prefix), countBelow(keys, from))
+    // Names have one byte in each character, so the first bound is above all with the prefix.
+    const end = Math.min(countBelow(keys, `${prefix}\u0100`), countBelow(keys, before))
+    for (let at = 0; at < end - first; at++) {
+      const key = keys[isReverse ? end - 1 - at : first + at]!
+      if (prefix.startsWith(DATABASES) || !key.startsWith(DATABASES)) yield key
+    }
+    return undefined
+  }
+}
+
+/** The deadlines of the generations in which a key has values. */
+function deadlinesOf(replica: Replica, key: string): Map<string, number> {
+  const { generations } = replica
+  const ofStrings = replica
+    .findSiblings(key)
+    .map((item) => generations.get(key, generationOf(item)))
+  const deadlines = new Map<string, number>()
+  for (const one of [...ofStrings, ...generations.withCells(key)]) {
+    if (one !== undefined && one.values + one.records > 0) deadlines.set(one.id, one.deadline)
+  }
+  return deadlines
+}
+
+function countBelow(sorted: readonly string[], bound: string): number {
+  let [low, high] = [0, sorted.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (sorted[middle]! < bound) low = middle + 1
+    else high = middle
+  }
+  return low
+}

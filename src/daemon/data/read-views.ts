@@ -1,0 +1,114 @@
+/**
+ * The open read views of one map, and their limits. A view never delays or rejects a write: when
+ * the old values take too much memory, the view that keeps most of them ends.
+ */
+import { randomUUID } from 'node:crypto'
+import type { Kinds, MapReader, ReadView } from '../../api/daemon.ts'
+import { PastView } from '../../core/data-types/index.ts'
+import { toBinary } from '../../core/dots/bytes.ts'
+import type { ItemChanges, Replica } from '../../core/map/replica.ts'
+import { HearsayError } from '../../errors.ts'
+import { KindsView } from './views.ts'
+import type { Views } from './views.ts'
+
+/** Views at once, and pinned collections as many. Each looks at every change. */
+const VIEWS_MAX = 64
+/** A template may take a minute. */
+const VIEW_TIMEOUT_MS = 120_000
+
+type Verdicts = Pick<MapReader, 'completeness' | 'order'>
+
+export class ReadViews {
+  readonly #views: Views
+  readonly #replica: () => Replica
+  readonly #map: Verdicts
+  /** The only references to old values, so that a stalled reader of an ended view keeps none. */
+  readonly #pasts = new Map<string, { past: PastView; timer: NodeJS.Timeout }>()
+  readonly #open = new Map<string, ReadView>()
+
+  constructor(views: Views, replica: () => Replica, map: Verdicts) {
+    this.#views = views
+    this.#replica = replica
+    this.#map = map
+  }
+
+  open(): ReadView {
+    if (this.#open.size >= VIEWS_MAX) {
+      throw new HearsayError(
+        'OVERLOADED',
+        `${VIEWS_MAX} read views are open; ask again in a moment`,
+      )
+    }
+    const id = this.#begin()
+    const [wall, completeness, order] = [Date.now(), this.#map.completeness(), this.#map.order()]
+    const past = (): PastView => this.#pasts.get(id)?.past ?? throwEnded()
+    const view: ReadView = {
+      id,
+      get: (key) => this.#views.get(past(), toBinary(key), wall),
+      scan: (options) => [...this.#views.scan(past(), options, wall)],
+      kinds: new KindsView(this.#views, past, () => wall),
+      completeness: () => completeness,
+      order: () => order,
+      close: () => this.#close(id),
+    }
+    this.#open.set(id, view)
+    return view
+  }
+
+  get(id: string): ReadView {
+    return this.#open.get(id) ?? throwEnded()
+  }
+
+  /** Beyond the limits it reads the current map: the reader has not asked for a view. */
+  pin(key: Uint8Array, signal: AbortSignal): Kinds {
+    if (signal.aborted || this.#pasts.size - this.#open.size >= VIEWS_MAX)
+      return new KindsView(this.#views, this.#replica)
+    const id = this.#begin(toBinary(key))
+    const wall = Date.now()
+    signal.addEventListener('abort', () => this.#close(id), { once: true })
+    return new KindsView(
+      this.#views,
+      () => this.#pasts.get(id)?.past ?? this.#replica(),
+      () => (this.#pasts.has(id) ? wall : Date.now()),
+    )
+  }
+
+  closeAll(): void {
+    for (const id of this.#pasts.keys()) this.#close(id)
+  }
+
+  #begin(onlyKey?: string): string {
+    const id = randomUUID()
+    const replica = this.#replica()
+    const timer = setTimeout(() => this.#close(id), VIEW_TIMEOUT_MS).unref()
+    this.#pasts.set(id, { past: new PastView(replica, onlyKey), timer })
+    replica.beforeChange = (change) => this.#preserve(change, replica.memory.readerBytes)
+    return id
+  }
+
+  #preserve(change: ItemChanges, bytesMax: number): void {
+    let bytes = 0
+    const smallestFirst = [...this.#pasts].sort(([, a], [, b]) => a.past.bytes - b.past.bytes)
+    for (const [id, { past }] of smallestFirst) {
+      past.preserve(change)
+      if (bytes + past.bytes > bytesMax) this.#close(id)
+      else bytes += past.bytes
+    }
+  }
+
+  #close(id: string): void {
+    const open = this.#pasts.get(id)
+    if (open === undefined) return
+    clearTimeout(open.timer)
+    this.#pasts.delete(id)
+    this.#open.delete(id)
+    if (this.#pasts.size === 0) open.past.committed.beforeChange = undefined
+  }
+}
+
+function throwEnded(): never {
+  throw new HearsayError(
+    'VIEW_ENDED',
+    'the read view was closed or timed out, or too much has changed since it was opened',
+  )
+}

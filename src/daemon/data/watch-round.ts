@@ -1,0 +1,83 @@
+/**
+ * A round of a watch: the keys that were pending at one moment, with their values of that moment.
+ * A value that was read later could name data that the round does not have.
+ *
+ * The rounds of a map share a memory limit. A value beyond it is read when its turn comes.
+ */
+import type { EntryView } from '../../api/daemon.ts'
+import type { WatchPosition } from '../../core/map/change-log/missed.ts'
+
+/** What an entry takes besides its values, as estimated. */
+const ENTRY_BYTES = 600
+/** Smaller values are copied, because each would keep a whole slab of the map in memory. */
+const COPIED_BYTES_MAX = 2048
+
+/** A key that its reader has yet to get. */
+export interface Pending {
+  readonly key: string
+  /** The reader's position before its first change; undefined while the whole map is sent. */
+  readonly before: WatchPosition | undefined
+  /** The sequence numbers of its first and its latest change. */
+  readonly first: number
+  latest: number
+}
+
+interface Slot {
+  key: string
+  /** The position of a reader that has this key and those before it. */
+  position: WatchPosition | undefined
+  held?: { entry: EntryView | undefined; bytes: number }
+}
+
+/** The memory of all rounds of a map. */
+export interface RoundMemory {
+  bytes: number
+  bytesMax(): number
+}
+
+export class Round {
+  /** The next one comes last. */
+  readonly #slots: Slot[]
+  readonly #memory: RoundMemory
+
+  /** `end`: the position of the reader after all keys. */
+  constructor(pending: Iterable<Pending>, end: WatchPosition | undefined, memory: RoundMemory) {
+    this.#memory = memory
+    let oldest: Pending | undefined
+    const latestFirst = [...pending].sort((a, b) => b.latest - a.latest)
+    this.#slots = latestFirst.map((one) => {
+      const position = oldest === undefined ? end : oldest.before
+      if (oldest === undefined || one.first < oldest.first) oldest = one
+      return { key: one.key, position }
+    })
+  }
+
+  /** Reads the values now, within half of the free memory: a stalled reader leaves some to others. */
+  hold(read: (key: string) => EntryView | undefined): void {
+    let room = (this.#memory.bytesMax() - this.#memory.bytes) / 2
+    // The first key is sent at once, and the last ones wait longest.
+    for (const slot of this.#slots.slice(0, -1)) {
+      if (room < ENTRY_BYTES) return
+      const entry = read(slot.key)
+      const siblings = entry?.siblings ?? []
+      const bytes = siblings.reduce((sum, { value }) => sum + value.length, ENTRY_BYTES)
+      if (bytes > room) continue
+      for (const one of siblings) {
+        if (one.value.length <= COPIED_BYTES_MAX) one.value = new Uint8Array(one.value)
+      }
+      slot.held = { entry, bytes }
+      room -= bytes
+      this.#memory.bytes += bytes
+    }
+  }
+
+  take(): Slot | undefined {
+    const slot = this.#slots.pop()
+    this.#memory.bytes -= slot?.held?.bytes ?? 0
+    return slot
+  }
+
+  release(): void {
+    while (this.#slots.length > 0) this.take()
+  }
+}
