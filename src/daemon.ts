@@ -132,8 +132,6 @@ async function assembleMember(
   const allow = await AllowList.open(path.join(data.path, ALLOW_FILE), config.allow)
   if (config.adopt) await adoptStore(data, cluster, options.log)
   const book = await AddressBook.open(path.join(data.path, ADDRESS_BOOK_FILE), options.log)
-  // A join that has failed leaves a data directory without a store.
-  const isFirstJoin = inviter !== undefined && book.size === 0
   if (inviter !== undefined) book.markSeen(inviter.peer, [], inviter.addresses)
   const isPortOpen = opened.state !== undefined && config.listen.includes(ROSTER_LISTEN)
   if (isPortOpen) book.rememberPort(ROSTER_LISTEN, book.lastPort(ROSTER_LISTEN) ?? USUAL_PORT)
@@ -160,7 +158,7 @@ async function assembleMember(
     isFormatFinal: () => roster.hasMapsOrLeaves,
     restoredAt: await readRestoredAt(data.path),
   }
-  const loaded = await loadEngine(data, { ...engineOptions, isFirstJoin }, options.log)
+  const loaded = await loadEngine(data, engineOptions, options.log)
   const transport: FleetTransport = createLibp2pTransport({
     privateKey: data.identity,
     nonce,
@@ -224,7 +222,7 @@ async function assembleLeaf(
   tls: WebSocketTls,
   options: DaemonOptions,
 ): Promise<Daemon> {
-  const { config, leafKey, inviter } = opened
+  const { config, leafKey } = opened
   const { log } = options
   const cluster = clusterOf(leafKey)
   const roster = new FleetRoster(opened, { ...options, data })
@@ -245,8 +243,8 @@ async function assembleLeaf(
   }
   const parts = { config, roster, network, log }
   const maps = new RosterMaps({ ...parts, cluster, data: data.path, options: engineOptions })
-  const isNew = (await maps.takeRole(data, DEFAULT_MAP, 'reader')) || inviter !== undefined
-  const loaded = await loadEngine(data, { ...engineOptions, isFirstJoin: isNew }, log)
+  await maps.takeRole(data, DEFAULT_MAP, 'reader')
+  const loaded = await loadEngine(data, engineOptions, log)
   const fleet = new LeafFleet({ ...parts, maps })
   const daemon = new RunningDaemon({ config, options, cluster, fleet, servers: SERVERS })
   const map = { name: DEFAULT_MAP, data, options: engineOptions, loaded, log }

@@ -7,7 +7,8 @@
  * When LevelDB merges a table whose keys are in the wrong order, the process aborts. So if a table is damaged, another
  * process opens the store first (`level-trial.ts`). If that process is killed by a signal, the store is refused.
  */
-import { readdir } from 'node:fs/promises'
+import { readdir, readFile, rm } from 'node:fs/promises'
+import path from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import { codeOf } from './durable-files.ts'
 import { damaged, openFailed, reasonText } from './level-errors.ts'
@@ -17,6 +18,26 @@ import { CHAIN, CHAIN_KEY_BYTES, chainKey, firstKeys, seal } from './level-recor
 import { readRawFiles } from './plain-read.ts'
 import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+
+/**
+ * LevelDB does not sync its first manifest, so a power loss while it creates a store leaves one
+ * that it rejects as corrupt. That store had no commit: `beginChain` ends with a table and a later
+ * manifest. Without CURRENT and logs, LevelDB creates it again.
+ */
+export async function discardUnfinished(directory: string): Promise<void> {
+  const current = path.join(directory, 'CURRENT')
+  if ((await readFile(current, 'utf8').catch(() => '')) !== 'MANIFEST-000001\n') return
+  const names = await readdir(directory)
+  if (names.some((name) => /\.(ldb|sst)$/.test(name))) return
+  try {
+    // Opening tests the lock: another process may be creating the store now.
+    await (await openLevel(directory)).close()
+  } catch (error) {
+    if (openFailed(directory, error).code !== 'STORE_DAMAGED') throw error
+    for (const name of names) if (name.endsWith('.log')) await rm(path.join(directory, name))
+    await rm(current)
+  }
+}
 
 /** What is wrong with its tables. Refuses the store if LevelDB would abort the process because of them. */
 export async function damageOf(directory: string): Promise<string[]> {

@@ -67,7 +67,7 @@ import {
   seal,
   unsealed,
 } from './level-records.ts'
-import { damageOf, openChained } from './level-salvage.ts'
+import { damageOf, discardUnfinished, openChained } from './level-salvage.ts'
 import type { Opened } from './level-salvage.ts'
 import { readRawFiles } from './plain-read.ts'
 import type { KeyRange, LoadOptions, Store, StoreBatch, StoreRecord } from './store.ts'
@@ -108,6 +108,7 @@ export async function openLevelStore(directory: string, writeBufferBytes?: numbe
   if (openDirectories.has(identity)) throw locked(directory, `this process (${process.pid})`)
   openDirectories.add(identity)
   try {
+    await discardUnfinished(directory)
     const damage = await damageOf(directory)
     const opened = await openChained(directory, writeBufferBytes)
     opened.damage.push(...damage)

@@ -41,7 +41,7 @@ export async function openMapDirectory(at: string, bytesMax: number): Promise<St
   const open = () => openStoreIn(at, Math.ceil(WRITE_BUFFER_SHARE * bytesMax))
   if (!isNew) await sweepTemporaryFiles(at)
   const epoch = await readEpoch(at)
-  const directory = new OpenStoreDirectory({ path: at, isNew, epoch, store: await open() }, open)
+  const directory = new OpenStoreDirectory({ path: at, epoch, store: await open() }, open)
   // After the opening, which finishes a replacement that was complete.
   await rm(path.join(at, NEW_STORE_DIRECTORY), { recursive: true, force: true }).catch(() => {})
   return directory

@@ -1,21 +1,25 @@
 /** A directory with the store of one map, which can be opened again and replaced. */
+import { existsSync } from 'node:fs'
 import { readdir, rename, rm } from 'node:fs/promises'
 import path from 'node:path'
-import { syncDirectory } from './durable-files.ts'
+import { syncDirectory, writeFileAtomic } from './durable-files.ts'
 import type { Epoch } from './epoch.ts'
 import { openLevelStore } from './level-store.ts'
 import type { Store, StoreBatch } from './store.ts'
 
 export const STORE_DIRECTORY = 'store'
 export const NEW_STORE_DIRECTORY = 'store.new'
+const FIRST_START_FILE = 'first-start'
 
 /** The new name of a store that was replaced, by the reason. */
 export type KeptAs = 'store.damaged' | 'store.local' | 'store.replaced'
 
 export interface StoreDirectory {
   readonly path: string
-  /** Whether this is the first time that the directory is opened. */
+  /** Whether the store still awaits its first commit. Otherwise an empty store is a lost one. */
   readonly isNew: boolean
+  /** Durable when it resolves, so `isNew` outlasts a start that fails or loses power. */
+  setNew(isNew: boolean): Promise<void>
   readonly epoch: Epoch
   /** The store that is open now. */
   readonly store: Store
@@ -38,6 +42,11 @@ export interface StoreDirectory {
    */
   inFormat<T>(format: number, write: () => Promise<T>): Promise<T>
   close(): Promise<void>
+}
+
+/** Call it before writing any file that says that the directory was in use. */
+export function markFirstStart(at: string): Promise<void> {
+  return writeFileAtomic(path.join(at, FIRST_START_FILE), '', 0o600)
 }
 
 /** Opens the store of a directory. `writeBufferBytes`: see `openLevel`. */
@@ -70,21 +79,30 @@ async function writeStore(
 
 export class OpenStoreDirectory implements StoreDirectory {
   readonly path: string
-  readonly isNew: boolean
   readonly epoch: Epoch
   readonly #open: () => Promise<Store>
   #store: Store
   #closed = false
 
   constructor(
-    opened: Pick<StoreDirectory, 'path' | 'isNew' | 'epoch' | 'store'>,
+    opened: Pick<StoreDirectory, 'path' | 'epoch' | 'store'>,
     open: () => Promise<Store>,
   ) {
     this.path = opened.path
-    this.isNew = opened.isNew
     this.epoch = opened.epoch
     this.#store = opened.store
     this.#open = open
+  }
+
+  get isNew(): boolean {
+    return existsSync(path.join(this.path, FIRST_START_FILE))
+  }
+
+  async setNew(isNew: boolean): Promise<void> {
+    if (isNew) return markFirstStart(this.path)
+    if (!this.isNew) return
+    await rm(path.join(this.path, FIRST_START_FILE))
+    await syncDirectory(this.path)
   }
 
   protected get isClosed(): boolean {

@@ -50,6 +50,10 @@ class Failing implements DataDirectory {
     return this.#data.isNew
   }
 
+  setNew(isNew: boolean): Promise<void> {
+    return this.#data.setNew(isNew)
+  }
+
   get identity(): DataDirectory['identity'] {
     return this.#data.identity
   }

@@ -53,6 +53,8 @@ describe('data directory', () => {
   it('is created for its owner alone, and keeps identity and data', async () => {
     const data = await openDataDirectory(directory)
     await data.store.commit(put(['a', '1']), { sync: true })
+    const first = data.isNew
+    await data.setNew(false)
     await data.close()
     await data.close()
     assert.equal(await modeOf(), '700')
@@ -62,7 +64,7 @@ describe('data directory', () => {
 
     const again = await openDataDirectory(directory)
     assert.ok(again.identity.equals(data.identity))
-    assert.deepEqual({ first: data.isNew, again: again.isNew }, { first: true, again: false })
+    assert.deepEqual({ first, again: again.isNew }, { first: true, again: false })
     assert.equal(again.identity.type, 'Ed25519')
     assert.deepEqual(await contentOf(again.store), [['a', '1']])
     await again.close()
@@ -149,6 +151,7 @@ describe('data directory', () => {
       assert.deepEqual(await contentOf(aside), after)
       await aside.close()
       assert.deepEqual((await readdir(directory)).sort(), [
+        'first-start',
         'format',
         'identity.key',
         'store',

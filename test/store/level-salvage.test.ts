@@ -72,6 +72,19 @@ describe('a level store with damage', () => {
     await store.close()
   })
 
+  for (const hasTables of [false, true]) {
+    it(`takes an empty first manifest for ${hasTables ? 'damage beside a table' : 'an interrupted creation'}`, async () => {
+      await (hasTables ? twoFiles() : mkdir(directory))
+      await writeFile(path.join(directory, 'CURRENT'), 'MANIFEST-000001\n')
+      for (const name of ['MANIFEST-000001', '000003.log'])
+        await writeFile(path.join(directory, name), '')
+      const store = await openLevelStore(directory)
+      if (hasTables) assert.equal((await salvageOf(store)).content.length, 2)
+      else assert.deepEqual(await contentOf(store), [])
+      await store.close()
+    })
+  }
+
   it('returns what it finds if a table is missing, and reports it', async () => {
     await twoFiles()
     const tables = (await readdir(directory)).filter((name) => name.endsWith('.ldb'))

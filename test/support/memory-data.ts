@@ -35,6 +35,11 @@ export class MemoryData implements DataDirectory {
     assert.ok(this.disk.damage(new Seeded(1), 'lose', kind), 'the store has no such record')
   }
 
+  setNew(isNew: boolean): Promise<void> {
+    this.isNew = isNew
+    return Promise.resolve()
+  }
+
   inFormat<T>(_format: number, write: () => Promise<T>): Promise<T> {
     return write()
   }

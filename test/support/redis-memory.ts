@@ -143,6 +143,7 @@ export class MemoryRedis {
     const data = {
       path: '/nonexistent',
       isNew: true,
+      setNew: () => Promise.resolve(),
       store,
       inFormat,
       epoch,

@@ -98,7 +98,8 @@ function replace(directory: StoreDirectory, map: BackedUpMap): Promise<unknown> 
   return withBackup(map, async (backup) => {
     await writeRestoredAt(directory.path, Date.now())
     const write = (): Promise<unknown> => directory.replaceStore(batches(backup), 'store.replaced')
-    return directory.inFormat(backup.manifest.format, write)
+    await directory.inFormat(backup.manifest.format, write)
+    await directory.setNew(false)
   })
 }
 

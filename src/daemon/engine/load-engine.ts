@@ -50,9 +50,15 @@ export interface LoadedEngine {
  */
 export async function loadEngine(
   data: StoreDirectory,
-  options: EngineOptions & { isFirstJoin?: boolean },
+  options: EngineOptions,
   log: Log,
 ): Promise<LoadedEngine> {
+  const loaded = await load(data, options, log)
+  await data.setNew(false)
+  return loaded
+}
+
+async function load(data: StoreDirectory, options: EngineOptions, log: Log): Promise<LoadedEngine> {
   const guard = new LoadGuard(data.path)
   const withImage = await loadWithImage(data, options.hash, guard, log)
   const loader = withImage ?? (await loadStore(data, options.hash, guard))
@@ -60,7 +66,7 @@ export async function loadEngine(
   const { replica, map } = loaded
   // Checked first: with the key of another fleet, everything else looks damaged.
   if (map !== undefined && Buffer.compare(map, options.map) !== 0) {
-    if (await adoptEmptyStore(data, options, log)) return loadEngine(data, options, log)
+    if (await adoptEmptyStore(data, options, log)) return load(data, options, log)
     throw ofOtherCluster(data.path, map, options)
   }
   completeIndexes(replica, Date.now(), guard.check)
@@ -70,8 +76,7 @@ export async function loadEngine(
   if (loaded.damage.length === 0) {
     await data.store.releaseMemory()
     if (map === undefined) {
-      if (!data.isNew && options.isFirstJoin !== true)
-        log.warn({ code: 'STORE_MISSING' }, missingStoreWarning(data.path))
+      if (!data.isNew) log.warn({ code: 'STORE_MISSING' }, missingStoreWarning(data.path))
       const identity = firstIdentity(options)
       await data.store.commit(encodeBirth(options.map, options.hash, identity), { sync: true })
       const meta = identity === undefined ? loaded.meta : { ...loaded.meta, identity }

@@ -113,7 +113,7 @@ export class RosterMaps implements MapSource {
     const data = await openMapDirectory(mapPath(this.#parts.data, map), this.sizeOf(name))
     const transport = network.transportOf(name)
     try {
-      const isEmptied = await this.takeRole(data, name, role)
+      await this.takeRole(data, name, role)
       const members = role === 'reader' ? undefined : this.#membersOf(name, transport)
       const { members: _ofDefault, ...shared } = this.#parts.options
       const options = ofNamedMap({
@@ -123,7 +123,7 @@ export class RosterMaps implements MapSource {
         restoredAt: await readRestoredAt(data.path),
         ...(members && { members: members.list }),
       })
-      const loaded = await loadEngine(data, { ...options, isFirstJoin: isEmptied }, log)
+      const loaded = await loadEngine(data, options, log)
       const membership = members ?? NO_MEMBERS
       const bytesMax = (): number => this.sizeOf(name)
       return { name, data, options, loaded, transport, membership, bytesMax, log }
@@ -136,15 +136,15 @@ export class RosterMaps implements MapSource {
 
   /**
    * Notes the role in which a store is opened. A reader that may write now begins with an empty store, and a former writer owes a
-   * resync (L9). Returns whether the store is new.
+   * resync (L9).
    */
-  async takeRole(data: StoreDirectory, name: string, role: MapRole): Promise<boolean> {
+  async takeRole(data: StoreDirectory, name: string, role: MapRole): Promise<void> {
     const before = await readMapNote(data.path)
-    if (before?.role === role) return false
+    if (before?.role === role) return
+    if (before === undefined || before.role === 'reader') await data.setNew(true)
     if (before?.role === 'reader') await data.replaceStore([], 'store.replaced')
     const resyncs = before === undefined ? (this.wanted().get(name)?.resyncs ?? 0) : -1
     await writeMapNote(data.path, { name, role, resyncs })
-    return before === undefined || before.role === 'reader'
   }
 
   async sweep(): Promise<void> {
