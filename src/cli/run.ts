@@ -3,6 +3,7 @@ import { CommanderError } from 'commander'
 
 import { HearsayError } from '../errors.ts'
 import { EXIT, exitCodeOf, refusalText } from './exit.ts'
+import { rejectFlagsAsValues } from './options/flag-values.ts'
 import { say } from './output/output.ts'
 import { program } from './program.ts'
 
@@ -13,6 +14,7 @@ import { program } from './program.ts'
 export async function run(args: readonly string[]): Promise<number> {
   const hearsay = program()
   try {
+    rejectFlagsAsValues(hearsay, args)
     await hearsay.parseAsync(args, { from: 'user' })
     return Number(process.exitCode ?? EXIT.done)
   } catch (error) {

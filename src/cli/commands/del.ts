@@ -12,12 +12,15 @@ import { parseKeyRange, withBoundOptions } from '../options/key-range.ts'
 import type { KeyRangeOptions } from '../options/key-range.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
+import { EXIT } from '../exit.ts'
+import { confirm } from '../input.ts'
 import { LineWriter, printJson, say, sayOnTerminal, warnIfIncomplete } from '../output/output.ts'
 import { withFlagInTokenError, parseToken } from '../options/tokens.ts'
 import { count } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions, FormOptions, WaitOptions, KeyRangeOptions {
   dryRun?: boolean
+  force?: boolean
   versionToken?: string
 }
 
@@ -40,6 +43,7 @@ export function delCommand(): Command {
     .option('--prefix <prefix>', 'instead: all keys that "list PREFIX" shows')
   withBoundOptions(command)
     .option('--dry-run', 'with a range: print the keys, but delete nothing')
+    .option('--force', 'with one bound and no prefix: do not ask or warn')
     .addOption(
       new Option(
         '--version-token <token>',
@@ -85,6 +89,10 @@ async function delRange(keys: string[], options: Options): Promise<void> {
   }
   const task = async (client: ControlClient): Promise<void> => {
     warnIfIncomplete((await client.ready()).completeness)
+    if (!(await mayDelete(client, range, options))) {
+      process.exitCode = EXIT.failed
+      return say('nothing was deleted')
+    }
     const found = await (options.dryRun === true ? showRange : deleteRange)(client, range, options)
     if (found > 0) return
     const what =
@@ -94,6 +102,23 @@ async function delRange(keys: string[], options: Options): Promise<void> {
     throw new HearsayError('NOT_FOUND', `nothing to delete: no key ${what}`)
   }
   await withClient(options, task, awaitedBy(options))
+}
+
+/** One bound without a prefix reaches to an end of the map: asks a person, and warns a script. */
+async function mayDelete(client: ControlClient, range: KeyRange, options: Options) {
+  const { prefix, from, before } = range
+  const isOpen = prefix === undefined && (from === undefined || before === undefined)
+  if (!isOpen || options.dryRun === true || options.force === true) return true
+  const asks = process.stdin.isTTY && process.stderr.isTTY && options.json !== true
+  const { count: found } = await client.count(asks ? range : { ...range, limit: 1 })
+  if (found === 0) return true
+  const bound = formatKey((from ?? before)!, formOf(options))
+  const ends =
+    from === undefined ? `the start of the map to ${bound}` : `${bound} to the end of the map`
+  const reach = `without --prefix, this range reaches from ${ends}`
+  if (asks) return confirm(`${reach}. Delete ${count(found, 'key')}?`)
+  say(`warning: ${reach}; add --force if that is intended`)
+  return true
 }
 
 async function showRange(client: ControlClient, range: KeyRange, options: Options) {

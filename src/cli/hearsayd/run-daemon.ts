@@ -16,6 +16,7 @@ import { environmentWarnings } from '../../config/variables.ts'
 import type { Daemon } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { VERSION } from '../../version.ts'
+import { rejectFlagsAsValues } from '../options/flag-values.ts'
 import { configOf, daemonCommand } from './daemon-flags.ts'
 import { ServiceManager } from './service-manager.ts'
 import type { Condition } from './service-manager.ts'
@@ -167,7 +168,9 @@ function exitOnUncaughtErrors(log: Logger): void {
 export async function runDaemon(onStarted?: () => void): Promise<number> {
   let warnings: string[] = []
   try {
-    const command = daemonCommand().parse()
+    const command = daemonCommand()
+    rejectFlagsAsValues(command, process.argv.slice(2))
+    command.parse()
     warnings = environmentWarnings(process.env)
     const config = configOf(command.opts())
     const log = await createLogger(config.log, config.name)

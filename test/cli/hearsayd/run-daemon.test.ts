@@ -129,6 +129,13 @@ describe('a run of hearsayd', () => {
     assert.match(own.stdout.text, /hearsayd is ready[^]*stopping; press[^]*"stopped"/)
   })
 
+  it('takes no flag as a value, and does not repeat the ticket in it', async () => {
+    process.argv.push('--name', '--join=secret')
+    assert.equal(await own.during(() => runDaemon()), 2)
+    assert.match(own.stderr.text, /^hearsayd: --name needs a value, but the flag --join follows/)
+    assert.doesNotMatch(own.stderr.text, /secret/)
+  })
+
   it('ends with 2 at wrong usage', async () => {
     process.argv.push('--colour')
     assert.equal(await own.during(() => runDaemon()), 2)
