@@ -72,7 +72,7 @@ redis:
   # Its unencrypted private key in PEM, as private as passwordFile.
   tlsKeyFile:
   # true: until the daemon has copied the map, commands are answered with LOADING, as by a Redis that is starting.
-  # false: they are answered at once, and a missing key may still arrive.
+  # false: they are answered at once, and a missing key may still arrive. So SETNX can replace the value that the fleet shows.
   loadingUntilReady: false
   # true: FLUSHDB may delete all keys of a database, on all machines.
   allowFlush: false

@@ -35,11 +35,12 @@ export class ServedMaps {
   /** Throws as `mapOf`. */
   stateOf(name: string): ServerState {
     const map = this.#mapOf(name)
-    const { driver, fleet, publishPubsub } = map
+    const { driver, fleet, publishPubsub, isSyncing } = map
     const known = this.#served.get(driver)
     if (known !== undefined) return known.state
-    const isLoading = this.#shared.loadsUntilReady ? map.isSyncing : undefined
-    const state = new ServerState({ ...this.#shared, driver, fleet, publishPubsub, isLoading })
+    const isLoading = this.#shared.loadsUntilReady ? isSyncing : undefined
+    const own = { map: name, driver, fleet, publishPubsub, isSyncing, isLoading }
+    const state = new ServerState({ ...this.#shared, ...own })
     const stop = map.onChange((names) => {
       state.events.changed(names, () => committedView(driver.map, Date.now()))
       state.claims.changed(names)
@@ -53,6 +54,15 @@ export class ServedMaps {
     if (this.#isStopped) return undefined
     try {
       return this.stateOf(name)
+    } catch {
+      return undefined
+    }
+  }
+
+  /** As `find`, but it creates no state: most maps of a hub never have a Redis client. */
+  peek(name: string): ServerState | undefined {
+    try {
+      return this.#served.get(this.#mapOf(name).driver)?.state
     } catch {
       return undefined
     }

@@ -33,12 +33,18 @@ const BACKLOG_BYTES_MAX = 256 * 1024 * 1024
 /** The backlogs get only this share of the daemon's memory, if that is less. */
 const BACKLOG_SHARE = 1 / 16
 
+const WRITE_IF_ABSENT =
+  'a Redis client sent a write if absent, such as SETNX, during the first sync: the fleet may have a value that is not here yet, and this write can replace it as the value that every daemon shows. Set redis.loadingUntilReady to make clients wait'
+
 export interface ServerStateOptions {
   driver: MapPort
   password: Password | undefined
   allowFlush: boolean
   /** Whether commands that need the map are answered with LOADING now. */
   isLoading?: (() => boolean) | undefined
+  isSyncing?: (() => boolean) | undefined
+  /** The name of the map, for the log. */
+  map?: string
   valueBytesMax: number
   /** How much memory the daemon may use. */
   memoryBytes: number
@@ -79,6 +85,7 @@ export class ServerState implements Shared {
   readonly subscriptions = new Subscriptions(() => this.messages.subscriptionsChanged())
   readonly messages: FleetMessages
   readonly events = new KeyspaceEvents((channel, text) => this.subscriptions.deliver(channel, text))
+  readonly warnIfSyncing: Shared['warnIfSyncing']
   tcpPort = 0
   #nextId = 1
 
@@ -96,6 +103,11 @@ export class ServerState implements Shared {
     this.backlogs = { replies: { taken: 0, max }, commands: { taken: 0, max } }
     this.disconnects = new ThrottledLog(log)
     this.scriptLog = new ThrottledLog(log)
+    const syncLog = new ThrottledLog(log)
+    this.warnIfSyncing = (command) => {
+      if (options.isSyncing?.() === true)
+        syncLog.warn('if absent', { command, map: options.map }, WRITE_IF_ABSENT)
+    }
     this.refusals = new RefusalLog(log)
     this.messages = new FleetMessages({
       send: publishPubsub,

@@ -36,6 +36,8 @@ export interface Shared {
   readonly events: KeyspaceEvents
   readonly accessEvents: AccessEvents
   readonly claims: { add(key: string, value: Uint8Array): void }
+  /** For a write that depends on something being absent, which it may only seem to be. */
+  warnIfSyncing(command: string): void
   readonly driver: Pick<MapPort, 'map'>
   readonly stats: Stats
   readonly scripts: Scripts

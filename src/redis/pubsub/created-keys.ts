@@ -2,17 +2,10 @@
 import type { Arguments } from '../commands/arguments.ts'
 import type { Shared, Write, WriteCommand } from '../commands/command.ts'
 import { keyPositions } from '../commands/keys.ts'
-import { STRINGS } from '../commands/strings.ts'
+import { isSetIfAbsent, isWriteIfAbsent } from '../commands/if-absent.ts'
 import { keyExists } from '../db/values.ts'
 
-type Host = Pick<Shared, 'accessEvents' | 'claims'>
-
-function isSetIfAbsent(command: WriteCommand, args: Arguments): boolean {
-  if (command !== STRINGS['set'])
-    return command === STRINGS['setnx'] || command === STRINGS['msetnx']
-  for (let at = 3; at < args.length; at++) if (args.upperCase(at) === 'NX') return true
-  return false
-}
+type Host = Pick<Shared, 'accessEvents' | 'claims' | 'warnIfSyncing'>
 
 export class CreatedKeys {
   readonly #host: Host
@@ -24,7 +17,9 @@ export class CreatedKeys {
 
   /** Wraps a write so that it records the keys that it creates. It returns the write itself if nobody needs them. */
   observe(command: WriteCommand, args: Arguments, write: Write): Write {
-    const claims = isSetIfAbsent(command, args)
+    const needsAbsence = isWriteIfAbsent(command, args)
+    if (needsAbsence) this.#host.warnIfSyncing(args.upperCase(0))
+    const claims = needsAbsence && isSetIfAbsent(command, args)
     if (!claims && !this.#host.accessEvents.wants('new')) return write
     let absent: number[] | undefined
     return (txn) => {

@@ -30,10 +30,18 @@ interface Addition {
   members: Ranked[]
 }
 
+/** The flags between the key and the first score. */
+export function flagsOfZadd(args: Arguments): string[] {
+  const flags: string[] = []
+  for (let at = 2; at < args.length && FLAGS.has(args.upperCase(at)); at++)
+    flags.push(args.upperCase(at))
+  return flags
+}
+
 function additionOf(args: Arguments, ...implied: string[]): Addition {
-  const flags = new Set(implied)
-  let at = 2
-  for (; at < args.length && FLAGS.has(args.upperCase(at)); at++) flags.add(args.upperCase(at))
+  const given = flagsOfZadd(args)
+  const flags = new Set([...implied, ...given])
+  let at = 2 + given.length
   const words = args.length - at
   if (words === 0 || words % 2 !== 0) throw new Failure(SYNTAX)
   if (flags.has('NX') && flags.has('XX')) {

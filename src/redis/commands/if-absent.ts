@@ -1,0 +1,43 @@
+/** The writes that take effect only if a key, a field, a member or a TTL is absent. */
+import type { Arguments } from './arguments.ts'
+import type { Command } from './command.ts'
+import { COPYING } from './copying.ts'
+import { EXPIRY } from './expiry.ts'
+import { HASHES } from './hashes.ts'
+import { flagsOfZadd, SORTED_SETS } from './ordered/sorted-sets.ts'
+import { STRINGS } from './strings.ts'
+
+type Condition = (args: Arguments) => boolean
+
+/** The options of SET, COPY and EXPIRE follow two operands. */
+function hasOption(args: Arguments, option: string): boolean {
+  for (let at = 3; at < args.length; at++) if (args.upperCase(at) === option) return true
+  return false
+}
+
+const always: Condition = () => true
+const withNx: Condition = (args) => hasOption(args, 'NX')
+
+const OF_STRINGS = new Map<Command | undefined, Condition>([
+  [STRINGS['set'], withNx],
+  [STRINGS['setnx'], always],
+  [STRINGS['msetnx'], always],
+])
+
+const ALL = new Map<Command | undefined, Condition>([
+  ...OF_STRINGS,
+  [HASHES['hsetnx'], always],
+  [SORTED_SETS['zadd'], (args) => flagsOfZadd(args).includes('NX')],
+  [COPYING['renamenx'], always],
+  [COPYING['copy'], (args) => !hasOption(args, 'REPLACE')],
+  ...Object.values(EXPIRY).map((command) => [command, withNx] as const),
+])
+
+export function isWriteIfAbsent(command: Command, args: Arguments): boolean {
+  return ALL.get(command)?.(args) === true
+}
+
+/** SET NX, SETNX or MSETNX: each value follows its key. */
+export function isSetIfAbsent(command: Command, args: Arguments): boolean {
+  return OF_STRINGS.get(command)?.(args) === true
+}
