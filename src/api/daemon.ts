@@ -381,8 +381,8 @@ export interface Daemon extends DaemonMap {
   reloadRedisPassword(): void
   /** Dials a peer, and remembers its address. Throws BAD_ADDRESS, CONNECT_FAILED. */
   connect(address: string): Promise<PeerId>
-  /** Prometheus text exposition. */
-  metrics(): Promise<string>
+  /** Prometheus text exposition of a status, by default that of the daemon. */
+  metrics(status?: Status): Promise<string>
   /** Refuses new writes, waits until a peer has stored the last ones (`drainTimeout`), disconnects, and closes the store. */
   stop(): Promise<void>
   /**

@@ -187,7 +187,7 @@ export const MapRoom = z.strictObject({
 })
 export type MapRoom = z.infer<typeof MapRoom>
 
-/** The Redis clients of this daemon, since its start. */
+/** The Redis clients of one map, since the start of the daemon. */
 export const RedisStatus = z.strictObject({
   clients: count.describe('Connected now.'),
   connections: count,
@@ -218,6 +218,18 @@ export const RedisStatus = z.strictObject({
     .describe('Successful SET NX that met a different concurrent value.'),
 })
 export type RedisStatus = z.infer<typeof RedisStatus>
+
+/** Of a map that has had no Redis client. */
+export function idleRedisStatus(): RedisStatus {
+  const counts = { clients: 0, connections: 0, rejectedConnections: 0 }
+  return {
+    ...counts,
+    commands: [],
+    latency: [],
+    refused: [],
+    nxConflicts: { count: 0, latest: [] },
+  }
+}
 
 /** The TCP port of the HTTP API. Its counts are since the start of the daemon. */
 export const HttpStatus = z.strictObject({

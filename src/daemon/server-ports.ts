@@ -15,8 +15,8 @@ export interface Server {
 }
 
 export interface RedisPort extends Server, PubsubPort {
-  /** Undefined while the map of the main socket is not held. */
-  status(): RedisStatus | undefined
+  /** Of one map, by default that of the main socket. */
+  status(map?: string): RedisStatus
   /** Throws BAD_CONFIG. */
   reloadPassword(): void
 }

@@ -16,6 +16,7 @@ import { listenOnPort, tcpAddressOf } from '../listeners/tcp.ts'
 import type { TcpAddress } from '../listeners/tcp.ts'
 import { certificateOf } from '../listeners/tls.ts'
 import type { Log } from '../log.ts'
+import { idleRedisStatus } from '../api/status.ts'
 import type { RedisStatus } from '../api/status.ts'
 import { Connection } from './connection/connection.ts'
 import { ServedMaps } from './served-maps.ts'
@@ -55,8 +56,8 @@ export interface RedisServer {
   receive(author: string, bytes: Uint8Array): boolean
   /** The daemon has begun or ceased to hold a map. Disconnects the clients of those that it has lost. */
   mapsChanged(): void
-  /** Of the map of the main socket. Undefined while that is not held. */
-  status(): RedisStatus | undefined
+  /** Of one map, by default that of the main socket. */
+  status(map?: string): RedisStatus
   /** Announces the subscriptions here, which a new peer may not know yet. */
   peerConnected(): void
   /** From now on only the password that is in its file works. Throws BAD_CONFIG. */
@@ -174,9 +175,9 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
         for (const [socket, { serverState }] of lost.length === 0 ? [] : connections)
           if (lost.includes(serverState)) socket.destroy()
       },
-      status: () => {
-        const serverState = maps.find(mainMap)
-        return serverState && redisStatusOf(serverState)
+      status: (map = mainMap) => {
+        const serverState = maps.peek(map)
+        return serverState === undefined ? idleRedisStatus() : redisStatusOf(serverState)
       },
       peerConnected: () => maps.find(DEFAULT_MAP)?.messages.subscriptionsChanged(GOSSIP_SETTLE_MS),
       reloadPassword: () => {

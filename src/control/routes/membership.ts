@@ -18,7 +18,9 @@ export function membershipRoutes(app: App, context: ControlContext): void {
   rosterRoutes(app, context)
 }
 
-function addressBookRoutes(app: App, { daemon }: ControlContext): void {
+function addressBookRoutes(app: App, context: ControlContext): void {
+  const { daemon } = context
+
   app.get(
     '/v1/members',
     {
@@ -27,7 +29,9 @@ function addressBookRoutes(app: App, { daemon }: ControlContext): void {
         response: answer('members', named('Members')),
       },
     },
-    () => {
+    (request) => {
+      const view = context.confinedView(request)
+      if (view !== undefined) return Promise.resolve(view.members())
       const roster = daemon.membership.roster?.summary()
       return Promise.resolve({ members: daemon.membership.members(), ...(roster && { roster }) })
     },

@@ -1,12 +1,15 @@
 /** What a daemon reports about itself, and what it can do with its peers. */
+import type { FastifyRequest } from 'fastify'
 import * as z from 'zod'
 import { text, typed } from '../../api/fields.ts'
+import type { Status } from '../../api/status.ts'
 import { readAddress } from '../../net/address/address-text.ts'
 import { COMPLETENESS_HEADER, completenessHeader, mapHeaders } from '../format/headers.ts'
 import type { App } from '../schemas/openapi.ts'
 import { answer, COMPLETENESS_HEADERS, ERRORS, json, named } from '../schemas/responses.ts'
+import { statusOfMap } from '../server/confined-view.ts'
 import type { ControlContext } from '../server/context.ts'
-import { confinedTo, mapInPath } from '../server/map-choice.ts'
+import { mapInPath } from '../server/map-choice.ts'
 
 /** Longer than any multiaddr with the longest DNS name and a peer id, characters. */
 const ADDRESS_LENGTH_MAX = 1024
@@ -16,6 +19,18 @@ const toMultiaddr = (address: string): string =>
   address.startsWith('/') ? address : readAddress(address)
 
 const peerText = text.min(1).max(ADDRESS_LENGTH_MAX)
+
+const viewOf = (request: FastifyRequest, context: ControlContext) =>
+  context.confinedView(request) ?? context.daemon
+
+/** It has the problems of all maps, unless the path names one. */
+async function statusFor(request: FastifyRequest, context: ControlContext): Promise<Status> {
+  const { daemon } = context
+  const [map, name] = [context.mapOf(request), mapInPath(request)]
+  if (name !== undefined) return statusOfMap(daemon, name)
+  const status = await map.status()
+  return map === daemon ? status : Object.assign(status, { maps: (await daemon.status()).maps })
+}
 
 export function nodeRoutes(app: App, context: ControlContext): void {
   const { daemon } = context
@@ -51,11 +66,7 @@ export function nodeRoutes(app: App, context: ControlContext): void {
       },
     },
     async (request, reply) => {
-      const map = context.mapOf(request)
-      const status = await map.status()
-      // A request for one map learns nothing of the others.
-      if ((mapInPath(request) ?? confinedTo(request)) !== undefined) delete status.maps
-      else if (map !== daemon) Object.assign(status, { maps: (await daemon.status()).maps })
+      const status = await (context.confinedView(request)?.status() ?? statusFor(request, context))
       return reply.header(COMPLETENESS_HEADER, completenessHeader(status.completeness)).send(status)
     },
   )
@@ -69,7 +80,7 @@ export function nodeRoutes(app: App, context: ControlContext): void {
         response: answer('a sample every ten seconds', named('LastHour')),
       },
     },
-    () => Promise.resolve(daemon.lastHour()),
+    (request) => Promise.resolve(viewOf(request, context).lastHour()),
   )
 
   app.get(
@@ -100,8 +111,10 @@ export function nodeRoutes(app: App, context: ControlContext): void {
         },
       },
     },
-    async (_request, reply) =>
-      reply.type('text/plain; version=0.0.4; charset=utf-8').send(await daemon.metrics()),
+    async (request, reply) =>
+      reply
+        .type('text/plain; version=0.0.4; charset=utf-8')
+        .send(await viewOf(request, context).metrics()),
   )
 
   peerRoutes(app, context)
@@ -118,7 +131,7 @@ function peerRoutes(app: App, context: ControlContext): void {
         response: answer('peers', (all) => z.strictObject({ peers: z.array(all.Peer) })),
       },
     },
-    () => Promise.resolve({ peers: daemon.peers() }),
+    (request) => Promise.resolve({ peers: viewOf(request, context).peers() }),
   )
 
   app.post(

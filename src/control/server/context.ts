@@ -4,6 +4,7 @@ import type { Daemon, DaemonMap, MapReader } from '../../api/daemon.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import { noMemoryFor, RequestMemory, Reservation } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
+import { ConfinedView } from './confined-view.ts'
 import { confinedTo, mapInPath } from './map-choice.ts'
 import { onRequestEnd } from './request-end.ts'
 import { mapHeaders } from '../format/headers.ts'
@@ -73,6 +74,12 @@ export class ControlContext {
     const reader = view === undefined ? map : map.views.get(view)
     void reply.headers(mapHeaders(reader))
     return reader
+  }
+
+  /** Undefined unless the token or the socket of the request is for one map. */
+  confinedView(request: FastifyRequest): ConfinedView | undefined {
+    const map = confinedTo(request)
+    return map === undefined ? undefined : new ConfinedView(this.daemon, map)
   }
 
   /** The pattern in the path of a request, which stands for several maps. */

@@ -71,8 +71,8 @@ export interface MapHost {
   isStopping(): boolean
   /** The leaves that hold a map, by the roster. */
   leavesOf(map: string): NamedPeer[]
-  /** The parts of a status that belong to no map. */
-  ownStatus(): Partial<Status>
+  /** The parts of a status that the daemon adds for this map. */
+  ownStatus(map: string): Partial<Status>
 }
 
 /** A map that was read from its store, and does not run yet. */
@@ -254,7 +254,7 @@ export class HostedMap implements DaemonMap {
     const { driver, health } = this
     const own = { driver, health, checker: this.#checker, watchers: this.#watchers.count }
     const status = await statusOf({ ...this.#host, ...this.#parts, ...own })
-    const ofDaemon = this.#host.ownStatus()
+    const ofDaemon = this.#host.ownStatus(this.name)
     const hasMaps = (ofDaemon.leaf ?? ofDaemon.leaves) !== undefined
     return { ...status, ...ofDaemon, ...(hasMaps && { map: this.#mapStatus() }) }
   }

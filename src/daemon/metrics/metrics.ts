@@ -28,6 +28,7 @@ export class Metrics {
   readonly #described = describedSources()
   /** The counters of the status that `counter-list.ts` does not describe. */
   readonly #undescribed = new Map<string, Counter>()
+  #rendering: Promise<unknown> = Promise.resolve()
 
   constructor() {
     collectDefaultMetrics({ register: this.#registry })
@@ -48,7 +49,14 @@ export class Metrics {
     ]
   }
 
-  async render(status: Status): Promise<string> {
+  /** One at a time: the statuses of different maps share the registry, which reads asynchronously. */
+  render(status: Status): Promise<string> {
+    const text = this.#rendering.then(() => this.#render(status))
+    this.#rendering = text.catch(() => undefined)
+    return text
+  }
+
+  #render(status: Status): Promise<string> {
     for (const set of this.#setters) set(status)
     this.#setUndescribed(status)
     return this.#registry.metrics()
@@ -130,6 +138,7 @@ export class Metrics {
   }
 
   #setUndescribed(status: Status): void {
+    for (const counter of this.#undescribed.values()) counter.reset()
     const counts = sourcesOf(status).filter((source) => !this.#described.has(source))
     for (const source of counts) {
       if (source === 'counters.watchers') continue
@@ -139,7 +148,6 @@ export class Metrics {
         counter = this.#counter(`hearsay_${snakeCase(name)}_total`, `${name} since start.`)
         this.#undescribed.set(source, counter)
       }
-      counter.reset()
       counter.inc(countOf(status, source))
     }
   }
