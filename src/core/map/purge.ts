@@ -34,6 +34,8 @@ interface PurgeHost {
   changed(keys: Set<string>): void
   /** Whether a removal by this clock is tentative (E19). */
   isTentative(): boolean
+  /** The wall-clock time by which items are due. */
+  purgeTime(now: Now): number
 }
 
 export class Purge {
@@ -99,12 +101,13 @@ export class Purge {
     if (clockInDoubt) return
     if (this.#mayWait(now.mono)) return
     this.#purgedAt = now.mono
-    const purgeable = this.#dueBefore(now.wall - this.#keptMs(this.#replica.hasFixed))
+    const wall = host.purgeTime(now)
+    const purgeable = this.#dueBefore(wall - this.#keptMs(this.#replica.hasFixed))
     this.#purgeFrom = FIRST
     const last = purgeable.at(-1)
     if (last === undefined) return
     const next = { ...boundOf(last), counter: last.counter + 1 }
-    const isDue = ({ expiry, isFixed }: Item): boolean => expiry + this.#keptMs(isFixed) < now.wall
+    const isDue = ({ expiry, isFixed }: Item): boolean => expiry + this.#keptMs(isFixed) < wall
     const due = purgeable.filter((item) => isDue(item) && !host.keeps(item))
     const isTentative = host.isTentative()
     host.submit({
@@ -113,7 +116,7 @@ export class Purge {
       run: (change) => {
         const held = due.filter((item) => change.held(item.actor, item.counter) === item)
         for (const item of held) change.purge(item)
-        if (isTentative) change.tentative.add(held, 'purged', last.expiry)
+        if (isTentative) change.tentative.add(held, last.expiry)
       },
       done: (committed) => {
         if (!committed || purgeable.length < PURGED_MAX) return

@@ -23,11 +23,9 @@ const ENTRY_BYTES = 2048
 const ENTRIES_MIN = 32
 const ENTRIES_MAX = 2048
 
-/** `revoked`: the dots were taken out of the context, and peers may still send their items. */
-const STATES = ['deleted', 'purged', 'revoked'] as const
-
 export interface TentativeEntry {
-  state: (typeof STATES)[number]
+  /** The dots were taken out of the context, and peers may still send their items. */
+  isRevoked: boolean
   /** All its items had expired at this time of the wall clock. */
   expiredBy: number
   /** Encoded, because an interval then takes two bytes instead of sixteen. */
@@ -56,8 +54,7 @@ export class TentativeLog {
     const found = sideRecordIn(record, FIRST_SLOT, FIRST_SLOT + ENTRIES_MAX)
     if (found === undefined) return false
     try {
-      const { state, expiredBy, dots } = TentativeRecord.decode(found.bytes)
-      this.entries.set(found.slot, { state: STATES[state] ?? 'deleted', expiredBy, dots })
+      this.entries.set(found.slot, TentativeRecord.decode(found.bytes))
       return true
     } catch {
       return false
@@ -84,23 +81,22 @@ export class TentativeChange {
   }
 
   /** Logs removals. A full log keeps the earlier ones, whose items peers are most likely to hold. */
-  add(removed: readonly Dot[], state: 'deleted' | 'purged', expiredBy: number): void {
-    const slot = removed.length === 0 ? undefined : this.#slotFor(state)
+  add(removed: readonly Dot[], expiredBy: number): void {
+    const slot = removed.length === 0 ? undefined : this.#openSlot()
     if (slot === undefined) return
     const before = this.entries.get(slot)
     const dots = gather(removed.map(rangeOf))
     for (const [actor, set] of before === undefined ? [] : dotsIn(before))
       dots.set(actor, union(set, intervalsIn(dots, actor)))
     const latest = Math.max(Math.floor(expiredBy), before?.expiredBy ?? 0)
-    this.entries.set(slot, { state, expiredBy: latest, dots: encodeContext(dots) })
+    this.entries.set(slot, { isRevoked: false, expiredBy: latest, dots: encodeContext(dots) })
   }
 
-  #slotFor(state: TentativeEntry['state']): number | undefined {
+  #openSlot(): number | undefined {
     const { entries } = this
     for (let slot = FIRST_SLOT; slot < FIRST_SLOT + this.#log.entriesMax; slot++) {
       const entry = entries.get(slot)
-      if (entry === undefined || (entry.state === state && bytesOf(entry) < ENTRY_BYTES))
-        return slot
+      if (entry === undefined || (!entry.isRevoked && bytesOf(entry) < ENTRY_BYTES)) return slot
     }
     return undefined
   }
@@ -127,5 +123,5 @@ function bytesOf({ dots }: TentativeEntry): number {
 }
 
 function recordOf(slot: number, entry: TentativeEntry): RawRecord {
-  return sideRecord(slot, TentativeRecord.encode({ ...entry, state: STATES.indexOf(entry.state) }))
+  return sideRecord(slot, TentativeRecord.encode(entry))
 }

@@ -256,11 +256,10 @@ export class Sessions {
   }
 
   #noteDigest(peer: Peer, theirs: Digest, now: Now): void {
-    const { clock, options } = this.#host
+    const { clock } = this.#host
     const offset = theirs.clock - now.wall
     this.tentative.noteClock(peer, theirs.clock)
-    // Devices often have wrong clocks. A leaf can end a member's doubt, but never cause one (N4).
-    if (peer.isLeaf && Math.abs(offset) > options.settings.expiry.skew) clock.peerGone(peer.id)
+    if (peer.isLeaf) clock.leafClock(peer.id, offset)
     else clock.peerClock(peer.id, offset)
     if (theirs.writer === undefined) return
     const { actor, head } = theirs.writer

@@ -51,16 +51,14 @@ export class TentativeReview {
 
   /** Whether a peer must not learn of removals now, by anti-entropy or by gossip. */
   withholdsFrom(peer: Peer): boolean {
-    return this.#entries.some(
-      (entry) => entry.state !== 'revoked' && this.#verdictByClock(entry, peer) === 'revoke',
-    )
+    return this.#entries.some((entry) => this.#verdictByClock(entry, peer) === 'revoke')
   }
 
   /** Some dots, without those that are missing here because their removal was revoked. */
   withoutRevoked(dots: ContextPart): ContextPart {
     const rest = new Map(dots)
     for (const entry of this.#entries) {
-      for (const [actor, set] of entry.state === 'revoked' ? dotsIn(entry) : [])
+      for (const [actor, set] of entry.isRevoked ? dotsIn(entry) : [])
         rest.set(actor, intervals.subtract(intervalsIn(rest, actor), set))
     }
     return rest
@@ -69,32 +67,27 @@ export class TentativeReview {
   /** The digest of a peer has arrived. */
   noteClock(peer: Peer, clock: number): void {
     this.#clocks.set(peer, clock - this.#host.now().mono)
-    this.#review(peer, (entry) =>
-      entry.state === 'revoked' ? 'keep' : this.#verdictByClock(entry, peer),
-    )
+    this.#review(peer, (entry) => this.#verdictByClock(entry, peer))
   }
 
   /** A peer has the same context, so it has nothing more to send back. */
   noteEqualContext(peer: Peer): void {
-    if (!this.#entries.some(({ state }) => state === 'revoked')) return
+    if (!this.#entries.some(({ isRevoked }) => isRevoked)) return
     const { options, replica } = this.#host
     this.#exhausted.add(peer.id).add(options.peerId)
     const expected = options.members?.expected() ?? []
     const isLast = expected.every(({ record }) => this.#exhausted.has(record.peer))
     this.#review(peer, (entry) => {
-      if (entry.state !== 'revoked') return 'keep'
+      if (!entry.isRevoked) return 'keep'
       if (replica.context.includes(dotsIn(entry))) return 'drop'
       return isLast ? 'close' : 'keep'
     })
   }
 
-  #verdictByClock({ state, expiredBy }: TentativeEntry, peer: Peer): Verdict {
-    const { mono, wall } = this.#host.now()
-    const earliest = expiredBy - this.#host.options.settings.expiry.skew
-    if (earliest <= mono + (this.#clocks.get(peer) ?? -Infinity)) return 'drop'
-    // A leaf causes no doubt (N4), so the items would be purged and pulled without end. It keeps
-    // its copies for as long as they have expired by this clock (R12).
-    return state === 'purged' && peer.isLeaf && expiredBy <= wall ? 'keep' : 'revoke'
+  #verdictByClock({ isRevoked, expiredBy }: TentativeEntry, peer: Peer): Verdict {
+    if (isRevoked) return 'keep'
+    const clock = this.#host.now().mono + (this.#clocks.get(peer) ?? -Infinity)
+    return expiredBy <= clock + this.#host.options.settings.expiry.skew ? 'drop' : 'revoke'
   }
 
   /** One commit at a time: the next digest repeats a review that is skipped. */
@@ -135,7 +128,7 @@ function applyVerdicts(change: Change, verdictOn: (entry: TentativeEntry) => Ver
     if (verdict === 'close') markDead(change, dotsIn(entry))
     if (verdict === 'close' || verdict === 'drop') entries.delete(slot)
     if (verdict !== 'revoke') continue
-    entries.set(slot, { ...entry, state: 'revoked' })
+    entries.set(slot, { ...entry, isRevoked: true })
     for (const [actor, set] of dotsIn(entry)) {
       change.forget(actor, set)
       revoked += intervals.count(set)

@@ -42,6 +42,8 @@ export class ClockMonitor {
   #base: number
   /** Peers agreed with this clock at the last comparison, and nothing has shown since that it is wrong. */
   #agreed = false
+  /** The slowest clock of a leaf since peers last agreed, minus monotonic time. It outlives the link. */
+  #slowestLeaf = Infinity
   #doubtSince: number
   #cause: string
   /** There is a sign that the clock is wrong. It is not only that it has not been compared yet. */
@@ -98,9 +100,25 @@ export class ClockMonitor {
     for (const each of this.#offsets.values()) if (Math.abs(each) > this.#skew) others++
     const agreeing = known - others
     this.#agreed = agreeing > 0 && (agreeing + 1) * 2 > known + 1
-    if (this.#agreed) return
+    if (this.#agreed) {
+      this.#slowestLeaf = Infinity
+      return
+    }
     this.#cause = `${others} of ${known} peers have another time`
     this.#isContradicted = true
+  }
+
+  /** Devices often have wrong clocks. A leaf can end a member's doubt, but never cause one (N4). */
+  leafClock(peer: string, offset: number): void {
+    if (Math.abs(offset) <= this.#skew) return this.peerClock(peer, offset)
+    this.peerGone(peer)
+    const { wall, mono } = this.#latest
+    this.#slowestLeaf = Math.min(this.#slowestLeaf, wall + offset - mono)
+  }
+
+  /** The time by which items are purged. A slower leaf would revoke an unconfirmed purge (E19). */
+  purgeTime({ wall, mono }: Now): number {
+    return this.#agreed ? wall : Math.min(wall, mono + this.#slowestLeaf)
   }
 
   peerGone(peer: string): void {

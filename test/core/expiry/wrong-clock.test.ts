@@ -132,13 +132,19 @@ for (const [role, isLeaf] of [
 }
 
 describe('the only member of a map, with a clock that is a year ahead', () => {
-  it('gets back from its leaf what it has purged, once the clock is set', () => {
+  it('gets back from its leaf what it has purged, and does not purge it again', () => {
     const world = worldOf(2, true)
     const [hub, leaf] = world.nodes
     const keys = write(world, leaf, 'f', 10)
+    world.fleet.split([leaf])
     boot(world, hub, YEAR_MS)
     world.fleet.pass(HOUR_MS / 2)
-    assert.deepEqual([world.held(), world.logged('EXPIRY_REVOKED')], [[0, 10], []])
+    assert.deepEqual(world.held(), [0, 10])
+    world.fleet.network.heal()
+    world.fleet.pass(HOUR_MS / 2)
+    world.fleet.split([leaf])
+    world.fleet.pass(HOUR_MS / 2)
+    assert.deepEqual([world.held(), world.logged('EXPIRY_REVOKED').length], [[10, 10], 1])
     hub.clockRight()
     assertHealed(world, keys)
   })

@@ -43,6 +43,7 @@ class Expired {
         keeps: (item) => keeps(item.counter),
         changed: () => undefined,
         isTentative: () => false,
+        purgeTime: ({ wall }: { wall: number }) => wall,
         submit: (work) => {
           const change = new Change(this.replica)
           work.run(change)

@@ -203,8 +203,7 @@ export class WriteTransaction extends Overlay {
       if (this.isCollecting) delta.isCollected = true
       deltas.push(delta)
     }
-    if (this.tentativeExpiry !== undefined)
-      change.tentative.add(removed, 'deleted', this.tentativeExpiry)
+    if (this.tentativeExpiry !== undefined) change.tentative.add(removed, this.tentativeExpiry)
     writer.head = this.#head
     this.#increments?.forEach((counter, name) => rememberCount(writer, name, counter))
     return { deltas, removed }
