@@ -10,6 +10,7 @@ import { setImmediate } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8'
 
+import { oldGenerationLimit } from '../../daemon/memory/heap-limit.ts'
 import { HearsayError } from '../../errors.ts'
 import { latin1Of } from '../../latin1.ts'
 import { bytesInWords } from '../../text/quantities.ts'
@@ -188,11 +189,10 @@ async function* whileMemoryLasts(chunks: Chunks): Chunks {
 }
 
 function checkMemory(): void {
-  const { used_heap_size, heap_size_limit } = getHeapStatistics()
-  // Keys live in the old generation. The limit also counts three semi-spaces, of which the new space has two.
+  // Keys end in the old generation. Garbage in the young one does not count.
   const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === 'new_space')
-  const used = used_heap_size - (young?.space_used_size ?? 0)
-  const limit = heap_size_limit - 1.5 * (young?.space_size ?? 0)
+  const used = getHeapStatistics().used_heap_size - (young?.space_used_size ?? 0)
+  const limit = oldGenerationLimit()
   if (used <= HEAP_SHARE_MAX * limit) return
   throw badFile(
     `the keys that its commands name do not fit into a heap of ${bytesInWords(limit)}. ` +
