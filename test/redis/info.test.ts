@@ -1,5 +1,6 @@
 /** The numbers of INFO. Where a redis-server is installed, it gives the expected ones. */
 import assert from 'node:assert/strict'
+import { Change } from '../../src/core/map/change.ts'
 import { commandsOf, MemoryRedis } from '../support/redis-memory.ts'
 import type { MemoryClient } from '../support/redis-memory.ts'
 import { RedisWorld } from '../support/redis.ts'
@@ -42,6 +43,29 @@ describe('INFO beside redis-server', () => {
 describe('INFO', () => {
   const redis = MemoryRedis.forEachTest()
   const info = async (client: MemoryClient, line = 'INFO') => fieldsOf(await client.say(line))
+
+  it('gives the order of the moment at which MULTI reads, not that after its commit', async () => {
+    const client = redis.client()
+    const { watermarks } = redis.driver.map
+    await client.say('SET a 0')
+    watermarks.isOff = true
+    redis.holdDisk()
+    await client.say('MULTI; SET a 1; INFO replication; EXEC')
+    watermarks.isOff = false
+    redis.releaseDisk()
+    assert.equal((await info(client, ''))['hearsay_order'], 'off')
+    assert.notEqual((await info(client))['hearsay_order'], 'off')
+  })
+
+  it('has a verdict that includes the earlier work of the same group commit', () => {
+    const change = new Change(redis.driver.map)
+    const actor = 'a'.repeat(16)
+    change.markSeen(actor, 2)
+    assert.equal(change.watermarks.verdict, 'catching-up')
+    change.markSeen(actor, 1)
+    change.watermarks.advance(actor, 2)
+    assert.equal(change.watermarks.verdict, 'kept')
+  })
 
   it('has the memory that the daemon may use, as CONFIG GET has', async () => {
     const client = redis.client(redis.anotherServer({ memoryBytes: 256 * 2 ** 20 }))

@@ -53,6 +53,10 @@ export class GrowingDots implements Iterable<[ActorId, Intervals]> {
     return this.#sets.size
   }
 
+  actors(): Iterable<ActorId> {
+    return this.#sets.keys()
+  }
+
   addRange(actor: ActorId, from: number, to: number): void {
     let set = this.#sets.get(actor)
     if (set === undefined) this.#sets.set(actor, (set = new GrowingSet()))

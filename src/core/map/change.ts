@@ -144,6 +144,11 @@ export class Change {
     this.#seen.addRange(actor, from, to)
   }
 
+  /** The actors whose dots this change has marked so far. */
+  seenActors(): Iterable<ActorId> {
+    return this.#seen.actors()
+  }
+
   /** Everything seen of the actors whose dots this change has marked. Call it when nothing more is added. */
   get seenAfter(): ReadonlyMap<ActorId, Intervals> {
     return (this.#seenAfter ??= this.#forgetsDeadDots ? this.#heldDots() : this.#changedDots())

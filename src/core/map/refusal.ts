@@ -18,7 +18,13 @@ export interface Refusal {
     | 'WRITE_TOO_LARGE'
     | 'RESERVED_KEY'
     | 'BAD_ARGUMENT'
+    | 'READ_ONLY'
   message: string
+}
+
+export const READ_ONLY: Refusal = {
+  code: 'READ_ONLY',
+  message: 'this leaf may only read this map: write at a member',
 }
 
 export interface WriteLimits {

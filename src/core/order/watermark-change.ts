@@ -14,11 +14,12 @@ import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import { encodeLogEntry } from './superseded-log.ts'
 import { isInOrder, lastDotOf, MARKS_MAX, NO_MARKS } from './watermarks.ts'
-import type { Mark, Marks, OrderState, Watermarks, WriteSpan } from './watermarks.ts'
+import type { Mark, Marks, OrderState, OrderVerdict, Watermarks, WriteSpan } from './watermarks.ts'
 
 /** The part of a `Change` that its watermarks read. */
 interface Commit {
   readonly seenAfter: ReadonlyMap<ActorId, Intervals>
+  seenActors(): Iterable<ActorId>
   head(actor: ActorId): number
   forceCommit(): void
 }
@@ -51,6 +52,14 @@ export class WatermarkChange {
 
   get isVerified(): boolean {
     return this.#isVerified
+  }
+
+  /** The verdict on the replica with the part of this commit that is made so far. */
+  get verdict(): OrderVerdict {
+    if (this.#before.isOff) return 'off'
+    const actors = [...this.#before.outOfOrder, ...this.#marks.keys(), ...this.#commit.seenActors()]
+    const isKept = this.#isVerified && actors.every((actor) => isInOrder(this.of(actor)))
+    return isKept ? 'kept' : 'catching-up'
   }
 
   /** The last dot of this daemon so far. */

@@ -1,5 +1,6 @@
 /** INFO: lines of `name:value` in sections, for monitors and libraries. A field that has no true value here is left out. */
 import { arch, release, type } from 'node:os'
+import type { OrderState } from '../../api/daemon.ts'
 import { DATABASE_COUNT } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import type { Caller, Shared } from './command.ts'
@@ -13,7 +14,7 @@ export const EVICTION_POLICY = 'noeviction'
 const DAY_MS = 86_400_000
 
 type Fields = Record<string, string | number>
-type Section = (shared: Shared) => Fields
+type Section = (shared: Shared, order: OrderState) => Fields
 
 const SECTIONS: Readonly<Record<string, Section>> = {
   Server: ({ about, since, tcpPort }) => ({
@@ -64,10 +65,10 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     hearsay_messages_received: messages.counters.received,
     hearsay_messages_dropped: messages.counters.dropped,
   }),
-  Replication: ({ driver }) => ({
+  Replication: (_shared, order) => ({
     role: 'master',
     connected_slaves: 0,
-    hearsay_order: driver.map.watermarks.verdict,
+    hearsay_order: order,
   }),
   CPU: () => {
     const { system, user } = process.cpuUsage()
@@ -107,7 +108,12 @@ function sized(name: string, bytes: number): Fields {
   }
 }
 
-export function info({ shared }: Caller, args: Arguments): Reply {
+/** `order`: inside a transaction or a script, the verdict on what that reads. */
+export function info(
+  { shared }: Caller,
+  args: Arguments,
+  order = shared.driver.map.watermarks.verdict,
+): Reply {
   const names = new Set(args.texts(1).map((name) => name.toLowerCase()))
   const isPlain = names.size === 0 || names.has('') || names.has('default')
   const isAll = names.has('all') || names.has('everything')
@@ -115,7 +121,7 @@ export function info({ shared }: Caller, args: Arguments): Reply {
     .filter(
       ([name]) => (isPlain && name !== 'Commandstats') || isAll || names.has(name.toLowerCase()),
     )
-    .map(([name, section]) => textOf(name, section(shared)))
+    .map(([name, section]) => textOf(name, section(shared, order)))
   return aggregate('text', [sections.join('\r\n')])
 }
 

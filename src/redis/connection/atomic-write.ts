@@ -1,8 +1,15 @@
 /** Commands that share one write transaction and commit atomically: those of a transaction, or of a script. */
+import type { OrderState } from '../../api/daemon.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from '../commands/arguments.ts'
 import type { Client } from './client.ts'
-import type { ReadCommand, ScanCommand, WriteCommand } from '../commands/command.ts'
+import type {
+  ConnectionCommand,
+  ReadCommand,
+  ScanCommand,
+  WriteCommand,
+} from '../commands/command.ts'
+import { info } from '../commands/info.ts'
 import { CreatedKeys } from '../pubsub/created-keys.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import { recoverableFailure } from './failures.ts'
@@ -24,12 +31,15 @@ export class AtomicWrite {
   readonly #view: IndexedView
   readonly #notify: Notify
   readonly #lookups = new Lookups()
+  /** A pull in the same group commit can change the verdict, before this write or after it. */
+  readonly #order: OrderState
 
   constructor(client: Client, txn: WriteTransaction, notify: Notify) {
     this.client = client
     this.txn = txn
     this.budget = client.shared.scripts.budget()
     this.#view = transactionView(txn)
+    this.#order = txn.order
     this.#notify = notify
     this.#createdKeys = new CreatedKeys(client.shared)
   }
@@ -40,9 +50,18 @@ export class AtomicWrite {
       if (command.does === 'read') return this.#lookups.read(command, this.#view, args)
       if (command.does === 'scan')
         return runAllSteps(command.run(this.#view, args, this.client.shared.cursors))
+      this.txn.checkWritable()
       const write = command.prepare(args, this.#notify)
       return this.#createdKeys.observe(command, args, write)(this.txn)
     })
+  }
+
+  /** Runs a command that does not concern the keys, now or after the commit. Returns its replies. */
+  runOnConnection({ run }: ConnectionCommand, args: Arguments): Reply[] {
+    const { client } = this
+    return client.captureReplies(() =>
+      run === info ? info(client, args, this.#order) : (run(client, args) as Reply | undefined),
+    )
   }
 
   /** Counts the commands and announces new keys, when the write is on the disk. */

@@ -42,7 +42,7 @@ export function exec(client: Client): Reply | Promise<Reply> {
     if (isDone) write.done()
     else client.database = database
     const answer = Array.isArray(value)
-      ? runAfterCommit(client, queue, value as Reply[], effects)
+      ? runAfterCommit(write, queue, value as Reply[], effects)
       : value
     events.end(isDone)
     return answer
@@ -83,19 +83,18 @@ function runInWrite(write: AtomicWrite, { name, command, args: words }: Queued):
 
 /** Runs the rest of a transaction, and returns the reply to EXEC. So a failed write has no side effects. */
 function runAfterCommit(
-  client: Client,
+  write: AtomicWrite,
   queue: readonly Queued[],
   replies: readonly Reply[],
   effects: readonly (() => unknown)[][],
 ): Reply {
+  const { client } = write
   return queue.map(({ name, command, args }, at) => {
     for (const effect of effects[at]!) effect()
     const replied =
       command.does !== 'connection' || command.runsInWrite
         ? [replies[at]!]
-        : client.captureReplies(
-            () => command.run(client, new Arguments(args, client.database)) as Reply | undefined,
-          )
+        : write.runOnConnection(command, new Arguments(args, client.database))
     for (const reply of replied) client.countError(name, reply)
     return multiReply(client.protocol, replied)
   })

@@ -146,7 +146,7 @@ class Evaluation implements LuaHost {
         return OK
       }
       if (command.previewReply === undefined) {
-        return client.captureReplies(() => command.run(client, args) as Reply)[0] ?? null
+        return this.#write.runOnConnection(command, args)[0] ?? null
       }
       const reply = command.previewReply(client, args)
       this.#count(args.byteLength + COMMAND_BYTES)

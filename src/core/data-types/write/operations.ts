@@ -70,6 +70,7 @@ export class Operations {
   }
 
   run(txn: WriteTransaction): void {
+    txn.checkWritable()
     try {
       while (this.#done.length < this.#all.length) this.#runNext(txn)
     } catch (error) {

@@ -6,6 +6,7 @@
 import { CountChanges } from '../../expiry/generation.ts'
 import type { CountChange } from '../../expiry/generation.ts'
 import type { Change } from '../../map/change.ts'
+import type { OrderVerdict } from '../../order/watermarks.ts'
 import { winnerFirst } from '../../map/item.ts'
 import type { Dot, Format, Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
@@ -41,6 +42,11 @@ export class Overlay implements MapView {
   constructor(change: Change) {
     this.#change = change
     this.format = change.format
+  }
+
+  /** Whether this view shows the writes of other daemons whole and in order. */
+  get order(): OrderVerdict {
+    return this.#change.watermarks.verdict
   }
 
   /** The mutations so far, in the order of their dots. */

@@ -17,6 +17,7 @@ import type { Delta } from '../../map/delta.ts'
 import { KIND_REGISTER, makeItem, nextStamp } from '../../map/item.ts'
 import type { Dot, Hash, Item, Lifetime, Stamp } from '../../map/item.ts'
 import { isLongName } from '../../map/key-length.ts'
+import { READ_ONLY } from '../../map/refusal.ts'
 import type { WriteLimits } from '../../map/refusal.ts'
 import { isRecordName } from '../cells/cells.ts'
 import { encodeCounts } from '../counter/shard-codec.ts'
@@ -25,7 +26,7 @@ import type { Collection } from '../../../api/data-types.ts'
 import { WriteBudget } from './budget.ts'
 import { Overlay } from './overlay.ts'
 import type { Mutation } from './overlay.ts'
-import { checkLongName, checkValueSize } from './refusals.ts'
+import { checkLongName, checkValueSize, RefusedWrite } from './refusals.ts'
 import { StepLimit } from './step-limit.ts'
 import type { FormatRules } from './format-rules.ts'
 
@@ -60,6 +61,8 @@ export interface TransactionHost {
   fixedPrefixes?: readonly string[]
   /** Whether the write must fit in one commit. */
   isWhole: boolean
+  /** On a reader, where a transaction or a script may only read (L6). */
+  isReadOnly?: boolean
 }
 
 /** The contents of the item that a mutation adds. */
@@ -131,6 +134,11 @@ export class WriteTransaction extends Overlay {
     return peerOf(this.actor)
   }
 
+  /** Rejects a write command on a reader, also one that would change nothing. */
+  checkWritable(): void {
+    if (this.#host.isReadOnly === true) throw new RefusedWrite(READ_ONLY.code, READ_ONLY.message)
+  }
+
   /** The counter of the next dot. */
   get nextCounter(): number {
     return this.#head + 1
@@ -183,6 +191,7 @@ export class WriteTransaction extends Overlay {
   /** Adds the mutations to the commit, if the map has room for them. Returns the deltas to broadcast once it is durable. */
   apply(): { deltas: Delta[]; removed: Dot[] } {
     const { change, writer } = this.#host
+    if (this.mutations.length > 0) this.checkWritable()
     this.savepoint()
     this.budget.holdForCommit()
     const deltas: Delta[] = []
