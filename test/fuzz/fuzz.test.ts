@@ -3,13 +3,14 @@ import assert from 'node:assert/strict'
 import { Seeded } from '../support/seeded.ts'
 import { corpusOf } from './corpus.ts'
 import { fuzzTargets } from './targets.ts'
+import { SCALE } from '../support/scale.ts'
 
 /** `npm run campaign -- fuzz` does more. */
-const RUNS = Number(process.env['HEARSAY_FUZZ_RUNS'] ?? 3_000)
+const RUNS = 3_000 * SCALE
 
 describe('decoders', function () {
   // Bounds what hangs; a slow machine must not fail.
-  this.timeout(120_000)
+  this.timeout(120_000 * SCALE)
 
   for (const target of fuzzTargets()) {
     it(`${target.name}: takes what is valid, and no input does harm`, () => {

@@ -9,8 +9,9 @@ import { ConvergeCheck } from '../support/converge-check.ts'
 import { binary, Fleet, SETTINGS } from '../support/fleet.ts'
 import type { SimNode } from '../support/fleet.ts'
 import { Seeded } from '../support/seeded.ts'
+import { SCALE } from '../support/scale.ts'
 
-const SEEDS = Number(process.env['SEEDS'] ?? 40)
+const SEEDS = 40 * SCALE
 const FIRST_SEED = Number(process.env['SEED'] ?? 1)
 const STEPS = 250
 const HISTORY_LINES = 60

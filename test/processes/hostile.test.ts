@@ -21,15 +21,16 @@ import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
 import { RawPeer } from '../net/libp2p-support.ts'
 import { bytes, converged, until, useFleet } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
+import { SCALE } from '../support/scale.ts'
 
-/** Connections by the peer that sends well-formed frames with random contents. For a long run: HEARSAY_TEST_GARBAGE=2000. */
-const GARBAGE_LINKS = Number(process.env['HEARSAY_TEST_GARBAGE'] ?? 25)
+/** Connections by the peer that sends well-formed frames with random contents. */
+const GARBAGE_LINKS = 25 * SCALE
 const MESSAGES_PER_LINK = 20
 const TYPES_MAX = 18
 const RSS_GROWTH_BYTES_MAX = 256 * 1024 * 1024
 
 describe('a peer of the fleet that sends garbage', function () {
-  this.timeout(120_000)
+  this.timeout(120_000 * SCALE)
   const fleet = useFleet()
   const { map, hash } = clusterOf(undefined)
   const encrypters = () => admissionEncrypters([], randomBytes(16), () => undefined)

@@ -5,8 +5,9 @@ import { encodeCommand, eventsUntilNow, RedisWorld, shown } from '../support/red
 import type { WireClient, WireReply } from '../support/redis.ts'
 import { Seeded } from '../support/seeded.ts'
 import { drawCommand, drawOrderedCommand } from './comparison-commands.ts'
+import { SCALE } from '../support/scale.ts'
 
-const SEEDS = Number(process.env['HEARSAY_SEEDS'] ?? 10)
+const SEEDS = 10 * SCALE
 const FIRST_SEED = Number(process.env['HEARSAY_SEED'] ?? 1)
 const DRAWS = [
   { subject: 'strings, hashes and sets', draw: drawCommand, batches: 40, batchMax: 8 },
@@ -293,7 +294,7 @@ async function repliesTo(client: WireClient, script: readonly string[]): Promise
 }
 
 describe('random commands to redis-server and to a daemon', function () {
-  this.timeout(120_000)
+  this.timeout(120_000 * SCALE)
   const world = new RedisWorld()
   let redis: string | undefined
 

@@ -3,8 +3,9 @@ import assert from 'node:assert/strict'
 import { confirmationsOf } from '../../src/roster/views.ts'
 import { Seeded } from '../support/seeded.ts'
 import { Machine, meet } from './machines.ts'
+import { SCALE } from '../support/scale.ts'
 
-const HISTORIES = Number(process.env['HEARSAY_ROSTER_HISTORIES'] ?? 12)
+const HISTORIES = 12 * SCALE
 const STEPS = 60
 
 class History {

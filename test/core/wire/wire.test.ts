@@ -19,6 +19,7 @@ import { Envelope } from '../../../src/core/wire/messages.ts'
 import { everyMessageScene, PARTINGS } from '../../fuzz/samples.ts'
 import { Fleet, hash } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
+import { SCALE } from '../../support/scale.ts'
 
 const TYPES: LinkType[] = [
   'hello',
@@ -46,7 +47,7 @@ const TYPES: LinkType[] = [
   'tourReport',
 ]
 
-const DAMAGES = Number(process.env['HEARSAY_DAMAGES'] ?? 60)
+const DAMAGES = 60 * SCALE
 /** HEARSAY_EVERY_BIT=1 also flips every bit of one message of each type. That takes half an hour. */
 const EVERY_BIT = process.env['HEARSAY_EVERY_BIT'] === '1'
 const EVERY_BIT_BYTES_MAX = 700
@@ -146,7 +147,7 @@ function damaged(bytes: Uint8Array, how: Damage): Uint8Array {
 
 describe('wire', function () {
   // Limits a test that hangs. A slow machine must not fail.
-  this.timeout(120_000)
+  this.timeout(120_000 * SCALE)
 
   let captured: Map<LinkType, Captured>
 
