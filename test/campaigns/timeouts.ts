@@ -1,7 +1,7 @@
 /** Timeouts for a busy machine or a bad line. Only a failure needs all of the time. */
-import { until } from '../support/daemons.ts'
+import { until, WAIT_MS } from '../support/daemons.ts'
 
-export const TIMEOUT_MS = 300_000
+export const TIMEOUT_MS = 10 * WAIT_MS
 
 export function eventually<T>(
   what: string,

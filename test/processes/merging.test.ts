@@ -1,4 +1,4 @@
-/** `npm run campaign -- merging` does the same for longer, with more daemons. */
+/** Random concurrent writes and TTLs. `campaigns/scenarios/apart.ts` says what is checked. */
 import { useFleet } from '../support/daemons.ts'
 import { relayedSides } from '../support/relayed.ts'
 import { writeApart } from '../campaigns/scenarios/apart.ts'

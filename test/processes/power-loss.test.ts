@@ -1,4 +1,4 @@
-/** A few of the kills that `npm run campaign -- kills` does many times, and whether the test would notice a loss. */
+/** A few of the kills that `npm run campaign -- power-loss` does many times, and whether the test would notice a loss. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'

@@ -211,6 +211,14 @@ export class Namespaces implements Network {
     return throttle(this.sites[0]!, `port${index}`, kbit)
   }
 
+  /** Undoes `throttle` and `throttleTo`. */
+  unthrottle(index: number): void {
+    const remove = (namespace: string, device: string): string | undefined =>
+      ip('netns', 'exec', namespace, 'tc', 'qdisc', 'del', 'dev', device, 'root')
+    const refusal = remove(this.#name(index), 'eth') ?? remove(this.sites[0]!, `port${index}`)
+    if (refusal !== undefined) throw new Error(refusal)
+  }
+
   /** Connects a machine to the bridge of a network of one site, or takes it off. The machine is not told. */
   plug(index: number, isPlugged: boolean): void {
     const master = isPlugged ? ['master', 'bridge'] : ['nomaster']

@@ -22,8 +22,9 @@ import {
 } from 'node:fs'
 import path from 'node:path'
 import type { Seeded } from './seeded.ts'
-import { resultOf, straceBytes, straceCalls } from './strace.ts'
+import { isBeingWritten, resultOf, straceBytes, straceCalls } from './strace.ts'
 import type { Call } from './strace.ts'
+import { until } from './waits.ts'
 
 const PAGE_BYTES = 4096
 const PRINTED_BYTES_MAX = 17 * 1024 * 1024
@@ -115,6 +116,14 @@ export class PowerLoss {
     rmSync(this.#path, { recursive: true, force: true })
     leave(this.#root, this.#path, random, loss)
     return loss
+  }
+
+  /** `take` and `lose` for a killed process, once strace has written all of its trace file. */
+  async loseAfter(trace: string, random: Seeded): Promise<Loss> {
+    await until('strace to have written all', () => !isBeingWritten(trace))
+    if (existsSync(trace)) this.take(readFileSync(trace, 'latin1'))
+    assert.deepEqual(this.differences(), [], 'the model of the disk is not what is on the disk')
+    return this.lose(random)
   }
 
   #take(call: Call): void {

@@ -21,7 +21,7 @@ const LOG_LINES_SHOWN = 60
 
 /** Settings as they stand in a config file. */
 export interface Settings {
-  [name: string]: string | number | boolean | string[] | Settings
+  [name: string]: string | number | boolean | string[] | Settings | Settings[]
 }
 
 /** Short intervals, so that tests need not wait for delays that users hardly notice. */

@@ -60,10 +60,6 @@ export class Lives {
     })),
   )
 
-  get count(): number {
-    return this.#lives.length
-  }
-
   /** Returns when every daemon has them. */
   async begin(daemon: TestDaemon, peers: number): Promise<void> {
     for (const { life } of this.#lives) await life.write(daemon, peers)

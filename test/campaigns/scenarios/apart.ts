@@ -5,12 +5,10 @@
  * The ledger of the other campaigns knows each value by the write that made it. A counter is made by many writes, so these
  * clients have an account of their own (`data-types/account.ts`).
  */
-import assert from 'node:assert/strict'
 import { setTimeout as wait } from 'node:timers/promises'
 import type { Sides } from '../../support/partition-cases.ts'
 import { converged, linked, until } from '../../support/daemons.ts'
 import type { TestDaemon } from '../../support/daemons.ts'
-import { Ledger } from '../../support/ledger.ts'
 import { Seeded } from '../../support/seeded.ts'
 import { Account } from '../data-types/account.ts'
 import { checkValues, someOperations } from '../data-types/clients.ts'
@@ -27,27 +25,15 @@ export interface Apart {
   seed: number
   /** How long the two sides write apart, at least. */
   partitionMs: number
-  /** Daemons of an earlier release, which know no counters: they take plain writes, and pass the rest on. */
-  old?: readonly TestDaemon[]
-}
-
-export interface Outcome {
-  acknowledged: number
-  unanswered: number
-  lives: number
-  /** Counters whose value nobody can know, because a reset was not answered. */
-  unsure: number
 }
 
 export async function writeApart(
   { network, daemons, left, right }: Sides,
-  { seed, partitionMs, old = [] }: Apart,
-): Promise<Outcome> {
+  { seed, partitionMs }: Apart,
+): Promise<void> {
   const random = new Seeded(seed, 'merging')
   const account = new Account()
-  const ledger = new Ledger()
   const load = new Load()
-  const today = daemons.filter((one) => !old.includes(one))
   const victim = daemons[right.at(-1)!]!
   const [here, there] = [daemons[left[0]!]!, daemons[right[0]!]!]
   const lives = new Lives()
@@ -59,13 +45,10 @@ export async function writeApart(
       one,
       someOperations(random, () => 1_000_000 * ++puts),
     )
-  for (const one of today) for (let i = 0; i < WRITERS; i++) load.start(one, () => write(one))
-  for (const one of old) {
-    load.start(one, (more) => ledger.mixed(one.client, `plain ${one.name} `, more))
-  }
+  for (const one of daemons) for (let i = 0; i < WRITERS; i++) load.start(one, () => write(one))
   /** Until every daemon has taken some more. */
   const written = async (): Promise<void> => {
-    const target = account.acknowledged + WRITES_BETWEEN * today.length
+    const target = account.acknowledged + WRITES_BETWEEN * daemons.length
     await until('more writes', () => account.acknowledged >= target)
   }
   try {
@@ -94,17 +77,8 @@ export async function writeApart(
   }
 
   await converged(daemons, { waitMs: AGREE_MS })
-  let unsure = 0
-  for (const one of today) {
-    unsure = await checkValues(one, account)
+  for (const one of daemons) {
+    await checkValues(one, account)
     await lives.check(one)
   }
-  for (const { client, name } of old) {
-    const wrong = await ledger.violations(client, () => true)
-    // The others wrote much that this ledger does not know.
-    const own = wrong.filter((one) => !one.startsWith('nobody wrote'))
-    assert.deepEqual(own, [], `${name} has other strings than clients were told`)
-  }
-  const { acknowledged, unanswered } = account
-  return { acknowledged, unanswered, lives: lives.count, unsure }
 }

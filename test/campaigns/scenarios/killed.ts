@@ -10,14 +10,12 @@
  * In a world that loses power, only the last daemon does (`power-loss.ts`).
  */
 import assert from 'node:assert/strict'
-import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
 import { linked, until } from '../../support/daemons.ts'
 import type { Fleet, TestDaemon } from '../../support/daemons.ts'
 import { PowerLoss, traced } from '../../support/power-loss.ts'
 import type { Loss } from '../../support/power-loss.ts'
-import { isBeingWritten } from '../../support/strace.ts'
 import { World } from '../world.ts'
 import { killWhileShowing } from './shown.ts'
 
@@ -214,11 +212,7 @@ export class Kills {
   async #ended(victim: TestDaemon, moment: Moment): Promise<Killed> {
     if (!this.#losesPower(victim)) return { moment, writes: 0, names: 0 }
     const trace = path.join(victim.dir, 'trace')
-    const power = this.#power!
-    await until('strace to have written all', () => !isBeingWritten(trace))
-    if (existsSync(trace)) power.take(readFileSync(trace, 'latin1'))
-    assert.deepEqual(power.differences(), [], 'the model of the disk is not what is on the disk')
-    return { moment, ...power.lose(this.#world.random) }
+    return { moment, ...(await this.#power!.loseAfter(trace, this.#world.random)) }
   }
 }
 

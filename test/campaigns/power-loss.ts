@@ -1,9 +1,7 @@
 /**
- * `npm run campaign -- kills`: kills real daemons under load, a thousand times with SIGKILL, and two hundred times more with what was
- * not synced lost. `scenarios/killed.ts` and `shown.ts` say what is checked. Then ends one fifty times while its store merges tables (`scenarios/merges.ts`).
- *
- *     npm run campaign -- kills --kills 1000 --lost 200 --seed 1
- *     npm run campaign -- kills --kills 0 --lost 50 --without-sync     shows that losses are found: it must fail
+ * `npm run campaign -- power-loss`: kills real daemons under heavy load, and discards what they had
+ * not synced. `scenarios/killed.ts` and `shown.ts` say what is checked. Then it ends one repeatedly
+ * while its store compacts tables (`scenarios/merges.ts`).
  */
 import { spawnSync } from 'node:child_process'
 import { program, wholeNumber } from '../support/program.ts'
@@ -13,7 +11,6 @@ import { endDuringMerges } from './scenarios/merges.ts'
 import { Tally } from './tally.ts'
 
 interface Options {
-  kills: number
   lost: number
   merges: number
   seed: number
@@ -21,10 +18,9 @@ interface Options {
 }
 
 const options = program(
-  'npm run campaign -- kills',
+  'npm run campaign -- power-loss',
   'Kills daemons under load, and looks for what they had acknowledged.',
 )
-  .option('--kills <n>', 'with SIGKILL', wholeNumber(0), 1_000)
   .option('--lost <n>', 'with what was not synced lost', wholeNumber(0), 200)
   .option('--merges <n>', 'while tables are merged, or stops', wholeNumber(0), 50)
   .option('--seed <s>', 'what is drawn', wholeNumber(0), 1)
@@ -48,13 +44,13 @@ const totals = {
 }
 let { seed } = options
 
-async function runWorld(daemons: number, losesPower: boolean, most: number): Promise<number> {
-  const kind = `${daemons === 1 ? 'one daemon' : 'one of three'}${losesPower ? ', the unsynced lost' : ''}`
+async function runWorld(daemons: number, most: number): Promise<number> {
+  const kind = daemons === 1 ? 'one daemon' : 'one of three'
   let count = 0
   const name = (): string => `seed ${seed} (${kind}), after ${count} kills,`
   await withFleet(name, async (fleet) => {
     const { withoutSync } = options
-    const kills = await Kills.start(fleet, { seed, daemons, losesPower, withoutSync })
+    const kills = await Kills.start(fleet, { seed, daemons, losesPower: true, withoutSync })
     while (count < most) {
       for (const { moment, writes, names } of await kills.run()) {
         count++
@@ -74,10 +70,10 @@ async function runWorld(daemons: number, losesPower: boolean, most: number): Pro
   return count
 }
 
-async function runWorlds(losesPower: boolean, count: number): Promise<void> {
+async function runWorlds(count: number): Promise<void> {
   for (let left = count; left > 0; seed++) {
     const daemons = DAEMONS[seed % DAEMONS.length]!
-    left -= await runWorld(daemons, losesPower, Math.min(left, KILLS_PER_WORLD))
+    left -= await runWorld(daemons, Math.min(left, KILLS_PER_WORLD))
   }
 }
 
@@ -103,8 +99,7 @@ await campaign(async () => {
     const probe = spawnSync('strace', ['-o', '/dev/null', 'true'], { encoding: 'utf8' })
     if (probe.status !== 0) throw new Error('losing what is not synced needs a strace that works')
   }
-  await runWorlds(false, options.kills)
-  await runWorlds(true, options.lost)
+  await runWorlds(options.lost)
   if (options.merges > 0) await runMerges(options.merges)
   return true
 })

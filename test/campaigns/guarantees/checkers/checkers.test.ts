@@ -1,0 +1,243 @@
+/** Each checker accepts a right history and the exceptions of the manual, and rejects a wrong one. */
+import assert from 'node:assert/strict'
+import { alarmsInLog } from '../alarms.ts'
+import { History } from '../history.ts'
+import type { EventType, FieldsOf, OutageCause } from '../history.ts'
+import { entryOf, WINDOW, windowAt } from '../model.ts'
+import type { View } from '../model.ts'
+import { check, hasPassed } from './all.ts'
+import type { CheckerName } from './all.ts'
+
+const map = 'default'
+const COMPLETE = { completeness: { state: 'complete' } } as const
+
+const entries = (...numbers: number[]): string[] => numbers.map((n) => entryOf('a', n))
+/** After the writes 1 to `n` of the daemon `a`. */
+const at = (n: number): View => ({ places: { data: entries(...windowAt(n)) } })
+
+describe('the checkers of the guarantees', () => {
+  let history: History
+  let time: number
+  beforeEach(() => {
+    history = new History()
+    time = 0
+  })
+
+  /** Each event begins after the one before, and lasts for so many further ones. */
+  function add<T extends EventType>(type: T, fields: FieldsOf<T>, spans = 0): void {
+    time += 10
+    history.add(type, fields, time, time + 1 + 11 * spans)
+  }
+  const write = (n: number, isAcknowledged = true) =>
+    add('write', { daemon: 'a', map, n, isAcknowledged })
+  const read = (daemon: string, view: View, more: Partial<FieldsOf<'read'>> = {}) =>
+    add('read', { daemon, map, via: 'HTTP', order: 'kept', view, ...more })
+  const outage = (daemon: string, cause: OutageCause, spans = 0) =>
+    add('outage', { daemon, cause }, spans)
+  const confirm = (n: number, count: number, ...among: string[]) =>
+    add('confirmation', { daemon: 'a', map, via: 'WAIT', n, count, among })
+  const final = (view: View, more: Partial<FieldsOf<'final'>> = {}) =>
+    add('final', {
+      daemon: 'b',
+      map,
+      view,
+      watched: view,
+      exportHash: '',
+      races: {},
+      bulk: {},
+      ...more,
+    })
+
+  /** The history so far is right, and has one violation after `wrong`. */
+  function finds(checker: CheckerName, message: RegExp, wrong: () => void): void {
+    const violations = (): string[] =>
+      check(history).find(({ name }) => name === checker)!.violations
+    assert.deepEqual(violations(), [])
+    wrong()
+    assert.equal(violations().length, 1, violations().join('\n'))
+    assert.match(violations()[0]!, message)
+  }
+
+  it('fail if they had nothing to check', () => {
+    assert.deepEqual(check(history).filter(hasPassed), [])
+    read('b', at(1))
+    assert.deepEqual(check(history).filter(hasPassed), [])
+    read('b', at(1), { via: 'Redis' })
+    assert.deepEqual(
+      check(history)
+        .filter(hasPassed)
+        .map(({ name }) => name),
+      ['order'],
+    )
+  })
+
+  it('availability: only an outage of its own daemon excuses an error', () => {
+    outage('a', 'kill', 2)
+    add('error', { daemon: 'a', map, message: 'closed' })
+    finds('availability', /b .*closed/, () => add('error', { daemon: 'b', map, message: 'closed' }))
+  })
+
+  it('availability: an isolated daemon accepts writes', () => {
+    add('isolation', { daemons: ['a'] }, 2)
+    write(1)
+    finds('availability', /rejects a write/, () => write(2, false))
+  })
+
+  it('durability: a kill may lose only an unacknowledged write', () => {
+    write(1)
+    write(2, false)
+    outage('a', 'kill')
+    read('a', at(1))
+    finds('durability', /after a kill.*lacks a:1/, () => read('a', at(0)))
+  })
+
+  const DISORDERS: Record<string, View> = {
+    'half a write': { places: { data: entries(1), pointer: entries(1, 2) } },
+    'a gap': { places: { data: entries(1, 3) } },
+    'a write without its delete': { places: { data: entries(1, ...windowAt(WINDOW + 1)) } },
+    'swapped pushes': { places: { list: entries(2, 1) } },
+    'a write without its increment': { ...at(WINDOW), counter: 0 },
+  }
+  for (const [name, view] of Object.entries(DISORDERS)) {
+    it(`order: ${name} needs catching-up`, () => {
+      read('b', view, { order: 'catching-up' })
+      finds('order', /b \(default\) (shows|counts)/, () => read('b', view))
+    })
+  }
+
+  it('order: is never off in a fleet of one release', () => {
+    finds('order', /says off/, () => read('b', at(1), { order: 'off' }))
+  })
+
+  for (const [name, message, wrong] of [
+    ['a lost write', /ends at write 0/, () => final(at(0))],
+    ['a write that nobody sent', /ends at write 3/, () => final(at(3))],
+    ['different exports', /differs/, () => final(at(1), { exportHash: 'other' })],
+  ] as const) {
+    it(`convergence: finds ${name}`, () => {
+      write(1)
+      write(2, false)
+      final(at(1))
+      final(at(2))
+      finds('convergence', message, wrong)
+    })
+  }
+
+  it('merging: finds a lost sibling', () => {
+    add('race', { map, key: 'k', expected: 'a b' })
+    final(at(0), { races: { k: 'a b' } })
+    finds('merging', /has "b" in k/, () => final(at(0), { races: { k: 'b' } }))
+  })
+
+  it('deletes: a crash may take one back, but a clean restart may not', () => {
+    read('b', at(WINDOW + 2))
+    outage('b', 'kill')
+    read('b', at(WINDOW + 1))
+    outage('b', 'stop')
+    finds('deletes', /deleted a:1 /, () => read('b', at(WINDOW)))
+  })
+
+  it('deletes: finds keys that are left at the end', () => {
+    for (const prefix of ['old', 'new']) add('bulk', { map, prefix, keys: 5 })
+    final(at(0), { bulk: { old: 0, new: 5 } })
+    finds('deletes', /2 deleted keys/, () => final(at(0), { bulk: { old: 2, new: 5 } }))
+  })
+
+  it('confirmations: enough peers have the write, also after a kill', () => {
+    confirm(2, 1, 'b', 'c')
+    read('c', at(0))
+    read('b', at(2))
+    outage('b', 'kill')
+    finds('confirmations', /b lacks it/, () => read('b', at(1)))
+  })
+
+  it('confirmations: cover the earlier writes, unless a later write deletes them', () => {
+    write(WINDOW + 1)
+    confirm(3, 2, 'b', 'c')
+    read('b', { places: { data: entries(2, 3) } }, { order: 'catching-up' })
+    finds('confirmations', /c lacks it/, () =>
+      read('c', { places: { data: entries(1, 3) } }, { order: 'catching-up' }),
+    )
+  })
+
+  for (const bound of [{ after: { writer: 'a', n: 2 } }, { isFresh: true }]) {
+    it(`confirmations: a read with ${JSON.stringify(bound)} is not stale`, () => {
+      write(2)
+      read('b', at(1))
+      read('b', at(2), bound)
+      finds('confirmations', /lacks a:2/, () => read('c', at(1), bound))
+    })
+  }
+
+  it('converged: is about the covered daemons, and the writes before the question', () => {
+    write(1)
+    add('converged', { daemon: 'a', map, scope: 'peers', covers: ['a', 'b', 'c'] }, 1)
+    write(2)
+    read('reader', at(0))
+    read('b', at(1))
+    finds('converged', /but c lacks a:1/, () => read('c', at(0)))
+  })
+
+  it('completeness: a first sync has all that a peer had', () => {
+    write(2)
+    outage('b', 'join')
+    read('b', at(1), { completeness: { state: 'syncing' } })
+    finds('completeness', /says complete, but lacks a:2/, () => read('b', at(1), COMPLETE))
+  })
+
+  it('completeness: a restarted daemon is only complete as of then', () => {
+    write(1)
+    outage('b', 'join')
+    write(2)
+    read('b', at(1), COMPLETE)
+    outage('b', 'stop')
+    read('b', at(1), { completeness: { state: 'complete-as-of', asOf: 0 } })
+    finds('completeness', /lacks a:2/, () => read('b', at(1), COMPLETE))
+  })
+
+  it('completeness: a daemon that has synced stays ready', () => {
+    read('b', at(0), COMPLETE)
+    finds('completeness', /second time/, () =>
+      read('b', at(0), { completeness: { state: 'syncing' } }),
+    )
+  })
+
+  it('completeness: nothing confirms a reader behind an isolated member', () => {
+    add('isolation', { daemons: ['b', 'reader'] }, 3)
+    read('b', at(0), COMPLETE)
+    read('b', at(0), { completeness: { state: 'complete-as-of', asOf: 0 } })
+    finds('completeness', /reader .*cut off/, () => read('reader', at(0), COMPLETE))
+  })
+
+  it('watches: a checkpoint has whole writes', () => {
+    const checkpoint = (view: View) => add('checkpoint', { daemon: 'b', map, view, puts: [] })
+    checkpoint(at(2))
+    finds('watches', /its data has \[1\]/, () => checkpoint(DISORDERS['half a write']!))
+  })
+
+  it('watches: the events of each writer are in order, while their replica is', () => {
+    const round = (n: number, puts: string[], streak: string): void => {
+      write(n)
+      add('checkpoint', { daemon: 'b', map, view: at(0), puts })
+      add('kept', { daemon: 'b', map, streak })
+    }
+    add('kept', { daemon: 'b', map, streak: 'first' })
+    round(1, ['a:2', 'a:1'], 'second')
+    round(9, ['a:9', 'c:1', 'a:10', 'a:10'], 'second')
+    finds('watches', /a:11 after a:12/, () => round(11, ['a:12', 'c:2', 'a:11'], 'second'))
+  })
+
+  it('watches: the copy ends equal to its replica', () => {
+    final(at(2))
+    finds('watches', /its watcher has a:1 $/, () => final(at(2), { watched: at(1) }))
+  })
+
+  for (const line of ['{"level":40,"code":"REMOVALS_HELD"}', '{"level":50,"code":"ANY"}']) {
+    it(`alarms: finds ${line}`, () => {
+      const log = (text: string) =>
+        add('alarms', { daemon: 'a', source: 'log', alarms: alarmsInLog(text) })
+      log('{"level":40,"code":"NOT_DRAINED"}\n')
+      finds('alarms', /a reports/, () => log(`{"level":30}\n${line}\n`))
+    })
+  }
+})
