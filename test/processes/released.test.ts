@@ -11,14 +11,13 @@ import { resolveConfig } from '../../src/config/resolve.ts'
 import { Home } from '../support/cli.ts'
 import { PROJECT_ROOT, useFleet } from '../support/daemons.ts'
 import type { TestDaemon } from '../support/daemons.ts'
+import { VERSIONS } from '../released/releases.ts'
 import { surfaceOf } from '../released/surface.ts'
 import type { Surface } from '../released/surface.ts'
 
 const RELEASES = path.join(PROJECT_ROOT, 'test/released')
 
-for (const entry of readdirSync(RELEASES, { withFileTypes: true })) {
-  if (entry.isDirectory()) describe(`release ${entry.name}`, () => describeRelease(entry.name))
-}
+for (const version of VERSIONS) describe(`release ${version}`, () => describeRelease(version))
 
 function describeRelease(version: string): void {
   const fleet = useFleet()

@@ -5,7 +5,7 @@
  *
  * It writes `test/released/VERSION/`: `surface.json`; `data/`, the data directory of a daemon that was stopped; `backup/`, a
  * backup of the same map; `map.jsonl`, its export; `fleet.key`, the network key that both were made with; `default.yaml`, all
- * settings.
+ * settings. Then add the release to `releases.ts`.
  */
 import { execFileSync } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

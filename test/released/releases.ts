@@ -1,0 +1,13 @@
+/** Every release with its commit, the oldest first. Each has a folder here, from `record.ts`. */
+export const RELEASES = [
+  { version: '0.1.0', commit: '04b3bf9' },
+  { version: '0.2.0', commit: '803a814' },
+  { version: '0.3.0', commit: '5f23849' },
+  { version: '0.4.0', commit: '578bb72f' },
+]
+
+export const VERSIONS = RELEASES.map(({ version }) => version)
+
+export function isAtLeast(version: string, least: string): boolean {
+  return VERSIONS.indexOf(version) >= VERSIONS.indexOf(least)
+}
