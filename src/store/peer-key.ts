@@ -28,16 +28,24 @@ export async function loadPeerKey(file: string, first?: Uint8Array): Promise<Pri
 
 async function decode(file: string, encoded: Uint8Array): Promise<PrivateKey> {
   let key: PrivateKey
-  let valid: boolean
   try {
     key = privateKeyFromProtobuf(encoded)
-    valid = key.type === 'Ed25519' && (await key.publicKey.verify(PROBE, await key.sign(PROBE)))
   } catch (error) {
     throw damagedIdentity(file, `it cannot be decoded (${String(error)})`, error)
   }
   if (key.type !== 'Ed25519') throw damagedIdentity(file, `it has a key of type ${key.type}`)
-  if (!valid) throw damagedIdentity(file, 'its public half does not belong to its private half')
+  if (!(await halvesMatch(key)))
+    throw damagedIdentity(file, 'its public half does not belong to its private half')
   return key
+}
+
+async function halvesMatch(key: PrivateKey): Promise<boolean> {
+  try {
+    return await key.publicKey.verify(PROBE, await key.sign(PROBE))
+  } catch {
+    // Node 24 rejects a mismatched pair when it signs.
+    return false
+  }
 }
 
 function damagedIdentity(file: string, what: string, cause?: unknown): HearsayError {
