@@ -23,6 +23,8 @@ const WATCH_KEYS = 3_000
 const CHANGE_BYTES = 256
 /** Memory that the garbage collector has not freed yet differs by about 100 MB from run to run. */
 const RSS_GROWTH_BYTES_MAX = 320 * 1024 * 1024
+/** With a large heap, Node 24 lets garbage grow to several times the live objects. */
+const HEAP_OPTIONS = '--max-old-space-size=256 --max-semi-space-size=16'
 
 describe('bounds of a real daemon', function () {
   this.timeout(600_000)
@@ -98,7 +100,10 @@ describe('bounds of a real daemon', function () {
   })
 
   it(`hold while a reader of watch has stopped and ${KEYS_CHANGED} keys change`, async () => {
-    const daemon = await fleet().start({ settings: { limits: { watchKeys: WATCH_KEYS } } })
+    const daemon = await fleet().start({
+      wrap: ['env', `NODE_OPTIONS=${HEAP_OPTIONS}`],
+      settings: { limits: { watchKeys: WATCH_KEYS } },
+    })
     const { client } = daemon
     // Twice without a watcher: after that, neither the map nor the store's buffers grow by themselves.
     const rss = watchRss(daemon)
