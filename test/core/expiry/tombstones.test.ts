@@ -60,6 +60,32 @@ describe('tombstones of resets', () => {
     for (let i = 0; i < 200; i++) assert.equal(world.shows(hub, `n${i}`), '')
   })
 
+  for (const live of ['SET live 1', 'SET live 1 EX 100000']) {
+    it(`of a larger peer do not stop the first sync of a small hub, beside ${live}`, () => {
+      const world = new World(3)
+      const { fleet } = world
+      const [peer, other, hub] = world.nodes
+      fleet.crash(hub)
+      world.do(other, 'INCR busy')
+      fleet.split([other])
+      world.do(other, 'INCRBY busy 10')
+      world.do(peer, live, 'DEL busy')
+      fleet.network.heal()
+      for (let i = 0; i < 200; i++) world.do(peer, `INCR n${i}`, `DEL n${i}`)
+      world.do(peer, 'SET last 1')
+      fleet.replaceDisk(hub, undefined)
+      fleet.restart(hub)
+      world.limit(hub, 20_000)
+      fleet.pass(ROUNDS_MS)
+      assert.equal(hub.live.completeness(fleet.now(hub)).state, 'complete')
+      world.do(hub, 'SET new 1')
+      fleet.pass(ROUNDS_MS)
+      fleet.agree()
+      const shown = ['live', 'last', 'new', 'busy', 'n0'].map((key) => world.shows(hub, key))
+      assert.deepEqual(shown, ['1', '1', '1', '10', ''])
+    })
+  }
+
   it('of another daemon go only when something would be refused', () => {
     const world = new World(2)
     const [a, b] = world.nodes

@@ -244,7 +244,8 @@ export class Collector {
       this.#lastClockJump = { jumps: clock.jumps, last: this.#host.lastDot() }
     this.#followMembers()
     this.#evictor.tombstones.advance()
-    if (mono >= this.#evictor.deadline()) this.#evictWithoutRound()
+    // A daemon that is still syncing begins no round whose end would evict.
+    if (mono >= this.#evictor.deadline() || !this.#host.isComplete()) this.#evictWithoutRound()
     if (this.#isRunning) return
     const interval = collectEveryMs(options)
     if (!replica.generations.expires) {

@@ -53,9 +53,10 @@ export class TombstoneLimit {
   /** `done` gets how many were deleted. */
   forget(bytes: number, whose: 'own' | 'all', done: (count: number) => void): void {
     const { replica } = this.#host
-    // A daemon that is still syncing may lack the parts that must repeat them.
-    if (replica.format === 1 || replica.tombstones.items === 0 || !this.#host.isComplete())
-      return done(0)
+    // A daemon that is still syncing may lack the parts that must repeat them. But a full one
+    // would never get these, and peers that hold them write the tombstone again (K19).
+    const mayForget = this.#host.isComplete() || replica.memory.leavesOut
+    if (replica.format === 1 || replica.tombstones.items === 0 || !mayForget) return done(0)
     this.#host.write(forgettingResets(bytes, whose), (count = 0) => {
       if (count > 0) this.#report(count, whose)
       done(count)
