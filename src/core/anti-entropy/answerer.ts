@@ -78,6 +78,8 @@ export class Answerer {
   #removed: RemovedSince | undefined
   /** Until the next request: the context when buckets were compared, and those that differed. */
   #compared: { context: ContextSnapshot; differing: readonly number[] } | undefined
+  /** The dots for whose items the asker of the latest pull has no room (R19). */
+  #skipped: { session: number; dots: ContextPart } | undefined
   #progressAt = 0
   /** The number of this asker's latest turn in the `PullScheduler`; 0 before the first. */
   lastTurn = 0
@@ -147,7 +149,7 @@ export class Answerer {
   }
 
   #abort(): void {
-    this.#pull = this.#transfer = this.#removed = this.#compared = undefined
+    this.#pull = this.#transfer = this.#removed = this.#compared = this.#skipped = undefined
   }
 
   /** Records what a commit has removed, for the session in progress. */
@@ -182,12 +184,14 @@ export class Answerer {
 
   #onPullRequest(wire: PullRequest): void {
     const theirs = decodeContext(wire.context)
+    const skipped = decodeContext(wire.skipped)
     const list = unpackNumbers(wire.buckets, BUCKETS)
     const hasSummary = wire.summary.length === BUCKETS * BUCKET_HASH_BYTES
     const marks = decodeMarks(wire.order?.marks ?? [])
     if (
       theirs === undefined ||
       marks === undefined ||
+      skipped === undefined ||
       list === undefined ||
       list.some((bucket) => bucket >= BUCKETS) ||
       (wire.summary.length > 0 && !hasSummary)
@@ -206,7 +210,8 @@ export class Answerer {
     if (hasSummary || (buckets === undefined && replica.context.actors > sizes.actorsPerPull)) {
       return this.#sendBuckets(wire)
     }
-    const { pull, asker } = this.#plan(wire, { theirs, buckets }, marks, this.#removed)
+    this.#skipped = { session, dots: skipped }
+    const { pull, asker } = this.#plan(wire, { theirs, buckets, skipped }, marks, this.#removed)
     const { windowBytes, isMetered } = this.#host
     const sending = { session, dots: pull.dots, isPaused: wire.isPaused }
     const transfer = new Transfer(sending, windowBytes, this.#host.mono())
@@ -216,7 +221,7 @@ export class Answerer {
     this.#transfer = transfer
     this.hasSkippedGossip = false
     const order = asker && {
-      ...answerOrder(replica, this.#host.peerHash, asker, pull.differing),
+      ...answerOrder(replica, this.#host.peerHash, asker, pull),
       isAtomic: pull.makeAtomic(),
     }
     this.#host.send('pullOpen', { ...pull.opening(), ...(order && { order }) })
@@ -249,7 +254,7 @@ export class Answerer {
     }
     // It covers all actors, so nothing that was removed before it matters.
     this.#removed = new RemovedSince(session, true)
-    const whole = { theirs: context, buckets: undefined }
+    const whole = { ...scope, theirs: context, buckets: undefined }
     const asker = { context, marks, isVerified: order.isVerified }
     return { pull: new PullAnswer(replica, this.#removed, whole, NOTHING, sizes), asker }
   }
@@ -318,6 +323,7 @@ export class Answerer {
     const asOfPull = wire.asOfPull && since?.isOrdered === true
     const answer = answerResolve(replica, wire, {
       isRemovedLater: (dot) => asOfPull && since.has(dot),
+      skipped: this.#skipped?.session === wire.session ? this.#skipped.dots : NOTHING,
       catchingUp: this.#host.isCatchingUp(),
       keepsHearsay: this.#host.keepsHearsay(),
       bytesMax: sizes.resolvedBytes,

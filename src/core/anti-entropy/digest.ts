@@ -39,6 +39,8 @@ export interface Digest {
   complete: boolean
   /** The sender is a reader that has diverged (L8). */
   isDiverged?: true
+  /** The sender skips items for lack of memory (R19). */
+  isFull?: true
 }
 
 /** The two parts of the order that a digest covers, and where the settled part of the first one ends. */
@@ -84,6 +86,7 @@ export function makeDigest(
     writer: self.writer,
     clock,
     complete: self.complete,
+    ...(replica.memory.leavesOut && { isFull: true }),
     ...(self.isDiverged === true && { isDiverged: true }),
   }
 }
@@ -114,6 +117,7 @@ export function encodeDigest(digest: Digest, session: number): WireDigest {
     head: digest.writer?.head ?? 0,
     clock: digest.clock,
     complete: digest.complete,
+    ...(digest.isFull && { isFull: true }),
     ...(digest.isDiverged && { isDiverged: true }),
   }
 }
@@ -135,6 +139,7 @@ export function decodeDigest(wire: WireDigest): Digest | undefined {
     writer: wire.actor.length === 0 ? undefined : { actor: toBinary(wire.actor), head: wire.head },
     clock: wire.clock,
     complete: wire.complete,
+    ...(wire.isFull === true && { isFull: true }),
   }
 }
 

@@ -17,6 +17,8 @@ import type { Dot } from '../dots/dot.ts'
 export interface Plan {
   pull: boolean
   ranges: 'none' | 'settled' | 'all'
+  /** This replica has no room for what the peer has, so not even its watermarks are of use. */
+  isFutile?: boolean
 }
 
 /** What the sessions of a reader find that its member will never pull (L8). */

@@ -31,6 +31,8 @@ export class SessionProgress {
   #leftToExpire = false
   /** Something that the peer named was not decided. */
   isUndecided = false
+  /** The peer holds an item for which there is no room here. */
+  hasSkipped = false
 
   constructor(channel: SessionChannel, view: PeerView, inlineBytes: number) {
     this.#channel = channel
@@ -72,11 +74,22 @@ export class SessionProgress {
     if (applied.itemsAdded > 0 && state.items.some((item) => item.envelopeBytes > inlineBytes)) {
       this.receivedLargeItem = true
     }
-    if (applied.itemsLeftOut + state.itemsRefused > 0) {
+    if (applied.itemsLeftOut > 0) this.hasSkipped = true
+    if (state.itemsRefused > 0) {
       this.isUndecided = true
       host.itemsRefused(state.itemsRefused)
-    } else if (applied.missing.length > 0) this.candidates.keys.add(state.key)
+    } else if (applied.itemsLeftOut === 0 && this.withoutSkipped(applied.missing).length > 0)
+      this.candidates.keys.add(state.key)
     return applied.missing
+  }
+
+  /** Some dots of the peer's items, without those for which there is no room (R19). */
+  withoutSkipped(dots: Dot[]): Dot[] {
+    const { skipped } = this.#channel.host.replica.memory
+    if (skipped.isEmpty) return dots
+    const wanted = dots.filter((dot) => !skipped.has(dot))
+    this.hasSkipped ||= wanted.length < dots.length
+    return wanted
   }
 
   /** Counts items that were removed because the peer's log names them. */

@@ -71,6 +71,8 @@ export class RepairSession {
   readonly #resolve: ResolveStep
   /** This replica has everything that the peer had when the session began. */
   proven = false
+  /** Present if a search of all items has changed nothing and held nothing back. */
+  emptySearch: { isConclusive: boolean } | undefined
   /** The machine slept since the session began, or its clock was set: nobody knows any more when that was. */
   isOutdated = false
 
@@ -200,6 +202,7 @@ export class RepairSession {
     if (this.isManual && contextsEqual && !fingerprintsEqual) {
       this.#plan = { pull: false, ranges: 'all' }
     }
+    if (this.isManual && !contextsEqual) this.#plan = { pull: true, ranges: this.#plan.ranges }
     // Nobody knows the age of a digest that the peer sent by itself.
     this.proven = this.#digestsAsked > 0 && contextsEqual && fingerprintsEqual
     if (prove)
@@ -208,6 +211,7 @@ export class RepairSession {
     if (contextsEqual && this.#plan.ranges !== 'none') {
       this.#view.equalContext = host.replica.context.snapshot()
     }
+    if (this.#plan.isFutile === true) return this.#afterPull()
     if (!this.#plan.pull) return this.#needsWatermarks ? this.#startPull() : this.#afterPull()
     // A full replica lacks many dots, and must still get the expiry records among them (E11).
     const small =
@@ -272,8 +276,10 @@ export class RepairSession {
   #onResolved(): void {
     const ranges = this.#ranges
     if (ranges?.findsMore === true) return this.#startRanges(ranges)
-    const { isUndecided, heldBack, changes } = this.#progress
-    const isProof = ranges?.isWhole === true && !isUndecided && !heldBack
+    const { isUndecided, heldBack, hasSkipped, changes } = this.#progress
+    if (ranges !== undefined && this.#plan.ranges === 'all' && changes === 0 && !heldBack)
+      this.emptySearch = { isConclusive: ranges.isWhole && !isUndecided }
+    const isProof = ranges?.isWhole === true && !isUndecided && !heldBack && !hasSkipped
     if (this.#options.prove && ranges !== undefined) this.proven = isProof
     const channel = this.#channel
     const order = isProof && this.#mayProveOrder ? this.#pull?.order : undefined

@@ -117,10 +117,10 @@ export class Change {
       : [...kept, ...added].sort(winnerFirst)
   }
 
-  /** Whether memory has room for an item of a peer; `replaced` are the items that it replaces. */
-  admits(item: Item, replaced: () => readonly Item[]): boolean {
+  /** Whether memory has room for an item of a peer: see `MemoryBound.admits`. */
+  admits(item: Item, replaced: () => readonly Item[], replaceable = replaced): boolean {
     if (this.isBeyondCeiling(item)) return false
-    return this.#hasRoom || this.replica.memory.admits(this, item, replaced)
+    return this.#hasRoom || this.replica.memory.admits(this, item, replaced, replaceable)
   }
 
   /** Whether a named map must skip an item of a peer in any case (N4). */

@@ -81,7 +81,11 @@ export function applyDelta(change: Change, delta: Delta): number {
 /** Without room a delta has no effect: what it replaces stays until anti-entropy fetches both (R5). */
 function hasRoomFor(change: Change, item: Item, supersedes: readonly Dot[]): boolean {
   if (change.covers(item.actor, item.counter)) return true
-  return change.admits(item, () => heldOf(change, supersedes))
+  return change.admits(
+    item,
+    () => heldOf(change, supersedes),
+    () => change.siblings(item.key),
+  )
 }
 
 function heldOf(change: Change, dots: readonly Dot[]): Item[] {

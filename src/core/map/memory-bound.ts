@@ -8,7 +8,7 @@
  * There are two limits. Above the first, local writes that make the map larger are refused. Deletes still work, and so do
  * writes that replace a value by one that is no larger. Changes of peers were acknowledged elsewhere, and are accepted up
  * to the second limit. Above that, an item of a peer that makes the map larger is skipped. Its dot stays unseen. So the
- * items that it replaces stay here (R5), nothing looks removed, and anti-entropy fetches it when there is room. Removals are
+ * items that it replaces stay here (R5), nothing looks removed, and anti-entropy fetches it when there is room (R19). Removals are
  * always accepted.
  *
  * A leaf can make any item look exempt, or like the replacement of others. So a named map is *confined*: at twice the second limit
@@ -21,6 +21,7 @@ import { sizeOf } from './item.ts'
 import type { Item } from './item.ts'
 import type { Refusal } from './refusal.ts'
 import { RequestMemory } from './request-memory.ts'
+import { SkippedItems } from './skipped-items.ts'
 
 /** Sizes of the map, as `Replica.bytes` counts them. */
 export interface MemoryBounds {
@@ -39,7 +40,7 @@ interface Sized {
   readonly bytes: number
 }
 
-/** While items are skipped, every pull brings them again for nothing. So pulls have this much time between them, milliseconds. */
+/** The time between two pulls that bring skipped items again, milliseconds. */
 const PULL_AGAIN_MS = 5 * 60_000
 /** Each log beside the map may take this share of what the map may take. */
 const LOG_SHARE = 1 / 16
@@ -54,13 +55,11 @@ const CONFINED_SIBLINGS_MAX = 4096
 export class MemoryBound {
   readonly requests = new RequestMemory()
   #bounds: MemoryBounds = { writes: Infinity, peers: Infinity }
-  /** The size of the map when an item was last skipped; undefined if a pull may bring everything. */
-  #fullAt: number | undefined
-  /** Monotonic time of the latest pull after items were skipped. */
+  readonly skipped = new SkippedItems()
+  /** Monotonic time of the latest pull that brought skipped items again. */
   #pulledAt = -Infinity
-  /** The limit for peers at that time. */
+  /** The limit for peers when an item was last skipped. */
   #boundWhenFull = Infinity
-  #skipsAll = false
   /** Whether this is a named map, which leaves may write. */
   isConfined = false
   /** Counts since the start. */
@@ -73,7 +72,7 @@ export class MemoryBound {
 
   set(bounds: MemoryBounds): void {
     this.#bounds = bounds
-    if (bounds.peers > RAISED_FACTOR * this.#boundWhenFull) this.#forgetSkipped()
+    if (bounds.peers > RAISED_FACTOR * this.#boundWhenFull) this.skipped.release(Infinity)
   }
 
   /**
@@ -111,12 +110,12 @@ export class MemoryBound {
 
   /** Whether items of peers are skipped now. */
   get leavesOut(): boolean {
-    return this.#fullAt !== undefined
+    return !this.skipped.isEmpty
   }
 
   /** Whether items are skipped now, but no expiry records. */
   get leavesOutOnlyValues(): boolean {
-    return this.leavesOut && !this.#skipsAll
+    return this.leavesOut && !this.skipped.mayHaveRecords
   }
 
   /** The refusal of a local write, if it does not fit. `growth`, the exact number, needs a lookup of every key. So it is calculated only near the limit. */
@@ -136,11 +135,21 @@ export class MemoryBound {
     return { code: 'MEMORY_FULL', message: `${message}. ${advice}` }
   }
 
-  /** Whether an item of a peer may be accepted; `replaced` are the items that it replaces. */
-  admits(change: Sized, item: Item, replaced: () => readonly Item[]): boolean {
+  /**
+   * Whether an item of a peer may be accepted. `replaced` are the items that it replaces, and
+   * `replaceable` those that a pull may yet show it to replace.
+   */
+  admits(
+    change: Sized,
+    item: Item,
+    replaced: () => readonly Item[],
+    replaceable = replaced,
+  ): boolean {
     if (this.#fits(change, sizeOf(item), replaced) || isExemptFromMemoryLimit(item, replaced))
       return true
-    this.#skip(change)
+    const growth = growthBy(sizeOf(item), replaceable)
+    const needsRoom = growth > 0 && !isExemptFromMemoryLimit(item, replaceable)
+    this.#skip(item, needsRoom ? growth : -Infinity, false)
     return false
   }
 
@@ -148,13 +157,13 @@ export class MemoryBound {
   isBeyondCeiling(change: Sized, item: Item, siblings: number): boolean {
     const ceiling = 2 * Math.max(this.#bounds.peers, BUFFER_BYTES_MIN)
     if (change.bytes + sizeOf(item) <= ceiling && siblings < CONFINED_SIBLINGS_MAX) return false
-    this.#skip(change)
-    return (this.#skipsAll = true)
+    this.#skip(item, this.#bounds.peers - change.bytes + sizeOf(item), true)
+    return true
   }
 
-  #skip({ bytes }: Sized): void {
+  #skip(item: Item, roomNeeded: number, isAnyKind: boolean): void {
     this.itemsLeftOut++
-    this.#fullAt = bytes
+    this.skipped.add(item, { bytes: sizeOf(item), roomNeeded, isAnyKind }, this.capacity)
     this.#boundWhenFull = this.#bounds.peers
   }
 
@@ -167,23 +176,30 @@ export class MemoryBound {
   #fits(change: Sized, size: number, replaced: () => readonly Item[]): boolean {
     const { peers } = this.#bounds
     if (change.bytes + size <= peers) return true
-    const growth = replaced().reduce((bytes, own) => bytes - sizeOf(own), size)
+    const growth = growthBy(size, replaced)
     return growth <= 0 || change.bytes + growth <= peers
   }
 
-  /** Whether a pull would bring more than what was skipped before. */
-  mayPull(bytes: number, mono: number): boolean {
-    if (this.#fullAt === undefined) return true
-    const hasRoom = bytes < Math.min(this.#bounds.writes, this.#fullAt)
+  /** Whether a map of this size has room for an item that was skipped. */
+  hasRoomForSkipped(bytes: number): boolean {
+    return this.leavesOut && this.skipped.roomNeeded <= this.#bounds.peers - bytes
+  }
+
+  /** Lets the next pull bring the skipped items for which a map of this size has room. */
+  releaseSkipped(bytes: number): void {
+    this.skipped.release(this.#bounds.peers - bytes)
+  }
+
+  /** Whether a pull is worth its traffic. `omitsSkipped`: the peer honours the list of skipped items. */
+  mayPull(bytes: number, mono: number, omitsSkipped: boolean): boolean {
+    if (!this.leavesOut || (omitsSkipped && !this.skipped.hasOverflowed)) return true
+    const hasRoom = bytes < this.#bounds.writes && this.hasRoomForSkipped(bytes)
     if (!hasRoom && mono < this.#pulledAt + PULL_AGAIN_MS) return false
-    this.#forgetSkipped()
     this.#pulledAt = mono
     return true
   }
+}
 
-  #forgetSkipped(): void {
-    this.#fullAt = undefined
-    this.#boundWhenFull = Infinity
-    this.#skipsAll = false
-  }
+function growthBy(size: number, replaced: () => readonly Item[]): number {
+  return replaced().reduce((bytes, own) => bytes - sizeOf(own), size)
 }

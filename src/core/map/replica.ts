@@ -1,6 +1,6 @@
 /**
  * The replica in memory: the context, the held items and their three orders.
- * `docs/internals/protocol.md` explains the words, and the rules R1 to R18.
+ * `docs/internals/protocol.md` explains the words, and the rules R1 to R19.
  *
  * It does not interpret items. It reports each insert and removal to the secondary indexes, which belong to the data types.
  *
@@ -14,6 +14,8 @@
 import { compareText } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { ChangeLog } from './change-log/change-log.ts'
+import { gather } from '../dots/codec.ts'
+import type { DotRange } from '../dots/codec.ts'
 import { Context } from '../dots/context.ts'
 import { Dropped } from './dropped.ts'
 import { HearsayDots } from './hearsay-dots.ts'
@@ -264,6 +266,25 @@ export class Replica {
         }
       }
     }
+  }
+
+  /** The dots of `heldOf`. A range that is held whole takes O(log n), however long it is. */
+  heldDotsOf(dots: ContextPart): ContextPart {
+    const held: DotRange[] = []
+    const rankOf = (probe: Dot): number =>
+      this.#byDot.rank((one) => (compareDots(one, probe) < 0 ? -1 : 1))
+    const bisect = (actor: ActorId, from: number, to: number): void => {
+      const count = rankOf({ actor, counter: to + 1 }) - rankOf({ actor, counter: from })
+      if (count > to - from) held.push({ actor, from, to })
+      else if (count > 0) {
+        const middle = from + Math.floor((to - from) / 2)
+        bisect(actor, from, middle)
+        bisect(actor, middle + 1, to)
+      }
+    }
+    for (const [actor, set] of dots)
+      for (const { from, to } of rangesOf(set)) bisect(actor, from, to)
+    return gather(held)
   }
 
   /** Held items in the order of the range step, from `bound` on. */

@@ -73,6 +73,7 @@ export class Greeting {
       nonce: this.#nonce as Uint8Array<ArrayBuffer>,
       name,
       isOrdered: true,
+      omitsSkipped: true,
       ...(release === undefined ? {} : { release }),
       ...(identity === undefined ? {} : { identity: fromBinary(identity) }),
       ...(members === undefined ? {} : { memberList: true }),
@@ -123,6 +124,7 @@ export class Greeting {
     peer.hello = helloOf(hello)
     peer.hasMemberList = hello.memberList === true
     peer.isOrdered = hello.isOrdered === true
+    peer.omitsSkipped = hello.omitsSkipped === true
     peer.idleMs = Math.min(hello.idleMs ?? 0, IDLE_MS_MAX)
     this.announceIdentity(peer)
     if (isFirst) this.answerWaiters(peer, true)

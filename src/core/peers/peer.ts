@@ -16,6 +16,7 @@ import type { Receipt } from '../anti-entropy/receipt.ts'
 import type { RepairSession } from '../anti-entropy/session.ts'
 import type { Plan } from '../anti-entropy/session-host.ts'
 import type { Now } from '../now.ts'
+import { Standstill } from './standstill.ts'
 
 /** Someone waits for the answer whether this replica has everything that a peer has. */
 export interface ProofRequest {
@@ -84,6 +85,9 @@ export class Peer {
   idleMs = 0
   /** By its hello: whether it keeps the order of writes. */
   isOrdered = false
+  /** By its hello: whether it omits the items that a pull names as skipped (R19). */
+  omitsSkipped = false
+  readonly standstill = new Standstill()
   /** The latest format that it offers; 0 before its hello. */
   formatMax = 0
   /** Whether the failure detector suspects the link. */
@@ -165,7 +169,8 @@ export class Peer {
       this.#sentPartialContext = false
       this.#unreportedSince = undefined
       this.#firstMissing = undefined
-    } else {
+    } else if (this.standstill.phase === 'reached') return { pull: false, ranges: 'none' }
+    else {
       this.#unreportedSince ??= now.mono
     }
     if (fingerprintsEqual) {
@@ -190,6 +195,7 @@ export class Peer {
   }
 
   #planRanges(contextsEqual: boolean, now: Now): Plan['ranges'] {
+    if (!contextsEqual && this.standstill.phase === 'due' && this.maySearch(now.mono)) return 'all'
     const isPersistent =
       this.#differsSince !== undefined && now.mono - this.#differsSince > PERSISTENT_MS
     if (this.#settledDiffers < 2 && !isPersistent) return 'none'
@@ -197,10 +203,15 @@ export class Peer {
     return contextsEqual || isPersistent ? 'all' : 'settled'
   }
 
+  /** Whether the two differ in a way that no session repairs. */
+  get #differsForGood(): boolean {
+    return this.isDiverging || this.standstill.phase !== 'none'
+  }
+
   /** Whether the last range step was long enough ago. */
   maySearch(mono: number): boolean {
     const every =
-      this.onlyHeldBack || this.isDiverging ? RANGES_EVERY_WHEN_HELD_BACK_MS : RANGES_EVERY_MS
+      this.onlyHeldBack || this.#differsForGood ? RANGES_EVERY_WHEN_HELD_BACK_MS : RANGES_EVERY_MS
     return mono - this.#rangesAt >= every
   }
 
@@ -285,7 +296,7 @@ export class Peer {
 
   /** How long to wait for the next comparison if the usual time between two is `interval`. */
   nextIn(interval: number): number {
-    if (this.isDiverging) return interval
+    if (this.#differsForGood) return interval
     // One difference that did not go away proves nothing yet. The second starts the range step.
     if (this.#settledDiffers > 0) return Math.min(PROVISIONAL_RETRY_MS, interval)
     if (this.#provisional === 0) return interval

@@ -109,6 +109,21 @@ export class Sessions {
     this.#startAsking(peer, false)
   }
 
+  /** A commit has removed items. If the map is below its limit again, it pulls what it has skipped. */
+  pullIfRoom(): void {
+    const { memory, bytes, context } = this.#host.replica
+    if (memory.room(bytes) === 0 || !memory.hasRoomForSkipped(bytes)) return
+    const peer = [...this.#parts.peers.values()].find((one) => one.hasMore(context))
+    this.#parts.schedule.pullMissing(peer?.id)
+  }
+
+  /** Does for equal contexts what a pull would do, so that a map with room does not stay full. */
+  #pruneSkipped(): void {
+    const { memory, bytes, context } = this.#host.replica
+    memory.releaseSkipped(bytes)
+    memory.skipped.prune(context)
+  }
+
   /** The digest of this replica for an asker's clock. */
   digest(clock: number): Digest {
     return makeDigest(this.#host.replica, this.#ownState(), clock, this.#host.now().wall)
@@ -192,16 +207,21 @@ export class Sessions {
         reader?.divergence.compared(comparison)
         if (comparison.contextsEqual && comparison.fingerprintsEqual)
           reader?.earlyRemovals.release()
-        if (comparison.contextsEqual && this.#vouches(theirs.complete))
-          completeness.confirm(now.wall, now.mono)
+        if (comparison.contextsEqual) this.#pruneSkipped()
+        peer.standstill.compared(theirs, replica, now.mono)
+        const isAtRest = peer.standstill.phase === 'reached' && !comparison.contextsEqual
+        const hasAll = comparison.contextsEqual || (isAtRest && !peer.hasMore(replica.context))
+        if (hasAll && this.#vouches(theirs.complete)) completeness.confirm(now.wall, now.mono)
         if (theirs.dots > 0 && replica.context.dots === 0) completeness.withdrawClaim()
-        return peer.compared(theirs, comparison, now, options.sizes.fill)
+        const plan = peer.compared(theirs, comparison, now, options.sizes.fill)
+        return { ...plan, isFutile: isAtRest && !hasAll }
       },
       pullStart: (isUrgent) => {
         const { mono } = this.#host.now()
         const start = pullStart(peer, peers.values(), isUrgent, mono)
         if (isUrgent || start === 'later') return start
-        return !this.#host.storeFailed() && replica.memory.mayPull(replica.bytes, mono)
+        return !this.#host.storeFailed() &&
+          replica.memory.mayPull(replica.bytes, mono, peer.omitsSkipped)
           ? start
           : 'later'
       },
@@ -216,7 +236,9 @@ export class Sessions {
       onPulled: (complete) => {
         const { mono } = this.#host.now()
         peer.includeRecent = false
-        peer.pulledAt = mono
+        replica.memory.skipped.prune(replica.context)
+        // The gaps of a full replica are no lost writes.
+        if (!replica.memory.leavesOut) peer.pulledAt = mono
         this.#wastedMs.delete(peer.id)
         if (this.#vouches(complete)) completeness.accept(peer.id)
         completeness.check(replica.context, mono)
@@ -273,6 +295,8 @@ export class Sessions {
     if (session?.receivedLargeItem === true) schedule.announceLargeItems(peer)
     peer.onlyHeldBack = session?.onlyHeldBack === true
     peer.isDiverging = this.#host.reader?.divergence.isSuspected === true
+    if (session?.emptySearch !== undefined)
+      peer.standstill.searched(session.emptySearch.isConclusive, this.#host.now().mono)
     peer.session = undefined
     this.#addWasted(peer.id, session?.dropStaged() ?? 0)
     this.#countSession(receipt)

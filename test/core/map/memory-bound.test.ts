@@ -102,18 +102,18 @@ describe('the memory bound', () => {
     assert.equal(replica.siblings('b')[0]?.counter, 3, 'it is no larger')
   })
 
-  it('pulls rarely while there is no room, and at once when there is', () => {
+  it('pulls rarely from a peer that sends skipped items again, and at once when there is room', () => {
     bound(0, 0)
     const { memory } = replica
-    assert.ok(memory.mayPull(replica.bytes, 0))
+    assert.ok(memory.mayPull(replica.bytes, 0, false))
     gossip(itemOf('d', 1))
-    assert.ok(memory.mayPull(replica.bytes, 1), 'the first one tells of removals')
+    assert.ok(memory.mayPull(replica.bytes, 1, false), 'the first one tells of removals')
     gossip(itemOf('e', 2))
-    assert.ok(!memory.mayPull(replica.bytes, 60_000))
-    assert.ok(memory.mayPull(replica.bytes, 6 * 60_000))
+    assert.ok(!memory.mayPull(replica.bytes, 60_000, false))
+    assert.ok(memory.mayPull(replica.bytes, 6 * 60_000, false))
     gossip(itemOf('e', 2))
-    assert.ok(!memory.mayPull(replica.bytes, 7 * 60_000))
+    assert.ok(!memory.mayPull(replica.bytes, 7 * 60_000, false))
     write({ op: 'delete', key: 'a' })
-    assert.ok(memory.mayPull(replica.bytes, 7 * 60_000))
+    assert.ok(memory.mayPull(replica.bytes, 7 * 60_000, false))
   })
 })

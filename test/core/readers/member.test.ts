@@ -10,7 +10,15 @@ import { MINUTE_MS, Shops } from './shops.ts'
 
 const NONE = new Uint8Array(0)
 const HELLO = { versionMin: 2, versionMax: 2, map: MAP, nonce: new Uint8Array(8), name: 'shop' }
-const PULL = { session: 1, fresh: true, isPaused: false, summary: NONE, buckets: NONE, context: [] }
+const PULL = {
+  session: 1,
+  fresh: true,
+  isPaused: false,
+  summary: NONE,
+  buckets: NONE,
+  context: [],
+  skipped: [],
+}
 
 /** A member with links that the test speaks on. The rest of the fleet stands still. */
 class Member {

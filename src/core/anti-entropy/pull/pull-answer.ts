@@ -45,6 +45,8 @@ export interface PullScope {
   theirs: ContextPart
   /** Buckets in scope; all if absent. */
   buckets: ReadonlySet<number> | undefined
+  /** Dots for whose items the asker has no room (R19). */
+  skipped?: ContextPart
 }
 
 export class PullAnswer {
@@ -52,6 +54,8 @@ export class PullAnswer {
   readonly #replica: Replica
   readonly #scope: PullScope
   readonly #differing = new Map<ActorId, Intervals>()
+  /** The skipped dots that are still held. They are in no range, so that they do not look dead. */
+  readonly #omitted: ContextPart
   #todo: DotRange[] = []
   readonly #removed: RemovedSince
   readonly #sizes: RepairSizes
@@ -70,6 +74,7 @@ export class PullAnswer {
     this.#replica = replica
     this.#removed = removed
     this.#scope = scope
+    this.#omitted = replica.heldDotsOf(scope.skipped ?? new Map())
     const ctx0 = replica.context.snapshot()
     for (const [actor, mine] of actorsInScope(ctx0, scope.buckets)) {
       const theirs = intervalsIn(scope.theirs, actor)
@@ -86,7 +91,8 @@ export class PullAnswer {
   #missing(recent: ContextPart): DotRange[] {
     const ranges: DotRange[] = []
     for (const [actor, mine] of this.#differing) {
-      const missing = intervals.subtract(mine, intervalsIn(this.#scope.theirs, actor))
+      const unseen = intervals.subtract(mine, intervalsIn(this.#scope.theirs, actor))
+      const missing = intervals.subtract(unseen, intervalsIn(this.#omitted, actor))
       const due = intervals.subtract(missing, intervalsIn(recent, actor))
       for (const range of intervals.rangesOf(due)) ranges.push({ actor, ...range })
     }
@@ -100,6 +106,13 @@ export class PullAnswer {
   /** The dots that this pull sends. Valid only before the first chunk. */
   get dots(): ContextPart {
     return gather(this.#todo)
+  }
+
+  /** Whether it omits items, so that the asker will not cover `ctx0`. */
+  get isPartial(): boolean {
+    return [...this.#omitted].some(
+      ([actor, set]) => intervals.subtract(set, intervalsIn(this.#scope.theirs, actor)).length > 0,
+    )
   }
 
   /** The actors in which the two contexts differ. */
@@ -172,6 +185,7 @@ export class PullAnswer {
   #lacks(item: Item): boolean {
     const { theirs, buckets } = this.#scope
     if (buckets !== undefined && !buckets.has(item.actor.charCodeAt(0))) return false
+    if (intervals.covers(intervalsIn(this.#omitted, item.actor), item.counter)) return false
     return !intervals.covers(intervalsIn(theirs, item.actor), item.counter)
   }
 }

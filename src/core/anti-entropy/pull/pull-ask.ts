@@ -37,6 +37,7 @@ export class PullAsk {
   readonly #reported: ContextSnapshot
   /** The asker's watermarks at the time of the request; absent if it keeps no order. */
   readonly #order: OrderState | undefined
+  readonly #skipped: PullRequest['skipped']
   #buckets: ReadonlySet<number> | undefined
   /** Buckets that the answerer called equal. */
   #equalBuckets: ReadonlySet<number> = new Set()
@@ -51,6 +52,7 @@ export class PullAsk {
     this.#options = options
     this.#sizes = sizes
     this.#reported = context.snapshot()
+    this.#skipped = encodeContext(replica.memory.skipped.dots)
   }
 
   /** Whether `ctx0` is known. */
@@ -95,6 +97,7 @@ export class PullAsk {
       summary: inline ? NONE : context.bucketHashes(),
       buckets: NONE,
       context: inline ? encodeContext(new Map(this.#reported)) : [],
+      skipped: inline ? this.#skipped : [],
       ...(inline && this.#orderAsk()),
     }
   }
@@ -133,6 +136,7 @@ export class PullAsk {
       summary: NONE,
       buckets: packNumbers([...chosen]),
       context: encodeContext(context),
+      skipped: this.#skipped,
       ...(isWhole && this.#orderAsk()),
     }
   }

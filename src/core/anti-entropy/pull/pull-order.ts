@@ -41,7 +41,7 @@ export function answerOrder(
   replica: Replica,
   peerHash: string,
   asker: Asker,
-  differing: Iterable<ActorId>,
+  { differing, isPartial }: { differing: Iterable<ActorId>; isPartial: boolean },
 ): Omit<OrderAnswer, 'isAtomic'> {
   const { state } = replica.watermarks
   const actors = new Set([...differing, ...asker.marks.keys(), ...state.marks.keys()])
@@ -54,7 +54,8 @@ export function answerOrder(
     const { applied } = markOf(marks, actor, intervals.head(replica.context.get(actor)))
     if (applied > theirs.applied) missing.set(actor, { from: theirs.applied + 1, to: applied })
   }
-  const dots = supersededBy(replica, missing)
+  // The asker of a partial pull could not apply the list (O6).
+  const dots = isPartial ? undefined : supersededBy(replica, missing)
   const superseded = dots && { superseded: { dots: encodeContext(dots), by: [] } }
   return { marks: encodeMarks(marks), isVerified, ...superseded }
 }

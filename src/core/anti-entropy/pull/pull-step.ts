@@ -93,7 +93,8 @@ export class PullStep {
 
   begin(): void {
     const { id, host } = this.#channel
-    const { context } = host.replica
+    const { context, memory, bytes } = host.replica
+    memory.releaseSkipped(bytes)
     this.#pull = new PullAsk(id, this.#options, host.replica, host.sizes)
     this.#channel.ask('pullRequest', this.#pull.firstRequest(context))
   }

@@ -100,6 +100,7 @@ export class RangeStep {
     if (isTruncated || candidates.partial) this.#isTruncated = true
     if (next.length > 0 && this.#rounds < ROUNDS_MAX) return this.#ask(next)
     if (next.length > 0) this.#isTruncated = true
+    candidates.dots = this.#progress.withoutSkipped(candidates.dots)
     receipt.keysByRangeStep += candidates.keys.size + candidates.dots.length
     host.reader?.searched(candidates.unmatched ?? [], this.isWhole)
     this.#done()

@@ -20,6 +20,9 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { toBinary, fromBinary } from '../../dots/bytes.ts'
+import { intervalsIn } from '../../dots/context.ts'
+import type { ContextPart } from '../../dots/context.ts'
+import { covers } from '../../dots/intervals.ts'
 import { winsDotConflict } from '../../map/dropped.ts'
 import { dotText, HASH_PREFIX_BYTES, hashPrefix, NAME_BYTES_MAX } from '../../map/item.ts'
 import type { ActorId } from '../../dots/bytes.ts'
@@ -52,6 +55,8 @@ export function encodeResolve(
 export interface AnswerState {
   /** Whether an item was removed after the moment that the asker asks about (O7). */
   isRemovedLater(dot: Dot): boolean
+  /** Dots for whose items the asker has no room (R19). */
+  skipped: ContextPart
   /** Whether a peer has, or may have, something that is in flight to this replica. */
   catchingUp: boolean
   /** Whether a dot that is dead here by hearsay is not called removed if nothing of its key is held. */
@@ -193,7 +198,11 @@ class AnswerBuilder {
   /** The items that fit into an answer; the first always does. If not all remaining values of a key fit, the key is only partly resolved this time. */
   #takeFitting(items: readonly Item[]): Item[] {
     let bytes = 0
-    return items.filter((item, index) => {
+    const { skipped } = this.#state
+    const wanted = items.filter(
+      ({ actor, counter }) => !covers(intervalsIn(skipped, actor), counter),
+    )
+    return wanted.filter((item, index) => {
       if (index > 0 && bytes + item.envelopeBytes > this.#state.bytesMax) return false
       bytes += item.envelopeBytes
       return true
