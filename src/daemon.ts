@@ -15,13 +15,13 @@ import {
   withoutAbsentKeyFile,
 } from './config/roster-settings.ts'
 import { toBinary, toHex } from './core/dots/bytes.ts'
-import { SIZES } from './core/anti-entropy/sizes.ts'
 import { isDismissed } from './core/members/member-list.ts'
-import { ofNamedMap } from './core/settings.ts'
 import type { EngineOptions } from './core/settings.ts'
 import { adoptStore, assertStoreFits } from './daemon/engine/adoption.ts'
 import { AllowList } from './daemon/members/allow-list.ts'
 import { loadEngine } from './daemon/engine/load-engine.ts'
+import { leafOptions, memberOptions } from './daemon/engine/options.ts'
+import type { EngineEnvironment } from './daemon/engine/options.ts'
 import { clusterOf, peerHash, serviceName } from './daemon/engine/cluster.ts'
 import type { Cluster } from './daemon/engine/cluster.ts'
 import { isFounding } from './daemon/members/formation.ts'
@@ -152,10 +152,12 @@ async function assembleMember(
   const members = await Members.open(path.join(data.path, MEMBERS_FILE), listOptions, options.log)
   const hasPeers = knowsPeers || expectsFleet || members.hasFleet()
   const engineOptions = {
-    ...engineOptionsOf(config, cluster, peerId, hasPeers),
+    ...memberOptions(config, environmentOf(cluster, peerId), {
+      hasPeers,
+      members: members.list,
+      isFormatFinal: () => roster.hasMapsOrLeaves,
+    }),
     nonce,
-    members: members.list,
-    isFormatFinal: () => roster.hasMapsOrLeaves,
     restoredAt: await readRestoredAt(data.path),
   }
   const loaded = await loadEngine(data, engineOptions, options.log)
@@ -237,9 +239,8 @@ async function assembleLeaf(
     tuning: networkTuning(config),
   })
   const engineOptions: EngineOptions = {
-    ...ofNamedMap(engineOptionsOf(config, cluster, network.self, true)),
+    ...leafOptions(config, environmentOf(cluster, network.self)),
     nonce: startNonce(),
-    role: 'reader',
   }
   const parts = { config, roster, network, log }
   const maps = new RosterMaps({ ...parts, cluster, data: data.path, options: engineOptions })
@@ -256,33 +257,10 @@ async function assembleLeaf(
   return daemon
 }
 
-function engineOptionsOf(
-  config: DaemonConfig,
-  cluster: Cluster,
-  peerId: string,
-  hasPeers: boolean,
-): EngineOptions {
-  return {
-    settings: config,
-    sizes: SIZES,
-    hash: cluster.hash,
-    random: {
-      bytes: (count) => randomBytes(count),
-      float: () => randomBytes(6).readUIntBE(0, 6) / 2 ** 48,
-    },
-    map: cluster.map,
-    peerHash: peerHash(peerId),
-    peerHashOf: peerHash,
-    peerId,
-    name: config.name,
-    release: VERSION,
-    hasPeers,
-    first: config.first,
-    formatMax: config.upgrade?.format === 1 ? 1 : 2,
-    searches: true,
-    expectsFleet: config.bootstrapExpect !== undefined,
-    peersMax: config.connections.max,
-    metered: config.connections.metered === true,
-    keyless: cluster.local,
+function environmentOf(cluster: Cluster, peerId: string): EngineEnvironment {
+  const random = {
+    bytes: (count: number) => randomBytes(count),
+    float: () => randomBytes(6).readUIntBE(0, 6) / 2 ** 48,
   }
+  return { cluster, peerId, peerHashOf: peerHash, random }
 }

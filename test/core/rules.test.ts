@@ -171,7 +171,7 @@ describe('rules', function () {
     const purgedAfter = 60_000 + skew + grace
 
     it('is accepted even if it is past, and purged by the rule', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 1 })
+      const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
       const [node] = fleet.nodes
       fleet.startAll()
       fleet.pass(200_000)
@@ -196,7 +196,7 @@ describe('rules', function () {
     })
 
     it('purges nothing before its time, and then what is due', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 3 })
+      const fleet = new Fleet({ seed: 1, nodes: 3, format: 1 })
       fleet.startAll()
       fleet.write(fleet.nodes[0]!, put(1, { expiry }))
       fleet.pass(purgedAfter - 1)
@@ -206,7 +206,7 @@ describe('rules', function () {
     })
 
     it('continues in parts until everything that is due is purged', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 2 })
+      const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
       fleet.startAll()
       const keys = 25_000
       const writes = Array.from({ length: keys }, (_, i): LocalMutation => ({
@@ -236,7 +236,7 @@ describe('rules', function () {
 
     for (const nodes of [1, 2, 3]) {
       it(`waits while a clock that jumped is in doubt, in a fleet of ${nodes}`, () => {
-        const fleet = new Fleet({ seed: 1, nodes })
+        const fleet = new Fleet({ seed: 1, nodes, format: 1 })
         fleet.startAll()
         const [node] = fleet.nodes
         fleet.pass(700_000)
@@ -261,7 +261,7 @@ describe('rules', function () {
     }
 
     it('continues if the peers that agreed have left, and waits if none was there to agree (seeds 346022, 348686, 501442, 502459)', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 2 })
+      const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
       fleet.startAll()
       const [node, leaves] = fleet.nodes
       fleet.pass(1_000)
@@ -278,7 +278,7 @@ describe('rules', function () {
     })
 
     it('lets a majority purge although one clock runs ahead, and that daemon follows', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 3 })
+      const fleet = new Fleet({ seed: 1, nodes: 3, format: 1 })
       fleet.nodes[2]!.wallAhead = 10 * 86_400_000
       fleet.startAll()
       fleet.write(fleet.nodes[0]!, put(1, { expiry }))
@@ -290,7 +290,7 @@ describe('rules', function () {
     })
 
     it('makes no difference to repair while some have purged and others not', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 2 })
+      const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
       const [a, b] = fleet.nodes
       fleet.startAll()
       fleet.write(a!, put(1, { expiry }))

@@ -73,7 +73,17 @@ export class Run {
     const topology = topologyOf(world, seed)
     const engine = (node: SimNode): Partial<EngineOptions> =>
       world.memberLists === true ? { members: this.#lists.open(node, this.fleet.now(node)) } : {}
-    this.fleet = new Fleet({ seed, nodes, settings, sizes, faults, trace, topology, engine })
+    this.fleet = new Fleet({
+      seed,
+      nodes,
+      settings,
+      sizes,
+      faults,
+      trace,
+      topology,
+      engine,
+      isLegacy: true,
+    })
     if (world.kinds.includes(POISON)) this.fleet.poisonedKey = keyOf(POISONED_KEY)
     this.checks = new FleetChecks(this.fleet)
     if (!scenario.steps.some(breaksOrder)) this.order = new OrderOracle(this.fleet)

@@ -77,7 +77,7 @@ class LivingFleet {
 
   constructor(seed: number) {
     this.#random = new Seeded(seed, 'lives')
-    this.#fleet = new Fleet({ seed, nodes: 2, trace: false })
+    this.#fleet = new Fleet({ seed, nodes: 2, format: 1, trace: false })
   }
 
   run(): void {

@@ -1,6 +1,7 @@
 /** What a simulated fleet is like: its settings, its faults, and who watches it. */
-import type { CoreEffect, CoreEvent } from '../../src/core/events.ts'
 import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
+import type { CoreEffect, CoreEvent } from '../../src/core/events.ts'
+import type { Format } from '../../src/core/map/item.ts'
 import type { CoreSettings, EngineOptions } from '../../src/core/settings.ts'
 import type { GossipFaults } from './sim-gossip.ts'
 import type { LinkFaults, Span } from './sim-network.ts'
@@ -62,7 +63,16 @@ export interface Observer {
 
 export interface FleetOptions {
   seed: number
+  /** Members and writing leaves. */
   nodes: number
+  /** If present, the map is a named one, and this many of `nodes`, the last ones, are writing leaves. */
+  writers?: number
+  /** Read-only leaves, numbered after all other nodes. */
+  readers?: number
+  /** The setting `upgrade.format` at the first start; 2 if absent. */
+  format?: Format
+  /** The nodes run as in 0.2.0: in format 1, without a member list. */
+  isLegacy?: boolean
   settings?: CoreSettings
   /** Those of a daemon when absent. */
   sizes?: RepairSizes

@@ -4,13 +4,15 @@
  * of a daemon (`sim-shell.ts`) that fail as they are told. Everything random comes from streams of one seed. So the same
  * seed gives the same events, and `hash` proves it.
  */
-import { toBinary } from '../../src/core/dots/bytes.ts'
-import type { CoreEvent } from '../../src/core/events.ts'
-import type { Command } from '../../src/core/data-types/write/transaction.ts'
-import { encodeBirth } from '../../src/core/map/records/records.ts'
-import type { LocalMutation } from '../../src/core/data-types/write/put-delete.ts'
 import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
 import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
+import type { LocalMutation } from '../../src/core/data-types/write/put-delete.ts'
+import type { Command } from '../../src/core/data-types/write/transaction.ts'
+import { toBinary } from '../../src/core/dots/bytes.ts'
+import type { CoreEvent } from '../../src/core/events.ts'
+import { isEntry } from '../../src/core/map/change-log/change-log.ts'
+import { HEARSAY } from '../../src/core/map/records/record-layout.ts'
+import { encodeBirth } from '../../src/core/map/records/records.ts'
 import type { Now } from '../../src/core/now.ts'
 import type { CoreSettings } from '../../src/core/settings.ts'
 import { CALM, SETTINGS } from './fleet-options.ts'
@@ -23,11 +25,10 @@ import type { GossipHost, Payload } from './sim-gossip.ts'
 import { isLeaf, SimNetwork } from './sim-network.ts'
 import type { NetworkHost } from './sim-network.ts'
 import { SimNode } from './sim-node.ts'
+import { SimRoster } from './sim-roster.ts'
 import { MAP, SimShell } from './sim-shell.ts'
 import type { ShellHost } from './sim-shell.ts'
 import { VirtualClock } from './virtual-clock.ts'
-import { isEntry } from '../../src/core/map/change-log/change-log.ts'
-import { HEARSAY } from '../../src/core/map/records/record-layout.ts'
 
 export { CALM, SETTINGS } from './fleet-options.ts'
 export type { Faults, FleetOptions, Observer } from './fleet-options.ts'
@@ -45,6 +46,7 @@ export class Fleet implements NetworkHost<SimNode>, GossipHost<SimNode>, ShellHo
   readonly observers: Observer[] = []
   /** One line for each event, for people. */
   readonly history: string[] = []
+  readonly roster: SimRoster
   readonly network: SimNetwork<SimNode>
   readonly gossip: SimGossip<SimNode>
   faults: Faults
@@ -64,10 +66,11 @@ export class Fleet implements NetworkHost<SimNode>, GossipHost<SimNode>, ShellHo
     this.faults = { ...CALM, ...options.faults }
     const monos = new Seeded(options.seed, 'mono')
     this.nodes = Array.from(
-      { length: options.nodes },
+      { length: options.nodes + (options.readers ?? 0) },
       (_, index) => new SimNode(index, monos.int(0, 1_000_000)),
     )
     for (const node of this.nodes) this.#format(node)
+    this.roster = new SimRoster(this)
     this.network = new SimNetwork(this, (a, b) => this.mayLink(a, b))
     this.gossip = new SimGossip(this, this.network)
     this.#shell = new SimShell(this)
@@ -118,6 +121,19 @@ export class Fleet implements NetworkHost<SimNode>, GossipHost<SimNode>, ShellHo
   }
 
   // Nodes.
+
+  get running(): SimNode[] {
+    return this.nodes.filter((node) => node.isOn)
+  }
+
+  get readers(): SimNode[] {
+    return this.nodes.filter(({ role }) => role === 'reader')
+  }
+
+  /** The members and the writing leaves. */
+  get peers(): SimNode[] {
+    return this.nodes.filter(({ role }) => role !== 'reader')
+  }
 
   /** Starts every node and links all pairs. */
   startAll(): void {

@@ -1,12 +1,13 @@
 /** A simulated machine: its disk, its clocks, and the engine while it runs. */
+import type { MapRole } from '../../src/api/maps.ts'
 import type { Engine } from '../../src/core/engine.ts'
 import type { CoreEvent } from '../../src/core/events.ts'
+import type { Format } from '../../src/core/map/item.ts'
 import type { Now } from '../../src/core/now.ts'
 import type { Corruption } from './faulty-peer.ts'
 import { quickHash } from './quick-hash.ts'
 import { SimDisk } from './sim-disk.ts'
 import type { Station } from './sim-network.ts'
-import type { MapRole } from '../../src/api/maps.ts'
 
 export const START_WALL_MS = 1_700_000_000_000
 
@@ -44,6 +45,8 @@ export class SimNode implements Station {
   role: MapRole = 'member'
   /** The only node with which a leaf links. */
   member: SimNode | undefined
+  /** The setting `upgrade.format`. A change takes effect at its next start. */
+  format: Format = 2
   /** It never returns. */
   gone = false
   /** A wall clock with a wrong speed: with `rate` 0 it stops, with a negative one it runs backward. */

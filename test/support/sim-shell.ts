@@ -5,6 +5,7 @@
  * It decodes a payload on arrival, and neither delivers nor forwards a malformed one. After a failed commit, the store is
  * opened again, and a new engine begins with new links. A commit takes some time.
  */
+import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
 import { toBinary } from '../../src/core/dots/bytes.ts'
 import { Engine } from '../../src/core/engine.ts'
 import type { CoreEffect, CoreEvent } from '../../src/core/events.ts'
@@ -14,9 +15,8 @@ import { Loader } from '../../src/core/map/records/loader.ts'
 import type { Meta } from '../../src/core/map/records/record-layout.ts'
 import { encodeAll } from '../../src/core/map/records/records.ts'
 import type { Replica } from '../../src/core/map/replica.ts'
-import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
 import type { Now } from '../../src/core/now.ts'
-import type { CoreSettings, EngineOptions } from '../../src/core/settings.ts'
+import type { EngineOptions } from '../../src/core/settings.ts'
 import { CheckFailure } from './checks/check-failure.ts'
 import { EventHash } from './event-hash.ts'
 import {
@@ -37,6 +37,7 @@ import type { DiskImage } from './sim-disk.ts'
 import type { Payload, SimGossip } from './sim-gossip.ts'
 import type { SimNetwork } from './sim-network.ts'
 import type { SimNode } from './sim-node.ts'
+import type { SimRoster } from './sim-roster.ts'
 
 export const MAP = new Uint8Array(16).fill(7)
 /** More ticks than this at one moment mean that a deadline never advances. A pull is answered in ticks, one chunk in each. */
@@ -46,6 +47,8 @@ const REOPEN_MIN_MS = 250
 const REOPEN_MAX_MS = 30_000
 /** How long the shell takes to save what a resync drops. */
 const SAVE_MS = 20
+/** Longer than it takes to dial every peer. */
+const SEARCH_MS = 1_500
 
 const EVENT_CODES: Record<CoreEvent['type'], number> = {
   tick: 1,
@@ -85,7 +88,7 @@ export interface ShellHost {
   /** Milliseconds since the start. */
   readonly time: number
   readonly nodes: readonly SimNode[]
-  readonly settings: CoreSettings
+  readonly roster: SimRoster
   readonly sizes: RepairSizes
   readonly options: FleetOptions
   readonly faults: Faults
@@ -127,11 +130,15 @@ export class SimShell {
     const { replica, meta } = this.#load(node)
     node.run++
     node.tickAt = Infinity
-    node.engine = new Engine(this.#engineOptions(node), replica, meta, this.#host.now(node))
+    const [options, overrides] = [this.#engineOptions(node), this.#host.options.engine?.(node)]
+    node.engine = new Engine({ ...options, ...overrides }, replica, meta, this.#host.now(node))
     this.#hash.numbers(this.#host.time, node.index, 0, node.disk.batches)
     this.#host.note(() => `${node.id} starts with batch ${node.disk.batches}`)
     for (const observer of this.#host.observers) observer.started?.(node, node.disk.batches)
     this.#arm(node)
+    // A test that sets `searches` sends the event itself.
+    if (options.searches === true && overrides?.searches === undefined) this.#search(node)
+    if (this.#host.roster.removed.size > 0) this.#host.roster.recheck(node)
   }
 
   /** Takes the intact records of a damaged store, and writes them to a new one (R8). */
@@ -157,22 +164,23 @@ export class SimShell {
   }
 
   #engineOptions(node: SimNode): EngineOptions {
-    return {
-      settings: this.#host.settings,
-      sizes: this.#host.sizes,
-      hash,
-      random: this.#randomOf(node),
-      map: MAP,
-      peerHash: node.peerHash,
-      peerHashOf: (peer) => this.#named(peer).peerHash,
+    const options = this.#host.roster.engineOptions(node, {
+      cluster: { hash, map: MAP, local: false },
       peerId: node.id,
-      role: node.role,
-      name: node.id,
-      release: '0.1.0',
-      hasPeers: this.#host.nodes.length > 1,
-      first: this.#host.options.first !== false && node.index === 0 && node.run === 1,
-      ...this.#host.options.engine?.(node),
+      peerHashOf: (peer) => this.#named(peer).peerHash,
+      random: this.#randomOf(node),
+    })
+    return { ...options, sizes: this.#host.sizes }
+  }
+
+  /** Reports that every address was tried. At the birth of a fleet all of them refuse at once. */
+  #search(node: SimNode): void {
+    const { run } = node
+    const searched = (): void => {
+      if (node.run === run) this.dispatch(node, { type: 'searched' })
     }
+    if (run === 1) searched()
+    else this.#host.schedule(SEARCH_MS, searched)
   }
 
   /** Ids from one stream and waits from another. So a process that was set back draws the same ids, however long it waited. */

@@ -7,10 +7,9 @@ import type { Logger } from 'pino'
 import { MAP_BYTES } from '../../api/limits.ts'
 import { OWN_MAP } from '../../api/maps.ts'
 import type { MapRole } from '../../api/maps.ts'
-import { FORGET_AFTER_MS } from '../../config/config.ts'
 import type { RosterMap } from '../../api/roster.ts'
+import { FORGET_AFTER_MS } from '../../config/config.ts'
 import type { DaemonConfig } from '../../config/config.ts'
-import { ofNamedMap } from '../../core/settings.ts'
 import type { EngineOptions } from '../../core/settings.ts'
 import type { MapNetwork } from '../../net/map-network.ts'
 import type { PeerId, Transport } from '../../net/transport.ts'
@@ -30,6 +29,7 @@ import { VERSION } from '../../version.ts'
 import { mapId } from '../engine/cluster.ts'
 import type { Cluster } from '../engine/cluster.ts'
 import { loadEngine } from '../engine/load-engine.ts'
+import { namedMapOptions } from '../engine/options.ts'
 import { MapMembers } from '../members/map-members.ts'
 import { NO_MEMBERS } from '../members/map-membership.ts'
 import type { MapParts } from './hosted-map.ts'
@@ -115,14 +115,10 @@ export class RosterMaps implements MapSource {
     try {
       await this.takeRole(data, name, role)
       const members = role === 'reader' ? undefined : this.#membersOf(name, transport)
-      const { members: _ofDefault, ...shared } = this.#parts.options
-      const options = ofNamedMap({
-        ...shared,
-        map,
-        role,
+      const options = {
+        ...namedMapOptions(this.#parts.options, { map, role, members: members?.list }),
         restoredAt: await readRestoredAt(data.path),
-        ...(members && { members: members.list }),
-      })
+      }
       const loaded = await loadEngine(data, options, log)
       const membership = members ?? NO_MEMBERS
       const bytesMax = (): number => this.sizeOf(name)

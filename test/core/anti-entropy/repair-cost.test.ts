@@ -67,7 +67,7 @@ function repairCost(fleet: Fleet): Cost {
       const message = decodeLink(event.bytes)
       if (typeof message === 'string') assert.fail(message)
       const { type } = message
-      if (type === 'hello' || type === 'neighbours') return
+      if (type === 'hello' || type === 'neighbours' || type.startsWith('member')) return
       cost.messages.push(`${event.peer} ${type}`)
       cost.sizes.push(event.bytes.length)
       cost.bytes += event.bytes.length

@@ -41,7 +41,7 @@ function agree(fleet: Fleet): void {
 }
 
 function twoNodes(): { fleet: Fleet; a: SimNode; b: SimNode } {
-  const fleet = new Fleet({ seed: 1, nodes: 2 })
+  const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
   const [a, b] = fleet.nodes
   fleet.startAll()
   agree(fleet)
@@ -89,7 +89,7 @@ describe('a counter', () => {
   })
 
   it('stays small over 200 restarts of its daemon in ten retention periods', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 1 })
+    const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
     const [node] = fleet.nodes as [SimNode]
     // Nothing expires here, and so much time has very many purges.
     fleet.settings.expiry.purgeInterval = RETENTION_MS
@@ -115,7 +115,7 @@ describe('a counter', () => {
 describe('a counter whose daemon counts before its clock was compared', () => {
   /** Alone, it trusts its clock ten minutes after the start. */
   function aloneNode(): { fleet: Fleet; node: SimNode } {
-    const fleet = new Fleet({ seed: 1, nodes: 1 })
+    const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
     fleet.settings.expiry.purgeInterval = RETENTION_MS
     fleet.startAll()
     return { fleet, node: fleet.nodes[0]! }

@@ -41,7 +41,7 @@ function agree(fleet: Fleet): void {
 
 /** Two nodes that are cut off from each other, after both know a member, and the deadlines that its key was given (minutes). */
 function cutAfter(ends: readonly number[]): { fleet: Fleet; a: SimNode; b: SimNode; wall: number } {
-  const fleet = new Fleet({ seed: 1, nodes: 2 })
+  const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
   const [a, b] = fleet.nodes as [SimNode, SimNode]
   fleet.startAll()
   agree(fleet)
@@ -74,7 +74,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
   }
 
   it('keeps them when the earlier of two deadlines is purged', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 2 })
+    const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
     fleet.command(a, (txn) => addMember(txn, KEY, 'old'))
@@ -192,7 +192,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
   })
 
   it('shows no members of earlier generations that expired on both sides', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 2 })
+    const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
     agree(fleet)
@@ -215,7 +215,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
   })
 
   it('keeps a counter that had an expiry before its TTL was shortened', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 2 })
+    const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
     agree(fleet)
@@ -261,7 +261,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
   }
 
   it('does not believe a malformed deadline', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 1 })
+    const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
     const [node] = fleet.nodes as [SimNode]
     fleet.startAll()
     fleet.command(node, (txn) => addMember(txn, KEY, 'old'))
@@ -280,7 +280,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
 
 describe('a key that has expired', () => {
   function oneNode(): { fleet: Fleet; node: SimNode } {
-    const fleet = new Fleet({ seed: 1, nodes: 1 })
+    const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
     fleet.startAll()
     return { fleet, node: fleet.nodes[0]! }
   }
@@ -345,7 +345,7 @@ describe('a key that has expired', () => {
 
 describe('a large key whose TTL is extended elsewhere', () => {
   it('is checked in steps', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 2 })
+    const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
     agree(fleet)

@@ -25,7 +25,7 @@ const addFields =
 
 /** A node whose key has expired. What it had is hidden. */
 function expired(had: (txn: WriteTransaction) => void): { fleet: Fleet; node: SimNode } {
-  const fleet = new Fleet({ seed: 1, nodes: 1 })
+  const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
   const [node] = fleet.nodes as [SimNode]
   fleet.startAll()
   fleet.command(node, had)
@@ -112,7 +112,7 @@ describe('the members of a set while a write adds some', () => {
     members: readonly string[],
     command: (txn: WriteTransaction) => T,
   ): T | undefined {
-    const fleet = new Fleet({ seed: 1, nodes: 1 })
+    const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
     const [node] = fleet.nodes as [SimNode]
     fleet.startAll()
     fleet.command(node, addMembers(members))

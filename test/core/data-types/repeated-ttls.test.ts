@@ -30,7 +30,7 @@ function membersOf(fleet: Fleet, node: SimNode): string[] {
 }
 
 function started(nodes: number): { fleet: Fleet; a: SimNode; b: SimNode } {
-  const fleet = new Fleet({ seed: 1, nodes })
+  const fleet = new Fleet({ seed: 1, nodes, format: 1 })
   fleet.startAll()
   fleet.pass(5_000)
   const [a, b = a] = fleet.nodes

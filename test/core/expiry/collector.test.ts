@@ -86,7 +86,7 @@ describe('garbage collection', () => {
     world.fleet.crash(b)
     world.fleet.pass(HOUR_MS)
     assert.equal(a.live.replica.size, 1)
-    world.fleet.lists.of(a).retire(b.id, world.fleet.now(a))
+    world.fleet.roster.lists.of(a).retire(b.id, world.fleet.now(a))
     world.fleet.pass(ROUNDS_MS)
     assert.equal(a.live.replica.size, 0)
   })
@@ -100,7 +100,7 @@ describe('garbage collection', () => {
     world.fleet.pass(ROUNDS_MS)
     const now = world.fleet.now(laptop)
     assert.equal(
-      world.fleet.lists.of(laptop).expire({ ...now, mono: now.mono + 400 * HOUR_MS }).length,
+      world.fleet.roster.lists.of(laptop).expire({ ...now, mono: now.mono + 400 * HOUR_MS }).length,
       2,
     )
     world.fleet.crash(laptop)
@@ -118,7 +118,7 @@ describe('garbage collection', () => {
     world.fleet.split([laptop])
     world.do(a, 'PERSIST session')
     world.fleet.pass(ROUNDS_MS)
-    const [list, now] = [world.fleet.lists.of(laptop), world.fleet.now(laptop)]
+    const [list, now] = [world.fleet.roster.lists.of(laptop), world.fleet.now(laptop)]
     list.expire({ ...now, mono: now.mono + 400 * HOUR_MS })
     list.retire(b.id, now)
     world.fleet.pass(2 * HOUR_MS)
@@ -324,7 +324,7 @@ describe('garbage collection', () => {
       const [a, away, third] = world.nodes
       world.do(a, 'SET k v EX 100', 'EXPIRE k 1000')
       if (event === 'a goodbye') {
-        world.fleet.lists.of(third).describe({ isGone: true })
+        world.fleet.roster.lists.of(third).describe({ isGone: true })
         world.fleet.pass(ROUNDS_MS)
       }
       world.fleet.crash(third)

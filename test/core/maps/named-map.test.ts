@@ -81,7 +81,7 @@ describe('a named map', () => {
 
 describe('the member list of a named map (N3)', () => {
   const expectedBy = ({ fleet }: World, node: SimNode): string[] =>
-    fleet.lists
+    fleet.roster.lists
       .of(node)
       .expected()
       .map(({ record }) => record.peer)
@@ -117,9 +117,9 @@ describe('the member list of a named map (N3)', () => {
     send(absent.id, { isGone: true })
     assert.deepEqual(expectedBy(world, member), [absent.id, leaf.id])
     send(leaf.id, { name: 'large', links: Array.from({ length: 200 }, () => '12345678') })
-    assert.equal(fleet.lists.of(member).get(leaf.id)?.record.name, leaf.id)
+    assert.equal(fleet.roster.lists.of(member).get(leaf.id)?.record.name, leaf.id)
     send(leaf.id, { links: [shortId(absent.id, hash)] })
-    assert.deepEqual(fleet.lists.reachableFrom(member), [member.id, leaf.id])
+    assert.deepEqual(fleet.roster.lists.reachableFrom(member), [member.id, leaf.id])
   })
 
   it('waits no longer for a member that is gone, or a leaf without its grant', () => {
@@ -129,10 +129,10 @@ describe('the member list of a named map (N3)', () => {
     world.do(member, 'SET k v EX 5')
     for (const node of [gone, revoked]) fleet.crash(node)
     fleet.pass(MINUTE_MS)
-    fleet.revoked.add(revoked)
-    fleet.recheck(leaf)
-    fleet.departed.add(gone)
-    fleet.recheck(member)
+    fleet.roster.removed.add(revoked)
+    fleet.roster.recheck(leaf)
+    fleet.roster.removed.add(gone)
+    fleet.roster.recheck(member)
     fleet.pass(20 * MINUTE_MS)
     assert.deepEqual(expectedBy(world, member), [leaf.id])
     assert.deepEqual(expectedBy(world, leaf), [member.id])
@@ -142,14 +142,14 @@ describe('the member list of a named map (N3)', () => {
   it('gets the record of a holder that it had skipped before the roster named it', () => {
     const { fleet, nodes } = new World(3, { writers: 1 })
     const [, late, leaf] = nodes
-    fleet.revoked.add(leaf)
+    fleet.roster.removed.add(leaf)
     restart(fleet, late)
     fleet.pass(MINUTE_MS)
-    assert.equal(fleet.lists.of(late).get(leaf.id), undefined)
-    fleet.revoked.clear()
-    fleet.recheck(late)
+    assert.equal(fleet.roster.lists.of(late).get(leaf.id), undefined)
+    fleet.roster.removed.clear()
+    fleet.roster.recheck(late)
     fleet.pass(1_000)
-    assert.equal(fleet.lists.of(late).get(leaf.id)?.record.isProxy, false)
+    assert.equal(fleet.roster.lists.of(late).get(leaf.id)?.record.isProxy, false)
   })
 })
 

@@ -62,10 +62,10 @@ describe('questions in a named map with two members, two leaves and no gossip', 
     for (const node of world.nodes.slice(1)) fleet.crash(node)
     const [member] = world.nodes
     fleet.pass(HOUR_MS)
-    assert.equal(fleet.lists.of(member).expected().length, 3)
+    assert.equal(fleet.roster.lists.of(member).expected().length, 3)
     fleet.pass(15 * 24 * HOUR_MS)
     fleet.restart(world.nodes[1])
     fleet.pass(5 * 60_000)
-    for (const node of fleet.running) assert.equal(fleet.lists.of(node).expected().length, 1)
+    for (const node of fleet.running) assert.equal(fleet.roster.lists.of(node).expected().length, 1)
   })
 })

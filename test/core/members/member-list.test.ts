@@ -22,6 +22,7 @@ function begin(options: Partial<FleetOptions> & { nodes: number }, legacy: numbe
   const fleet: Fleet = new Fleet({
     seed: 1,
     trace: false,
+    isLegacy: true,
     ...options,
     engine: (node) =>
       legacy.includes(node.index) ? {} : { members: lists.open(node, fleet.now(node)) },

@@ -8,7 +8,6 @@ import { ORDER_WAIT_MS } from '../../../src/core/settings.ts'
 import { OrderOracle } from '../../support/checks/order.ts'
 import { Fleet } from '../../support/fleet.ts'
 import type { FleetOptions, SimNode } from '../../support/fleet.ts'
-import { MemberLists } from '../../support/member-lists.ts'
 
 const MINUTE_MS = 60_000
 const put = (key: string, bytes = 1): LocalMutation => ({
@@ -250,18 +249,13 @@ describe('the order of writes', () => {
 
   for (const isMember of [false, true]) {
     it(`${isMember ? 'waits for a member that is away' : 'stops waiting for a daemon that is gone, with an alarm'}, if a part of its writes was shown`, () => {
-      const lists = new MemberLists()
-      const world: World = new World(
-        {
-          nodes: 3,
-          engine: (node) => (isMember ? { members: lists.open(node, node.now(0)) } : {}),
-        },
-        ({ settings }) => (settings.order = { wait: 0 }),
-      )
+      const world = new World({ nodes: 3 }, ({ settings }) => (settings.order = { wait: 0 }))
       const { a, b } = world
       world.lose(a, put('data'))
       world.do(a, put('pointer'))
       world.crash(a, a.disk.batches)
+      world.pass(MINUTE_MS)
+      if (!isMember) world.roster.remove(a)
       world.pass(10 * MINUTE_MS)
       assert.equal(world.order(b).state, isMember ? 'catching-up' : 'kept')
       const alarms = [b, world.c].flatMap((node) => world.logged(node))

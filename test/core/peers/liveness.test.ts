@@ -176,15 +176,16 @@ describe('liveness', function () {
   it('disconnects a peer that never says hello', () => {
     const fleet = new Fleet({ seed: 1, nodes: 1 })
     fleet.startAll()
-    const engine = fleet.nodes[0]!.live
-    const wall = START_WALL_MS
-    engine.handle({ type: 'linkUp', peer: 'mute' }, { wall, mono: 0 })
-    const due = engine.links.deadline()
-    assert.ok(due > 0 && due <= 60_000, `due at ${due}`)
-    const before = engine.handle({ type: 'tick' }, { wall, mono: due - 1 })
-    assert.ok(!before.some(({ type }) => type === 'disconnect'))
-    const effects = engine.handle({ type: 'tick' }, { wall, mono: due })
-    assert.ok(effects.some((effect) => effect.type === 'disconnect' && effect.peer === 'mute'))
+    const [node] = fleet.nodes as [SimNode]
+    const { wall, mono } = fleet.now(node)
+    node.live.handle({ type: 'linkUp', peer: 'mute' }, { wall, mono })
+    const disconnectsAt = (ms: number): boolean =>
+      node.live
+        .handle({ type: 'tick' }, { wall: wall + ms, mono: mono + ms })
+        .some((effect) => effect.type === 'disconnect' && effect.peer === 'mute')
+    let ms = 0
+    while (ms <= 60_000 && !disconnectsAt(ms)) ms += 500
+    assert.ok(ms > 1_000 && ms <= 60_000, `after ${ms} ms`)
   })
 })
 

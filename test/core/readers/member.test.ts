@@ -66,7 +66,7 @@ describe('a member with readers', () => {
     fleet.run(fleet.hub, 'SET k v')
     assert.equal(fleet.read(fleet.shop, 'k'), 'v')
     assert.equal(fleet.hub.live.peers(fleet.now(fleet.hub)).size, 0)
-    assert.equal(fleet.lists.of(fleet.hub).size, 1)
+    assert.equal(fleet.roster.lists.of(fleet.hub).size, 1)
     fleet.faults.gossipLoss = 1
     fleet.run(fleet.hub, 'SET a v', 'SET b v')
     assert.ok(fleet.until(() => fleet.hub.live.readers()[0]!.dotsBehind === 2, MINUTE_MS))

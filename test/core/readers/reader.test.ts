@@ -213,6 +213,7 @@ describe('a reader', () => {
       for (const node of fleet.peers) fleet.crash(node)
       fleet.replaceDisk(hub, undefined)
       assert.equal(fleet.answer(shop, RESYNC).result.outcome, 'no-member')
+      fleet.options.first = false
       fleet.restart(hub)
       fleet.pass(15 * MINUTE_MS)
       assert.equal(fleet.answer(shop, RESYNC).result.outcome, 'member-incomplete')
@@ -228,7 +229,7 @@ describe('a reader', () => {
       fleet.run(pump, 'SET unsent v', 'INCRBY n 2', 'DEL sent')
       fleet.crash(pump)
       pump.role = 'reader'
-      fleet.recheck(fleet.hub)
+      fleet.roster.recheck(fleet.hub)
       fleet.restart(pump)
       fleet.move(pump, fleet.hub)
       fleet.pass(2_000)

@@ -30,7 +30,7 @@ function oldFleet(nodes: number, isStar = false): RedisFleet {
 }
 
 function upgrade(fleet: RedisFleet, node: SimNode): void {
-  fleet.upgraded.add(node.index)
+  node.format = 2
   fleet.crash(node, node.disk.batches)
   fleet.restart(node)
   fleet.pass(SETTLE_MS)
@@ -82,7 +82,7 @@ describe('the switch to format 2', () => {
     fleet.crash(b)
     fleet.pass(SETTLE_MS)
     assert.equal(a.live.replica.format, 1)
-    fleet.upgraded.add(b.index)
+    b.format = 2
     fleet.restart(b)
     fleet.pass(SETTLE_MS)
     assert.deepEqual(formats(fleet), [2, 2, 1])
@@ -112,7 +112,7 @@ describe('the switch to format 2', () => {
   it('is taken back by a seed with a new disk when its old fleet finds it', () => {
     const fleet = new RedisFleet({ seed: 1, nodes: 2, isOld: true, hold: 3_600_000 })
     const [seed, old] = fleet.nodes as [SimNode, SimNode]
-    fleet.upgraded.add(seed.index)
+    seed.format = 2
     for (const node of fleet.nodes) fleet.start(node)
     fill(fleet, seed)
     run(fleet, seed, 'SADD gone a', 'PEXPIRE gone 1')
@@ -158,7 +158,7 @@ describe('the switch to format 2', () => {
     it(`keeps a seed with ${type} apart from its old fleet, until that is upgraded`, () => {
       const fleet = new RedisFleet({ seed: 1, nodes: 2, isOld: true, hold: 3_600_000 })
       const [seed, old] = fleet.nodes as [SimNode, SimNode]
-      fleet.upgraded.add(seed.index)
+      seed.format = 2
       for (const node of fleet.nodes) fleet.start(node)
       fill(fleet, seed)
       fleet.command(seed, write)
@@ -181,7 +181,7 @@ describe('the switch to format 2', () => {
     const fleet = oldFleet(2)
     const [a] = fleet.nodes as [SimNode]
     for (const node of fleet.nodes) upgrade(fleet, node)
-    fleet.upgraded.delete(a.index)
+    a.format = 1
     fleet.crash(a, a.disk.batches)
     fleet.restart(a)
     fill(fleet, a)

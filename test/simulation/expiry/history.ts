@@ -303,7 +303,7 @@ export class HistoryRun {
     this.#allowCollection()
     for (const node of nodes) {
       const isHeld =
-        this.#history.isOld === true && this.fleet.upgraded.size < this.fleet.nodes.length
+        this.#history.isOld === true && this.fleet.nodes.some(({ format }) => format === 1)
       check(
         !isHeld || node.live.replica.format === 1,
         'switch',
@@ -350,7 +350,7 @@ export class HistoryRun {
 
   #upgrade(node: SimNode): void {
     this.#crash(node)
-    this.fleet.upgraded.add(node.index)
+    node.format = 2
     this.#start(node)
   }
 
@@ -372,12 +372,12 @@ export class HistoryRun {
     const { fleet } = this
     if (!node.gone) return
     this.#forgotten.add(node)
-    if (fleet.isNamed) {
-      ;(node.role === 'member' ? fleet.departed : fleet.revoked).add(node)
-      return fleet.running.forEach((other) => fleet.recheck(other))
+    if (fleet.roster.isNamed) {
+      ;(node.role === 'member' ? fleet.roster.removed : fleet.roster.removed).add(node)
+      return fleet.running.forEach((other) => fleet.roster.recheck(other))
     }
     for (const other of fleet.running) {
-      const list = fleet.lists.of(other)
+      const list = fleet.roster.lists.of(other)
       list.retire(node.id, fleet.now(other))
       fleet.dispatch(other, { type: 'last', isLast: !list.hasOthers })
     }
@@ -388,7 +388,7 @@ export class HistoryRun {
     for (const other of fleet.running) {
       if (other === node || !by.includes(other.index)) continue
       this.#ignoring.add(other)
-      fleet.lists.of(other).forget(node.id, fleet.now(other))
+      fleet.roster.lists.of(other).forget(node.id, fleet.now(other))
       fleet.dispatch(other, { type: 'tick' })
     }
   }
@@ -445,7 +445,7 @@ export class HistoryRun {
       if (leaf.member?.gone !== false) this.#move(leaf, this.#members()[0])
     if (this.#rooms.size > 0) fleet.until(() => this.#busy.size === 0, 10_000)
     for (const node of fleet.nodes) {
-      if (this.#history.isOld === true && !fleet.upgraded.has(node.index)) this.#upgrade(node)
+      if (this.#history.isOld === true && node.format === 1) this.#upgrade(node)
     }
     this.#agree()
     const [node] = fleet.running as [SimNode]

@@ -14,14 +14,11 @@ import { check } from '../../support/checks/check-failure.ts'
 import { checkRanks } from '../../support/checks/ranks.ts'
 import { Fleet, SETTINGS } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
-import { MemberLists } from '../../support/member-lists.ts'
 import { FIXED_PREFIX, NO_KEY, REFUSED } from './redis-model.ts'
 import type { Answer, Type, View, Words } from './redis-model.ts'
 import { OrderOracle } from '../../support/checks/order.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'
 import { hasFixedTtl } from '../../../src/core/data-types/index.ts'
-import type { Holder } from '../../../src/core/members/member-list.ts'
-import { ofNamedMap } from '../../../src/core/settings.ts'
 import type { RepairSizes } from '../../../src/core/anti-entropy/sizes.ts'
 
 export interface FleetShape {
@@ -67,83 +64,25 @@ function settingsOf({ hold, expiry: more }: FleetShape): CoreSettings {
 }
 
 export class RedisFleet extends Fleet {
-  readonly lists: MemberLists
   readonly order: OrderOracle
-  readonly isNamed: boolean
-  /** Of a named map: leaves that have lost their grant, and members that are gone by the list of `default`. */
-  readonly revoked = new Set<SimNode>()
-  readonly departed = new Set<SimNode>()
-  /** Nodes whose next start offers format 2. */
-  readonly upgraded: Set<number>
   /** What each node has shown since its latest event. Several checks read each key, and reading is a large part of a run. */
   readonly #views = new Map<SimNode, { replica: Replica; wall: number; byKey: Map<string, View> }>()
 
   constructor(shape: FleetShape, trace = false) {
-    const lists = new MemberLists()
-    const upgraded = new Set<number>()
     super({
       seed: shape.seed,
-      nodes: shape.nodes + (shape.readers ?? 0),
+      nodes: shape.nodes,
+      readers: shape.readers ?? 0,
+      format: shape.isOld === true ? 1 : 2,
+      ...(shape.writers !== undefined && { writers: shape.writers }),
       ...(shape.sizes && { sizes: shape.sizes }),
       settings: settingsOf(shape),
       trace,
       topology: (a, b) => shape.isStar !== true || a.index === 0 || b.index === 0,
-      engine: (node) => ({
-        ...(shape.readers !== undefined && {
-          isFormatFinal: () => true,
-          hasPeers: shape.nodes > 1,
-        }),
-        formatMax: shape.isOld !== true || upgraded.has(node.index) ? 2 : 1,
-        ...(shape.writers === undefined
-          ? { members: lists.open(node, this.now(node)) }
-          : ofNamedMap({ members: lists.openNamed(node, this.#holders(node), this.now(node)) })),
-        ...shape.options?.(node),
-      }),
+      engine: (node) => shape.options?.(node) ?? {},
     })
-    this.lists = lists
-    this.upgraded = upgraded
-    this.isNamed = shape.writers !== undefined
-    const members = shape.nodes - (shape.writers ?? 0)
-    for (const leaf of this.nodes.slice(members)) {
-      leaf.role = leaf.index < shape.nodes ? 'writer' : 'reader'
-      leaf.member = this.nodes[leaf.index % members]
-    }
     this.observers.push({ before: (node) => void this.#views.delete(node) })
     this.order = new OrderOracle(this)
-  }
-
-  #holders({ role }: SimNode): Holder[] {
-    return this.nodes
-      .filter((node) => node.role !== 'reader' && !this.revoked.has(node))
-      .map((node) => {
-        const isLeaf = node.role === 'writer'
-        return {
-          peer: node.id,
-          name: node.id,
-          isLeaf,
-          isGone: role === 'member' && this.departed.has(node),
-        }
-      })
-  }
-
-  /** A running node of a named map learns of `revoked` and `departed`. */
-  recheck(node: SimNode): void {
-    if (!node.isOn) return
-    this.lists.of(node).setHolders(this.#holders(node), this.now(node))
-    this.dispatch(node, { type: 'tick' })
-  }
-
-  get running(): SimNode[] {
-    return this.nodes.filter((node) => node.isOn)
-  }
-
-  get readers(): SimNode[] {
-    return this.nodes.filter(({ role }) => role === 'reader')
-  }
-
-  /** The members and the writing leaves. */
-  get peers(): SimNode[] {
-    return this.nodes.filter(({ role }) => role !== 'reader')
   }
 
   /** Whether every node writes format 2. */
@@ -154,10 +93,10 @@ export class RedisFleet extends Fleet {
   /** Starts the nodes, and waits until they are one fleet. */
   form(isOld = false): void {
     this.startAll()
-    if (this.isNamed) this.ask(this.nodes[0]!, (id) => ({ type: 'found', id }))
+    if (this.roster.isNamed) this.ask(this.nodes[0]!, (id) => ({ type: 'found', id }))
     const isFormed = (): boolean =>
       (isOld || this.hasSwitched) &&
-      this.peers.every((node) => this.lists.reachableFrom(node).length === this.peers.length)
+      this.peers.every((node) => this.roster.lists.reachableFrom(node).length === this.peers.length)
     check(this.until(isFormed, AGREE_MS), 'formation', () => 'the fleet does not form')
     this.pass(1_000)
   }

@@ -1,0 +1,70 @@
+/** The engine options of a daemon. The simulator takes its options from here too, so it runs what ships. */
+import type { MapRole } from '../../api/maps.ts'
+import type { DaemonConfig } from '../../config/config.ts'
+import { SIZES } from '../../core/anti-entropy/sizes.ts'
+import { ofNamedMap } from '../../core/settings.ts'
+import type { CoreSettings, EngineOptions, Random } from '../../core/settings.ts'
+import { VERSION } from '../../version.ts'
+import type { Cluster } from './cluster.ts'
+
+export type EngineConfig = CoreSettings &
+  Pick<DaemonConfig, 'name' | 'first' | 'upgrade' | 'bootstrapExpect'> & {
+    connections: Pick<DaemonConfig['connections'], 'max' | 'metered'>
+  }
+
+export interface EngineEnvironment {
+  cluster: Omit<Cluster, 'id'>
+  peerId: string
+  peerHashOf: (peer: string) => Uint8Array
+  random: Random
+}
+
+type Membership = Required<Pick<EngineOptions, 'hasPeers' | 'members' | 'isFormatFinal'>>
+
+/** The options of `default` on a member. */
+export function memberOptions(
+  config: EngineConfig,
+  environment: EngineEnvironment,
+  membership: Membership,
+): EngineOptions {
+  return { ...commonOptions(config, environment), ...membership }
+}
+
+/** The options of `default` on a leaf, which can only read it. */
+export function leafOptions(config: EngineConfig, environment: EngineEnvironment): EngineOptions {
+  return { ...ofNamedMap(commonOptions(config, environment)), role: 'reader' }
+}
+
+/** The options of a named map, from those of `default`. A reader has no member list. */
+export function namedMapOptions(
+  { members: _ofDefault, ...shared }: EngineOptions,
+  { map, role, members }: { map: Uint8Array; role: MapRole; members: EngineOptions['members'] },
+): EngineOptions {
+  return ofNamedMap({ ...shared, map, role, ...(members && { members }) })
+}
+
+function commonOptions(
+  config: EngineConfig,
+  { cluster, peerId, peerHashOf, random }: EngineEnvironment,
+): EngineOptions {
+  return {
+    settings: config,
+    sizes: SIZES,
+    hash: cluster.hash,
+    random,
+    map: cluster.map,
+    peerHash: peerHashOf(peerId),
+    peerHashOf,
+    peerId,
+    name: config.name,
+    release: VERSION,
+    hasPeers: true,
+    first: config.first,
+    formatMax: config.upgrade?.format === 1 ? 1 : 2,
+    searches: true,
+    expectsFleet: config.bootstrapExpect !== undefined,
+    peersMax: config.connections.max,
+    metered: config.connections.metered === true,
+    keyless: cluster.local,
+  }
+}
