@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { decodeGossip } from '../../src/core/gossip/codec.ts'
 import { decodeLink } from '../../src/core/wire/link.ts'
-import { runOf } from '../simulation/expiry/redis-fleet.ts'
+import { runOf } from '../support/redis-fleet.ts'
 import { hash } from '../support/fleet.ts'
 import { summaryOf } from '../support/fleet-text.ts'
 import type { SimNode } from '../support/fleet.ts'

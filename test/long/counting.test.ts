@@ -1,6 +1,6 @@
 /** Counters, sets and hashes under some random histories; `npm run simulate -- --counting` runs more of them. */
 import { countInFleet } from '../simulation/counting-fleets.ts'
-import { runCounting } from '../simulation/counting.ts'
+import { runCounting } from '../core/data-types/model/seeds.ts'
 import { liveInFleet } from '../simulation/ttls.ts'
 
 const SEEDS = 20

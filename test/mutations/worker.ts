@@ -5,7 +5,7 @@ import type * as Batch from '../simulation/batch.ts'
 
 const [, , build, from, to, world] = process.argv
 const WORLDS: Record<string, string> = {
-  counting: 'counting.js',
+  counting: '../core/data-types/model/seeds.js',
   expiry: 'expiry/seeds.js',
   order: 'order.js',
   leaves: 'leaves.js',

@@ -1,6 +1,6 @@
 /** Runs a series of seeds, one after the other: the work that a thread does at a time. */
 import type { Stretch } from '../support/stretch-ledger.ts'
-import { draw } from './draw.ts'
+import { draw } from './generator/generate.ts'
 import { Run } from './run.ts'
 import type { Failure, StretchResult } from './search.ts'
 import { failureOf } from './shrink.ts'

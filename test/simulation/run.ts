@@ -18,7 +18,7 @@ import { MemberLists } from '../support/member-lists.ts'
 import { Seeded } from '../support/seeded.ts'
 import { AGREE_INTERVALS, FORGETS, POISON, POISONED_KEY } from './scenario.ts'
 import type { Scenario, Step } from './scenario.ts'
-import { keyOf, Steps } from './steps.ts'
+import { keyOf, Steps } from './faults.ts'
 import { topologyOf } from './topology.ts'
 import { OrderOracle } from '../support/checks/order.ts'
 

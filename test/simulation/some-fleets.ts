@@ -1,7 +1,7 @@
 /** Random fleets with random faults: safety while they last, and agreement after them. */
 import assert from 'node:assert/strict'
 import { runSeed } from './batch.ts'
-import { draw } from './draw.ts'
+import { draw } from './generator/generate.ts'
 import { describeStep, describeWorld } from './scenario.ts'
 
 /** A test of the fleets that are drawn from these seeds. */

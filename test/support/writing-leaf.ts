@@ -3,7 +3,7 @@ import type { CoreEffect } from '../../src/core/events.ts'
 import type { Delta } from '../../src/core/map/delta.ts'
 import { encodeLink } from '../../src/core/wire/link.ts'
 import type { LinkBodies, LinkType } from '../../src/core/wire/link.ts'
-import { RedisFleet } from '../simulation/expiry/redis-fleet.ts'
+import { RedisFleet } from './redis-fleet.ts'
 import type { SimNode } from './fleet.ts'
 
 export const MAP_BYTES = 1024 * 1024

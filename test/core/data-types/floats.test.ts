@@ -13,8 +13,8 @@ import {
 import type { Command } from '../../../src/core/data-types/index.ts'
 import { incrementScore, setScore } from '../../../src/core/data-types/types/sorted-set.ts'
 import { fromBinary, toBinary } from '../../../src/core/dots/bytes.ts'
-import { DAY_MS } from '../../simulation/expiry/history.ts'
-import { RedisFleet } from '../../simulation/expiry/redis-fleet.ts'
+import { DAY_MS } from '../../simulation/workloads/commands.ts'
+import { RedisFleet } from '../../support/redis-fleet.ts'
 import { checkRanks } from '../../support/checks/ranks.ts'
 import type { SimNode } from '../../support/fleet.ts'
 

@@ -1,7 +1,7 @@
 /** A simulated fleet for the tests of expiry, with Redis commands as lines of text. */
 import type { CoreEffect } from '../../../src/core/events.ts'
-import { PURGE_INTERVAL_MS, RedisFleet } from '../../simulation/expiry/redis-fleet.ts'
-import type { FleetShape } from '../../simulation/expiry/redis-fleet.ts'
+import { PURGE_INTERVAL_MS, RedisFleet } from '../../support/redis-fleet.ts'
+import type { FleetShape } from '../../support/redis-fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
 
 export const HOUR_MS = 3_600_000

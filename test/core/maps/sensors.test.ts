@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { FIXED_PREFIX } from '../../simulation/expiry/redis-model.ts'
+import { FIXED_PREFIX } from '../../support/redis-model.ts'
 import { SETTINGS } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
 import { HOUR_MS, World } from '../expiry/world.ts'

@@ -1,7 +1,7 @@
 /** A reader's own side: L6 to L9. */
 import assert from 'node:assert/strict'
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
-import { holdTheSame } from '../../simulation/expiry/redis-fleet.ts'
+import { holdTheSame } from '../../support/redis-fleet.ts'
 import { loseItems } from '../../support/fleet.ts'
 import { MINUTE_MS, Shops } from './shops.ts'
 

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import type { Answer, Question } from '../../../src/core/asking.ts'
 import type { CoreEffect } from '../../../src/core/events.ts'
-import { RedisFleet } from '../../simulation/expiry/redis-fleet.ts'
-import type { FleetShape } from '../../simulation/expiry/redis-fleet.ts'
-import { cellsText } from '../../simulation/expiry/redis-model.ts'
+import { RedisFleet } from '../../support/redis-fleet.ts'
+import type { FleetShape } from '../../support/redis-fleet.ts'
+import { cellsText } from '../../support/redis-model.ts'
 import type { SimNode } from '../../support/fleet.ts'
 
 export const MINUTE_MS = 60_000

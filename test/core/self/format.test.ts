@@ -7,7 +7,7 @@ import { increment, incrementFloat } from '../../../src/core/data-types/types/co
 import { pushElements } from '../../../src/core/data-types/types/list.ts'
 import { setScore } from '../../../src/core/data-types/types/sorted-set.ts'
 import type { Command } from '../../../src/core/data-types/write/transaction.ts'
-import { RedisFleet } from '../../simulation/expiry/redis-fleet.ts'
+import { RedisFleet } from '../../support/redis-fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
 
 const SETTLE_MS = 5 * 60_000

@@ -5,7 +5,7 @@ import { program, wholeNumber } from '../../support/program.ts'
 import { codeHash, StretchLedger } from '../../support/stretch-ledger.ts'
 import { search, withSearchOptions } from '../search.ts'
 import type { Progress, SearchOptions } from '../search.ts'
-import type { Family } from './draw.ts'
+import type { Family } from '../generator/commands.ts'
 import { historyFor, reportOf, shrunk } from './seeds.ts'
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url))

@@ -1,6 +1,6 @@
 /** Adds readers to a drawn history. They move between the members, go offline and crash, and the oracle judges what they show. */
 import { Seeded } from '../../support/seeded.ts'
-import type { History } from './history.ts'
+import type { History } from '../workloads/commands.ts'
 
 const FAULT_CHANCE = 0.08
 

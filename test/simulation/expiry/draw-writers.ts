@@ -1,6 +1,6 @@
 /** Makes a drawn history one of a named map, whose last nodes are writing leaves that move between the members. */
 import { Seeded } from '../../support/seeded.ts'
-import type { History } from './history.ts'
+import type { History } from '../workloads/commands.ts'
 
 /** Rounds of a map with leaves are twenty times as far apart, and so as frequent as in other histories. */
 const OF_WRITERS = { expiry: { purgeInterval: 500 }, isOld: false, isStar: false }

@@ -1,6 +1,6 @@
 /** Some random histories; `npm run expiry` runs more of them. */
 import assert from 'node:assert/strict'
-import { drawHistory } from './draw.ts'
+import { drawHistory } from '../generator/commands.ts'
 import { historyFor, reportOf } from './seeds.ts'
 
 const RUNS = [

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { reportOf } from './seeds.ts'
-import { historyOf, STORIES } from './stories.ts'
+import { historyOf, STORIES } from '../regressions/stories.ts'
 
 describe('histories of keys with a TTL', () => {
   for (const story of STORIES) {

@@ -6,7 +6,7 @@
  * - `maybe`: every command of which it can have heard, by the dots in its context.
  */
 import type { SimNode } from '../../support/fleet.ts'
-import { holdTheSame } from './redis-fleet.ts'
+import { holdTheSame } from '../../support/redis-fleet.ts'
 
 type Vector = readonly number[]
 

@@ -1,11 +1,11 @@
 /** Draws the kind of a world, its faults and how strong they are, and its settings. */
-import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
-import type { CoreSettings } from '../../src/core/settings.ts'
-import { CALM, SETTINGS } from '../support/fleet.ts'
-import type { Faults } from '../support/fleet.ts'
-import type { Seeded } from '../support/seeded.ts'
-import { FORGETS, POISON, TOPOLOGIES, WORKLOADS } from './scenario.ts'
-import type { FaultKind, World } from './scenario.ts'
+import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
+import type { CoreSettings } from '../../../src/core/settings.ts'
+import { CALM, SETTINGS } from '../../support/fleet.ts'
+import type { Faults } from '../../support/fleet.ts'
+import type { Seeded } from '../../support/seeded.ts'
+import { FORGETS, POISON, TOPOLOGIES, WORKLOADS } from '../scenario.ts'
+import type { FaultKind, World } from '../scenario.ts'
 
 /** Short, so that held removals are applied within a run, but longer than any memory stays bad. */
 export const REMOVAL_HOLD_MS = 60_000

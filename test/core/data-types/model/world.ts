@@ -1,14 +1,19 @@
 /** Daemons that are partitioned, restarted and put back to older disks, while clients write and time passes. */
-import type { Delta } from '../../../src/core/map/delta.ts'
-import { entriesOf, viewOf } from '../../../src/core/data-types/read/reading.ts'
-import { addMember, increment, removePart, setExpiry } from '../../../src/core/data-types/index.ts'
-import { RETENTION_MS } from '../../../src/core/data-types/counter/shards.ts'
-import { setScore } from '../../../src/core/data-types/types/sorted-set.ts'
-import type { Format, Item } from '../../../src/core/map/item.ts'
-import { applyDelta } from '../../../src/core/map/delta.ts'
-import { CheckFailure } from '../../support/checks/check-failure.ts'
-import { checkRanks } from '../../support/checks/ranks.ts'
-import { Seeded } from '../../support/seeded.ts'
+import type { Delta } from '../../../../src/core/map/delta.ts'
+import { entriesOf, viewOf } from '../../../../src/core/data-types/read/reading.ts'
+import {
+  addMember,
+  increment,
+  removePart,
+  setExpiry,
+} from '../../../../src/core/data-types/index.ts'
+import { RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
+import { setScore } from '../../../../src/core/data-types/types/sorted-set.ts'
+import type { Format, Item } from '../../../../src/core/map/item.ts'
+import { applyDelta } from '../../../../src/core/map/delta.ts'
+import { CheckFailure } from '../../../support/checks/check-failure.ts'
+import { checkRanks } from '../../../support/checks/ranks.ts'
+import { Seeded } from '../../../support/seeded.ts'
 import { Account } from './account.ts'
 import { Clients } from './clients.ts'
 import { APART, COUNTERS, nameOf, PURGED, REBORN, SCORE } from './places.ts'

@@ -3,8 +3,8 @@ import type { CoreEffect } from '../../../src/core/events.ts'
 import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
 import { check } from '../../support/checks/check-failure.ts'
 import type { SimNode } from '../../support/fleet.ts'
-import type { RedisFleet } from './redis-fleet.ts'
-import { cellsText } from './redis-model.ts'
+import type { RedisFleet } from '../../support/redis-fleet.ts'
+import { cellsText } from '../../support/redis-model.ts'
 
 export class Watchers {
   readonly #fleet: RedisFleet

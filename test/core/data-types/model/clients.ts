@@ -1,6 +1,6 @@
 /** Clients that count, add, remove, reset and expire, at any daemon. */
-import { Operations } from '../../../src/core/data-types/write/operations.ts'
-import { RefusedWrite } from '../../../src/core/data-types/write/refusals.ts'
+import { Operations } from '../../../../src/core/data-types/write/operations.ts'
+import { RefusedWrite } from '../../../../src/core/data-types/write/refusals.ts'
 import {
   addMember,
   increment,
@@ -9,12 +9,12 @@ import {
   setExpiry,
   setField,
   setString,
-} from '../../../src/core/data-types/index.ts'
-import { incrementFloat } from '../../../src/core/data-types/types/counter.ts'
-import { incrementScore, setScore } from '../../../src/core/data-types/types/sorted-set.ts'
-import type { Dot } from '../../../src/core/map/item.ts'
-import { check } from '../../support/checks/check-failure.ts'
-import type { Seeded } from '../../support/seeded.ts'
+} from '../../../../src/core/data-types/index.ts'
+import { incrementFloat } from '../../../../src/core/data-types/types/counter.ts'
+import { incrementScore, setScore } from '../../../../src/core/data-types/types/sorted-set.ts'
+import type { Dot } from '../../../../src/core/map/item.ts'
+import { check } from '../../../support/checks/check-failure.ts'
+import type { Seeded } from '../../../support/seeded.ts'
 import type { Account } from './account.ts'
 import {
   COUNTER,

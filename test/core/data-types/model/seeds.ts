@@ -7,10 +7,10 @@
  * tombstone of a reset has expired. The rest of the protocol has its own simulator (`run.ts`). Here a world is so small that
  * thousands run in a minute.
  */
-import type { Format } from '../../src/core/map/item.ts'
-import type { Failure } from './search.ts'
-import { World } from './counting/world.ts'
-import { failureOf } from './shrink.ts'
+import type { Format } from '../../../../src/core/map/item.ts'
+import type { Failure } from '../../../simulation/search.ts'
+import { World } from './world.ts'
+import { failureOf } from '../../../simulation/shrink.ts'
 
 /** Its worlds take longer. */
 const FORMAT_2_EVERY = 5

@@ -1,8 +1,8 @@
 /** Draws what happens in a world: every write and read, and every fault with its moment. */
-import type { Seeded } from '../support/seeded.ts'
-import { BYTES, REMOVAL_HOLD_MS } from './draw-world.ts'
-import { POISON, POISONED_KEY } from './scenario.ts'
-import type { Action, FaultKind, Op, Step, World } from './scenario.ts'
+import type { Seeded } from '../../support/seeded.ts'
+import { BYTES, REMOVAL_HOLD_MS } from './world.ts'
+import { POISON, POISONED_KEY } from '../scenario.ts'
+import type { Action, FaultKind, Op, Step, World } from '../scenario.ts'
 
 const DAY_MS = 86_400_000
 const TEN_YEARS_MS = 10 * 365 * DAY_MS

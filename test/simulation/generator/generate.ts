@@ -3,12 +3,12 @@
  * step. Most worlds are small and short, with few kinds of faults at a time, because those find the most in a given time.
  * One of `HEAVY_EVERY` has thirty nodes or more, and thousands of keys.
  */
-import { Seeded } from '../support/seeded.ts'
-import { drawSizes } from '../support/small-sizes.ts'
-import { StepList } from './draw-steps.ts'
-import { drawHeavy, drawWorld } from './draw-world.ts'
-import { FORGETS } from './scenario.ts'
-import type { Action, FaultKind, Scenario, World } from './scenario.ts'
+import { Seeded } from '../../support/seeded.ts'
+import { drawSizes } from '../../support/small-sizes.ts'
+import { StepList } from './registers.ts'
+import { drawHeavy, drawWorld } from './world.ts'
+import { FORGETS } from '../scenario.ts'
+import type { Action, FaultKind, Scenario, World } from '../scenario.ts'
 
 /** One heavy world in this many. */
 export const HEAVY_EVERY = 500

@@ -1,9 +1,9 @@
 /** Draws a history: a fleet, the command sequences of a few applications, and faults between them. */
 import { Seeded } from '../../support/seeded.ts'
-import { DAY_MS } from './history.ts'
-import type { History } from './history.ts'
-import { SKEW_MS } from './redis-fleet.ts'
-import { FIXED_PREFIX } from './redis-model.ts'
+import { DAY_MS } from '../workloads/commands.ts'
+import type { History } from '../workloads/commands.ts'
+import { SKEW_MS } from '../../support/redis-fleet.ts'
+import { FIXED_PREFIX } from '../../support/redis-model.ts'
 
 /** Requests of each application. `K` is its key, `T` a TTL, `F` a field or member; after `, ` comes a command of its own. */
 type Applications = Record<string, readonly string[]>

@@ -1,15 +1,20 @@
 /** What clients did, and so what every daemon has to show once all have learned everything. It does not know how that is stored. */
 import { Big } from 'big.js'
-import type { Delta } from '../../../src/core/map/delta.ts'
-import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
-import { countsOf, isVisible, readCell, viewOf } from '../../../src/core/data-types/read/reading.ts'
-import { isOver, keyTtlOf } from '../../../src/core/data-types/format1/expiry.ts'
-import { mergeCounts } from '../../../src/core/data-types/counter/shards.ts'
-import { peerOf } from '../../../src/core/dots/dot.ts'
-import type { Shards } from '../../../src/core/data-types/counter/shards.ts'
-import { dotText } from '../../../src/core/map/item.ts'
-import type { Item } from '../../../src/core/map/item.ts'
-import { CheckFailure } from '../../support/checks/check-failure.ts'
+import type { Delta } from '../../../../src/core/map/delta.ts'
+import { keyOfCell } from '../../../../src/core/data-types/cells/cells.ts'
+import {
+  countsOf,
+  isVisible,
+  readCell,
+  viewOf,
+} from '../../../../src/core/data-types/read/reading.ts'
+import { isOver, keyTtlOf } from '../../../../src/core/data-types/format1/expiry.ts'
+import { mergeCounts } from '../../../../src/core/data-types/counter/shards.ts'
+import { peerOf } from '../../../../src/core/dots/dot.ts'
+import type { Shards } from '../../../../src/core/data-types/counter/shards.ts'
+import { dotText } from '../../../../src/core/map/item.ts'
+import type { Item } from '../../../../src/core/map/item.ts'
+import { CheckFailure } from '../../../support/checks/check-failure.ts'
 import {
   COUNTERS,
   MEMBERS,

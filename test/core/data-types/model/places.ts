@@ -1,5 +1,5 @@
 /** The keys that clients use in these worlds, with a few members and fields each. */
-import { cellName } from '../../../src/core/data-types/cells/cells.ts'
+import { cellName } from '../../../../src/core/data-types/cells/cells.ts'
 
 export interface Place {
   key: string

@@ -15,7 +15,7 @@ import { mayKnow, surelyKnows } from './knowledge.ts'
 import type { Known, Stamp } from './knowledge.ts'
 import { ListOrder } from './list-order.ts'
 import type { Timed } from './list-order.ts'
-import type { Exchange } from './redis-fleet.ts'
+import type { Exchange } from '../../support/redis-fleet.ts'
 import {
   cellsText,
   FIXED_PREFIX,
@@ -24,8 +24,8 @@ import {
   typeFor,
   TYPES,
   viewAfter,
-} from './redis-model.ts'
-import type { Effect, Keeps, Type, View } from './redis-model.ts'
+} from '../../support/redis-model.ts'
+import type { Effect, Keeps, Type, View } from '../../support/redis-model.ts'
 
 /** A node at one moment. */
 export interface Reader {

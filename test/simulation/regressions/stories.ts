@@ -1,6 +1,6 @@
 /** Histories that are written by hand or were found, each for one rule. The oracle judges them like drawn ones. */
-import { DAY_MS } from './history.ts'
-import type { History } from './history.ts'
+import { DAY_MS } from '../workloads/commands.ts'
+import type { History } from '../workloads/commands.ts'
 
 export interface Story extends Partial<Omit<History, 'steps'>> {
   name: string

@@ -1,10 +1,10 @@
 /** Repair on a small scale: one daemon learns from another what it lacks, and what is gone. */
-import type { Intervals } from '../../../src/core/dots/intervals.ts'
-import { covers } from '../../../src/core/dots/intervals.ts'
-import type { Change } from '../../../src/core/map/change.ts'
-import type { Dot, Item } from '../../../src/core/map/item.ts'
-import { applyKeyState } from '../../../src/core/anti-entropy/apply-key-state.ts'
-import type { Seeded } from '../../support/seeded.ts'
+import type { Intervals } from '../../../../src/core/dots/intervals.ts'
+import { covers } from '../../../../src/core/dots/intervals.ts'
+import type { Change } from '../../../../src/core/map/change.ts'
+import type { Dot, Item } from '../../../../src/core/map/item.ts'
+import { applyKeyState } from '../../../../src/core/anti-entropy/apply-key-state.ts'
+import type { Seeded } from '../../../support/seeded.ts'
 import { copyOf } from './site.ts'
 import type { Site } from './site.ts'
 
