@@ -226,6 +226,7 @@ export class PeerLinks {
   progress(id: string): void {
     const peer = this.peers.get(id)
     peer?.restartTimeouts(this.#host.now().mono)
+    peer?.noteProgress(this.#host.now().mono)
     peer?.session?.progress()
   }
 
@@ -282,6 +283,7 @@ export class PeerLinks {
     }
     if (isForAsker(message)) {
       const { session } = message.body
+      peer.noteProgress(this.#host.now().mono)
       if (peer.session?.id === session) peer.session.handle(message, bytes.length, this.#host.now())
       return
     }

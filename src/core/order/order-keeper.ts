@@ -69,10 +69,13 @@ export class OrderKeeper {
     this.#revision = -1
   }
 
-  /** A peer has sent its watermarks. It has more of the `offered` actors than this replica. */
+  /**
+   * A peer has sent its watermarks. It has more of the `offered` actors than this replica. The report
+   * is dated by the start of its session, so one that offers an actor never counts against it.
+   */
   noteWatermarks(peer: Peer, isVerified: boolean, offered: Iterable<ActorId>): void {
     const { mono } = this.#host.now()
-    peer.watermarks = { at: mono, isVerified }
+    peer.watermarks = { askedAt: peer.session?.startedAt ?? -Infinity, isVerified }
     for (const actor of offered) if (this.#stuckSince.has(actor)) this.#stuckSince.set(actor, mono)
   }
 
@@ -142,7 +145,10 @@ export class OrderKeeper {
       if (!still.has(actor)) this.#stuckSince.delete(actor)
   }
 
-  /** Writes are lost if every linked peer was asked and lacks them, and their writer is among those or gone (O9). */
+  /**
+   * Writes are lost if every linked peer was asked after the last offer and lacks them, and their
+   * writer is among those peers or gone (O9). Time alone proves nothing: a pull can take hours.
+   */
   #writeOffLost(): void {
     if (this.#isReader) return
     const { mono } = this.#host.now()
@@ -150,7 +156,7 @@ export class OrderKeeper {
       if (mono - since < PERSISTENT_MS) continue
       const peers = [...this.#host.peers.values()]
       if (peers.length === 0 && !this.#host.isAlone()) return
-      if (peers.some(({ watermarks }) => (watermarks?.at ?? -Infinity) < since)) continue
+      if (peers.some(({ watermarks }) => (watermarks?.askedAt ?? -Infinity) <= since)) continue
       if (this.#mayReturn(actor)) this.#stuckSince.set(actor, mono)
       else return this.#writeOff(actor)
     }

@@ -29,6 +29,8 @@ export interface ProofRequest {
 
 /** If a difference lasts this long, it is searched for, whatever else is in progress. */
 export const PERSISTENT_MS = 2 * 60_000
+/** Shorter pulls may be retries of what never arrives, so they extend no wait (R16). */
+const LONG_PULL_MS = 2_000
 /** How often the range step with one peer may run. */
 const RANGES_EVERY_MS = 3_000
 /** How often the range step may run while it finds only removals that are held back already. */
@@ -127,8 +129,8 @@ export class Peer {
   complete = false
   /** Monotonic time of the latest pull that brought everything this peer could give. */
   pulledAt: number | undefined
-  /** When it last sent its watermarks, in monotonic time, and whether they were verified. */
-  watermarks: { at: number; isVerified: boolean } | undefined
+  /** When its latest watermarks were requested, in monotonic time, and whether they were verified. */
+  watermarks: { askedAt: number; isVerified: boolean } | undefined
   /** What this replica lacked of the peer's context when the peer last sent it; absent before the first comparison. */
   #missing: ReadonlyMap<ActorId, Intervals> | undefined
   #missingAt = 0
@@ -138,6 +140,8 @@ export class Peer {
   #sentPartialContext = false
   /** Monotonic time of the first comparison that showed different contexts, if the peer has not sent its context since. */
   #unreportedSince: number | undefined
+  /** Monotonic time of the latest progress of a long pull. */
+  #deliveredAt = -Infinity
   #hasGivenAll = false
   /** How many comparisons in a row are expected to change soon. */
   #provisional = 0
@@ -268,7 +272,12 @@ export class Peer {
    */
   isAhead(context: Context, mono: number): boolean {
     const since = this.#aheadSince(context)
-    return since !== undefined && mono - since <= PERSISTENT_MS
+    return since !== undefined && mono - Math.max(since, this.#deliveredAt) <= PERSISTENT_MS
+  }
+
+  /** Something has arrived from the peer. If a long pull is under way, its dots are still in flight. */
+  noteProgress(mono: number): void {
+    if (mono - (this.session?.pull?.since ?? mono) > LONG_PULL_MS) this.#deliveredAt = mono
   }
 
   #aheadSince(context: Context): number | undefined {
