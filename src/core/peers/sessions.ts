@@ -204,6 +204,7 @@ export class Sessions {
         const now = this.#host.now()
         this.#noteDigest(peer, theirs, now)
         if (comparison.contextsEqual) this.tentative.noteEqualContext(peer)
+        if (comparison.fingerprintsEqual) trust.agreed(peer.id)
         reader?.divergence.compared(comparison)
         if (comparison.contextsEqual && comparison.fingerprintsEqual)
           reader?.earlyRemovals.release()

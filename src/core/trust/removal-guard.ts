@@ -9,7 +9,7 @@
  *
  * A pull or a delta may also report a mutation without its effect. Each of these may have removed something, by itself or
  * because it replaced it. So the limit is higher by the number of such mutations that a complete replica has missed in the
- * hour. A peer that lost records reports none.
+ * hour, or in a catch-up that has not ended, also before a restart. A peer that lost records reports none.
  *
  * Above the limit the items are *held back*. They stay until
  * - two peers vouch for their removal, or
@@ -33,6 +33,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import * as intervals from '../dots/intervals.ts'
 import type { Item } from '../map/item.ts'
 import type { Replica } from '../map/replica.ts'
 
@@ -88,19 +89,21 @@ export class RemovalGuard {
   readonly #heldBack = new Map<Item, HeldBackItem>()
   /** The items of `#heldBack` by key. The key that has been held back for longest is first. */
   readonly #byKey = new Map<string, Item[]>()
-  /** Keys that were emptied, by minute. The index is the minute modulo the window. */
+  /** Keys that were emptied, as a ring buffer of minutes. */
   readonly #emptied = new Int32Array(WINDOW_MINUTES)
   /** Mutations that were reported without their effect, by minute. */
   readonly #unexplained = new Int32Array(WINDOW_MINUTES)
   #minute = 0
+  #index = 0
   #numbers = 0
   /** The greatest number about which a peer was asked by name. */
   readonly #askedUpTo = new Map<string, number>()
   #approvedUntil = -Infinity
 
-  constructor(replica: Replica, settings: RemovalGuardSettings) {
+  constructor(replica: Replica, settings: RemovalGuardSettings, mono: number) {
     this.#replica = replica
     this.#settings = settings
+    this.countUnexplainedMutations(unappliedDeadDots(replica), mono)
   }
 
   /** Keys with items that are held back, the longest held back first, at most this many. */
@@ -128,6 +131,11 @@ export class RemovalGuard {
   removed(items: Iterable<Item>): void {
     if (this.#heldBack.size === 0) return
     for (const item of items) this.#drop(item)
+  }
+
+  /** A peer holds the same items as this replica, so it no longer claims their removal. */
+  withdraw(peer: string): void {
+    for (const [item, claim] of this.#heldBack) if (claim.peer === peer) this.#drop(item)
   }
 
   #holdBack(item: Item, state: HeldBackItem): void {
@@ -221,18 +229,30 @@ export class RemovalGuard {
     return true
   }
 
-  /** The index of this minute. Minutes that are out of the window begin again at zero. */
+  /** The index of this minute. The window stands still during a catch-up, whose removals come last. */
   #slot(mono: number): number {
     const minute = Math.floor(mono / MINUTE_MS)
-    const passed = Math.min(minute - this.#minute, WINDOW_MINUTES)
-    for (let i = 1; i <= passed; i++) {
-      const slot = (this.#minute + i) % WINDOW_MINUTES
-      this.#emptied[slot] = 0
-      this.#unexplained[slot] = 0
+    const isCatchingUp = this.#replica.watermarks.outOfOrder.length > 0
+    const passed = isCatchingUp ? 0 : Math.min(minute - this.#minute, WINDOW_MINUTES)
+    for (let i = 0; i < passed; i++) {
+      this.#index = (this.#index + 1) % WINDOW_MINUTES
+      this.#emptied[this.#index] = this.#unexplained[this.#index] = 0
     }
     this.#minute = minute
-    return minute % WINDOW_MINUTES
+    return this.#index
   }
+}
+
+/** The mutations that an earlier run has seen without their effect, by the stored watermarks. */
+function unappliedDeadDots(replica: Replica): number {
+  let dots = 0
+  for (const actor of replica.watermarks.outOfOrder) {
+    const { applied, exposed } = replica.watermarks.of(actor)
+    const seen = intervals.intersect(replica.context.get(actor), [applied + 1, exposed])
+    dots += intervals.count(seen)
+    for (const _ of replica.heldOf(new Map([[actor, seen]]))) dots--
+  }
+  return dots
 }
 
 function sum(counts: Int32Array): number {

@@ -57,7 +57,7 @@ export class Trust {
 
   constructor(host: TrustHost) {
     this.#host = host
-    this.#guard = new RemovalGuard(host.replica, host.settings.repair)
+    this.#guard = new RemovalGuard(host.replica, host.settings.repair, host.now().mono)
   }
 
   doubts(): Doubts {
@@ -75,6 +75,11 @@ export class Trust {
   /** Items were removed here. */
   removed(items: Iterable<Item>): void {
     this.#guard.removed(items)
+  }
+
+  /** A peer holds the same items as this replica. */
+  agreed(peer: string): void {
+    this.#guard.withdraw(peer)
   }
 
   /** A dot that came with its contents, or that its writer itself has shown. */

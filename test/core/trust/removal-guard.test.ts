@@ -18,7 +18,7 @@ describe('removal guard (R13)', () => {
     const replica = new Replica(hash)
     const items = Array.from({ length: keys }, (_, i) => item(i + 1))
     for (const one of items) replica.insert(one)
-    return { guard: new RemovalGuard(replica, { removalsMax, removalHold: 6 * HOUR_MS }), items }
+    return { guard: new RemovalGuard(replica, { removalsMax, removalHold: 6 * HOUR_MS }, 0), items }
   }
 
   it('allows the limit within an hour, and holds the next removal', () => {
