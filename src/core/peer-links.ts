@@ -38,6 +38,8 @@ import type { ReaderLinksHost } from './readers/reader-links.ts'
 import { LeafGuard } from './peers/leaf-guard.ts'
 import type { Unsynced } from './unsynced.ts'
 import type { CoreEffect } from './events.ts'
+import { compareEveryMs } from './pace.ts'
+import type { Completeness } from './self/completeness.ts'
 
 /** Messages that need not wait for a sync (R18). They say nothing of the map, or only what is synced already. */
 const SENT_AT_ONCE: ReadonlySet<LinkType> = new Set([
@@ -51,6 +53,8 @@ const SENT_AT_ONCE: ReadonlySet<LinkType> = new Set([
 ])
 /** Messages for one peer that wait for a sync. So many come only while the disk does not answer. */
 const UNSENT_MAX = 4096
+/** A replica counts as complete if a complete peer has confirmed it within this many repair intervals. */
+const CONFIRMED_INTERVALS = 3
 
 export interface PeerLinksHost extends SessionsHost {
   recent: RecentDots
@@ -78,8 +82,8 @@ export class PeerLinks {
   readonly leafGuard: LeafGuard
   /** Absent if the shell keeps no member list. */
   readonly members: MemberGossip | undefined
-  /** The shortest time that any peer wants between two comparisons. */
-  idleMs = 0
+  /** The shortest time that any member wants between two comparisons. */
+  #idleMs = 0
   readonly #host: PeerLinksHost
   readonly #schedule: Schedule
   readonly #neighbours = new NeighbourTracker(this.peers)
@@ -119,6 +123,7 @@ export class PeerLinks {
       peers: this.peers,
       schedule: this.#schedule,
       order: this.order,
+      completeness: () => this.completeness(now()),
       proofs,
       send,
     })
@@ -351,6 +356,7 @@ export class PeerLinks {
       peer.restartTimeouts(mono)
     }
     this.readers.restartTimeouts()
+    this.sessions.noteStall()
   }
 
   deadline(): number {
@@ -378,6 +384,16 @@ export class PeerLinks {
   /** Whether a gossip payload of `author` may be new for one of this daemon's neighbours. */
   needsForwarding(author: string): boolean {
     return !this.#isLeaf && this.#neighbours.needsForwarding(author)
+  }
+
+  completeness(now: Now): Completeness {
+    const { clock, completeness, options, reader } = this.#host
+    // A hub of metered spokes hears from them only as often as they allow.
+    const confirmedMs = CONFIRMED_INTERVALS * Math.max(compareEveryMs(options), this.#idleMs)
+    // A writing leaf compares seldom, so the loss of its only link must count at once.
+    const isCutOff = options.role === 'writer' && this.peers.size === 0
+    const isVoid = clock.hasSlept(now) || isCutOff || reader?.divergence.isDiverged === true
+    return completeness.state(now.mono, isVoid ? -Infinity : confirmedMs)
   }
 
   /** How many dots in gaps no linked peer has. */
@@ -425,8 +441,8 @@ export class PeerLinks {
   #peersChanged(): void {
     this.order.peersChanged()
     this.#neighbours.changed(this.#host.now().mono)
-    const wanted = this.#greeted().map(({ idleMs }) => idleMs)
-    this.idleMs = wanted.length === 0 ? 0 : Math.min(...wanted)
+    const wanted = this.#greeted().flatMap(({ isLeaf, idleMs }) => (isLeaf ? [] : [idleMs]))
+    this.#idleMs = wanted.length === 0 ? 0 : Math.min(...wanted)
   }
 
   #announceNeighbours(): void {

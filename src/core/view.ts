@@ -16,23 +16,14 @@ import type { CoreStatus, PeerState, ReaderState } from './status.ts'
 import type { HeldBackKey } from './trust/removal-guard.ts'
 import type { Doubts } from './trust/trust.ts'
 import type { OrderStatus } from './order/order-keeper.ts'
-import { compareEveryMs } from './pace.ts'
-import type { EngineOptions } from './settings.ts'
-
-/** A replica counts as complete if a complete peer has confirmed it within this many repair intervals. */
-const CONFIRMED_INTERVALS = 3
 
 export class EngineView {
   readonly #parts: EngineParts
   readonly #host: EngineHost
-  readonly #compareEveryMs: () => number
-  readonly #isWriter: boolean
 
-  constructor(parts: EngineParts, host: EngineHost, options: EngineOptions) {
+  constructor(parts: EngineParts, host: EngineHost) {
     this.#parts = parts
     this.#host = host
-    this.#compareEveryMs = () => compareEveryMs(options)
-    this.#isWriter = options.role === 'writer'
   }
 
   status(now: Now): CoreStatus {
@@ -102,13 +93,7 @@ export class EngineView {
 
   /** The completeness as of `now`, not of the latest event: a replica that is partitioned may have none for long. */
   completeness(now: Now): Completeness {
-    const { clock, completeness, links, reader } = this.#parts
-    // A hub of metered spokes hears from them only as often as they allow.
-    const confirmedMs = CONFIRMED_INTERVALS * Math.max(this.#compareEveryMs(), links.idleMs)
-    // A writing leaf compares seldom, so the loss of its only link must count at once.
-    const isCutOff = this.#isWriter && links.peers.size === 0
-    const isVoid = clock.hasSlept(now) || isCutOff || reader?.divergence.isDiverged === true
-    return completeness.state(now.mono, isVoid ? -Infinity : confirmedMs)
+    return this.#parts.links.completeness(now)
   }
 
   /** Whether this replica shows the writes of other daemons whole and in order. */

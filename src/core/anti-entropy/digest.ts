@@ -41,6 +41,8 @@ export interface Digest {
   isDiverged?: true
   /** The sender skips items for lack of memory (R19). */
   isFull?: true
+  /** The sender is complete only as of this long ago. Sent only between a leaf and its member. */
+  staleMs?: number
 }
 
 /** The two parts of the order that a digest covers, and where the settled part of the first one ends. */
@@ -62,6 +64,7 @@ export interface Self {
   writer: { actor: ActorId; head: number } | undefined
   complete: boolean
   isDiverged?: boolean
+  staleMs?: number | undefined
 }
 
 /** The digest of this replica for the asker's `scopeClock`; `clock` is the sender's own. */
@@ -86,6 +89,7 @@ export function makeDigest(
     writer: self.writer,
     clock,
     complete: self.complete,
+    ...(self.staleMs !== undefined && { staleMs: self.staleMs }),
     ...(replica.memory.leavesOut && { isFull: true }),
     ...(self.isDiverged === true && { isDiverged: true }),
   }
@@ -117,6 +121,7 @@ export function encodeDigest(digest: Digest, session: number): WireDigest {
     head: digest.writer?.head ?? 0,
     clock: digest.clock,
     complete: digest.complete,
+    ...(digest.staleMs !== undefined && { staleMs: digest.staleMs }),
     ...(digest.isFull && { isFull: true }),
     ...(digest.isDiverged && { isDiverged: true }),
   }
@@ -128,7 +133,7 @@ export function decodeDigest(wire: WireDigest): Digest | undefined {
     wire.fingerprint.length === 16 &&
     wire.settled.length === SETTLED_BYTES &&
     (wire.actor.length === 0 || wire.actor.length === ACTOR_BYTES) &&
-    [wire.dots, wire.items, wire.head, wire.clock].every(Number.isSafeInteger)
+    [wire.dots, wire.items, wire.head, wire.clock, wire.staleMs ?? 0].every(Number.isSafeInteger)
   if (!wellFormed) return undefined
   return {
     contextHash: toBinary(wire.context),
@@ -139,6 +144,7 @@ export function decodeDigest(wire: WireDigest): Digest | undefined {
     writer: wire.actor.length === 0 ? undefined : { actor: toBinary(wire.actor), head: wire.head },
     clock: wire.clock,
     complete: wire.complete,
+    ...(wire.staleMs !== undefined && { staleMs: wire.staleMs }),
     ...(wire.isFull === true && { isFull: true }),
   }
 }

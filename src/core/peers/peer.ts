@@ -127,6 +127,8 @@ export class Peer {
   lastReceipt: Receipt | undefined
   clockOffset: number | undefined
   complete = false
+  /** By its latest digest, for how long it has been only `complete-as-of`. */
+  staleMs: number | undefined
   /** Monotonic time of the latest pull that brought everything this peer could give. */
   pulledAt: number | undefined
   /** When its latest watermarks were requested, in monotonic time, and whether they were verified. */
@@ -165,7 +167,9 @@ export class Peer {
     const agreed = contextsEqual && fingerprintsEqual
     this.lastDigest = { at: now.wall, agreed }
     this.dots = { seen: theirs.dots, behind: comparison.behind }
-    this.#provisional = agreed && theirs.complete ? 0 : this.#provisional + 1
+    this.staleMs = theirs.staleMs
+    const isCurrent = theirs.complete && (this.isLeaf || theirs.staleMs === undefined)
+    this.#provisional = agreed && isCurrent ? 0 : this.#provisional + 1
     this.complete = theirs.complete
     this.clockOffset = theirs.clock - now.wall
     if (contextsEqual) {

@@ -111,7 +111,9 @@ export class Schedule {
       return wait * (0.5 + random.float())
     }
     peer.failures = 0
-    const stretch = Math.max(1, this.#peers.size / PEERS_PER_INTERVAL)
+    // Only members confirm a member's completeness, so leaves must not make their comparisons rare.
+    const alike = [...this.#peers.values()].filter(({ isLeaf }) => isLeaf === peer.isLeaf)
+    const stretch = Math.max(1, alike.length / PEERS_PER_INTERVAL)
     return (
       peer.nextIn(Math.max(interval * stretch, peer.idleMs)) *
       (1 + jitter * (2 * random.float() - 1))

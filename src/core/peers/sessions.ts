@@ -11,13 +11,13 @@ import type { Replica } from '../map/replica.ts'
 import type { Writer } from '../dots/writer.ts'
 import type { Proofs } from './proofs.ts'
 import { decodeDigest, encodeDigest, makeDigest } from '../anti-entropy/digest.ts'
-import type { Digest, Self } from '../anti-entropy/digest.ts'
+import type { Comparison, Digest, Self } from '../anti-entropy/digest.ts'
 import { emptyReceipt } from '../anti-entropy/receipt.ts'
 import type { Receipt } from '../anti-entropy/receipt.ts'
 import { RepairSession } from '../anti-entropy/session.ts'
-import type { SessionHost } from '../anti-entropy/session-host.ts'
+import type { Plan, SessionHost } from '../anti-entropy/session-host.ts'
 import type { ClockMonitor } from '../self/clock.ts'
-import type { CompletenessTracker } from '../self/completeness.ts'
+import type { Completeness, CompletenessTracker, Moment } from '../self/completeness.ts'
 import { RollbackDetector } from '../self/rollback.ts'
 import type { Now } from '../now.ts'
 import type { EngineOptions } from '../settings.ts'
@@ -33,6 +33,9 @@ import { toBinary } from '../dots/bytes.ts'
 import { MEMBERS_MAX } from '../members/record.ts'
 import { mayContinue, pullStart } from './parallel-pulls.ts'
 import type { Divergence } from '../readers/divergence.ts'
+
+/** For this long after a stall, a message may be one that has waited in a buffer. */
+const BUFFERED_MS = 1_000
 
 export interface SessionsHost {
   options: EngineOptions
@@ -61,6 +64,7 @@ interface Parts {
   schedule: Schedule
   order: OrderKeeper
   proofs: Proofs
+  completeness: () => Completeness
   send: <T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]) => number
 }
 
@@ -70,6 +74,7 @@ export class Sessions {
   readonly #host: SessionsHost
   readonly #parts: Parts
   #nextSession = 1
+  #stalledAt = -Infinity
   /** By peer id, for how long its atomic pulls that broke off had made progress. It outlives the link (O8). */
   readonly #wastedMs = new Map<string, number>()
 
@@ -124,9 +129,14 @@ export class Sessions {
     memory.skipped.prune(context)
   }
 
-  /** The digest of this replica for an asker's clock. */
-  digest(clock: number): Digest {
-    return makeDigest(this.#host.replica, this.#ownState(), clock, this.#host.now().wall)
+  /** This process or its machine has not run for a while. */
+  noteStall(): void {
+    this.#stalledAt = this.#host.now().mono
+  }
+
+  /** The digest of this replica for an asker's clock. Without `peer`, the asker is a reader. */
+  digest(clock: number, peer?: Peer): Digest {
+    return makeDigest(this.#host.replica, this.#ownState(peer), clock, this.#host.now().wall)
   }
 
   /** Answers the peer's digest with this replica's. Returns false if it is malformed. */
@@ -135,15 +145,13 @@ export class Sessions {
     if (theirs === undefined) return false
     const now = this.#host.now()
     this.tentative.noteClock(peer, theirs.clock)
-    const mine = this.digest(theirs.clock)
+    const mine = this.digest(theirs.clock, peer)
     this.#parts.send(peer, 'digestAnswer', encodeDigest(mine, wire.session))
     // The exchange serves this side as well, unless it has a session of its own in progress.
     if (peer.session === undefined) {
-      this.#createSession(peer, { isManual: false, prove: false }).askFrom(
-        theirs,
-        mine,
-        theirs.clock,
-      )
+      const session = this.#createSession(peer, { isManual: false, prove: false })
+      session.isOutdated = now.mono < this.#stalledAt + BUFFERED_MS
+      session.askFrom(theirs, mine, theirs.clock)
     } else if (
       (peer.session.pull?.isSlow(now.mono) === true || this.#host.reader !== undefined) &&
       theirs.dots > (peer.dots?.seen ?? 0)
@@ -174,18 +182,26 @@ export class Sessions {
   }
 
   /** What a digest says of this daemon. Its head is that of the context: counters above it were given to writes that are not durable yet (R6). */
-  #ownState(): Self {
+  #ownState(peer: Peer | undefined): Self {
     const complete = this.#host.complete()
     const actor = this.#host.writer()?.actor
     const head = actor === undefined ? 0 : intervals.head(this.#host.replica.context.get(actor))
     const writer = actor === undefined || head === 0 ? undefined : { actor, head }
-    return { writer, complete, isDiverged: this.#host.reader?.divergence.isDiverged === true }
+    const isDiverged = this.#host.reader?.divergence.isDiverged === true
+    const isLeafLink = peer?.isLeaf !== false || this.#host.options.role === 'writer'
+    return { writer, complete, isDiverged, staleMs: isLeafLink ? this.#staleMs() : undefined }
+  }
+
+  #staleMs(): number | undefined {
+    const own = this.#parts.completeness()
+    if (own.state !== 'complete-as-of') return undefined
+    return Math.max(0, Math.ceil(this.#host.now().wall - own.asOf))
   }
 
   #sessionHost(peer: Peer): SessionHost {
     const { replica, completeness, trust, options, reader } = this.#host
     const { peers, order, send } = this.#parts
-    const offeredAt = this.#host.now().wall
+    const began = this.#host.now()
     return {
       replica,
       sizes: options.sizes,
@@ -196,27 +212,11 @@ export class Sessions {
       get reader() {
         return peer.complete ? reader?.divergence : undefined
       },
-      self: () => this.#ownState(),
+      self: () => this.#ownState(peer),
       mono: () => this.#host.now().mono,
       send: (type, body) => send(peer, type, body),
       submit: (work) => this.#host.submit(work),
-      compared: (theirs, comparison) => {
-        const now = this.#host.now()
-        this.#noteDigest(peer, theirs, now)
-        if (comparison.contextsEqual) this.tentative.noteEqualContext(peer)
-        if (comparison.fingerprintsEqual) trust.agreed(peer.id)
-        reader?.divergence.compared(comparison)
-        if (comparison.contextsEqual && comparison.fingerprintsEqual)
-          reader?.earlyRemovals.release()
-        if (comparison.contextsEqual) this.#pruneSkipped()
-        peer.standstill.compared(theirs, replica, now.mono)
-        const isAtRest = peer.standstill.phase === 'reached' && !comparison.contextsEqual
-        const hasAll = comparison.contextsEqual || (isAtRest && !peer.hasMore(replica.context))
-        if (hasAll && this.#vouches(theirs.complete)) completeness.confirm(now.wall, now.mono)
-        if (theirs.dots > 0 && replica.context.dots === 0) completeness.withdrawClaim()
-        const plan = peer.compared(theirs, comparison, now, options.sizes.fill)
-        return { ...plan, isFutile: isAtRest && !hasAll }
-      },
+      compared: (theirs, comparison) => this.#compared(peer, theirs, comparison, began),
       pullStart: (isUrgent) => {
         const { mono } = this.#host.now()
         const start = pullStart(peer, peers.values(), isUrgent, mono)
@@ -232,7 +232,8 @@ export class Sessions {
         if (part.size > 0) completeness.withdrawClaim()
         const { mono } = this.#host.now()
         peer.noteMissing(part, replica.context, { mono, isPart: !wholeContext })
-        if (wholeContext) completeness.offer(peer.id, offeredAt, part)
+        const asOf = this.#vouchedMoment(peer, began)
+        if (wholeContext && asOf !== undefined) completeness.offer(peer.id, asOf, part)
       },
       onPulled: (complete) => {
         const { mono } = this.#host.now()
@@ -241,8 +242,8 @@ export class Sessions {
         // The gaps of a full replica are no lost writes.
         if (!replica.memory.leavesOut) peer.pulledAt = mono
         this.#wastedMs.delete(peer.id)
-        if (this.#vouches(complete)) completeness.accept(peer.id)
-        completeness.check(replica.context, mono)
+        if (complete && this.#vouchedMoment(peer, began) !== undefined) completeness.accept(peer.id)
+        completeness.check(replica.context)
       },
       onWatermarks: (isVerified, offered) => order.noteWatermarks(peer, isVerified, offered),
       mayVerify: () => order.mayVerify(peer),
@@ -257,10 +258,40 @@ export class Sessions {
     }
   }
 
-  /** Whether the word of a peer makes this replica complete as of now. It does not while a reader differs from its member (L8). */
-  #vouches(isComplete: boolean): boolean {
+  /** Draws the conclusions from the digests of a session, and returns its plan. */
+  #compared(peer: Peer, theirs: Digest, comparison: Comparison, began: Now): Plan {
+    const { replica, completeness, trust, options, reader } = this.#host
+    const { contextsEqual, fingerprintsEqual } = comparison
+    const now = this.#host.now()
+    this.#noteDigest(peer, theirs, now)
+    if (fingerprintsEqual) trust.agreed(peer.id)
+    reader?.divergence.compared(comparison, theirs)
+    if (contextsEqual) {
+      this.tentative.noteEqualContext(peer)
+      this.#pruneSkipped()
+      if (fingerprintsEqual) reader?.earlyRemovals.release()
+    }
+    peer.standstill.compared(theirs, replica, now.mono)
+    const isAtRest = peer.standstill.phase === 'reached' && !contextsEqual
+    const hasAll = contextsEqual || (isAtRest && !peer.hasMore(replica.context))
+    const plan = peer.compared(theirs, comparison, now, options.sizes.fill)
+    const asOf = hasAll ? this.#vouchedMoment(peer, began) : undefined
+    if (asOf !== undefined) completeness.confirm(asOf)
+    if (!peer.isLeaf && theirs.staleMs !== undefined) completeness.markStale()
+    if (theirs.dots > 0 && replica.context.dots === 0) completeness.withdrawClaim()
+    return { ...plan, isFutile: isAtRest && !hasAll }
+  }
+
+  /**
+   * As of when this replica is complete if it has all that the peer reports in a session. After the
+   * first sync, the word of a leaf counts for nothing, like that of a member from which a reader differs (L8).
+   */
+  #vouchedMoment({ complete, isLeaf, staleMs, session }: Peer, began: Now): Moment | undefined {
     const isSuspected = this.#host.reader?.divergence.isSuspected === true
-    return isComplete && !(isSuspected && this.#host.complete())
+    if (!complete || ((isLeaf || isSuspected) && this.#host.complete())) return undefined
+    const wall = Math.max(1, Math.min(began.wall, this.#host.now().wall) - (staleMs ?? 0))
+    const isRecent = !isLeaf && staleMs === undefined && session?.isOutdated !== true
+    return isRecent ? { wall, mono: began.mono } : { wall }
   }
 
   /** Logs an error if a peer has writes of this daemon that its store lacks. After a loss found at the start (R8) that is known already. */

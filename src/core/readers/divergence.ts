@@ -7,7 +7,7 @@
  *
  * Rules: docs/internals/maps.md#readers
  */
-import type { Comparison } from '../anti-entropy/digest.ts'
+import type { Comparison, Digest } from '../anti-entropy/digest.ts'
 import { gather, rangeOf } from '../dots/codec.ts'
 import { intervalsIn } from '../dots/context.ts'
 import type { ContextPart } from '../dots/context.ts'
@@ -19,6 +19,8 @@ import type { Now } from '../now.ts'
 /** No change is in flight for this long. From then on the member no longer confirms that the reader is complete. */
 const SUSPECT_MS = 5_000
 export const DIVERGED_MS = 10 * 60_000
+/** The most that the time between two sessions counts: the reader may have been offline. */
+const SESSION_GAP_MS_MAX = 2 * 60_000
 const NOTHING: ContextPart = new Map()
 
 export interface DivergenceState {
@@ -37,15 +39,17 @@ class Difference {
   /** The dots that have differed since `#since`. */
   #lasting = NOTHING
   #since: Now = { wall: 0, mono: 0 }
-  /** Up to the latest session that found them: time without a member proves nothing. */
+  /** Up to the latest session that found them. */
   lastedMs = 0
+  /** The part of that time which no lag of the member explains. */
+  unexplainedMs = 0
 
   get since(): number {
     return this.#lasting.size === 0 ? Infinity : this.#since.wall
   }
 
   /** `isWhole`: the session has found all that differs. */
-  note(found: ContextPart, now: Now, isWhole = true): void {
+  note(found: ContextPart, now: Now, mayLag: boolean, isWhole = true): void {
     const still = common(this.#lasting, found)
     if (found.size > 0 || isWhole) this.latest = found
     if (still.size > 0) {
@@ -53,8 +57,11 @@ class Difference {
     } else if (isWhole || this.#lasting.size === 0) {
       this.#lasting = found
       this.#since = now
+      this.lastedMs = this.unexplainedMs = 0
     } else return
-    this.lastedMs = now.mono - this.#since.mono
+    const gapMs = now.mono - this.#since.mono - this.lastedMs
+    this.lastedMs += gapMs
+    if (!mayLag) this.unexplainedMs += Math.min(gapMs, SESSION_GAP_MS_MAX)
   }
 }
 
@@ -65,21 +72,19 @@ export class Divergence {
   readonly unmatched = new Difference()
   readonly #host: { now(): Now; emit(effect: CoreEffect): void }
   #wasDiverged = false
+  /** By its latest digest, the member is partitioned or full, so it may lack what others have. */
+  #mayLag = false
 
   constructor(host: { now(): Now; emit(effect: CoreEffect): void }) {
     this.#host = host
   }
 
   get isSuspected(): boolean {
-    return this.#lastedMs >= SUSPECT_MS
+    return Math.max(this.ahead.lastedMs, this.unmatched.lastedMs) >= SUSPECT_MS
   }
 
   get isDiverged(): boolean {
-    return this.#lastedMs >= DIVERGED_MS
-  }
-
-  get #lastedMs(): number {
-    return Math.max(this.ahead.lastedMs, this.unmatched.lastedMs)
+    return Math.max(this.ahead.unexplainedMs, this.unmatched.unexplainedMs) >= DIVERGED_MS
   }
 
   /** What is left of a proof that this reader has all that its member has. */
@@ -98,18 +103,19 @@ export class Divergence {
     }
   }
 
-  compared({ contextsEqual, fingerprintsEqual }: Comparison): void {
+  compared({ contextsEqual, fingerprintsEqual }: Comparison, theirs: Digest): void {
+    this.#mayLag = theirs.staleMs !== undefined || theirs.isFull === true
     if (contextsEqual) this.pulled(NOTHING)
     if (fingerprintsEqual) this.searched([], true)
   }
 
   pulled(ahead: ContextPart): void {
-    this.ahead.note(ahead, this.#host.now())
+    this.ahead.note(ahead, this.#host.now(), this.#mayLag)
     this.#report()
   }
 
   searched(unmatched: readonly Dot[], isWhole: boolean): void {
-    this.unmatched.note(gather(unmatched.map(rangeOf)), this.#host.now(), isWhole)
+    this.unmatched.note(gather(unmatched.map(rangeOf)), this.#host.now(), this.#mayLag, isWhole)
     this.#report()
   }
 

@@ -5,6 +5,9 @@
  * moment, and this replica's own context now covers it. Or the contexts of the two were found equal at that moment. The
  * latest such moment is stored: after a restart, and during a partition, a replica is complete as of then.
  *
+ * A leaf is never more complete than its member, and cannot confirm a member that has synced before.
+ * Otherwise a partitioned hub and its leaf would confirm each other for ever.
+ *
  * In a new fleet no daemon is complete, so one *claims* to be: the one that knows no peer, or that is told to be the first.
  * If the disk of that daemon is replaced, it does so again, and is wrong. So it makes the claim only after it has tried
  * each known address once. It withdraws the claim when a peer has something that is missing here, until that has arrived.
@@ -26,8 +29,14 @@ import type { EngineOptions } from '../settings.ts'
 export type Completeness =
   { state: 'complete' } | { state: 'complete-as-of'; asOf: number } | { state: 'syncing' }
 
+/** The moment for which a peer vouches. Without `mono` it is no recent one. */
+export interface Moment {
+  wall: number
+  mono?: number
+}
+
 interface Target {
-  asOf: number
+  asOf: Moment
   missing: Map<ActorId, Intervals>
 }
 
@@ -61,7 +70,7 @@ export class CompletenessTracker {
     this.#alone = begins
     this.#claim = claims ? 'waits' : 'none'
     this.#isSearched = !hasPeers || searches !== true
-    if (begins && !isNew) this.confirm(wall, mono)
+    if (begins && !isNew) this.confirm({ wall, mono })
     if (this.mayAssumeComplete) this.assumeComplete(wall, mono)
   }
 
@@ -75,7 +84,7 @@ export class CompletenessTracker {
   }
 
   assumeComplete(wall: number, mono: number): void {
-    this.confirm(wall, mono)
+    this.confirm({ wall, mono })
     this.#claim = 'holds'
   }
 
@@ -117,19 +126,24 @@ export class CompletenessTracker {
     this.#confirmedAt = undefined
     this.asOf = Math.min(this.asOf, wall)
     for (const one of [this.#offered, this.#target]) {
-      if (one !== undefined) one.asOf = Math.min(one.asOf, wall)
+      if (one !== undefined) one.asOf = { wall: Math.min(one.asOf.wall, wall) }
     }
   }
 
-  confirm(wall: number, mono: number): void {
+  confirm({ wall, mono }: Moment): void {
     this.asOf = Math.max(this.asOf, wall)
-    this.#confirmedAt = mono
+    if (mono !== undefined) this.#confirmedAt = Math.max(this.#confirmedAt ?? mono, mono)
     this.#claim = 'none'
   }
 
+  /** The member of this leaf is not complete as of now. */
+  markStale(): void {
+    this.#confirmedAt = undefined
+  }
+
   /** A pull from `peer` began: these are the dots of its fixed context that this replica lacks. */
-  offer(peer: string, wall: number, missing: Map<ActorId, Intervals>): void {
-    this.#offered = { peer, asOf: wall, missing }
+  offer(peer: string, asOf: Moment, missing: Map<ActorId, Intervals>): void {
+    this.#offered = { peer, asOf, missing }
   }
 
   /** The pull ended, and the peer is complete. When this replica covers what it offered, it is complete, too. */
@@ -140,7 +154,7 @@ export class CompletenessTracker {
   }
 
   /** True when the context has come to cover the target. */
-  check(context: Context, mono: number): boolean {
+  check(context: Context): boolean {
     const target = this.#target
     if (target === undefined) return false
     for (const [actor, missing] of target.missing) {
@@ -152,7 +166,7 @@ export class CompletenessTracker {
       target.missing.delete(actor)
     }
     this.#target = undefined
-    this.confirm(target.asOf, mono)
+    this.confirm(target.asOf)
     return true
   }
 }
