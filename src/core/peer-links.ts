@@ -5,41 +5,42 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import type { MapRole } from '../api/maps.ts'
+import { Answerer } from './anti-entropy/answerer.ts'
+import { PullScheduler } from './anti-entropy/pull/pull-scheduler.ts'
+import { TokenBucket } from './anti-entropy/pull/token-bucket.ts'
+import { Questions } from './convergence/questions.ts'
+import { toBinary } from './dots/bytes.ts'
+import type { CoreEffect } from './events.ts'
 import { Collector } from './expiry/gc/collector.ts'
 import type { CollectorHost } from './expiry/gc/collector.ts'
-import type { RoundHistory } from './map/records/record-layout.ts'
-import type { FormatSwitch } from './self/format.ts'
-import type { Delta } from './map/delta.ts'
 import type { RecentDots } from './gossip/recent-dots.ts'
+import type { Delta } from './map/delta.ts'
 import { isFollowed } from './map/item.ts'
 import type { Dot } from './map/item.ts'
+import type { RoundHistory } from './map/records/record-layout.ts'
 import { MemberGossip } from './members/member-gossip.ts'
+import type { Now } from './now.ts'
+import { OrderKeeper } from './order/order-keeper.ts'
+import { compareEveryMs } from './pace.ts'
+import { CatchUp } from './peers/catch-up.ts'
+import { countLostDots } from './peers/gaps.ts'
 import { Greeting, HELLO_TIMEOUT_MS, REFUSED_RETRY_MS } from './peers/greeting.ts'
+import { LeafGuard } from './peers/leaf-guard.ts'
 import { NeighbourTracker } from './peers/neighbours.ts'
+import { isSentToNeighbour } from './peers/parallel-pulls.ts'
 import { Peer } from './peers/peer.ts'
 import { Schedule } from './peers/schedule.ts'
 import { Sessions } from './peers/sessions.ts'
 import type { SessionsHost } from './peers/sessions.ts'
-import { Questions } from './convergence/questions.ts'
-import { Answerer } from './anti-entropy/answerer.ts'
-import { TokenBucket } from './anti-entropy/pull/token-bucket.ts'
-import { PullScheduler } from './anti-entropy/pull/pull-scheduler.ts'
-import { CatchUp } from './peers/catch-up.ts'
-import type { MapIdentity } from './self/map-identity.ts'
-import type { Now } from './now.ts'
-import { decodeLink, encodeLink, isForAsker } from './wire/link.ts'
-import type { LinkBodies, LinkMessage, LinkType } from './wire/link.ts'
-import { OrderKeeper } from './order/order-keeper.ts'
-import { toBinary } from './dots/bytes.ts'
-import { isSentToNeighbour } from './peers/parallel-pulls.ts'
-import type { MapRole } from '../api/maps.ts'
 import { ReaderLinks } from './readers/reader-links.ts'
 import type { ReaderLinksHost } from './readers/reader-links.ts'
-import { LeafGuard } from './peers/leaf-guard.ts'
-import type { Unsynced } from './unsynced.ts'
-import type { CoreEffect } from './events.ts'
-import { compareEveryMs } from './pace.ts'
 import type { Completeness } from './self/completeness.ts'
+import type { FormatSwitch } from './self/format.ts'
+import type { MapIdentity } from './self/map-identity.ts'
+import type { Unsynced } from './unsynced.ts'
+import { decodeLink, encodeLink, isForAsker } from './wire/link.ts'
+import type { LinkBodies, LinkMessage, LinkType } from './wire/link.ts'
 
 /** Messages that need not wait for a sync (R18). They say nothing of the map, or only what is synced already. */
 const SENT_AT_ONCE: ReadonlySet<LinkType> = new Set([
@@ -398,7 +399,8 @@ export class PeerLinks {
 
   /** How many dots in gaps no linked peer has. */
   dotsLost(): number {
-    return this.#schedule.dotsLost()
+    const reports = Array.from(this.peers.values(), ({ gapReport }) => gapReport)
+    return countLostDots(this.#host.replica.context, reports)
   }
 
   /** Whether no linked peer has, or may still report, dots that are missing here. */

@@ -3,15 +3,53 @@
  * moment to close. Then one peer after the other is asked, with backoff. If every linked peer has the same gap, the
  * dot is lost, not late: only the disk of its writer had it.
  */
-import type { Context } from '../dots/context.ts'
+import type { ActorId } from '../dots/bytes.ts'
+import { intervalsIn } from '../dots/context.ts'
+import type { Context, ContextPart } from '../dots/context.ts'
+import * as intervals from '../dots/intervals.ts'
+import type { Intervals } from '../dots/intervals.ts'
 
 const ASK_AGAIN_MAX_MS = 60_000
+
+export function gapsOf(context: Context): ContextPart {
+  const gaps = new Map<ActorId, Intervals>()
+  for (const [actor, seen] of context.gapCount === 0 ? [] : context) {
+    if (seen.length > 2 || seen[0] !== 1) gaps.set(actor, intervals.gaps(seen))
+  }
+  return gaps
+}
+
+/** What a session has shown: the gaps here at its start, and the missing dots that the peer offered. */
+export interface GapReport {
+  gaps: ContextPart
+  offered: ContextPart
+}
+
+/** How many dots in gaps every linked peer was asked for, and lacks too. */
+export function countLostDots(
+  context: Context,
+  reports: readonly (GapReport | undefined)[],
+): number {
+  if (reports.length === 0 || !reports.every((report) => report !== undefined)) return 0
+  let count = 0
+  for (const [actor, all] of gapsOf(context)) {
+    const lost = reports.reduce(
+      (dots, { gaps, offered }) =>
+        intervals.subtract(
+          intervals.intersect(dots, intervalsIn(gaps, actor)),
+          intervalsIn(offered, actor),
+        ),
+      all,
+    )
+    count += intervals.count(lost)
+  }
+  return count
+}
 
 export class GapTracker {
   readonly #context: Context
   readonly #delay: number
-  /** Monotonic time since which there are gaps, and their number when the questions last began from the start. */
-  #since: number | undefined
+  /** The number of gaps at the last check. */
   #count = 0
   #askAt = Infinity
   #tries = 0
@@ -37,25 +75,15 @@ export class GapTracker {
     this.#askAt = mono + Math.min(this.#delay * 2 ** this.#tries, ASK_AGAIN_MAX_MS)
   }
 
-  /** Dots that are lost. The argument says when each linked peer last gave everything it had (monotonic; undefined for never). */
-  lostDotCount(pulls: readonly (number | undefined)[]): number {
-    const since = this.#since
-    if (since === undefined || pulls.length === 0) return 0
-    return pulls.every((at) => at !== undefined && at > since) ? this.#count : 0
-  }
-
   #check(mono: number): void {
     const count = this.#context.gapCount
     if (count === this.#count) return
     if (count > this.#count) {
-      this.#since = mono
       this.#tries = 0
       // New gaps do not delay this.
       this.#askAt = Math.min(this.#askAt, mono + this.#delay)
     }
     this.#count = count
-    if (count > 0) return
-    this.#since = undefined
-    this.#askAt = Infinity
+    if (count === 0) this.#askAt = Infinity
   }
 }

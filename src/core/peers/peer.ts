@@ -4,18 +4,19 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ProofOutcome } from '../answers.ts'
+import type { Answerer } from '../anti-entropy/answerer.ts'
+import type { Comparison, Digest } from '../anti-entropy/digest.ts'
+import type { Receipt } from '../anti-entropy/receipt.ts'
+import type { Plan } from '../anti-entropy/session-host.ts'
+import type { RepairSession } from '../anti-entropy/session.ts'
 import { toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import type { Context } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
-import type * as messages from '../wire/messages.ts'
-import type { Answerer } from '../anti-entropy/answerer.ts'
-import type { Comparison, Digest } from '../anti-entropy/digest.ts'
-import type { Receipt } from '../anti-entropy/receipt.ts'
-import type { RepairSession } from '../anti-entropy/session.ts'
-import type { Plan } from '../anti-entropy/session-host.ts'
 import type { Now } from '../now.ts'
+import type * as messages from '../wire/messages.ts'
+import type { GapReport } from './gaps.ts'
 import { Standstill } from './standstill.ts'
 
 /** Someone waits for the answer whether this replica has everything that a peer has. */
@@ -129,8 +130,8 @@ export class Peer {
   complete = false
   /** By its latest digest, for how long it has been only `complete-as-of`. */
   staleMs: number | undefined
-  /** Monotonic time of the latest pull that brought everything this peer could give. */
-  pulledAt: number | undefined
+  /** From the latest pull that covered all actors. */
+  gapReport: GapReport | undefined
   /** When its latest watermarks were requested, in monotonic time, and whether they were verified. */
   watermarks: { askedAt: number; isVerified: boolean } | undefined
   /** What this replica lacked of the peer's context when the peer last sent it; absent before the first comparison. */

@@ -51,11 +51,6 @@ export class Schedule {
     return this.#gaps.deadline(this.#now().mono)
   }
 
-  /** Dots in gaps for which every linked peer was asked, and which none had. They were lost with the disk that made them. */
-  dotsLost(): number {
-    return this.#gaps.lostDotCount([...this.#peers.values()].map((peer) => peer.pulledAt))
-  }
-
   /** A peer that must be asked at once for what is missing in a gap. */
   peerForGap(): Peer | undefined {
     const { mono } = this.#now()

@@ -3,36 +3,37 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import type { ContextPart } from '../dots/context.ts'
-import * as intervals from '../dots/intervals.ts'
-import type { CoreEffect } from '../events.ts'
-import { TentativeReview } from './tentative-review.ts'
-import type { Replica } from '../map/replica.ts'
-import type { Writer } from '../dots/writer.ts'
-import type { Proofs } from './proofs.ts'
 import { decodeDigest, encodeDigest, makeDigest } from '../anti-entropy/digest.ts'
 import type { Comparison, Digest, Self } from '../anti-entropy/digest.ts'
 import { emptyReceipt } from '../anti-entropy/receipt.ts'
 import type { Receipt } from '../anti-entropy/receipt.ts'
-import { RepairSession } from '../anti-entropy/session.ts'
 import type { Plan, SessionHost } from '../anti-entropy/session-host.ts'
+import { RepairSession } from '../anti-entropy/session.ts'
+import { toBinary } from '../dots/bytes.ts'
+import type { ContextPart } from '../dots/context.ts'
+import * as intervals from '../dots/intervals.ts'
+import type { Writer } from '../dots/writer.ts'
+import type { CoreEffect } from '../events.ts'
+import type { Replica } from '../map/replica.ts'
+import { MEMBERS_MAX } from '../members/record.ts'
+import type { Now } from '../now.ts'
+import type { OrderKeeper } from '../order/order-keeper.ts'
+import type { Staging } from '../order/staging.ts'
+import type { Divergence } from '../readers/divergence.ts'
 import type { ClockMonitor } from '../self/clock.ts'
 import type { Completeness, CompletenessTracker, Moment } from '../self/completeness.ts'
 import { RollbackDetector } from '../self/rollback.ts'
-import type { Now } from '../now.ts'
+import { orderWaitOf } from '../settings.ts'
 import type { EngineOptions } from '../settings.ts'
 import type { Trust } from '../trust/trust.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 import type { Work } from '../work.ts'
-import type { Peer } from './peer.ts'
-import type { Schedule } from './schedule.ts'
-import type { OrderKeeper } from '../order/order-keeper.ts'
-import type { Staging } from '../order/staging.ts'
-import { orderWaitOf } from '../settings.ts'
-import { toBinary } from '../dots/bytes.ts'
-import { MEMBERS_MAX } from '../members/record.ts'
+import { gapsOf } from './gaps.ts'
 import { mayContinue, pullStart } from './parallel-pulls.ts'
-import type { Divergence } from '../readers/divergence.ts'
+import type { Peer } from './peer.ts'
+import type { Proofs } from './proofs.ts'
+import type { Schedule } from './schedule.ts'
+import { TentativeReview } from './tentative-review.ts'
 
 /** For this long after a stall, a message may be one that has waited in a buffer. */
 const BUFFERED_MS = 1_000
@@ -202,6 +203,7 @@ export class Sessions {
     const { replica, completeness, trust, options, reader } = this.#host
     const { peers, order, send } = this.#parts
     const began = this.#host.now()
+    const gaps = gapsOf(replica.context)
     return {
       replica,
       sizes: options.sizes,
@@ -232,15 +234,13 @@ export class Sessions {
         if (part.size > 0) completeness.withdrawClaim()
         const { mono } = this.#host.now()
         peer.noteMissing(part, replica.context, { mono, isPart: !wholeContext })
+        if (wholeContext) peer.gapReport = { gaps, offered: part }
         const asOf = this.#vouchedMoment(peer, began)
         if (wholeContext && asOf !== undefined) completeness.offer(peer.id, asOf, part)
       },
       onPulled: (complete) => {
-        const { mono } = this.#host.now()
         peer.includeRecent = false
         replica.memory.skipped.prune(replica.context)
-        // The gaps of a full replica are no lost writes.
-        if (!replica.memory.leavesOut) peer.pulledAt = mono
         this.#wastedMs.delete(peer.id)
         if (complete && this.#vouchedMoment(peer, began) !== undefined) completeness.accept(peer.id)
         completeness.check(replica.context)
