@@ -10,7 +10,7 @@ import { decodeContext, encodeContext, gather, rangeOf } from '../dots/codec.ts'
 import { intervalsIn } from '../dots/context.ts'
 import type { ContextPart } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
-import { union } from '../dots/intervals.ts'
+import { subtract, union } from '../dots/intervals.ts'
 import { TentativeRecord } from '../wire/messages.ts'
 import { sideRecord, sideRecordIn } from './change-log/change-log.ts'
 import type { RawBatch, RawRecord } from './records/raw-batch.ts'
@@ -47,6 +47,16 @@ export class TentativeLog {
 
   get entriesMax(): number {
     return Math.min(Math.max(this.#bytesMax() / ENTRY_BYTES, ENTRIES_MIN), ENTRIES_MAX)
+  }
+
+  /** Some dots, without those that are missing here because their removal was revoked. */
+  withoutRevoked(dots: ContextPart): ContextPart {
+    const rest = new Map(dots)
+    for (const entry of this.entries.values()) {
+      for (const [actor, set] of entry.isRevoked ? dotsIn(entry) : [])
+        rest.set(actor, subtract(intervalsIn(rest, actor), set))
+    }
+    return rest
   }
 
   /** Takes a record of the store. False if it is no entry of this log. */

@@ -230,7 +230,7 @@ export class Sessions {
       },
       mayContinue: () => mayContinue(peer, peers.values(), this.#host.now().mono),
       onOpened: (part, wholeContext) => {
-        this.#noteRollback(peer, this.tentative.withoutRevoked(part))
+        this.#noteRollback(peer, replica.tentative.withoutRevoked(part))
         if (part.size > 0) completeness.withdrawClaim()
         const { mono } = this.#host.now()
         peer.noteMissing(part, replica.context, { mono, isPart: !wholeContext })

@@ -7,7 +7,6 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { intervalsIn } from '../dots/context.ts'
 import type { ContextPart } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { CoreEffect } from '../events.ts'
@@ -30,7 +29,7 @@ interface ReviewHost {
   onRevoked(): void
 }
 
-/** `close`: no member has the revoked dots that are still missing, so they are dead after all. */
+/** `close`: revoked dots are back, or no member has them, so that they are dead after all. */
 type Verdict = 'keep' | 'drop' | 'revoke' | 'close'
 
 export class TentativeReview {
@@ -54,16 +53,6 @@ export class TentativeReview {
     return this.#entries.some((entry) => this.#verdictByClock(entry, peer) === 'revoke')
   }
 
-  /** Some dots, without those that are missing here because their removal was revoked. */
-  withoutRevoked(dots: ContextPart): ContextPart {
-    const rest = new Map(dots)
-    for (const entry of this.#entries) {
-      for (const [actor, set] of entry.isRevoked ? dotsIn(entry) : [])
-        rest.set(actor, intervals.subtract(intervalsIn(rest, actor), set))
-    }
-    return rest
-  }
-
   /** The digest of a peer has arrived. */
   noteClock(peer: Peer, clock: number): void {
     this.#clocks.set(peer, clock - this.#host.now().mono)
@@ -79,8 +68,7 @@ export class TentativeReview {
     const isLast = expected.every(({ record }) => this.#exhausted.has(record.peer))
     this.#review(peer, (entry) => {
       if (!entry.isRevoked) return 'keep'
-      if (replica.context.includes(dotsIn(entry))) return 'drop'
-      return isLast ? 'close' : 'keep'
+      return isLast || replica.context.includes(dotsIn(entry)) ? 'close' : 'keep'
     })
   }
 
@@ -142,5 +130,6 @@ function markDead(change: Change, dots: ContextPart): void {
   for (const [actor, set] of dots)
     for (const { from, to } of intervals.rangesOf(set)) change.markSeen(actor, from, to)
   // The watermarks have stopped at these gaps. A proof sets them anew (O9).
-  change.watermarks.markUnverified()
+  const { context, watermarks } = change.replica
+  if (!watermarks.isKept || !context.includes(dots)) change.watermarks.markUnverified()
 }

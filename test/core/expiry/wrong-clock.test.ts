@@ -93,6 +93,25 @@ for (const [role, isLeaf] of [
         assertHealed(world, keys)
       })
 
+      it('leaves its hub in order while it has no room to get them back', () => {
+        const world = worldOf(2, isLeaf)
+        const [hub, device] = world.nodes
+        const keys = write(world, device, prefix, 30)
+        world.fleet.split([device])
+        world.fleet.pass(60_000)
+        device.wallAhead = YEAR_MS
+        world.limit(device, 0)
+        keys.push(...write(world, device, `${prefix}new`, 10))
+        world.fleet.pass(10_000)
+        world.fleet.network.heal()
+        world.fleet.pass(100_000)
+        assert.ok(device.live.replica.memory.leavesOut)
+        assert.deepEqual(
+          [lacks(world, hub, keys), hub.live.replica.watermarks.verdict],
+          [[], 'kept'],
+        )
+      })
+
       it('deletes none through a member that never had them', () => {
         const world = worldOf(3, isLeaf)
         const [hub, other, device] = world.nodes

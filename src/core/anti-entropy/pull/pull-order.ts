@@ -62,18 +62,32 @@ export function answerOrder(
 
 function unverifiedMarks(replica: Replica, peerHash: string, actors: Iterable<ActorId>): Marks {
   const marks = new Map<ActorId, Mark>()
-  for (const actor of actors) {
+  const gaps = new Map(Array.from(actors, (one) => [one, intervals.gaps(replica.context.get(one))]))
+  // A full replica may never get revoked dots back (E19). It has applied their writes all the same.
+  const lost = replica.tentative.withoutRevoked(gaps)
+  for (const actor of gaps.keys()) {
     const exposed = intervals.head(replica.context.get(actor))
-    if (!isOwnRun(replica, peerHash, actor)) marks.set(actor, { applied: 0, exposed })
+    if (!isOwnRun(replica, peerHash, actor, lost.get(actor)))
+      marks.set(actor, { applied: 0, exposed })
   }
   return marks
 }
 
 /** A daemon has applied its own writes in order, unless its store has lost some. */
-function isOwnRun({ context, watermarks }: Replica, peerHash: string, actor: ActorId): boolean {
+function isOwnRun(
+  { context, watermarks }: Replica,
+  peerHash: string,
+  actor: ActorId,
+  gaps = intervals.gaps(context.get(actor)),
+): boolean {
   const { isDamaged, lastRun } = watermarks.state
   if (isDamaged) return actor === lastRun
-  return peerOf(actor) === peerHash && intervals.gaps(context.get(actor)).length === 0
+  return peerOf(actor) === peerHash && gaps.length === 0
+}
+
+function lacksUpTo(change: Change, actor: ActorId, counter: number): boolean {
+  const from = change.watermarks.of(actor).applied + 1
+  return from <= counter && change.unseen(actor, from, counter).length > 0
 }
 
 /** The answerer's side of the order, as the asker sees it. */
@@ -136,11 +150,14 @@ export class PullOrder {
   }
 
   /** The actors of which the answerer has applied more, and how far. */
-  ahead({ watermarks }: Change | Replica): Map<ActorId, number> {
+  ahead(own: Change | Replica): Map<ActorId, number> {
+    const { watermarks } = own
     const ahead = new Map<ActorId, number>()
     // Two unverified sides exchange no marks, and another session may have verified this one since.
     if (!this.isVerified && !this.#pull.isVerified) return ahead
     for (const [actor, { applied }] of this.theirs) {
+      // An unverified answerer vouches for its own writes even if it lacks revoked ones (E19).
+      if (!this.isVerified && 'unseen' in own && lacksUpTo(own, actor, applied)) continue
       if (applied > watermarks.of(actor).applied) ahead.set(actor, applied)
     }
     return ahead
