@@ -30,6 +30,7 @@ export function applyDeltas(
   change: Change,
   deltas: readonly Delta[],
 ): { unexplained: number; isComplete: boolean } {
+  const skippedBefore = change.replica.memory.itemsLeftOut
   let unexplained = 0
   if (deltas.length === 1) unexplained = applyDelta(change, deltas[0]!)
   else {
@@ -39,10 +40,11 @@ export function applyDeltas(
       for (const delta of deltas) unexplained += applyDelta(change, delta)
     })
   }
-  return {
-    unexplained,
-    isComplete: deltas.every(({ dot }) => change.covers(dot.actor, dot.counter)),
-  }
+  // The dot of a skipped item is covered if a later delta supersedes it, but its removals are missing.
+  const isComplete =
+    change.replica.memory.itemsLeftOut === skippedBefore &&
+    deltas.every(({ dot }) => change.covers(dot.actor, dot.counter))
+  return { unexplained, isComplete }
 }
 
 /**

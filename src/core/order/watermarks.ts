@@ -84,8 +84,10 @@ export class Watermarks {
     return markOf(this.#state.marks, actor, intervals.head(this.#context.get(actor)))
   }
 
-  /** Whether the write of a dot and all earlier ones of its daemon are applied. An unverified replica knows only its context. */
+  /** Whether the write of a dot and all earlier ones of its daemon are applied. While order is off, only that write. */
   covers({ actor, counter }: Dot): boolean {
+    const { isVerified, lastRun = '' } = this.#state
+    if (!isVerified && !this.isOff && peerOf(actor) !== peerOf(lastRun)) return false
     if (this.of(actor).applied < counter || !this.#context.covers(actor, counter)) return false
     return this.#outOfOrder.every((run) => run === actor || peerOf(run) !== peerOf(actor))
   }
