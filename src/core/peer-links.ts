@@ -410,6 +410,10 @@ export class PeerLinks {
     return [...this.peers.values()].every((peer) => !peer.isAhead(context, mono))
   }
 
+  hasAllOfSomePeer(): boolean {
+    return [...this.peers.values()].some((peer) => peer.hasGivenAll(this.#host.replica.context))
+  }
+
   /** Whether peers have reported changes that have not arrived here yet. */
   isCatchingUp(): boolean {
     return this.#catchUp.isUnderWay(this.#host.replica.context, this.#host.now().mono)

@@ -51,7 +51,7 @@ export class CompletenessTracker {
   #confirmedAt: number | undefined
   #offered: (Target & { peer: string }) | undefined
   #target: Target | undefined
-  #claim: 'none' | 'waits' | 'holds'
+  #claim: 'none' | 'waits' | 'holds' | 'withdrawn'
 
   /** Whether each known address was tried once. */
   #isSearched: boolean
@@ -71,16 +71,20 @@ export class CompletenessTracker {
     this.#claim = claims ? 'waits' : 'none'
     this.#isSearched = !hasPeers || searches !== true
     if (begins && !isNew) this.confirm({ wall, mono })
-    if (this.mayAssumeComplete) this.assumeComplete(wall, mono)
+    if (this.mayAssumeComplete(() => false)) this.assumeComplete(wall, mono)
   }
 
   markPeerSearchDone(): void {
     this.#isSearched = true
   }
 
-  /** Whether this replica may call itself complete if no other daemon can confirm it. */
-  get mayAssumeComplete(): boolean {
-    return this.#claim === 'waits' && this.#isSearched
+  /** Whether this replica may claim to be complete. After a withdrawal it needs all of some peer, or to be the last member. */
+  mayAssumeComplete(hasAllOfSomePeer: () => boolean): boolean {
+    if (!this.#isSearched) return false
+    return (
+      this.#claim === 'waits' ||
+      (this.#claim === 'withdrawn' && (this.isLast || hasAllOfSomePeer()))
+    )
   }
 
   assumeComplete(wall: number, mono: number): void {
@@ -90,8 +94,8 @@ export class CompletenessTracker {
 
   /** Call it when a peer has something that is missing here. */
   withdrawClaim(): void {
-    if (this.#claim !== 'holds') return
-    this.#claim = 'waits'
+    if (this.#claim === 'none') return
+    this.#claim = 'withdrawn'
     this.asOf = 0
   }
 
