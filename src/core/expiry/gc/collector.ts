@@ -9,27 +9,27 @@
 import { ECHO_ID_BYTES } from '../../convergence/echo.ts'
 import { sameBytes, toBinary } from '../../dots/bytes.ts'
 import type { Dot } from '../../dots/dot.ts'
-import { creatorOf } from '../generation.ts'
-import type { Garbage } from '../generation-index.ts'
 import type { Change } from '../../map/change.ts'
 import type { RoundHistory } from '../../map/records/record-layout.ts'
 import { boundAt } from '../../map/replica.ts'
+import { collectEveryMs } from '../../pace.ts'
 import type { Peer } from '../../peers/peer.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
+import type { Garbage } from '../generation-index.ts'
+import { creatorOf } from '../generation.ts'
 import { Confirmations, covers } from './confirmations.ts'
 import { deleting } from './deleting.ts'
+import { Evictor } from './eviction.ts'
+import type { EvictionScope, EvictorHost } from './eviction.ts'
 import { Fence } from './fence.ts'
 import { LostExtensions } from './lost-extensions.ts'
 import { HighWaterMark } from './mark.ts'
 import { MemberWatcher } from './member-changes.ts'
-import { Evictor } from './eviction.ts'
-import type { EvictionScope, EvictorHost } from './eviction.ts'
 import { Rounds } from './round.ts'
 import type { RoundsHost } from './round.ts'
-import { fenceOf, GARBAGE_SHARE, verdictOn, withFairClocks } from './verdict.ts'
+import { fenceOf, GARBAGE_SHARE, verdictOn, withFairClocks, garbageOf } from './verdict.ts'
 import type { Attendance, Candidate } from './verdict.ts'
-import { collectEveryMs } from '../../pace.ts'
 
 /** The shortest pause between two rounds, with peers and without. */
 const PAUSE_MS = 1_000
@@ -269,7 +269,7 @@ export class Collector {
     this.#nextRoundAt = mono + interval
     // A change of the members needs a new fence before there is garbage.
     const isDue =
-      replica.generations.garbage(wall).items > 0 || this.#revision !== options.members?.revision
+      garbageOf(replica, wall).next().done !== true || this.#revision !== options.members?.revision
     if (isDue && options.members !== undefined && this.#host.isComplete()) this.#begin(!isScheduled)
     else this.#evictWithoutRound()
   }
@@ -435,18 +435,14 @@ export class Collector {
   #candidates(version: number, present: readonly Participant[], isEveryone: boolean): Candidate[] {
     const { replica, clock } = this.#host
     const now = this.#host.now()
-    const candidates: Candidate[] = []
+
     // Nobody can compare the clock. But TTLs that were set since it last jumped have really elapsed.
     const doubts =
       present.length === 1 && clock.state(now).doubt && !(isEveryone && present[0]!.isFull)
-    for (const generation of replica.generations.allGarbage(now.wall)) {
-      const { id, name, values, deadline, changedAt } = generation
-      if (changedAt > version) continue
-      if (values === 0) candidates.push({ generation, since: replica.findSiblings(name)[0]!.ms })
-      else if (!doubts || this.#isSinceJump(creatorOf(id)))
-        candidates.push({ generation, since: deadline })
-    }
-    return candidates
+    return [...garbageOf(replica, now.wall)].filter(
+      ({ generation: { id, values, changedAt } }) =>
+        changedAt <= version && (values === 0 || !doubts || this.#isSinceJump(creatorOf(id))),
+    )
   }
 
   #isSinceJump({ actor, counter }: Dot): boolean {

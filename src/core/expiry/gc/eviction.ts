@@ -13,13 +13,13 @@ import { boundAt } from '../../map/replica.ts'
 import type { Replica } from '../../map/replica.ts'
 import type { ClockMonitor } from '../../self/clock.ts'
 import type { EngineOptions } from '../../settings.ts'
-import { creatorOf } from '../generation.ts'
 import type { Generation } from '../generation-index.ts'
+import { creatorOf } from '../generation.ts'
 import { deleting, deletingItems } from './deleting.ts'
 import type { HighWaterMark } from './mark.ts'
 import { TombstoneLimit } from './tombstone-limit.ts'
 import type { TombstoneLimitHost } from './tombstone-limit.ts'
-import { FREED_SHARE } from './verdict.ts'
+import { FREED_SHARE, garbageOf } from './verdict.ts'
 
 /** How long writes wait for a round. */
 const WRITES_WAIT_MS = 5_000
@@ -214,14 +214,14 @@ export class Evictor {
  * `creator`: only what this daemon has created.
  */
 function generationsToEvict(
-  { generations }: Replica,
+  replica: Replica,
   wall: number,
   bytes: number,
   creator: string | undefined,
 ): Generation[] {
-  const garbage = [...generations.allGarbage(wall)]
+  const garbage = Array.from(garbageOf(replica, wall), ({ generation }) => generation)
     .filter(({ id }) => creator === undefined || peerOf(creatorOf(id).actor) === creator)
-    .map((generation) => ({ generation, writtenAt: generations.writtenAt(generation) }))
+    .map((generation) => ({ generation, writtenAt: replica.generations.writtenAt(generation) }))
     .sort((a, b) => b.writtenAt - a.writtenAt)
     .map(({ generation }) => generation)
   let count = 0

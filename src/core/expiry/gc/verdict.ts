@@ -4,11 +4,12 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import { toBinary } from '../../dots/bytes.ts'
-import { creatorOf } from '../generation.ts'
-import type { Generation } from '../generation-index.ts'
+import type { Replica } from '../../map/replica.ts'
 import { EXPIRY_HOLD_MS } from '../../settings.ts'
 import type { CoreSettings } from '../../settings.ts'
 import type { Participant } from '../../wire/messages.ts'
+import type { Generation } from '../generation-index.ts'
+import { creatorOf } from '../generation.ts'
 import { covers } from './confirmations.ts'
 import type { Confirmation } from './confirmations.ts'
 
@@ -16,6 +17,9 @@ import type { Confirmation } from './confirmations.ts'
 export const GARBAGE_SHARE = 0.1
 /** The share of its capacity that a full daemon needs freed. */
 export const FREED_SHARE = 0.05
+
+/** How often a record may be deleted whose values may be missing only here. */
+const ORPHAN_RETRY_MS = 10 * 60_000
 
 export interface Candidate {
   generation: Generation
@@ -30,6 +34,21 @@ export interface Attendance {
   confirmations: readonly Confirmation[]
   /** How many members are expected, with this daemon. Infinity if it has lost sight of its fleet. */
   members: number
+}
+
+/**
+ * The garbage of a replica. If it lacks items, a record without values may belong to those, and
+ * their holders write it again at once (E9). So such a record waits, unless its deadline has passed
+ * since it was written.
+ */
+export function* garbageOf(replica: Replica, wall: number): Generator<Candidate> {
+  const lacksItems = replica.memory.leavesOut || replica.context.gapCount > 0
+  for (const generation of replica.generations.allGarbage(wall)) {
+    const { name, values, deadline } = generation
+    const since = values > 0 ? deadline : replica.findSiblings(name)[0]!.ms
+    const hasExpired = since <= deadline && deadline <= wall
+    if (!lacksItems || hasExpired || since + ORPHAN_RETRY_MS <= wall) yield { generation, since }
+  }
 }
 
 /** Leaves out participants whose clocks are far behind the median: they would delay the collection by as much. */
