@@ -55,9 +55,11 @@ export class CompletenessTracker {
 
   /** Whether each known address was tried once. */
   #isSearched: boolean
+  /** A founder that knows of other members cannot vouch for the present. */
+  readonly #claimsAsOf: Moment | undefined
 
   constructor(
-    options: Pick<EngineOptions, 'hasPeers' | 'first' | 'searches' | 'expectsFleet'>,
+    options: Pick<EngineOptions, 'hasPeers' | 'first' | 'searches' | 'expectsFleet' | 'members'>,
     { completeAsOf, lossAt }: { completeAsOf: number; lossAt: number },
     isEmpty: boolean,
     { wall, mono }: Now,
@@ -67,7 +69,10 @@ export class CompletenessTracker {
     const begins = !hasPeers || ((first || expectsFleet) && isNew)
     const claims = begins && isNew
     this.asOf = claims ? 0 : completeAsOf
-    this.#alone = begins
+    const knowsMembers = options.members?.hasOthers === true
+    this.#alone = begins && !knowsMembers
+    this.#claimsAsOf =
+      claims && knowsMembers && !expectsFleet ? { wall: completeAsOf || wall } : undefined
     this.#claim = claims ? 'waits' : 'none'
     this.#isSearched = !hasPeers || searches !== true
     if (begins && !isNew) this.confirm({ wall, mono })
@@ -88,7 +93,7 @@ export class CompletenessTracker {
   }
 
   assumeComplete(wall: number, mono: number): void {
-    this.confirm({ wall, mono })
+    this.confirm(this.#claimsAsOf ?? { wall, mono })
     this.#claim = 'holds'
   }
 
