@@ -92,8 +92,8 @@ export class OrderKeeper {
     )
   }
 
-  logIfPresumed(peer: Peer): void {
-    if (peer.watermarks?.isVerified === true) return
+  logIfPresumed(peer?: Peer): void {
+    if (peer?.watermarks?.isVerified === true) return
     const message = 'no peer can vouch for the order of earlier writes. Order is kept from now on'
     this.#host.emit({ type: 'log', level: 'info', message, fields: { code: 'ORDER_PRESUMED' } })
   }
@@ -111,6 +111,7 @@ export class OrderKeeper {
     } else if (isVerified) this.#writeOffLost()
     else if (this.#host.peers.size === 0 && this.#host.isAlone()) {
       this.#commit((change) => change.watermarks.verify(presumedMarks(change.replica.context)))
+      this.logIfPresumed()
     }
   }
 
