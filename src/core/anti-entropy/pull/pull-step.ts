@@ -9,23 +9,24 @@
 import type { ActorId } from '../../dots/bytes.ts'
 import { decodeActors, decodeRanges, gather, rangeOf } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
+import { intervalsIn } from '../../dots/context.ts'
 import * as intervals from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import type { Change } from '../../map/change.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Chunk, PullBuckets, PullOpen } from '../../wire/messages.ts'
-import type { SessionChannel } from '../session-channel.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../../work.ts'
 import { decodeKeyState } from '../key-state.ts'
 import type { KeyState } from '../key-state.ts'
-import { decodeLoneItems } from './lone-items.ts'
 import type { PeerView } from '../peer-view.ts'
-import { PullAsk } from './pull-ask.ts'
+import type { SessionChannel } from '../session-channel.ts'
 import type { SessionProgress } from '../session-progress.ts'
-import { PullOrder } from './pull-order.ts'
-import { MUTATION_OVERHEAD_BYTES } from '../../work.ts'
 import { ATOMIC } from '../sizes.ts'
-import { isSlow } from './transfer.ts'
+import { decodeLoneItems } from './lone-items.ts'
+import { PullAsk } from './pull-ask.ts'
 import type { PullOptions } from './pull-ask.ts'
+import { PullOrder } from './pull-order.ts'
+import { isSlow } from './transfer.ts'
 
 interface ReceivedChunk {
   states: readonly KeyState[]
@@ -198,17 +199,18 @@ export class PullStep {
     if (this.order === undefined) change.watermarks.markUnverified()
     else this.order.expose(change)
     this.#progress.receivedChanges = true
+    const logged = states.flatMap((state) => state.logged)
+    // What the deletes in the peer's log have removed. Its actors may be out of the pull's scope.
+    const removed = gather(logged.map(({ removed }) => rangeOf(removed)))
     const judge = this.#progress.withPlausibilityCheck(change, {
-      isDead: (dot) => pull.covers(dot),
+      isDead: (dot) =>
+        pull.covers(dot) || intervals.covers(intervalsIn(removed, dot.actor), dot.counter),
       mayGo: () => 'ask',
       catchingUp: false,
       hasExpired: (item) => this.#view.hasExpired(item),
     })
     const left = states.flatMap((state) => this.#progress.applyKey(change, state, judge))
     const missing = gather(left.map(rangeOf))
-    const logged = states.flatMap((state) => state.logged)
-    // What deletes that the peer remembers have removed.
-    const removed = gather(logged.map(({ removed }) => rangeOf(removed)))
     let unexplained = 0
     for (const range of ranges) {
       const { actor } = range
