@@ -53,6 +53,8 @@ export interface AnswererHost {
   withholdsRemovals?(): boolean
   /** Whether this daemon's own link is known to be slow. */
   isMetered: boolean
+  /** Whether the asker is a reader. */
+  isReader?: boolean
   /** Whether the asker can get some of these dots from a peer to which they are on their way (R17). */
   isSentToNeighbour(transfer: Transfer): boolean
   complete(): boolean
@@ -324,6 +326,7 @@ export class Answerer {
     const answer = answerResolve(replica, wire, {
       isRemovedLater: (dot) => asOfPull && since.has(dot),
       skipped: this.#skipped?.session === wire.session ? this.#skipped.dots : NOTHING,
+      isReader: this.#host.isReader === true,
       catchingUp: this.#host.isCatchingUp(),
       keepsHearsay: this.#host.keepsHearsay(),
       bytesMax: sizes.resolvedBytes,

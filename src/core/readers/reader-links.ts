@@ -118,6 +118,7 @@ export class ReaderLinks {
       id,
       answerer: new Answerer({
         ...this.#host.answering,
+        isReader: true,
         send: (type, body) => this.#send(reader, type, body),
         mayPull: () => this.#makeRoomFor(reader),
         isSentToNeighbour: () => false,

@@ -61,6 +61,8 @@ export interface AnswerState {
   catchingUp: boolean
   /** Whether a dot that is dead here by hearsay is not called removed if nothing of its key is held. */
   keepsHearsay: boolean
+  /** Nobody pulls from a reader, so its content of a removed dot cannot be taken back (L5). */
+  isReader?: boolean
   /** An answer stops after the key with which it exceeds this many bytes. */
   bytesMax: number
 }
@@ -142,7 +144,10 @@ class AnswerBuilder {
         continue
       }
       if (this.#state.isRemovedLater(dot)) continue
-      const other = this.#replica.dropped.withOtherContent(dot, dot.hash)
+      const other =
+        this.#state.isReader === true
+          ? undefined
+          : this.#replica.dropped.withOtherContent(dot, dot.hash)
       if (other !== undefined && winsDotConflict(other, dot.hash)) {
         this.#addItem(other)
         continue
