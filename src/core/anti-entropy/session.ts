@@ -242,7 +242,9 @@ export class RepairSession {
     }
     const failsToProve = this.#options.prove && this.#pull?.isBehind === true
     if (this.#plan.ranges === 'none' || failsToProve) return this.#startResolve()
-    const scope = { clock: this.#scopeClock, isAll: this.#plan.ranges === 'all' }
+    // A peer's fast clock must not hide from a proof what readers still see here.
+    const clock = Math.min(this.#scopeClock, this.#channel.now.wall)
+    const scope = { clock, isAll: this.#plan.ranges === 'all' }
     const done = (): void => this.#startResolve()
     this.#ranges = new RangeStep(this.#channel, this.#view, this.#progress, scope, done)
     this.#startRanges(this.#ranges)
