@@ -157,7 +157,13 @@ export function shownGenerations(view: MapView, key: string, wallMs: number): Ma
     if (item.kind === KIND_PART && !isCounted({ plus: countsOf(item).plus, minus })) continue
     add(generationOf(item), deadlineOfItem(view, key, item))
   }
-  for (const { id, deadline, counts } of view.hasKinds ? cellGenerations(view, key) : []) {
+  const generations = view.hasKinds ? cellGenerations(view, key) : []
+  if (generations.length === 0) return shown
+  // The string's writer may have reset all that the cells beside it count.
+  const isShown = ({ tag }: { tag: PartTag }): boolean =>
+    hasVisibleParts(view, { key, tag, generations }, wallMs)
+  if (string !== undefined && !COLLECTION_TYPES.some(isShown)) return shown
+  for (const { id, deadline, counts } of generations) {
     if (deadline > wallMs && counts.parts > 0) add(id, deadline)
     const mayShowOld = counts.old > 0 && (counts.timed > 0 || deadline > wallMs)
     const old = mayShowOld ? firstOfFormat1(view, key, wallMs) : undefined
