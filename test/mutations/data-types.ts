@@ -1,4 +1,4 @@
-/** The same for the rules of the data types (docs/internals/data-types.md), which `simulation/counting.ts` or `simulation/expiry` has to notice. */
+/** The same for the rules of the data types (docs/internals/data-types.md), which their model-based test or the simulator has to notice. */
 import type { Mutation } from './rules.ts'
 
 const world = 'counting'

@@ -1,4 +1,4 @@
-/** Mutations of the rules of expiry (docs/internals/expiry.md), which the histories of `simulation/expiry` have to notice. */
+/** Mutations of the rules of expiry (docs/internals/expiry.md), which the simulator's stories and scenarios have to notice. */
 import type { Mutation } from './rules.ts'
 
 const world = 'expiry'

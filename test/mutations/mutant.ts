@@ -4,7 +4,13 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import type { Edit, Mutation } from './rules.ts'
 
-const PARTS = ['src', 'test/simulation', 'test/support', 'test/core/data-types/model']
+const PARTS = [
+  'src',
+  'test/simulation',
+  'test/support',
+  'test/mutations',
+  'test/core/data-types/model',
+]
 /** A broken rule must be noticed from outside, not by an assertion of the core. */
 const INVARIANT: Edit = { file: 'invariant.js', find: 'if (!holds)', replace: 'if (false)' }
 

@@ -10,16 +10,17 @@ import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import type { Failure } from '../simulation/search.ts'
+import type { Failure } from '../simulation/batch.ts'
 import { namesAmong, program, wholeNumber } from '../support/program.ts'
 import { makeMutant, removeMutant } from './mutant.ts'
 import { randomMutations } from './random.ts'
 import { EXPIRY_MUTATIONS } from './expiry.ts'
 import { KIND_MUTATIONS } from './data-types.ts'
-import { RULE_MUTATIONS } from './rules.ts'
+import { RULE_MUTATIONS, ruleOf } from './rules.ts'
 import type { Mutation } from './rules.ts'
 import { ORDER_MUTATIONS } from './order.ts'
 import { READER_MUTATIONS } from './readers.ts'
+import type { TrialRequest } from './trials.ts'
 
 const ROOT = path.join(path.dirname(fileURLToPath(import.meta.url)), '..', '..')
 const MUTATIONS = [
@@ -38,9 +39,7 @@ const TICK_MS = 10
 const HEAP_MIB = 1024
 
 type Outcome =
-  | { kind: 'survived'; seeds: number }
-  | { kind: 'caught'; seed: number; property: string }
-  | { kind: 'crashed' | 'hung'; seed: number; property: string }
+  { kind: 'survived' } | { kind: 'caught' | 'crashed' | 'hung'; trial: string; property: string }
 
 interface Options {
   seeds: number
@@ -50,59 +49,54 @@ interface Options {
   seed: number
 }
 
-/** The first word of a name: the broken rule. */
-function ruleOf({ name }: Mutation): string {
-  return name.split(' ')[0]!
-}
-
 function optionsOf(): Options {
   const rules = [...new Set(MUTATIONS.map(ruleOf))]
   return program(
     'npm run mutations --',
     'Breaks one rule of the core after the other: would the simulator notice?',
   )
-    .option('--only <rules>', 'such as R5,R8', namesAmong(rules), rules)
+    .option(
+      '--only <rules>',
+      'rules or mutants, such as "R5,R8 context"',
+      namesAmong([...rules, ...MUTATIONS.map(({ name }) => name)]),
+      rules,
+    )
     .option('--random <n>', 'instead so many small changes drawn at random', wholeNumber(0), 0)
     .option('--seed <s>', 'what is drawn', wholeNumber(0), 1)
-    .option('--seeds <n>', 'after which a mutant is given up', wholeNumber(1), 20_000)
+    .option('--seeds <n>', 'after which a mutant is given up', wholeNumber(1), 500)
     .option('--jobs <j>', 'mutants at a time', wholeNumber(1), availableParallelism())
     .parse()
     .opts()
 }
 
-/** Runs seeds until one fails. */
-function runSeeds(
-  build: string,
-  from: number,
-  to: number,
-  world: Mutation['world'],
-): Promise<Outcome> {
+/** Runs trials until one fails. */
+function runTrials(build: string, request: TrialRequest): Promise<Outcome> {
   return new Promise((resolve) => {
-    const child = fork(WORKER, [build, String(from), String(to), world ?? 'fleets'], {
+    const child = fork(WORKER, [build, JSON.stringify(request)], {
       execArgv: [`--max-old-space-size=${HEAP_MIB}`],
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     })
-    let seed = from
+    let trial = 'start'
     let said = ''
     let outcome: Outcome | undefined
     let cpuAtSeed = cpuMsOf(child.pid)
     const watch = setInterval(() => {
       if (cpuMsOf(child.pid) - cpuAtSeed < HANG_CPU_MS) return
       const property = `no end within ${HANG_CPU_MS / 1000} s of CPU time`
-      outcome = { kind: 'hung', seed, property }
+      outcome = { kind: 'hung', trial, property }
       child.kill('SIGKILL')
     }, POLL_MS)
     child.stderr?.on('data', (text: Buffer) => (said = (said + text.toString()).slice(-2_000)))
-    child.on('message', (message: Failure | { seed: number }) => {
+    child.on('message', (message: Failure | { trial: string }) => {
       cpuAtSeed = cpuMsOf(child.pid)
-      if ('failure' in message) outcome = outcomeOf(message)
-      else seed = message.seed + 1
+      if ('failure' in message) outcome = outcomeOf(trial, message)
+      else trial = message.trial
     })
     child.once('exit', (code) => {
       clearInterval(watch)
-      const ended = seed > to ? { kind: 'survived' as const, seeds: to - from + 1 } : undefined
+      const ended = code === 0 ? { kind: 'survived' as const } : undefined
       const property = `exit ${code}: ${said.trim().split('\n').at(-1) ?? ''}`
-      resolve(outcome ?? ended ?? { kind: 'crashed', seed, property })
+      resolve(outcome ?? ended ?? { kind: 'crashed', trial, property })
     })
   })
 }
@@ -119,21 +113,20 @@ function cpuMsOf(pid: number | undefined): number {
 }
 
 /** Properties have short names; anything else that was thrown is an exception of the core or the simulator. */
-function outcomeOf({ seed, failure, message }: Failure): Outcome {
+function outcomeOf(trial: string, { failure, message }: Failure): Outcome {
   const isCheck = message.startsWith('CheckFailure')
   const property = isCheck ? failure : (message.split('\n')[0] ?? failure)
-  return { kind: isCheck ? 'caught' : 'crashed', seed, property }
+  return { kind: isCheck ? 'caught' : 'crashed', trial, property }
 }
 
 async function judge(mutation: Mutation, seeds: number, original: string): Promise<Outcome> {
   const build = makeMutant(ROOT, mutation)
   try {
-    const { from = 1, world } = mutation
-    const outcome = await runSeeds(build, from, from + seeds - 1, world)
+    const outcome = await runTrials(build, { mutation, seeds })
     if (outcome.kind === 'survived') return outcome
-    const unmutated = await runSeeds(original, outcome.seed, outcome.seed, world)
+    const unmutated = await runTrials(original, { mutation, seeds, only: outcome.trial })
     if (unmutated.kind !== 'survived') {
-      throw new Error(`seed ${outcome.seed} fails without any mutation: ${unmutated.property}`)
+      throw new Error(`${outcome.trial} fails without any mutation: ${unmutated.property}`)
     }
     return outcome
   } finally {
@@ -142,8 +135,8 @@ async function judge(mutation: Mutation, seeds: number, original: string): Promi
 }
 
 function describeOutcome(outcome: Outcome): string {
-  if (outcome.kind === 'survived') return `SURVIVED ${outcome.seeds} seeds`
-  return `${outcome.kind} by seed ${outcome.seed}: ${outcome.property}`
+  if (outcome.kind === 'survived') return 'SURVIVED'
+  return `${outcome.kind} by ${outcome.trial}: ${outcome.property}`
 }
 
 async function main(): Promise<void> {
@@ -151,7 +144,9 @@ async function main(): Promise<void> {
   const mutations =
     random > 0
       ? randomMutations(ROOT, random, seed)
-      : MUTATIONS.filter((mutation) => only.includes(ruleOf(mutation)))
+      : MUTATIONS.filter(
+          (mutation) => only.includes(ruleOf(mutation)) || only.includes(mutation.name),
+        )
   const original = makeMutant(ROOT, undefined)
   const todo = mutations.toReversed()
   const outcomes: Outcome[] = []

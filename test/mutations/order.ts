@@ -1,7 +1,7 @@
 /** For each rule of docs/internals/order.md, mutations of the compiled core that break just that rule. */
 import type { Mutation } from './rules.ts'
 
-const MUTATIONS: readonly Omit<Mutation, 'world'>[] = [
+const MUTATIONS: readonly Mutation[] = [
   {
     name: 'O1',
     what: 'each delta is a write of its own',
@@ -25,6 +25,7 @@ const MUTATIONS: readonly Omit<Mutation, 'world'>[] = [
   },
   {
     name: 'O3',
+    features: ['batches', 'crash'],
     what: 'the first write of a run does not name the run before',
     file: 'local-writes.js',
     find: `deltas[0].follows = previous;`,
@@ -61,6 +62,7 @@ const MUTATIONS: readonly Omit<Mutation, 'world'>[] = [
   },
   {
     name: 'O5 reach',
+    features: ['batches', 'short logs'],
     what: 'a log that does not reach back far enough is used all the same',
     file: 'order/superseded-log.js',
     find: `if (missing.size > 0)`,
@@ -75,6 +77,7 @@ const MUTATIONS: readonly Omit<Mutation, 'world'>[] = [
   },
   {
     name: 'O6 covered',
+    features: ['full map'],
     what: 'a pull advances the watermarks although an item was left out',
     file: 'anti-entropy/pull/pull-step.js',
     find: `this.isCovered = pull.isCoveredBy(change);`,
@@ -89,6 +92,7 @@ const MUTATIONS: readonly Omit<Mutation, 'world'>[] = [
   },
   {
     name: 'O6 stored',
+    features: ['backlog', 'restart in catch-up'],
     what: 'the marks are not stored',
     file: 'order/watermarks.js',
     find: `this.set({ marks: stored, isVerified`,
@@ -124,6 +128,7 @@ const MUTATIONS: readonly Omit<Mutation, 'world'>[] = [
   },
   {
     name: 'O9 proof',
+    features: ['backlog', 'short logs'],
     what: 'without a list, no search advances the watermarks',
     file: 'anti-entropy/pull/pull-step.js',
     find: `this.needsProof = next === 'proof';`,
@@ -131,6 +136,7 @@ const MUTATIONS: readonly Omit<Mutation, 'world'>[] = [
   },
   {
     name: 'O9 lost',
+    features: ['batches', 'never returns', 'loss'],
     what: 'writes that nobody has are waited for for ever',
     file: 'order/order-keeper.js',
     find: `return this.#writeOff(actor);`,
@@ -152,6 +158,7 @@ const MUTATIONS: readonly Omit<Mutation, 'world'>[] = [
   },
   {
     name: 'O11',
+    features: ['older release'],
     what: 'order is not off beside an older release',
     file: 'order/order-keeper.js',
     find: `replica.watermarks.isOff = older.size > 0;`,
@@ -159,4 +166,4 @@ const MUTATIONS: readonly Omit<Mutation, 'world'>[] = [
   },
 ]
 
-export const ORDER_MUTATIONS = MUTATIONS.map((one): Mutation => ({ ...one, world: 'order' }))
+export const ORDER_MUTATIONS = MUTATIONS.map((one): Mutation => ({ features: ['batches'], ...one }))

@@ -1,7 +1,7 @@
 /** For each rule of readers in docs/internals/maps.md, mutations of the compiled core that break just that rule. */
 import type { Mutation } from './rules.ts'
 
-const MUTATIONS: readonly Omit<Mutation, 'world'>[] = [
+const MUTATIONS: readonly Mutation[] = [
   {
     name: 'L5',
     what: 'a reader is a peer',
@@ -25,6 +25,7 @@ const MUTATIONS: readonly Omit<Mutation, 'world'>[] = [
   },
   {
     name: 'L8 ahead',
+    features: ['reader', 'fleet restored'],
     what: 'a reader does not notice dots that its member lacks',
     file: 'anti-entropy/pull/pull-step.js',
     find: `this.#channel.host.reader?.pulled(this.#view.ahead());`,
@@ -32,6 +33,7 @@ const MUTATIONS: readonly Omit<Mutation, 'world'>[] = [
   },
   {
     name: 'L8 dead',
+    features: ['reader loses items'],
     what: 'a reader does not notice items of its member that are dead here',
     file: 'anti-entropy/ranges/range-step.js',
     find: `candidates.unmatched = [];`,
@@ -39,6 +41,7 @@ const MUTATIONS: readonly Omit<Mutation, 'world'>[] = [
   },
   {
     name: 'L8 resync',
+    features: ['reader', 'fleet restored'],
     what: 'a resync keeps the context',
     file: 'readers/resync.js',
     find: `change.forgetDeadDots();`,
@@ -46,4 +49,4 @@ const MUTATIONS: readonly Omit<Mutation, 'world'>[] = [
   },
 ]
 
-export const READER_MUTATIONS = MUTATIONS.map((one): Mutation => ({ ...one, world: 'leaves' }))
+export const READER_MUTATIONS = MUTATIONS.map((one): Mutation => ({ features: ['reader'], ...one }))

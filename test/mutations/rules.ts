@@ -19,8 +19,15 @@ export interface Mutation extends Edit {
   also?: readonly Edit[]
   /** First of the seeds that are tried, else 1: for what takes a history that few seeds have. */
   from?: number
-  /** Which simulation has to notice; else that of fleets. */
-  world?: 'counting' | 'expiry' | 'order' | 'leaves'
+  /** Only scenarios with all of these features are tried. */
+  features?: readonly string[]
+  /** `counting`: the model-based test of the data types must notice. `expiry`: all stories come first. */
+  world?: 'counting' | 'expiry'
+}
+
+/** The first word of a name: the broken rule. */
+export function ruleOf({ name }: Mutation): string {
+  return name.split(' ')[0]!
 }
 
 export const RULE_MUTATIONS: readonly Mutation[] = [
@@ -82,6 +89,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R5',
+    features: ['large siblings'],
     what: 'siblings go although their successor has not come',
     file: 'anti-entropy/apply-key-state.js',
     find: `if (applied.missing.length > 0 || state.key === '')`,
@@ -90,11 +98,11 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   // Few seeds notice this; `test/core/anti-entropy/answerer.test.ts` does.
   {
     name: 'R5 pull',
+    features: ['hot key', 'loss'],
     what: 'a pull says that a dot is dead whose successor came after it began',
     file: 'anti-entropy/answerer.js',
     find: `this.#removed?.add(change.removed, `,
     replace: `this.#removed?.add([], `,
-    from: 5_024_490,
   },
   {
     name: 'R5 hearsay',
@@ -104,7 +112,6 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     replace: `isUnderWay(context, mono) {
         if (mono >= 0)
             return false;`,
-    from: 611_740,
   },
   {
     name: 'R5 untold',
@@ -112,7 +119,6 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     file: 'peers/peer.js',
     find: `?? partialContextAt ?? this.#unreportedSince`,
     replace: `?? partialContextAt`,
-    from: 24_044_960,
   },
   {
     name: 'R5 asks',
@@ -120,7 +126,6 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     file: 'anti-entropy/pull/pull-step.js',
     find: `mayGo: () => 'ask',`,
     replace: `mayGo: (items, vouched) => this.#channel.host.mayGo(items, vouched),`,
-    from: 735_980,
   },
   {
     name: 'R5 shown',
@@ -128,19 +133,18 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     file: 'anti-entropy/apply-key-state.js',
     find: `applied.toAsk = empties && `,
     replace: `applied.toAsk = false && `,
-    from: 788_020,
   },
   // Few seeds notice this; `test/core/peers/catch-up.test.ts` does.
   {
     name: 'R5 anew',
     what: 'who has just begun calls removed what it has only heard of',
-    from: 12_035_900,
     file: 'peers/catch-up.js',
     find: `return hasJustBegun || `,
     replace: `return `,
   },
   {
     name: 'R5 announced',
+    features: ['large values'],
     what: 'what a large item supersedes goes when the item is announced',
     file: 'map/delta.js',
     find: `    if (delta.announcedBytes > 0)
@@ -182,6 +186,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R7 head',
+    features: ['disk rolled back'],
     what: 'the same, beginning where the store ends',
     file: 'local-writes.js',
     find: `        invariant(this.#host.replica.context.get(actor).length === 0, 'R7', 'an actor restarts');
@@ -192,6 +197,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R8',
+    features: ['record lost'],
     what: 'a store that lacks records is used as if it lacked none',
     file: 'map/records/loader.js',
     find: `        if (damage.length === 0) {`,
@@ -200,6 +206,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R8 context',
+    features: ['record lost'],
     what: 'the context of a damaged store is kept',
     file: 'map/records/loader.js',
     find: `        const replica = new Replica(this.#hash);
@@ -217,6 +224,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R11',
+    features: ['jump of ten years'],
     what: 'an item from the far future is refused',
     file: 'map/item.js',
     find: `        fields.ms <= MS_MAX &&`,
@@ -224,6 +232,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R12',
+    features: ['leases', 'format 1', 'jump of ten years'],
     what: 'expired items are purged also while the clock is in doubt',
     file: 'map/purge.js',
     find: `        if (clockInDoubt)
@@ -232,6 +241,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R12 grace',
+    features: ['leases', 'format 1'],
     what: 'expired items are purged at once',
     file: 'map/purge.js',
     find: `return skew + (isFixed ? Math.min(grace, FIXED_GRACE_MS) : grace);`,
@@ -239,6 +249,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R12 doubt',
+    features: ['leases', 'format 1'],
     what: 'the clock is in doubt for ever',
     file: 'self/clock.js',
     find: `Math.abs(drift) <= this.#skew`,
@@ -246,14 +257,15 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R12 purges',
+    features: ['leases', 'format 1', 'skew'],
     what: 'what a peer has purged counts as removed where the clock is slow',
     file: 'anti-entropy/apply-key-state.js',
     find: `judge.hasExpired(own) ? applied.leftToExpire : bare`,
     replace: `bare`,
-    from: 12_041_250,
   },
   {
     name: 'R13',
+    features: ['items lost in memory'],
     what: 'a peer is believed that everything was removed',
     file: 'trust/removal-guard.js',
     find: `        const { items } = claim;`,
@@ -263,6 +275,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R13 hearsay',
+    features: ['items lost in memory'],
     what: 'a peer that has only heard of removals bears witness of them',
     file: 'anti-entropy/apply-key-state.js',
     find: `for (const dot of state.hearsay)`,
@@ -270,6 +283,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R13 siblings',
+    features: ['items lost in memory'],
     what: 'one of several values of a key goes on the word of anybody',
     file: 'anti-entropy/apply-key-state.js',
     find: `    if (bare.length === 0)`,
@@ -282,6 +296,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R13 shown',
+    features: ['items lost in memory'],
     what: 'a value goes beside any other of its key, not only beside a later one',
     file: 'data-types/hooks/item-rules.js',
     find: `one.field === own.field && compareStamps(one, own) > 0`,
@@ -289,6 +304,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R13 for ever',
+    features: ['items lost in memory'],
     what: 'removals that are held back are never applied',
     file: 'trust/removal-guard.js',
     find: `mono - known.since >= this.#settings.removalHold`,
@@ -296,6 +312,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R14',
+    features: ['process put back'],
     what: 'each replica keeps the content of a dot that it saw first',
     file: 'anti-entropy/apply-key-state.js',
     find: `hashPrefix(own) >= hashPrefix(item)`,
@@ -303,6 +320,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R15',
+    features: ['flipped bit in memory'],
     what: 'dead dots are believed however far they are from all that was heard of their actor',
     file: 'trust/far-ranges.js',
     find: `        if (to <= known + FAR_DOTS)`,
@@ -310,22 +328,23 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R15 since',
+    features: ['flipped bit in memory'],
     what: 'what a peer claims since the two compared is believed',
     file: 'anti-entropy/ranges/resolve-step.js',
     find: ` && this.#view.hadSeen(dot)`,
     replace: ``,
-    from: 609_635,
   },
   {
     name: 'R15 word',
+    features: ['flipped bit in memory'],
     what: 'what a peer says is removed is believed although it claims more than is',
     file: 'anti-entropy/peer-view.js',
     find: `this.#hasImplausibleContext ? 'ask' : `,
     replace: ``,
-    from: 792_570,
   },
   {
     name: 'R16',
+    features: ['corruption'],
     what: 'what does not decode ends the process',
     file: 'wire/link.js',
     find: `    catch {
@@ -335,6 +354,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R16 behind',
+    features: ['poisoned item'],
     what: 'a message with an item in it that does not decode is refused as a whole',
     file: 'anti-entropy/key-state.js',
     find: `return wire.items.length > 0 ? refusedWhole(held, wire.items.length) : undefined;`,
@@ -351,8 +371,8 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R16 pulls',
+    features: ['poisoned item'],
     what: 'of the pulls of a session only the last tells what the peer has seen',
-    from: 16_800,
     file: 'anti-entropy/peer-view.js',
     find: `this.#pulls.some((pull) => pull.covers(dot))`,
     replace: `this.#pulls.at(-1).covers(dot)`,
@@ -380,6 +400,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'repair in vain',
+    features: ['full disk'],
     what: 'a daemon whose store has failed goes on pulling',
     file: 'peers/sessions.js',
     find: `!this.#host.storeFailed() &&`,

@@ -1,23 +1,20 @@
-/** Runs seeds on one build, in a process of its own: a mutant may loop forever or take all memory. */
+/** Runs trials on one build, in a process of its own: a mutant may loop forever or take all memory. */
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
-import type * as Batch from '../simulation/batch.ts'
+import type * as Trials from './trials.ts'
 
-const [, , build, from, to, world] = process.argv
-const WORLDS: Record<string, string> = {
-  counting: '../core/data-types/model/seeds.js',
-  expiry: 'expiry/seeds.js',
-  order: 'order.js',
-  leaves: 'leaves.js',
-}
-const simulation = WORLDS[world!] ?? 'batch.js'
-const { runSeed } = (await import(
-  pathToFileURL(path.join(build!, 'test', 'simulation', simulation)).href
-)) as Pick<typeof Batch, 'runSeed'>
+const [, , build, request] = process.argv
+const { trialsOf } = (await import(
+  pathToFileURL(path.join(build!, 'test/mutations/trials.js')).href
+)) as typeof Trials
+const { mutation, seeds, only } = JSON.parse(request!) as Trials.TrialRequest
 
-for (let seed = Number(from); seed <= Number(to); seed++) {
-  const result = runSeed(seed)
-  process.send?.('failure' in result ? result : { seed })
-  if ('failure' in result) break
+for (const [trial, run] of trialsOf(mutation, seeds)) {
+  if (only !== undefined && trial !== only) continue
+  process.send?.({ trial })
+  const result = run()
+  if (!('failure' in result)) continue
+  process.send?.(result)
+  break
 }
-process.disconnect?.()
+process.send?.({ trial: 'exit' }, () => process.disconnect?.())

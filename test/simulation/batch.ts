@@ -1,39 +1,71 @@
-/** Runs a series of seeds, one after the other: the work that a thread does at a time. */
+/** Runs a range of seeds: the work that a thread does at a time. */
+import { CheckFailure } from '../support/checks/check-failure.ts'
 import type { Stretch } from '../support/stretch-ledger.ts'
-import { draw } from './generator/generate.ts'
+import { featuresOf } from './coverage.ts'
+import { generate } from './generator/generate.ts'
+import { drawWorld } from './generator/world.ts'
 import { Run } from './run.ts'
-import type { Failure, StretchResult } from './search.ts'
-import { failureOf } from './shrink.ts'
+import type { RunResult } from './run.ts'
+import type { Scenario } from './scenario.ts'
 import { add, emptyTally, tallyOf } from './tally.ts'
 import type { Tally } from './tally.ts'
 
 /** One run in this many is done twice, and all of its events must be the same. */
 const REPEATED_EVERY = 50
 
-export function runStretch({ from, count }: Stretch): StretchResult<Tally> {
+export interface Failure {
+  seed: number
+  /** The violated property. */
+  failure: string
+  message: string
+}
+
+export interface StretchResult extends Stretch {
+  tally: Tally
+  failures: Failure[]
+}
+
+/** Skips the seeds whose world lacks one of `features`. */
+export function runStretch(
+  { from, count }: Stretch,
+  features: readonly string[] = [],
+): StretchResult {
   let tally = emptyTally()
   const failures: Failure[] = []
   for (let seed = from; seed < from + count; seed++) {
-    const one = runSeed(seed)
-    if ('failure' in one) failures.push(one)
-    else tally = add(tally, one)
+    if (!hasFeatures(seed, features)) continue
+    const result = runSeed(seed)
+    if ('failure' in result) failures.push(result)
+    else tally = add(tally, tallyOf(result))
   }
   return { from, count, tally, failures }
 }
 
-export function runSeed(seed: number): Tally | Failure {
+export function hasFeatures(seed: number, features: readonly string[]): boolean {
+  const drawn = featuresOf(drawWorld(seed))
+  return features.every((feature) => drawn.includes(feature))
+}
+
+export function runSeed(seed: number): RunResult | Failure {
+  const result = runScenario(generate(seed))
+  if ('failure' in result || seed % REPEATED_EVERY !== 0) return result
+  const again = runScenario(generate(seed))
+  if ('hash' in again && again.hash === result.hash) return result
+  return { seed, failure: 'determinism', message: 'two runs of one seed had different events' }
+}
+
+export function runScenario(scenario: Scenario): RunResult | Failure {
   try {
-    const scenario = draw(seed)
-    const result = new Run(scenario).run()
-    const tally = tallyOf(scenario, result)
-    if (seed % REPEATED_EVERY !== 0) return tally
-    const again = new Run(draw(seed)).run()
-    if (again.hash !== result.hash) {
-      return { seed, failure: 'same seed', message: 'two runs of one seed had different events' }
-    }
-    return { ...tally, repeated: 1 }
+    return new Run(scenario).run()
   } catch (error) {
-    const message = error instanceof Error ? (error.stack ?? error.message) : String(error)
-    return { seed, failure: failureOf(error), message }
+    return failureOf(scenario.seed, error)
   }
+}
+
+/** Names the violated property, without the parts that differ from run to run. */
+export function failureOf(seed: number, error: unknown): Failure {
+  const message = error instanceof Error ? (error.stack ?? error.message) : String(error)
+  const failure =
+    error instanceof CheckFailure ? error.check : message.split('\n')[0]!.replaceAll(/\d+/g, '#')
+  return { seed, failure, message }
 }

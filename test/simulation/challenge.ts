@@ -31,6 +31,7 @@ export interface ChallengeResult {
 export function challenge(nodes: number, repairIntervalMs: number): ChallengeResult {
   const { repair } = SETTINGS
   const fleet = new Fleet({
+    isLegacy: true,
     seed: 1,
     nodes,
     settings: { ...SETTINGS, repair: { ...repair, interval: repairIntervalMs } },

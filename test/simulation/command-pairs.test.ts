@@ -4,9 +4,9 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { PROJECT_ROOT } from '../support/daemons.ts'
 import type { SimNode } from '../support/fleet.ts'
-import { DAY_MS } from './workloads/commands.ts'
 import { RedisFleet } from '../support/redis-fleet.ts'
 import { cellsText } from '../support/redis-model.ts'
+import { DAY_MS } from './scenario.ts'
 
 const KEY = 'k'
 /** Longer than every TTL of the table. */

@@ -1,173 +1,193 @@
-/** Does the steps of a scenario: what clients write and read, and every fault. */
-import * as intervals from '../../src/core/dots/intervals.ts'
-import type { Dot } from '../../src/core/map/item.ts'
-import type { LocalMutation } from '../../src/core/data-types/write/put-delete.ts'
-import { check } from '../support/checks/check-failure.ts'
+/** Injects the faults of networks, processes, clocks and memory limits. A step that is impossible is skipped. */
 import type { FleetChecks } from '../support/fleet-checks.ts'
-import { binary } from '../support/fleet.ts'
-import type { Fleet, SimNode } from '../support/fleet.ts'
-import { Seeded } from '../support/seeded.ts'
-import type { DiskImage } from '../support/sim-disk.ts'
-import { AGREE_INTERVALS } from './scenario.ts'
-import type { Action, Op, Scenario, Step } from './scenario.ts'
+import type { Observer } from '../support/fleet-options.ts'
+import type { RedisFleet } from '../support/redis-fleet.ts'
+import { isLeaf } from '../support/sim-network.ts'
+import type { SimNode } from '../support/sim-node.ts'
+import type { Causes } from './causes.ts'
+import type { CompletenessChecker } from './checkers/completeness.ts'
+import { pullUnderWay } from './coverage.ts'
+import { DamageInjector } from './damage.ts'
+import type { Damage, Fault, Scenario } from './scenario.ts'
+import type { CommandClients } from './workloads/commands.ts'
 
-export class Steps {
-  /** How many there were of each kind. */
-  readonly counts: Record<string, number> = {}
-  readonly #scenario: Scenario
-  readonly #fleet: Fleet
-  readonly #checks: FleetChecks
-  readonly #tokens = new Map<number, Dot[]>()
-  readonly #copies = new Map<number, DiskImage>()
+interface Parts {
+  scenario: Scenario
+  fleet: RedisFleet
+  causes: Causes
+  checks: FleetChecks
+  commands: CommandClients
+  completeness: CompletenessChecker
+}
+
+export class FaultInjector implements Observer {
+  readonly #parts: Parts
+  readonly #fleet: RedisFleet
+  readonly #damage: DamageInjector
+  /** How many partitions separate each pair of nodes. */
   readonly #partitions = new Map<string, number>()
-  /** What each disk had when the latest run on it began. */
-  readonly #runImages = new Map<SimNode, DiskImage>()
-  /** Brings nodes with bad memory back. */
-  readonly #mends: (() => void)[] = []
+  /** Memory limits, which outlast restarts. */
+  readonly #limits = new Map<SimNode, number>()
   readonly #wakes: (() => void)[] = []
   #hasEnded = false
 
-  constructor(scenario: Scenario, fleet: Fleet, checks: FleetChecks) {
-    this.#scenario = scenario
-    this.#fleet = fleet
-    this.#checks = checks
-    if (scenario.steps.some((step) => step.do === 'putBack')) {
-      fleet.observers.push({
-        started: (node) => {
-          if (node.sameRunAs === undefined) this.#runImages.set(node, node.disk.image())
-        },
-      })
-    }
+  constructor(parts: Parts) {
+    this.#parts = parts
+    this.#fleet = parts.fleet
+    this.#damage = new DamageInjector(parts, {
+      crash: (node, isClean) => this.#stop(node, isClean),
+      later: (ms, act) => this.#later(ms, act),
+    })
   }
 
-  /** Whether the memory of any node was bad. */
-  get spoiltMemory(): boolean {
-    return this.#mends.length > 0
+  get hasMemoryLimits(): boolean {
+    return [...this.#limits.values()].some(Number.isFinite)
   }
 
-  do(step: Step): void {
-    this.counts[step.do] = (this.counts[step.do] ?? 0) + 1
-    this.#act(step, step)
+  started(node: SimNode): void {
+    const { logBytes } = this.#parts.scenario.world
+    if (logBytes !== undefined)
+      Object.defineProperty(node.live.replica.memory, 'logBytes', { value: logBytes })
+    setLimit(node, this.#limits.get(node) ?? Infinity)
+    this.#damage.started(node)
   }
 
-  /** What would happen later does not happen any more, apart from the end of sleep and of bad memory: that comes now. */
-  end(): void {
-    this.#hasEnded = true
-    for (const wake of this.#wakes) wake()
-    for (const repairFault of this.#mends) repairFault()
-  }
-
-  #act(step: Step, action: Action): void {
+  inject(step: (Fault | Damage) & { id: number }): void {
     const fleet = this.#fleet
     const { nodes } = fleet
-    switch (action.do) {
-      case 'write':
-        return this.#write(step.id, nodes[action.node]!, action.ops)
-      case 'read':
-        return this.#read(step.id, nodes[action.node]!, action.key)
-      case 'repair':
-        if (nodes[action.node]!.engine === undefined) return undefined
-        fleet.repair(nodes[action.node]!, nodes[action.peer]!)
-        return undefined
+    const node = nodes['node' in step ? step.node : 0]!
+    switch (step.do) {
+      case 'rates':
+        return void Object.assign(fleet.faults, step.faults)
+      case 'throttle':
+        return void (node.bandwidth = step.bandwidth)
       case 'partition':
-        return this.#partition(action.side, action.ms)
+        return this.#partition(step.side, step.ms)
+      case 'only':
+        this.#heal()
+        return nodes.forEach((one) => step.online.includes(one.index) || fleet.split([one]))
+      case 'heal':
+        return this.#heal()
+      case 'move':
+        return fleet.move(node, nodes[step.member ?? -1])
       case 'deafen':
-        return fleet.deafen(nodes[action.from]!, nodes[action.to]!)
+        return fleet.deafen(nodes[step.from]!, nodes[step.to]!)
       case 'drop':
-        return fleet.drop(nodes[action.a]!, nodes[action.b]!)
+        return fleet.drop(nodes[step.a]!, nodes[step.b]!)
       case 'flap':
-        return this.#times(action.times, action.everyMs, () =>
-          fleet.drop(nodes[action.a]!, nodes[action.b]!),
+        return this.#repeat(step.times, step.everyMs, () =>
+          fleet.drop(nodes[step.a]!, nodes[step.b]!),
         )
       case 'corrupt':
-        nodes[action.node]!.corrupts = { only: action.only, chance: action.chance }
-        return this.#later(action.ms, () => (nodes[action.node]!.corrupts = undefined))
+        node.corrupts = { only: step.only, chance: step.chance }
+        return this.#later(step.ms, () => (node.corrupts = undefined))
       case 'ahead':
-        nodes[action.node]!.ahead = true
-        return this.#later(action.ms, () => (nodes[action.node]!.ahead = false))
+        node.ahead = true
+        return this.#later(step.ms, () => (node.ahead = false))
       case 'crash':
-        return this.#crash(nodes[action.node]!, action.downMs)
+      case 'restart':
+        return this.#restart(node, step.downMs, step.do === 'restart')
       case 'crashLoop':
-        return this.#times(action.times, action.upMs + action.downMs, () =>
-          this.#crash(nodes[action.node]!, action.downMs),
+        return this.#repeat(step.times, step.upMs + step.downMs, () =>
+          this.#restart(node, step.downMs),
         )
       case 'restartAll':
-        for (const node of nodes) this.#crash(node, action.downMs)
-        return undefined
-      case 'leave':
-        return this.#leave(nodes[action.node]!)
+        return nodes.forEach((one) => this.#restart(one, step.downMs))
+      case 'restartInPull':
+        return this.#restartInPull(step)
+      case 'start':
       case 'join':
-        return nodes[action.node]!.run === 0 ? fleet.restart(nodes[action.node]!) : undefined
+        return this.#start(node)
+      case 'upgrade':
+        return this.#upgrade(node)
+      case 'leave':
+        return this.#leave(node)
+      case 'remove':
+        return node.gone ? fleet.roster.remove(node) : undefined
+      case 'forget':
+        return this.#forget(node, step.by)
       case 'pause':
-        fleet.stop(nodes[action.node]!)
-        return this.#later(action.ms, () => fleet.resume(nodes[action.node]!))
+        fleet.stop(node)
+        return this.#later(step.ms, () => fleet.resume(node))
       case 'sleep':
-        return this.#sleep(nodes[action.node]!, action.ms)
+        return this.#sleep(node, step.ms)
+      case 'suspendAll':
+        return this.suspendAll(step.ms)
       case 'clockJump':
-        nodes[action.node]!.wallAhead += action.ms
-        return undefined
+        this.#noteClockError(Math.abs(node.wallAhead + step.ms))
+        return void (node.wallAhead += step.ms)
       case 'clockRate':
-        nodes[action.node]!.clockRate(action.rate, fleet.time)
-        return this.#later(action.ms, () => nodes[action.node]!.clockRate(1, fleet.time))
+        this.#noteClockError(Infinity)
+        node.clockRate(step.rate, fleet.time)
+        return this.#later(step.ms, () => node.clockRate(1, fleet.time))
       case 'diskFull':
-        nodes[action.node]!.disk.full = true
-        return this.#later(action.ms, () => (nodes[action.node]!.disk.full = false))
+        node.disk.full = true
+        return this.#later(step.ms, () => (node.disk.full = false))
+      case 'limitMemory':
+        return this.#limitMemory(node, step.bytes)
+      case 'shrinkMaps':
+        return nodes.forEach((one) => setLimit(one, step.bytes))
+      case 'loseLogs':
+      case 'dropItems':
+      case 'resync':
       case 'copyDisk':
-        // A copy of a store that lies would be a second liar, and a rule that asks two peers protects only against one.
-        if (nodes[action.node]!.broken) return undefined
-        this.#copies.set(step.id, nodes[action.node]!.disk.image())
-        this.#checks.copied(nodes[action.node]!)
-        return undefined
-      case 'restoreDisk': {
-        const copy = this.#copies.get(action.copy)
-        if (copy === undefined) return undefined
-        return this.#replaceDisk(nodes[action.node]!, copy, action.downMs)
-      }
+      case 'restoreDisk':
       case 'wipeDisk':
-        return this.#replaceDisk(nodes[action.node]!, undefined, action.downMs)
       case 'putBack':
-        return this.#putBack(step.id, nodes[action.node]!, action.downMs)
       case 'loseItems':
-        return this.#loseItems(nodes[action.node]!, action.ms)
       case 'flipContext':
-        return this.#flipContext(step.id, nodes[action.node]!, action.bit, action.ms)
       case 'damage':
-        return this.#damage(step.id, nodes[action.node]!, action)
+        return this.#damage.inject(step)
     }
+  }
+
+  /** Ends all faults but the memory limits, and finishes the upgrades. */
+  end(): void {
+    const fleet = this.#fleet
+    this.#hasEnded = true
+    this.#parts.commands.allowCollection()
+    for (const wake of this.#wakes) wake()
+    this.#damage.end()
+    for (const node of fleet.nodes) node.bandwidth = Infinity
+    fleet.heal()
+    for (const node of fleet.running) {
+      if (isLeaf(node) && node.member?.isOn !== true) fleet.move(node, fleet.running[0])
+      if (node.format === 1 && this.#parts.scenario.world.format === 'upgrade') this.#upgrade(node)
+      if (!node.isOlder) continue
+      node.isOlder = false
+      this.#damage.loseLogs(node)
+    }
+  }
+
+  endMemoryLimits(): void {
+    for (const node of this.#limits.keys()) this.#limitMemory(node, Infinity)
+  }
+
+  resync(reader: SimNode): void {
+    this.#damage.inject({ id: 0, do: 'resync', node: reader.index })
+  }
+
+  suspendAll(ms: number): void {
+    const fleet = this.#fleet
+    this.#parts.commands.awaitResponses()
+    fleet.suspend(ms)
   }
 
   #later(ms: number, act: () => void): void {
-    this.#fleet.schedule(ms, () => {
-      if (!this.#hasEnded) act()
-    })
+    if (ms === Infinity) return
+    const fleet = this.#fleet
+    const run = (): void => {
+      // A node that started during a suspension would have to be simulated for days.
+      if (fleet.time < fleet.suspendedUntil)
+        fleet.schedule(fleet.suspendedUntil - fleet.time + 1, run)
+      else if (!this.#hasEnded) act()
+    }
+    fleet.schedule(ms, run)
   }
 
-  #times(count: number, everyMs: number, act: () => void): void {
+  #repeat(times: number, everyMs: number, act: () => void): void {
     act()
-    if (count > 1) this.#later(everyMs, () => this.#times(count - 1, everyMs, act))
-  }
-
-  #write(id: number, node: SimNode, ops: readonly Op[]): void {
-    if (node.engine === undefined) return
-    const random = new Seeded(this.#scenario.seed, `step ${id}`)
-    const { wall } = this.#fleet.now(node)
-    const mutations = ops.map(({ op, key, bytes, ttl, token, blind }): LocalMutation => {
-      const seen = token === undefined ? undefined : this.#tokens.get(token)
-      const observed = blind === true ? [] : seen
-      const target = { key: keyOf(key), ...(observed === undefined ? {} : { observed }) }
-      if (op === 'delete') return { op, ...target }
-      const expiry = ttl === 0 ? 0 : Math.max(wall + ttl, 1)
-      return { op, ...target, value: valueOf(random, bytes), expiry }
-    })
-    this.#fleet.write(node, mutations)
-  }
-
-  #read(id: number, node: SimNode, key: number): void {
-    if (!node.awake) return
-    this.#fleet.dispatch(node, { type: 'read' })
-    const siblings = node.live.replica.siblings(keyOf(key))
-    const dots = siblings.map(({ actor, counter }) => ({ actor, counter }))
-    this.#tokens.set(id, dots)
+    if (times > 1) this.#later(everyMs, () => this.#repeat(times - 1, everyMs, act))
   }
 
   #partition(side: readonly number[], ms: number): void {
@@ -185,96 +205,74 @@ export class Steps {
     this.#later(ms, () => {
       for (const [a, b] of across) {
         const name = `${a.index} ${b.index}`
-        const left = this.#partitions.get(name)! - 1
+        const left = Math.max((this.#partitions.get(name) ?? 0) - 1, 0)
         this.#partitions.set(name, left)
         if (left === 0) this.#fleet.connect(a, b)
       }
     })
   }
 
-  #crash(node: SimNode, downMs: number): void {
-    if (node.engine === undefined) return
-    this.#fleet.crash(node)
-    this.#later(downMs, () => {
-      if (!node.gone) this.#fleet.restart(node)
+  #heal(): void {
+    this.#partitions.clear()
+    this.#fleet.network.heal()
+  }
+
+  #stop(node: SimNode, isClean = false): void {
+    if (!node.isOn) return
+    const { commands } = this.#parts
+    this.#fleet.crash(
+      node,
+      commands.batchBeforeCommand(node) ?? (isClean ? node.disk.batches : undefined),
+    )
+    commands.crashed(node)
+  }
+
+  #start(node: SimNode): void {
+    if (!node.gone) this.#fleet.restart(node)
+  }
+
+  #restart(node: SimNode, downMs: number, isClean = false): void {
+    if (!node.isOn) return
+    this.#stop(node, isClean)
+    this.#later(downMs, () => this.#start(node))
+  }
+
+  #restartInPull({ chunks, isClean, downMs }: Fault & { do: 'restartInPull' }): void {
+    const commits = this.#fleet.nodes.map(() => 0)
+    this.#fleet.observers.push({
+      committed: (node) => {
+        if (pullUnderWay(node) === undefined || ++commits[node.index]! !== chunks) return
+        this.#later(1, () => this.#restart(node, downMs, isClean))
+      },
     })
   }
 
-  /** At least one node stays. */
+  #upgrade(node: SimNode): void {
+    node.format = 2
+    if (node.run === 0) return
+    this.#stop(node, true)
+    this.#start(node)
+  }
+
+  /** At least one member stays. */
   #leave(node: SimNode): void {
-    const others = this.#fleet.nodes.filter((other) => other !== node && !other.gone)
-    if (node.gone || others.every((other) => other.run === 0)) return
+    const stays = (other: SimNode): boolean =>
+      other !== node && !isLeaf(other) && !other.gone && other.run > 0
+    if (node.gone || !this.#fleet.nodes.some(stays)) return
     node.gone = true
-    if (node.engine !== undefined) this.#fleet.crash(node)
-    this.#checks.diskLost(node)
+    this.#stop(node)
+    this.#parts.causes.lostDisks.add(node)
+    this.#parts.checks.diskLost(node)
   }
 
-  /** Like restoring a snapshot of a virtual machine: memory, disk and randomness are those of an earlier moment. */
-  #putBack(id: number, node: SimNode, downMs: number): void {
-    const random = new Seeded(this.#scenario.seed, `step ${id}`)
-    const image = this.#runImages.get(node)
-    if (node.gone || node.engine === undefined || image === undefined) return
-    const { run } = node
-    this.#checks.putBack(node)
-    this.#fleet.crash(node)
-    this.#fleet.replaceDisk(node, image)
-    const { durable } = node.disk
-    this.#later(downMs, () => {
-      if (node.gone || node.engine !== undefined || node.disk.durable !== durable) return
-      node.sameRunAs = run
-      this.#fleet.restart(node)
-      node.sameRunAs = undefined
-      // Its first write is made before it learns what it had written before.
-      this.#fleet.write(node, [{ op: 'put', key: keyOf(1), value: valueOf(random, 8) }])
-    })
-  }
-
-  #loseItems(node: SimNode, ms: number): void {
-    // A commit that removes a lost item would take another one, of which the checks do not know.
-    if (!node.awake || node.broken || this.#checks.isCommitting(node)) return
-    const { replica } = node.live
-    node.broken = true
-    const items = Array.from(replica.fromDot('', 0))
-    this.#checks.forgot(items)
-    for (const item of items) replica.remove(item)
-    const repairFault = (): void => {
-      if (!node.broken || node.gone) return
-      if (node.engine !== undefined) this.#fleet.crash(node)
-      node.broken = false
-      this.#checks.diskLost(node)
-      this.#fleet.restart(node)
+  #forget(node: SimNode, by: readonly number[]): void {
+    const fleet = this.#fleet
+    for (const other of fleet.running) {
+      if (other === node || !by.includes(other.index)) continue
+      this.#parts.causes.forgetting.add(other)
+      fleet.roster.lists.of(other).forget(node.id, fleet.now(other))
+      fleet.dispatch(other, { type: 'tick' })
     }
-    this.#mends.push(repairFault)
-    this.#later(ms, repairFault)
-  }
-
-  #flipContext(id: number, node: SimNode, bit: number, ms: number): void {
-    if (!node.awake || node.broken) return
-    const random = new Seeded(this.#scenario.seed, `step ${id}`)
-    // Not about itself: a node is believed about its own actor, and gives it up when it sees what it never wrote.
-    const own = this.#fleet.peerHashOf(node)
-    const actors = Array.from(node.live.replica.context, ([actor]) => actor)
-      .filter((actor) => !actor.endsWith(own))
-      .sort()
-    if (actors.length === 0) return
-    const actor = random.pick(actors)
-    const from = intervals.head(node.live.replica.context.get(actor)) + 1
-    node.broken = true
-    node.live.replica.context.add(actor, [from, from + 2 ** bit])
-    const repairFault = (): void => {
-      if (!node.broken || node.gone) return
-      if (node.engine !== undefined) this.#fleet.crash(node)
-      node.broken = false
-      this.#checks.diskLost(node)
-      // What bad memory has written down is intact but wrong. Only another store helps.
-      if (headOnDisk(node, actor) > from) {
-        this.#checks.diskReplaced(node)
-        this.#fleet.replaceDisk(node, undefined)
-      }
-      this.#fleet.restart(node)
-    }
-    this.#mends.push(repairFault)
-    this.#later(ms, repairFault)
   }
 
   #sleep(node: SimNode, ms: number): void {
@@ -283,60 +281,31 @@ export class Steps {
     fleet.stop(node)
     node.sleeps(fleet.time)
     const { stopped } = node
-    const since = fleet.time
     const wake = (): void => {
-      if (stopped === undefined || node.stopped !== stopped) return
+      if (node.stopped !== stopped) return
       node.wakes(fleet.time)
-      // A client may be faster than every event. Sleep and a clock that was set back meanwhile can compensate each other.
-      const { state } = node.live.completeness(fleet.now(node))
-      const isSet = this.#scenario.steps.some(({ do: what }) => what.startsWith('clock'))
-      // Not as long as it should sleep, if everything is repaired earlier.
-      const sleptMs = fleet.time - since
-      const isOld = !isSet && sleptMs > AGREE_INTERVALS * fleet.settings.repair.interval
-      check(!isOld || state !== 'complete', 'completeness', () => {
-        return `${node.id} has slept for ${sleptMs} ms and calls itself complete`
-      })
+      // A client may come before any event.
+      this.#parts.completeness.check(node)
       fleet.resume(node)
     }
     this.#wakes.push(wake)
     this.#later(ms, wake)
   }
 
-  #replaceDisk(node: SimNode, image: DiskImage | undefined, downMs: number): void {
-    if (node.gone || node.run === 0) return
-    if (node.engine !== undefined) this.#fleet.crash(node)
-    this.#checks.diskReplaced(node)
-    this.#fleet.replaceDisk(node, image)
-    this.#later(downMs, () => {
-      if (!node.gone) this.#fleet.restart(node)
-    })
+  #noteClockError(ms: number): void {
+    const { causes, commands } = this.#parts
+    causes.clockErrorMs = Math.max(causes.clockErrorMs, ms)
+    commands.allowCollection()
   }
 
-  #damage(id: number, node: SimNode, { how, records, downMs }: Action & { do: 'damage' }): void {
-    if (node.gone || node.run === 0) return
-    if (node.engine !== undefined) this.#fleet.crash(node)
-    this.#checks.diskLost(node)
-    const random = new Seeded(this.#scenario.seed, `step ${id}`)
-    for (let i = 0; i < records; i++) node.disk.damage(random, how)
-    if (node.disk.image().size === 0) this.#checks.diskReplaced(node)
-    this.#later(downMs, () => {
-      if (!node.gone) this.#fleet.restart(node)
-    })
+  #limitMemory(node: SimNode, bytes: number): void {
+    this.#limits.set(node, bytes)
+    this.#parts.causes.shortOfMemory.add(node)
+    setLimit(node, bytes)
+    this.#fleet.dispatch(node, { type: 'tick' })
   }
 }
 
-function headOnDisk(node: SimNode, actor: string): number {
-  const record = node.disk.image().get(`c${actor}`)
-  return record === undefined ? 0 : intervals.head(intervals.decodeIntervals(record) ?? [])
-}
-
-export function keyOf(key: number): string {
-  return binary(`key${key}`)
-}
-
-/** The first bytes are random, so that values differ. */
-function valueOf(random: Seeded, bytes: number): Uint8Array {
-  const value = new Uint8Array(bytes)
-  value.set(random.bytes(Math.min(bytes, 16)))
-  return value
+function setLimit({ engine }: SimNode, bytes: number): void {
+  engine?.replica.memory.set({ writes: bytes, peers: 2 * bytes })
 }

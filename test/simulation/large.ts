@@ -56,6 +56,7 @@ export function large(count: number, repairIntervalMs: number): LargeResult {
   const links = linksOf(count)
   const { repair } = SETTINGS
   const fleet = new Fleet({
+    isLegacy: true,
     seed: 1,
     nodes: count,
     settings: { ...SETTINGS, repair: { ...repair, interval: repairIntervalMs } },

@@ -7,16 +7,13 @@ import { StretchLedger } from '../support/stretch-ledger.ts'
 import { add, emptyTally } from './tally.ts'
 import type { Tally } from './tally.ts'
 
-/** Tests, and tools around the simulator, do not count. */
-const SIMULATOR_FILES =
-  /^(?:checks\/|sim-|fleet|draw|event-|faulty-|quick-|run|scenario|seeded|virtual-)/
-
 /** `root` is the directory of the build. */
 export function codeHash(root: string): string {
   return support.codeHash(root, {
     'src/core': /./,
-    'test/support': SIMULATOR_FILES,
-    'test/simulation': SIMULATOR_FILES,
+    'src/redis': /./,
+    'test/support': /./,
+    'test/simulation': /./,
   })
 }
 

@@ -3,12 +3,36 @@
  * step can be removed without changing the others: if a step needs more than its own fields, that comes from a random
  * stream with its number.
  */
+import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
 import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
 import type { CoreSettings } from '../../src/core/settings.ts'
-import type { Faults } from '../support/fleet.ts'
 import type { Corruption } from '../support/faulty-peer.ts'
+import { CALM, SETTINGS } from '../support/fleet-options.ts'
+import type { Faults } from '../support/fleet.ts'
 
-export const TOPOLOGIES = ['full', 'ring', 'star', 'sparse'] as const
+export const MINUTE_MS = 60_000
+export const HOUR_MS = 60 * MINUTE_MS
+export const DAY_MS = 24 * HOUR_MS
+/** Short, so that held removals are applied within a run, but longer than any memory stays bad. */
+export const REMOVAL_HOLD_MS = MINUTE_MS
+/** An `order.wait` that outlasts the partitions of a short run. */
+export const PATIENT_MS = 2 * MINUTE_MS
+/** The longest TTL of a register. */
+export const LEASE_MS_MAX = MINUTE_MS
+export const HEAVY_NODES_MIN = 30
+
+export const TOPOLOGIES = ['full', 'ring', 'star', 'chain', 'sparse'] as const
+export const FORMATS = ['format 2', 'format 1', 'upgrade'] as const
+export const PROBES = [
+  'converged',
+  'fleet converged',
+  'readers converged',
+  'wait',
+  'after',
+  'publish',
+  'repair',
+] as const
+export type Probe = (typeof PROBES)[number]
 export const WORKLOADS = [
   'uniform',
   'hot key',
@@ -18,16 +42,32 @@ export const WORKLOADS = [
   'large siblings',
   'imports',
   'put put delete',
+  'batches',
 ] as const
+export type Workload = (typeof WORKLOADS)[number]
 
 export interface World {
+  /** Members and writing leaves. */
   nodes: number
-  /** This many nodes, the last ones, are missing at the beginning. */
+  /** If present, the map is a named one, and this many of `nodes`, the last ones, are writing leaves. */
+  writers?: number
+  /** Read-only leaves, numbered after all other nodes. */
+  readers: number
+  /** This many members, the last ones, are missing at the beginning. */
   joiners: number
-  topology: (typeof TOPOLOGIES)[number] | 'chain'
-  /** Whether the nodes keep member lists. */
-  memberLists?: boolean
-  workload: (typeof WORKLOADS)[number]
+  /** The links between the members. */
+  topology: (typeof TOPOLOGIES)[number]
+  format: (typeof FORMATS)[number]
+  /** The steps begin when the fleet has formed, and not at its first start. */
+  isFormed: boolean
+  /** The nodes keep no member lists. Only for regressions that depend on exact timing. */
+  isLegacy?: boolean
+  /** What the clients of registers do, if there are any. */
+  workload?: Workload
+  /** The Redis applications, by their names in `generator/commands.ts`. */
+  applications: string[]
+  /** The size of each log beside the map, so that a small world makes them forget. */
+  logBytes?: number
   settings: CoreSettings
   /** The size of messages of a repair: that of a daemon, or small. */
   sizes: RepairSizes
@@ -44,46 +84,97 @@ export interface World {
   kinds: FaultKind[]
 }
 
-export type FaultKind =
-  | 'loss'
-  | 'duplication'
-  | 'late gossip'
-  | 'slow links'
-  | 'cut in message'
-  | 'bandwidth'
-  | 'partition'
-  | 'one way'
-  | 'flapping'
-  | 'corruption'
-  | 'corrupted items'
-  | 'poisoned item'
-  | 'version ahead'
-  | 'crash'
-  | 'crash loop'
-  | 'pause'
-  | 'skew'
-  | 'jump of a day'
-  | 'jump of ten years'
-  | 'frozen clock'
-  | 'backward clock'
-  | 'mass join'
-  | 'mass restart'
-  | 'never returns'
-  | 'joins empty'
-  | 'failing disk'
-  | 'slow disk'
-  | 'full disk'
-  | 'disk gone'
-  | 'disk rolled back'
-  | 'disk cloned'
-  | 'record lost'
-  | 'record flipped'
-  | 'process put back'
-  | 'flipped bit in memory'
-  | 'items lost in memory'
-  | 'sleep'
-  | 'clock set back'
-  | 'hidden addresses'
+export const CALM_WORLD: World = {
+  nodes: 2,
+  readers: 0,
+  joiners: 0,
+  topology: 'full',
+  format: 'format 2',
+  isFormed: true,
+  applications: [],
+  settings: SETTINGS,
+  sizes: SIZES,
+  faults: CALM,
+  skewMs: 0,
+  closedActors: 0,
+  endMs: 0,
+  kinds: [],
+}
+
+export function membersOf({ nodes, writers = 0 }: Pick<World, 'nodes' | 'writers'>): number {
+  return nodes - writers
+}
+
+/** The time between two comparisons, which is longer in a map with writing leaves (N5). */
+export function intervalOf({ settings, writers = 0 }: World): number {
+  const { interval } = settings.repair
+  return writers > 0 ? Math.min(12 * interval, MINUTE_MS) : interval
+}
+
+/** Every kind of fault, with how often it is drawn. */
+export const FAULT_WEIGHTS = {
+  loss: 10,
+  duplication: 3,
+  'late gossip': 3,
+  'slow links': 5,
+  'cut in message': 3,
+  bandwidth: 2,
+  'slow line': 2,
+  partition: 9,
+  'long partition': 4,
+  'one way': 3,
+  flapping: 2,
+  'hidden addresses': 2,
+  'online in turn': 3,
+  'leaf moves': 14,
+  corruption: 2,
+  'corrupted items': 2,
+  'poisoned item': 2,
+  'version ahead': 1,
+  'older release': 3,
+  crash: 8,
+  restart: 3,
+  'crash loop': 2,
+  'mass restart': 2,
+  'restart in catch-up': 3,
+  pause: 3,
+  sleep: 2,
+  absence: 3,
+  'mass join': 1,
+  'joins empty': 2,
+  'never returns': 3,
+  'member forgotten': 3,
+  'extension in partition': 10,
+  backlog: 4,
+  'slow catch-up': 4,
+  'short logs': 4,
+  'full map': 6,
+  'full with a fast clock': 3,
+  'small new member': 2,
+  skew: 2,
+  'wrong clock': 5,
+  'jump of ten years': 1,
+  'frozen clock': 1,
+  'backward clock': 1,
+  'failing disk': 2,
+  'slow disk': 2,
+  'full disk': 2,
+  'disk gone': 3,
+  'disk rolled back': 2,
+  'disk cloned': 1,
+  'fleet restored': 2,
+  'record lost': 2,
+  'record flipped': 2,
+  'lost logs': 2,
+  'process put back': 2,
+  'flipped bit in memory': 2,
+  'items lost in memory': 4,
+  'reader loses items': 3,
+  resync: 2,
+}
+
+export type FaultKind = keyof typeof FAULT_WEIGHTS
+export const FAULT_KINDS = Object.keys(FAULT_WEIGHTS) as FaultKind[]
 
 /** No node can read another one's item of this key, however it arrives, for a while after all other faults have ended. */
 export const POISON = 'poisoned item' satisfies FaultKind
@@ -106,11 +197,42 @@ export interface Op {
   blind?: true
 }
 
-export type Action =
+export function put(key: number, bytes: number, token?: number): Op {
+  return { op: 'put', key, bytes, ttl: 0, ...(token === undefined ? {} : { token }) }
+}
+
+/** Puts of the keys from `first` on. */
+export function puts(first: number, count: number, bytes: number): Op[] {
+  return Array.from({ length: count }, (_, i) => put(first + i, bytes))
+}
+
+export function remove(key: number): Op {
+  return { ...put(key, 0), op: 'delete' }
+}
+
+export type Action = Request | Fault | Damage
+
+type Request =
   | { do: 'write'; node: number; ops: Op[] }
   /** A client reads, and the token is kept with the step's number. */
   | { do: 'read'; node: number; key: number }
-  | { do: 'repair'; node: number; peer: number }
+  | { do: 'command'; node: number; line: string }
+  /** Increments and deletes this many counters, which leaves their tombstones. */
+  | { do: 'churn'; node: number; counters: number }
+  /** Asks for a verdict on the latest write of `node`; some probes do that on `other`. */
+  | { do: 'probe'; probe: Probe; node: number; other: number }
+  | { do: 'expect'; key: string; value: string }
+  | { do: 'expectFreed'; node: number }
+
+/** A fault with an infinite duration lasts until another step, or the recovery, ends it. */
+export type Fault =
+  | { do: 'rates'; faults: Partial<Faults> }
+  | { do: 'throttle'; node: number; bandwidth: number }
+  /** These nodes are linked, and each of the others is alone. */
+  | { do: 'only'; online: number[] }
+  | { do: 'heal' }
+  /** A leaf dials another member, or none. */
+  | { do: 'move'; node: number; member?: number }
   | { do: 'partition'; side: number[]; ms: number }
   | { do: 'deafen'; from: number; to: number }
   | { do: 'drop'; a: number; b: number }
@@ -120,14 +242,38 @@ export type Action =
   | { do: 'crash'; node: number; downMs: number }
   | { do: 'crashLoop'; node: number; upMs: number; downMs: number; times: number }
   | { do: 'restartAll'; downMs: number }
+  /** A clean stop, and a start. */
+  | { do: 'restart'; node: number; downMs: number }
+  /** Each node restarts once, when it has committed this many chunks of unfinished pulls. */
+  | { do: 'restartInPull'; chunks: number; isClean: boolean; downMs: number }
+  | { do: 'start'; node: number }
+  /** A restart that offers format 2. */
+  | { do: 'upgrade'; node: number }
   | { do: 'leave'; node: number }
+  /** An operator removes a node that has left. */
+  | { do: 'remove'; node: number }
+  /** Some members stop expecting a node, which may return. */
+  | { do: 'forget'; node: number; by: number[] }
   | { do: 'join'; node: number }
   | { do: 'pause'; node: number; ms: number }
   /** The whole machine, so its monotonic clock stops. */
   | { do: 'sleep'; node: number; ms: number }
   | { do: 'clockJump'; node: number; ms: number }
   | { do: 'clockRate'; node: number; rate: number; ms: number }
+  /** No process runs, so days cost nothing. */
+  | { do: 'suspendAll'; ms: number }
   | { do: 'diskFull'; node: number; ms: number }
+  | { do: 'limitMemory'; node: number; bytes: number }
+  /** A limit for all nodes that is no excuse for rejecting a command. */
+  | { do: 'shrinkMaps'; bytes: number }
+
+/** A fault after which a replica has lost data. */
+export type Damage =
+  /** A restart without the log of superseded dots, as after an upgrade from 0.3.0. */
+  | { do: 'loseLogs'; node: number }
+  /** A reader loses a few items, and keeps their dots. */
+  | { do: 'dropItems'; node: number }
+  | { do: 'resync'; node: number }
   /** Keeps a copy of the disk with the step's number. */
   | { do: 'copyDisk'; node: number }
   /** Crashes the node, puts the copy of another step on its disk, and starts it again. */
@@ -135,9 +281,9 @@ export type Action =
   | { do: 'wipeDisk'; node: number; downMs: number }
   /** Sets the process back to the beginning of its latest run, with its disk and randomness. */
   | { do: 'putBack'; node: number; downMs: number }
-  /** The context in the node's memory claims dots that nobody made. After `ms` the process is restarted. */
   /** Its memory loses every item, but not its context. After `ms` it restarts from its disk. */
   | { do: 'loseItems'; node: number; ms: number }
+  /** The context in its memory claims dots that nobody made. After `ms` it restarts. */
   | { do: 'flipContext'; node: number; bit: number; ms: number }
   | { do: 'damage'; node: number; how: 'lose' | 'flip'; records: number; downMs: number }
 
@@ -161,7 +307,7 @@ function textOf(value: unknown): string {
   if (Array.isArray(value) && typeof value[0] === 'object') {
     return `[${(value as Op[]).map(describeOp).join(', ')}]`
   }
-  return JSON.stringify(value)
+  return typeof value === 'number' ? String(value) : JSON.stringify(value)
 }
 
 function describeOp({ op, key, bytes, ttl, token, blind }: Op): string {
@@ -182,10 +328,3 @@ export function describeWorld(world: World): string {
     )
     .join('\n')
 }
-
-/**
- * Allowed time from the end of all faults, and of the waits for peers that misbehaved, until all agree. The time that the
- * budget of repair bytes needs for all data comes in addition. Most fleets need two; the rest wait for a backoff of up to
- * 45 s.
- */
-export const AGREE_INTERVALS = 16

@@ -1,13 +1,10 @@
-/**
- * Runs many seeds of a simulation in threads, shows the progress, and keeps what has passed in a ledger. `npm run simulate` and
- * `npm run expiry` are such searches.
- */
-import { availableParallelism } from 'node:os'
+/** Runs many seeds in threads, shows the progress, and keeps what has passed in a ledger. */
 import { Worker } from 'node:worker_threads'
-import type { Command } from 'commander'
-import { wholeNumber } from '../support/program.ts'
 import { fragment } from '../support/stretch-ledger.ts'
 import type { Stretch, StretchLedger } from '../support/stretch-ledger.ts'
+import type { Failure, StretchResult } from './batch.ts'
+import { HOUR_MS } from './scenario.ts'
+import type { Tally } from './tally.ts'
 
 /** Seeds that a thread gets at a time: a second or two of work. */
 const STRETCH_SEEDS = 25
@@ -15,32 +12,10 @@ const PROGRESS_EVERY_MS = 1_000
 const QUIET_PROGRESS_EVERY_MS = 30_000
 /** Nearly all objects of a run die with it. With this much room, few of them are ever copied. */
 const YOUNG_HEAP_MIB = 192
-const HOUR_MS = 3_600_000
-
-export interface Failure {
-  seed: number
-  /** The violated property. */
-  failure: string
-  message: string
-}
-
-export interface Progress {
-  runs: number
-  simulatedMs: number
-}
-
-export interface StretchResult<Tally> extends Stretch {
-  tally: Tally
-  failures: Failure[]
-}
-
-/** What a thread runs: `module` exports a `runStretch`, which gets a stretch and `settings`. */
-export interface Job {
-  module: string
-  settings?: unknown
-}
 
 export interface SearchOptions {
+  /** Only the seeds whose world has all of these features. */
+  with: string[]
   seeds: number
   from: number
   jobs: number
@@ -57,17 +32,7 @@ export interface SearchResult {
   cpuMs: number
 }
 
-export function withSearchOptions(command: Command, failures?: number): Command {
-  return command
-    .option('--seeds <n>', 'how many seeds', wholeNumber(1), 1_000)
-    .option('--from <seed>', 'the first one', wholeNumber(1), 1)
-    .option('--jobs <j>', 'threads', wholeNumber(1), availableParallelism())
-    .option('--ledger <file>', 'keep what passed in a file, and go on from there')
-    .option('--failures <k>', 'stop after so many seeds have failed', wholeNumber(1), failures)
-}
-
-export async function search<Tally extends Progress>(
-  job: Job,
+export async function search(
   ledger: StretchLedger<Tally>,
   options: SearchOptions,
 ): Promise<SearchResult> {
@@ -89,7 +54,7 @@ export async function search<Tally extends Progress>(
   const every = process.stderr.isTTY ? PROGRESS_EVERY_MS : QUIET_PROGRESS_EVERY_MS
   const progress = setInterval(showProgress, every)
   const stretches = rest.flatMap((stretch) => fragment(stretch, STRETCH_SEEDS))
-  await inThreads<Tally>(job, options.jobs, stretches, (result) => {
+  await inThreads(options, stretches, (result) => {
     if (result.failures.length === 0) ledger.passed(result, result.tally)
     failures.push(...result.failures)
     return failures.length < (options.failures ?? Infinity)
@@ -103,17 +68,16 @@ export async function search<Tally extends Progress>(
 }
 
 /** Distributes the stretches until none is left, or until `take` returns false. */
-async function inThreads<Tally>(
-  job: Job,
-  threads: number,
+async function inThreads(
+  { jobs: threads, with: features }: SearchOptions,
   stretches: readonly Stretch[],
-  take: (result: StretchResult<Tally>) => boolean,
+  take: (result: StretchResult) => boolean,
 ): Promise<void> {
   const todo = stretches.toReversed()
   await Promise.all(
     Array.from({ length: Math.min(threads, todo.length) }, async () => {
       const worker = new Worker(new URL('worker.js', import.meta.url), {
-        workerData: job,
+        workerData: features,
         resourceLimits: { maxYoungGenerationSizeMb: YOUNG_HEAP_MIB },
       })
       try {
@@ -127,9 +91,9 @@ async function inThreads<Tally>(
   )
 }
 
-function ask<Tally>(worker: Worker, stretch: Stretch): Promise<StretchResult<Tally>> {
+function ask(worker: Worker, stretch: Stretch): Promise<StretchResult> {
   return new Promise((resolve, reject) => {
-    worker.once('message', (result: StretchResult<Tally>) => {
+    worker.once('message', (result: StretchResult) => {
       worker.removeListener('error', reject)
       resolve(result)
     })

@@ -3,9 +3,8 @@
  * property fails. So the reader sees only what is necessary.
  */
 import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
-import { CheckFailure } from '../support/checks/check-failure.ts'
 import { CALM, SETTINGS } from '../support/fleet.ts'
-import { Run } from './run.ts'
+import { runScenario } from './batch.ts'
 import type { Scenario, Step, World } from './scenario.ts'
 
 /** What can be switched off as a whole, by name. */
@@ -20,7 +19,8 @@ const CALMING: Record<string, (world: World) => Partial<World>> = {
   disks: ({ faults }) => ({ faults: { ...faults, commitTime: CALM.commitTime } }),
   skew: () => ({ skewMs: 0 }),
   topology: () => ({ topology: 'full' }),
-  memberLists: () => ({ memberLists: false }),
+  formation: () => ({ isFormed: true }),
+  logs: () => ({ logBytes: Infinity }),
   actors: () => ({ closedActors: 0 }),
   sizes: () => ({ sizes: SIZES }),
   settings: ({ settings }) => ({
@@ -52,24 +52,13 @@ export function reduce(scenario: Scenario, { keep, calm }: Reduction): Scenario 
   return { ...scenario, world, steps }
 }
 
-/** Names the violated property, without the parts that differ from run to run. */
-export function failureOf(error: unknown): string {
-  if (error instanceof CheckFailure) return error.check
-  const message = error instanceof Error ? error.message : String(error)
-  return message.split('\n')[0]!.replaceAll(/\d+/g, '#')
-}
-
 /** `ms`: for how long to try. */
 export function shrink(scenario: Scenario, failure: string, ms: number): Reduction {
   const until = performance.now() + ms
   const fails = (reduction: Reduction): boolean => {
     if (performance.now() > until) return false
-    try {
-      new Run(reduce(scenario, reduction)).run()
-      return false
-    } catch (error) {
-      return failureOf(error) === failure
-    }
+    const result = runScenario(reduce(scenario, reduction))
+    return 'failure' in result && result.failure === failure
   }
   let best: Reduction = { keep: scenario.steps.map(({ id }) => id), calm: [] }
   best = withoutSteps(best, fails)

@@ -4,32 +4,29 @@
  *     npm run simulate -- --seeds 10000 --from 1      runs seeds 1 to 10,000 on all cores
  *     npm run simulate -- --replay 17                 runs one seed and prints every event
  *
- * Each seed is a whole fleet with its own faults (`draw.ts`), run on the very core that the daemon runs, and checked from
- * outside (`test/support/fleet-checks.ts`). A seed that fails is made as small as it gets and printed with the command that
+ * Each seed is a whole fleet with its own faults (`generator/`), run on the very core that the daemon runs, and checked from
+ * outside (`simulation.ts`). A seed that fails is made as small as it gets and printed with the command that
  * runs it again; the exit code is 1 then.
  */
 import '../../src/with-resolvers.ts'
+import { availableParallelism } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { program, wholeNumber, wholeNumbers } from '../support/program.ts'
+import { namesAmong, program, wholeNumber, wholeNumbers } from '../support/program.ts'
+import type { Failure } from './batch.ts'
 import { challenge } from './challenge.ts'
-import { countInFleet } from './counting-fleets.ts'
-import { liveInFleet } from './ttls.ts'
-import { runSeed } from '../core/data-types/model/seeds.ts'
-import { draw } from './generator/generate.ts'
+import { FEATURES } from './coverage.ts'
+import { generate } from './generator/generate.ts'
 import { large } from './large.ts'
-import { codeHash, Ledger } from './ledger.ts'
-import { report } from './report.ts'
+import { Ledger, codeHash } from './ledger.ts'
 import { Run } from './run.ts'
 import { describeStep, describeWorld } from './scenario.ts'
-import { search, withSearchOptions } from './search.ts'
-import type { Failure, SearchOptions } from './search.ts'
+import { search } from './search.ts'
+import type { SearchOptions } from './search.ts'
 import { commandFor, reduce, shrink, stepsOf } from './shrink.ts'
 import type { Reduction } from './shrink.ts'
-import { runSeed as runLeafSeed } from './leaves.ts'
-import { runSeed as runOrderSeed } from './order.ts'
+import { report } from './tally.ts'
 
-const SHRINK_MS = 60_000
 const ROOT = path.join(path.dirname(fileURLToPath(import.meta.url)), '..', '..')
 
 interface Options extends SearchOptions {
@@ -38,9 +35,8 @@ interface Options extends SearchOptions {
   calm: string[]
   challenge: boolean
   large: number[]
-  counting: boolean
-  order: boolean
-  leaves: boolean
+  pairs: boolean
+  shrink: number
 }
 
 function optionsOf(): Options {
@@ -48,15 +44,26 @@ function optionsOf(): Options {
     'npm run simulate --',
     'The search for a fleet that loses something, or never agrees.',
   )
-  return withSearchOptions(command, 1)
+  return command
+    .option('--seeds <n>', 'how many seeds', wholeNumber(1), 1_000)
+    .option('--from <seed>', 'the first one', wholeNumber(1), 1)
+    .option(
+      '--with <features>',
+      'skip the seeds that lack one, such as "reader,full map"',
+      namesAmong(FEATURES),
+      [],
+    )
+    .option('--jobs <j>', 'threads', wholeNumber(1), availableParallelism())
+    .option('--ledger <file>', 'keep what passed in a file, and go on from there')
+    .option('--failures <k>', 'stop after so many seeds have failed', wholeNumber(1), 1)
+    .option('--shrink <seconds>', 'the time for shrinking a failure', wholeNumber(0), 60)
+    .option('--pairs', 'list the runs of every pair of features', false)
     .option('--replay <seed>', 'run one seed and print every event', wholeNumber(1))
     .option('--keep <list>', 'with --replay: only these steps, or "none"', steps)
     .option('--calm <list>', 'with --replay: without these faults', listOf, [])
     .option('--challenge', 'measure the broadcast challenge instead', false)
     .option('--large <list>', 'measure fleets of so many nodes instead', wholeNumbers(1), [])
-    .option('--counting', 'counters, sets and hashes in small worlds instead of fleets', false)
-    .option('--order', 'fleets whose clients depend on the order of writes', false)
-    .option('--leaves', 'fleets with readers', false)
+
     .parse()
     .opts()
 }
@@ -72,7 +79,7 @@ function steps(text: string): number[] {
 // One seed.
 
 function replay(seed: number, reduction: Reduction): boolean {
-  const scenario = reduce(draw(seed), reduction)
+  const scenario = reduce(generate(seed), reduction)
   console.log(describeWorld(scenario.world))
   for (const step of scenario.steps) console.log(describeStep(step))
   const run = new Run(scenario, true)
@@ -88,10 +95,10 @@ function replay(seed: number, reduction: Reduction): boolean {
   }
 }
 
-function explain({ seed, failure, message }: Failure): void {
-  const scenario = draw(seed)
+function explain({ seed, failure, message }: Failure, shrinkMs: number): void {
+  const scenario = generate(seed)
   console.log(`\nseed ${seed} fails: ${message}\n\n${describeWorld(scenario.world)}\n`)
-  const reduction = shrink(scenario, failure, SHRINK_MS)
+  const reduction = shrink(scenario, failure, shrinkMs)
   const steps = stepsOf(scenario, reduction)
   console.log(`${steps.length} of ${scenario.steps.length} steps are enough for it:`)
   for (const step of steps) console.log(`  ${describeStep(step)}`)
@@ -101,43 +108,15 @@ function explain({ seed, failure, message }: Failure): void {
 // Many seeds.
 
 async function fleets(options: Options): Promise<boolean> {
-  const ledger = new Ledger(options.ledger, codeHash(ROOT))
-  const job = { module: new URL('batch.js', import.meta.url).href }
-  const { failures, runs, cpuMs } = await search(job, ledger, options)
-  console.log(report(ledger.tally, runs, cpuMs))
-  for (const failure of failures.slice(0, options.failures)) explain(failure)
+  const ledger = new Ledger(options.ledger, [codeHash(ROOT), ...options.with].join())
+  const { failures, cpuMs } = await search(ledger, options)
+  console.log(`${report(ledger.tally, options.pairs)}\n${Math.round(cpuMs / 1_000)} s of CPU time`)
+  for (const property of new Set(failures.map(({ failure }) => failure))) {
+    const same = failures.filter(({ failure }) => failure === property)
+    console.log(`\nFAILED ${property}: seeds ${same.map(({ seed }) => seed).join(', ')}`)
+    explain(same[0]!, options.shrink * 1_000)
+  }
   return failures.length === 0
-}
-
-/** Whole fleets take as long as many small worlds. */
-const COUNTING_FLEET_EVERY = 50
-
-function countingWorlds({ from, seeds }: Options): boolean {
-  for (let seed = from; seed < from + seeds; seed++) {
-    if (seed % COUNTING_FLEET_EVERY === 0) {
-      countInFleet(seed)
-      liveInFleet(seed)
-    }
-    const result = runSeed(seed)
-    if ('failure' in result) {
-      console.log(`seed ${seed} fails: ${result.message}`)
-      return false
-    }
-  }
-  console.log(`${seeds} worlds, and every counter, set and hash was right`)
-  return true
-}
-
-/** `claim`: what is true of all worlds if none fails. */
-function worlds({ from, seeds }: Options, run: typeof runOrderSeed, claim: string): boolean {
-  for (let seed = from; seed < from + seeds; seed++) {
-    const result = run(seed)
-    if (!('failure' in result)) continue
-    console.log(`seed ${seed} fails: ${result.message}`)
-    return false
-  }
-  console.log(`${seeds} worlds, and ${claim}`)
-  return true
 }
 
 /** Fleet sizes and repair intervals (milliseconds) of the measurement. */
@@ -156,14 +135,6 @@ if (options.large.length > 0) {
   for (const nodes of options.large) console.log(large(nodes, intervalFor(nodes)))
 } else if (options.challenge) {
   for (const [nodes, intervalMs] of CHALLENGES) console.log(challenge(nodes, intervalMs))
-} else if (options.order) {
-  const claim = 'every node kept the order of writes or said otherwise'
-  process.exitCode = worlds(options, runOrderSeed, claim) ? 0 : 1
-} else if (options.leaves) {
-  const claim = 'every reader ended equal to the members, or said that it had diverged'
-  process.exitCode = worlds(options, runLeafSeed, claim) ? 0 : 1
-} else if (options.counting) {
-  process.exitCode = countingWorlds(options) ? 0 : 1
 } else {
   const { replay: seed } = options
   const passed = seed === undefined ? await fleets(options) : replay(seed, options)

@@ -1,78 +1,59 @@
-/** The sums of a number of runs. */
+/** The sums of a number of runs, and their report. */
+import { FEATURES, MAIN_FEATURES, mayMeet, pairsOf } from './coverage.ts'
 import type { RunResult } from './run.ts'
-import type { Scenario } from './scenario.ts'
+import { HOUR_MS } from './scenario.ts'
 
 export interface Tally {
   runs: number
-  /** Runs that were repeated, to compare the hashes of all their events. */
-  repeated: number
-  heavy: number
   simulatedMs: number
-  nodeMs: number
   events: number
-  acknowledged: number
-  copies: number
-  deliveries: number
-  agreedAfterMs: number
-  agreedAfterMsMax: number
-  repairBytes: number
-  /** Runs in which a kind of fault was on. */
-  kinds: Record<string, number>
-  workloads: Record<string, number>
-  /** Steps that were taken. */
-  steps: Record<string, number>
+  /** The number of runs in which two features have met, by `pairName`. */
+  pairs: Record<string, number>
 }
 
 export function emptyTally(): Tally {
-  return {
-    runs: 0,
-    repeated: 0,
-    heavy: 0,
-    simulatedMs: 0,
-    nodeMs: 0,
-    events: 0,
-    acknowledged: 0,
-    copies: 0,
-    deliveries: 0,
-    agreedAfterMs: 0,
-    agreedAfterMsMax: 0,
-    repairBytes: 0,
-    kinds: {},
-    workloads: {},
-    steps: {},
-  }
+  return { runs: 0, simulatedMs: 0, events: 0, pairs: {} }
 }
 
-const HEAVY_NODES_MIN = 30
-
-export function tallyOf({ world }: Scenario, result: RunResult): Tally {
-  return {
-    ...emptyTally(),
-    ...result,
-    runs: 1,
-    heavy: world.nodes >= HEAVY_NODES_MIN ? 1 : 0,
-    agreedAfterMsMax: result.agreedAfterMs,
-    kinds: Object.fromEntries(world.kinds.map((kind) => [kind, 1])),
-    workloads: { [world.workload]: 1 },
-  }
+export function tallyOf({ simulatedMs, events, features }: RunResult): Tally {
+  const pairs = Object.fromEntries(pairsOf(features).map((pair) => [pairName(pair), 1]))
+  return { runs: 1, simulatedMs, events, pairs }
 }
 
 export function add(a: Tally, b: Tally): Tally {
-  const sum = emptyTally()
-  for (const key of Object.keys(sum) as (keyof Tally)[]) {
-    const [one, other] = [a[key], b[key]]
-    if (typeof one === 'object' && typeof other === 'object') {
-      Object.assign(sum, { [key]: addCounts(one, other) })
-    } else {
-      const both = key === 'agreedAfterMsMax' ? Math.max : (x: number, y: number) => x + y
-      Object.assign(sum, { [key]: both(Number(one), Number(other)) })
-    }
+  const pairs = { ...a.pairs }
+  for (const [name, runs] of Object.entries(b.pairs)) pairs[name] = (pairs[name] ?? 0) + runs
+  return {
+    runs: a.runs + b.runs,
+    simulatedMs: a.simulatedMs + b.simulatedMs,
+    events: a.events + b.events,
+    pairs,
   }
-  return sum
 }
 
-function addCounts(a: Record<string, number>, b: Record<string, number>): Record<string, number> {
-  const sum = { ...a }
-  for (const [name, count] of Object.entries(b)) sum[name] = (sum[name] ?? 0) + count
-  return sum
+function pairName(pair: readonly string[]): string {
+  return pair.toSorted().join(' + ')
+}
+
+/** With `isVerbose`, it has the runs of every pair of features. */
+export function report({ runs, simulatedMs, events, pairs }: Tally, isVerbose: boolean): string {
+  const possible = (features: readonly string[]): string[] =>
+    pairsOf(features)
+      .filter((pair) => mayMeet(...pair))
+      .map(pairName)
+  const share = (names: string[]): string =>
+    `${names.filter((name) => name in pairs).length} of ${names.length}`
+  const missed = MAIN_FEATURES.flatMap((a, at) => {
+    const others = MAIN_FEATURES.slice(at + 1).filter(
+      (b) => mayMeet(a, b) && !(pairName([a, b]) in pairs),
+    )
+    return others.length === 0 ? [] : [`  ${a} has not met: ${others.join(', ')}`]
+  })
+  return [
+    `${runs} runs passed: ${events} events in ${Math.round(simulatedMs / HOUR_MS)} simulated hours`,
+    `pairs of topology, role, format, data type and situation: ${share(possible(MAIN_FEATURES))}`,
+    ...missed,
+    `pairs with every workload and fault: ${share(possible(FEATURES))}`,
+    ...(isVerbose ? possible(FEATURES).map((name) => `  ${name}: ${pairs[name] ?? 0}`) : []),
+  ].join('\n')
 }

@@ -1,16 +1,18 @@
 /** Which nodes of a world know each other's addresses. */
 import type { SimNode } from '../support/fleet.ts'
 import { Seeded } from '../support/seeded.ts'
+import { membersOf } from './scenario.ts'
 import type { World } from './scenario.ts'
 
 const SPARSE_LINKS = 4
 
 export function topologyOf(world: World, seed: number): (a: SimNode, b: SimNode) => boolean {
-  const { topology, nodes, hidden = 0 } = world
+  const { topology, hidden = 0 } = world
+  const nodes = membersOf(world)
   // If neither of two nodes is dialled, they cannot find each other.
   const isDialled = ({ index }: SimNode): boolean => index < nodes - hidden
   if (hidden > 0) return (a, b) => isDialled(a) || isDialled(b)
-  if (topology === 'full' || nodes < 4) return () => true
+  if (topology === 'full' || (world.isLegacy === true && nodes < 4)) return () => true
   if (topology === 'star') return (a, b) => a.index === 0 || b.index === 0
   if (topology === 'chain') return (a, b) => Math.abs(a.index - b.index) === 1
   const isNext = (a: SimNode, b: SimNode): boolean => {

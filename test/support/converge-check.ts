@@ -3,17 +3,18 @@
  * what each replica has seen and holds. At the moment of a yes, each daemon in the answer must cover everything that any of
  * them had seen, and hold nothing that one of them had removed.
  */
-import type { Convergence, FleetConvergence } from '../../src/core/answers.ts'
 import assert from 'node:assert/strict'
-import type { CoreEffect, CoreEvent } from '../../src/core/events.ts'
-import type { Intervals } from '../../src/core/dots/intervals.ts'
-import { dotText } from '../../src/core/map/item.ts'
+import type { Convergence, FleetConvergence } from '../../src/core/answers.ts'
 import * as intervals from '../../src/core/dots/intervals.ts'
+import type { Intervals } from '../../src/core/dots/intervals.ts'
+import type { CoreEffect, CoreEvent } from '../../src/core/events.ts'
+import { decodeGossip } from '../../src/core/gossip/codec.ts'
+import { dotText } from '../../src/core/map/item.ts'
 import { Loader } from '../../src/core/map/records/loader.ts'
 import type { Replica } from '../../src/core/map/replica.ts'
-import { decodeGossip } from '../../src/core/gossip/codec.ts'
-import { hash } from './fleet.ts'
+import { check } from './checks/check-failure.ts'
 import { summaryOf } from './fleet-text.ts'
+import { hash } from './fleet.ts'
 import type { Fleet, SimNode } from './fleet.ts'
 
 interface Seen {
@@ -41,15 +42,18 @@ interface Question extends Asked, AskedFleet {
 export class ConvergeCheck {
   readonly #fleet: Fleet
   readonly #questions = new Map<number, Question>()
+  readonly #isExcused: () => boolean
   #writes = 0
   yes = 0
   no = 0
 
-  constructor(fleet: Fleet) {
+  /** `isExcused`: whether a replica may have lied. */
+  constructor(fleet: Fleet, isExcused = (): boolean => false) {
+    this.#isExcused = isExcused
     this.#fleet = fleet
     fleet.observers.push({
-      after: (node, event, effects) => {
-        if (event.type === 'write') this.#writes++
+      wrote: () => void this.#writes++,
+      after: (node, _event, effects) => {
         for (const effect of effects) this.#look(node, effect)
       },
     })
@@ -114,20 +118,25 @@ export class ConvergeCheck {
 
   #check(question: Question, named: ReadonlySet<string>): void {
     this.yes++
+    if (this.#isExcused()) return
     const members = this.#fleet.nodes.filter((one) => named.has(one.id))
     for (const one of members) {
       for (const other of members) {
         const before = question.seen.get(other)
-        if (before !== undefined) checkAgainst(one, other, before)
+        if (before !== undefined) checkAgainst(one, other, before, this.#fleet.now(one).wall)
       }
     }
     // A daemon that the answer does not cover may send one of them something new meanwhile.
     const isWhole = this.#fleet.nodes.every((one) => one.engine !== undefined && named.has(one.id))
     if (!isWhole || !question.quiet || this.#writes !== question.writes) return
     const [first, ...others] = members.map(summaryOf)
-    assert.ok(
-      others.every((summary) => summary === first),
-      'yes, and without a write meanwhile the replicas are not the same',
+    const mayPurge = members.some(({ live }) =>
+      [...live.replica.fromDot('', 0)].some(({ expiry }) => expiry > 0),
+    )
+    check(
+      mayPurge || others.every((summary) => summary === first),
+      'false converged',
+      () => 'the replicas differ, and nobody has written',
     )
   }
 }
@@ -148,18 +157,25 @@ function seenBy(node: SimNode): Seen {
 }
 
 /** Compares what `node` has now with what `other` had then. */
-function checkAgainst(node: SimNode, other: SimNode, before: Seen): void {
+function checkAgainst(node: SimNode, other: SimNode, before: Seen, wall: number): void {
   const replica = replicaOf(node)
   for (const [actor, set] of before.context) {
     const missing = intervals.subtract(set, replica.context.get(actor))
-    assert.equal(missing.length, 0, `yes, and ${node.id} lacks dots that ${other.id} had`)
+    check(
+      missing.length === 0,
+      'false converged',
+      () => ` ${node.id} lacks dots that ${other.id} had`,
+    )
   }
   for (const item of replica.fromDot('', 0)) {
     const seen = before.context.get(item.actor)
     if (seen === undefined || !intervals.covers(seen, item.counter)) continue
-    assert.ok(
+    // An item that has expired is hidden, and left to the node's own purge (R12).
+    if (item.expiry > 0 && item.expiry <= wall) continue
+    check(
       before.held.has(dotText(item)),
-      `yes, and ${node.id} holds an item of ${item.key} that ${other.id} had removed`,
+      'false converged',
+      () => ` ${node.id} holds an item of ${item.key} that ${other.id} had removed`,
     )
   }
 }

@@ -2,9 +2,12 @@
  * What must be true of a fleet, checked from outside while it runs. The checks read commits, broadcasts and answers, and keep
  * their own account of every mutation ever made (`checks/knowledge.ts`). Each file in `checks/` says what it checks.
  *
+ * Readers are left out: nobody pulls from them, and a resync shrinks their context.
+ *
  * At every start: the replica is the one that was in memory when the batch that is the last on disk had been applied.
  */
 import type { CoreEffect, CoreEvent } from '../../src/core/events.ts'
+import type { Delta } from '../../src/core/map/delta.ts'
 import type { Item } from '../../src/core/map/item.ts'
 import { Agreement } from './checks/agreement.ts'
 import { Answers } from './checks/answers.ts'
@@ -100,6 +103,7 @@ export class FleetChecks implements Observer {
 
   /** What is intact is all that a damaged store says: nothing of it is removed (R8). */
   damaged(node: SimNode): void {
+    if (node.role === 'reader') return
     const lost = this.#known.lostDisks.has(node) || node.broken
     check(lost, 'start', () => `${node.id} finds damage in a store that has none`)
     this.#known.lostDisks.add(node)
@@ -112,6 +116,7 @@ export class FleetChecks implements Observer {
   }
 
   started(node: SimNode, batch: number): void {
+    if (node.role === 'reader') return
     const account = this.#known.account(node)
     this.#commits.settleUndurable(account, batch)
     account.underWay = undefined
@@ -147,10 +152,16 @@ export class FleetChecks implements Observer {
     const account = this.#known.account(node)
     account.wallMax = Math.max(account.wallMax, this.#known.fleet.now(node).wall)
     if (event.type === 'write') account.pending.set(event.id, event.mutations)
-    else if (event.type === 'message') account.told.push(...heldAsTold(event.bytes))
+    else if (event.type === 'message' && node.role !== 'reader')
+      account.told.push(...heldAsTold(event.bytes))
+  }
+
+  wrote(node: SimNode, deltas: readonly Delta[]): void {
+    this.#known.account(node).deltas.push(...deltas)
   }
 
   after(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void {
+    if (node.role === 'reader') return
     if (event.type === 'committed') this.#commits.told(node)
     for (const effect of effects) {
       this.#known.twins.after(node, effect)

@@ -1,6 +1,7 @@
 /** What a simulated fleet is like: its settings, its faults, and who watches it. */
 import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
 import type { CoreEffect, CoreEvent } from '../../src/core/events.ts'
+import type { Delta } from '../../src/core/map/delta.ts'
 import type { Format } from '../../src/core/map/item.ts'
 import type { CoreSettings, EngineOptions } from '../../src/core/settings.ts'
 import type { GossipFaults } from './sim-gossip.ts'
@@ -52,6 +53,8 @@ export interface Observer {
   started?(node: SimNode, batch: number): void
   stopped?(node: SimNode): void
   before?(node: SimNode, event: CoreEvent): void
+  /** The event has made a write of these deltas. Called before `after`. */
+  wrote?(node: SimNode, deltas: readonly Delta[]): void
   after?(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void
   /** The batch is on disk, but the engine has not been told yet. */
   committed?(node: SimNode, sync: boolean): void

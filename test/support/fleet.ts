@@ -52,6 +52,8 @@ export class Fleet implements NetworkHost<SimNode>, GossipHost<SimNode>, ShellHo
   faults: Faults
   /** Only their writer can read items of this key; absent if all can be read. */
   poisonedKey: string | undefined
+  /** The end of the latest `suspend`. */
+  suspendedUntil = 0
   readonly options: FleetOptions
   readonly #clock = new VirtualClock()
   readonly #shell: SimShell
@@ -136,11 +138,9 @@ export class Fleet implements NetworkHost<SimNode>, GossipHost<SimNode>, ShellHo
   }
 
   /** Starts every node and links all pairs. */
-  startAll(): void {
-    for (const node of this.nodes) this.start(node)
-    for (const a of this.nodes) {
-      for (const b of this.nodes) if (a.index < b.index) this.connect(a, b)
-    }
+  startAll(nodes = this.nodes): void {
+    for (const node of nodes) this.start(node)
+    for (const a of nodes) for (const b of nodes) if (a.index < b.index) this.connect(a, b)
   }
 
   start(node: SimNode): void {
@@ -183,7 +183,7 @@ export class Fleet implements NetworkHost<SimNode>, GossipHost<SimNode>, ShellHo
 
   /** A restart after which the node does not know what its commits have removed, as after an upgrade from 0.3.0. */
   restartWithoutLogs(node: SimNode): void {
-    this.crash(node, node.disk.batches)
+    if (node.isOn) this.crash(node, node.disk.batches)
     const log = node.disk.records().filter((one) => one.key[0] === HEARSAY && isEntry(one))
     node.disk.write({ puts: [], deletes: log.map(({ key }) => key) })
     node.disk.sync()
@@ -196,6 +196,15 @@ export class Fleet implements NetworkHost<SimNode>, GossipHost<SimNode>, ShellHo
     node.stopped = []
     this.note(() => `${node.id} stops`)
     this.network.stopped(node)
+  }
+
+  /** Stops every process for a while. */
+  suspend(ms: number): void {
+    const awake = this.nodes.filter((node) => node.awake)
+    for (const node of awake) this.stop(node)
+    this.suspendedUntil = this.time + ms
+    this.pass(ms)
+    for (const node of awake) this.resume(node)
   }
 
   resume(node: SimNode): void {

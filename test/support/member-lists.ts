@@ -59,10 +59,11 @@ export class MemberLists {
 
   /** Undefined if each running node counts exactly those as reachable to which links lead. */
   difference(fleet: Fleet): string | undefined {
-    for (const node of fleet.nodes.filter(({ awake }) => awake)) {
+    for (const node of fleet.peers.filter(({ awake }) => awake)) {
       const connected = new Set([node])
       for (const one of connected)
-        for (const peer of fleet.network.peersOf(one)) connected.add(peer)
+        for (const peer of fleet.network.peersOf(one))
+          if (peer.role !== 'reader') connected.add(peer)
       const real = [...connected]
         .map(({ id }) => id)
         .sort()

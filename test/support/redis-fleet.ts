@@ -1,25 +1,26 @@
 /** A simulated fleet whose clients speak Redis: commands go through the daemon's own command table. */
-import { toBinary } from '../../src/core/dots/bytes.ts'
-import type { WriteTransaction } from '../../src/core/data-types/write/transaction.ts'
+import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
+import { hasFixedTtl } from '../../src/core/data-types/index.ts'
 import { RefusedWrite } from '../../src/core/data-types/write/refusals.ts'
+import type { WriteTransaction } from '../../src/core/data-types/write/transaction.ts'
+import { toBinary } from '../../src/core/dots/bytes.ts'
+import type { Replica } from '../../src/core/map/replica.ts'
 import type { CoreSettings, EngineOptions } from '../../src/core/settings.ts'
 import { Arguments } from '../../src/redis/commands/arguments.ts'
+import { COMMANDS } from '../../src/redis/commands/table.ts'
+import { recoverableFailure } from '../../src/redis/connection/failures.ts'
 import { committedView, transactionView } from '../../src/redis/db/read-view.ts'
 import type { IndexedView } from '../../src/redis/db/read-view.ts'
-import { recoverableFailure } from '../../src/redis/connection/failures.ts'
 import { Scalar, Status } from '../../src/redis/resp/reply.ts'
 import type { Reply, AggregateReply } from '../../src/redis/resp/reply.ts'
-import { COMMANDS } from '../../src/redis/commands/table.ts'
 import { check } from './checks/check-failure.ts'
+import { OrderOracle } from './checks/order.ts'
 import { checkRanks } from './checks/ranks.ts'
+import type { FleetOptions } from './fleet-options.ts'
 import { Fleet, SETTINGS } from './fleet.ts'
 import type { SimNode } from './fleet.ts'
 import { FIXED_PREFIX, NO_KEY, REFUSED } from './redis-model.ts'
 import type { Answer, Type, View, Words } from './redis-model.ts'
-import { OrderOracle } from './checks/order.ts'
-import type { Replica } from '../../src/core/map/replica.ts'
-import { hasFixedTtl } from '../../src/core/data-types/index.ts'
-import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
 
 export interface FleetShape {
   seed: number
@@ -57,7 +58,7 @@ const MODELLED_REFUSALS = new Set(['NEEDS_UPGRADE', 'FIXED_TTL'])
 /** A lone member purges ten minutes after its clock has jumped, and its readers may have done so before. */
 const AGREE_MS = 11 * 60_000
 
-function settingsOf({ hold, expiry: more }: FleetShape): CoreSettings {
+export function settingsOf({ hold, expiry: more }: FleetShape): CoreSettings {
   const times = { skew: SKEW_MS, grace: 2_000, purgeInterval: PURGE_INTERVAL_MS, hold }
   const expiry = { ...times, fixedPrefixes: [FIXED_PREFIX], ...more }
   return { ...SETTINGS, repair: { ...SETTINGS.repair, interval: 30_000 }, expiry }
@@ -68,7 +69,7 @@ export class RedisFleet extends Fleet {
   /** What each node has shown since its latest event. Several checks read each key, and reading is a large part of a run. */
   readonly #views = new Map<SimNode, { replica: Replica; wall: number; byKey: Map<string, View> }>()
 
-  constructor(shape: FleetShape, trace = false) {
+  constructor(shape: FleetShape, trace = false, options: Partial<FleetOptions> = {}) {
     super({
       seed: shape.seed,
       nodes: shape.nodes,
@@ -80,6 +81,7 @@ export class RedisFleet extends Fleet {
       trace,
       topology: (a, b) => shape.isStar !== true || a.index === 0 || b.index === 0,
       engine: (node) => shape.options?.(node) ?? {},
+      ...options,
     })
     this.observers.push({ before: (node) => void this.#views.delete(node) })
     this.order = new OrderOracle(this)
@@ -87,16 +89,24 @@ export class RedisFleet extends Fleet {
 
   /** Whether every node writes format 2. */
   get hasSwitched(): boolean {
-    return this.nodes.every((node) => node.isOn && node.live.replica.format === 2)
+    return this.nodes.every((node) =>
+      node.isOn ? node.live.replica.format === 2 : node.format === 2 && this.options.format === 2,
+    )
+  }
+
+  /** Starts the nodes, and creates the map on the first one. */
+  found(nodes = this.nodes): void {
+    this.startAll(nodes)
+    if (this.roster.isNamed) this.ask(nodes[0]!, (id) => ({ type: 'found', id }))
   }
 
   /** Starts the nodes, and waits until they are one fleet. */
-  form(isOld = false): void {
-    this.startAll()
-    if (this.roster.isNamed) this.ask(this.nodes[0]!, (id) => ({ type: 'found', id }))
+  form(isOld = false, nodes = this.nodes): void {
+    this.found(nodes)
+    const peers = this.peers.filter(({ isOn }) => isOn)
     const isFormed = (): boolean =>
       (isOld || this.hasSwitched) &&
-      this.peers.every((node) => this.roster.lists.reachableFrom(node).length === this.peers.length)
+      peers.every((node) => this.roster.lists.reachableFrom(node).length === peers.length)
     check(this.until(isFormed, AGREE_MS), 'formation', () => 'the fleet does not form')
     this.pass(1_000)
   }

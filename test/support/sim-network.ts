@@ -59,6 +59,8 @@ interface Way {
   arrivesAt: Record<Lane, number>
   /** When the bytes given to it so far have been sent. */
   freeAt: number
+  /** When the last message on a slow line arrives. */
+  busyUntil: number
   random: Seeded
 }
 
@@ -118,7 +120,7 @@ export class SimNetwork<Node extends Station> {
     wire.epoch++
     for (const way of wire.ways) {
       way.deaf = false
-      way.freeAt = this.#host.time
+      way.freeAt = way.busyUntil = this.#host.time
       way.arrivesAt = { control: 0, bulk: 0 }
     }
     this.#host.note(() => `link ${a.id}-${b.id} up`)
@@ -185,6 +187,7 @@ export class SimNetwork<Node extends Station> {
 
   /** The process has ended, so its connections break. */
   crashed(node: Node): void {
+    this.#lines.delete(node)
     for (const wire of this.#wiresOf(node)) this.#lose(wire, REDIAL_MS)
   }
 
@@ -241,7 +244,11 @@ export class SimNetwork<Node extends Station> {
       })
       return true
     }
-    if (this.backlogMs(from, to) > 0) this.#reportProgress(wire, from, to, at)
+    if (this.backlogMs(from, to) > 0) {
+      const isReporting = way.busyUntil > time + PROGRESS_MS
+      way.busyUntil = Math.max(way.busyUntil, at)
+      if (!isReporting) this.#reportProgress(wire, from, to, way)
+    }
     this.#host.schedule(at - time, () => {
       if (wire.epoch === epoch) {
         this.#host.dispatch(to, { type: 'message', peer: from.id, bytes })
@@ -271,14 +278,14 @@ export class SimNetwork<Node extends Station> {
   }
 
   /** Both ends hear of a long transfer while it lasts. */
-  #reportProgress(wire: Wire<Node>, from: Node, to: Node, until: number): void {
+  #reportProgress(wire: Wire<Node>, from: Node, to: Node, way: Way): void {
     const { epoch } = wire
-    if (this.#host.time + PROGRESS_MS >= until) return
+    if (this.#host.time + PROGRESS_MS >= way.busyUntil) return
     this.#host.schedule(PROGRESS_MS, () => {
       if (wire.epoch !== epoch) return
       this.#host.dispatch(to, { type: 'linkProgress', peer: from.id })
       this.#host.dispatch(from, { type: 'linkProgress', peer: to.id })
-      this.#reportProgress(wire, from, to, until)
+      this.#reportProgress(wire, from, to, way)
     })
   }
 
@@ -315,6 +322,7 @@ export class SimNetwork<Node extends Station> {
       deaf: false,
       arrivesAt: { control: 0, bulk: 0 },
       freeAt: 0,
+      busyUntil: 0,
       random: new Seeded(this.#host.seed, `link ${from.index} ${to.index}`),
     })
     return {

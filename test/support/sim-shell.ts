@@ -18,6 +18,7 @@ import type { Replica } from '../../src/core/map/replica.ts'
 import type { Now } from '../../src/core/now.ts'
 import type { EngineOptions } from '../../src/core/settings.ts'
 import { CheckFailure } from './checks/check-failure.ts'
+import { recordWrites } from './checks/recorder.ts'
 import { EventHash } from './event-hash.ts'
 import {
   gossipOfLaterVersion,
@@ -207,7 +208,10 @@ export class SimShell {
     this.#hash.numbers(this.#host.time, node.index, EVENT_CODES[event.type])
     this.#host.note(() => `${node.id} ${eventText(event)}`)
     for (const observer of this.#host.observers) observer.before?.(node, event)
-    const effects = this.#handle(node, engine, event)
+    const writes: (readonly Delta[])[] = []
+    const effects = recordWrites(writes, () => this.#handle(node, engine, event))
+    for (const deltas of writes)
+      for (const observer of this.#host.observers) observer.wrote?.(node, deltas)
     for (const observer of this.#host.observers) observer.after?.(node, event, effects)
     for (const effect of effects) this.#perform(node, effect)
     if (node.engine === engine) this.#arm(node)

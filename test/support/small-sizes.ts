@@ -34,5 +34,7 @@ export function drawSizes(random: Seeded): RepairSizes {
   if (random.chance(0.5)) sizes.compared = random.pick(COMPARED_TIMES) * sizes.listed
   if (sizes.listed < SIZES.listed) sizes.fill = FILL
   if (random.chance(0.3)) sizes.atomic = { items: random.pick([1, 6]), bytes: 50_000 }
+  // As in a daemon: a context that is sent whole fits into one pull.
+  sizes.actorsInline = Math.min(sizes.actorsInline, sizes.actorsPerPull)
   return sizes
 }

@@ -1,7 +1,6 @@
 /** Float counters and scores beside a concurrent reset. */
 import assert from 'node:assert/strict'
 import { RETENTION_MS } from '../../../src/core/data-types/counter/shards.ts'
-import { increment, incrementFloat } from '../../../src/core/data-types/types/counter.ts'
 import {
   bytesOf,
   readCellOf,
@@ -11,12 +10,13 @@ import {
   viewOf,
 } from '../../../src/core/data-types/index.ts'
 import type { Command } from '../../../src/core/data-types/index.ts'
+import { increment, incrementFloat } from '../../../src/core/data-types/types/counter.ts'
 import { incrementScore, setScore } from '../../../src/core/data-types/types/sorted-set.ts'
 import { fromBinary, toBinary } from '../../../src/core/dots/bytes.ts'
-import { DAY_MS } from '../../simulation/workloads/commands.ts'
-import { RedisFleet } from '../../support/redis-fleet.ts'
+import { DAY_MS } from '../../simulation/scenario.ts'
 import { checkRanks } from '../../support/checks/ranks.ts'
 import type { SimNode } from '../../support/fleet.ts'
+import { RedisFleet } from '../../support/redis-fleet.ts'
 
 interface Race {
   before?: Command<unknown>

@@ -1,6 +1,7 @@
 /** What a replica counts without reading must be what a reader finds. */
-import { entriesOf, kindOf, sizeOfKey, viewOf } from '../../../src/core/data-types/index.ts'
 import { PART_TAGS } from '../../../src/api/data-types.ts'
+import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
+import { entriesOf, kindOf, sizeOfKey, viewOf } from '../../../src/core/data-types/index.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'
 import { CheckFailure } from '../../support/checks/check-failure.ts'
 
@@ -18,4 +19,9 @@ export function checkCounts(replica: Replica, keys: Iterable<string>, wall: numb
       same(`the size of ${key}`, sizeOfKey(replica, key, tag, wall), length)
     }
   }
+}
+
+/** The keys of which a replica holds an item, visible or not. */
+export function keysIn(replica: Replica): string[] {
+  return [...new Set(Array.from(replica.fromKey(''), ({ key }) => keyOfCell(key)))]
 }

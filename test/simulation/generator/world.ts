@@ -1,62 +1,32 @@
-/** Draws the kind of a world, its faults and how strong they are, and its settings. */
+/** Draws a world: its fleet, format, workloads, settings, and which kinds of faults it has. */
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
+import { ORDER_WAIT_MS } from '../../../src/core/settings.ts'
 import type { CoreSettings } from '../../../src/core/settings.ts'
-import { CALM, SETTINGS } from '../../support/fleet.ts'
-import type { Faults } from '../../support/fleet.ts'
-import type { Seeded } from '../../support/seeded.ts'
-import { FORGETS, POISON, TOPOLOGIES, WORKLOADS } from '../scenario.ts'
+import { CALM, SETTINGS } from '../../support/fleet-options.ts'
+import type { Faults } from '../../support/fleet-options.ts'
+import { PURGE_INTERVAL_MS, SKEW_MS } from '../../support/redis-fleet.ts'
+import { FIXED_PREFIX } from '../../support/redis-model.ts'
+import { Seeded } from '../../support/seeded.ts'
+import { drawSizes } from '../../support/small-sizes.ts'
+import {
+  DAY_MS,
+  FAULT_KINDS,
+  FAULT_WEIGHTS,
+  FORGETS,
+  PATIENT_MS,
+  POISON,
+  REMOVAL_HOLD_MS,
+  TOPOLOGIES,
+  WORKLOADS,
+  membersOf,
+} from '../scenario.ts'
 import type { FaultKind, World } from '../scenario.ts'
+import { APPLICATIONS } from './commands.ts'
 
-/** Short, so that held removals are applied within a run, but longer than any memory stays bad. */
-export const REMOVAL_HOLD_MS = 60_000
+/** One seed in this many has thirty nodes or more, and thousands of keys. */
+const HEAVY_EVERY = 500
 
-/** Sizes of values. Some do not fit into one chunk of a pull together, and some fit into none. */
-export const BYTES: Partial<Record<World['workload'], readonly number[]>> = {
-  'large values': [40, 400, 400, 17_000, 70_000],
-  'large siblings': [40, 15_000, 33_000, 70_000],
-}
-
-/** Each with its weight. */
-const KINDS: readonly (readonly [FaultKind, number])[] = [
-  ['loss', 4],
-  ['duplication', 2],
-  ['late gossip', 2],
-  ['slow links', 2],
-  ['cut in message', 2],
-  ['bandwidth', 1],
-  ['partition', 3],
-  ['one way', 2],
-  ['flapping', 1],
-  ['corruption', 1],
-  ['corrupted items', 1],
-  [POISON, 0.5],
-  ['version ahead', 0.5],
-  ['crash', 4],
-  ['crash loop', 1],
-  ['pause', 1.5],
-  ['skew', 1],
-  ['jump of a day', 0.5],
-  ['jump of ten years', 0.5],
-  ['frozen clock', 0.5],
-  ['backward clock', 0.5],
-  ['mass join', 0.5],
-  ['mass restart', 1],
-  ['never returns', 1],
-  ['joins empty', 1],
-  ['failing disk', 1.5],
-  ['slow disk', 1],
-  ['full disk', 1],
-  ['disk gone', 1],
-  ['disk rolled back', 1],
-  ['disk cloned', 1],
-  ['record lost', 1.5],
-  ['record flipped', 1.5],
-  ['process put back', 1],
-  ['flipped bit in memory', 1],
-  ['items lost in memory', 1],
-]
-
-/** One damaged replica at a time, with good clocks, so that a second witness can be believed. */
+/** The removal guard needs a second witness, so no other replica or clock may be wrong (R13). */
 const BESIDE_FORGETTING: ReadonlySet<FaultKind> = new Set<FaultKind>([
   FORGETS,
   'loss',
@@ -71,6 +41,7 @@ const BESIDE_FORGETTING: ReadonlySet<FaultKind> = new Set<FaultKind>([
   'version ahead',
   'crash',
   'crash loop',
+  'restart',
   'pause',
   'mass join',
   'mass restart',
@@ -78,7 +49,7 @@ const BESIDE_FORGETTING: ReadonlySet<FaultKind> = new Set<FaultKind>([
   'slow disk',
 ])
 
-/** What is lost or written twice is repaired only when all contexts are equal, and poison prevents that. */
+/** These are repaired only when all contexts are equal, which a poisoned item prevents. */
 const NOT_BESIDE_POISON: ReadonlySet<FaultKind> = new Set<FaultKind>([
   'disk gone',
   'disk rolled back',
@@ -87,84 +58,141 @@ const NOT_BESIDE_POISON: ReadonlySet<FaultKind> = new Set<FaultKind>([
   'record flipped',
   'process put back',
   'flipped bit in memory',
+  'fleet restored',
 ])
 
-/** Not with very many nodes and keys. Of so many keys, a hundredth may be removed because a single peer says so. */
+/** They last for minutes or more, which takes too long with thirty nodes. */
 const NOT_IN_HEAVY: ReadonlySet<FaultKind> = new Set<FaultKind>([
-  'mass join',
-  'joins empty',
-  'never returns',
   FORGETS,
+  POISON,
+  'long partition',
+  'slow catch-up',
+  'full map',
+  'small new member',
+  'absence',
+  'older release',
 ])
 
-export function drawWorld(random: Seeded): World {
-  const kinds = drawKinds(random)
-  const nodes = random.pick([2, 2, 2, 3, 3, 3, 3, 4, 4, 5, 5, random.int(6, 9)])
-  const drawn = random.pick([...WORKLOADS, 'uniform', 'hot key', 'put put delete'] as const)
-  // Of very many keys, a hundredth may be removed because a single peer says so.
-  const forgets = kinds.includes(FORGETS)
-  const workload = forgets && drawn === 'imports' ? 'uniform' : drawn
-  const joins = kinds.includes('mass join') || kinds.includes('joins empty')
-  // A node that leaves must not disconnect a part of the fleet.
-  const leaves = kinds.includes('never returns')
-  const long = kinds.some((kind) => kind === 'pause' || kind === 'frozen clock')
+/** These have little effect without a catch-up, so they are more likely beside one. */
+const DURING_CATCH_UP: readonly FaultKind[] = ['restart in catch-up', 'short logs']
+
+export function drawWorld(seed: number): World {
+  const stream = (name: string): Seeded => new Seeded(seed, name)
+  const isHeavy = seed % HEAVY_EVERY === HEAVY_EVERY - 1
+  const fleet = drawFleet(stream('fleet'), isHeavy)
+  const workloads = isHeavy
+    ? { workload: 'imports' as const, applications: [] }
+    : drawWorkloads(stream('workloads'))
+  const kinds = drawKinds(stream('kinds'), { ...fleet, ...workloads }, isHeavy)
+  const has = (...some: FaultKind[]): boolean => some.some((kind) => kinds.includes(kind))
+  const random = stream('world')
+  const members = membersOf(fleet)
+  const durations = has('pause', 'frozen clock')
+    ? [30_000, 120_000, 240_000]
+    : [300, 2_000, 2_000, 10_000, 40_000]
   return {
-    nodes: joins ? nodes + 1 : nodes,
-    joiners: joins ? (kinds.includes('mass join') ? random.int(1, nodes - 1) : 1) : 0,
-    topology: leaves || random.chance(0.8) ? 'full' : random.pick(TOPOLOGIES),
-    workload,
-    settings: drawSettings(random, workload, forgets),
-    sizes: SIZES,
-    faults: drawFaults(random, kinds),
-    skewMs: kinds.includes('skew') ? random.pick([2_000, 60_000, 600_000]) : 0,
-    closedActors: random.chance(0.01) ? random.int(250, 700) : 0,
-    endMs: random.pick(long ? [30_000, 120_000, 240_000] : [300, 2_000, 2_000, 10_000, 40_000]),
+    ...fleet,
+    ...workloads,
     kinds,
+    isFormed: random.chance(0.7),
+    joiners: has('mass join')
+      ? random.int(1, members - 1)
+      : Number(has('joins empty', 'small new member')),
+    hidden: has('hidden addresses') ? random.int(2, members - 1) : 0,
+    settings: drawSettings(stream('settings'), workloads, has(FORGETS)),
+    sizes: !isHeavy && random.chance(0.25) ? drawSizes(random) : SIZES,
+    faults: drawRates(stream('rates'), kinds),
+    ...(has('short logs') && { logBytes: random.pick([0, 1_000, 4_000]) }),
+    skewMs: has('skew') ? random.pick([2_000, 60_000, 600_000]) : 0,
+    closedActors: drawClosedActors(random, isHeavy),
+    endMs: isHeavy ? 10_000 : random.pick(durations),
   }
 }
 
-export function drawHeavy(random: Seeded): World {
-  const kinds = drawKinds(random).filter((kind) => !NOT_IN_HEAVY.has(kind))
+type FleetPart = Pick<World, 'nodes' | 'writers' | 'readers' | 'topology' | 'format'>
+type WorkloadPart = Pick<World, 'workload' | 'applications'>
+
+function drawFleet(random: Seeded, isHeavy: boolean): FleetPart {
+  const nodes = isHeavy
+    ? random.int(30, 36)
+    : random.pick([1, 2, 2, 2, 2, 3, 3, 3, 3, 3, 4, 4, 5, random.int(5, 8)])
+  const topology = isHeavy ? 'sparse' : random.chance(0.5) ? 'full' : random.pick(TOPOLOGIES)
+  const format = random.chance(0.75) ? 'format 2' : random.pick(['format 1', 'upgrade'] as const)
+  // Leaves and named maps exist only in format 2 (L3).
+  if (format !== 'format 2') return { nodes, topology, format, readers: 0 }
+  const readers = random.chance(0.35) ? random.int(1, 2) : 0
   return {
-    nodes: random.int(30, 36),
-    joiners: 0,
-    topology: 'sparse',
-    workload: 'imports',
-    settings: SETTINGS,
-    sizes: SIZES,
-    faults: drawFaults(random, kinds),
-    skewMs: 0,
-    closedActors: random.chance(0.2) ? random.int(4_100, 5_000) : 0,
-    endMs: 10_000,
-    kinds,
+    nodes,
+    topology,
+    format,
+    readers,
+    ...(random.chance(0.35) && { writers: random.int(0, nodes - 1) }),
   }
 }
 
-function drawKinds(random: Seeded): FaultKind[] {
-  const count = random.pick([0, 1, 1, 2, 2, 3, 3, 4, 5, 8])
-  const kinds = new Set<FaultKind>()
-  const total = KINDS.reduce((sum, [, weight]) => sum + weight, 0)
-  while (kinds.size < count) {
-    let at = random.float() * total
-    const drawn = KINDS.find(([, weight]) => (at -= weight) < 0)
-    kinds.add(drawn?.[0] ?? 'crash')
-  }
-  if (kinds.has(FORGETS)) return [...kinds].filter((kind) => BESIDE_FORGETTING.has(kind))
-  return kinds.has(POISON) ? [...kinds].filter((kind) => !NOT_BESIDE_POISON.has(kind)) : [...kinds]
+function drawWorkloads(random: Seeded): WorkloadPart {
+  const applications = random.some(Object.keys(APPLICATIONS), random.pick([0, 0, 1, 1, 2]))
+  const hasRegisters = applications.length === 0 || random.chance(0.3)
+  return { applications, ...(hasRegisters && { workload: random.pick(WORKLOADS) }) }
 }
 
-function drawFaults(random: Seeded, kinds: readonly FaultKind[]): Faults {
+function drawKinds(random: Seeded, world: FleetPart & WorkloadPart, isHeavy: boolean): FaultKind[] {
+  const pool = FAULT_KINDS.filter(
+    (kind) => isPossible(kind, world) && !(isHeavy && NOT_IN_HEAVY.has(kind)),
+  ).flatMap((kind) => Array<FaultKind>(FAULT_WEIGHTS[kind]).fill(kind))
+  const drawn = random.some(pool, random.pick([0, 1, 1, 2, 2, 3, 3, 4, 5, 8]))
+  if (drawn.includes('backlog') || drawn.includes('slow catch-up')) {
+    drawn.push(...DURING_CATCH_UP.filter(() => random.chance(0.4)))
+  }
+  const kinds = [...new Set(drawn)]
+  if (kinds.includes(FORGETS)) return kinds.filter((kind) => BESIDE_FORGETTING.has(kind))
+  return kinds
+    .filter((kind) => !kinds.includes(POISON) || !NOT_BESIDE_POISON.has(kind))
+    .filter((kind) => !kinds.includes('never returns') || kind !== 'hidden addresses')
+}
+
+function isPossible(kind: FaultKind, world: FleetPart & WorkloadPart): boolean {
+  const members = membersOf(world)
+  const leaves = world.readers + (world.writers ?? 0)
+  const hasApplications = world.applications.length > 0
+  const isDefault = world.writers === undefined
+  const conditions: Partial<Record<FaultKind, boolean>> = {
+    'mass join': members > 1,
+    'joins empty': members > 1,
+    'small new member': members > 1,
+    'hidden addresses': members > 2 && world.topology === 'full',
+    'leaf moves': leaves > 0,
+    resync: world.readers > 0,
+    'reader loses items': world.readers > 0,
+    'older release': members > 1 && isDefault && leaves === 0 && world.topology === 'full',
+    'extension in partition': hasApplications && world.nodes > 1,
+    'full with a fast clock': hasApplications,
+    'online in turn': world.nodes > 1,
+    // An upgrade would not wait for that member, and nobody edits the list of a named map.
+    'member forgotten': members > 1 && isDefault && world.format === 'format 2',
+    [POISON]: world.workload !== undefined && !hasApplications,
+    // A single peer may remove a hundredth of the keys, and one for each missed mutation (R13).
+    [FORGETS]: members > 1 && !hasApplications && world.workload !== 'imports',
+  }
+  return conditions[kind] ?? true
+}
+
+function drawClosedActors(random: Seeded, isHeavy: boolean): number {
+  if (isHeavy) return random.chance(0.2) ? random.int(4_100, 5_000) : 0
+  return random.chance(0.01) ? random.int(250, 700) : 0
+}
+
+/** The faults that last from the first step to the last. */
+function drawRates(random: Seeded, kinds: readonly FaultKind[]): Faults {
   const faults: Faults = { ...CALM }
-  const gossipLate = random.pick([5, 20, 100])
-  const linkLate = random.pick([1, 5, 20, 60])
-  faults.gossipDelay = [1, gossipLate]
-  faults.linkDelay = [1, linkLate]
+  faults.gossipDelay = [1, random.pick([5, 20, 100, 400])]
+  faults.linkDelay = [1, random.pick([1, 5, 20, 60])]
   faults.commitTime = [0, random.pick([0, 2, 10])]
   for (const kind of kinds) {
     if (kind === 'loss') faults.gossipLoss = random.pick([0.05, 0.2, 0.5, 1])
     else if (kind === 'duplication') faults.gossipDuplicate = random.pick([0.1, 0.5])
     else if (kind === 'late gossip') faults.gossipDelay = [1, random.pick([1_000, 3_000, 10_000])]
-    else if (kind === 'slow links') faults.linkDelay = [1, random.pick([200, 1_000, 10_000])]
+    else if (kind === 'slow links') faults.linkDelay = [1, random.pick([200, 1_000, 2_000, 10_000])]
     else if (kind === 'cut in message') faults.linkReset = random.pick([0.01, 0.05, 0.2])
     else if (kind === 'bandwidth') faults.bandwidth = random.pick([500, 5_000, 50_000])
     else if (kind === 'failing disk') faults.commitFailure = random.pick([0.01, 0.05, 0.2])
@@ -173,32 +201,47 @@ function drawFaults(random: Seeded, kinds: readonly FaultKind[]): Faults {
   return faults
 }
 
-/** Usually the real limits; sometimes such low ones that everything reaches them. */
-function drawSettings(random: Seeded, workload: World['workload'], forgets: boolean): CoreSettings {
+/** Usually the defaults; sometimes limits so low that a small world reaches them. */
+function drawSettings(
+  random: Seeded,
+  { workload, applications }: WorkloadPart,
+  forgets: boolean,
+): CoreSettings {
   const seldom = (values: readonly number[], usual: number): number =>
     random.chance(0.12) ? random.pick(values) : usual
   const { repair, limits } = SETTINGS
   return {
     repair: {
       ...repair,
-      interval: seldom([1_000, 2_000, 15_000], repair.interval),
+      // Applications run for many minutes, in which idle comparisons would take most of the time.
+      interval: seldom(
+        [1_000, 2_000, 5_000, 15_000],
+        applications.length > 0 ? 30_000 : repair.interval,
+      ),
       pullDelay: seldom([0, 100, 5_000], repair.pullDelay),
       gapDelay: seldom([10, 2_000], repair.gapDelay),
       windowBytes: seldom([1, 2_000, 100_000], repair.windowBytes),
       sessionsMax: seldom([1, 2], repair.sessionsMax),
       bytesPerSecond: seldom([2_000, 20_000], repair.bytesPerSecond),
-      removalsMax: forgets ? 0 : seldom([1, 3], repair.removalsMax),
+      removalsMax: forgets ? 0 : random.pick([3, 10, repair.removalsMax]),
       removalHold: forgets ? REMOVAL_HOLD_MS : random.pick([5_000, 30_000, 60_000]),
     },
     gossip: {
-      inlineBytes: BYTES[workload] !== undefined ? random.pick([30, 300, 16_384]) : 16_384,
+      inlineBytes: workload?.startsWith('large') === true ? random.pick([30, 300, 16_384]) : 16_384,
     },
+    order: { wait: seldom([0, 1_000], random.pick([ORDER_WAIT_MS, PATIENT_MS])) },
     limits: {
       ...limits,
-      siblings: seldom([1, 2, 4], limits.siblings),
+      siblings: applications.length > 0 ? limits.siblings : seldom([1, 2, 4], limits.siblings),
       writeQueueBytes: seldom([2_000], limits.writeQueueBytes),
       inboxBytes: seldom([1_000, 5_000], limits.inboxBytes),
     },
-    expiry: { skew: 5_000, grace: 61_000, purgeInterval: 5_000 },
+    expiry: {
+      skew: SKEW_MS,
+      grace: random.pick([2_000, 61_000]),
+      purgeInterval: random.pick([5_000, PURGE_INTERVAL_MS]),
+      hold: random.pick([15_000, DAY_MS]),
+      fixedPrefixes: [FIXED_PREFIX],
+    },
   }
 }

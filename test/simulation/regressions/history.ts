@@ -7,8 +7,8 @@ import type { RepairSizes } from '../../../src/core/anti-entropy/sizes.ts'
 import type { CoreSettings } from '../../../src/core/settings.ts'
 import { CALM, SETTINGS } from '../../support/fleet.ts'
 import type { Faults } from '../../support/fleet.ts'
-import { Run } from '../run.ts'
-import type { Action, Op, Scenario, Step, World } from '../scenario.ts'
+import { CALM_WORLD, put } from '../scenario.ts'
+import type { Action, Op, Scenario, Step, World, Workload } from '../scenario.ts'
 
 export function scenario(
   seed: number,
@@ -22,7 +22,7 @@ export function scenario(
     endMs: number
     joiners?: number
     topology?: World['topology']
-    workload?: World['workload']
+    workload?: Workload
     faults?: Partial<Faults>
     repair?: Partial<CoreSettings['repair']>
     inlineBytes?: number
@@ -34,8 +34,10 @@ export function scenario(
   return {
     seed,
     world: {
-      joiners: 0,
-      topology: 'full',
+      ...CALM_WORLD,
+      format: 'format 1',
+      isLegacy: true,
+      isFormed: false,
       workload: 'uniform',
       settings: {
         ...SETTINGS,
@@ -44,9 +46,7 @@ export function scenario(
         expiry: { skew: 5_000, grace: 61_000, purgeInterval: 5_000 },
       },
       sizes: { ...SIZES, ...sizes },
-      skewMs: 0,
-      closedActors: 0,
-      kinds: [],
+
       ...world,
       faults: { ...CALM, ...world.faults },
     },
@@ -58,21 +58,8 @@ export function write(node: number, ...ops: Op[]): Action {
   return { do: 'write', node, ops }
 }
 
-export function put(key: number, bytes: number, token?: number): Op {
-  return { op: 'put', key, bytes, ttl: 0, ...(token === undefined ? {} : { token }) }
-}
-
 export function lease(key: number, bytes: number, ttl: number): Op {
   return { ...put(key, bytes), ttl }
-}
-
-export function remove(key: number): Op {
-  return { ...put(key, 0), op: 'delete' }
-}
-
-/** Of the keys from `first` on. */
-export function puts(first: number, count: number, bytes: number): Op[] {
-  return Array.from({ length: count }, (_, i) => put(first + i, bytes))
 }
 
 /** By a client that has seen nothing of the key. */
@@ -80,14 +67,4 @@ export function blind(key: number, bytes: number): Op {
   return { ...put(key, bytes), blind: true }
 }
 
-export function found(name: string, histories: [title: string, found: Scenario][]): void {
-  describe(`found by the simulator: ${name}`, function () {
-    this.timeout(60_000)
-
-    for (const [title, history] of histories) {
-      it(`${title} (${history.seed})`, () => {
-        new Run(history).run()
-      })
-    }
-  })
-}
+export type Regression = [title: string, scenario: Scenario]

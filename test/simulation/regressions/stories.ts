@@ -1,17 +1,6 @@
 /** Histories that are written by hand or were found, each for one rule. The oracle judges them like drawn ones. */
-import { DAY_MS } from '../workloads/commands.ts'
-import type { History } from '../workloads/commands.ts'
-
-export interface Story extends Partial<Omit<History, 'steps'>> {
-  name: string
-  nodes: number
-  /** Steps of `history.ts`, with ` | ` between them. */
-  steps: string
-}
-
-export function historyOf({ steps, ...shape }: Story): History {
-  return { seed: 1, hold: DAY_MS, ...shape, steps: steps.split(' | ') }
-}
+import { DAY_MS } from '../scenario.ts'
+import type { Story } from './story.ts'
 
 const HOLD = { hold: 15_000 }
 /** A key that expires and is collected, so that all members have been in one round. */

@@ -3,7 +3,6 @@
  * - contexts and items are equal everywhere, with fingerprints that say so
  * - every acknowledged put is held, or superseded by a mutation that had observed it, or expired
  * - what an acknowledged mutation superseded is held nowhere
- * - what has expired is purged in the end (R12)
  */
 import { toBinary } from '../../../src/core/dots/bytes.ts'
 import { dotText } from '../../../src/core/map/item.ts'
@@ -25,7 +24,7 @@ export class Agreement {
 
   /** Those that should agree in the end. */
   get members(): SimNode[] {
-    return this.#known.fleet.nodes.filter((node) => node.run > 0 && !node.gone)
+    return this.#known.fleet.peers.filter((node) => node.run > 0 && !node.gone)
   }
 
   /** Why the fleet does not agree yet. Replicas may purge what has expired at different moments. */
@@ -65,18 +64,6 @@ export class Agreement {
     }
     for (const fact of this.#known.facts.all()) this.#checkEnd(fact, first, nowWall)
     this.#known.twins.checkTold(first, nowWall)
-  }
-
-  /** Nobody holds what expired longer than `keptMs` ago. */
-  purged(keptMs: number): void {
-    const before = START_WALL_MS + this.#known.fleet.time - keptMs
-    for (const node of this.members) {
-      for (const item of node.live.replica.fromDot('', 0)) {
-        check(item.expiry === 0 || item.expiry >= before, 'purge', () => {
-          return `${node.id} still holds ${short(item)}, which expired ${before - item.expiry + keptMs} ms ago (R12)`
-        })
-      }
-    }
   }
 
   #listOf(node: SimNode, nowWall: number): string {

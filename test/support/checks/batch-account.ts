@@ -51,7 +51,9 @@ export function readBatch(batch: RawBatch, number: number): BatchAccount {
     number,
     items: [],
     deletes: batch.deletes.filter((key) => key[0] === ITEM).map(dotOfKey),
-    context: [],
+    context: batch.deletes.flatMap((key) =>
+      key[0] === CONTEXT ? [[toBinary(key.subarray(1)), []]] : [],
+    ),
     seen: [],
     overdue: 0,
     unproven: 0,

@@ -8,10 +8,12 @@
  * - no blindness: nobody covers dots far beyond what their actor made (R15)
  * - and what `removals.ts` checks
  */
+import { intervalsIn } from '../../../src/core/dots/context.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
 import { dotText } from '../../../src/core/map/item.ts'
 import type { RawBatch } from '../../../src/core/map/records/raw-batch.ts'
+import { dotsIn } from '../../../src/core/map/tentative-log.ts'
 import { short, summaryOf } from '../fleet-text.ts'
 import type { SimNode } from '../fleet.ts'
 import { decoded, readBatch } from './batch-account.ts'
@@ -43,7 +45,7 @@ export class Commits {
     account.overdue = removalsOverdue
     read.unproven = removalsUnproven - account.unproven
     account.unproven = removalsUnproven
-    const writes = new PendingWrites(account.pending.values())
+    const writes = new PendingWrites(account.pending.values(), account.deltas.splice(0))
     const stored = new Map<string, StoredItem>()
     for (const item of read.items) stored.set(dotText(item), item)
     for (const [actor, set] of read.context) {
@@ -98,7 +100,12 @@ export class Commits {
     const { actor, set, stored, writes, read } = grown
     const before = account.context.get(actor) ?? intervals.EMPTY
     const shrunk = intervals.subtract(before, set)
-    check(shrunk.length === 0, 'growth', () => `the context of ${node.id} shrank`)
+    // Only the revoked removal of items with a TTL takes dots back (E19).
+    const tentative = [...node.live.replica.tentative.entries.values()].map((entry) =>
+      intervalsIn(dotsIn(entry), actor),
+    )
+    const lost = tentative.reduce((rest, dots) => intervals.subtract(rest, dots), shrunk)
+    check(lost.length === 0, 'growth', () => `the context of ${node.id} shrank`)
     const fresh = intervals.subtract(set, before)
     const isOwn = this.#known.originOf(actor) === node
     for (let i = 0; i < fresh.length; i += 2) {

@@ -13,6 +13,8 @@ export interface Fact extends Dot {
   /** Durable where it was made. */
   executed: boolean
   acknowledged: boolean
+  /** A put without a TTL. Only a client's put or delete may remove its item. */
+  isPlain?: boolean
   /**
    * Its item may be missing although the dot is covered: a mutation that may have been executed replaced it, or it was
    * purged.

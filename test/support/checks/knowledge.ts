@@ -1,8 +1,9 @@
 /** What the checks know of a fleet, from its commits alone: of every mutation, and of every node. */
+import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
+import type { Delta } from '../../../src/core/map/delta.ts'
 import { dotText } from '../../../src/core/map/item.ts'
 import type { Dot, Item } from '../../../src/core/map/item.ts'
-import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import { short } from '../fleet-text.ts'
 import type { Fleet, SimNode } from '../fleet.ts'
 import type { BatchAccount } from './batch-account.ts'
@@ -14,6 +15,8 @@ import { Twins } from './twins.ts'
 export interface Account {
   context: Map<string, Intervals>
   pending: Map<number, readonly LocalMutation[]>
+  /** The node's own mutations in the commit that begins. */
+  deltas: Delta[]
   underWay: BatchAccount | undefined
   /** What peers say to hold of a key, since the commit under way began: the next one has it. */
   told: Dot[][]
@@ -83,6 +86,7 @@ export class Knowledge {
       account = {
         context: new Map(),
         pending: new Map(),
+        deltas: [],
         underWay: undefined,
         told: [],
         committed: undefined,

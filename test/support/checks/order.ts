@@ -8,7 +8,6 @@
  * The truth is recorded where writes are made. The oracle reads the context and the items of a replica, and of its watermarks only what
  * its status says.
  */
-import { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
 import type { ActorId } from '../../../src/core/dots/bytes.ts'
 import { peerOf } from '../../../src/core/dots/dot.ts'
 import type { Dot } from '../../../src/core/dots/dot.ts'
@@ -52,16 +51,6 @@ const ENDS_THE_GUARANTEE: ReadonlySet<unknown> = new Set([
   'EXPIRY_REVOKED',
 ])
 
-/** Gets the deltas of each write while an observed node handles an event. */
-let recorder: ((deltas: readonly Delta[]) => void) | undefined
-// oxlint-disable-next-line typescript/unbound-method -- called with its receiver below
-const { apply } = WriteTransaction.prototype
-WriteTransaction.prototype.apply = function (this: WriteTransaction) {
-  const applied = apply.call(this)
-  if (applied.deltas.length > 0) recorder?.(applied.deltas)
-  return applied
-}
-
 export class OrderOracle implements Observer {
   /** Commits that were checked, and those after which the node did not say `kept`. */
   readonly commits = { kept: 0, notKept: 0 }
@@ -93,15 +82,13 @@ export class OrderOracle implements Observer {
     this.#pending.set(node, { checked: new Map(), grown, absent: new Set(), commit: undefined })
   }
 
-  before(node: SimNode, event: CoreEvent): void {
-    recorder = (deltas) => this.#record(node, deltas)
+  before(_node: SimNode, event: CoreEvent): void {
     if (event.type === 'confirm' || event.type === 'await') {
       this.#questions.set(event.id, event.target.dots)
     } else if (event.type === 'follow') this.#questions.set(event.id, [event.dot])
   }
 
   after(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void {
-    recorder = undefined
     const pending = this.#pending.get(node)
     if (pending === undefined || this.isBroken) return
     if (event.type === 'committed') this.#committed(node, pending)
@@ -118,7 +105,7 @@ export class OrderOracle implements Observer {
     }
   }
 
-  #record(node: SimNode, deltas: readonly Delta[]): void {
+  wrote(node: SimNode, deltas: readonly Delta[]): void {
     const { actor } = deltas[0]!.dot
     const { mutations } = this.#runs.get(actor) ?? this.#begin(node, actor)
     for (const delta of deltas) {
@@ -212,12 +199,8 @@ export class OrderOracle implements Observer {
 
   #checkCovered(node: SimNode, question: number): void {
     const { replica } = node.live
-    // Such a node knows only its context.
-    if (
-      !node.live.order(this.#fleet.now(node)).isPartial &&
-      node.live.replica.watermarks.verdict !== 'kept'
-    )
-      return
+    // While order is off, a confirmation covers only its own write.
+    if (replica.watermarks.isOff || this.#fleet.nodes.some(({ isOlder }) => isOlder)) return
     for (const { actor, counter } of this.#questions.get(question) ?? []) {
       for (const mutation of this.#runs.get(actor)?.mutations.slice(1, counter + 1) ?? []) {
         const isApplied =

@@ -4,11 +4,12 @@
  * - survivors: an item that puts replaced does not go before one of them, or what replaced it in turn, has come (R5)
  * - trust: unproven removals stay within their limit (R13)
  */
+import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
+import type { Delta } from '../../../src/core/map/delta.ts'
 import { compareStamps, dotText } from '../../../src/core/map/item.ts'
 import type { Dot, Item } from '../../../src/core/map/item.ts'
-import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
-import { START_WALL_MS } from '../fleet.ts'
 import { short } from '../fleet-text.ts'
+import { START_WALL_MS } from '../fleet.ts'
 import type { SimNode } from '../fleet.ts'
 import type { BatchAccount } from './batch-account.ts'
 import { check, CheckFailure } from './check-failure.ts'
@@ -78,8 +79,9 @@ export class Removals {
   }
 
   /** Its own clock says so and is right, or another says so too (R12). */
-  #mayPurge(node: SimNode, { expiry }: Item): boolean {
-    const { skew, grace } = this.#known.fleet.settings.expiry
+  #mayPurge(node: SimNode, { expiry, isFixed }: Item): boolean {
+    const { skew, grace: configured } = this.#known.fleet.settings.expiry
+    const grace = isFixed ? Math.min(configured, 60_000) : configured
     if (expiry === 0 || this.#known.fleet.now(node).wall <= expiry + skew + grace) return false
     const trueWall = START_WALL_MS + this.#known.fleet.time
     if (Math.abs(this.#known.fleet.now(node).wall - trueWall) <= skew) return true
@@ -123,12 +125,16 @@ export class Removals {
   }
 }
 
-/** What the writes that a node has not answered yet may supersede. */
+/** What a commit may supersede: by the pending puts and deletes, and by the deltas of all other writes. */
 export class PendingWrites {
   readonly #keys = new Set<string>()
   readonly #dots = new Set<string>()
 
-  constructor(writes: Iterable<readonly LocalMutation[]>) {
+  readonly #superseded = new Map<string, Delta>()
+
+  constructor(writes: Iterable<readonly LocalMutation[]>, deltas: readonly Delta[]) {
+    for (const delta of deltas)
+      for (const dot of delta.supersedes) this.#superseded.set(dotText(dot), delta)
     for (const mutations of writes) {
       for (const { key, observed } of mutations) {
         if (observed === undefined) this.#keys.add(key)
@@ -137,7 +143,8 @@ export class PendingWrites {
     }
   }
 
-  observe(dot: Dot, key: string | undefined): boolean {
+  observe(dot: Fact, key: string | undefined): boolean {
+    if (dot.isPlain !== true && this.#superseded.has(dotText(dot))) return true
     return (key !== undefined && this.#keys.has(key)) || this.#dots.has(dotText(dot))
   }
 }

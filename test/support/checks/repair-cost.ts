@@ -45,7 +45,7 @@ export class RepairCostWatch implements Observer {
   readonly #pullsBefore: number
   /** The part of the sent bytes that belongs to range steps. */
   #rangeStepBytes = 0
-  /** The part that was sent to peers that had left: a link is up until somebody notices that its peer is gone. */
+  /** The part of readers, and that to peers that had left: a link is up until somebody notices that its peer is gone. */
   #bytesToGone = 0
   /** What each replica had seen when it began to catch up. */
   readonly #seen: ReadonlyMap<string, Intervals>[] = []
@@ -65,11 +65,14 @@ export class RepairCostWatch implements Observer {
     this.#keep(node)
   }
 
-  after(_node: SimNode, _event: CoreEvent, effects: readonly CoreEffect[]): void {
+  after(node: SimNode, _event: CoreEvent, effects: readonly CoreEffect[]): void {
     for (const effect of effects) {
       if (effect.type !== 'send') continue
       const { length } = effect.bytes
-      if (!this.#checks.agreement.members.some(({ id }) => id === effect.peer))
+      if (
+        node.role === 'reader' ||
+        !this.#checks.agreement.members.some(({ id }) => id === effect.peer)
+      )
         this.#bytesToGone += length
       else if (RANGE_STEP.has(effect.bytes[0]!)) this.#rangeStepBytes += length
     }

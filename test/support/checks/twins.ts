@@ -60,7 +60,7 @@ export class Twins {
     this.#heldAtStop.delete(node)
     for (const fact of facts) {
       if (isHeld(node, fact)) continue
-      const contents = new Set(this.#fleet.nodes.map((one) => this.#contentAt(one, fact)))
+      const contents = new Set(this.#fleet.peers.map((one) => this.#contentAt(one, fact)))
       contents.delete(undefined)
       if (contents.size < 2) this.#conflicts.delete(fact)
     }
@@ -89,7 +89,7 @@ export class Twins {
   stored(fact: Fact, stored: StoredItem): void {
     const { item, dead } = fact
     if (item === undefined || dead) fact.item = decoded(stored)
-    else if (this.#fleet.nodes.some((node) => holdsOther(node, stored))) {
+    else if (this.#fleet.peers.some((node) => holdsOther(node, stored))) {
       this.#conflicts.set(fact, [...(this.#conflicts.get(fact) ?? [item]), decoded(stored)])
     }
   }

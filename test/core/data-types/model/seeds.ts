@@ -4,13 +4,13 @@
  *
  * Deltas are lost, repeated and reordered. Pulls stop in the middle. Daemons lose unsynced data, restart, and continue from
  * an older image of their disk or from a copy of another one's. Clocks are wrong by weeks, and time passes until every
- * tombstone of a reset has expired. The rest of the protocol has its own simulator (`run.ts`). Here a world is so small that
+ * tombstone of a reset has expired. The rest of the protocol has the simulator. Here a world is so small that
  * thousands run in a minute.
  */
 import type { Format } from '../../../../src/core/map/item.ts'
-import type { Failure } from '../../../simulation/search.ts'
+import { failureOf } from '../../../simulation/batch.ts'
+import type { Failure } from '../../../simulation/batch.ts'
 import { World } from './world.ts'
-import { failureOf } from '../../../simulation/shrink.ts'
 
 /** Its worlds take longer. */
 const FORMAT_2_EVERY = 5
@@ -36,7 +36,6 @@ export function runSeed(seed: number): Failure | { seed: number } {
     runCounting(seed)
     return { seed }
   } catch (error) {
-    const message = error instanceof Error ? (error.stack ?? error.message) : String(error)
-    return { seed, failure: failureOf(error), message }
+    return failureOf(seed, error)
   }
 }

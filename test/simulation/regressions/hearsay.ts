@@ -1,8 +1,9 @@
 /** What a daemon knows from others alone, because a disk lost it or it cannot be read (R5, R16). */
-import { POISON } from '../scenario.ts'
-import { blind, found, put, puts, remove, scenario, write } from './history.ts'
+import { POISON, put, puts, remove } from '../scenario.ts'
+import { blind, scenario, write } from './history.ts'
+import type { Regression } from './history.ts'
 
-found('hearsay', [
+export const HEARSAY: Regression[] = [
   [
     'a daemon does not wait for ever for changes that a disk lost, and then passes on hearsay as removed (R5, R16)',
     scenario(
@@ -145,4 +146,4 @@ found('hearsay', [
       ],
     ),
   ],
-])
+]

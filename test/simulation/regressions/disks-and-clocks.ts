@@ -1,7 +1,9 @@
 /** Disks that are full or fail, memory that flips, clocks that are wrong (R12, R13). */
-import { blind, found, lease, put, scenario, write } from './history.ts'
+import { put } from '../scenario.ts'
+import { blind, lease, scenario, write } from './history.ts'
+import type { Regression } from './history.ts'
 
-found('disks and clocks', [
+export const DISKS_AND_CLOCKS: Regression[] = [
   [
     'a daemon with a full disk does not pull the same changes again and again',
     scenario(425, { nodes: 5, endMs: 10_000 }, [
@@ -79,4 +81,4 @@ found('disks and clocks', [
       ],
     ),
   ],
-])
+]

@@ -1,7 +1,9 @@
 /** A data directory that was put back writes with dots that others have (R14). */
-import { found, put, remove, scenario, write } from './history.ts'
+import { put, remove } from '../scenario.ts'
+import { scenario, write } from './history.ts'
+import type { Regression } from './history.ts'
 
-found('two contents of one dot', [
+export const ONE_DOT: Regression[] = [
   [
     'an old copy learns that its dot has another content, even if that has expired (R14)',
     scenario(5125, { nodes: 3, endMs: 120_000 }, [
@@ -88,4 +90,4 @@ found('two contents of one dot', [
       ],
     ),
   ],
-])
+]

@@ -1,7 +1,9 @@
 /** A pull removes only what is known to be replaced or deleted (R5). */
-import { blind, found, put, puts, remove, scenario, write } from './history.ts'
+import { put, puts, remove } from '../scenario.ts'
+import { blind, scenario, write } from './history.ts'
+import type { Regression } from './history.ts'
 
-found('removals that a pull finds', [
+export const REMOVALS: Regression[] = [
   [
     'a pull does not call a dot dead if its successor came after the request (R5)',
     scenario(
@@ -132,4 +134,4 @@ found('removals that a pull finds', [
       ],
     ),
   ],
-])
+]

@@ -1,7 +1,9 @@
 /** What a peer claims because of a flipped bit deletes nothing (R15). */
-import { blind, found, put, scenario, write } from './history.ts'
+import { put } from '../scenario.ts'
+import { blind, scenario, write } from './history.ts'
+import type { Regression } from './history.ts'
 
-found('claims of a peer that are false', [
+export const FALSE_CLAIMS: Regression[] = [
   [
     'a flipped bit in a peer’s context does not delete what its actor writes afterwards (R15)',
     scenario(562, { nodes: 3, endMs: 40_000 }, [
@@ -81,4 +83,4 @@ found('claims of a peer that are false', [
       ],
     ),
   ],
-])
+]

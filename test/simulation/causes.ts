@@ -1,0 +1,25 @@
+/** What the faults of a run have done so far. Checkers excuse a loss or an alarm only by an entry here. */
+import type { SimNode } from '../support/sim-node.ts'
+
+export class Causes {
+  /** Nodes that have lost durable data: by damage, a restore, an empty disk or their departure. */
+  readonly lostDisks = new Set<SimNode>()
+  /** A replica has lost data and runs on, so it no longer knows all that it has known. */
+  hasAmnesia = false
+  /** A replica has claimed what is false, or a dot has had two contents. */
+  hasFalseClaims = false
+  /** A node has been unverified: without its logs, beside an older release, or after a revocation. */
+  wasUnverified = false
+  /** A full node has logged that it has deleted the tombstones of others (K18). */
+  hasLostResets = false
+  /** The greatest error of a wall clock; infinite if one has run at a wrong rate. */
+  clockErrorMs = 0
+  /** Nodes that have had a memory limit. What they began under it may end later. */
+  readonly shortOfMemory = new Set<SimNode>()
+  /** Nodes that have stopped expecting a member that is not gone. */
+  readonly forgetting = new Set<SimNode>()
+
+  get hadWrongClock(): boolean {
+    return this.clockErrorMs > 0
+  }
+}

@@ -1,0 +1,93 @@
+/** No node raises an alarm of loss or damage without a cause. `workloads/commands.ts` judges EXTENSION_LOST. */
+import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
+import { toHex } from '../../../src/core/dots/bytes.ts'
+import { peerOf } from '../../../src/core/dots/dot.ts'
+import * as intervals from '../../../src/core/dots/intervals.ts'
+import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
+import { check } from '../../support/checks/check-failure.ts'
+import type { Observer } from '../../support/fleet-options.ts'
+import type { Fleet } from '../../support/fleet.ts'
+import type { SimNode } from '../../support/sim-node.ts'
+import type { Causes } from '../causes.ts'
+
+export class AlarmChecker implements Observer {
+  readonly #fleet: Fleet
+  readonly #causes: Causes
+  /** A node has evicted by a wrong clock. What no peer had of that is lost (E19). */
+  #hasRevoked = false
+
+  constructor(fleet: Fleet, causes: Causes) {
+    this.#fleet = fleet
+    this.#causes = causes
+  }
+
+  after(node: SimNode, _event: CoreEvent, effects: readonly CoreEffect[]): void {
+    for (const effect of effects) {
+      if (effect.type !== 'log') continue
+      const { fields, level, message } = effect
+      if (fields['code'] === 'EXPIRY_REVOKED') this.#causes.wasUnverified = this.#hasRevoked = true
+      if (fields['whose'] === 'all') this.#causes.hasLostResets = true
+      const hasCause = this.#hasCause(node, fields) ?? level !== 'error'
+      check(hasCause, `false ${String(fields['code'])}`, () => `${node.id} logs: ${message}`)
+    }
+    if (node.live.replica.context.gapCount > 0 && !this.#mayBeLost) this.#checkDotsLost(node)
+  }
+
+  /** The count is of changes that no linked peer has, so it never includes those of a linked writer. */
+  #checkDotsLost({ id, live }: SimNode): void {
+    const linked = this.#fleet.peers
+      .filter((peer) => live.isGreeted(peer.id))
+      .map((peer) => this.#fleet.peerHashOf(peer))
+    let most = 0
+    for (const [actor, seen] of live.replica.context) {
+      if (!linked.includes(peerOf(actor))) most += intervals.count(intervals.gaps(seen))
+    }
+    check(
+      live.links.dotsLost() <= most,
+      'false dotsLost',
+      () => `${id} counts dots that a peer has`,
+    )
+  }
+
+  get #mayBeUnverified(): boolean {
+    const { hasAmnesia, wasUnverified } = this.#causes
+    return hasAmnesia || wasUnverified || this.#fleet.sizes.actorsPerPull < SIZES.actorsPerPull
+  }
+
+  get #mayBeLost(): boolean {
+    const { lostDisks, forgetting } = this.#causes
+    return lostDisks.size + forgetting.size > 0 || this.#hasRevoked
+  }
+
+  /** Undefined for a code that is no alarm. */
+  #hasCause(node: SimNode, { code, actor }: Record<string, unknown>): boolean | undefined {
+    const { lostDisks, forgetting, hasAmnesia, hasFalseClaims } = this.#causes
+    switch (code) {
+      case 'ORDER_BROKEN': {
+        const isWriter = (one: SimNode): boolean =>
+          String(actor).endsWith(toHex(this.#fleet.peerHashOf(one)))
+        return hasFalseClaims || forgetting.size > 0 || [...lostDisks].some(isWriter)
+      }
+      case 'ORDER_PRESUMED':
+        return this.#mayBeUnverified
+      case 'REMOVALS_HELD':
+      case 'REMOVALS_APPLIED':
+        // Without watermarks, a restart forgets how many mutations a catch-up has missed.
+        return hasAmnesia || (node.run > 1 && this.#mayBeUnverified)
+      case 'RANGE_DOUBTED':
+      case 'RANGE_BELIEVED':
+      case 'DOT_CONFLICT':
+        return hasFalseClaims
+      case 'STORE_ROLLED_BACK':
+        return hasFalseClaims || lostDisks.has(node)
+      case 'DIVERGED':
+        return this.#mayBeLost
+      case 'EXPIRY_REVOKED':
+        return this.#causes.hadWrongClock
+      case 'EXTENSION_LOST':
+        return true
+      default:
+        return undefined
+    }
+  }
+}

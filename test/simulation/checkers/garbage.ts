@@ -1,0 +1,125 @@
+/** After recovery, what has expired or was deleted must be freed on every node. */
+import { collectEveryMs } from '../../../src/core/pace.ts'
+import { check } from '../../support/checks/check-failure.ts'
+import { PURGE_INTERVAL_MS } from '../../support/redis-fleet.ts'
+import type { RedisFleet } from '../../support/redis-fleet.ts'
+import type { SimNode } from '../../support/sim-node.ts'
+import { DAY_MS, HOUR_MS, LEASE_MS_MAX, MINUTE_MS } from '../scenario.ts'
+import type { Simulation } from '../simulation.ts'
+import { isRegisterKey } from '../workloads/registers.ts'
+import { keysIn } from './counts.ts'
+
+/** A lone node that has restarted trusts its clock after ten minutes, and a map with leaves collects as seldom. */
+const FREED_MS = 22 * MINUTE_MS
+/** The tombstone of a reset lasts seven days, by a clock that may have been a day fast. */
+const TOMBSTONE_MS = 9 * DAY_MS
+
+export class GarbageChecker {
+  readonly #sim: Simulation
+  readonly #fleet: RedisFleet
+
+  constructor(simulation: Simulation) {
+    this.#sim = simulation
+    this.#fleet = simulation.fleet
+  }
+
+  /** Absent members hold back only what they can know, and a majority waits only for `expiry.hold`. */
+  checkWithAbsentMembers(): void {
+    const { commands, causes, peers, scenario } = this.#sim
+    const fleet = this.#fleet
+    const node = peers[0]!
+    if (scenario.world.workload === 'leases') fleet.pass(LEASE_MS_MAX)
+    if (!commands.isExact) return
+    commands.agree()
+    const deadlines = commands.keys.map((key) => fleet.view(node, key).deadline)
+    this.#wait(Math.max(0, ...deadlines.filter(Number.isFinite)) - fleet.now(node).wall)
+    const isAbsent = (one: SimNode): boolean => one.gone && !fleet.roster.removed.has(one)
+    if (!fleet.nodes.some(isAbsent) || node.live.replica.format === 1) return
+    commands.send(node, 'SET early * PX 1000')
+    fleet.pass(
+      4 *
+        Math.max(
+          PURGE_INTERVAL_MS,
+          collectEveryMs({ settings: fleet.settings, members: fleet.roster.lists.of(node) }),
+        ),
+    )
+    commands.send(node, 'SET fresh * PX 1000')
+    fleet.pass(1_000)
+    this.#freed(
+      'a key that no absent member knows',
+      ({ live }) => live.replica.siblings('fresh').length,
+    )
+    if (peers.length <= fleet.peers.length / 2) return
+    // A fast clock may have dated the last TTL of a generation.
+    const from = Math.max(commands.lastDeadline - fleet.now(node).wall, causes.clockErrorMs)
+    this.#wait(from + fleet.settings.expiry.hold!)
+    this.#freed('expired items of a quorum', (one) => this.#expired(one))
+  }
+
+  /** Garbage collection is silent, and takes a dot for each item. Items with an expiry of their own are purged without one. */
+  checkExpired(): void {
+    const { causes, commands, peers, scenario } = this.#sim
+    // A lone daemon that has lost its metadata assumes a fleet, and frees only when it is full.
+    if (scenario.world.nodes === 1 && causes.hasAmnesia) return
+    const { replica } = peers[0]!.live
+    const total = (): number =>
+      replica.context.dots + [...replica.fromKey('')].filter(({ expiry }) => expiry === 0).length
+    const before = total()
+    // A node notices with its next event that its clock was set.
+    for (const node of this.#fleet.running) this.#fleet.dispatch(node, { type: 'tick' })
+    const isQuiet =
+      commands.isExact && scenario.world.format === 'format 2' && this.#fleet.time < 5 * DAY_MS
+    commands.watchers.isQuiet = isQuiet
+    this.#freed('expired items', (node) => this.#expired(node))
+    commands.watchers.isQuiet = false
+    check(!isQuiet || total() >= before, 'dots', () => 'items went without a dot')
+  }
+
+  checkDeleted(): void {
+    const { commands, peers } = this.#sim
+    const node = peers[0]!
+    if (!commands.isExact) return
+    const registers = keysIn(node.live.replica).filter(isRegisterKey)
+    while (registers.length > 0) {
+      this.#fleet.write(
+        node,
+        registers.splice(0, 4).map((key) => ({ op: 'delete', key })),
+      )
+      this.#fleet.until(() => node.live.idle, MINUTE_MS)
+    }
+    for (const key of commands.keys) {
+      commands.send(node, `DEL ${key}`)
+      commands.awaitResponses()
+    }
+    commands.agree()
+    if (node.live.replica.size > 0) this.#wait(TOMBSTONE_MS)
+    this.#freed('items of deleted keys', ({ live }) => live.replica.size)
+    this.#freed('indexes of deleted keys', ({ live }) => live.replica.orders.kept.size)
+    this.#freed('bytes of deleted keys', ({ live }) => live.replica.bytes)
+  }
+
+  #expired(node: SimNode): number {
+    return node.live.itemsExpired(this.#fleet.now(node).wall)
+  }
+
+  #wait(ms: number): void {
+    const { faults, commands } = this.#sim
+    // Counters are exact only if their nodes run in the days after a reset: they repeat it hourly.
+    if (ms > DAY_MS) {
+      faults.suspendAll(2 * HOUR_MS)
+      this.#fleet.pass(3_000)
+      commands.agree()
+    }
+    if (ms >= MINUTE_MS) faults.suspendAll(ms)
+    else if (ms > 0) this.#fleet.pass(ms)
+    commands.judge()
+  }
+
+  #freed(what: string, count: (node: SimNode) => number): void {
+    this.#sim.eventually('not freed', FREED_MS, () => {
+      const counts = this.#fleet.running.map(count)
+      return counts.some((one) => one > 0) ? `${what}: ${counts.join(', ')}` : undefined
+    })
+    this.#sim.commands.judge()
+  }
+}

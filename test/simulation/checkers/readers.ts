@@ -1,0 +1,41 @@
+/** A reader makes no dot (L6), and nothing that it sends makes its member do more than respond (L5). */
+import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
+import { readBatch } from '../../support/checks/batch-account.ts'
+import { check } from '../../support/checks/check-failure.ts'
+import type { Observer } from '../../support/fleet-options.ts'
+import type { Fleet } from '../../support/fleet.ts'
+import type { SimNode } from '../../support/sim-node.ts'
+
+export class ReaderChecker implements Observer {
+  readonly #fleet: Fleet
+  readonly #readers: ReadonlySet<string>
+
+  constructor(fleet: Fleet) {
+    this.#fleet = fleet
+    this.#readers = new Set(fleet.readers.map(({ id }) => id))
+  }
+
+  after(node: SimNode, event: CoreEvent, effects: readonly CoreEffect[]): void {
+    if (node.role === 'reader')
+      return check(node.live.actor === undefined, 'dots', () => `${node.id} writes`)
+    // Any event runs the timers that are due.
+    const isDue = node.tickAt <= this.#fleet.time || node.tickAt === Infinity
+    if (isDue || !('peer' in event) || !this.#readers.has(event.peer)) return
+    for (const effect of effects) {
+      check(
+        this.#isHarmless(effect),
+        'influence',
+        () => `${event.peer} makes ${node.id} ${effect.type}`,
+      )
+    }
+  }
+
+  #isHarmless(effect: CoreEffect): boolean {
+    // A request can be the occasion to send a peer the chunk that it waits for.
+    if (effect.type === 'send' && effect.lane === 'bulk') return true
+    if (effect.type !== 'commit')
+      return effect.type !== 'publish' && (!('peer' in effect) || this.#readers.has(effect.peer))
+    const { items, deletes, context } = readBatch(effect.batch, 0)
+    return items.length + deletes.length + context.length === 0
+  }
+}

@@ -1,0 +1,20 @@
+/** In a mixed fleet, no node switches the format early (E13), and each says that order is off (O11). */
+import { check } from '../../support/checks/check-failure.ts'
+import type { Observer } from '../../support/fleet-options.ts'
+import type { Fleet } from '../../support/fleet.ts'
+
+export function releaseChecker(fleet: Fleet): Observer {
+  return {
+    after(node) {
+      const { format, watermarks } = node.live.replica
+      for (const other of fleet.peers) {
+        if (other.isOlder && node.live.isGreeted(other.id)) {
+          check(watermarks.isOff, 'older member', () => `${node.id} does not say that order is off`)
+        }
+        if (format === 1 || other.format === 2 || other.gone) continue
+        const isListed = fleet.roster.lists.of(node).get(other.id) !== undefined
+        check(!isListed, 'switch', () => `${node.id} has switched before ${other.id} can follow`)
+      }
+    },
+  }
+}

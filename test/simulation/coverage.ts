@@ -1,0 +1,109 @@
+/**
+ * Pairwise coverage: which features have met in one run. A situation counts only if it was
+ * observed, since drawing its fault does not make it happen.
+ */
+import type { PullStep } from '../../src/core/anti-entropy/pull/pull-step.ts'
+import { PERSISTENT_MS } from '../../src/core/peers/peer.ts'
+import type { Observer } from '../support/fleet-options.ts'
+import type { Fleet } from '../support/fleet.ts'
+import type { SimNode } from '../support/sim-node.ts'
+import { DATA_TYPES } from './generator/commands.ts'
+import { FAULT_KINDS, FORMATS, TOPOLOGIES, WORKLOADS, membersOf } from './scenario.ts'
+import type { World } from './scenario.ts'
+
+const SITUATIONS = [
+  'pull over two minutes',
+  'restart during a pull',
+  'items skipped',
+  'damaged store',
+  'out of order',
+] as const
+
+/** The features that the report has a row for. */
+export const MAIN_FEATURES: readonly string[] = [
+  ...TOPOLOGIES,
+  ...FORMATS,
+  'named map',
+  'writer',
+  'reader',
+  'registers',
+  ...new Set(Object.values(DATA_TYPES)),
+  'slow links',
+  'wrong clock',
+  ...SITUATIONS,
+]
+
+export const FEATURES: readonly string[] = [
+  ...new Set([...MAIN_FEATURES, ...WORKLOADS, ...FAULT_KINDS]),
+]
+
+/** Features of which a world has at most one. */
+const EXCLUSIVE: readonly (readonly string[])[] = [
+  TOPOLOGIES,
+  FORMATS,
+  WORKLOADS,
+  ...['named map', 'writer', 'reader'].map((role) => [role, 'format 1', 'upgrade']),
+]
+
+export function mayMeet(a: string, b: string): boolean {
+  return !EXCLUSIVE.some((group) => group.includes(a) && group.includes(b))
+}
+
+export function pairsOf(features: readonly string[]): [string, string][] {
+  return features.flatMap((a) => features.filter((b) => a < b).map((b): [string, string] => [a, b]))
+}
+
+/** The features that are known before a run. */
+export function featuresOf(world: World): string[] {
+  const { topology, format, writers, readers, workload, applications, kinds } = world
+  return [
+    membersOf(world) < 3 ? 'full' : topology,
+    format,
+    ...(writers === undefined ? [] : ['named map']),
+    ...((writers ?? 0) > 0 ? ['writer'] : []),
+    ...(readers > 0 ? ['reader'] : []),
+    ...(workload === undefined ? [] : ['registers', workload]),
+    ...applications.map((name) => DATA_TYPES[name]!),
+    ...kinds,
+  ]
+}
+
+export class Coverage implements Observer {
+  readonly #fleet: Fleet
+  readonly #world: World
+  readonly #seen = new Set<(typeof SITUATIONS)[number]>()
+
+  constructor(fleet: Fleet, world: World) {
+    this.#fleet = fleet
+    this.#world = world
+    fleet.observers.push(this)
+  }
+
+  features(): string[] {
+    return [...new Set([...featuresOf(this.#world), ...this.#seen])]
+  }
+
+  damaged(): void {
+    this.#seen.add('damaged store')
+  }
+
+  stopped(node: SimNode): void {
+    if (pullUnderWay(node) !== undefined) this.#seen.add('restart during a pull')
+  }
+
+  committed(node: SimNode): void {
+    const { memory, watermarks } = node.live.replica
+    const pullMs = this.#fleet.now(node).mono - (pullUnderWay(node)?.since ?? Infinity)
+    if (pullMs > PERSISTENT_MS) this.#seen.add('pull over two minutes')
+    if (memory.leavesOut) this.#seen.add('items skipped')
+    if (!watermarks.isKept) this.#seen.add('out of order')
+  }
+}
+
+/** A pull of the node that has committed some changes, and has more to bring. */
+export function pullUnderWay({ live }: SimNode): PullStep | undefined {
+  for (const { session } of live.links.peers.values()) {
+    if (session?.receivedChanges === true && session.pull?.isBehind === true) return session.pull
+  }
+  return undefined
+}

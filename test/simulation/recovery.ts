@@ -1,0 +1,255 @@
+/**
+ * The liveness phase of a run. All faults end. Then, in bounded time and bytes, the fleet must
+ * converge, every verdict must turn positive, traffic must return to idle, and garbage must go.
+ */
+import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
+import { PERSISTENT_MS } from '../../src/core/peers/peer.ts'
+import { DIVERGED_MS } from '../../src/core/readers/divergence.ts'
+import type { Completeness } from '../../src/core/self/completeness.ts'
+import { orderWaitOf } from '../../src/core/settings.ts'
+import { check } from '../support/checks/check-failure.ts'
+import { differenceBeside } from '../support/checks/poison.ts'
+import { RepairCostWatch } from '../support/checks/repair-cost.ts'
+import { SETTINGS } from '../support/fleet-options.ts'
+import { PURGE_INTERVAL_MS, holdTheSame } from '../support/redis-fleet.ts'
+import type { RedisFleet } from '../support/redis-fleet.ts'
+import type { SimNode } from '../support/sim-node.ts'
+import { GarbageChecker } from './checkers/garbage.ts'
+import { MINUTE_MS, PATIENT_MS, intervalOf, put, remove } from './scenario.ts'
+import type { FaultKind, World } from './scenario.ts'
+import type { Simulation } from './simulation.ts'
+
+/** Repair intervals until all agree. Most fleets need two; the rest wait for a backoff of up to 45 s. */
+const AGREE_INTERVALS = 16
+/** Longer than every timer of anti-entropy, and than a reader needs to report its divergence. */
+const SETTLE_MS = 2 * DIVERGED_MS
+/** Longer than a message takes on the slowest link. */
+const IN_FLIGHT_MS = 30_000
+/** What one direction of an idle link may carry in an interval: a few digests. */
+const IDLE_BYTES = 600
+
+/** Faults within all bounds of docs/order.md, under which no node may ever leave order. */
+const ORDINARY: ReadonlySet<FaultKind> = new Set<FaultKind>([
+  'loss',
+  'duplication',
+  'partition',
+  'restart',
+  'flapping',
+])
+
+export class Recovery {
+  readonly #sim: Simulation
+  readonly #fleet: RedisFleet
+  readonly #world: World
+
+  constructor(simulation: Simulation) {
+    this.#sim = simulation
+    this.#fleet = simulation.fleet
+    this.#world = simulation.scenario.world
+  }
+
+  run(): void {
+    const { faults, causes } = this.#sim
+    faults.end()
+    if (faults.hasMemoryLimits && !causes.hasFalseClaims && this.#fleet.poisonedKey === undefined)
+      this.#checkFullMaps()
+    faults.endMemoryLimits()
+    this.#checkPoison()
+    if (this.#world.workload === 'batches') this.#checkOrderUnderLoad()
+    this.#checkAgreement()
+    if (this.#world.isLegacy === true) return
+    this.#refound()
+    this.#checkReaders()
+    const garbage = new GarbageChecker(this.#sim)
+    garbage.checkWithAbsentMembers()
+    for (const node of this.#fleet.peers) if (!node.isOn) this.#fleet.roster.remove(node)
+    this.#checkVerdicts()
+    garbage.checkExpired()
+    this.#checkIdle(4 * intervalOf(this.#world))
+    garbage.checkDeleted()
+  }
+
+  /** The bound for convergence from now on. */
+  get #agreeMs(): number {
+    const { network, time, nodes, settings } = this.#fleet
+    const { removalHold, bytesPerSecond } = settings.repair
+    const redialMs = Math.max(network.heldUntil - time, 0)
+    // A held removal goes from replica to replica if only one of them is its witness (R13).
+    const holdMs = this.#sim.causes.hasAmnesia ? nodes.length * (removalHold + MINUTE_MS) : 0
+    // Hearsay is not passed on while dots that may never arrive are waited for (R5).
+    const hearsayMs = PERSISTENT_MS
+    const transferMs = Math.ceil(
+      (this.#sim.checks.itemBytes * nodes.length * 1_000) / bytesPerSecond,
+    )
+    return (
+      redialMs +
+      holdMs +
+      hearsayMs +
+      transferMs +
+      AGREE_INTERVALS * Math.max(intervalOf(this.#world), 5_000)
+    )
+  }
+
+  /** A full map pulls nothing again and again, and tombstones leave room for live data. */
+  #checkFullMaps(): void {
+    const fleet = this.#fleet
+    const isFull = ({ live }: SimNode): boolean => live.replica.memory.itemsLeftOut > 0
+    fleet.pass(IN_FLIGHT_MS)
+    if (!fleet.running.some(isFull)) return
+    fleet.pass(this.#agreeMs)
+    const liveBytes = Math.max(
+      ...fleet.running.map(({ live: { replica } }) => replica.bytes - replica.tombstones.bytes),
+    )
+    const hasRoom = fleet.running.every(({ live }) => live.replica.memory.capacity > 2 * liveBytes)
+    if (hasRoom && this.#sim.causes.lostDisks.size === 0 && this.#world.format !== 'format 1') {
+      this.#sim.eventuallyAll(
+        'first sync beside tombstones',
+        SETTLE_MS,
+        fleet.running,
+        (node) => this.#stateOf(node) !== 'syncing',
+      )
+    }
+    this.#checkIdle(6 * MINUTE_MS, 'idle when full')
+  }
+
+  /** An item that nobody can decode blocks nothing after it (R16). */
+  #checkPoison(): void {
+    const key = this.#fleet.poisonedKey
+    if (key === undefined) return
+    this.#sim.eventually('poison', this.#agreeMs + PERSISTENT_MS, () =>
+      differenceBeside(key, this.#sim.checks),
+    )
+    this.#fleet.poisonedKey = undefined
+  }
+
+  /** Order returns while writes go on (O9). */
+  #checkOrderUnderLoad(): void {
+    const { causes, registers, peers } = this.#sim
+    const { random } = this.#fleet
+    if (causes.lostDisks.size > 0) return
+    this.#sim.eventually('return to order', this.#agreeMs, () => {
+      for (let i = 0; i < 4; i++) {
+        registers.write(-this.#fleet.time, random.pick(peers), [
+          put(random.int(1, 4), 8),
+          remove(random.int(5, 8)),
+        ])
+        this.#fleet.pass(random.int(1, 200))
+      }
+      return peers.find(({ live }) => !live.replica.watermarks.isKept)?.id
+    })
+  }
+
+  #checkAgreement(): void {
+    const { checks } = this.#sim
+    const cost = new RepairCostWatch(this.#fleet, checks)
+    const agree = (): void =>
+      this.#sim.eventually('agreement', this.#agreeMs, () => checks.agreement.difference())
+    agree()
+    cost.check()
+    // Late gossip can still bring what its writer has lost since.
+    this.#fleet.pass(this.#world.faults.gossipDelay[1])
+    agree()
+    checks.agreement.settle()
+  }
+
+  /** If every complete copy was lost, the operator declares one complete (N1). */
+  #refound(): void {
+    const { peers, causes } = this.#sim
+    if (causes.lostDisks.size === 0 && this.#world.isFormed) return
+    this.#sim.eventually('refounding', SETTLE_MS, () => {
+      if (peers.some((node) => this.#stateOf(node) !== 'syncing')) return undefined
+      this.#fleet.ask(peers[0]!, (id) => ({ type: 'found', id }))
+      return 'no copy is complete'
+    })
+  }
+
+  /** A reader equals its member, or reports that it has diverged and is equal after a resync (L8). */
+  #checkReaders(): void {
+    const { readers } = this.#fleet
+    const isEqual = (reader: SimNode): boolean => holdTheSame(reader, reader.member!)
+    const ms = this.#agreeMs + SETTLE_MS
+    this.#sim.eventuallyAll(
+      'equal or diverged',
+      ms,
+      readers,
+      (one) => isEqual(one) || one.live.divergence !== undefined,
+    )
+    for (const reader of readers) if (!isEqual(reader)) this.#sim.faults.resync(reader)
+    this.#sim.eventuallyAll('equal after resync', ms, readers, isEqual)
+  }
+
+  /** Nothing is wrong any more, so no node may say that something is. */
+  #checkVerdicts(): void {
+    const [sim, fleet, ms] = [this.#sim, this.#fleet, this.#agreeMs + SETTLE_MS]
+    const { running } = fleet
+    sim.eventually('members', this.#agreeMs, () => fleet.roster.lists.difference(fleet))
+    sim.eventuallyAll('never complete', ms, running, (node) => this.#stateOf(node) === 'complete')
+    sim.eventuallyAll('never kept', ms, running, ({ live }) => live.replica.watermarks.isKept)
+    sim.eventuallyAll(
+      'lasting alarm',
+      ms,
+      running,
+      ({ live }) =>
+        live.lossAt === 0 && live.divergence === undefined && live.doubts().removals === 0,
+    )
+    const node = fleet.random.pick(sim.peers)
+    sim.eventually('never converged', this.#agreeMs, () => {
+      const asked = sim.probes.converge.askFleet(node, IN_FLIGHT_MS)
+      fleet.until(() => asked.fleetResult !== undefined, 2 * IN_FLIGHT_MS)
+      return asked.fleetResult?.converged === true ? undefined : JSON.stringify(asked.fleetResult)
+    })
+    const dot = node.live.replica.watermarks.lastDot
+    if (dot !== undefined && sim.peers.length > 1) {
+      sim.probes.confirm(node, dot)
+      sim.eventuallyAll('never confirmed', IN_FLIGHT_MS, [node], () => sim.probes.isConfirmed(dot))
+    }
+    check(
+      !this.#isOrdinary || sim.order.commits.notKept === 0,
+      'order given up',
+      () => 'within all bounds',
+    )
+  }
+
+  get #isOrdinary(): boolean {
+    const { isFormed, kinds, sizes, settings, endMs, closedActors } = this.#world
+    const isPatient = orderWaitOf(settings) === PATIENT_MS && endMs < PATIENT_MS / 2
+    const isAtomic = sizes.atomic === undefined && sizes.actorsPerPull === SIZES.actorsPerPull
+    const isFast = settings.repair.bytesPerSecond === SETTINGS.repair.bytesPerSecond
+    // A founder that restarts with an empty map repeats its first sync, which is not atomic.
+    const hasOneSync = isFormed && this.#fleet.nodes[0]!.run === 1
+    return (
+      hasOneSync &&
+      isPatient &&
+      isAtomic &&
+      isFast &&
+      closedActors === 0 &&
+      kinds.every((kind) => ORDINARY.has(kind))
+    )
+  }
+
+  /** In one of the next windows of `ms`, the links carry no more than digests take. */
+  #checkIdle(ms: number, property = 'idle'): void {
+    const { network, running, sizes } = this.#fleet
+
+    const intervals = ms / Math.min(this.#fleet.settings.repair.interval, PURGE_INTERVAL_MS)
+    this.#sim.eventually(property, SETTLE_MS, () => {
+      const before = network.bytes
+      this.#fleet.pass(ms)
+      const directions = running.reduce((sum, node) => sum + network.peersOf(node).length, 0)
+      const bytes = Math.round((network.bytes - before) / intervals / directions)
+      // A replica that is out of order also requests the watermarks with each comparison (O9).
+      const outOfOrder = running.filter(({ live }) => !live.replica.watermarks.isKept)
+      const summaries = outOfOrder.map(({ live: { replica } }) =>
+        replica.context.actors > sizes.actorsInline ? replica.context.bucketHashes().length : 0,
+      )
+      const requestBytes = outOfOrder.length === 0 ? 0 : IDLE_BYTES + Math.max(...summaries)
+      return bytes > IDLE_BYTES + requestBytes
+        ? `${bytes} bytes for each direction and interval`
+        : undefined
+    })
+  }
+
+  #stateOf(node: SimNode): Completeness['state'] {
+    return node.live.completeness(this.#fleet.now(node)).state
+  }
+}

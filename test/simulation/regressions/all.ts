@@ -1,0 +1,19 @@
+/** Every fixed scenario. They do not change with the generator. */
+import { DISKS_AND_CLOCKS } from './disks-and-clocks.ts'
+import { FALSE_CLAIMS } from './false-claims.ts'
+import { HEARSAY } from './hearsay.ts'
+import type { Regression } from './history.ts'
+import { ONE_DOT } from './one-dot.ts'
+import { REMOVALS } from './removals.ts'
+import { STORIES } from './stories.ts'
+import { scenarioOf } from './story.ts'
+import { VERDICTS } from './verdicts.ts'
+
+export const REGRESSIONS: readonly Regression[] = [
+  ...[...STORIES, ...VERDICTS].map((story): Regression => [story.name, scenarioOf(story)]),
+  ...DISKS_AND_CLOCKS,
+  ...FALSE_CLAIMS,
+  ...HEARSAY,
+  ...ONE_DOT,
+  ...REMOVALS,
+]

@@ -1,0 +1,5 @@
+import { Run } from '../run.ts'
+import { REGRESSIONS } from './all.ts'
+describe('simulator regressions', () => {
+  for (const [title, scenario] of REGRESSIONS) it(title, () => void new Run(scenario).run())
+})

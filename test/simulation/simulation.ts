@@ -1,0 +1,87 @@
+/** The fleet of a scenario, with its clients, its fault injector and every checker. */
+import { check } from '../support/checks/check-failure.ts'
+import type { OrderOracle } from '../support/checks/order.ts'
+import { FleetChecks } from '../support/fleet-checks.ts'
+import { RedisFleet } from '../support/redis-fleet.ts'
+import type { SimNode } from '../support/sim-node.ts'
+import { Causes } from './causes.ts'
+import { AlarmChecker } from './checkers/alarms.ts'
+import { CompletenessChecker } from './checkers/completeness.ts'
+import { ReaderChecker } from './checkers/readers.ts'
+import { releaseChecker } from './checkers/releases.ts'
+import { FaultInjector } from './faults.ts'
+import { DAY_MS } from './scenario.ts'
+import type { Scenario } from './scenario.ts'
+import { topologyOf } from './topology.ts'
+import { CommandClients } from './workloads/commands.ts'
+import { Probes } from './workloads/probes.ts'
+import { RegisterClients } from './workloads/registers.ts'
+
+export class Simulation {
+  readonly scenario: Scenario
+  readonly fleet: RedisFleet
+  readonly causes = new Causes()
+  readonly checks: FleetChecks
+  readonly order: OrderOracle
+  readonly completeness: CompletenessChecker
+  readonly registers: RegisterClients
+  readonly commands: CommandClients
+  readonly probes: Probes
+  readonly faults: FaultInjector
+
+  constructor(scenario: Scenario, trace = false) {
+    const { seed, world } = scenario
+    const { nodes, writers, readers, settings, sizes, isLegacy = false } = world
+    const shape = { seed, nodes, readers, sizes, isOld: world.format !== 'format 2', hold: DAY_MS }
+    const options = {
+      settings,
+      isLegacy,
+      topology: topologyOf(world, seed),
+      ...(writers !== undefined && { writers }),
+    }
+    const fleet = new RedisFleet(shape, trace, options)
+    this.scenario = scenario
+    this.fleet = fleet
+    this.order = fleet.order
+    this.checks = new FleetChecks(fleet)
+    this.completeness = new CompletenessChecker(fleet, this.causes, world)
+    this.registers = new RegisterClients(fleet)
+    this.commands = new CommandClients(fleet, this.causes)
+    this.probes = new Probes(fleet, this.causes)
+    this.faults = new FaultInjector(this)
+    fleet.observers.push(
+      this.faults,
+      new AlarmChecker(fleet, this.causes),
+      this.completeness,
+      new ReaderChecker(fleet),
+      releaseChecker(fleet),
+      this.commands,
+      this.probes,
+    )
+  }
+
+  /** The members and writing leaves that must converge. */
+  get peers(): SimNode[] {
+    return this.checks.agreement.members
+  }
+
+  /** Lets time pass until `problem` returns nothing, and fails if that takes longer than `ms`. */
+  eventually(property: string, ms: number, problem: () => string | undefined): void {
+    const begin = this.fleet.time
+    for (let found = problem(); found !== undefined; found = problem()) {
+      const waited = this.fleet.time - begin
+      check(waited < ms, property, () => `after ${waited} ms: ${found}`)
+      this.fleet.pass(Math.ceil(250 + waited / 20))
+    }
+  }
+
+  /** Waits until a condition holds for each of some nodes. */
+  eventuallyAll(
+    property: string,
+    ms: number,
+    nodes: readonly SimNode[],
+    holds: (node: SimNode) => boolean,
+  ): void {
+    this.eventually(property, ms, () => nodes.find((node) => !holds(node))?.id)
+  }
+}

@@ -1,0 +1,110 @@
+/**
+ * Clients that ask for verdicts. `ConvergeCheck` judges `converged`, and `OrderOracle` what a
+ * confirmation covers. This file adds the readers' convergence, and that a confirmation is durable.
+ */
+import type { ReaderConvergence } from '../../../src/core/answers.ts'
+import type { ContextSnapshot } from '../../../src/core/dots/context.ts'
+import type { Dot } from '../../../src/core/dots/dot.ts'
+import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
+import { check } from '../../support/checks/check-failure.ts'
+import { ConvergeCheck } from '../../support/converge-check.ts'
+import type { Observer } from '../../support/fleet-options.ts'
+import { short } from '../../support/fleet-text.ts'
+import type { Fleet } from '../../support/fleet.ts'
+import type { SimNode } from '../../support/sim-node.ts'
+import type { Causes } from '../causes.ts'
+import type { Probe } from '../scenario.ts'
+
+const WITHIN_MS = 5_000
+
+export class Probes implements Observer {
+  readonly converge: ConvergeCheck
+  readonly #fleet: Fleet
+  readonly #causes: Causes
+  /** By request id: the member's context at a `readersConverged`, and the write of a `confirm`. */
+  readonly #contexts = new Map<number, ContextSnapshot>()
+  readonly #writes = new Map<number, Dot>()
+  /** By peer id, the writes that it has confirmed. */
+  readonly #confirmed = new Map<string, Dot[]>()
+
+  constructor(fleet: Fleet, causes: Causes) {
+    this.#fleet = fleet
+    this.#causes = causes
+    this.converge = new ConvergeCheck(fleet, () => causes.hasFalseClaims)
+  }
+
+  ask(probe: Probe, node: SimNode, other: SimNode): void {
+    const fleet = this.#fleet
+    if (!node.awake || node.role === 'reader') return
+    const dot = node.live.replica.watermarks.lastDot
+    if (probe === 'converged') this.converge.ask(node, WITHIN_MS)
+    else if (probe === 'fleet converged') this.converge.askFleet(node, WITHIN_MS)
+    else if (probe === 'readers converged') this.#askReaders(node)
+    else if (probe === 'repair') fleet.repair(node, other)
+    else if (dot === undefined) return
+    else if (probe === 'wait') this.confirm(node, dot)
+    else if (probe === 'after')
+      fleet.ask(other, (id) => ({
+        type: 'await',
+        id,
+        target: { dots: [dot], gone: [] },
+        withinMs: WITHIN_MS,
+      }))
+    else if (other !== node)
+      fleet.ask(other, (id) => ({ type: 'follow', id, author: node.id, dot }))
+  }
+
+  confirm(node: SimNode, dot: Dot): void {
+    this.#fleet.ask(node, (id) => {
+      this.#writes.set(id, dot)
+      return {
+        type: 'confirm',
+        id,
+        target: { dots: [dot], gone: [] },
+        peers: 1,
+        withinMs: WITHIN_MS,
+      }
+    })
+  }
+
+  isConfirmed(dot: Dot): boolean {
+    return [...this.#confirmed.values()].some((dots) => dots.includes(dot))
+  }
+
+  #askReaders(member: SimNode): void {
+    this.#fleet.ask(member, (id) => {
+      this.#contexts.set(id, member.live.replica.context.snapshot())
+      return { type: 'readersConverged', id, withinMs: WITHIN_MS }
+    })
+  }
+
+  started(node: SimNode): void {
+    if (this.#causes.lostDisks.has(node)) return
+    for (const dot of this.#confirmed.get(node.id) ?? []) {
+      const isDurable = node.live.replica.context.covers(dot.actor, dot.counter)
+      check(isDurable, 'confirmation', () => `${node.id} has lost ${short(dot)} in a crash`)
+    }
+  }
+
+  after(_node: SimNode, _event: CoreEvent, effects: readonly CoreEffect[]): void {
+    for (const effect of effects) {
+      if (effect.type === 'readerConvergence') this.#checkReaders(effect.id, effect.result)
+      if (effect.type !== 'confirmed') continue
+      for (const peer of effect.peers) {
+        this.#confirmed.set(peer, [
+          ...(this.#confirmed.get(peer) ?? []),
+          this.#writes.get(effect.id)!,
+        ])
+      }
+    }
+  }
+
+  #checkReaders(id: number, { readers }: ReaderConvergence): void {
+    for (const { peer, standing } of this.#causes.hasAmnesia ? [] : readers) {
+      const { engine } = this.#fleet.readers.find((reader) => reader.id === peer)!
+      if (standing !== 'has-all' || engine === undefined) continue
+      const hasAll = engine.replica.context.includes(this.#contexts.get(id)!)
+      check(hasAll, 'false converged', () => `${peer} lacks changes of its member`)
+    }
+  }
+}
