@@ -9,24 +9,23 @@
 import type { ActorId } from '../../dots/bytes.ts'
 import { decodeActors, decodeRanges, gather, rangeOf } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
-import { intervalsIn } from '../../dots/context.ts'
 import * as intervals from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import type { Change } from '../../map/change.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Chunk, PullBuckets, PullOpen } from '../../wire/messages.ts'
-import { MUTATION_OVERHEAD_BYTES } from '../../work.ts'
+import type { SessionChannel } from '../session-channel.ts'
 import { decodeKeyState } from '../key-state.ts'
 import type { KeyState } from '../key-state.ts'
-import type { PeerView } from '../peer-view.ts'
-import type { SessionChannel } from '../session-channel.ts'
-import type { SessionProgress } from '../session-progress.ts'
-import { ATOMIC } from '../sizes.ts'
 import { decodeLoneItems } from './lone-items.ts'
+import type { PeerView } from '../peer-view.ts'
 import { PullAsk } from './pull-ask.ts'
-import type { PullOptions } from './pull-ask.ts'
+import type { SessionProgress } from '../session-progress.ts'
 import { PullOrder } from './pull-order.ts'
+import { MUTATION_OVERHEAD_BYTES } from '../../work.ts'
+import { ATOMIC } from '../sizes.ts'
 import { isSlow } from './transfer.ts'
+import type { PullOptions } from './pull-ask.ts'
 
 interface ReceivedChunk {
   states: readonly KeyState[]
@@ -199,18 +198,17 @@ export class PullStep {
     if (this.order === undefined) change.watermarks.markUnverified()
     else this.order.expose(change)
     this.#progress.receivedChanges = true
-    const logged = states.flatMap((state) => state.logged)
-    // What the deletes in the peer's log have removed. Its actors may be out of the pull's scope.
-    const removed = gather(logged.map(({ removed }) => rangeOf(removed)))
     const judge = this.#progress.withPlausibilityCheck(change, {
-      isDead: (dot) =>
-        pull.covers(dot) || intervals.covers(intervalsIn(removed, dot.actor), dot.counter),
+      isDead: (dot) => pull.covers(dot),
       mayGo: () => 'ask',
       catchingUp: false,
       hasExpired: (item) => this.#view.hasExpired(item),
     })
     const left = states.flatMap((state) => this.#progress.applyKey(change, state, judge))
     const missing = gather(left.map(rangeOf))
+    const logged = states.flatMap((state) => state.logged)
+    // What deletes that the peer remembers have removed.
+    const removed = gather(logged.map(({ removed }) => rangeOf(removed)))
     let unexplained = 0
     for (const range of ranges) {
       const { actor } = range
@@ -228,8 +226,8 @@ export class PullStep {
         change.markSeen(actor, from, to)
       }
     }
-    // A delete that is reported with what it removed is dead itself.
-    unexplained -= logged.length
+    // A delete that is reported with what it removed is explained, unless that is out of the pull's scope.
+    unexplained -= logged.filter((one) => pull.covers(one.removed)).length
     if (unexplained <= 0) return
     this.#unexplained += unexplained
     this.#channel.host.countUnexplainedMutations(unexplained)
