@@ -158,7 +158,10 @@ export function connectParts(
   const loss = new LossTracker(meta.lossAt, {
     replica,
     peers: links.peers,
-    hasPeers: () => (options.members?.hasHolders === true ? options.members.hasOthers : hasPeers),
+    hasPeers: () =>
+      options.members?.hasHolders === true
+        ? options.members.hasOthers
+        : hasPeers && !completeness.isLast,
   })
   const stored = { replica, clock, completeness, loss, identity }
   const format2 = (): NonNullable<Meta['format2']> => ({

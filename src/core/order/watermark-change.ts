@@ -134,10 +134,10 @@ export class WatermarkChange {
     this.#isVerified = false
   }
 
-  /** Makes the replica verified. `marks` must have every actor that is not applied up to its head, and every one that this commit adds to. */
+  /** Makes the replica verified. `marks` must have every actor that is not applied up to its head, and every other daemon's that this commit adds to. */
   verify(marks: Marks): void {
     this.#isVerified = true
-    for (const actor of this.#before.state.marks.keys()) {
+    for (const actor of [...this.#before.state.marks.keys(), ...this.#logged.keys()]) {
       const head = this.#commit.head(actor)
       this.#marks.set(actor, { applied: head, exposed: head })
     }
