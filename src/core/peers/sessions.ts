@@ -231,7 +231,7 @@ export class Sessions {
       mayContinue: () => mayContinue(peer, peers.values(), this.#host.now().mono),
       onOpened: (part, wholeContext) => {
         this.#noteRollback(peer, replica.tentative.withoutRevoked(part))
-        if (part.size > 0) completeness.withdrawClaim()
+        if (part.size > 0) completeness.withdrawClaim(began.wall)
         const { mono } = this.#host.now()
         peer.noteMissing(part, replica.context, { mono, isPart: !wholeContext })
         if (wholeContext) peer.gapReport = { gaps, offered: part }
@@ -277,8 +277,9 @@ export class Sessions {
     const plan = peer.compared(theirs, comparison, now, options.sizes.fill)
     const asOf = hasAll ? this.#vouchedMoment(peer, began) : undefined
     if (asOf !== undefined) completeness.confirm(asOf)
+    else if (hasAll && theirs.complete) completeness.settleClaim()
     if (!peer.isLeaf && theirs.staleMs !== undefined) completeness.markStale()
-    if (theirs.dots > 0 && replica.context.dots === 0) completeness.withdrawClaim()
+    if (theirs.dots > 0 && replica.context.dots === 0) completeness.withdrawClaim(began.wall)
     return { ...plan, isFutile: isAtRest && !hasAll }
   }
 

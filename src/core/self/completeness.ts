@@ -55,8 +55,8 @@ export class CompletenessTracker {
 
   /** Whether each known address was tried once. */
   #isSearched: boolean
-  /** A founder that knows of other members cannot vouch for the present. */
-  readonly #claimsAsOf: Moment | undefined
+  /** A founder that knows of other members, or has lagged behind one, cannot vouch for the present. */
+  #claimsAsOf: Moment | undefined
 
   constructor(
     options: Pick<EngineOptions, 'hasPeers' | 'first' | 'searches' | 'expectsFleet' | 'members'>,
@@ -98,10 +98,20 @@ export class CompletenessTracker {
   }
 
   /** Call it when a peer has something that is missing here. */
-  withdrawClaim(): void {
+  withdrawClaim(wall: number): void {
     if (this.#claim === 'none') return
+    this.#claimsAsOf ??= { wall }
     this.#claim = 'withdrawn'
     this.asOf = 0
+  }
+
+  get isClaimWithdrawn(): boolean {
+    return this.#claim === 'withdrawn'
+  }
+
+  /** A complete peer has nothing more, so what it writes later withdraws no claim. */
+  settleClaim(): void {
+    if (this.#claim === 'holds') this.#claim = 'none'
   }
 
   /** The context has forgotten dots, so nothing that was confirmed or offered holds any more. */
