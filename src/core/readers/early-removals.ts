@@ -37,7 +37,8 @@ export class EarlyRemovals {
       for (const item of this.#byKey.get(keyOfCell(name)) ?? []) change.remove(item)
     }
     for (const item of [...recordsRemovedEarly(change), ...resetsRemovedEarly(change)]) {
-      if (released.has(item)) continue
+      // An item whose dot has another content now cannot stay beside it (R14).
+      if (released.has(item) || change.held(item.actor, item.counter) !== undefined) continue
       change.restore(item)
       if (this.#kept.has(item)) continue
       const key = keyOfCell(item.key)
