@@ -83,7 +83,8 @@ describe('fleet of engines', () => {
     fleet.pass(60_000)
     assert.equal(first.live.completeness(fleet.now(first)).state, 'syncing')
     fleet.dispatch(first, { type: 'searched' })
-    assert.equal(first.live.completeness(fleet.now(first)).state, 'complete')
+    // Its member list still has the other daemon.
+    assert.equal(first.live.completeness(fleet.now(first)).state, 'complete-as-of')
     pullsBeforeItIsReady(fleet, first)
   })
 

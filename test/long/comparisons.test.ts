@@ -28,7 +28,7 @@ function countMessages(fleet: Fleet): Map<string, number> {
 }
 
 function settledFleet(): Fleet {
-  const fleet = new Fleet({ seed: 1, nodes: NODES })
+  const fleet = new Fleet({ seed: 1, nodes: NODES, isLegacy: true })
   fleet.startAll()
   fleet.pass(60_000)
   return fleet

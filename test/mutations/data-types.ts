@@ -240,6 +240,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'K15',
+
     what: 'a push takes its position from the clock alone',
     world: 'expiry',
     file: 'data-types/types/list.js',
@@ -248,6 +249,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'K15 time',
+    features: ['lists', 'partition'],
     what: 'a push takes its position from the last element alone',
     world: 'expiry',
     file: 'data-types/types/list.js',

@@ -462,4 +462,18 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
       },
     ],
   },
+  {
+    name: 'E11 orphan',
+    what: 'a full replica deletes the record of a skipped value at once',
+    file: 'expiry/gc/verdict.js',
+    find: `!lacksItems || hasExpired`,
+    replace: `true || hasExpired`,
+  },
+  {
+    name: 'E19',
+    what: 'an eviction by a fast clock is never revoked',
+    file: 'peers/tentative-review.js',
+    find: `? 'drop' : 'revoke'`,
+    replace: `? 'drop' : 'drop'`,
+  },
 ]

@@ -84,6 +84,13 @@ const MUTATIONS: readonly Mutation[] = [
     replace: `this.isCovered = true;`,
   },
   {
+    name: 'O6 skipped',
+    what: 'a write counts as applied if its dots are covered',
+    file: 'map/delta.js',
+    find: `change.replica.memory.itemsLeftOut === skippedBefore &&`,
+    replace: ``,
+  },
+  {
     name: 'O6 exposed',
     what: 'what is taken from a peer does not raise `exposed` to that of the peer',
     file: 'anti-entropy/pull/pull-order.js',
@@ -141,6 +148,27 @@ const MUTATIONS: readonly Mutation[] = [
     file: 'order/order-keeper.js',
     find: `return this.#writeOff(actor);`,
     replace: `return;`,
+  },
+  {
+    name: 'O9 time',
+    what: 'the report that offers writes counts as proof of their loss',
+    file: 'order/order-keeper.js',
+    find: `askedAt: peer.session?.startedAt ?? -Infinity`,
+    replace: `askedAt: mono + 1`,
+  },
+  {
+    name: 'O9 clock',
+    what: 'a proof leaves out what has expired by the clock of the peer',
+    file: 'anti-entropy/session.js',
+    find: `Math.min(this.#scopeClock, this.#channel.now.wall)`,
+    replace: `this.#scopeClock`,
+  },
+  {
+    name: 'O10 unverified',
+    what: 'an unverified replica confirms a write by its dot',
+    file: 'order/watermarks.js',
+    find: `!isVerified && !this.isOff &&`,
+    replace: `false &&`,
   },
   {
     name: 'O10 confirmation',

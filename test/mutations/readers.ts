@@ -47,6 +47,21 @@ const MUTATIONS: readonly Mutation[] = [
     find: `change.forgetDeadDots();`,
     replace: `;`,
   },
+  {
+    name: 'L10 leaf',
+    what: 'a member does not tell its leaves that it is stale',
+    file: 'peers/sessions.js',
+    find: `isLeafLink ? this.#staleMs() : undefined`,
+    replace: `undefined`,
+  },
+  {
+    name: 'L10 member',
+    what: 'a writing leaf keeps its member complete',
+    file: 'peers/sessions.js',
+    find: `const isRecent = !isLeaf &&`,
+    replace: `const isRecent =`,
+    also: [{ file: 'peers/sessions.js', find: `(isLeaf || isSuspected)`, replace: `isSuspected` }],
+  },
 ]
 
 export const READER_MUTATIONS = MUTATIONS.map((one): Mutation => ({ features: ['reader'], ...one }))

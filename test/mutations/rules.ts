@@ -311,6 +311,20 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     replace: `mono < known.since`,
   },
   {
+    name: 'R13 restart',
+    what: 'a start forgets the mutations that a catch-up has missed',
+    file: 'trust/removal-guard.js',
+    find: `unappliedDeadDots(replica), mono`,
+    replace: `0, mono`,
+  },
+  {
+    name: 'R13 hour',
+    what: 'missed mutations are forgotten during a long catch-up',
+    file: 'trust/removal-guard.js',
+    find: `isCatchingUp ? 0`,
+    replace: `false ? 0`,
+  },
+  {
     name: 'R14',
     features: ['process put back'],
     what: 'each replica keeps the content of a dot that it saw first',
@@ -390,6 +404,15 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     file: 'unsynced.js',
     find: `if (sync && this.#any)`,
     replace: `if (false)`,
+  },
+  {
+    name: 'R19',
+
+    what: 'a full replica is sent its skipped items again',
+    file: 'anti-entropy/answerer.js',
+    find: `decodeContext(wire.skipped)`,
+    replace: `new Map()`,
+    also: [{ file: 'peers/standstill.js', find: `mono < this.#searchAt`, replace: `false` }],
   },
   {
     name: 'repair resends',

@@ -59,10 +59,12 @@ export class Recovery {
     this.#checkAgreement()
     if (this.#world.isLegacy === true) return
     this.#refound()
+    // A reader reports no divergence from a member that is cut off (L8).
+    if (this.#world.readers > 0) this.#removeDeparted()
     this.#checkReaders()
     const garbage = new GarbageChecker(this.#sim)
     garbage.checkWithAbsentMembers()
-    for (const node of this.#fleet.peers) if (!node.isOn) this.#fleet.roster.remove(node)
+    this.#removeDeparted()
     this.#checkVerdicts()
     garbage.checkExpired()
     this.#checkIdle(4 * intervalOf(this.#world))
@@ -150,6 +152,10 @@ export class Recovery {
     this.#fleet.pass(this.#world.faults.gossipDelay[1])
     agree()
     checks.agreement.settle()
+  }
+
+  #removeDeparted(): void {
+    for (const node of this.#fleet.peers) if (!node.isOn) this.#fleet.roster.remove(node)
   }
 
   /** If every complete copy was lost, the operator declares one complete (N1). */

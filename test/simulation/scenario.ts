@@ -14,11 +14,11 @@ export const MINUTE_MS = 60_000
 export const HOUR_MS = 60 * MINUTE_MS
 export const DAY_MS = 24 * HOUR_MS
 /** Short, so that held removals are applied within a run, but longer than any memory stays bad. */
-export const REMOVAL_HOLD_MS = MINUTE_MS
+export const REMOVAL_HOLD_MS = 60_000
 /** An `order.wait` that outlasts the partitions of a short run. */
 export const PATIENT_MS = 2 * MINUTE_MS
 /** The longest TTL of a register. */
-export const LEASE_MS_MAX = MINUTE_MS
+export const LEASE_MS_MAX = 60_000
 export const HEAVY_NODES_MIN = 30
 
 export const TOPOLOGIES = ['full', 'ring', 'star', 'chain', 'sparse'] as const

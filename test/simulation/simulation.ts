@@ -7,6 +7,7 @@ import type { SimNode } from '../support/sim-node.ts'
 import { Causes } from './causes.ts'
 import { AlarmChecker } from './checkers/alarms.ts'
 import { CompletenessChecker } from './checkers/completeness.ts'
+import { FastClockChecker } from './checkers/fast-clock.ts'
 import { ReaderChecker } from './checkers/readers.ts'
 import { releaseChecker } from './checkers/releases.ts'
 import { FaultInjector } from './faults.ts'
@@ -54,6 +55,7 @@ export class Simulation {
       new AlarmChecker(fleet, this.causes),
       this.completeness,
       new ReaderChecker(fleet),
+      new FastClockChecker(fleet, this.causes),
       releaseChecker(fleet),
       this.commands,
       this.probes,

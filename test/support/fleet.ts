@@ -13,6 +13,7 @@ import type { CoreEvent } from '../../src/core/events.ts'
 import { isEntry } from '../../src/core/map/change-log/change-log.ts'
 import { HEARSAY } from '../../src/core/map/records/record-layout.ts'
 import { encodeBirth } from '../../src/core/map/records/records.ts'
+import { TentativeLog } from '../../src/core/map/tentative-log.ts'
 import type { Now } from '../../src/core/now.ts'
 import type { CoreSettings } from '../../src/core/settings.ts'
 import { CALM, SETTINGS } from './fleet-options.ts'
@@ -184,7 +185,10 @@ export class Fleet implements NetworkHost<SimNode>, GossipHost<SimNode>, ShellHo
   /** A restart after which the node does not know what its commits have removed, as after an upgrade from 0.3.0. */
   restartWithoutLogs(node: SimNode): void {
     if (node.isOn) this.crash(node, node.disk.batches)
-    const log = node.disk.records().filter((one) => one.key[0] === HEARSAY && isEntry(one))
+    const tentative = new TentativeLog(() => 0)
+    const log = node.disk
+      .records()
+      .filter((one) => one.key[0] === HEARSAY && isEntry(one) && !tentative.load(one))
     node.disk.write({ puts: [], deletes: log.map(({ key }) => key) })
     node.disk.sync()
     this.restart(node)

@@ -2,7 +2,8 @@
 import { MemberList } from '../../src/core/members/member-list.ts'
 import type { Holder, MemberListOptions } from '../../src/core/members/member-list.ts'
 import type { Now } from '../../src/core/now.ts'
-import type { Fleet, SimNode } from './fleet.ts'
+import type { SimNetwork } from './sim-network.ts'
+import type { SimNode } from './sim-node.ts'
 import { quickHash } from './quick-hash.ts'
 
 export function listOptions(peer: string, forgetAfterMs = 14 * 24 * 3_600_000): MemberListOptions {
@@ -58,7 +59,7 @@ export class MemberLists {
   }
 
   /** Undefined if each running node counts exactly those as reachable to which links lead. */
-  difference(fleet: Fleet): string | undefined {
+  difference(fleet: { peers: SimNode[]; network: SimNetwork<SimNode> }): string | undefined {
     for (const node of fleet.peers.filter(({ awake }) => awake)) {
       const connected = new Set([node])
       for (const one of connected)

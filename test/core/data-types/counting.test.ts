@@ -153,7 +153,7 @@ describe('a counter whose daemon counts before its clock was compared', () => {
 
   it('refuses to count long before it is too large to be read', () => {
     const { fleet, node } = aloneNode()
-    const peer = fleet.command(node, (txn) => txn.peer)[0]!
+    const peer = fleet.peerHashOf(node)
     const run = (i: number): Shard => {
       const actor = `${String(i).padStart(8, '0')}${peer}`
       return { actor, start: 1, at: 1, sum: 1n, ms: Infinity }

@@ -212,6 +212,7 @@ describe('deletes that a peer remembers', function () {
 
   it('but not one more: a peer that lost the rest is not believed', () => {
     const { fleet, c } = awayWhileDeleted(50, 30)
+    assert.ok(agree(fleet))
     loseItems(fleet.nodes[0]!)
     fleet.pass(20 * fleet.settings.repair.interval)
     assert.equal(c.live.replica.keys, 20)

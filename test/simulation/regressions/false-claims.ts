@@ -1,5 +1,5 @@
 /** What a peer claims because of a flipped bit deletes nothing (R15). */
-import { put } from '../scenario.ts'
+import { put, remove } from '../scenario.ts'
 import { blind, scenario, write } from './history.ts'
 import type { Regression } from './history.ts'
 
@@ -80,6 +80,60 @@ export const FALSE_CLAIMS: Regression[] = [
         [13, 554, write(1, blind(1, 70_000))],
         [18, 768, write(0, put(2, 15_000))],
         [19, 805, { do: 'flipContext', node: 1, bit: 50, ms: 298_279 }],
+      ],
+    ),
+  ],
+  [
+    'a search removes no dot that its peer has seen only since the pull (R15)',
+    scenario(
+      609_736,
+      {
+        nodes: 5,
+        endMs: 40_000,
+        repair: { sessionsMax: 2 },
+        inlineBytes: 30,
+        limits: { siblings: 4, inboxBytes: 1_000 },
+        faults: { linkDelay: [1, 1], gossipDelay: [1, 100], commitTime: [0, 2] },
+      },
+      [
+        [0, 10, write(4, put(1, 400))],
+        [1, 13, write(0, blind(1, 400), put(2, 4), put(1, 70_000), put(1, 30))],
+        [3, 18, write(3, put(1, 4))],
+        [5, 18, write(2, put(1, 17_000))],
+        [6, 19, write(2, put(1, 4))],
+        [7, 19, write(1, blind(2, 17_000))],
+        [8, 24, write(1, put(1, 0))],
+        [9, 30, write(4, put(2, 70_000))],
+        [11, 39, write(4, put(1, 30))],
+        [12, 46, write(3, put(1, 0))],
+        [13, 48, write(4, put(1, 400))],
+        [14, 57, write(1, put(1, 17_000))],
+        [15, 61, write(0, put(2, 4))],
+        [16, 64, { do: 'read', node: 4, key: 1 }],
+        [
+          17,
+          64,
+          write(1, put(1, 70_000), put(1, 4, 16), put(1, 400), put(1, 40), put(1, 0), put(2, 400)),
+        ],
+        [18, 68, write(2, put(1, 70_000))],
+        [19, 73, write(0, put(2, 17_000))],
+        [20, 79, write(3, remove(2))],
+        [21, 88, write(4, put(1, 70_000, 16))],
+        [22, 93, write(3, remove(2))],
+        [23, 101, write(3, put(2, 70_000))],
+        [26, 122, write(2, remove(1), put(2, 17_000), put(2, 4))],
+        [27, 124, write(0, put(1, 40))],
+        [28, 127, write(4, put(2, 17_000))],
+        [
+          29,
+          129,
+          write(2, put(2, 70_000), put(2, 40), put(1, 400), remove(2), put(1, 400), put(1, 40)),
+        ],
+        [33, 142, write(4, put(1, 400, 16))],
+        [34, 142, write(3, put(1, 70_000))],
+        [35, 144, write(4, put(2, 400))],
+        [36, 149, write(1, put(1, 400, 16))],
+        [37, 159, write(0, put(1, 400))],
       ],
     ),
   ],

@@ -14,6 +14,7 @@ export function scenario(
   seed: number,
   {
     repair,
+    limits,
     inlineBytes = SETTINGS.gossip.inlineBytes,
     sizes,
     ...world
@@ -25,6 +26,7 @@ export function scenario(
     workload?: Workload
     faults?: Partial<Faults>
     repair?: Partial<CoreSettings['repair']>
+    limits?: Partial<CoreSettings['limits']>
     inlineBytes?: number
     sizes?: Partial<RepairSizes>
     kinds?: World['kinds']
@@ -43,6 +45,7 @@ export function scenario(
         ...SETTINGS,
         repair: { ...SETTINGS.repair, ...repair },
         gossip: { inlineBytes },
+        limits: { ...SETTINGS.limits, ...limits },
         expiry: { skew: 5_000, grace: 61_000, purgeInterval: 5_000 },
       },
       sizes: { ...SIZES, ...sizes },

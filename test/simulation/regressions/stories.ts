@@ -330,6 +330,11 @@ export const STORIES: readonly Story[] = [
     steps: '0: SET k 1.5 | 1: INCRBY k 4 | pass 500 | expect k 5.5',
   },
   {
+    name: 'a push by a slow clock follows the elements that it has seen',
+    nodes: 2,
+    steps: '0: RPUSH k # | pass 500 | clock 1 -3600000 | 1: RPUSH k # | pass 500 | expect k e1 e2',
+  },
+  {
     name: 'two pushes of the same millisecond do not interleave',
     nodes: 2,
     steps: '0: RPUSH k # # # | 1: RPUSH k # # # | pass 500',

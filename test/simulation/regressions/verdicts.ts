@@ -42,8 +42,9 @@ export const VERDICTS: readonly Story[] = [
   {
     name: 'an unverified replica confirms no write without the earlier ones (O10)',
     nodes: 2,
+    repair: { bytesPerSecond: 2_000, windowBytes: 1 },
     steps:
-      'put 0 1 1 4 | pass 500 | line 1 1500 | nologs 1 | put 0 100 1 60000 | pass 8000 | put 0 2 1 4 | pass 50 | ask 0 wait | pass 5000',
+      'put 0 1 1 4 | pass 500 | split 1 | put 0 100 60 8000 | pass 50 | nologs 1 | heal | pass 8000 | put 0 2 1 4 | pass 50 | ask 0 wait | pass 5000',
   },
   {
     name: 'a reader is no more complete than its partitioned member (L10)',
@@ -69,6 +70,23 @@ export const VERDICTS: readonly Story[] = [
     steps: `0: SET k 1 | pass 500 | room 1 600 | 0: SET k ${'4'.repeat(2_000)}; DEL k | pass 500`,
   },
   {
+    name: 'a full replica is not sent the same values again (R19)',
+    nodes: 2,
+    steps: 'room 1 4000 | put 0 1 60 8000 | pass 500',
+  },
+  {
+    name: 'a write in the commit that verifies a lone replica is in order (O9)',
+    nodes: 1,
+    writers: 0,
+    steps: '0: SET k 1 | pass 500 | nologs 0 | 0: SET k 4',
+  },
+  {
+    name: 'the only member of a map stays complete while it pulls from its leaf (L10)',
+    nodes: 2,
+    writers: 1,
+    steps: 'pass 70000 | room 0 600 | put 1 1 4 20000 | pass 200000',
+  },
+  {
     name: 'a full collector does not delete again and again the record of a skipped value (E11)',
     nodes: 2,
     repair: { interval: 5_000 },
@@ -81,6 +99,13 @@ export const VERDICTS: readonly Story[] = [
     world: { logBytes: 0 },
     steps:
       '0: SET k 1 PX 600000 | pass 500 | split 0 | 0: DEL k | pass 50 | put 0 1 1 4 | pass 50 | stop 0 | clock 0 86400000 | start 0 | heal | pass 20000',
+  },
+  {
+    name: 'a leaf that stays full and fast deletes nothing on its hub (E19)',
+    nodes: 2,
+    writers: 1,
+    steps:
+      '1: SET k 1 PX 7200000 | pass 500 | split 1 | crash 1 | clock 1 86400000 | start 1 | room 1 100 | 1: SET other 1 | pass 6000 | heal | pass 60000 | clock 1 0 | room 1 0 | expect k 1',
   },
   {
     name: 'a full leaf with a fast clock deletes nothing on its hub (E19)',

@@ -29,7 +29,7 @@ export class Answers {
         return `${node.id} acknowledges ${short(dot)} before it is durable`
       })
       fact.acknowledged = true
-      fact.isPlain = op === 'put' && !mutation.expiry
+      fact.isPlain = op === 'put' && !mutation.expiry && !this.#known.twins.has(fact.actor)
       if (op === 'put') this.#checkPut(node, mutation, fact)
       // A token replaces only the values that had arrived here.
       const kills = this.#known.account(node).committed?.kills ?? []

@@ -158,7 +158,8 @@ export class Commits {
       const held = replica.held(dot.actor, dot.counter) !== undefined
       check(!held, 'memory', () => `${node.id} holds ${short(dot)}, which it removed on disk`)
       // Who lost it knows of no survivors, and is believed within the limit.
-      const onItsWord = batch.unproven > 0 && this.#known.forgotten.has(dotText(dot))
+      const forgotten = this.#known.forgotten.get(dotText(dot))
+      const onItsWord = forgotten !== undefined && (batch.unproven > 0 || forgotten.gone)
       if (batch.overdue === 0 && !onItsWord) this.#removals.checkSurvivors(node, dot, batch.told)
     }
     for (const number of account.summaries.keys()) {

@@ -11,15 +11,16 @@
  *
  * A replica that begins again meanwhile (its store failed, and unsynced data is gone) lacks changes once more.
  */
-import type { Context } from '../../../src/core/dots/context.ts'
-import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
-import type { Intervals } from '../../../src/core/dots/intervals.ts'
-import * as intervals from '../../../src/core/dots/intervals.ts'
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
-import { check } from './check-failure.ts'
+import type { Context } from '../../../src/core/dots/context.ts'
+import * as intervals from '../../../src/core/dots/intervals.ts'
+import type { Intervals } from '../../../src/core/dots/intervals.ts'
+import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
 import { RANGE_STEP } from '../faulty-peer.ts'
 import type { FleetChecks } from '../fleet-checks.ts'
+import { SETTINGS } from '../fleet-options.ts'
 import type { Fleet, Observer, SimNode } from '../fleet.ts'
+import { check } from './check-failure.ts'
 
 /** How often the missing changes may be sent: sessions are interrupted, and two peers may begin to send the same. */
 const TIMES_MAX = 3
@@ -90,7 +91,8 @@ export class RepairCostWatch implements Observer {
     const links = this.#links()
     const superfluous = Math.min(this.#rangeStepBytes, links * this.#rangeStepBytesMax())
     const sent = all - superfluous
-    const { interval } = this.#fleet.settings.repair
+    // Peers that differ compare sooner than a long interval says.
+    const interval = Math.min(this.#fleet.settings.repair.interval, SETTINGS.repair.interval)
     const rounds = Math.ceil((this.#fleet.time - this.#since) / interval) + 1
     const lacking = this.#lackingBytes()
     const perLink = LINK_BYTES + INTERVAL_BYTES * this.#longestContext()

@@ -1,0 +1,71 @@
+/** What a single node collects because its clock is fast stays on its peers until it really expires (E19). */
+import { isRecordName, keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
+import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
+import { generationOf } from '../../../src/core/expiry/generation.ts'
+import type { Delta } from '../../../src/core/map/delta.ts'
+import { dotText } from '../../../src/core/map/item.ts'
+import { readBatch } from '../../support/checks/batch-account.ts'
+import { check } from '../../support/checks/check-failure.ts'
+import type { Observer } from '../../support/fleet-options.ts'
+import { short } from '../../support/fleet-text.ts'
+import type { Fleet } from '../../support/fleet.ts'
+import { START_WALL_MS } from '../../support/sim-node.ts'
+import type { SimNode } from '../../support/sim-node.ts'
+import type { Causes } from '../causes.ts'
+
+export class FastClockChecker implements Observer {
+  readonly #fleet: Fleet
+  readonly #causes: Causes
+  readonly #fast = new Set<SimNode>()
+  /** The deadlines of the items that were collected too early, by their dots. */
+  readonly #early = new Map<string, number>()
+
+  constructor(fleet: Fleet, causes: Causes) {
+    this.#fleet = fleet
+    this.#causes = causes
+  }
+
+  /** Whether no clock within `expiry.skew` of the true time has reached a deadline. */
+  #isFuture(deadline: number): boolean {
+    return deadline > START_WALL_MS + this.#fleet.time + 2 * this.#fleet.settings.expiry.skew
+  }
+
+  before(node: SimNode): void {
+    if (this.#fleet.now(node).wall > START_WALL_MS + this.#fleet.time) this.#fast.add(node)
+  }
+
+  wrote(node: SimNode, deltas: readonly Delta[]): void {
+    const { replica } = node.live
+    for (const { supersedes, isCollected } of deltas) {
+      for (const dot of supersedes) {
+        const item = isCollected === true ? replica.held(dot.actor, dot.counter) : undefined
+        const isValue = item !== undefined && !isRecordName(item.key)
+        const deadline = isValue
+          ? (replica.generations.get(keyOfCell(item.key), generationOf(item))?.deadline ?? 0)
+          : 0
+        // An item that any other write has removed may go.
+        this.#early.set(dotText(dot), Math.min(deadline, this.#early.get(dotText(dot)) ?? Infinity))
+      }
+    }
+  }
+
+  after(node: SimNode, _event: CoreEvent, effects: readonly CoreEffect[]): void {
+    if (
+      this.#fast.size !== 1 ||
+      this.#fast.has(node) ||
+      node.role === 'reader' ||
+      this.#causes.hasAmnesia
+    )
+      return
+    for (const effect of effects) {
+      for (const dot of effect.type === 'commit' ? readBatch(effect.batch, 0).deletes : []) {
+        const isLive = this.#isFuture(this.#early.get(dotText(dot)) ?? 0)
+        check(
+          !isLive,
+          'fast clock',
+          () => `${node.id} removes ${short(dot)}, which has not expired`,
+        )
+      }
+    }
+  }
+}
