@@ -388,7 +388,9 @@ export class PeerLinks {
   }
 
   completeness(now: Now): Completeness {
-    const { clock, completeness, options, reader } = this.#host
+    const { clock, completeness, options, reader, replica } = this.#host
+    const { asOf } = completeness
+    if (asOf > 0 && replica.memory.leavesOut) return { state: 'complete-as-of', asOf }
     // A hub of metered spokes hears from them only as often as they allow.
     const confirmedMs = CONFIRMED_INTERVALS * Math.max(compareEveryMs(options), this.#idleMs)
     // A writing leaf compares seldom, so the loss of its only link must count at once.

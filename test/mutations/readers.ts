@@ -51,7 +51,7 @@ const MUTATIONS: readonly Mutation[] = [
     name: 'L10 leaf',
     what: 'a member does not tell its leaves that it is stale',
     file: 'peers/sessions.js',
-    find: `isLeafLink ? this.#staleMs() : undefined`,
+    find: `isLeafLink ? this.#age() : undefined`,
     replace: `undefined`,
   },
   {

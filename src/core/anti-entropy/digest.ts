@@ -27,6 +27,12 @@ const SETTLED_MS = 5_000
 /** Bytes of the settled fingerprint: enough to notice a difference. The full fingerprint makes sure. */
 const SETTLED_BYTES = 8
 
+/** A replica is complete as of `ms` ago. If `isStale`, it says `complete-as-of` for that. */
+export interface Age {
+  ms: number
+  isStale: boolean
+}
+
 export interface Digest {
   contextHash: string
   dots: number
@@ -41,8 +47,8 @@ export interface Digest {
   isDiverged?: true
   /** The sender skips items for lack of memory (R19). */
   isFull?: true
-  /** The sender is complete only as of this long ago. Sent only between a leaf and its member. */
-  staleMs?: number
+  /** Sent only between a leaf and its member. */
+  age?: Age
 }
 
 /** The two parts of the order that a digest covers, and where the settled part of the first one ends. */
@@ -64,7 +70,7 @@ export interface Self {
   writer: { actor: ActorId; head: number } | undefined
   complete: boolean
   isDiverged?: boolean
-  staleMs?: number | undefined
+  age?: Age | undefined
 }
 
 /** The digest of this replica for the asker's `scopeClock`; `clock` is the sender's own. */
@@ -89,7 +95,7 @@ export function makeDigest(
     writer: self.writer,
     clock,
     complete: self.complete,
-    ...(self.staleMs !== undefined && { staleMs: self.staleMs }),
+    ...(self.age && { age: self.age }),
     ...(replica.memory.leavesOut && { isFull: true }),
     ...(self.isDiverged === true && { isDiverged: true }),
   }
@@ -121,7 +127,8 @@ export function encodeDigest(digest: Digest, session: number): WireDigest {
     head: digest.writer?.head ?? 0,
     clock: digest.clock,
     complete: digest.complete,
-    ...(digest.staleMs !== undefined && { staleMs: digest.staleMs }),
+    ...(digest.age && { ageMs: digest.age.ms }),
+    ...(digest.age?.isStale === true && { isStale: true }),
     ...(digest.isFull && { isFull: true }),
     ...(digest.isDiverged && { isDiverged: true }),
   }
@@ -133,7 +140,7 @@ export function decodeDigest(wire: WireDigest): Digest | undefined {
     wire.fingerprint.length === 16 &&
     wire.settled.length === SETTLED_BYTES &&
     (wire.actor.length === 0 || wire.actor.length === ACTOR_BYTES) &&
-    [wire.dots, wire.items, wire.head, wire.clock, wire.staleMs ?? 0].every(Number.isSafeInteger)
+    [wire.dots, wire.items, wire.head, wire.clock, wire.ageMs ?? 0].every(Number.isSafeInteger)
   if (!wellFormed) return undefined
   return {
     contextHash: toBinary(wire.context),
@@ -144,7 +151,7 @@ export function decodeDigest(wire: WireDigest): Digest | undefined {
     writer: wire.actor.length === 0 ? undefined : { actor: toBinary(wire.actor), head: wire.head },
     clock: wire.clock,
     complete: wire.complete,
-    ...(wire.staleMs !== undefined && { staleMs: wire.staleMs }),
+    ...(wire.ageMs !== undefined && { age: { ms: wire.ageMs, isStale: wire.isStale === true } }),
     ...(wire.isFull === true && { isFull: true }),
   }
 }

@@ -128,8 +128,8 @@ export class Peer {
   lastReceipt: Receipt | undefined
   clockOffset: number | undefined
   complete = false
-  /** By its latest digest, for how long it has been only `complete-as-of`. */
-  staleMs: number | undefined
+  /** By its latest digest. */
+  age: Digest['age']
   /** From the latest pull that covered all actors. */
   gapReport: GapReport | undefined
   /** When its latest watermarks were requested, in monotonic time, and whether they were verified. */
@@ -168,8 +168,8 @@ export class Peer {
     const agreed = contextsEqual && fingerprintsEqual
     this.lastDigest = { at: now.wall, agreed }
     this.dots = { seen: theirs.dots, behind: comparison.behind }
-    this.staleMs = theirs.staleMs
-    const isCurrent = theirs.complete && (this.isLeaf || theirs.staleMs === undefined)
+    this.age = theirs.age
+    const isCurrent = theirs.complete && (this.isLeaf || theirs.age?.isStale !== true)
     this.#provisional = agreed && isCurrent ? 0 : this.#provisional + 1
     this.complete = theirs.complete
     this.clockOffset = theirs.clock - now.wall

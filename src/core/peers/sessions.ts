@@ -190,13 +190,17 @@ export class Sessions {
     const writer = actor === undefined || head === 0 ? undefined : { actor, head }
     const isDiverged = this.#host.reader?.divergence.isDiverged === true
     const isLeafLink = peer?.isLeaf !== false || this.#host.options.role === 'writer'
-    return { writer, complete, isDiverged, staleMs: isLeafLink ? this.#staleMs() : undefined }
+    return { writer, complete, isDiverged, age: isLeafLink ? this.#age() : undefined }
   }
 
-  #staleMs(): number | undefined {
-    const own = this.#parts.completeness()
-    if (own.state !== 'complete-as-of') return undefined
-    return Math.max(0, Math.ceil(this.#host.now().wall - own.asOf))
+  #age(): Digest['age'] {
+    const { asOf, isAlone } = this.#host.completeness
+    const { state } = this.#parts.completeness()
+    if (state === 'syncing' || (state === 'complete' && isAlone)) return undefined
+    return {
+      ms: Math.max(0, Math.ceil(this.#host.now().wall - asOf)),
+      isStale: state !== 'complete',
+    }
   }
 
   #sessionHost(peer: Peer): SessionHost {
@@ -278,7 +282,7 @@ export class Sessions {
     const asOf = hasAll ? this.#vouchedMoment(peer, began) : undefined
     if (asOf !== undefined) completeness.confirm(asOf)
     else if (hasAll && theirs.complete) completeness.settleClaim()
-    if (!peer.isLeaf && theirs.staleMs !== undefined) completeness.markStale()
+    if (!peer.isLeaf && theirs.age?.isStale === true) completeness.markStale()
     if (theirs.dots > 0 && replica.context.dots === 0) completeness.withdrawClaim(began.wall)
     return { ...plan, isFutile: isAtRest && !hasAll }
   }
@@ -287,11 +291,13 @@ export class Sessions {
    * As of when this replica is complete if it has all that the peer reports in a session. After the
    * first sync, the word of a leaf counts for nothing, like that of a member from which a reader differs (L8).
    */
-  #vouchedMoment({ complete, isLeaf, staleMs, session }: Peer, began: Now): Moment | undefined {
+  #vouchedMoment({ complete, isLeaf, age, session }: Peer, began: Now): Moment | undefined {
     const isSuspected = this.#host.reader?.divergence.isSuspected === true
     if (!complete || ((isLeaf || isSuspected) && this.#host.complete())) return undefined
-    const wall = Math.max(1, Math.min(began.wall, this.#host.now().wall) - (staleMs ?? 0))
-    const isRecent = !isLeaf && staleMs === undefined && session?.isOutdated !== true
+    // A full replica knows of items that this peer may lack too.
+    if (this.#host.replica.memory.leavesOut && this.#host.complete()) return undefined
+    const wall = Math.max(1, Math.min(began.wall, this.#host.now().wall) - (age?.ms ?? 0))
+    const isRecent = !isLeaf && age?.isStale !== true && session?.isOutdated !== true
     return isRecent ? { wall, mono: began.mono } : { wall }
   }
 

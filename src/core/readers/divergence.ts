@@ -104,7 +104,7 @@ export class Divergence {
   }
 
   compared({ contextsEqual, fingerprintsEqual }: Comparison, theirs: Digest): void {
-    this.#mayLag = theirs.staleMs !== undefined || theirs.isFull === true
+    this.#mayLag = theirs.age?.isStale === true || theirs.isFull === true
     if (contextsEqual) this.pulled(NOTHING)
     if (fingerprintsEqual) this.searched([], true)
   }

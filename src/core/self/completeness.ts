@@ -123,9 +123,14 @@ export class CompletenessTracker {
   state(mono: number, freshMs: number): Completeness {
     if (this.asOf === 0) return { state: 'syncing' }
     const fresh = this.#confirmedAt !== undefined && mono - this.#confirmedAt <= freshMs
-    return this.#alone || this.isLast || fresh
+    return this.isAlone || fresh
       ? { state: 'complete' }
       : { state: 'complete-as-of', asOf: this.asOf }
+  }
+
+  /** Whether there is no other member that could confirm this replica. */
+  get isAlone(): boolean {
+    return this.#alone || this.isLast
   }
 
   get wasEverComplete(): boolean {

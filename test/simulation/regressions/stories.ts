@@ -78,7 +78,7 @@ export const STORIES: readonly Story[] = [
     nodes: 2,
     isOld: true,
     steps:
-      '0: INCRBY k 1; PEXPIRE k 600000 | pass 500 | upgrade 0 | pass 5000 | upgrade 1 | pass 10000 | 0: PEXPIRE k 500000 | 1: PEXPIRE k 400000 | pass 500 | expect k 1',
+      '0: INCRBY k 1; PEXPIRE k 600000 | pass 500 | upgrade 0 | pass 5000 | upgrade 1 | pass 120000 | 0: PEXPIRE k 500000 | 1: PEXPIRE k 400000 | pass 500 | expect k 1',
   },
   {
     name: 'the switch to format 2 survives a loss of power',
@@ -264,7 +264,7 @@ export const STORIES: readonly Story[] = [
   {
     name: 'a full daemon evicts what it has written last',
     nodes: 2,
-    steps: `${EXTENDED_BY_1} | 0: SET reading 1 PX 6000 | pass 100 | crash 0 | pass 7000 | start 0 | room 0 1500 | 0: SET other 1 | pass 6000 | heal | expect other 1 | expect k 1`,
+    steps: `${EXTENDED_BY_1} | 0: SET reading 1 PX 6000 | pass 100 | crash 0 | pass 7000 | start 0 | room 0 1200 | 0: SET other 1 | pass 6000 | heal | expect other 1 | expect k 1`,
   },
   {
     name: 'a full daemon deletes a counter',
