@@ -84,15 +84,7 @@ export function connectParts(
     otherMembers: () => Math.max(links.peers.size, (options.members?.size ?? 0) - 1),
   })
   const wasComplete = (): boolean => completeness.wasEverComplete
-  // A founder with writes of its own has missed no past, even while its claim is withdrawn.
-  const isFounder = (): boolean =>
-    completeness.isClaimWithdrawn && replica.watermarks.lastDot !== undefined
-  const trust = new Trust({
-    ...shared,
-    replica,
-    settings,
-    wasComplete: () => wasComplete() || isFounder(),
-  })
+  const trust = new Trust({ ...shared, replica, settings, wasComplete })
   const identity = options.keyless === true ? newIdentity() : undefined
   const writes = new LocalWrites({
     ...shared,

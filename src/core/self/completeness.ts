@@ -105,10 +105,6 @@ export class CompletenessTracker {
     this.asOf = 0
   }
 
-  get isClaimWithdrawn(): boolean {
-    return this.#claim === 'withdrawn'
-  }
-
   /** A complete peer has nothing more, so what it writes later withdraws no claim. */
   settleClaim(): void {
     if (this.#claim === 'holds') this.#claim = 'none'

@@ -8,7 +8,7 @@
  * so does one that hears of only one value of a key in two.
  *
  * A pull or a delta may also report a mutation without its effect. Each of these may have removed something, by itself or
- * because it replaced it. So the limit is higher by the number of such mutations that a complete replica has missed in the
+ * because it replaced it. So the limit is higher by the number of such mutations that the replica has missed in the
  * hour, or in a catch-up that has not ended, also before a restart. A peer that lost records reports none.
  *
  * Above the limit the items are *held back*. They stay until
@@ -153,6 +153,10 @@ export class RemovalGuard {
   /** This many mutations were reported without their effect. Negative when the effect of some has arrived after all. */
   countUnexplainedMutations(mutations: number, mono: number): void {
     this.#unexplained[this.#slot(mono)]! += mutations
+  }
+
+  forgetUnexplainedMutations(): void {
+    this.#unexplained.fill(0)
   }
 
   /** Keys with items that are held back, for which this peer did not vouch, and about which it was not asked. From now on they count as asked. */

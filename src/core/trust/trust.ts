@@ -54,6 +54,7 @@ export class Trust {
   readonly #guard: RemovalGuard
   readonly #farRanges = new FarRanges()
   readonly #reportedAt = new Map<string, number>()
+  #countsFirstSync = false
 
   constructor(host: TrustHost) {
     this.#host = host
@@ -72,9 +73,12 @@ export class Trust {
     return this.#guard.heldBack(most)
   }
 
-  /** Items were removed here. */
+  /** A commit has removed these items. */
   removed(items: Iterable<Item>): void {
     this.#guard.removed(items)
+    if (!this.#countsFirstSync || this.#host.replica.watermarks.outOfOrder.length > 0) return
+    this.#countsFirstSync = false
+    this.#guard.forgetUnexplainedMutations()
   }
 
   /** A peer holds the same items as this replica. */
@@ -122,10 +126,13 @@ export class Trust {
     return 'hold'
   }
 
-  /** Raises the limit of removals. Not for a replica that was never complete, which has missed the effects of the whole past. */
+  /** Raises the limit of removals. A first sync misses the whole past, so its share ends when it is in order. */
   countUnexplainedMutations(mutations: number): void {
-    if (this.#host.wasComplete())
-      this.#guard.countUnexplainedMutations(mutations, this.#host.now().mono)
+    if (!this.#host.wasComplete()) {
+      if (!this.#host.replica.watermarks.state.isVerified) return
+      this.#countsFirstSync = true
+    }
+    this.#guard.countUnexplainedMutations(mutations, this.#host.now().mono)
   }
 
   #believed(peer: string, range: DotRange, seen: number): DotRange | undefined {
