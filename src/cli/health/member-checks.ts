@@ -61,7 +61,7 @@ export const members: Check = {
     const isAbsent = missing.some(({ state }) => state !== 'refused')
     const isIsolated = status.peers.length === 0 && isAbsent
     if (isLong || isIsolated) {
-      const nobody = isIsolated ? 'No other daemon is connected. ' : ''
+      const nobody = isIsolated ? 'No other member is connected. ' : ''
       const gone =
         away.length > 0 ? '"hearsay remove NAME"' : 'remove it from the setting bootstrap'
       texts.push(
@@ -91,7 +91,7 @@ function cutOff(status: Status): string | undefined {
   const silent = status.members?.silent ?? []
   if (status.peers.length > 0 || silent.length === 0) return undefined
   return (
-    `No other daemon is connected, and ${listed(silent, silent)} fell silent. So this daemon is not converged or fresh. ` +
+    `No other member is connected, and ${listed(silent, silent)} fell silent. So this daemon is not converged or fresh. ` +
     'If it is the whole fleet now: "hearsay remove --away 0s".'
   )
 }

@@ -149,7 +149,7 @@ describe('the checks explain', () => {
     [
       'that the only address does not answer',
       { ...missing(nobody), peers: [] },
-      /^! No other daemon is connected\. No daemon has answered yet at \/dns\/db1\. Check .* remove it from the setting bootstrap\.$/,
+      /^! No other member is connected\. No daemon has answered yet at \/dns\/db1\. Check .* remove it from the setting bootstrap\.$/,
     ],
     [
       'a refusal, without advice about the network',

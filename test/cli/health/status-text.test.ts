@@ -142,7 +142,7 @@ All is well: complete, and the connected peer agrees.
       assert.match(plain(away(12_000)), /^1 peer connected, 1 missing: "hearsay members"$/m)
       assert.match(
         verdict({ ...away(12_000), peers: [] }),
-        /^! No other daemon is connected\. edge-9/,
+        /^! No other member is connected\. edge-9/,
       )
     })
 

@@ -26,13 +26,15 @@ import type { CoreSettings } from '../../../src/core/settings.ts'
 import { settingsOf } from '../../support/redis-fleet.ts'
 import type { FleetShape } from '../../support/redis-fleet.ts'
 import { Timeline } from '../generator/timeline.ts'
-import { CALM_WORLD, DAY_MS, puts, remove } from '../scenario.ts'
+import { CALM_WORLD, DAY_MS, puts, remove, PATIENT_MS } from '../scenario.ts'
 import type { Action, Probe, Scenario, World } from '../scenario.ts'
 
 export interface Story extends Partial<FleetShape> {
   name: string
   nodes: number
   repair?: Partial<CoreSettings['repair']>
+  /** No node may leave order. */
+  isPatient?: boolean
   world?: Partial<World>
   steps: string
 }
@@ -54,7 +56,11 @@ export function scenarioOf(story: Story): Scenario {
     ...(writers !== undefined && { writers }),
     topology: isStar === true ? 'star' : 'full',
     format: isOld === true ? 'upgrade' : 'format 2',
-    settings: { ...settings, repair: { ...settings.repair, ...story.repair } },
+    settings: {
+      ...settings,
+      repair: { ...settings.repair, ...story.repair },
+      ...(story.isPatient === true && { order: { wait: PATIENT_MS } }),
+    },
     endMs: timeline.endMs,
     ...story.world,
   }

@@ -87,6 +87,34 @@ export const VERDICTS: readonly Story[] = [
     steps: 'pass 70000 | room 0 600 | put 1 1 4 20000 | pass 200000',
   },
   {
+    name: 'a delete waits for the write that it supersedes (O2)',
+    nodes: 3,
+    isStar: true,
+    isPatient: true,
+    steps:
+      'put 1 1 1 4 | pass 5000 | gossip 1 | put 1 1 1 4 | pass 50 | ask 1 wait | pass 500 | gossip 0 | del 0 1 1 | pass 500',
+  },
+  {
+    name: 'the first write of a run waits for the run before (O3)',
+    nodes: 3,
+    isStar: true,
+    steps:
+      'pass 5000 | gossip 1 | put 1 1 1 4 | pass 50 | stop 1 | start 1 | pass 3000 | gossip 0 | put 1 2 1 4 | pass 500',
+  },
+  {
+    name: 'a write that is lost with its disk is written off after the removal of its daemon (O9)',
+    nodes: 2,
+    steps: 'line 0 1500 | put 1 1 60 20000 | pass 40000 | leave 1',
+  },
+  {
+    name: 'deletes during a first sync are not held back (R13)',
+    nodes: 2,
+    ...SHORT_LOGS,
+    world: { logBytes: 0, joiners: 1 },
+    steps:
+      'put 0 1 30 4 | pass 50 | put 0 100 60 8000 | pass 500 | line 1 15000 | start 1 | pass 10000 | split 1 | del 0 1 30 | pass 50 | put 0 200 1 4 | pass 500',
+  },
+  {
     name: 'a full collector does not delete again and again the record of a skipped value (E11)',
     nodes: 2,
     repair: { interval: 5_000 },
