@@ -45,7 +45,9 @@ describe('the HTTP port', function () {
 
   function ask(token: string, line: string, headers = {}): Promise<Response> {
     const [method = '', path] = line.split(' ')
-    return fetch(url + path, { method, headers: { authorization: `Bearer ${token}`, ...headers } })
+    // The port closes a connection whose token was removed, which would race with its reuse.
+    const all = { authorization: `Bearer ${token}`, connection: 'close', ...headers }
+    return fetch(url + path, { method, headers: all })
   }
 
   async function outcome(token: string, line: string): Promise<string> {

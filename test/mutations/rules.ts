@@ -17,8 +17,7 @@ export interface Mutation extends Edit {
   what: string
   /** Where the rule stands a second time, at the other side of a session. */
   also?: readonly Edit[]
-  /** First of the seeds that are tried, else 1: for what takes a history that few seeds have. */
-  from?: number
+
   /** Only scenarios with all of these features are tried. */
   features?: readonly string[]
   /** `counting`: the model-based test of the data types must notice. `expiry`: all stories come first. */
@@ -423,7 +422,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'repair in vain',
-    features: ['full disk'],
+    features: ['full disk', 'large siblings'],
     what: 'a daemon whose store has failed goes on pulling',
     file: 'peers/sessions.js',
     find: `!this.#host.storeFailed() &&`,

@@ -17,13 +17,13 @@ export function* trialsOf(
   mutation: Mutation,
   seeds: number,
 ): Generator<[name: string, run: () => object]> {
-  const { world, features = [], from = 1 } = mutation
+  const { world, features = [] } = mutation
   const citesRule = new RegExp(`\\b${ruleOf(mutation)}\\b`)
   for (const [index, [title, scenario]] of REGRESSIONS.entries()) {
     const isMeant = citesRule.test(title) || (world === 'expiry' && index < STORIES.length)
     if (isMeant) yield [`"${title}"`, () => runScenario(scenario)]
   }
-  for (let seed = from, left = seeds; left > 0; seed++) {
+  for (let seed = 1, left = seeds; left > 0; seed++) {
     if (!hasFeatures(seed, features)) continue
     left--
     yield world === 'counting'

@@ -25,7 +25,7 @@ export function rejectFlagsAsValues(root: Command, args: readonly string[]): voi
     const flag = value.startsWith('--') ? value.split('=', 1)[0]! : value
     if (!flags.has(flag)) continue
     command.error(
-      `error: ${option} needs a value, but the flag ${flag} follows it. Is a variable empty? If that is the value, write ${option}=${flag}`,
+      `error: ${option} needs a value, but the flag ${flag} follows it. Is a variable empty? If that is the value, write ${option}=${value}`,
     )
   }
 }

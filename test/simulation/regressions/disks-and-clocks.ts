@@ -5,7 +5,7 @@ import type { Regression } from './history.ts'
 
 export const DISKS_AND_CLOCKS: Regression[] = [
   [
-    'a daemon with a full disk does not pull the same changes again and again',
+    'a daemon with a full disk does not repair the same changes again and again',
     scenario(425, { nodes: 5, endMs: 10_000 }, [
       [8, 5_041, { do: 'diskFull', node: 1, ms: 4_519 }],
       [10, 5_701, write(0, blind(1, 33_000), blind(1, 70_000))],

@@ -1,4 +1,5 @@
-/** Situations in which a verdict or an alarm was false, in the notation of `story.ts`. */
+/** Stories of verdicts, alarms and order, in the notation of `story.ts`. */
+import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
 import type { Story } from './story.ts'
 
 /** Node 1 misses 30 deletes and 480 kB of puts. */
@@ -113,6 +114,32 @@ export const VERDICTS: readonly Story[] = [
     world: { logBytes: 0, joiners: 1 },
     steps:
       'put 0 1 30 4 | pass 50 | put 0 100 60 8000 | pass 500 | line 1 15000 | start 1 | pass 10000 | split 1 | del 0 1 30 | pass 50 | put 0 200 1 4 | pass 500',
+  },
+  {
+    name: 'an atomic pull has no hole where a key is overwritten meanwhile (O4)',
+    nodes: 2,
+    isPatient: true,
+    steps:
+      'gossip 1 | line 1 40000 | put 0 1 60 8000 | pass 50 | ask 0 wait | pass 2000 | put 0 60 1 4 | pass 20000',
+  },
+  {
+    name: 'a search during writes takes no single keys of later ones (O7)',
+    nodes: 2,
+    isPatient: true,
+    steps: `gossip 1 | delay 100 | put 0 1 4 4 | pass 50 | ask 1 converged | ${'put 0 1 4 4 | pass 30 | '.repeat(40)}pass 500`,
+  },
+  {
+    name: 'a reader keeps the record that a search removes before its values (L6, L7)',
+    nodes: 2,
+    readers: 1,
+    world: { logBytes: 0, sizes: { ...SIZES, candidates: 1 } },
+    steps:
+      '0: HSET k a 1 | pass 500 | split 1 | 0: PEXPIRE k 9000 | pass 100 | 1: HSET k b 4 | pass 100 | heal | ask 1 wait | pass 5000 | ask 0 readers converged | pass 500 | move 2 - | pass 90000 | put 0 1 1 4 | pass 50 | stop 0 | start 0 | pass 5000 | move 2 0 | pass 5000',
+  },
+  {
+    name: 'a full replica keeps the value whose successor it skips (R5)',
+    nodes: 2,
+    steps: 'put 0 1 1 4 | pass 500 | room 1 600 | put 0 1 1 20000 | pass 500',
   },
   {
     name: 'a full collector does not delete again and again the record of a skipped value (E11)',
