@@ -71,8 +71,13 @@ export class CompletenessTracker {
     this.asOf = claims ? 0 : completeAsOf
     const knowsMembers = options.members?.hasOthers === true
     this.#alone = begins && !knowsMembers
-    this.#claimsAsOf =
-      claims && knowsMembers && !expectsFleet ? { wall: completeAsOf || wall } : undefined
+    if (claims && knowsMembers && !expectsFleet) {
+      // Without a confirmation on disk, it vouches only for the time before the fleet had a member.
+      const firstSeen = Array.from(options.members?.entries() ?? [], (entry) => entry.firstSeen)
+      this.#claimsAsOf = {
+        wall: completeAsOf || Math.max(1, Math.floor(Math.min(wall, ...firstSeen))),
+      }
+    }
     this.#claim = claims ? 'waits' : 'none'
     this.#isSearched = !hasPeers || searches !== true
     if (begins && !isNew) this.confirm({ wall, mono })
