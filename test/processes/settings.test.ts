@@ -11,6 +11,7 @@ import { bytes, Fleet, freePort, PROJECT_ROOT, until } from '../support/daemons.
 import type { TestDaemon } from '../support/daemons.ts'
 import { WireClient } from '../support/redis.ts'
 import { deadAddress } from '../support/free-port.ts'
+import { SETTINGS } from '../support/fleet-options.ts'
 
 /** Their effect needs a fleet, little memory or a key file. */
 const ELSEWHERE: Record<string, string> = {
@@ -57,6 +58,9 @@ const ELSEWHERE: Record<string, string> = {
 /** The core gets these as one object, and the simulator runs it with many values. */
 function isOfCore(setting: string): boolean {
   const [section, name] = setting.split('.')
+  const sections: Record<string, object | undefined> = { ...SETTINGS }
+  if (name! in (sections[section!] ?? {})) return true
+  // The optional ones have no value there.
   const source = readFileSync(path.join(PROJECT_ROOT, 'src/core/settings.ts'), 'utf8')
   return new RegExp(`^  ${section}: \\{[^}]*^    ${name}[?]?: number$`, 'm').test(source)
 }

@@ -1,8 +1,6 @@
 /** `hearsay import` takes whatever `hearsay export` writes, and gives the same map: also one that nobody would make on purpose. */
 import assert from 'node:assert/strict'
-import { createReadStream, statSync } from 'node:fs'
-import { createInterface } from 'node:readline'
-
+import { readFileSync, statSync } from 'node:fs'
 import type { Mutation } from '../../src/api/daemon.ts'
 import { Home } from '../support/cli.ts'
 import { converged, linked, useFleet } from '../support/daemons.ts'
@@ -85,11 +83,11 @@ describe('export, then import', function () {
   /** What the map holds, without who wrote it and when. */
   async function exported(daemon: TestDaemon, name: string): Promise<string[]> {
     await home.ok('--socket', daemon.socket, 'export', home.path(name))
-    const lines: string[] = []
-    for await (const line of createInterface({ input: createReadStream(home.path(name)) })) {
-      lines.push(line.replaceAll(/,"kind":"register","time":\{.*?"writer":"[^"]*"/g, ''))
-    }
-    return lines
+    // The readline of Node 24 would also split at U+2028.
+    const lines = readFileSync(home.path(name), 'utf8').split('\n').slice(0, -1)
+    return lines.map((line) =>
+      line.replaceAll(/,"kind":"register","time":\{.*?"writer":"[^"]*"/g, ''),
+    )
   }
 
   it('is the same map', async () => {

@@ -11,7 +11,7 @@ const STRETCH_SEEDS = 25
 const PROGRESS_EVERY_MS = 1_000
 const QUIET_PROGRESS_EVERY_MS = 30_000
 /** Nearly all objects of a run die with it. With this much room, few of them are ever copied. */
-const YOUNG_HEAP_MIB = 192
+const YOUNG_HEAP_MIB = 96
 
 export interface SearchOptions {
   /** Only the seeds whose world has all of these features. */
