@@ -221,8 +221,9 @@ export class Recovery {
     const isPatient = orderWaitOf(settings) === PATIENT_MS && endMs < PATIENT_MS / 2
     const isAtomic = sizes.atomic === undefined && sizes.actorsPerPull === SIZES.actorsPerPull
     const isFast = settings.repair.bytesPerSecond === SETTINGS.repair.bytesPerSecond
-    // A founder that restarts with an empty map repeats its first sync, which is not atomic.
-    const hasOneSync = isFormed && this.#fleet.nodes[0]!.run === 1
+    // A founder that restarts or withdraws its claim may repeat its first sync, which is not atomic.
+    const hasOneSync =
+      isFormed && this.#fleet.nodes[0]!.run === 1 && !this.#sim.completeness.hasSeenSyncing
     return (
       hasOneSync &&
       isPatient &&

@@ -88,6 +88,7 @@ export class Run extends Simulation {
     fleet.faults = { ...world.faults }
     if (!world.isFormed) fleet.found(present)
     this.order.commits.notKept = 0
+    this.completeness.hasSeenSyncing = false
   }
 
   /** An old fleet: all replicas have seen the same actors, and their items are gone. */

@@ -32,6 +32,8 @@ interface Version {
 }
 
 export class CompletenessChecker implements Observer {
+  /** Whether a node has been `syncing` since this was last cleared. */
+  hasSeenSyncing = false
   readonly #fleet: Fleet
   readonly #causes: Causes
   readonly #momentMs: number
@@ -60,6 +62,7 @@ export class CompletenessChecker implements Observer {
     const { time } = this.#fleet
     if (event.type === 'committed') this.#record(node)
     if (node.live.meta.completeAsOf > 0) this.#versions.get(node)!.at(-1)!.isSynced = true
+    else this.hasSeenSyncing = true
     if (node.index === 0 && this.#isFounderAlone(node)) this.#aloneUntil = time
     const isDue = this.#syncingSince.has(node) || time >= (this.#checkAt.get(node) ?? 0)
     if (!isDue || this.#causes.hasFalseClaims) return
