@@ -24,8 +24,9 @@ export function rejectFlagsAsValues(root: Command, args: readonly string[]): voi
   for (const [option, value] of values) {
     const flag = value.startsWith('--') ? value.split('=', 1)[0]! : value
     if (!flags.has(flag)) continue
+    // The message omits what follows `=`, which may be a secret such as a ticket.
     command.error(
-      `error: ${option} needs a value, but the flag ${flag} follows it. Is a variable empty? If that is the value, write ${option}=${value}`,
+      `error: ${option} needs a value, but the flag ${flag} follows it. Is a variable empty? If that is the value, write ${option}=${flag}`,
     )
   }
 }
