@@ -21,6 +21,7 @@ const DAY_MS = 24 * 60 * MINUTE_MS
 
 describe('what a daemon remembers of the members', () => {
   const time = useStoppedTime()
+  const started: Members[] = []
   let file: string
   let log: CollectedLog
   let world: {
@@ -37,6 +38,8 @@ describe('what a daemon remembers of the members', () => {
     world = { linked: [], reported: new Map(), book: new Set(), atAddress: 'b' }
   })
   afterEach(async () => {
+    // A list that still runs may be writing its file.
+    await Promise.all(started.splice(0).map((members) => members.stop()))
     mock.reset()
     syncBuiltinESMExports()
     await rm(path.dirname(file), { recursive: true })
@@ -78,6 +81,7 @@ describe('what a daemon remembers of the members', () => {
       changed: () => undefined,
       last: () => undefined,
     })
+    started.push(members)
     return members
   }
 
