@@ -57,9 +57,9 @@ const ELSEWHERE: Record<string, string> = {
 
 /** The core gets these as one object, and the simulator runs it with many values. */
 function isOfCore(setting: string): boolean {
-  const [section, name] = setting.split('.')
+  const [section = '', name = ''] = setting.split('.')
   const sections: Record<string, object | undefined> = { ...SETTINGS }
-  if (name! in (sections[section!] ?? {})) return true
+  if (name in (sections[section] ?? {})) return true
   // The optional ones have no value there.
   const source = readFileSync(path.join(PROJECT_ROOT, 'src/core/settings.ts'), 'utf8')
   return new RegExp(`^  ${section}: \\{[^}]*^    ${name}[?]?: number$`, 'm').test(source)
