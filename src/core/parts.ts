@@ -3,6 +3,7 @@ import { toBinary } from './dots/bytes.ts'
 import { Broadcasts } from './gossip/broadcasts.ts'
 import type { EngineHost } from './host.ts'
 import type { Command } from './data-types/write/transaction.ts'
+import { ExpiredArrivals } from './expiry/expired-arrivals.ts'
 import { KeyDeadlines } from './expiry/key-deadlines.ts'
 import { Compactor } from './data-types/compaction/compactor.ts'
 import { completeIndexes } from './data-types/read/key-ends.ts'
@@ -44,6 +45,7 @@ export interface EngineParts {
   compactor: Compactor
   keyDeadlines: KeyDeadlines
   purge: Purge
+  expiredArrivals: ExpiredArrivals
   links: PeerLinks
   loss: LossTracker
   own: OwnState
@@ -180,6 +182,7 @@ export function connectParts(
     compactor,
     keyDeadlines: new KeyDeadlines(replica, now()),
     purge: new Purge(replica, settings.expiry, now(), () => collectEveryMs(options)),
+    expiredArrivals: new ExpiredArrivals(toBinary(options.peerHash), count),
     links,
     own,
     reader: reader && { ...reader, resync: newResync(reader.divergence) },

@@ -1,5 +1,6 @@
 /** What a shell may read of an engine between events. All answers are copies. */
 import type { ActorId } from './dots/bytes.ts'
+import type { ExpiredArrival } from './expiry/expired-arrivals.ts'
 import type { GarbageState } from './expiry/gc/collector.ts'
 import type { EngineHost } from './host.ts'
 import { missedSince } from './map/change-log/missed.ts'
@@ -45,7 +46,7 @@ export class EngineView {
         actors: context.actors,
         dots: context.dots,
         gaps: context.gapCount,
-        dotsLost: links.dotsLost(),
+        dotsLost: this.dotsLost,
         catchingUp: links.isCatchingUp(),
       },
       order: {
@@ -54,7 +55,7 @@ export class EngineView {
         waitingBytes: staging.bytes,
       },
       lossAt: this.lossAt,
-      rolledBack: links.sessions.rollback.found,
+      rolledBack: this.rolledBack,
       ...(divergence && { divergence }),
       doubts: this.doubts(),
       counters: {
@@ -81,6 +82,19 @@ export class EngineView {
   /** Present on a reader that has diverged (L8). */
   get divergence(): CoreStatus['divergence'] {
     return this.#parts.reader?.divergence.state()
+  }
+
+  /** Dots in gaps that no peer has. */
+  get dotsLost(): number {
+    return this.#parts.links.dotsLost()
+  }
+
+  get rolledBack(): CoreStatus['rolledBack'] {
+    return this.#parts.links.sessions.rollback.found
+  }
+
+  expiredArrivals(): ExpiredArrival[] {
+    return this.#parts.expiredArrivals.all()
   }
 
   get readerCount(): number {

@@ -38,6 +38,11 @@ export const COUNTERS: readonly CounterEntry[] = [
     from: 'counters.extensionsLost',
   },
   {
+    name: 'hearsay_items_arrived_expired_total',
+    help: 'Values of other daemons that had expired when they arrived; the status names their writers.',
+    from: 'counters.itemsArrivedExpired',
+  },
+  {
     name: 'hearsay_expired_evicted_total',
     help: 'Expired keys that this daemon has deleted without absent members, because its memory was full.',
     from: 'counters.expiredEvicted',

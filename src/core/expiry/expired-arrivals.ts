@@ -1,0 +1,53 @@
+/**
+ * Counts the values of other daemons that had expired when they arrived, by writer. No reader ever
+ * sees them, so nothing else shows that a slow clock or a long outage has cost a device its data.
+ */
+import { isTombstone } from '../data-types/counter/item-counts.ts'
+import { isMetadata } from '../data-types/hooks/item-rules.ts'
+import type { Change } from '../map/change.ts'
+import { NEVER } from '../map/item.ts'
+
+/** The least recent writer is evicted. The counter `itemsArrivedExpired` has the total. */
+const WRITERS_MAX = 64
+
+export interface ExpiredArrival {
+  /** The writer's peer hash, with which each of its actors ends. A binary string. */
+  peerHash: string
+  count: number
+  /** Wall clock of the latest arrival. */
+  at: number
+}
+
+export class ExpiredArrivals {
+  readonly #self: string
+  readonly #count: (name: string, by: number) => void
+  readonly #byWriter = new Map<string, ExpiredArrival>()
+
+  constructor(peerHash: string, count: (name: string, by: number) => void) {
+    this.#self = peerHash
+    this.#count = count
+  }
+
+  /** Call it after `Change.apply`: the generation index then has the deadlines of the new items. */
+  committed({ added, replica, wall }: Change): void {
+    for (const item of added) {
+      const deadline = item.expiry || (replica.generations.of(item)?.deadline ?? NEVER)
+      if (deadline > wall || item.actor.endsWith(this.#self)) continue
+      if (!isMetadata(item) && !isTombstone(item)) this.#add(item.actor, wall)
+    }
+  }
+
+  /** The most recent writer first. */
+  all(): ExpiredArrival[] {
+    return Array.from(this.#byWriter.values(), (one) => ({ ...one })).reverse()
+  }
+
+  #add(actor: string, at: number): void {
+    const peerHash = actor.slice(-this.#self.length)
+    const count = (this.#byWriter.get(peerHash)?.count ?? 0) + 1
+    this.#byWriter.delete(peerHash)
+    this.#byWriter.set(peerHash, { peerHash, count, at })
+    if (this.#byWriter.size > WRITERS_MAX) this.#byWriter.delete(this.all().at(-1)!.peerHash)
+    this.#count('itemsArrivedExpired', 1)
+  }
+}
