@@ -205,7 +205,7 @@ groups:
           description: Writes there that make the map larger are refused, or will be soon. Delete keys, or give it more memory; "hearsay doctor" says how.
 
       - alert: HearsayMapsFailing
-        # The other alerts are about the map default.
+        # The alerts above are about the map default. These three cover every map.
         expr: hearsay_maps_with_problem{problem=~"unopened|store-failing|store-damaged|removals-held"} > 0
         for: 2m
         labels: { severity: page }
@@ -214,12 +214,43 @@ groups:
           description: '"hearsay doctor" there names them.'
 
       - alert: HearsayMapsNeedAttention
-        expr: hearsay_maps_with_problem{problem=~"not-held|diverged|readers-diverged|full|incomplete|behind"} > 0
+        expr: hearsay_maps_with_problem{problem=~"not-held|diverged|readers-diverged|full|stuck|changes-lost|writers-doubted|differs|incomplete|behind|clock-in-doubt"} > 0
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: '{{ $value }} maps of {{ $labels.instance }}: {{ $labels.problem }}'
           description: '"hearsay doctor" there names them.'
+
+      - alert: HearsayMapsHadIncident
+        # A map keeps these until the daemon restarts, so the alert lasts for an hour after each further map.
+        expr: >
+          hearsay_maps_with_problem{problem=~"dot-conflict|rolled-back|extensions-lost|arrived-expired|overloaded"} > 0
+          unless (
+            hearsay_maps_with_problem <= min_over_time(hearsay_maps_with_problem[1h])
+            and ignoring (problem) time() - hearsay_started_timestamp_seconds >= 3600
+          )
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $value }} maps of {{ $labels.instance }}: {{ $labels.problem }}'
+          description: Writes may have been lost or refused. "hearsay doctor" there names the maps.
+
+      - alert: HearsayLeafProblem
+        # One alert for each leaf and problem, although every member reports it.
+        expr: max without (instance) (hearsay_leaf_problem{problem!="silent"}) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The leaf {{ $labels.name }}: {{ $labels.problem }}'
+          description: '"hearsay leaves --problems" on any member says what to do.'
+
+      - alert: HearsayLeafSilent
+        # Leaves may be offline. Choose the time that is too long for your devices.
+        expr: min without (instance) (hearsay_leaf_silent_seconds) > 24 * 3600
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The leaf {{ $labels.name }} has been silent for {{ $value | humanizeDuration }}'
+          description: 'Check the device. If it will not return: "hearsay remove --revoke {{ $labels.name }}".'
 
       - alert: HearsayLeavesRefused
         expr: hearsay_leaves_connected >= hearsay_leaves_limit and hearsay_leaves > hearsay_leaves_connected

@@ -30,6 +30,8 @@ import { FleetAdmin } from './daemon/members/fleet-admin.ts'
 import { MemberFleet } from './daemon/members/member-fleet.ts'
 import { NO_MEMBERS } from './daemon/members/map-membership.ts'
 import { LeafFleet } from './daemon/leaf/leaf-fleet.ts'
+import { LeafRecords } from './daemon/leaves/leaf-records.ts'
+import { LeafTracker } from './daemon/leaves/leaf-tracker.ts'
 import { RosterMaps } from './daemon/maps/roster-maps.ts'
 import { DEFAULT_MAP } from './api/maps.ts'
 import { networkTuning } from './daemon/network-tuning.ts'
@@ -60,6 +62,7 @@ export type { DaemonOptions } from './daemon/running-daemon.ts'
 const ADDRESS_BOOK_FILE = 'peers.json'
 const ALLOW_FILE = 'allow.json'
 const MEMBERS_FILE = 'members.json'
+const LEAVES_FILE = 'leaves.json'
 
 /**
  * Starts a daemon. Without `log`, it writes warnings and errors to standard error. Throws a `HearsayError` that says why it
@@ -161,6 +164,14 @@ async function assembleMember(
     restoredAt: await readRestoredAt(data.path),
   }
   const loaded = await loadEngine(data, engineOptions, options.log)
+  const tracker = new LeafTracker({
+    self: peerId,
+    records: await LeafRecords.open(path.join(data.path, LEAVES_FILE), options.log),
+    listed: () => roster.leaves(),
+    isLeaf: (peer) => roster.grants.isLeaf(peer),
+    isReachable: (peer) => members.isReachable(peer),
+    log: options.log,
+  })
   const transport: FleetTransport = createLibp2pTransport({
     privateKey: data.identity,
     nonce,
@@ -179,7 +190,12 @@ async function assembleMember(
         roster: roster.network.leaves,
         grants: roster.grants,
         sizeOf: (map) => maps.sizeOf(map),
-        isCutOff: () => members.isCutOff(),
+        impairments: () => {
+          const partition = members.isCutOff() ? 'cut-off' : undefined
+          return (leaf) => fleet.impairmentOf(leaf) ?? partition
+        },
+        observer: tracker,
+        hasLeaves: () => roster.hasMapsOrLeaves,
       },
     }),
     members,
@@ -210,7 +226,7 @@ async function assembleMember(
     },
     log: options.log,
   })
-  const fleet = new MemberFleet({ config, transport, membership, maps })
+  const fleet: MemberFleet = new MemberFleet({ config, transport, membership, maps, tracker })
   const daemon = new RunningDaemon({ config, options, cluster, fleet, servers: SERVERS })
   const map = { name: DEFAULT_MAP, data, options: engineOptions, loaded, log: options.log }
   await daemon.start({ ...map, transport: transport.transportOf(DEFAULT_MAP), membership })

@@ -10,6 +10,8 @@ import * as z from 'zod'
 import type { Collection, KindMutation, KindWritten, ValueKind } from './data-types.ts'
 import { count, hex32, text, texts, wallClock } from './fields.ts'
 import type { HeldMap, Resynced } from './held-maps.ts'
+import type { LeafFilter, LeafList } from './leaves.ts'
+import type { MapProblem } from './map-status.ts'
 import type { Membership, PeerId } from './membership.ts'
 import type { RemovalDecision } from './requests.ts'
 import { Completeness } from './status.ts'
@@ -33,6 +35,7 @@ import type {
 
 export type { KindMutation, KindWritten } from './data-types.ts'
 export type * from './held-maps.ts'
+export type * from './leaves.ts'
 export type { LeafStatus, LeavesStatus, MapProblem, MapStatus } from './map-status.ts'
 export type { MapAccess, MapRole } from './maps.ts'
 export type * from './membership.ts'
@@ -371,11 +374,15 @@ export interface Daemon extends DaemonMap {
     own(): string | undefined
     /** These maps, with their sizes. */
     list(): HeldMap[]
+    /** What is wrong with them, by kind, the most serious first. */
+    problems(): MapProblem[]
     /** Calls the listener when the daemon has begun or ceased to hold a map. Returns a function that ends that. */
     onChange(listener: (name: string) => void): () => void
   }
   lastHour(): LastHour
-  /** Why the daemon cannot do its work, for a supervisor that may restart it; undefined while all is well. */
+  /** All leaves of the fleet, whichever member they are connected to. Throws NOT_A_MEMBER. */
+  leaves(filter?: LeafFilter): LeafList
+  /** Why `default` or the map of `socket.map` cannot store writes; undefined while both can. */
   ailment(): string | undefined
   /** From now on Redis clients need the password that is in `redis.passwordFile`, if that is set. Throws BAD_CONFIG. */
   reloadRedisPassword(): void

@@ -1,6 +1,7 @@
 /** What a status says of leaves and named maps. A fleet that has neither gets none of these fields. */
 import * as z from 'zod'
 import { count, flag, text, texts, wallClock } from './fields.ts'
+import { LEAF_PROBLEMS, MAP_PROBLEMS } from './problems.ts'
 import { NamedPeer } from './roster.ts'
 
 export const Role = z
@@ -30,6 +31,9 @@ export const LeafStatus = z.strictObject({
     address: text,
     connectedAt: wallClock,
     isCutOff: flag.describe('The member reaches none of the other members.'),
+    impairment: text
+      .describe('Why the leaf looks for another member: `cut-off`, `behind` or `store-failing`.')
+      .exactOptional(),
   }).exactOptional(),
   failure: text.describe('Why there is no member; absent during the first dial.').exactOptional(),
 })
@@ -42,25 +46,18 @@ export const LeavesStatus = z.strictObject({
   olderMembers: z
     .array(NamedPeer)
     .describe('Members that serve no leaves and hold no named maps, because of their release.'),
+  problems: z
+    .array(
+      z.strictObject({
+        kind: text.describe(`One of ${LEAF_PROBLEMS.join(', ')}. Later releases may add more.`),
+        count: count.describe('How many leaves of the whole fleet have it.'),
+        names: texts.describe('The first few of them.'),
+      }),
+    )
+    .describe('Absent up to 0.4.0, and for a client of one map.')
+    .exactOptional(),
 })
 export type LeavesStatus = z.infer<typeof LeavesStatus>
-
-/** The most serious first. */
-export const MAP_PROBLEMS = [
-  'unopened',
-  'store-failing',
-  'store-damaged',
-  'removals-held',
-  'not-held',
-  'diverged',
-  'readers-diverged',
-  'full',
-  'incomplete',
-  'behind',
-  'out-of-order',
-  'resynced',
-] as const
-export type MapProblemKind = (typeof MAP_PROBLEMS)[number]
 
 export const MapProblem = z.strictObject({
   kind: text.describe(`One of ${MAP_PROBLEMS.join(', ')}. Later releases may add more.`),

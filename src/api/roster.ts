@@ -23,9 +23,7 @@ export const RosterLeaf = NamedPeer.extend({
   ),
   ownMap: flag.describe('Whether it writes a map of its own name.'),
   connected: flag.describe('Present, and true, if it is connected to this member.').exactOptional(),
-  lastSeen: wallClock
-    .describe('Else when it last was, if that was since the start of this member.')
-    .exactOptional(),
+  lastSeen: wallClock.describe('Else when any member last saw it.').exactOptional(),
 })
 export type RosterLeaf = z.infer<typeof RosterLeaf>
 

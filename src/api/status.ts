@@ -333,6 +333,18 @@ export const Status = z.strictObject({
   siblingsMax: count.describe('The largest number of siblings that a local write may make.'),
   quietMs: ms.describe('Time since the map last changed here, milliseconds.'),
   itemsExpired: count,
+  expiredOnArrival: z
+    .array(
+      z.strictObject({
+        writer: text.describe('Its peer id, or a hash of that until the daemon has met it.'),
+        name: text.exactOptional(),
+        isLeaf: flag,
+        count,
+        at: wallClock.describe('The latest arrival.'),
+      }),
+    )
+    .describe('Values that had expired when they arrived, since the start; the latest 64 writers.')
+    .exactOptional(),
   garbage: z
     .strictObject({ items: count, bytes: count, waitsFor: z.array(NamedPeer) })
     .describe(

@@ -114,8 +114,10 @@ export const ConvergedLeaves = Converged.extend({
     confirmed: count.describe('Those that have everything.'),
     laggards: z
       .array(FleetLaggard)
-      .describe('Connected readers that do not. `why` may be `diverged`.'),
-    absent: z.array(NamedPeer).describe('Offline, or connected to another member.'),
+      .describe(
+        'Connected readers, and leaves of other members, that do not. `why` may be `diverged` or `member-behind`.',
+      ),
+    absent: z.array(NamedPeer).describe('Offline, or connected to a member that has not answered.'),
   }),
 })
 export type ConvergedLeaves = z.infer<typeof ConvergedLeaves>

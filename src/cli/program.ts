@@ -20,6 +20,7 @@ import { idCommand } from './commands/id.ts'
 import { importCommand } from './commands/import.ts'
 import { KEY_COMMANDS } from './commands/keys.ts'
 import { leaveCommand } from './commands/leave.ts'
+import { leavesCommand } from './commands/leaves.ts'
 import { listCommand } from './commands/list.ts'
 import { LIST_COMMANDS } from './commands/lists.ts'
 import { mapCommand } from './commands/map.ts'
@@ -62,6 +63,7 @@ const COMMANDS: Record<string, (() => Command)[]> = {
   'The daemon and its fleet:': [
     statusCommand,
     membersCommand,
+    leavesCommand,
     topCommand,
     webCommand,
     doctorCommand,

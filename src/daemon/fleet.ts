@@ -1,13 +1,24 @@
 /** The place of a daemon in its fleet, as a member or as a leaf. */
-import type { Membership, NamedPeer, PeerId, Status } from '../api/daemon.ts'
+import type { LeafFilter, LeafList, Membership, NamedPeer, PeerId, Status } from '../api/daemon.ts'
+import type { HearsayError } from '../errors.ts'
+import type { MapSurvey } from './health/map-survey.ts'
+import type { LeafStanding } from './leaves/messages.ts'
 import type { HostedMaps, MapSource } from './maps/hosted-maps.ts'
+
+/** The running daemon, as its fleet needs it. */
+export interface FleetHost {
+  maps: HostedMaps
+  survey: MapSurvey
+  /** Stops the daemon, which must not continue. */
+  fatal: (error: HearsayError) => void
+}
 
 export interface Fleet {
   readonly self: PeerId
   readonly membership: Membership
   readonly maps: MapSource
   /** Called when `default` runs. From then on the maps follow the roster. */
-  start(maps: HostedMaps): Promise<void>
+  start(host: FleetHost): Promise<void>
   /** Called when the servers run. Begins to search for the other members, if the daemon may be the first. */
   search(): void
   /** The daemon begins to stop. */
@@ -22,5 +33,9 @@ export interface Fleet {
   hasMaps(): boolean
   /** The leaves that hold a map, by the roster. */
   leavesOf(map: string): NamedPeer[]
+  /** Throws NOT_A_MEMBER. */
+  leaves(filter?: LeafFilter): LeafList
+  /** What the leaves of other members have of a map. */
+  askLeavesElsewhere(map: string, withinMs: number): Promise<LeafStanding[]>
   status(): Partial<Status>
 }

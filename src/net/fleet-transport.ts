@@ -4,6 +4,8 @@ import type { AdmissionSecret } from './admission/admission.ts'
 import type { BookEntry } from './address/address-book.ts'
 import type { Endpoint } from './dial/bootstrap.ts'
 import type { Failure } from './dial/dial-failures.ts'
+import type { Impairment } from './channels/messages.ts'
+import type { LeafObserver } from './leaves/observer.ts'
 import type { Log } from '../log.ts'
 import type { Grants, MapNetwork } from './map-network.ts'
 import type { LeafRosterPort, RosterPort } from './roster-port.ts'
@@ -40,8 +42,11 @@ export interface LeavesOptions {
   grants: Grants
   /** Bytes that a named map may hold. They bound the messages of its writers. */
   sizeOf?: (map: string) => number
-  /** Whether the fleet has other members, and this one reaches none of them (L4). */
-  isCutOff?: () => boolean
+  /** Why a leaf should prefer another member (L4). The result serves all leaves of one moment. */
+  impairments?: () => (leaf: PeerId) => Impairment | undefined
+  observer?: LeafObserver
+  /** Whether the roster lists a leaf. Members then exchange reports, also without a named map. */
+  hasLeaves?: () => boolean
 }
 
 export interface Libp2pTransportOptions {

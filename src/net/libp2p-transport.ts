@@ -323,6 +323,7 @@ class Libp2pTransport implements FleetTransport {
   #recheckLeaves(): PeerId[] {
     const ended = this.#host.leaves?.recheck() ?? []
     this.#host.channels.recheckGrants()
+    this.#running?.memberStreams.openAll()
     return ended
   }
 

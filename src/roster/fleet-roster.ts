@@ -217,6 +217,10 @@ export class FleetRoster implements RosterAdmin {
     return [...this.listed(), ...(this.#rosterInForce()?.maps.writersOf(map) ?? [])]
   }
 
+  leaves(): RosterLeaf[] {
+    return this.#rosterInForce()?.maps.leaves() ?? []
+  }
+
   /** The leaves that may read or write a map. */
   leavesOf(map: string): NamedPeer[] {
     const table = this.#rosterInForce()?.maps

@@ -1,9 +1,10 @@
 /** What operators see of leaves and named maps, with whole daemons. */
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
+import { LASTING_MS } from '../../src/api/map-health.ts'
 import { evaluateChecks } from '../../src/cli/health/checks.ts'
 import { startWeb } from '../../src/cli/web/server.ts'
-import { LASTING_MS, MapSurvey } from '../../src/daemon/health/map-survey.ts'
+import { MapSurvey } from '../../src/daemon/health/map-survey.ts'
 import type { HostedMaps } from '../../src/daemon/maps/hosted-maps.ts'
 import { defaultConfig } from '../../src/index.ts'
 import type { Status } from '../../src/index.ts'
@@ -143,18 +144,12 @@ describe('the health of leaves and named maps', () => {
   it('counts the maps with each problem, and reports a lag only when it lasts', () => {
     const mapOf = (name: string, isWell: boolean) => ({
       name,
-      wasDamaged: false,
-      completeness: () => ({ state: isWell ? 'complete' : 'syncing' }),
-      peers: () => [{ role: 'writer', behindMs: LASTING_MS }],
-      driver: {
-        room: { nearlyFull: false },
-        view: {
-          order: () => ({ state: 'kept' }),
-          doubts: () => ({ removals: 0 }),
-          readers: () => [{ isDiverged: name === 'm7' }],
-          counters: () => ({}),
-        },
-      },
+      vitals: () => ({
+        ...plain,
+        completeness: { state: isWell ? 'complete' : 'syncing' },
+        peers: [{ role: 'writer', behindMs: LASTING_MS }],
+        map: { name, readers: { diverged: name === 'm7' ? [{}] : [] } },
+      }),
     })
     const all = Array.from({ length: 1_000 }, (_, at) => mapOf(`m${at}`, at % 2 === 0))
     const failures = new Map([['bad', new Error('no disk')]])

@@ -45,6 +45,8 @@ const CASES: Case[] = [
   ['/v1/peers', 'POST', '/v1/peers', 400, '{}'],
   ['/v1/peers/known', 'GET', '/v1/peers/known', 200],
   ['/v1/members', 'GET', '/v1/members', 200],
+  ['/v1/leaves', 'GET', '/v1/leaves?problems=true&silent=1000', 200],
+  ['/v1/leaves', 'GET', '/v1/leaves?silent=soon', 400],
   ['/v1/network-key', 'GET', '/v1/network-key', 200],
   ['/v1/network-key/reload', 'POST', '/v1/network-key/reload', 409],
   ['/v1/allow', 'GET', '/v1/allow', 200],

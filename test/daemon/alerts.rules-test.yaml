@@ -166,3 +166,44 @@ tests:
             exp_annotations:
               summary: 6 no longer gives metrics
               description: Check that the machine is on and that hearsayd runs there. If you removed it, this alert ends by itself.
+
+  - name: a named map that was rolled back at the start, and another one later
+    interval: 1m
+    input_series:
+      - series: hearsay_maps_with_problem{instance="a", job="h", problem="rolled-back"}
+        values: 1x120 2x120
+      - series: hearsay_started_timestamp_seconds{instance="a", job="h"}
+        values: 0x240
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: HearsayMapsHadIncident
+        exp_alerts:
+          - exp_labels: &incident { severity: ticket, instance: a, job: h, problem: rolled-back }
+            exp_annotations:
+              summary: '1 maps of a: rolled-back'
+              description: &lost Writes may have been lost or refused. "hearsay doctor" there names the maps.
+      - eval_time: 90m
+        alertname: HearsayMapsHadIncident
+      - eval_time: 130m
+        alertname: HearsayMapsHadIncident
+        exp_alerts:
+          - exp_labels: *incident
+            exp_annotations: { summary: '2 maps of a: rolled-back', description: *lost }
+
+  - name: a silent leaf is named once, although two members report it
+    interval: 1m
+    input_series:
+      - series: hearsay_leaf_silent_seconds{instance="a", job="h", name="pump-1", peer="p"}
+        values: 90000x30
+      - series: hearsay_leaf_silent_seconds{instance="b", job="h", name="pump-1", peer="p"}
+        values: 90000x30
+      - series: hearsay_leaf_silent_seconds{instance="a", job="h", name="pump-2", peer="q"}
+        values: 600x30
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: HearsayLeafSilent
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: h, name: pump-1, peer: p }
+            exp_annotations:
+              summary: The leaf pump-1 has been silent for 1d 1h 0m 0s
+              description: 'Check the device. If it will not return: "hearsay remove --revoke pump-1".'

@@ -25,6 +25,8 @@ import { WireClient } from '../support/redis.ts'
 import { liveNetwork } from '../support/sim-transport.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 import { soon, turns } from '../support/turns.ts'
+import { LeafRecords } from '../../src/daemon/leaves/leaf-records.ts'
+import { LeafTracker } from '../../src/daemon/leaves/leaf-tracker.ts'
 import { MemberFleet } from '../../src/daemon/members/member-fleet.ts'
 
 const [KEY, VALUE] = [utf8('k'), utf8('v')]
@@ -82,6 +84,14 @@ describe('the parts of a running daemon', () => {
       key: undefined,
       log: log.logger,
     })
+    const tracker = new LeafTracker({
+      self: 'a',
+      records: await LeafRecords.open(path.join(directory, 'leaves.json'), log.logger),
+      listed: () => [],
+      isLeaf: () => false,
+      isReachable: () => false,
+      log: log.logger,
+    })
     const fatal: string[] = []
     const options = { log: log.logger, onFatal: ({ code }: HearsayError) => void fatal.push(code) }
     const engineOptions = { ...optionsOf('a'), peerHash: peerHash('a') }
@@ -91,7 +101,7 @@ describe('the parts of a running daemon', () => {
       config,
       options,
       cluster: clusterOf(undefined),
-      fleet: new MemberFleet({ config, transport, membership, maps: ONLY_DEFAULT }),
+      fleet: new MemberFleet({ config, transport, membership, maps: ONLY_DEFAULT, tracker }),
     })
     const map = { name: 'default', data, options: engineOptions, loaded, log: log.logger }
     ends.push(() => daemon.stop())

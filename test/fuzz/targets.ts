@@ -394,7 +394,9 @@ function channelTarget(): Target {
     { kind: 'message', channel: 1, bytes },
     { kind: 'gossip', channel: 1, id: bytes.subarray(0, 8), author: 'author', bytes },
     { kind: 'roster', channel: 0, bytes },
-    { kind: 'status', channel: 0, isCutOff: true },
+    { kind: 'status', channel: 0, impairment: 'behind', isDuplicate: true },
+    { kind: 'report', channel: 0, bytes },
+    { kind: 'run', channel: 0, id: bytes.subarray(0, 8), upMs: 2 ** 40 },
   ]
   return {
     name: 'channels',

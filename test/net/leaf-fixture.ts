@@ -6,7 +6,7 @@ import { createLibp2p } from 'libp2p'
 import type { MapAccess, MapRole } from '../../src/api/maps.ts'
 import { endpointOf } from '../../src/net/address/addresses.ts'
 import { decodeChannelMessage, encodeChannelMessage } from '../../src/net/channels/messages.ts'
-import type { ChannelMessage } from '../../src/net/channels/messages.ts'
+import type { ChannelMessage, Impairment } from '../../src/net/channels/messages.ts'
 import type { FleetTransport, Libp2pTransportOptions } from '../../src/net/fleet-transport.ts'
 import { leafEncrypter } from '../../src/net/leaves/handshake.ts'
 import { createLeafNetwork } from '../../src/net/leaves/leaf-network.ts'
@@ -73,7 +73,11 @@ interface Daemon<Network> {
   network: Network
   log: LogLine[]
 }
-export type Member = Daemon<FleetTransport> & { main: Noted; address: string; isCutOff: boolean }
+export type Member = Daemon<FleetTransport> & {
+  main: Noted
+  address: string
+  impairment?: Impairment | undefined
+}
 export type Leaf = Daemon<LeafNetwork>
 
 /** A listed leaf that sends what a test tells it. */
@@ -124,7 +128,7 @@ export class LeafFleet {
         roster: roster.leaves,
         grants,
         sizeOf: () => 1024 * 1024,
-        isCutOff: () => member.isCutOff,
+        impairments: () => () => member.impairment,
       },
       log,
       ...more,
@@ -134,7 +138,7 @@ export class LeafFleet {
     const main = await Noted.start(network, 'default')
     const address = network.addresses()[0]!
     const { peer, identity } = machine
-    const member: Member = { peer, machine, network, log: lines, main, address, isCutOff: false }
+    const member: Member = { peer, machine, network, log: lines, main, address }
     const version = (machine.roster.receiptOf(peer)?.version ?? 0) + 1
     const receipt = { peer, removals: 0, latest: [], addresses: [endpointOf(address)], version }
     await machine.roster.mergeReceipt(await sign(identity, 'receipt', receipt))
@@ -148,11 +152,17 @@ export class LeafFleet {
     })
   }
 
-  async leaf(
+  async leaf(...given: Parameters<LeafFleet['unstartedLeaf']>): Promise<Leaf> {
+    const leaf = this.unstartedLeaf(...given)
+    await leaf.network.start()
+    return leaf
+  }
+
+  unstartedLeaf(
     machine: Machine,
     tickets: string[] = [],
     more: Partial<LeafNetworkOptions> = {},
-  ): Promise<Leaf> {
+  ): Leaf {
     const { roster, grants, log, lines } = this.#partsOf(machine, tickets.map(endpointOf))
     const network = createLeafNetwork({
       privateKey: machine.identity,
@@ -164,7 +174,6 @@ export class LeafFleet {
       tuning: { ...TEST_TUNING, dialBackoffMinMs: 10, dialBackoffMaxMs: 100, ...more.tuning },
     })
     this.#run(machine, roster, network)
-    await network.start()
     return { peer: machine.peer, machine, network, log: lines }
   }
 

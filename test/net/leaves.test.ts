@@ -1,5 +1,6 @@
 /** Leaves and their members over real connections (L2, L4, N2, N4). */
 import assert from 'node:assert/strict'
+import { mock } from 'node:test'
 import { CHANNELS_PROTOCOL } from '../../src/net/channels/member-streams.ts'
 import { encodeChannelMessage } from '../../src/net/channels/messages.ts'
 import type { ChannelMessage } from '../../src/net/channels/messages.ts'
@@ -187,7 +188,7 @@ describe('leaves on the network', () => {
       await fails(leaf, /nothing listens there/)
     })
 
-    it('leaves a member that is cut off only for one that is not', async () => {
+    it('leaves an impaired member only for a less impaired one', async () => {
       const members = await twoMembers({ tuning: { pingAfterMs: 600 } })
       const leaf = await fleet().leaf(await fleet().listLeaf({ default: 'read' }))
       const reader = await Noted.start(leaf.network, 'default')
@@ -195,11 +196,14 @@ describe('leaves on the network', () => {
       const other = members.find(({ peer }) => peer !== memberOf(leaf))!
       const handshakes = (): number => other.network.counters().handshakesInbound
       const before = handshakes()
-      for (const member of members) member.isCutOff = true
+      for (const member of members) member.impairment = 'store-failing'
       await until('two searches', () => handshakes() >= before + 2)
-      assert.deepEqual([reader.ups, leaf.network.status().member?.isCutOff], [1, true])
-      other.isCutOff = false
+      assert.deepEqual([reader.ups, leaf.network.status().member?.impairment], [1, 'store-failing'])
+      other.impairment = 'cut-off'
       await reader.linksTo(other)
+      const first = members.find((member) => member !== other)!
+      first.impairment = undefined
+      await reader.linksTo(first)
     })
 
     it('moves on regularly', async () => {
@@ -221,6 +225,59 @@ describe('leaves on the network', () => {
         proxy.stop()
         await fails(leaf, /no answer in time/)
         await until('its end', () => member.network.leaves().length === 0)
+      } finally {
+        await proxy.close()
+      }
+    })
+  })
+
+  describe('two processes with one identity (L11)', () => {
+    for (const first of ['older', 'younger'] as const) {
+      it(`stops the younger one if the ${first} one has connected first`, async () => {
+        const member = await fleet().member()
+        const machine = await fleet().listLeaf()
+        const stopped: string[] = []
+        const processOf = (name: string) => {
+          const { network } = fleet().unstartedLeaf(machine)
+          const duplicateIdentity = (): void => {
+            stopped.push(name)
+            void network.close()
+          }
+          const start = () => network.start({ report: () => text('{}'), duplicateIdentity })
+          return { network, start }
+        }
+        // Network delay must not reverse the order of the two uptimes.
+        const anHourAgo = mock.method(performance, 'now', () => -3_600_000)
+        const older = processOf('older')
+        anHourAgo.mock.restore()
+        const younger = processOf('younger')
+        const [incumbent, newcomer] = first === 'older' ? [older, younger] : [younger, older]
+        await incumbent.start()
+        await until('the link', () => incumbent.network.status().member !== undefined)
+        await newcomer.start()
+        await until('one to stop', () => stopped.length > 0)
+        await until('the link of the other', () => older.network.status().member !== undefined)
+        assert.deepEqual([stopped, member.network.leaves().length], [['younger'], 1])
+      })
+    }
+
+    it('takes a restarted leaf whose earlier connection is half-open', async () => {
+      const member = await fleet().member()
+      const proxy = await Proxy.start(member.address)
+      try {
+        const machine = await fleet().listLeaf()
+        machine.roster.receiptOf = () => undefined
+        const crashed = await fleet().leaf(machine, [proxy.address])
+        await until('the link', () => memberOf(crashed) === member.peer)
+        proxy.stop()
+        const { network } = fleet().unstartedLeaf(machine, [member.address])
+        let isDuplicate = false
+        await network.start({
+          report: () => text('{}'),
+          duplicateIdentity: () => (isDuplicate = true),
+        })
+        await until('the new link', () => network.status().member !== undefined)
+        assert.equal(isDuplicate, false)
       } finally {
         await proxy.close()
       }
@@ -261,7 +318,7 @@ describe('leaves on the network', () => {
 
     const forbidden: Record<string, (channel: number) => ChannelMessage> = {
       'an offer': () => ({ kind: 'offer', channel: 9, role: 'member', map: 'secret' }),
-      'a status': () => ({ kind: 'status', channel: 0, isCutOff: true }),
+      'a status': () => ({ kind: 'status', channel: 0 }),
       'a roster unasked': () => ({ kind: 'roster', channel: 0, bytes: text('{}') }),
       'more than its map holds': (channel) => ({
         kind: 'message',
@@ -318,7 +375,8 @@ describe('leaves on the network', () => {
     })
 
     it('harms only itself with mutated frames', async () => {
-      const { member, map, secret, machine } = await rogueWriter()
+      const { member, map, secret, machine, rogue: first } = await rogueWriter()
+      first.link.end('a second live process would be a duplicate')
       const random = new Seeded(1, 'leaf frames')
       const bytes = text('payload')
       const messages: ChannelMessage[] = [

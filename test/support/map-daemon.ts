@@ -15,6 +15,7 @@ import type {
   Freshness,
   HeldRemovals,
   LastHour,
+  LeafList,
   Mutation,
   PeerStatus,
   RemovalDecision,
@@ -75,6 +76,7 @@ export class MapDaemon implements Daemon {
     unopened: () => [],
     own: () => undefined,
     list: () => [],
+    problems: () => [],
     onChange: () => () => undefined,
   }
   readonly resync = () => Promise.reject(new HearsayError('BAD_REQUEST', 'this is no reader'))
@@ -360,6 +362,10 @@ export class MapDaemon implements Daemon {
   }
 
   reloadRedisPassword(): void {}
+
+  leaves(): LeafList {
+    return { listed: 0, connected: 0, leaves: [], unheard: [] }
+  }
 
   ailment(): undefined {
     return undefined

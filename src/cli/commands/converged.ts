@@ -54,9 +54,9 @@ daemon that can be reached. It lists known daemons that it does not cover. If
 the answer is no, it lists which daemons are behind, by how much, and for how
 long.
 
-With --leaves, yes also means that every leaf that holds the map has it all.
-A member reaches only the leaves that are connected to it. If there are several
-members, or leaves may be offline, use --connected-leaves on each member.`,
+With --leaves, yes also means that every leaf that holds the map has it all,
+whichever member it is connected to. If leaves may be offline, use
+--connected-leaves.`,
     )
   return withExamples(command, [
     'hearsay converged',

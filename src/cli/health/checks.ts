@@ -6,7 +6,7 @@
  */
 import type { Check } from './check.ts'
 import type { Status } from '../../api/daemon.ts'
-import { expired, format } from './expiry-checks.ts'
+import { arrivals, expired, format } from './expiry-checks.ts'
 import { memberChecks } from './member-checks.ts'
 import { rosterCheck } from './roster-check.ts'
 import { damage, rollback, space, store, storeCheck } from './store-checks.ts'
@@ -15,7 +15,7 @@ import { completeness, difference, doubts, gossip, lost, removals, silence } fro
 import { lag, packets } from './lag-checks.ts'
 import { order } from './order-check.ts'
 import { httpCheck } from './http-check.ts'
-import { holdsNoMap, leafCompleteness, leaves, link, mapChecks } from './map-checks.ts'
+import { holdsNoMap, leafChecks, leafCompleteness, leaves, link, mapChecks } from './map-checks.ts'
 
 /** The most important first. */
 export const CHECKS: readonly Check[] = [
@@ -56,7 +56,8 @@ export function checksFor(status: Status): readonly Check[] {
   const ofLeaf = holdsNoMap(status) ? [link, space, loop, heap] : LEAF_CHECKS
   return [
     ...(leaf ? ofLeaf : CHECKS),
-    ...(status.leaves ? [leaves] : []),
+    ...(status.expiredOnArrival ? [arrivals] : []),
+    ...(status.leaves ? [leaves, ...leafChecks(status)] : []),
     ...mapChecks(status),
     ...(roster ? [rosterCheck] : []),
     ...(http ? [httpCheck(http)] : []),

@@ -1,6 +1,9 @@
 /** Checks of the format, and of expired data that waits for absent members. */
 import type { Status } from '../../api/daemon.ts'
+import { lossyLeaves } from '../../api/map-health.ts'
 import { bytesInWords, count } from '../../text/quantities.ts'
+import { someOf } from '../../text/some-of.ts'
+import { printable } from '../options/bytes.ts'
 import type { Check } from './check.ts'
 import { nameList } from '../output/names.ts'
 
@@ -49,4 +52,25 @@ export const expired: Check = {
     return `${count(extensionsLost, 'key')} whose TTL was extended had been deleted elsewhere. The log names them under EXTENSION_LOST.`
   },
   fine: (status) => garbageWords(status) ?? 'waits for no absent member',
+}
+
+function arrivalWords(arrivals: Status['expiredOnArrival'] = []): string {
+  return someOf(
+    arrivals.map((one) => `${count(one.count, 'value')} of ${printable(one.name ?? one.writer)}`),
+  )
+}
+
+/** Only if some value has arrived expired. */
+export const arrivals: Check = {
+  name: 'arrivals',
+  problem: () => undefined,
+  note(status, now) {
+    const lossy = lossyLeaves(status, now)
+    if (lossy.length === 0) return undefined
+    return (
+      `Expired on arrival, and never shown here: ${arrivalWords(lossy)}. The writer's clock is ` +
+      'slow ("hearsay leaves" shows it), or it was offline for longer than the TTL.'
+    )
+  },
+  fine: ({ expiredOnArrival }) => `expired on arrival: ${arrivalWords(expiredOnArrival)}`,
 }

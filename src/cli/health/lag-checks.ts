@@ -1,13 +1,12 @@
 /** Checks of replication lag: who is behind, by how much, and whether that is getting better. */
 import type { PeerStatus } from '../../api/daemon.ts'
+import { stuckPeers } from '../../api/map-health.ts'
 import { count, span } from '../../text/quantities.ts'
 import { memberNames } from '../output/member-lines.ts'
 import { missingOf, namesIn } from '../output/names.ts'
 import { isLag } from '../output/peer-lines.ts'
 import type { Check } from './check.ts'
 
-/** How long a pull of many changes may take without bringing one. Longer than every timeout and retry in it. */
-const STUCK_MS = 3 * 60_000
 const NAMED_MAX = 5
 
 export const MTU_HINT =
@@ -17,7 +16,7 @@ export const lag: Check = {
   name: 'lag',
   problem(status) {
     const nameOf = namesIn(status)
-    const stuck = status.peers.filter(({ stuckMs = 0 }) => stuckMs >= STUCK_MS)
+    const stuck = stuckPeers(status.peers)
     if (stuck.length === 0) return undefined
     const each = stuck.map((peer) => {
       const { dotsBehind = 0, behindMs = 0, stuckMs = 0, lastReceipt } = peer

@@ -1,6 +1,8 @@
 /** Checks of leaves and named maps. A leaf that is offline is no problem of a member. */
 import type { Completeness, MapProblem, Status } from '../../api/daemon.ts'
-import type { MapProblemKind } from '../../api/map-status.ts'
+import { MAP_RULES } from '../../api/map-health.ts'
+import type { MapProblemKind } from '../../api/problems.ts'
+import { leafProblemWords } from '../../text/leaves.ts'
 import { count, instant, number, placeOf, span } from '../../text/quantities.ts'
 import { leavesWords, namesOf } from '../../text/roster.ts'
 import { printable } from '../options/bytes.ts'
@@ -24,6 +26,12 @@ export function memberWords({ leaf }: Status): string {
   return member ? `${printable(member.name)} at ${placeOf(member.address)}` : 'none'
 }
 
+const IMPAIRMENTS = new Map([
+  ['cut-off', 'reaches no other member, so their writes may be missing'],
+  ['behind', 'is far behind another member, whose writes may be missing'],
+  ['store-failing', 'cannot store writes'],
+])
+
 /** Only for a leaf. */
 export const link: Check = {
   name: 'member',
@@ -37,8 +45,11 @@ export const link: Check = {
     )
   },
   note({ leaf }) {
-    if (leaf?.member?.isCutOff !== true) return undefined
-    return `Its member ${printable(leaf.member.name)} reaches no other member, so their writes may be missing. This leaf looks for another one.`
+    const member = leaf?.member
+    const impairment = member?.impairment ?? (member?.isCutOff === true ? 'cut-off' : undefined)
+    if (impairment === undefined) return undefined
+    const why = IMPAIRMENTS.get(impairment) ?? 'is impaired'
+    return `Its member ${printable(member!.name)} ${why}. This leaf looks for another one.`
   },
   fine: memberWords,
 }
@@ -90,6 +101,27 @@ export const leaves: Check = {
   fine: ({ leaves: all }) => leavesWords(all!),
 }
 
+/** One check for each kind of problem that leaves have, anywhere in the fleet. */
+export function leafChecks({ leaves: all }: Status): Check[] {
+  return (all?.problems ?? []).map(({ kind, count: many, names }) => {
+    const { what, advice } = leafProblemWords(kind)
+    const who = `${count(many, 'leaf', 'leaves')}, ${listOf(names, many)}`
+    const text = `${who}: ${printable(what)}. ${advice} "hearsay leaves --problems" says more.`
+    return summaryCheck(`leaves ${printable(kind)}`, text, kind === 'silent')
+  })
+}
+
+function listOf(names: readonly string[], total: number): string {
+  return namesOf(
+    names.map((name) => ({ name })),
+    total,
+  )
+}
+
+function summaryCheck(name: string, text: string, isNote: boolean): Check {
+  return { name, problem: () => (isNote ? undefined : text), note: () => text, fine: () => text }
+}
+
 const openFiles: Check = {
   name: 'open files',
   problem({ maps }) {
@@ -110,6 +142,8 @@ const PROBLEMS: Record<MapProblemKind, [what: string, advice: string]> = {
   unopened: ['Cannot be opened', 'The daemon tries again every minute.'],
   'store-failing': ['The store fails', ASK],
   'store-damaged': ['The store was damaged', ASK],
+  'dot-conflict': ['A data directory was copied: two changes have one dot', ASK],
+  'rolled-back': ['The store was an old copy', ASK],
   'removals-held': ['Removals are held back', '"hearsay --map NAME removals" shows them.'],
   'not-held': [
     'Named by a socket or a token, but not held',
@@ -122,6 +156,14 @@ const PROBLEMS: Record<MapProblemKind, [what: string, advice: string]> = {
   diverged: ['Diverged from the member', 'If the member is right: "hearsay map resync NAME".'],
   'readers-diverged': ['Readers have diverged', ASK],
   full: ['Full, or nearly so', ASK],
+  stuck: ['Repair is stuck', ASK],
+  'changes-lost': ['Changes are missing that no connected peer has', ASK],
+  'writers-doubted': ['One peer reports changes that no other knows', ASK],
+  differs: ['The data differs from that of a peer', ASK],
+  'clock-in-doubt': ['The clock is in doubt', ASK],
+  'extensions-lost': ['Keys whose TTL was extended had been deleted elsewhere', ASK],
+  'arrived-expired': ['Values of leaves have arrived expired', ASK],
+  overloaded: ['Writes were refused because too many waited for the disk', ASK],
   incomplete: ['Not complete for minutes', ASK],
   behind: ['Behind a member for minutes', ASK],
   'out-of-order': ['Writes may show out of order', ASK],
@@ -129,20 +171,9 @@ const PROBLEMS: Record<MapProblemKind, [what: string, advice: string]> = {
 
 function problemCheck({ kind, count: many, names, reason }: MapProblem): Check {
   const [what, advice] = PROBLEMS[kind as MapProblemKind] ?? [printable(kind), ASK]
-  const maps = namesOf(
-    names.map((name) => ({ name })),
-    many,
-  )
   const why = reason === undefined ? '' : ` (${printable(reason)})`
-  const text = `${what}: ${count(many, 'map')}, ${maps}${why}. ${advice}`
-  // As for one map, the order is no problem. A resync was asked for.
-  const isNote = kind === 'out-of-order' || kind === 'resynced'
-  return {
-    name: `maps ${kind}`,
-    problem: () => (isNote ? undefined : text),
-    note: () => text,
-    fine: () => text,
-  }
+  const text = `${what}: ${count(many, 'map')}, ${listOf(names, many)}${why}. ${advice}`
+  return summaryCheck(`maps ${kind}`, text, MAP_RULES[kind as MapProblemKind]?.isNote === true)
 }
 
 const allMaps: Check = {
@@ -164,7 +195,7 @@ export function mapChecks({ maps, map, leaf }: Status): Check[] {
   const problems = maps.problems.filter(
     ({ kind, count: many, names }) =>
       !(many === 1 && names[0] === map?.name && !OF_NO_OTHER_CHECK.has(kind)) &&
-      !(isOffline && kind === 'incomplete'),
+      !(isOffline && (kind === 'incomplete' || kind === 'clock-in-doubt')),
   )
   return [allMaps, ...problems.map(problemCheck), ...(maps.openFiles ? [openFiles] : [])]
 }

@@ -1,6 +1,7 @@
 /** Checks of the exchange with peers: do their changes arrive, and can this daemon trust them? */
 import type { Check } from './check.ts'
 import type { Formation, PeerStatus, Status } from '../../api/daemon.ts'
+import { differingPeers } from '../../api/map-health.ts'
 import { printable } from '../options/bytes.ts'
 import { MTU_HINT } from './lag-checks.ts'
 import { otherKey } from './member-checks.ts'
@@ -9,7 +10,6 @@ import { isSilent } from '../output/peer-lines.ts'
 import { count, instant, span } from '../../text/quantities.ts'
 import { resyncAdvice } from './map-checks.ts'
 
-const MINUTE_MS = 60_000
 const NOBODY = 'no peer is connected'
 
 export const removals: Check = {
@@ -116,22 +116,11 @@ export const silence: Check = {
   fine: ({ peers }) => (peers.length === 0 ? NOBODY : 'every connected peer answers'),
 }
 
-/** After the last change, everything has arrived within this time, and was compared twice. */
-const QUIET_MS = 30_000
-const DIFFERS_QUIET_MS = 2 * MINUTE_MS
-/** During writes a comparison often differs, because changes are still arriving. But not every comparison for this long. */
-const DIFFERS_BUSY_MS = 60 * MINUTE_MS
-
 export const difference: Check = {
   name: 'agreement',
   problem(status) {
-    const { peers, quietMs } = status
     const nameOf = namesIn(status)
-    const limitMs = quietMs >= QUIET_MS ? DIFFERS_QUIET_MS : DIFFERS_BUSY_MS
-    const differing = peers.filter(
-      (peer) =>
-        (peer.differsMs ?? 0) >= limitMs && (peer.dotsBehind ?? 0) === 0 && !isCatchingUp(peer),
-    )
+    const differing = differingPeers(status)
     if (differing.length === 0) return undefined
     const each = differing.map((peer) => `${nameOf(peer)} for ${span(peer.differsMs ?? 0)}`)
     if (status.map?.role === 'reader')
@@ -142,11 +131,6 @@ export const difference: Check = {
     )
   },
   fine: ({ peers }) => (peers.length === 0 ? NOBODY : 'no peer has had different data for long'),
-}
-
-/** The peer lacks changes, and gets them. That is lag, however long it takes. */
-function isCatchingUp({ aheadStuckMs = Infinity }: PeerStatus): boolean {
-  return aheadStuckMs < DIFFERS_QUIET_MS
 }
 
 export const lost: Check = {

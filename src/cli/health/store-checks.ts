@@ -1,5 +1,6 @@
 /** Checks of the store and its disk. */
 import type { Check } from './check.ts'
+import { freeBytesNeeded } from '../../api/map-health.ts'
 import { bytesInWords, count, instant, span } from '../../text/quantities.ts'
 
 export const store: Check = {
@@ -75,14 +76,10 @@ export const rollback: Check = {
   fine: () => 'no sign that this is an old copy of the data',
 }
 
-/** Smallest free space that the store needs, whatever its size: for its journal and one batch of the largest values. */
-const FREE_BYTES_MIN = 64 * 1024 * 1024
-
 export const space: Check = {
   name: 'disk space',
   problem({ store: { freeBytes, sizeBytes }, dataDir }) {
-    // The store rewrites its files: for a while, the old and the new file both exist.
-    const wanted = Math.max(FREE_BYTES_MIN, sizeBytes / 2)
+    const wanted = freeBytesNeeded(sizeBytes)
     if (freeBytes >= wanted) return undefined
     return (
       `Only ${bytesInWords(freeBytes)} are free for ${dataDir}, but the store needs ${bytesInWords(wanted)} to rewrite its files. ` +

@@ -30,6 +30,7 @@ const STANDINGS: Record<string, string> = {
   loss: 'its store was damaged, and its peers have not sent everything back yet',
   'store-failed': 'its store has failed',
   busy: 'it is answering too many of these questions',
+  'member-behind': 'its member has not caught up with this one',
   diverged: 'the copy of the leaf has diverged, see "hearsay map resync"',
 }
 
@@ -90,7 +91,9 @@ export function convergedLeavesLines(answer: ConvergedLeaves, nameOf: NameOf): s
         ({ name, why, ...lag }) => `  ${printable(name)}: ${lagText({ standing: why, ...lag })}`,
       ),
     ...(more > 0 ? [`  and ${number(more)} more: see --json`] : []),
-    ...(absent.length > 0 ? [`  offline, or with another member: ${namesOf(absent)}`] : []),
+    ...(absent.length > 0
+      ? [`  offline, or with a member that does not answer: ${namesOf(absent)}`]
+      : []),
   ]
 }
 

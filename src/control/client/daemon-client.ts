@@ -39,6 +39,7 @@ import type {
 import type { GrantRequest, InviteRequest, MapRequest, RemoveRequest } from '../../api/requests.ts'
 import { CONFIRM_MS } from '../../api/limits.ts'
 import type { Call, Requests } from './requests.ts'
+import type { LeafFilter, LeafList } from '../../api/leaves.ts'
 import { bytesOf } from '../format/json.ts'
 import type { JsonObject } from '../format/json.ts'
 import { CLIENT_NETWORK_TIMEOUT_MS } from '../format/limits.ts'
@@ -110,6 +111,12 @@ export class DaemonClient {
   /** The members, with what needs attention in the roster if there is one. */
   async membersAndRoster(): Promise<{ members: Member[]; roster?: RosterSummary }> {
     return this.#requests.json({ method: 'GET', path: '/v1/members' })
+  }
+
+  /** All leaves of the fleet, whichever member they are connected to. Throws NOT_A_MEMBER. */
+  async leaves({ silentMs: silent, problems }: LeafFilter = {}): Promise<LeafList> {
+    const path = `/v1/leaves${queryOf({ silent, problems })}`
+    return this.#requests.json({ method: 'GET', path })
   }
 
   /** Throws NO_ROSTER. */

@@ -6,6 +6,7 @@ import type { App } from '../schemas/openapi.ts'
 import { answer, named } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 import { reserveBody } from '../server/request-body.ts'
+import { leavesRoutes } from './leaves.ts'
 import { rosterRoutes } from './roster.ts'
 
 /** Room for a whole list to add, and one to remove. */
@@ -16,6 +17,7 @@ export function membershipRoutes(app: App, context: ControlContext): void {
   allowRoutes(app, context)
   networkKeyRoutes(app, context)
   rosterRoutes(app, context)
+  leavesRoutes(app, context)
 }
 
 function addressBookRoutes(app: App, context: ControlContext): void {

@@ -3,6 +3,7 @@ import * as z from 'zod'
 import { BackupManifest, DotView } from '../../api/daemon.ts'
 import { count, text, wallClock } from '../../api/fields.ts'
 import { HeldMap, Resynced } from '../../api/held-maps.ts'
+import { Leaf, LeafList } from '../../api/leaves.ts'
 import { AllowView, HungUp, KnownPeer, Member, NetworkKeyView } from '../../api/membership.ts'
 import {
   Granted,
@@ -97,6 +98,8 @@ export const COMPONENTS = {
   Resynced,
   Maps,
   Members,
+  Leaf,
+  LeafList,
   Cluster,
   StoreLoss,
   StoreCheck,

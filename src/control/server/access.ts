@@ -35,6 +35,7 @@ const READS = new Set([
 const ADMINISTRATION_READS = new Set([
   '/v1/peers/known',
   '/v1/roster',
+  '/v1/leaves',
   '/v1/allow',
   '/v1/network-key',
   '/v1/removals',

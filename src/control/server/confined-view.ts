@@ -15,13 +15,14 @@ import type { HttpStatus, LastHour, PeerStatus, Status } from '../../api/status.
 const ALLOWED = {
   ofMap: [
     'map', 'actor', 'completeness', 'order', 'keys', 'quietMs', 'itemsExpired', 'garbage',
-    'tombstones', 'format', 'digest', 'context', 'clock', 'store', 'doubts', 'memory', 'peers',
+    'expiredOnArrival', 'tombstones', 'format', 'digest', 'context', 'clock', 'store', 'doubts', 'memory', 'peers',
     'redis', 'counters', 'transport',
   ],
   ofDaemon: [
     'version', 'name', 'peerId', 'startedAt', 'upMs', 'dataDir', 'socket', 'addresses', 'bootstrap',
-    'cluster', 'siblingsMax', 'eventLoop', 'formation', 'leaf', 'leaves',
+    'cluster', 'siblingsMax', 'eventLoop', 'formation', 'leaf',
   ],
+  leaves: ['listed', 'connected', 'connectedMax', 'olderMembers'],
   link: ['peer', 'name', 'address', 'direction', 'connectedAt', 'linkedMs', 'gossip', 'repairing'],
   member: [
     'peer', 'name', 'release', 'state', 'addresses', 'configuredAt', 'lastSeen', 'cause', 'reason',
@@ -64,10 +65,11 @@ export class ConfinedView {
 
   async status(): Promise<Status> {
     const status = await statusOfMap(this.#daemon, this.#map)
-    const { members, roster, http } = status
+    const { members, roster, http, leaves } = status
     return {
       ...pick(status, [...ALLOWED.ofDaemon, ...ALLOWED.ofMap]),
       ...(members && { members: this.#summary(members) }),
+      ...(leaves && { leaves: pick(leaves, ALLOWED.leaves) }),
       ...(roster && { roster: confinedRoster(roster) }),
       ...(http && { http: confinedPort(http, status.map !== undefined) }),
     }

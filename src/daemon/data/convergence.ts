@@ -1,7 +1,8 @@
 /** The answers of the core about convergence, with the known peers that are not connected added for operators. */
-import type { Convergence, FleetConvergence, ReaderConvergence } from '../../core/answers.ts'
+import type { Convergence, FleetConvergence } from '../../core/answers.ts'
 import type { Converged, ConvergedFleet, ConvergedLeaves, NamedPeer } from '../../api/daemon.ts'
 import type { KnownPeer } from '../../api/membership.ts'
+import type { LeafStanding } from '../leaves/messages.ts'
 
 /** An answer lists at most this many of the peers that it does not cover. */
 const UNLINKED_NAMED_MAX = 100
@@ -69,26 +70,31 @@ export function convergedFleetView(
   }
 }
 
-/** @param ofPeers it covers the connected writers */
+/**
+ * @param ofPeers it covers the connected writers
+ * @param others the connected readers, and the leaves of other members
+ */
 export function convergedLeavesView(
   ofPeers: Converged,
-  { converged, readers }: ReaderConvergence,
+  others: readonly LeafStanding[],
   listed: readonly NamedPeer[],
   isAbsenceAllowed: boolean,
 ): ConvergedLeaves {
-  const standings = new Map<string, string>([
-    ...ofPeers.peers.map(({ peer, there }) => [peer, there.standing] as const),
-    ...readers.map(({ peer, standing }) => [peer, standing] as const),
-  ])
-  const names = new Map(listed.map(({ peer, name }) => [peer, name]))
-  const absent = listed.filter(({ peer }) => !standings.has(peer))
-  const confirmed = listed.filter(({ peer }) => standings.get(peer) === 'has-all').length
-  const laggards = readers.flatMap(({ standing: why, name, ...reader }) =>
-    why === 'has-all' ? [] : [{ ...reader, name: names.get(reader.peer) ?? name, why }],
-  )
+  const writers = new Map(ofPeers.peers.map(({ peer, there }) => [peer, there]))
+  const rest = new Map<string, LeafStanding>()
+  // A leaf that has just moved may be named twice. One proof is enough.
+  for (const one of others) if (rest.get(one.peer)?.standing !== 'has-all') rest.set(one.peer, one)
+  const standingOf = (peer: string) => (writers.get(peer) ?? rest.get(peer))?.standing
+  const absent = listed.filter(({ peer }) => standingOf(peer) === undefined)
+  const confirmed = listed.filter(({ peer }) => standingOf(peer) === 'has-all').length
+  const laggards = listed.flatMap(({ peer, name }) => {
+    const { standing: why, ...lag } = rest.get(peer) ?? { standing: 'has-all' }
+    return why === 'has-all' || writers.has(peer) ? [] : [{ ...lag, peer, name, why }]
+  })
+  const areAllThere = isAbsenceAllowed || absent.length === 0
   return {
     ...ofPeers,
-    converged: ofPeers.converged && converged && (isAbsenceAllowed || absent.length === 0),
+    converged: ofPeers.converged && laggards.length === 0 && areAllThere,
     leaves: { listed: listed.length, confirmed, laggards, absent },
   }
 }

@@ -21,6 +21,7 @@ import { convergedFleetView, convergedLeavesView, convergedView } from './conver
 import type { Other } from './convergence.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
 import { ageOf, FleetFreshness } from './fleet-freshness.ts'
+import type { LeafStanding } from '../leaves/messages.ts'
 import { isMissing } from '../members/member-states.ts'
 import { nowOfProcess } from '../now.ts'
 import { TokenWaits } from './token-waits.ts'
@@ -32,6 +33,8 @@ export interface WaitsHost {
   role?: MapRole
   /** The leaves that hold the map, by the roster. */
   leaves?(): NamedPeer[]
+  /** What the leaves of other members have of the map. */
+  askLeavesElsewhere?(withinMs: number): Promise<LeafStanding[]>
   members(): Member[]
   /** Whether peers are configured or remembered, also if `members` lists none. */
   expectsPeers(): boolean
@@ -77,10 +80,21 @@ export class Waits {
     if ((this.#host.role ?? 'member') !== 'member')
       throw new HearsayError('NOT_A_MEMBER', 'a leaf sees no other leaves: ask a member')
     const ofPeers = await this.converged(options)
-    const asked = { type: 'readersConverged', withinMs: options.timeoutMs } as const
-    const { result } = await this.#host.driver().ask(asked)
+    const withinMs = options.timeoutMs
+    const driver = this.#host.driver()
     const listed = this.#host.leaves?.() ?? []
-    return convergedLeavesView(ofPeers, result, listed, options.connected === true)
+    const here = new Set([...ofPeers.peers, ...driver.view.readers()].map(({ peer }) => peer))
+    const areAllHere = listed.every(({ peer }) => here.has(peer))
+    const [{ result }, elsewhere = []] = await Promise.all([
+      driver.ask({ type: 'readersConverged', withinMs }),
+      areAllHere ? [] : this.#host.askLeavesElsewhere?.(withinMs),
+    ])
+    return convergedLeavesView(
+      ofPeers,
+      [...elsewhere, ...result.readers],
+      listed,
+      options.connected === true,
+    )
   }
 
   /** The peers that have the write on disk. Resolves when there are enough of them, or when the time is over. */

@@ -7,8 +7,6 @@ import type { EventLoopMonitor } from './event-loop-monitor.ts'
 import { PeerMonitor } from './peer-monitor.ts'
 import type { PeerTimes } from './peer-monitor.ts'
 
-/** A disk answers within milliseconds, a bad one within a second. After this time it counts as failed. */
-const COMMIT_TIMEOUT_MS = 10_000
 /** How long a status waits for the sizes on the disk. */
 const SIZES_TIMEOUT_MS = 1_000
 
@@ -100,12 +98,4 @@ export class Health {
 export async function freeBytes(dir: string): Promise<number> {
   const { bavail, bsize } = await statfs(dir)
   return bavail * bsize
-}
-
-/** Why the store does not work, as text. */
-export function storeProblem(store: { failing?: string; commitMs?: number }): string | undefined {
-  if (store.failing !== undefined) return `the store has failed: ${store.failing}`
-  const { commitMs = 0 } = store
-  if (commitMs < COMMIT_TIMEOUT_MS) return undefined
-  return `the disk has not finished a write for ${Math.round(commitMs / 1_000)} seconds`
 }

@@ -1,32 +1,45 @@
-/** The problems of all maps of a daemon, by kind. Its size does not grow with the number of maps. */
+/** Applies the health model to all maps of a daemon. Its summary does not grow with their number. */
 import { existsSync, readFileSync } from 'node:fs'
 import type { MapProblem, MapsStatus } from '../../api/daemon.ts'
-import { MAP_PROBLEMS } from '../../api/map-status.ts'
-import type { MapProblemKind } from '../../api/map-status.ts'
+import { lagBehindMembers, MAP_RULES } from '../../api/map-health.ts'
+import { MAP_PROBLEMS } from '../../api/problems.ts'
+import type { MapHealth } from '../../api/map-health.ts'
+import type { MapProblemKind } from '../../api/problems.ts'
+import type { Now } from '../../core/now.ts'
 import type { HearsayError } from '../../errors.ts'
+import type { Impairment } from '../../net/channels/messages.ts'
 import type { HostedMap } from '../maps/hosted-map.ts'
 import type { HostedMaps } from '../maps/hosted-maps.ts'
 import { nowOfProcess } from '../now.ts'
-import { storeProblem } from './health.ts'
-import { storeState } from './status.ts'
 
-/** A map that is incomplete, behind or out of order for a shorter time is catching up as usual. */
-export const LASTING_MS = 5 * 60_000
-/** To see how long a state lasts, the maps are surveyed this often without a question, too. */
+/** To see how long a state lasts, the maps are surveyed this often without a request, too. */
 const EVERY_MS = 10_000
-/** A survey is reused for this long per map, so polling costs the same share of the CPU for any number of maps. */
+/** A survey is cached this long per map, so polling takes the same share of the CPU at any size. */
 const REUSE_MS_PER_MAP = 5
+/** A store on a full disk opens again, and fails at the next commit. So a failure counts this long. */
+const FAILURE_LINGERS_MS = 60_000
+/** With this lag a member sends its leaves away. With the survey's period that is within a minute. */
+const FAR_BEHIND_MS = 30_000
 const NAMED_MAX = 5
 const LEAF_MAPS_MAX = 100
 const FILES_PER_MAP = 5
 /** For clients, peers and the runtime. */
 const FILES_RESERVED = 256
 
+/** What a survey has found in one map. */
+interface MapFindings {
+  /** For each problem: true, or its reason. */
+  problems: Map<MapProblemKind, string | true>
+  isFarBehind: boolean
+}
+
 export class MapSurvey {
   readonly #maps: HostedMaps
   readonly #inSettings: readonly string[]
-  /** Monotonic time since which a map has not been complete. */
-  readonly #incompleteSince = new WeakMap<HostedMap, number>()
+  /** Monotonic time since which a map has had each problem that must last before it counts. */
+  readonly #pendingSince = new WeakMap<HostedMap, Map<MapProblemKind, number>>()
+  /** The maps without findings are left out. */
+  #findings = new Map<string, MapFindings>()
   #latest = { at: -Infinity, held: 0, problems: [] as MapProblem[] }
   #filesMax: number | undefined
 
@@ -43,8 +56,8 @@ export class MapSurvey {
 
   /** @param leaves how many leaves may connect; undefined on a leaf */
   status(leaves: number | undefined): MapsStatus {
-    this.#survey(Math.min(EVERY_MS, REUSE_MS_PER_MAP * this.#latest.held))
-    const { held, problems } = this.#latest
+    const problems = this.problems()
+    const { held } = this.#latest
     if (leaves === undefined) {
       const each = this.#maps.held().slice(0, LEAF_MAPS_MAX).map(stateOf)
       return { held, problems, each }
@@ -54,59 +67,75 @@ export class MapSurvey {
     return { held, problems, ...(limit < Infinity && { openFiles: { needed, limit } }) }
   }
 
+  problems(): MapProblem[] {
+    this.#survey(Math.min(EVERY_MS, REUSE_MS_PER_MAP * this.#latest.held))
+    return this.#latest.problems
+  }
+
+  /** Why a leaf that holds these maps should prefer another member, by the latest survey (L4). */
+  impairmentOf(names: Iterable<string>): Impairment | undefined {
+    if (this.#findings.size === 0) return undefined
+    const all = [...names].flatMap((name) => this.#findings.get(name) ?? [])
+    if (all.some(({ problems }) => problems.has('store-failing') || problems.has('unopened')))
+      return 'store-failing'
+    return all.some(({ isFarBehind }) => isFarBehind) ? 'behind' : undefined
+  }
+
   #survey(reuseMs: number): void {
-    const at = nowOfProcess().mono
-    if (at - this.#latest.at < reuseMs) return
-    const found = new Map<MapProblemKind, MapProblem>()
-    const add = (kind: MapProblemKind, name: string, reason: string | true): void => {
-      const problem = found.get(kind) ?? { kind, count: 0, names: [] }
-      if (problem.count === 0 && reason !== true) problem.reason = reason
-      if (problem.count++ < NAMED_MAX) problem.names.push(name)
-      found.set(kind, problem)
-    }
-    for (const [name, { message }] of this.#maps.failures) add('unopened', name, message)
+    const now = nowOfProcess()
+    if (now.mono - this.#latest.at < reuseMs) return
+    const findings = new Map<string, MapFindings>()
+    const add = (name: string, kind: MapProblemKind, reason: string | true): void =>
+      void findings.set(name, { problems: new Map([[kind, reason]]), isFarBehind: false })
+    for (const [name, { message }] of this.#maps.failures) add(name, 'unopened', message)
     for (const name of this.#inSettings) {
       try {
         this.#maps.get(name)
       } catch (error) {
-        if ((error as HearsayError).code === 'NO_SUCH_MAP') add('not-held', name, true)
+        if ((error as HearsayError).code === 'NO_SUCH_MAP') add(name, 'not-held', true)
       }
     }
     const held = this.#maps.held()
     for (const map of held) {
-      const signs = this.#signsOf(map)
-      for (const kind of MAP_PROBLEMS) if (signs[kind]) add(kind, map.name, signs[kind])
+      const health = map.vitals()
+      const problems = this.#detectProblems(map, health, now)
+      const isFarBehind = lagBehindMembers(health.peers) >= FAR_BEHIND_MS
+      if (problems.size > 0 || isFarBehind) findings.set(map.name, { problems, isFarBehind })
     }
-    const problems = MAP_PROBLEMS.flatMap((kind) => found.get(kind) ?? [])
-    this.#latest = { at, held: held.length, problems }
+    this.#findings = findings
+    this.#latest = { at: now.mono, held: held.length, problems: summarise(findings) }
   }
 
-  /** For each problem that the map has: true, or its reason. */
-  #signsOf(map: HostedMap): Partial<Record<MapProblemKind, string | boolean | undefined>> {
-    const now = nowOfProcess()
-    const { view } = map.driver
-    const { resyncFile } = map
-    const order = view.order(now)
-    if (map.completeness().state === 'complete') this.#incompleteSince.delete(map)
-    else if (!this.#incompleteSince.has(map)) this.#incompleteSince.set(map, now.mono)
-    const isDiverged = view.divergence !== undefined
-    return {
-      'store-failing': storeProblem(storeState(map.driver)),
-      'store-damaged': map.wasDamaged,
-      'removals-held': view.doubts().removals > 0,
-      resynced: resyncFile !== undefined && existsSync(resyncFile) && resyncFile,
-      diverged: isDiverged,
-      'readers-diverged': view.readers().some((reader) => reader.isDiverged),
-      full: map.driver.room.nearlyFull,
-      incomplete:
-        !isDiverged && now.mono - (this.#incompleteSince.get(map) ?? Infinity) >= LASTING_MS,
-      // A leaf on a slow link may need long to hand its writes over.
-      behind: map.peers().some(({ role, behindMs = 0 }) => !role && behindMs >= LASTING_MS),
-      'out-of-order':
-        (order.state !== 'kept' && order.forMs >= LASTING_MS) ||
-        (view.counters()['orderWrittenOff'] ?? 0) > 0,
+  #detectProblems(map: HostedMap, health: MapHealth, { wall, mono }: Now): MapFindings['problems'] {
+    const problems: MapFindings['problems'] = new Map()
+    const before = this.#pendingSince.get(map)
+    const pending = new Map<MapProblemKind, number>()
+    if (mono - map.reopenedAt < FAILURE_LINGERS_MS)
+      problems.set('store-failing', 'a commit has failed in the last minute')
+    for (const kind of MAP_PROBLEMS) {
+      const rule = MAP_RULES[kind]
+      const found = rule.detect?.(health, wall)
+      if (!found) continue
+      const since = before?.get(kind) ?? mono
+      pending.set(kind, since)
+      if (mono - since >= (rule.forMs ?? 0)) problems.set(kind, found)
     }
+    if (pending.size > 0) this.#pendingSince.set(map, pending)
+    else this.#pendingSince.delete(map)
+    const { resyncFile } = map
+    if (resyncFile !== undefined && existsSync(resyncFile)) problems.set('resynced', resyncFile)
+    return problems
   }
+}
+
+function summarise(findings: ReadonlyMap<string, MapFindings>): MapProblem[] {
+  return MAP_PROBLEMS.flatMap((kind) => {
+    const all = [...findings].filter(([, { problems }]) => problems.has(kind))
+    const reason = all[0]?.[1].problems.get(kind)
+    if (reason === undefined) return []
+    const names = all.slice(0, NAMED_MAX).map(([name]) => name)
+    return [{ kind, count: all.length, names, ...(reason !== true && { reason }) }]
+  })
 }
 
 function stateOf(map: HostedMap): NonNullable<MapsStatus['each']>[number] {

@@ -95,7 +95,7 @@ export function storeState({
 }
 
 /** The data loss that this run found, or that an earlier one found if it has not been repaired yet. */
-function lossView(loss: Loss | undefined, lossAt: number): Pick<Status['store'], 'loss'> {
+export function lossView(loss: Loss | undefined, lossAt: number): Pick<Status['store'], 'loss'> {
   const at = loss?.at ?? lossAt
   if (at === 0) return {}
   const items = loss?.items === undefined ? {} : { items: loss.items }

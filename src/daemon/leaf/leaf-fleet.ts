@@ -1,14 +1,17 @@
 /** The fleet as a leaf has it: one link to a member, and the roster. Rules: docs/internals/maps.md */
 import type { LeafStatus, Member, Membership, NamedPeer, PeerId, Status } from '../../api/daemon.ts'
 import type { DaemonConfig } from '../../config/config.ts'
+import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import type { LeafNetwork } from '../../net/leaves/leaf-network.ts'
 import type { FleetRoster } from '../../roster/fleet-roster.ts'
 import { VERSION } from '../../version.ts'
-import type { Fleet } from '../fleet.ts'
+import type { Fleet, FleetHost } from '../fleet.ts'
+import { freeBytes } from '../health/health.ts'
 import type { HostedMaps } from '../maps/hosted-maps.ts'
 import type { RosterMaps } from '../maps/roster-maps.ts'
 import { summaryOf } from '../members/member-states.ts'
+import { Reporter } from './reporter.ts'
 import { Resyncs } from './resyncs.ts'
 
 export interface LeafFleetParts {
@@ -27,6 +30,7 @@ export class LeafFleet implements Fleet {
   readonly publishPubsub = undefined
   readonly #parts: LeafFleetParts
   #resyncs: Resyncs | undefined
+  #reporter: Reporter | undefined
   #hosted: HostedMaps | undefined
 
   constructor(parts: LeafFleetParts) {
@@ -49,8 +53,8 @@ export class LeafFleet implements Fleet {
     this.#parts = parts
   }
 
-  async start(maps: HostedMaps): Promise<void> {
-    const { network, roster, log } = this.#parts
+  async start({ maps, survey, fatal }: FleetHost): Promise<void> {
+    const { config, network, roster, log } = this.#parts
     this.#hosted = maps
     this.maps.follow(maps)
     const resyncs = new Resyncs(maps, (name) => this.maps.wanted().get(name)?.resyncs ?? 0, log)
@@ -66,7 +70,16 @@ export class LeafFleet implements Fleet {
     })
     // The maps first: the member offers their channels as soon as the link is up.
     await maps.update()
-    await network.start()
+    const reporter = new Reporter({
+      problems: () => survey.problems(),
+      freeBytes: () => freeBytes(config.data).catch(() => undefined),
+      send: () => network.sendReport(),
+    })
+    this.#reporter = reporter
+    await network.start({
+      report: () => reporter.report(),
+      duplicateIdentity: (member) => fatal(this.#duplicateIdentity(member)),
+    })
     resyncs.check()
   }
 
@@ -75,6 +88,7 @@ export class LeafFleet implements Fleet {
 
   stopping(): void {
     this.#resyncs?.stop()
+    this.#reporter?.stop()
   }
 
   async stop(): Promise<void> {
@@ -94,6 +108,14 @@ export class LeafFleet implements Fleet {
     return this.#parts.roster.leavesOf(map)
   }
 
+  leaves(): never {
+    throw new HearsayError('NOT_A_MEMBER', 'a leaf sees no other leaves: ask a member')
+  }
+
+  askLeavesElsewhere(): Promise<never[]> {
+    return Promise.resolve([])
+  }
+
   status(): Partial<Status> {
     const roster = this.#parts.roster.summary()
     const members = summaryOf(this.#members(), false)
@@ -101,11 +123,21 @@ export class LeafFleet implements Fleet {
   }
 
   #link(): LeafStatus {
-    const { network, roster } = this.#parts
-    const { member, failure } = network.status()
+    const { member, failure } = this.#parts.network.status()
     if (member === undefined) return failure === undefined ? {} : { failure }
-    const { name = member.peer } = roster.listed().find(({ peer }) => peer === member.peer) ?? {}
-    return { member: { ...member, name } }
+    const isCutOff = member.impairment === 'cut-off'
+    return { member: { ...member, name: this.#nameOf(member.peer), isCutOff } }
+  }
+
+  #nameOf(member: PeerId): string {
+    return this.#parts.roster.listed().find(({ peer }) => peer === member)?.name ?? member
+  }
+
+  #duplicateIdentity(member: PeerId): HearsayError {
+    return new HearsayError(
+      'DUPLICATE_IDENTITY',
+      `the member ${this.#nameOf(member)} says that another process, which has run for longer, has this leaf's peer id ${this.self}: one data directory is a copy of the other. The data in ${this.#parts.config.data} is kept. Let the copy join with an empty data directory and a ticket`,
+    )
   }
 
   /** A member says its release in the hello of each map. */

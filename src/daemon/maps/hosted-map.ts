@@ -22,6 +22,7 @@ import type {
   WriteOptions,
   Written,
 } from '../../api/daemon.ts'
+import type { MapHealth } from '../../api/map-health.ts'
 import type { MapRole } from '../../api/maps.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { keysFrom } from '../../core/data-types/index.ts'
@@ -33,7 +34,7 @@ import type { Log } from '../../log.ts'
 import type { PeerId, Transport } from '../../net/transport.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import { VERSION } from '../../version.ts'
-import { removalsView } from '../data/removals.ts'
+import { doubtsView, removalsView } from '../data/removals.ts'
 import { resync, saveKeys } from '../data/resync.ts'
 import type { ExportedLines } from '../data/resync.ts'
 import { KindsView } from '../data/views.ts'
@@ -51,7 +52,8 @@ import { snapshot } from '../engine/snapshot.ts'
 import { StoreChecker } from '../engine/store-check.ts'
 import type { EventLoopMonitor } from '../health/event-loop-monitor.ts'
 import { Health } from '../health/health.ts'
-import { peersOf, receiptView, statusOf } from '../health/status.ts'
+import { lossView, peersOf, receiptView, statusOf, storeState } from '../health/status.ts'
+import type { LeafStanding } from '../leaves/messages.ts'
 import type { MapMembership } from '../members/map-membership.ts'
 import type { MemoryBudget } from '../memory/memory-budget.ts'
 import { networkEvents } from '../network-events.ts'
@@ -71,6 +73,8 @@ export interface MapHost {
   isStopping(): boolean
   /** The leaves that hold a map, by the roster. */
   leavesOf(map: string): NamedPeer[]
+  /** What the leaves of other members have of a map. */
+  askLeavesElsewhere(map: string, withinMs: number): Promise<LeafStanding[]>
   /** The parts of a status that the daemon adds for this map. */
   ownStatus(map: string): Partial<Status>
 }
@@ -100,6 +104,8 @@ export class HostedMap implements DaemonMap {
   readonly membership: MapMembership
   /** Where the latest resync of this run has saved what it dropped. */
   resyncFile: string | undefined
+  /** Monotonic time when the store was last opened again after a failed commit. */
+  reopenedAt = -Infinity
   readonly #host: MapHost
   /** Without `loaded`: a failed commit replaces the engine, and the old one must not be kept. */
   readonly #parts: Omit<MapParts, 'loaded'>
@@ -129,6 +135,7 @@ export class HostedMap implements DaemonMap {
           for (const listener of this.#listeners) listener(keys)
         },
         onEngineReplaced: () => {
+          this.reopenedAt = performance.now()
           this.#watchers.reread()
           this.views.closeAll()
         },
@@ -143,6 +150,7 @@ export class HostedMap implements DaemonMap {
       driver: () => driver,
       role: this.role,
       leaves: () => host.leavesOf(this.name),
+      askLeavesElsewhere: (withinMs) => host.askLeavesElsewhere(this.name, withinMs),
       members: () => membership.members(),
       expectsPeers: () => membership.expectsPeers(),
       silent: () => membership.silent(),
@@ -256,7 +264,48 @@ export class HostedMap implements DaemonMap {
     const status = await statusOf({ ...this.#host, ...this.#parts, ...own })
     const ofDaemon = this.#host.ownStatus(this.name)
     const hasMaps = (ofDaemon.leaf ?? ofDaemon.leaves) !== undefined
-    return { ...status, ...ofDaemon, ...(hasMaps && { map: this.#mapStatus() }) }
+    const map = hasMaps && { map: this.#mapStatus() }
+    return { ...status, ...this.expiredOnArrival(), ...ofDaemon, ...map }
+  }
+
+  /** What the health model reads. It is cheap enough to ask it of a thousand maps. */
+  vitals(): MapHealth {
+    const { driver } = this
+    const { view } = driver
+    const { rolledBack, dotsLost } = view
+    const check = this.#checker.latest
+    const now = nowOfProcess()
+    return {
+      completeness: view.completeness(now),
+      order: view.order(now),
+      clock: view.clock(now),
+      doubts: doubtsView(view.doubts()),
+      counters: view.counters(),
+      context: { dotsLost },
+      memory: driver.room,
+      store: {
+        ...storeState(driver),
+        ...lossView(driver.loss, view.lossAt),
+        ...(check && { check }),
+        ...(rolledBack && { rolledBack }),
+      },
+      peers: this.peers(),
+      quietMs: this.health.quietMs,
+      map: this.#mapStatus(),
+      ...this.expiredOnArrival(),
+    }
+  }
+
+  expiredOnArrival(): Pick<Status, 'expiredOnArrival'> {
+    const arrivals = this.driver.view.expiredArrivals()
+    if (arrivals.length === 0) return {}
+    const members = this.#parts.options.members
+    const expiredOnArrival = arrivals.map(({ peerHash, count, at }) => {
+      const writer = this.#host.views.writerOf(peerHash)
+      const { record, isLeaf = false } = members?.get(writer) ?? {}
+      return { writer, ...(record?.name && { name: record.name }), isLeaf, count, at }
+    })
+    return { expiredOnArrival }
   }
 
   #mapStatus(): MapStatus {
@@ -268,12 +317,6 @@ export class HostedMap implements DaemonMap {
       .readers()
       .flatMap((one) => (one.isDiverged ? [{ peer: one.peer, name: one.name }] : []))
     return { name, role, readers: { connected: view.readerCount, diverged } }
-  }
-
-  /** Whether its status reports damage of the store. */
-  get wasDamaged(): boolean {
-    const { loss, view } = this.driver
-    return loss !== undefined || view.lossAt !== 0 || (this.#checker.latest?.damage.length ?? 0) > 0
   }
 
   peers(): PeerStatus[] {

@@ -1,16 +1,30 @@
 /** The fleet as a member has it: links with other members, their list, and the search for them at the start. */
-import type { Formation, LeavesStatus, NamedPeer, PeerId, Status } from '../../api/daemon.ts'
+import type {
+  Formation,
+  LeafFilter,
+  LeafList,
+  LeavesStatus,
+  NamedPeer,
+  PeerId,
+  RosterLeaf,
+  Status,
+} from '../../api/daemon.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { isDismissed } from '../../core/members/member-list.ts'
 import type { MemberEntry } from '../../core/members/member-list.ts'
 import { HearsayError } from '../../errors.ts'
 import { readAddress } from '../../net/address/address-text.ts'
+import type { Impairment } from '../../net/channels/messages.ts'
 import type { FleetTransport } from '../../net/fleet-transport.ts'
 import { someOf } from '../../text/some-of.ts'
 import { everySecond } from '../every-second.ts'
-import type { Fleet } from '../fleet.ts'
+import type { Fleet, FleetHost } from '../fleet.ts'
+import { listLeaves } from '../leaves/leaf-list.ts'
+import type { LeafSources } from '../leaves/leaf-list.ts'
+import type { LeafTracker } from '../leaves/leaf-tracker.ts'
+import type { LeafStanding } from '../leaves/messages.ts'
 import type { HostedMap } from '../maps/hosted-map.ts'
-import type { HostedMaps, MapSource } from '../maps/hosted-maps.ts'
+import type { MapSource } from '../maps/hosted-maps.ts'
 import type { RosterMaps } from '../maps/roster-maps.ts'
 import type { FleetAdmin } from './fleet-admin.ts'
 import { awaitFormation, formationOf } from './formation.ts'
@@ -25,6 +39,7 @@ export interface MemberFleetParts {
   transport: FleetTransport
   membership: FleetAdmin
   maps: FollowedMaps
+  tracker: LeafTracker
 }
 
 export class MemberFleet implements Fleet {
@@ -36,11 +51,11 @@ export class MemberFleet implements Fleet {
   #stopPolling: () => void = () => undefined
   readonly #config: DaemonConfig
   readonly #transport: FleetTransport
-  /** Wall clock when each leaf was last connected here. */
-  readonly #leafSeenAt = new Map<PeerId, number>()
+  readonly #tracker: LeafTracker
+  #host: FleetHost | undefined
   #default!: HostedMap
 
-  constructor({ config, transport, membership, maps }: MemberFleetParts) {
+  constructor({ config, transport, membership, maps, tracker }: MemberFleetParts) {
     this.self = transport.self
     this.membership = membership
     this.maps = maps
@@ -49,9 +64,13 @@ export class MemberFleet implements Fleet {
       : undefined
     this.#config = config
     this.#transport = transport
+    this.#tracker = tracker
   }
 
-  async start(maps: HostedMaps): Promise<void> {
+  async start(host: FleetHost): Promise<void> {
+    const { maps } = host
+    this.#host = host
+    this.#tracker.start(maps)
     this.#default = maps.default
     this.maps.follow(maps)
     this.#watchFleet()
@@ -72,15 +91,16 @@ export class MemberFleet implements Fleet {
   }
 
   async stop(): Promise<void> {
+    await this.#tracker.stop()
     await this.membership.roster?.stop()
   }
 
-  /** Notes the leaves that are here. A member that has left `default` has left every map (N3). */
+  /** Tracks the leaves. A member that has left `default` has left every map (N3). */
   #watchFleet(): void {
     let known = ''
     this.#stopPolling = everySecond(() => {
       if (!this.hasMaps()) return
-      this.#noteLeaves()
+      this.#tracker.poll()
       const gone = this.membership.entries().filter(isDismissed)
       const now = gone.map(({ record }) => record.peer).join()
       if (now !== known) this.maps.recheckHolders()
@@ -88,22 +108,36 @@ export class MemberFleet implements Fleet {
     })
   }
 
-  /** Returns the leaves that are connected now. */
-  #noteLeaves(): PeerId[] {
-    const connected = this.#transport.leaves().map(({ peer }) => peer)
-    const now = Date.now()
-    for (const peer of connected) this.#leafSeenAt.set(peer, now)
-    return connected
+  #leavesSeen(): Map<PeerId, Pick<RosterLeaf, 'connected' | 'lastSeen'>> {
+    const seen = this.leaves().leaves.map(({ peer, lastSeen }) => {
+      const here = this.#tracker.isConnectedHere(peer) && { connected: true }
+      return [peer, here || (lastSeen === undefined ? {} : { lastSeen })] as const
+    })
+    return new Map(seen)
   }
 
-  #leavesSeen(): Map<PeerId, { connected: true } | { lastSeen: number }> {
-    const connected = new Set(this.#noteLeaves())
-    return new Map(
-      Array.from(this.#leafSeenAt, ([peer, lastSeen]) => [
-        peer,
-        connected.has(peer) ? { connected: true } : { lastSeen },
-      ]),
-    )
+  leaves(filter?: LeafFilter): LeafList {
+    const tracker = this.#tracker
+    const sources: LeafSources = {
+      listed: this.membership.roster?.leaves() ?? [],
+      members: this.membership.members(),
+      recordOf: (leaf) => tracker.records.get(leaf),
+      isConnectedHere: (leaf) => tracker.isConnectedHere(leaf),
+      roomOf: (map) => this.#host?.maps.find(map)?.driver.room,
+      skewMs: this.#config.expiry.skew,
+      now: Date.now(),
+    }
+    return listLeaves(sources, filter)
+  }
+
+  askLeavesElsewhere(map: string, withinMs: number): Promise<LeafStanding[]> {
+    return this.#tracker.convergence.ask(map, withinMs)
+  }
+
+  /** Why a leaf should prefer another member. */
+  impairmentOf(leaf: PeerId): Impairment | undefined {
+    const maps = this.membership.roster?.grants.mapsOf(leaf) ?? []
+    return this.#host?.survey.impairmentOf(maps)
   }
 
   hasMaps(): boolean {

@@ -1,13 +1,14 @@
-/** The metrics of leaves and named maps: totals only. A fleet that has neither gets no samples. */
-import type { Status } from '../../api/daemon.ts'
-import { MAP_PROBLEMS } from '../../api/map-status.ts'
+/** The metrics of leaves and named maps: totals, and one series for each leaf that is offline or has a problem. A fleet that has neither gets no samples. */
+import type { Leaf, Status } from '../../api/daemon.ts'
+import { LEAF_PROBLEMS, MAP_PROBLEMS } from '../../api/problems.ts'
 import type { Sample } from './redis-metrics.ts'
 
 interface MapMetric {
   name: string
   help: string
   label?: string
-  read: (status: Status) => Sample[]
+  /** `leaves` is empty for a client of one map, which must not learn their names. */
+  read: (status: Status, leaves: readonly Leaf[]) => Sample[]
 }
 
 const one = (value: number | undefined): Sample[] =>
@@ -43,6 +44,36 @@ export const MAP_METRICS: readonly MapMetric[] = [
     name: 'hearsay_leaves_limit',
     help: 'The setting connections.leaves.',
     read: ({ leaves }) => one(leaves?.connectedMax),
+  },
+  {
+    name: 'hearsay_leaves_with_problem',
+    help: `Leaves of the whole fleet that have this problem: ${LEAF_PROBLEMS.join(', ')}.`,
+    label: 'problem',
+    read: ({ leaves }) =>
+      (leaves?.problems === undefined ? [] : LEAF_PROBLEMS).map((problem) => ({
+        labels: { problem },
+        value: leaves?.problems?.find(({ kind }) => kind === problem)?.count ?? 0,
+      })),
+  },
+  {
+    name: 'hearsay_leaf_problem',
+    help: '1 for each problem of each leaf of the fleet; it also has the labels peer and problem.',
+    label: 'name',
+    read: (_status, leaves) =>
+      leaves.flatMap(({ name, peer, problems }) =>
+        LEAF_PROBLEMS.filter((problem) => problems.some(({ kind }) => kind === problem)).map(
+          (problem) => ({ labels: { name, peer, problem }, value: 1 }),
+        ),
+      ),
+  },
+  {
+    name: 'hearsay_leaf_silent_seconds',
+    help: 'Time since any member has seen this leaf; absent while it is connected. It also has the label peer.',
+    label: 'name',
+    read: (_status, leaves) =>
+      leaves
+        .filter(({ connected }) => !connected)
+        .map(({ name, peer, silentMs }) => ({ labels: { name, peer }, value: silentMs / 1_000 })),
   },
   {
     name: 'hearsay_leaf_connected',

@@ -1,7 +1,7 @@
 /** Prometheus metrics: all numbers of the `status`, read at each request. `metric-list.ts` and `counter-list.ts` name them. */
 import { Counter, Gauge, Registry, collectDefaultMetrics } from 'prom-client'
 import type { Metric } from 'prom-client'
-import type { Status } from '../../api/daemon.ts'
+import type { Leaf, Status } from '../../api/daemon.ts'
 import { FLEET_GAUGES, MEMBER_GAUGES } from './member-metrics.ts'
 import { COUNTERS, describedSources } from './counter-list.ts'
 import type { CounterSource } from './counter-list.ts'
@@ -20,7 +20,7 @@ function snakeCase(name: string): string {
 }
 
 /** Updates one metric from a status. */
-type Setter = (status: Status) => void
+type Setter = (status: Status, leaves: readonly Leaf[]) => void
 
 export class Metrics {
   readonly #registry = new Registry()
@@ -50,14 +50,14 @@ export class Metrics {
   }
 
   /** One at a time: the statuses of different maps share the registry, which reads asynchronously. */
-  render(status: Status): Promise<string> {
-    const text = this.#rendering.then(() => this.#render(status))
+  render(status: Status, leaves: readonly Leaf[] = []): Promise<string> {
+    const text = this.#rendering.then(() => this.#render(status, leaves))
     this.#rendering = text.catch(() => undefined)
     return text
   }
 
-  #render(status: Status): Promise<string> {
-    for (const set of this.#setters) set(status)
+  #render(status: Status, leaves: readonly Leaf[]): Promise<string> {
+    for (const set of this.#setters) set(status, leaves)
     this.#setUndescribed(status)
     return this.#registry.metrics()
   }
@@ -129,12 +129,12 @@ export class Metrics {
   /** The histogram of prom-client takes only single observations. Its registry takes whatever has `get`. */
   #sampled(
     { name, help, type }: { name: string; help: string; type: string },
-    read: (status: Status) => Sample[],
+    read: (status: Status, leaves: readonly Leaf[]) => Sample[],
   ): Setter {
     let values: Sample[] = []
     const metric = { name, type, get: () => ({ name, help, type, values }) }
     this.#registry.registerMetric(metric as unknown as Metric)
-    return (status) => (values = read(status))
+    return (status, leaves) => (values = read(status, leaves))
   }
 
   #setUndescribed(status: Status): void {

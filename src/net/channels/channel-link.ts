@@ -22,7 +22,7 @@ import {
   encodeChannelMessage,
   ENVELOPE_BYTES_MAX,
 } from './messages.ts'
-import type { ChannelMessage, Payload } from './messages.ts'
+import type { ChannelMessage, MemberStatus, Payload, Run } from './messages.ts'
 
 /** Offers that are kept: more than a roster has room for maps. */
 const CHANNELS_MAX = 65_536
@@ -61,9 +61,11 @@ export interface ChannelLinkOptions extends Pick<Neighbour, 'peer' | 'address' |
   isPeerLeaf: boolean
   tuning: LinkTuning & { leafBacklogBytes: number }
   counters: TransportCounters
-  /** These two are absent where the peer may not send them. */
+  /** These are absent where the peer may not send them. */
   roster?: (bytes: Uint8Array) => void
-  status?: (isCutOff: boolean) => void
+  status?: (status: MemberStatus) => void
+  report?: (bytes: Uint8Array) => void
+  run?: (run: Run) => void
   /** The last call. */
   down(reason: string, isViolation: boolean): void
 }
@@ -161,8 +163,26 @@ export class ChannelLink {
     this.#announce({ kind: 'roster', channel: 0, bytes })
   }
 
-  sendStatus(isCutOff: boolean): void {
-    this.#announce({ kind: 'status', channel: 0, isCutOff })
+  sendStatus(status: MemberStatus): void {
+    this.#announce({ kind: 'status', channel: 0, ...status })
+  }
+
+  sendRun(run: Run): void {
+    this.#announce({ kind: 'run', channel: 0, ...run })
+  }
+
+  /** False if the link has no room for it now. */
+  sendReport(bytes: Uint8Array): boolean {
+    return this.#link.send(
+      'control',
+      encodeChannelMessage({ kind: 'report', channel: 0, bytes }),
+      0,
+    )
+  }
+
+  /** Whether the peer answers a ping in time. */
+  ping(withinMs: number): Promise<boolean> {
+    return this.#link.ping(withinMs)
   }
 
   checkLiveness(stepMs: number): void {
@@ -187,13 +207,15 @@ export class ChannelLink {
   #receive(bytes: Uint8Array): void {
     const message = decodeChannelMessage(bytes)
     if (message === undefined) return
-    const { leads, roster, status } = this.#options
-    if (message.kind === 'offer' && !leads) return this.#onOffer(message)
-    if (message.kind === 'roster' && roster !== undefined) return roster(message.bytes)
-    if (message.kind === 'status' && status !== undefined) return status(message.isCutOff)
-    if (message.kind === 'offer' || message.kind === 'roster' || message.kind === 'status') {
+    const { leads, roster, status, report, run } = this.#options
+    const unexpected = (): never => {
       throw violation(`a message of the kind "${message.kind}"`)
     }
+    if (message.kind === 'offer') return leads ? unexpected() : this.#onOffer(message)
+    if (message.kind === 'roster') return (roster ?? unexpected)(message.bytes)
+    if (message.kind === 'report') return (report ?? unexpected)(message.bytes)
+    if (message.kind === 'status') return (status ?? unexpected)(message)
+    if (message.kind === 'run') return (run ?? unexpected)(message)
     const channel = this.#byId.get(message.channel)
     if (channel === undefined) return
     if (message.kind === 'close') return this.#remove(channel, 'the peer closed the channel')

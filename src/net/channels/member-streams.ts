@@ -1,10 +1,11 @@
 /**
  * The stream on which two members keep the channels of all named maps. It exists beside their link, on the same connection, and ends
- * with it. The leader opens it once it has a named map, so a fleet without any opens nothing.
+ * with it. The leader opens it once it has a named map or a leaf, so a fleet without any opens nothing.
  */
 import type { Connection, Stream } from '@libp2p/interface'
 import type { Log } from '../../log.ts'
 import { timeoutSignal } from '../deadlines.ts'
+import type { LeavesOptions } from '../fleet-transport.ts'
 import { zeroCounters } from '../transport.ts'
 import type { PeerId, TransportCounters } from '../transport.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
@@ -19,6 +20,7 @@ const DOUBLINGS_MAX = 6
 export interface MemberStreamsHost {
   self: PeerId
   channels: Channels
+  options: { leaves?: Pick<LeavesOptions, 'observer' | 'hasLeaves'> }
   tuning: Libp2pTransportTuning
   counters: TransportCounters
   log: Log
@@ -77,9 +79,10 @@ export class MemberStreams {
   }
 
   #open(peer: PeerId): void {
-    const { channels, tuning } = this.#host
+    const { channels, options, tuning } = this.#host
     const linked = this.#linked.get(peer)
-    if (linked?.isAttempted !== false || !this.#leads(peer) || !channels.hasNamedMaps) return
+    if (linked?.isAttempted !== false || !this.#leads(peer)) return
+    if (!channels.hasNamedMaps && options.leaves?.hasLeaves?.() !== true) return
     linked.isAttempted = true
     const { signal, clear } = timeoutSignal(tuning.linkSetupMs)
     linked.connection
@@ -104,8 +107,11 @@ export class MemberStreams {
   }
 
   #use(peer: PeerId, linked: Linked, stream: Stream): void {
-    const { channels, tuning, counters, log } = this.#host
+    const { channels, options, tuning, counters, log } = this.#host
     const { remoteAddr, direction } = linked.connection
+    const reports = options.leaves?.observer?.memberConnected(peer, (bytes) =>
+      link.sendReport(bytes),
+    )
     const link: ChannelLink = new ChannelLink(channels, {
       peer,
       address: String(remoteAddr),
@@ -116,8 +122,10 @@ export class MemberStreams {
       tuning,
       // Each map counts its own messages.
       counters: zeroCounters(),
+      report: (bytes) => reports?.receive(bytes),
       down: (reason, isViolation) => {
         channels.remove(link)
+        reports?.close()
         linked.link = undefined
         if (isViolation) {
           counters.protocolViolations++

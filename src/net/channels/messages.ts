@@ -11,9 +11,12 @@
  * | 3    | message | a message of the map's engine                                                     |
  * | 4    | gossip  | id, 8 bytes; length of the author, 1 byte; the author, unless it sends; a payload |
  * | 5    | roster  | a message of `roster/exchange.ts`                                                 |
- * | 6    | status  | 1 byte; bit 0 says that the member reaches none of the other members              |
+ * | 6    | status  | flags, 1 byte (1 impaired, 2 duplicate); then the rank of the impairment, 1 byte  |
+ * | 7    | report  | JSON: the health of a leaf, or between members what they know of leaves           |
+ * | 8    | run     | the id of the leaf's process, 8 bytes; varint milliseconds since its start        |
  *
- * The last two have channel 0, and pass only between a member and a leaf. Other kinds are ignored, so a later release can add some.
+ * Kinds 5 to 8 have channel 0. Only a report also passes between members. Other kinds are ignored, so a later release can add
+ * some. 0.4.0 knows the kinds up to 6, and of a status only the first flag, which it takes for `cut-off`.
  */
 import * as varint from 'uint8-varint'
 import type { MapRole } from '../../api/maps.ts'
@@ -29,18 +32,48 @@ export interface Payload {
   bytes: Uint8Array
 }
 
+/** Why a leaf should prefer another member, the mildest first (L4). */
+export const IMPAIRMENTS = ['cut-off', 'behind', 'store-failing'] as const
+export type Impairment = (typeof IMPAIRMENTS)[number]
+
+export interface MemberStatus {
+  impairment?: Impairment | undefined
+  /** An older process has the identity of this leaf, so this one must stop (L11). */
+  isDuplicate?: boolean
+}
+
+/** One process of a leaf. Its uptime orders two of them, because devices often have wrong clocks. */
+export interface Run {
+  id: Uint8Array
+  upMs: number
+}
+
 export type ChannelMessage = { channel: number } & (
   | { kind: 'offer'; role: MapRole; map: string }
   | { kind: 'accept' | 'close' }
-  | { kind: 'message' | 'roster'; bytes: Uint8Array }
+  | { kind: 'message' | 'roster' | 'report'; bytes: Uint8Array }
   | ({ kind: 'gossip' } & Payload)
-  | { kind: 'status'; isCutOff: boolean }
+  | ({ kind: 'status' } & MemberStatus)
+  | ({ kind: 'run' } & Run)
 )
 
-const KINDS = ['offer', 'accept', 'close', 'message', 'gossip', 'roster', 'status'] as const
+const KINDS = [
+  'offer',
+  'accept',
+  'close',
+  'message',
+  'gossip',
+  'roster',
+  'status',
+  'report',
+  'run',
+] as const
 const ROLES: readonly MapRole[] = ['member', 'writer', 'reader']
 
 export const PAYLOAD_ID_BYTES = 8
+export const RUN_ID_BYTES = 8
+const IMPAIRED = 1
+const DUPLICATE = 2
 /** The most that the kind and the channel add to a message of an engine. */
 export const ENVELOPE_BYTES_MAX = 9
 /** 64 characters. */
@@ -60,14 +93,24 @@ function restOf(message: ChannelMessage): Uint8Array[] {
       return []
     case 'message':
     case 'roster':
+    case 'report':
       return [message.bytes]
+    case 'run':
+      return [message.id, varint.encode(message.upMs)]
     case 'gossip': {
       const author = Buffer.from(message.author, 'latin1')
       return [message.id, Uint8Array.of(author.length), author, message.bytes]
     }
     case 'status':
   }
-  return [Uint8Array.of(Number(message.isCutOff))]
+  const { impairment, isDuplicate = false } = message
+  const flags = (impairment === undefined ? 0 : IMPAIRED) | (isDuplicate ? DUPLICATE : 0)
+  return [Uint8Array.of(flags, rankOf(impairment))]
+}
+
+/** 0 for a healthy member. */
+export function rankOf(impairment: Impairment | undefined): number {
+  return impairment === undefined ? 0 : IMPAIRMENTS.indexOf(impairment) + 1
 }
 
 /** The channel of a message, from its first bytes. Undefined if they are malformed. */
@@ -98,14 +141,30 @@ export function decodeChannelMessage(bytes: Uint8Array): ChannelMessage | undefi
       return { kind, channel }
     case 'message':
     case 'roster':
+    case 'report':
       return { kind, channel, bytes: rest }
+    case 'run':
+      return { kind, channel, ...decodeRun(rest) }
     case 'gossip':
       return { kind, channel, ...decodePayload(rest) }
     case 'status':
-      return { kind, channel, isCutOff: ((rest[0] ?? 0) & 1) === 1 }
+      return { kind, channel, ...decodeStatus(rest) }
     case undefined:
   }
   return undefined
+}
+
+function decodeStatus([flags = 0, rank = 1]: Uint8Array): MemberStatus {
+  const impairment = (flags & IMPAIRED) === 0 ? undefined : (IMPAIRMENTS[rank - 1] ?? 'cut-off')
+  return { impairment, isDuplicate: (flags & DUPLICATE) !== 0 }
+}
+
+function decodeRun(rest: Uint8Array): Run {
+  try {
+    return { id: rest.subarray(0, RUN_ID_BYTES), upMs: varint.decode(rest, RUN_ID_BYTES) }
+  } catch {
+    throw violation('a malformed run')
+  }
 }
 
 function decodePayload(rest: Uint8Array): Payload {

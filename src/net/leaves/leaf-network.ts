@@ -1,9 +1,10 @@
 /**
  * The network of a leaf: one link, to a member (L4). It listens nowhere, and has no muxer, so no stream of libp2p can exist.
  *
- * It looks for a member when it has none, when its member reaches none of the others, and once a day. It keeps its link while it
- * looks, and gives it up only for a member that is not cut off. So it stays where it is if there is no better place.
+ * It looks for a member when it has none, when its member is impaired, and once a day. It keeps its link while it looks, and gives
+ * it up only for a healthy or less impaired member. So it does not flap when all are impaired.
  */
+import { randomBytes } from 'node:crypto'
 import type { ConnectionEncrypter, MessageStream, PrivateKey } from '@libp2p/interface'
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
@@ -15,6 +16,8 @@ import type { Log } from '../../log.ts'
 import { isUsable, parseAddress } from '../address/addresses.ts'
 import { ChannelLink } from '../channels/channel-link.ts'
 import { Channels } from '../channels/channels.ts'
+import { rankOf, RUN_ID_BYTES } from '../channels/messages.ts'
+import type { Impairment } from '../channels/messages.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import { failureOf } from '../dial/connect-errors.ts'
 import { dialAny } from '../dial/happy-eyeballs.ts'
@@ -51,18 +54,27 @@ export interface LeafNetworkOptions {
 }
 
 export interface LeafLinkStatus {
-  /** `connectedAt`: wall clock, milliseconds. `isCutOff`: it reaches none of the other members. */
-  member?: { peer: PeerId; address: string; connectedAt: number; isCutOff: boolean }
+  /** `connectedAt`: wall clock, milliseconds. */
+  member?: { peer: PeerId; address: string; connectedAt: number; impairment?: Impairment }
   /** Why there is no member; absent before the first attempt has ended. */
   failure?: string
   /** Whether a member has said that this leaf was removed from the fleet. */
   wasRemoved: boolean
 }
 
+export interface LeafHandlers {
+  /** The health of this leaf, for the member of each new link. */
+  report(): Uint8Array
+  /** A member says that an older process has this identity (L11). */
+  duplicateIdentity(member: PeerId): void
+}
+
 export interface LeafNetwork extends MapNetwork {
   readonly self: PeerId
   /** Begins to dial, and does not wait for a link. */
-  start(): Promise<void>
+  start(handlers?: LeafHandlers): Promise<void>
+  /** Sends the report again. False if the link has no room for it now. */
+  sendReport(): boolean
   status(): LeafLinkStatus
   /** The messages of all maps and of the roster together, and the failed dials. */
   counters(): TransportCounters
@@ -77,7 +89,7 @@ export function createLeafNetwork(options: LeafNetworkOptions): LeafNetwork {
 
 interface Uplink {
   link: ChannelLink
-  isCutOff: boolean
+  impairment: Impairment | undefined
   /** Monotonic. */
   upAt: number
 }
@@ -94,6 +106,8 @@ class Leaf implements LeafNetwork {
   readonly #closing = new AbortController()
   /** The encrypted stream of each connection, by the object that its handshake made for the peer id. */
   readonly #streams = new WeakMap<object, MessageStream>()
+  readonly #run = { id: randomBytes(RUN_ID_BYTES), startedAt: performance.now() }
+  #handlers: LeafHandlers | undefined
   #node: Libp2p<{ rawTransport: RawTransport }> | undefined
   #current: Uplink | undefined
   #failure: string | undefined
@@ -126,7 +140,8 @@ class Leaf implements LeafNetwork {
     })
   }
 
-  async start(): Promise<void> {
+  async start(handlers?: LeafHandlers): Promise<void> {
+    this.#handlers = handlers
     const { privateKey, tls } = this.#options
     const { connectTimeoutMs, pingAfterMs } = this.#tuning
     const dialOpts = { noDelay: true, timeout: connectTimeoutMs }
@@ -162,8 +177,14 @@ class Leaf implements LeafNetwork {
     if (this.#current === undefined) {
       return { wasRemoved, ...(this.#failure !== undefined && { failure: this.#failure }) }
     }
-    const { peer, address, connectedAt } = this.#current.link.neighbour
-    return { wasRemoved, member: { peer, address, connectedAt, isCutOff: this.#current.isCutOff } }
+    const { link, impairment } = this.#current
+    const { peer, address, connectedAt } = link.neighbour
+    return { wasRemoved, member: { peer, address, connectedAt, ...(impairment && { impairment }) } }
+  }
+
+  sendReport(): boolean {
+    const report = this.#handlers?.report()
+    return report === undefined || this.#current?.link.sendReport(report) !== false
   }
 
   counters(): TransportCounters {
@@ -198,7 +219,7 @@ class Leaf implements LeafNetwork {
     if (this.#search !== undefined || this.#closing.signal.aborted) return
     const { dialBackoffMinMs, dialBackoffMaxMs, moveAfterMs } = this.#tuning
     const longestMs =
-      this.#current?.isCutOff === false
+      this.#current !== undefined && this.#current.impairment === undefined
         ? moveAfterMs
         : Math.min(dialBackoffMinMs * 2 ** ++this.#attempts, dialBackoffMaxMs)
     this.#searchTimer = setTimeout(() => this.#beginSearch(), longestMs * (1 - Math.random() / 2))
@@ -217,7 +238,11 @@ class Leaf implements LeafNetwork {
       if (this.#closing.signal.aborted) return
       try {
         const found = await this.#connect(addresses)
-        const isBetter = this.#current === undefined || !found.isCutOff
+        const current = this.#current
+        const isBetter =
+          current === undefined ||
+          found.impairment === undefined ||
+          rankOf(found.impairment) < rankOf(current.impairment)
         if (isBetter && found.link.isUp && !this.#closing.signal.aborted) return this.#adopt(found)
         found.link.end('it is no better')
       } catch (error) {
@@ -291,8 +316,12 @@ class Leaf implements LeafNetwork {
         tuning: this.#tuning,
         counters: this.#counters,
         roster: (bytes) => roster.receive(bytes),
-        status: (isCutOff) => {
-          uplink.isCutOff = isCutOff
+        status: ({ impairment, isDuplicate }) => {
+          if (isDuplicate === true) {
+            link.end('another process has the identity of this leaf')
+            return this.#handlers?.duplicateIdentity(peer)
+          }
+          uplink.impairment = impairment
           if (this.#current === uplink) this.#onChange(uplink)
           resolve(uplink)
         },
@@ -304,7 +333,8 @@ class Leaf implements LeafNetwork {
           reject(new Refusal(REFUSED))
         },
       })
-      const uplink: Uplink = { link, isCutOff: false, upAt: performance.now() }
+      const uplink: Uplink = { link, impairment: undefined, upAt: performance.now() }
+      link.sendRun({ id: this.#run.id, upMs: Math.round(uplink.upAt - this.#run.startedAt) })
     })
   }
 
@@ -314,6 +344,7 @@ class Leaf implements LeafNetwork {
     this.#hasWarned = false
     const { peer, address } = found.link.neighbour
     this.#options.log.info({ peer, address }, 'member connected')
+    this.sendReport()
     this.#channels.add(found.link)
   }
 

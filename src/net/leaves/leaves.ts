@@ -5,16 +5,16 @@
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
 import type { ConnectionEncrypter, MessageStream } from '@libp2p/interface'
 import type { Log } from '../../log.ts'
-import { ChannelLink } from '../channels/channel-link.ts'
 import type { Channels } from '../channels/channels.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import type { LeavesOptions } from '../fleet-transport.ts'
 import { handOver } from '../libp2p/hand-over.ts'
 import { refuseEmptyPackets } from '../libp2p/patches/empty-packets.ts'
-import { zeroCounters } from '../transport.ts'
 import type { Neighbour, PeerId, TransportCounters } from '../transport.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
 import { leafEncrypter } from './handshake.ts'
+import { LeafConnection } from './leaf-connection.ts'
+import type { LeafConnectionHost } from './leaf-connection.ts'
 
 /** Handshakes of leaves at one time. They have this limit to themselves, so a member gets in while a thousand leaves return. */
 export const LEAF_HANDSHAKES_MAX = 128
@@ -31,18 +31,25 @@ export interface LeavesHost {
 export class Leaves {
   readonly #host: LeavesHost
   readonly #options: LeavesOptions
-  readonly #links = new Map<PeerId, ChannelLink>()
+  readonly #connectionHost: LeafConnectionHost
+  readonly #connections = new Map<PeerId, LeafConnection>()
   readonly #handshakes = new Set<MessageStream>()
-  /** Each map counts its own messages, so nobody reads these. */
-  readonly #linkCounters = zeroCounters()
-  /** What the leaves were told last. */
-  #isCutOff = false
   #hasLoggedFull = false
   #isClosed = false
 
   constructor(host: LeavesHost, options: LeavesOptions) {
     this.#host = host
     this.#options = options
+    const { channels, tuning, counters, log } = host
+    const down: LeafConnectionHost['down'] = (connection, reason, isViolation) => {
+      const { peer } = connection.link
+      if (this.#connections.get(peer) === connection) this.#connections.delete(peer)
+      if (isViolation) counters.protocolViolations++
+      // A leaf can repeat that at will, so it is no warning.
+      log.debug({ peer, reason }, 'leaf disconnected')
+    }
+    const { roster, observer } = options
+    this.#connectionHost = { channels, tuning, roster, observer, down }
   }
 
   encrypter(components: NoiseComponents): ConnectionEncrypter {
@@ -62,30 +69,35 @@ export class Leaves {
   }
 
   has(peer: PeerId): boolean {
-    return this.#links.has(peer)
+    return this.#connections.has(peer)
   }
 
   neighbours(): Neighbour[] {
-    return [...this.#links.values()].map((link) => link.neighbour)
+    return Array.from(this.#connections.values(), ({ neighbour }) => neighbour)
   }
 
   /** Ends the connections of those that are no longer allowed, and returns them. */
   recheck(): PeerId[] {
-    const ended = [...this.#links.values()].filter(({ peer }) => !this.#isAllowed(peer))
+    const links = Array.from(this.#connections.values(), ({ link }) => link)
+    const ended = links.filter(({ peer }) => !this.#isAllowed(peer))
     for (const link of ended) link.end('it is no longer admitted')
     return ended.map(({ peer }) => peer)
   }
 
   /** Called every `stepMs`. */
   check(stepMs: number): void {
-    for (const link of this.#links.values()) link.checkLiveness(stepMs)
-    if (this.#links.size > 0) this.#updateStatus()
+    if (this.#connections.size === 0) return
+    const impairmentOf = this.#options.impairments?.()
+    for (const [peer, connection] of this.#connections) {
+      connection.setImpairment(impairmentOf?.(peer))
+      connection.link.checkLiveness(stepMs)
+    }
   }
 
   close(): void {
     this.#isClosed = true
     for (const connection of this.#handshakes) connection.abort(new Error('closing'))
-    for (const link of this.#links.values()) link.end('closing')
+    for (const { link } of this.#connections.values()) link.end('closing')
   }
 
   async #admit(connection: MessageStream, encrypter: ConnectionEncrypter): Promise<void> {
@@ -98,13 +110,19 @@ export class Leaves {
       refuseEmptyPackets(secured.connection)
       const peer = secured.remotePeer.toString()
       counters.handshakesInbound++
-      const { roster } = this.#options
+      const { roster, impairments } = this.#options
+      const incumbent = this.#connections.get(peer)
+      const isContested = incumbent !== undefined && (await incumbent.ping())
       const accepts = (): boolean => this.#accepts(peer)
       const isAccepted = await roster.exchangeInHandshake(secured.connection, peer, accepts, signal)
-      if (!isAccepted || this.#isClosed || !accepts()) {
-        throw new Error(`${peer} is refused`)
-      }
-      this.#link(peer, address, secured.connection)
+      if (!isAccepted) throw new Error(`${peer} is refused`)
+      const newcomer = new LeafConnection(this.#connectionHost, peer, address, secured.connection)
+      if (isContested) await this.#expelDuplicate(incumbent, newcomer)
+      if (!newcomer.link.isUp || this.#isClosed || !accepts()) throw new Error(`${peer} is refused`)
+      this.#connections.get(peer)?.link.end('the leaf connected again')
+      this.#connections.set(peer, newcomer)
+      log.debug({ peer, address }, 'leaf connected')
+      newcomer.adopt(impairments?.()(peer))
     } catch (error) {
       log.debug({ address, err: error }, 'leaf not admitted')
       connection.abort(error as Error)
@@ -121,7 +139,7 @@ export class Leaves {
   /** Counts a refusal. */
   #accepts(peer: PeerId): boolean {
     const { tuning, counters, log } = this.#host
-    const hasRoom = this.#links.has(peer) || this.#links.size < tuning.leavesMax
+    const hasRoom = this.#connections.has(peer) || this.#connections.size < tuning.leavesMax
     if (hasRoom && this.#isAllowed(peer)) return true
     counters.peersTurnedAway++
     if (!hasRoom && !this.#hasLoggedFull) {
@@ -131,44 +149,14 @@ export class Leaves {
     return false
   }
 
-  #link(peer: PeerId, address: string, stream: MessageStream): void {
-    const { channels, tuning, counters, log } = this.#host
-    this.#links.get(peer)?.end('the leaf connected again')
-    this.#updateStatus()
-    const roster = this.#options.roster.lead(peer, {
-      stream,
-      send: (bytes) => link.sendRoster(bytes),
-      end: (reason) => link.end(reason),
-    })
-    const link: ChannelLink = new ChannelLink(channels, {
-      peer,
-      address,
-      direction: 'inbound',
-      stream,
-      leads: true,
-      isPeerLeaf: true,
-      tuning,
-      counters: this.#linkCounters,
-      roster: (bytes) => roster.receive(bytes),
-      down: (reason, isViolation) => {
-        this.#links.delete(peer)
-        channels.remove(link)
-        roster.close()
-        if (isViolation) counters.protocolViolations++
-        // A leaf can repeat that at will, so it is no warning.
-        log.debug({ peer, reason }, 'leaf disconnected')
-      },
-    })
-    this.#links.set(peer, link)
-    log.debug({ peer, address }, 'leaf connected')
-    link.sendStatus(this.#isCutOff)
-    channels.add(link)
-  }
-
-  #updateStatus(): void {
-    const isCutOff = this.#options.isCutOff?.() ?? false
-    if (isCutOff === this.#isCutOff) return
-    this.#isCutOff = isCutOff
-    for (const link of this.#links.values()) link.sendStatus(isCutOff)
+  /** Two processes have one identity. The younger one must stop; in doubt, the newcomer (L11). */
+  async #expelDuplicate(incumbent: LeafConnection, newcomer: LeafConnection): Promise<void> {
+    await newcomer.awaitRun()
+    const [held, offered] = [incumbent.run, newcomer.run]
+    const isSameProcess = held !== undefined && held.id === offered?.id
+    if (isSameProcess || !incumbent.link.isUp || !newcomer.link.isUp) return
+    const copy = held && offered && offered.startedAt < held.startedAt ? incumbent : newcomer
+    this.#options.observer?.leafDuplicated(copy.link.peer, copy.neighbour.address)
+    await copy.expel()
   }
 }

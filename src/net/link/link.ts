@@ -128,6 +128,8 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   #carriesGossip = false
   /** Flow control and failure detection; absent if the peer sends no acknowledgements. */
   #acks: Acks | undefined
+  /** The calls of `ping` that wait, each for the acknowledgement of a position. */
+  readonly #pings = new Set<{ position: number; settle(isAnswered: boolean): void }>()
 
   constructor(
     connection: Carrier,
@@ -318,6 +320,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     detector.peerPingsAfter(ack.pingAfterMs)
     detector.acknowledged(ack.position)
     gossip.acknowledged(ack.position)
+    for (const ping of this.#pings) if (ping.position <= ack.position) ping.settle(true)
     if (!hasAdvanced || this.#queue.messages === 0) return
     this.#reportProgress()
     this.#startWriting()
@@ -358,6 +361,23 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   /** Checks the link soon, because gossip was published that the peer should have got. */
   probe(): void {
     this.#acks?.detector.probe()
+  }
+
+  /** Whether the peer acknowledges a ping in time. Unlike a frame in flight, that proves it alive now. */
+  ping(withinMs: number): Promise<boolean> {
+    const flow = this.#state === 'up' ? this.#acks?.flow : undefined
+    if (flow === undefined) return Promise.resolve(false)
+    return new Promise((resolve) => {
+      const settle = (isAnswered: boolean): void => {
+        cancel()
+        this.#pings.delete(ping)
+        resolve(isAnswered)
+      }
+      const cancel = awakeTimeout(withinMs, () => settle(false))
+      const ping = { position: Infinity, settle }
+      this.#pings.add(ping)
+      ping.position = this.#acknowledge(flow, this.#tuning.pingAfterMs)
+    })
   }
 
   /** Whether a gossip payload may be sent now. If not, `GossipWindow` sends it later or drops it. A link without acknowledgements admits all. */
@@ -425,6 +445,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#acks?.gossip.stop()
     const wasLeaving = this.#isLeaving()
     this.#state = 'down'
+    for (const ping of this.#pings) ping.settle(false)
     this.#counters.messagesDropped += this.#queue.messages
     const error = new Error(reason)
     this.#outbound?.abort(error)

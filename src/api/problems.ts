@@ -1,0 +1,51 @@
+/** The kinds of problem that a map or a leaf can have. `map-health.ts` detects those of maps. */
+
+/** The most serious first. */
+export const MAP_PROBLEMS = [
+  'unopened',
+  'store-failing',
+  'store-damaged',
+  'dot-conflict',
+  'rolled-back',
+  'removals-held',
+  'not-held',
+  'diverged',
+  'readers-diverged',
+  'full',
+  'stuck',
+  'changes-lost',
+  'writers-doubted',
+  'differs',
+  'incomplete',
+  'behind',
+  'clock-in-doubt',
+  'extensions-lost',
+  'arrived-expired',
+  'overloaded',
+  'out-of-order',
+  'resynced',
+] as const
+export type MapProblemKind = (typeof MAP_PROBLEMS)[number]
+
+/** These do not depend on a link, so a leaf reports them to its member. */
+export const REPORTED_MAP_PROBLEMS = [
+  'unopened',
+  'store-failing',
+  'store-damaged',
+  'dot-conflict',
+  'rolled-back',
+  'removals-held',
+  'not-held',
+  'diverged',
+  'full',
+] as const satisfies readonly MapProblemKind[]
+
+/** The most serious first. */
+export const LEAF_PROBLEMS = [
+  'cloned',
+  'clock-skew',
+  ...REPORTED_MAP_PROBLEMS,
+  'disk-low',
+  'silent',
+] as const
+export type LeafProblemKind = (typeof LEAF_PROBLEMS)[number]

@@ -1,0 +1,77 @@
+import { Command } from 'commander'
+
+import type { LeafList } from '../../api/leaves.ts'
+import { leafCells, leafProblemText, leafProblemWords } from '../../text/leaves.ts'
+import { count, number } from '../../text/quantities.ts'
+import { someOf } from '../../text/some-of.ts'
+import { withClient, withExamples } from '../command.ts'
+import type { GlobalOptions } from '../command.ts'
+import { printable } from '../options/bytes.ts'
+import { parseDurationFlag } from '../options/durations.ts'
+import { printJson, printLine, table } from '../output/output.ts'
+
+interface Options extends GlobalOptions {
+  silent?: string
+  problems?: true
+}
+
+export function leavesCommand(): Command {
+  const command = new Command('leaves')
+    .description('every leaf of the fleet: its member, clock, backlog and problems')
+    .option('--silent <duration>', 'only those that no member has seen for this long: 10m, 1d')
+    .option('--problems', 'only those with a problem')
+    .action(async (_options: unknown, self: Command) => leaves(self.optsWithGlobals<Options>()))
+    .addHelpText(
+      'after',
+      `
+Any member answers for the whole fleet. For a leaf that is offline, the figures
+and problems are the last known ones.
+
+  MEMBER     the member that it is connected to
+  CLOCK      its clock, against that of its member
+  BACKLOG    changes that its member lacks (up), and that it lacks (down)
+  MAP        how full its own map is
+
+Silence is a problem after a day. With both flags it is one after the time of
+--silent, and the other problems are listed too.`,
+    )
+  return withExamples(command, [
+    'hearsay leaves',
+    'hearsay leaves --problems --silent 10m',
+    "hearsay leaves --silent 30d --json | jq -r '.leaves[].name'",
+  ])
+}
+
+async function leaves(options: Options): Promise<void> {
+  const { silent, problems } = options
+  const silentMs =
+    silent === undefined ? undefined : parseDurationFlag('--silent', silent, { like: '10m or 1d' })
+  const list = await withClient(options, (client) => client.leaves({ silentMs, problems }))
+  if (options.json === true) return printJson(list)
+  for (const line of leafLines(list)) await printLine(line)
+}
+
+function leafLines({ listed, connected, leaves: some, unheard }: LeafList): string[] {
+  const rows = some.map((leaf) => {
+    const { member, seen, version, clock, backlog, map } = leafCells(leaf)
+    const problems = leaf.problems.map(({ kind }) => kind).join(', ')
+    return [leaf.name, member, seen, version, clock, backlog, map, problems].map(printable)
+  })
+  const header = ['NAME', 'MEMBER', 'SEEN', 'VERSION', 'CLOCK', 'BACKLOG', 'MAP', 'PROBLEMS']
+  const causes = some.flatMap(({ name, problems }) =>
+    problems.map((problem) => printable(`${name}: ${leafProblemText(problem)}`)),
+  )
+  const kinds = new Set(some.flatMap(({ problems }) => problems.map(({ kind }) => kind)))
+  const advice = [...kinds].map((kind) => printable(`${kind}: ${leafProblemWords(kind).advice}`))
+  const shown = some.length < listed ? `, ${number(some.length)} shown` : ''
+  const totals = [`${count(listed, 'leaf', 'leaves')}, ${number(connected)} connected${shown}`]
+  if (unheard.length > 0) {
+    totals.push(
+      `Leaves of ${printable(someOf(unheard))} look offline: a member that is away or runs 0.4.0 reports none.`,
+    )
+  }
+  const sections = [some.length > 0 ? table([header, ...rows]) : [], causes, advice, totals]
+  return sections
+    .filter(({ length }) => length > 0)
+    .flatMap((lines, at) => (at > 0 ? ['', ...lines] : lines))
+}

@@ -1,0 +1,72 @@
+/** Reports the health of a leaf to its member. It sends only changes, so an idle link stays idle. */
+import type { LeafProblem, MapProblem } from '../../api/daemon.ts'
+import { freeBytesNeeded } from '../../api/map-health.ts'
+import { REPORTED_MAP_PROBLEMS } from '../../api/problems.ts'
+import { bytesInWords } from '../../text/quantities.ts'
+import { VERSION } from '../../version.ts'
+import { everySecond } from '../every-second.ts'
+import { clip, encode } from '../leaves/messages.ts'
+import { nowOfProcess } from '../now.ts'
+
+const DISK_EVERY_MS = 10_000
+/** A step of the wall clock, such as that of NTP after booting. */
+const CLOCK_STEP_MS = 2_000
+
+export interface ReporterHost {
+  problems(): readonly MapProblem[]
+  /** Undefined if the disk does not tell. */
+  freeBytes(): Promise<number | undefined>
+  /** Sends `report()`. False if that must be tried again. */
+  send(): boolean
+}
+
+export class Reporter {
+  readonly stop: () => void
+  readonly #host: ReporterHost
+  #sent = { kinds: '', clockBase: 0 }
+  #freeBytes = Infinity
+  /** Monotonic; Infinity while the disk is being asked. */
+  #diskDueAt = 0
+
+  constructor(host: ReporterHost) {
+    this.#host = host
+    this.stop = everySecond(() => this.#poll())
+  }
+
+  report(): Uint8Array {
+    const { wall, mono } = nowOfProcess()
+    const problems = this.#problems()
+    this.#sent = { kinds: kindsOf(problems), clockBase: wall - mono }
+    return encode({ release: VERSION, clock: Math.round(wall), problems })
+  }
+
+  #poll(): void {
+    const { wall, mono } = nowOfProcess()
+    if (mono >= this.#diskDueAt) void this.#readDisk()
+    const sent = this.#sent
+    const hasStepped = Math.abs(wall - mono - sent.clockBase) >= CLOCK_STEP_MS
+    if (!hasStepped && kindsOf(this.#problems()) === sent.kinds) return
+    if (!this.#host.send()) this.#sent = sent
+  }
+
+  async #readDisk(): Promise<void> {
+    this.#diskDueAt = Infinity
+    this.#freeBytes = (await this.#host.freeBytes()) ?? this.#freeBytes
+    this.#diskDueAt = performance.now() + DISK_EVERY_MS
+  }
+
+  #problems(): LeafProblem[] {
+    const ofMaps = this.#host
+      .problems()
+      .filter(({ kind }) => REPORTED_MAP_PROBLEMS.some((reported) => reported === kind))
+      .map(({ kind, names, reason }) => {
+        return { kind, detail: clip(`map ${names.join(', ')}${reason ? `: ${reason}` : ''}`) }
+      })
+    if (this.#freeBytes >= freeBytesNeeded(0)) return ofMaps
+    return [...ofMaps, { kind: 'disk-low', detail: `${bytesInWords(this.#freeBytes)} free` }]
+  }
+}
+
+function kindsOf(problems: readonly LeafProblem[]): string {
+  return problems.map(({ kind }) => kind).join()
+}
