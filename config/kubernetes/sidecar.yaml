@@ -45,7 +45,7 @@ spec:
             periodSeconds: 2
             failureThreshold: 450
           livenessProbe:
-            httpGet: { path: /healthz, port: 9464 }
+            httpGet: { path: /livez, port: 9464 }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 12

@@ -89,11 +89,11 @@ spec:
             - { name: metrics, containerPort: 9464 }
           # The port opens when the store is read, which takes minutes for a large map.
           startupProbe:
-            httpGet: { path: /healthz, port: metrics }
+            httpGet: { path: /livez, port: metrics }
             periodSeconds: 2
             failureThreshold: 450
           livenessProbe:
-            httpGet: { path: /healthz, port: metrics }
+            httpGet: { path: /livez, port: metrics }
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 12

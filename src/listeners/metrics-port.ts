@@ -1,5 +1,5 @@
 /**
- * The TCP port for Prometheus and for probes. It has no password, so it is a server of its own with three fixed paths: no
+ * The TCP port for Prometheus and for probes. It has no password, so it is a server of its own with four fixed paths: no
  * request can reach a key or change anything. It stays open during the drain, when a failed liveness probe would lose writes.
  */
 import { createServer } from 'node:http'
@@ -71,6 +71,9 @@ function answerer({
       case '/metrics':
         rendering ??= daemon.metrics().finally(() => (rendering = undefined))
         return [200, await rendering, METRICS]
+      // An answer shows that the event loop turns, which is all that a restart would cure.
+      case '/livez':
+        return [200, 'ok\n']
       case '/healthz':
         return daemon.ailment() === undefined ? [200, 'ok\n'] : [503, 'the store is failing\n']
       case '/readyz': {
@@ -80,7 +83,7 @@ function answerer({
         return state === 'syncing' ? [503, 'syncing\n'] : [200, 'ready\n']
       }
       default:
-        return [404, 'this port has only /metrics, /healthz and /readyz\n']
+        return [404, 'this port has only /metrics, /livez, /healthz and /readyz\n']
     }
   }
 }

@@ -4,9 +4,10 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { ServiceManager } from '../../src/cli/hearsayd/service-manager.ts'
-import type { Condition } from '../../src/cli/hearsayd/service-manager.ts'
 import { bytes, skipBecause, until, useFleet } from '../support/daemons.ts'
 import { NotifySocket, notifyUnavailable } from '../support/notify-socket.ts'
+import { freePort } from '../support/free-port.ts'
+import { MapFleet } from '../support/map-fleet.ts'
 import { fill, smallDisk } from '../support/small-disk.ts'
 
 /** The service manager's time limit. The daemon sends a sign three times in this time. */
@@ -35,6 +36,9 @@ describe('under a service manager', function () {
     `NOTIFY_SOCKET=${notifySocket.path}`,
     `WATCHDOG_USEC=${WATCHDOG_MS * 1000}`,
   ]
+
+  const hubs = new MapFleet()
+  afterEach(() => hubs.end())
 
   it('a daemon reports ready when it answers on its socket, then alive, then stopping, and nothing after that', async () => {
     const daemon = await fleet().create({ wrap: ['env', ...settings()] })
@@ -66,39 +70,42 @@ describe('under a service manager', function () {
     await until('a sign of life again', () => notifySocket.count('WATCHDOG=1') > before)
   })
 
-  it('sends no watchdog ping while the store cannot be written, says why, and does again afterwards', async function () {
+  it('says that the own map of a leaf cannot be written, and stays alive for its reads', async function () {
     const disk = smallDisk(fleet())
     if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
-    const data = path.join(disk.dir, 'data')
-    const daemon = await fleet().create({ data, wrap: ['env', ...settings()] })
+    await hubs.found()
+    const { ticket: join } = await hubs.admin.invite({ name: 'pump', leaf: true, ownMap: true })
+    const port = await freePort()
+    const probe = async (name: string) => (await fetch(`http://127.0.0.1:${port}/${name}`)).status
+    const variables = [`HEARSAY_JOIN=${join}`, 'HEARSAY_SOCKET_MAP=own']
+    const wrap = ['env', ...settings(), ...variables, `HEARSAY_METRICS_LISTEN=127.0.0.1:${port}`]
+    const daemon = await fleet().create({ data: path.join(disk.dir, 'data'), wrap })
     await daemon.start()
+    await daemon.client.put(bytes('door'), bytes('open'))
     const filler = path.join(disk.dir, 'filler')
-    await until('a write that is refused', async () => {
-      fill(filler)
-      const refused = daemon.client.put(bytes('big'), Buffer.alloc(256 * 1024, 'x'))
-      return refused.then(
-        () => false as const,
-        ({ code }: { code: string }) => code === 'STORE_FAILED',
-      )
-    })
-    await until('the reason', () => notifySocket.status?.includes('the store has failed'))
+    // The store may open again between two failures, so each check causes another.
+    const whileFull = (what: string, holds: () => boolean | Promise<boolean>) =>
+      until(what, async () => {
+        fill(filler)
+        await daemon.client.put(bytes('big'), Buffer.alloc(256 * 1024, 'x')).catch(() => undefined)
+        return holds()
+      })
     const failed = () =>
-      notifySocket.heard.filter((lines) =>
-        lines.some((line) => line.includes('the store has failed')),
-      )
-    await until('several reports of it', () => failed().length >= 3)
-    assert.ok(failed().every((lines) => !lines.includes('WATCHDOG=1')))
-    const before = notifySocket.count('WATCHDOG=1')
+      notifySocket.heard.filter((lines) => lines.some((line) => line.includes('store has failed')))
+    await whileFull('the reason', () => failed().length > 0)
+    assert.ok(failed().every((lines) => lines.includes('WATCHDOG=1')))
+    await whileFull('a failed health check', async () => (await probe('healthz')) === 503)
+    assert.equal(await probe('livez'), 200)
+    const problems = () => hubs.hub.leaves().leaves[0]!.problems.map(({ kind }) => kind)
+    await whileFull('its report', () => problems().join() === 'store-failing,disk-low')
     rmSync(filler)
-    await until('a sign of life again', () => notifySocket.count('WATCHDOG=1') > before)
-    assert.ok(daemon.logged('WATCHDOG_WITHHELD').length > 0)
+    await until('its recovery', async () => (await probe('healthz')) === 200)
   })
 
   describe('the manager', () => {
     const lines: unknown[] = []
     const note = (fields: object) => void lines.push(fields)
     const log = { debug: note, info: note, warn: note, error: note }
-    const well: Condition = { summary: 'well', ailment: undefined }
     let manager: ServiceManager | undefined
 
     const managerWith = (env: Record<string, string>) =>
@@ -112,28 +119,17 @@ describe('under a service manager', function () {
       assert.equal(ServiceManager.of({}, log), undefined)
       const env = { NOTIFY_SOCKET: notifySocket.path, WATCHDOG_USEC: '30000', WATCHDOG_PID: '1' }
       managerWith(env)
-      await manager?.ready(() => well)
+      await manager?.ready(() => 'well')
       await manager?.stopping()
       assert.deepEqual([notifySocket.count('READY=1'), notifySocket.count('STOPPING=1')], [1, 1])
       assert.equal(notifySocket.count('WATCHDOG=1'), 0)
-    })
-
-    it('gets no watchdog ping for exactly as long as there is a problem', async () => {
-      const env = { NOTIFY_SOCKET: notifySocket.path, WATCHDOG_USEC: '300000' }
-      managerWith(env)
-      let condition: Condition = { summary: 'ill', ailment: 'the store has failed' }
-      await manager?.ready(() => condition)
-      await until('reports', () => notifySocket.count('STATUS=the store has failed') >= 3)
-      assert.equal(notifySocket.count('WATCHDOG=1'), 0)
-      condition = well
-      await until('signs of life', () => notifySocket.count('WATCHDOG=1') >= 2)
     })
 
     it('reports once in the log if the manager cannot be reached, and continues', async () => {
       lines.length = 0
       const env = { NOTIFY_SOCKET: path.join(dir, 'nobody'), WATCHDOG_USEC: '300000' }
       managerWith(env)
-      await manager?.ready(() => well)
+      await manager?.ready(() => 'well')
       await manager?.stopping()
       assert.equal(lines.length, 1)
       assert.match(JSON.stringify(lines), /NOTIFY_FAILED/)

@@ -19,11 +19,12 @@ import { VERSION } from '../../version.ts'
 import { rejectFlagsAsValues } from '../options/flag-values.ts'
 import { configOf, daemonCommand } from './daemon-flags.ts'
 import { ServiceManager } from './service-manager.ts'
-import type { Condition } from './service-manager.ts'
 import { welcome } from './welcome.ts'
 import { count } from '../../text/quantities.ts'
 import { EXIT, exitCodeOf, refusalText } from '../exit.ts'
 import { createLogger } from './log.ts'
+import { MAP_RULES } from '../../api/map-health.ts'
+import type { MapProblemKind } from '../../api/problems.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 
 /** Exit code of a process that was ended by a second signal: the one that shells show for SIGINT. */
@@ -97,7 +98,7 @@ async function serve(
   stopAsked: Promise<string | undefined>,
   manager: ServiceManager | undefined,
 ): Promise<void> {
-  await manager?.ready(() => conditionOf(daemon))
+  await manager?.ready(() => daemon.ailment() ?? summaryOf(daemon))
   const signal = await stopAsked
   if (signal !== undefined) log.info({ signal }, 'stopping; press Ctrl-C again to stop immediately')
   await manager?.stopping()
@@ -105,17 +106,18 @@ async function serve(
   log.info('stopped')
 }
 
-function conditionOf(daemon: Daemon): Condition {
+function summaryOf(daemon: Daemon): string {
   const peers = daemon.peers()
   const agreeing = peers.filter((peer) => peer.lastDigest?.agreed === true).length
   const maps = daemon.maps.names()
   const state = maps.includes(DEFAULT_MAP)
     ? daemon.completeness().state
     : `leaf with ${count(maps.length, 'map')}`
-  return {
-    summary: `${state}, ${count(peers.length, 'peer')}, ${agreeing} agreed when last compared`,
-    ailment: daemon.ailment(),
-  }
+  const problems = daemon.maps
+    .problems()
+    .filter(({ kind }) => !MAP_RULES[kind as MapProblemKind].isNote)
+    .map(({ kind, count: many }) => `; ${kind}: ${count(many, 'map')}`)
+  return `${state}, ${count(peers.length, 'peer')}, ${agreeing} agreed when last compared${problems.join('')}`
 }
 
 /** Nobody waits for an answer to a signal, so an error in the file can only be logged. */

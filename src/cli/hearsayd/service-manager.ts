@@ -8,8 +8,8 @@
  * for a gigabyte, in which nothing else happens. So a shell is started early, while this process is small, and the shell
  * starts `systemd-notify`. The unit needs NotifyAccess=all, because a child process sends the messages.
  *
- * A ping is sent only while the daemon does its work. A timer sends it, so the event loop must turn; and none is
- * sent while the store has failed or hangs. It is sent three times within the allowed time, so that one may be lost.
+ * A ping says only that the event loop turns, because a restart cures nothing else. On a full disk it would end the reads, and the
+ * daemon reopens its store by itself. It is sent three times within the allowed time, so that one may be lost.
  */
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
@@ -29,13 +29,6 @@ const PINGS_PER_DEADLINE = 3
 /** How often the line for `systemctl status` is renewed if there is no watchdog. */
 const STATUS_INTERVAL_MS = 60_000
 
-export interface Condition {
-  /** A one-line summary. */
-  summary: string
-  /** Why the daemon does not do its work; undefined while it does. */
-  ailment: string | undefined
-}
-
 export class ServiceManager {
   readonly #log: Log
   readonly #watchdogMs: number | undefined
@@ -45,7 +38,6 @@ export class ServiceManager {
   #gone = false
   #timer: NodeJS.Timeout | undefined
   #warned = false
-  #isUnhealthy = false
 
   private constructor(env: NodeJS.ProcessEnv, log: Log) {
     this.#log = log
@@ -73,12 +65,12 @@ export class ServiceManager {
     return new ServiceManager(env, log)
   }
 
-  /** Reports that the daemon is ready, and from then on its state. */
-  async ready(condition: () => Condition): Promise<void> {
-    await this.#notify(condition().summary, 'READY=1')
+  /** Reports that the daemon is ready, and from then on its state in one line. */
+  async ready(summary: () => string): Promise<void> {
+    await this.#notify(summary(), 'READY=1')
     const every =
       this.#watchdogMs === undefined ? STATUS_INTERVAL_MS : this.#watchdogMs / PINGS_PER_DEADLINE
-    this.#timer = setInterval(() => void this.#ping(condition()), every)
+    this.#timer = setInterval(() => void this.#ping(summary()), every)
   }
 
   /** The last message. */
@@ -88,19 +80,10 @@ export class ServiceManager {
     this.#notifier.end()
   }
 
-  /** Sends the status, and a ping for the watchdog if the daemon is healthy. */
-  async #ping({ summary, ailment }: Condition): Promise<void> {
+  async #ping(summary: string): Promise<void> {
     // The last message is not answered yet. Another one would only wait behind it.
     if (this.#pending.length > 0) return
-    if (ailment !== undefined && !this.#isUnhealthy && this.#watchdogMs !== undefined) {
-      this.#log.error(
-        { code: 'WATCHDOG_WITHHELD', ailment },
-        'the systemd watchdog gets no ping while this lasts',
-      )
-    }
-    this.#isUnhealthy = ailment !== undefined
-    const alive = ailment === undefined && this.#watchdogMs !== undefined
-    await this.#notify(ailment ?? summary, alive ? 'WATCHDOG=1' : '')
+    await this.#notify(summary, this.#watchdogMs === undefined ? '' : 'WATCHDOG=1')
   }
 
   /** Never fails: a lost message to the service manager must not stop the daemon. */

@@ -26,7 +26,7 @@ describe('messages to the service manager', () => {
 
   async function ready(env: NodeJS.ProcessEnv = WATCHED): Promise<ServiceManager> {
     const manager = ServiceManager.of({ NOTIFY_SOCKET: 'notify', ...env }, log.logger)!
-    await manager.ready(() => ({ summary: 'well', ailment }))
+    await manager.ready(() => ailment ?? 'well')
     assert.deepEqual(shell.take(), ['well | READY=1'])
     return manager
   }
@@ -65,13 +65,12 @@ describe('messages to the service manager', () => {
     })
   }
 
-  it('have a problem on one line instead of the watchdog ping, and the log has it once', async () => {
+  it('have a problem on one line, and still the watchdog ping', async () => {
     await ready()
     ailment = 'disk\nfull'
-    assert.deepEqual([await heardIn(1_000), await heardIn(1_000)], [['disk full'], ['disk full']])
+    assert.deepEqual(await heardIn(1_000), ['disk full | WATCHDOG=1'])
     ailment = undefined
     assert.deepEqual(await heardIn(1_000), [ALIVE])
-    assert.deepEqual(logged(), ['WATCHDOG_WITHHELD'])
   })
 
   it('end when the daemon stops', async () => {
