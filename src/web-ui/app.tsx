@@ -1,9 +1,10 @@
-/** The frame of the web UI: the daemon's name, the two views, and what to do when nobody answers. */
+/** The frame of the web UI: the daemon's name, the views, and what to do when nobody answers. */
 import { useEffect } from 'preact/hooks'
 import type { Access } from '../api/web-ui.ts'
 import type { Member, Status } from '../api/daemon.ts'
 import { span } from '../text/quantities.ts'
 import { FleetView } from './fleet/fleet.tsx'
+import { LeavesView } from './fleet/leaves.tsx'
 import { addressOf, useNow, usePlace, usePolled } from './hooks.ts'
 import type { Place, Polled } from './hooks.ts'
 import { MapView } from './map/map.tsx'
@@ -41,6 +42,11 @@ export function App() {
           <Tab place={{ view: 'fleet', prefix: '' }} current={place}>
             Fleet
           </Tab>
+          {(status.value?.leaves?.listed ?? 0) > 0 && (
+            <Tab place={{ view: 'leaves', prefix: '' }} current={place}>
+              Leaves
+            </Tab>
+          )}
           <Tab place={{ view: 'map', prefix: '' }} current={place}>
             Map
           </Tab>
@@ -52,6 +58,8 @@ export function App() {
       <main class={`${status.failure === undefined ? '' : 'stale'} ${readOnly ? 'read-only' : ''}`}>
         {place.view === 'map' ? (
           <MapView place={place} go={go} status={status.value} members={members.value ?? []} />
+        ) : place.view === 'leaves' ? (
+          <LeavesView />
         ) : (
           status.value !== undefined &&
           members.value !== undefined && (

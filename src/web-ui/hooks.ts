@@ -52,19 +52,19 @@ export function usePolled<T>(
 
 /** What the address says: `#map/PREFIX/KEY`, where the parts are percent-encoded bytes. */
 export interface Place {
-  view: 'fleet' | 'map'
+  view: 'fleet' | 'leaves' | 'map'
   prefix: string
   key?: string
 }
 
 export function placeOf(hash: string): Place {
   const [view, prefix = '', key] = hash.replace(/^#/, '').split('/')
-  if (view !== 'map') return { view: 'fleet', prefix: '' }
+  if (view !== 'map') return { view: view === 'leaves' ? view : 'fleet', prefix: '' }
   return { view, prefix, ...(key === undefined ? {} : { key }) }
 }
 
 export function addressOf({ view, prefix, key }: Place): string {
-  if (view === 'fleet') return '#fleet'
+  if (view !== 'map') return `#${view}`
   return `#map/${prefix}${key === undefined ? '' : `/${key}`}`
 }
 

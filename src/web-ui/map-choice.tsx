@@ -25,11 +25,12 @@ export function MapChoice({ current }: { current: MapStatus | undefined }) {
     return first === undefined || first === DEFAULT_MAP ? null : <strong>{first}</strong>
   return (
     <label class="map-choice">
-      Map <strong>{current?.name ?? CHOSEN_MAP}</strong>
+      <strong>{current?.name ?? CHOSEN_MAP}</strong>
       <input
         type="search"
         list="maps"
-        placeholder="choose another"
+        aria-label="Choose another map"
+        placeholder="choose another map"
         onFocus={again}
         onChange={({ currentTarget: { value } }) => {
           if (names.includes(value)) location.assign(addressIn(value))

@@ -45,6 +45,7 @@ const FILES: Record<string, [file: string, type: string]> = {
 const PROXIED = new Set([
   'GET /v1/status',
   'GET /v1/members',
+  'GET /v1/leaves',
   'GET /v1/last-hour',
   'GET /v1/converged/fleet',
 ])

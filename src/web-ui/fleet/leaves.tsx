@@ -1,0 +1,111 @@
+/** Every leaf of the fleet, those with problems first. */
+import { useMemo, useState } from 'preact/hooks'
+import type { Leaf, LeafList } from '../../api/daemon.ts'
+import { leafCells, leafProblemText, leafProblemWords } from '../../text/leaves.ts'
+import { number } from '../../text/quantities.ts'
+import { someOf } from '../../text/some-of.ts'
+import { usePolled } from '../hooks.ts'
+import { askJson } from '../server.ts'
+import { Sign } from '../signs.tsx'
+
+const EVERY_MS = 3_000
+
+const askLeaves = (): Promise<LeafList> => askJson('/v1/leaves')
+
+const COLUMNS = [
+  ['member', 'Member'],
+  ['seen', 'Seen'],
+  ['version', 'Version'],
+  ['clock', 'Clock'],
+  ['backlog', 'Backlog'],
+  ['map', 'Own map'],
+] as const
+
+export function LeavesView() {
+  const { value: list, failure } = usePolled(askLeaves, EVERY_MS)
+  const [search, setSearch] = useState('')
+  // The frame renders every second, and there may be 4,096 rows.
+  const rows = useMemo(
+    () =>
+      (list?.leaves ?? [])
+        .filter((leaf) => matches(leaf, search.trim().toLowerCase()))
+        .toSorted((a, b) => urgencyOf(b) - urgencyOf(a))
+        .map((leaf) => <Row key={leaf.peer} leaf={leaf} />),
+    [list, search],
+  )
+  if (list === undefined) return failure === undefined ? null : <p>{failure.message}</p>
+  const troubled = list.leaves.filter(({ problems }) => problems.length > 0).length
+  return (
+    <section class="panel leaves">
+      <h3>
+        Leaves{' '}
+        <span class="count">
+          {number(list.listed)} · {number(list.connected)} connected · {number(troubled)} with
+          problems
+        </span>
+      </h3>
+      <input
+        type="search"
+        aria-label="Filter the leaves"
+        placeholder="Filter by name, member, version or problem"
+        onInput={({ currentTarget }) => setSearch(currentTarget.value)}
+      />
+      {list.unheard.length > 0 && (
+        <p>
+          Leaves of {someOf(list.unheard)} look offline: a member that is away or runs 0.4.0 reports
+          none.
+        </p>
+      )}
+      <div class="scroll">
+        <table>
+          <thead>
+            <tr>
+              <th scope="col">Name</th>
+              {COLUMNS.map(([key, title]) => (
+                <th key={key} scope="col">
+                  {title}
+                </th>
+              ))}
+              <th scope="col">Problems</th>
+            </tr>
+          </thead>
+          <tbody>{rows}</tbody>
+        </table>
+      </div>
+    </section>
+  )
+}
+
+function matches({ name, member, release, problems }: Leaf, text: string): boolean {
+  const words = [name, member?.name, release, ...problems.map(({ kind }) => kind)]
+  return words.some((word) => word?.toLowerCase().includes(text))
+}
+
+function urgencyOf({ problems, connected }: Leaf): number {
+  return problems.length > 0 ? 2 : Number(!connected)
+}
+
+function Row({ leaf }: { leaf: Leaf }) {
+  const cells = leafCells(leaf)
+  const level = leaf.problems.length > 0 ? 'bad' : leaf.connected ? 'good' : 'quiet'
+  return (
+    <tr class={level}>
+      <th scope="row">
+        <Sign level={level} /> {leaf.name}
+      </th>
+      {COLUMNS.map(([key, title]) => (
+        <td key={key} data-title={title}>
+          {cells[key]}
+        </td>
+      ))}
+      <td class="problems">
+        {leaf.problems.map((problem) => (
+          <div key={problem.kind}>
+            <strong>{problem.kind}</strong>: {leafProblemText(problem)}
+            <small>{leafProblemWords(problem.kind).advice}</small>
+          </div>
+        ))}
+      </td>
+    </tr>
+  )
+}
