@@ -26,7 +26,8 @@ describe('control: headers', () => {
   })
 
   it('have exactly one token in If-Match, with both quotes or none', () => {
-    assert.deepEqual(['"abc"', 'abc', undefined].map(tokenOfIfMatch), [
+    assert.deepEqual(['"abc"', 'W/"abc"', 'abc', undefined].map(tokenOfIfMatch), [
+      { token: 'abc' },
       { token: 'abc' },
       { token: 'abc' },
       {},

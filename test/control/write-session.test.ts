@@ -8,6 +8,7 @@ import {
   CHUNK_BYTES,
   INPUT_BYTES_RESERVED_MAX,
   LINE_BYTES_MAX,
+  WRITE_DEADLOCK_MS,
   WRITE_BYTES_IN_FLIGHT_MAX,
   WRITE_LINES_IN_FLIGHT_MAX,
 } from '../../src/control/format/limits.ts'
@@ -16,6 +17,7 @@ import type { Daemon, Operation, Written } from '../../src/api/daemon.ts'
 import { utf8 } from '../support/control.ts'
 import { objectsOf, STAMP } from '../support/entry-views.ts'
 import { MapDaemon } from '../support/map-daemon.ts'
+import { useStoppedTime } from '../support/stopped-time.ts'
 import { turns } from '../support/turns.ts'
 
 const DELETE = '{"op":"delete","key":"k"}'
@@ -35,6 +37,7 @@ class Session {
     },
     highWaterMark: 1024,
   })
+  hasFlushedHeaders = false
   readonly begun: Operation[] = []
   readonly #commits: ((written: Written[]) => void)[] = []
 
@@ -49,11 +52,15 @@ class Session {
       map: daemon,
       input: this.input,
       memory: new Reservation(() => new RequestMemory()),
+      backlogMemory: new Reservation(() => new RequestMemory()),
+      isBounded: false,
       signal: this.stop.signal,
       anySiblings: false,
       waiting: {},
       request: this.request as unknown as IncomingMessage,
-      response: this.response as ServerResponse,
+      response: Object.assign(this.response, {
+        flushHeaders: () => void (this.hasFlushedHeaders = true),
+      }) as ServerResponse,
       ...parts,
     }).start()
   }
@@ -83,7 +90,12 @@ class Session {
   }
 }
 
+/** Its answers take more than two chunks. */
+const NONSENSE = 'nonsense\n'.repeat(2000)
+
 describe('control: a write session', () => {
+  const time = useStoppedTime()
+
   it('answers in the order of the lines, and ends after the last commit', async () => {
     const session = new Session()
     await session.send(Buffer.from(`${LINE}nonsense\n\n\r\n\xff\n${DELETE}`, 'latin1'))
@@ -143,15 +155,69 @@ describe('control: a write session', () => {
     })
   }
 
-  it('begins no write while the caller does not read its answers', async () => {
+  it('reads on while unread answers fit into the backlog, and then releases its memory', async () => {
     const session = new Session()
     session.response.cork()
-    await session.send('nonsense\n'.repeat(20))
-    await session.send(LINE)
-    assert.deepEqual(session.begun, [])
+    for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)
+    assert.equal(session.begun.length, 1)
+    session.request.end()
+    await session.commit()
     session.response.uncork()
     await turns()
-    assert.deepEqual(session.begun, [{ op: 'delete', key: utf8('k') }])
+    assert.deepEqual(session.answers.slice(3999), ['4000 BAD_REQUEST', '4001', 'end'])
+    session.assertReserved(0)
+  })
+
+  const withoutMemory = (): Reservation => {
+    const memory = new RequestMemory()
+    memory.measureBy(() => ({ heap: 0, all: 0 }))
+    return new Reservation(() => memory)
+  }
+
+  for (const [what, parts] of [
+    ['the input budget', () => ({ input: new InputBudget(0) })],
+    ['free memory', () => ({ backlogMemory: withoutMemory() })],
+  ] as const) {
+    it(`applies backpressure to a stream whose backlog exceeds ${what}`, async () => {
+      const session = new Session(parts())
+      session.response.cork()
+      for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)
+      await time.pass(10 * WRITE_DEADLOCK_MS)
+      assert.deepEqual(session.begun, [])
+      session.response.uncork()
+      await turns()
+      assert.deepEqual(session.begun, [{ op: 'delete', key: utf8('k') }])
+    })
+  }
+
+  it('answers a bounded request when its body is read, or has stalled', async () => {
+    const sessions = [new Session({ isBounded: true }), new Session({ isBounded: true })]
+    for (const session of sessions) {
+      await session.send(LINE)
+      await session.commit()
+      assert.deepEqual([session.hasFlushedHeaders, session.answers], [false, []])
+    }
+    sessions[0]!.request.end()
+    await turns()
+    assert.deepEqual(sessions[0]!.answers, ['1', 'end'])
+    await time.pass(20_000)
+    assert.deepEqual(sessions[1]!.answers, ['1'])
+    await time.pass(10 * WRITE_DEADLOCK_MS)
+    assert.deepEqual(sessions[1]!.answers, ['1'])
+  })
+
+  it('refuses the rest of a bounded request that is deadlocked on a full backlog', async () => {
+    const session = new Session({ isBounded: true, input: new InputBudget(0) })
+    session.response.cork()
+    for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)
+    await time.pass(2 * WRITE_DEADLOCK_MS)
+    assert.equal(session.request.readableLength, 0, 'the caller cannot finish sending')
+    session.response.uncork()
+    await turns()
+    assert.deepEqual(session.answers.slice(-2), ['BAD_REQUEST', 'end'])
+    assert.match(session.chunks.at(-1)!, /send fewer lines in one request/)
+    assert.deepEqual(session.begun, [])
+    time.assertNoTimers()
   })
 
   it('reserves memory for a large line until that line or the request ends', async () => {

@@ -5,7 +5,13 @@ import type { ClientRequest, IncomingMessage } from 'node:http'
 import type { Mutation } from '../../src/api/daemon.ts'
 import { HearsayError } from '../../src/errors.ts'
 import type { WriteAnswer } from '../../src/control/client/client.ts'
-import { CHUNK_BYTES, WRITE_LINES_IN_FLIGHT_MAX } from '../../src/control/format/limits.ts'
+import {
+  CHUNK_BYTES,
+  WRITE_BACKLOG_BYTES_MAX,
+  WRITE_LINES_IN_FLIGHT_MAX,
+} from '../../src/control/format/limits.ts'
+import { lineCount } from '../../src/control/format/lines.ts'
+import { turns } from '../support/turns.ts'
 import { collect, openControl, until, utf8, type Control } from '../support/control.ts'
 
 interface AnswerLine {
@@ -192,36 +198,34 @@ describe('control: streaming write', () => {
     }
   }).timeout(60_000)
 
-  it('stops reading from a sender that does not read its answers', async () => {
+  it('answers a sender that reads only after it has sent everything', async () => {
     const { sent, answers } = await openWrite()
     answers.pause()
-    const line = put(1, 'x'.repeat(100))
-    const lines = Math.ceil((4 * CHUNK_BYTES) / line.length)
-    let written = 0
-    // The buffers of the sockets take some of it. Then writing must stop.
-    let full = false
-    const deadline = Date.now() + 15_000
-    while (!full) {
-      assert.ok(Date.now() < deadline, `still reading after ${written} lines`)
-      const flowing = sent.write(line.repeat(lines))
-      written += lines
-      full =
-        !flowing &&
-        !(await Promise.race([
-          new Promise((resolve) => sent.once('drain', () => resolve(true))),
-          new Promise((resolve) => setTimeout(() => resolve(false), 500)),
-        ]))
+    await new Promise<void>((resolve) => sent.end(put(1, 'x'.repeat(100)).repeat(20_000), resolve))
+    const lines = linesOf(Buffer.concat(await collect(answers as AsyncIterable<Buffer>)))
+    assert.equal(lines.filter(({ written }) => written !== undefined).length, 20_000)
+  }).timeout(60_000)
+
+  it('stops reading from a sender whose unread answers fill the backlog', async () => {
+    // Long answers fill it with few lines.
+    const token = 't'.repeat(CHUNK_BYTES / 4)
+    let begun = 0
+    control.daemon.write = () => {
+      begun++
+      return Promise.resolve([{ token, superseded: 0 }])
     }
-    assert.ok(control.daemon.writesUnderWayMost <= WRITE_LINES_IN_FLIGHT_MAX)
-    sent.end()
+    const fitting = WRITE_BACKLOG_BYTES_MAX / token.length
+    const count = 3 * fitting
+    const { sent, answers } = await openWrite()
+    answers.pause()
+    sent.end(put(1).repeat(count))
+    await until('the backlog is full', () => begun >= fitting, 60_000)
+    await turns(100)
+    assert.ok(begun < count, 'it has read every line')
     let answered = 0
-    answers.on('data', (chunk: Buffer) => {
-      for (const byte of chunk) if (byte === 10) answered += 1
-    })
-    answers.resume()
-    await until('every line is answered once the sender reads', () => answers.complete)
-    assert.equal(answered, written)
-  })
+    for await (const chunk of answers as AsyncIterable<Buffer>) answered += lineCount(chunk) - 1
+    assert.equal(answered, count)
+  }).timeout(120_000)
 
   it('keeps only a limited number of unanswered lines while the disk does not answer', async () => {
     const commit = control.daemon.holdCommits()

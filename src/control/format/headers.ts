@@ -30,6 +30,17 @@ export const EXPIRES_HEADER = 'hearsay-expires-at'
 /** On the answer to a put with an expiry, if the clock of the machine may be wrong: the reason. */
 export const CLOCK_DOUBT_HEADER = 'hearsay-clock-doubt'
 
+/**
+ * A stream in HTTP/1.0 ends with its connection, so a crash of the daemon looks like the end, also
+ * to the client of a proxy that speaks HTTP/1.0, as nginx does by default. If such a request has
+ * this header, the response has it too, and its body ends with END_MARKER, which no JSON contains.
+ */
+export const END_MARKER_HEADER = 'hearsay-end-marker'
+export const END_MARKER = '\x04'
+
+/** On a stream whose reader waits for each line. By default nginx would fill a buffer first. */
+export const UNBUFFERED = { 'x-accel-buffering': 'no' }
+
 export const NDJSON = 'application/x-ndjson'
 export const BYTES = 'application/octet-stream'
 
@@ -80,12 +91,12 @@ export function refuseConditions(headers: IncomingHttpHeaders): void {
 
 /**
  * The token of an If-Match header, with or without quotes. If-Match means less here than in HTTP: it names the values that
- * the writer has seen. The write never fails because the key has changed since.
+ * the writer has seen. The write never fails because the key has changed since. A proxy that
+ * compresses a response makes its ETag weak, which names the same values.
  */
 export function tokenOfIfMatch(text: string | undefined): { token?: string } {
   if (text === undefined) return {}
-  const token =
-    text.startsWith('"') && text.endsWith('"') && text.length > 1 ? text.slice(1, -1) : text
+  const token = /^(?:W\/)?"(.*)"$/.exec(text)?.[1] ?? text
   if (token === '' || /["*,\s]/.test(token) || token.startsWith('W/')) {
     throw new HearsayError(
       'BAD_TOKEN',

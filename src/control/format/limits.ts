@@ -37,6 +37,18 @@ export const WRITE_LINES_IN_FLIGHT_MAX = 1024
 /** Bytes of the unanswered lines of one write request. One line is always accepted, whatever its size. */
 export const WRITE_BYTES_IN_FLIGHT_MAX = 4 * 1024 * 1024
 
+/** Unread answers of one write request, bytes: those of about 250,000 lines. */
+export const WRITE_BACKLOG_BYTES_MAX = 32 * 1024 * 1024
+
+/** A write request with a full backlog is refused after this time without progress, milliseconds. */
+export const WRITE_DEADLOCK_MS = 3 * BODY_STALL_MS
+
+/** The body of one request of a bulk write to a URL, bytes. nginx accepts 1 MiB by default. */
+export const WRITE_BLOCK_BYTES = 512 * 1024
+
+/** The lines of such a request. Their answers take about 1 MiB. */
+export const WRITE_BLOCK_LINES = 8192
+
 /**
  * Text that is collected before it is given to the socket, bytes: fewer calls, and this much memory for each reader that
  * stops.
@@ -54,6 +66,9 @@ export const CONDITIONS_MAX = 16
  * connections later.
  */
 export const WATCH_HEARTBEAT_MS = 10_000
+
+/** The least silence after which a client takes a remote stream for dead, milliseconds. */
+export const STREAM_SILENCE_MS = 3 * WATCH_HEARTBEAT_MS
 
 /**
  * Largest line, and largest plain JSON answer, that the client accepts, bytes: a key with several siblings of the largest

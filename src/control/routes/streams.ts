@@ -8,7 +8,14 @@ import { DATABASE_COUNT, DATABASES, prefixOf } from '../../core/data-types/index
 import { fromBinary } from '../../core/dots/bytes.ts'
 import { listedJson } from '../format/entry-json.ts'
 import { exportedLines, isLong } from '../format/export-lines.ts'
-import { isPartial, NDJSON, PARTIAL_HEADER } from '../format/headers.ts'
+import {
+  END_MARKER,
+  END_MARKER_HEADER,
+  isPartial,
+  NDJSON,
+  PARTIAL_HEADER,
+  UNBUFFERED,
+} from '../format/headers.ts'
 import { badRequest, bytesField } from '../format/json.ts'
 import { CHUNK_BYTES, CONDITIONS_MAX } from '../format/limits.ts'
 import { withFields } from '../format/parts.ts'
@@ -31,8 +38,11 @@ export function sendNdjson(
   chunks: Iterable<string> | AsyncIterable<string>,
   type: string = NDJSON,
 ): void {
-  const body = Readable.from(chunks, { objectMode: false, highWaterMark: CHUNK_BYTES })
-  void reply.type(type).send(body)
+  const { httpVersion, headers } = reply.request.raw
+  const isMarked = httpVersion === '1.0' && headers[END_MARKER_HEADER] !== undefined
+  if (isMarked) void reply.header(END_MARKER_HEADER, 'true')
+  const all = isMarked ? oneAfterAnother([chunks, [END_MARKER]]) : chunks
+  void reply.type(type).send(Readable.from(all, { objectMode: false, highWaterMark: CHUNK_BYTES }))
 }
 
 const RANGE = {
@@ -111,7 +121,9 @@ function listingOf(
   }
 }
 
-async function* oneAfterAnother(bodies: AsyncIterable<string>[]): AsyncGenerator<string> {
+async function* oneAfterAnother(
+  bodies: (Iterable<string> | AsyncIterable<string>)[],
+): AsyncGenerator<string> {
   for (const body of bodies) yield* body
 }
 
@@ -149,6 +161,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
             )
       // A scan may find its first line later than a client waits for the headers.
       if (query.count === true || query.where !== undefined) {
+        void reply.headers(UNBUFFERED)
         reply.raw.once('pipe', () => reply.raw.flushHeaders())
       }
       sendNdjson(reply, body)
@@ -213,7 +226,10 @@ export function streamRoutes(app: App, context: ControlContext): void {
         pattern === undefined
           ? context.mapOf(request).watch(prefix, signal, request.query.after, request.query)
           : new PatternWatch(daemon, pattern, { ...request.query, prefix, signal })
-      void reply.type(NDJSON).send(new WatchBody(events, signal, context.watchHeartbeatMs))
+      void reply
+        .type(NDJSON)
+        .headers(UNBUFFERED)
+        .send(new WatchBody(events, signal, context.watchHeartbeatMs))
     },
   )
 }

@@ -6,13 +6,17 @@
  * - With `wait`, each line is answered when so many peers have it on disk. If too few have in time, its answer is TOO_FEW_PEERS,
  *   and it is still durable here.
  * - Many lines are in progress at once: the daemon commits them in groups, in the order of the lines.
- * - The answer begins before the request has ended. If a client does not read its answers, its lines are not read either:
- *   at most WRITE_LINES_IN_FLIGHT_MAX lines and WRITE_BYTES_IN_FLIGHT_MAX bytes wait for their answer.
+ *   At most WRITE_LINES_IN_FLIGHT_MAX lines and WRITE_BYTES_IN_FLIGHT_MAX bytes wait for theirs.
+ * - A chunked request is answered while it arrives. One with a Content-Length is answered once its
+ *   body is read, because nginx stops forwarding a body when the response has begun; but earlier if
+ *   the body stalls or the backlog of answers is full.
+ * - While the backlog is full (`answer-backlog.ts`), no line is read. If a request with a
+ *   Content-Length then makes no progress for WRITE_DEADLOCK_MS, an error is its last line.
  * - When the daemon stops, lines in progress are still answered, and {"error":{"code":"STOPPING",…}} is the last line.
  */
 import * as z from 'zod'
 import { flag } from '../../api/fields.ts'
-import { NDJSON, VERSION_HEADER, mapHeaders } from '../format/headers.ts'
+import { NDJSON, UNBUFFERED, VERSION_HEADER, mapHeaders } from '../format/headers.ts'
 import type { App } from '../schemas/openapi.ts'
 import { WaitQuery } from '../schemas/parameters.ts'
 import { COMPLETENESS_HEADERS, lines, named } from '../schemas/responses.ts'
@@ -60,14 +64,25 @@ export function writeRoute(app: App, context: ControlContext): void {
         'content-type': NDJSON,
         [VERSION_HEADER]: context.version,
         ...mapHeaders(map),
+        ...UNBUFFERED,
       })
-      // Send the headers now: a client may wait for them before it sends its first line.
-      reply.raw.flushHeaders()
+      const isBounded = request.headers['content-length'] !== undefined
+      // A streaming client may wait for the headers before it sends its first line.
+      if (!isBounded) reply.raw.flushHeaders()
       const { input } = context
       const { 'any-siblings': anySiblings = false, ...waiting } = request.query
-      const streams = { request: request.raw, response: reply.raw }
-      const memory = context.reservation(reply)
-      new WriteSession({ map, input, memory, signal, anySiblings, waiting, ...streams }).start()
+      new WriteSession({
+        map,
+        input,
+        signal,
+        anySiblings,
+        waiting,
+        isBounded,
+        memory: context.reservation(reply),
+        backlogMemory: context.reservation(reply),
+        request: request.raw,
+        response: reply.raw,
+      }).start()
     },
   )
 }
