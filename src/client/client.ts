@@ -11,6 +11,7 @@ import { checkArgumentsOf, METHODS, refusePattern } from './arguments.ts'
 import type { Lease, LeaseOptions } from './lease.ts'
 import { operationOf } from './operations.ts'
 import type { Write } from './operations.ts'
+import { isIdempotent } from '../control/client/retries.ts'
 import { retryWrite, retryRead } from './restarts.ts'
 import { bytesOfKey, bytesOfValue, textOf, textOfKey } from './text.ts'
 import type { Value } from './text.ts'
@@ -216,7 +217,7 @@ export class Client {
   async put(key: string, value: Value, options: PutOptions = {}): Promise<Written> {
     refuseUnknownFields({ ...options }, PUT_FIELDS)
     const [name, bytes] = [bytesOfKey(key), bytesOfValue(value)]
-    return this.#retryWrite(() => this.#control.put(name, bytes, options))
+    return this.#retryWrite(() => this.#control.put(name, bytes, options), true)
   }
 
   /**
@@ -235,7 +236,7 @@ export class Client {
   /** Deletes a key of any type. Returns whether it was there. */
   async delete(key: string, options: ConfirmOptions = {}): Promise<boolean> {
     const name = bytesOfKey(key)
-    const { dot } = await this.#retryWrite(() => this.#control.delete(name, options))
+    const { dot } = await this.#retryWrite(() => this.#control.delete(name, options), true)
     return dot !== undefined
   }
 
@@ -326,7 +327,10 @@ export class Client {
   async batch(writes: readonly Write[], options: ConfirmOptions = {}): Promise<Written[]> {
     const operations = writes.map(operationOf)
     if (operations.length === 0) return []
-    return this.#retryWrite(() => this.#control.batch(operations, options))
+    return this.#retryWrite(
+      () => this.#control.batch(operations, options),
+      operations.every(isIdempotent),
+    )
   }
 
   /**
@@ -533,8 +537,8 @@ export class Client {
     return retryRead(this.#retryTimeoutMs, ask)
   }
 
-  #retryWrite<T>(ask: () => Promise<T>): Promise<T> {
-    return retryWrite(this.#retryTimeoutMs, ask)
+  #retryWrite<T>(ask: () => Promise<T>, idempotent: boolean): Promise<T> {
+    return retryWrite(this.#retryTimeoutMs, ask, idempotent)
   }
 }
 

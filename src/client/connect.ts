@@ -44,7 +44,7 @@ export async function connect(...args: unknown[]): Promise<Client> {
   refusePattern(address.map)
   const control = new ControlClient({ ...address, refusesSyncing: waitForReady })
   try {
-    await retryWrite(retryTimeoutMs ?? 0, () => control.id())
+    await retryWrite(retryTimeoutMs ?? 0, () => control.id(), true)
     // A map that is not held fails here, not at the first use.
     if (address.map !== undefined) await control.ready()
     if (waitForReady && !(await awaitReady(control, readyTimeoutMs)).ready) throw notReady()

@@ -228,7 +228,7 @@ export class Import {
   /** The request or the file failed: add how far the import came. */
   #explain(error: unknown): unknown {
     if (error instanceof HearsayError) {
-      if (error.code === 'NO_DAEMON') return error
+      if (error.code === 'NO_DAEMON' && this.#sent === 0) return error
       const message = `${error.message}; ${this.soFar}`
       return new HearsayError(error.code, message, { cause: error })
     }

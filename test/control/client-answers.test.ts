@@ -121,7 +121,7 @@ describe('control: a client', () => {
   })
 
   it('skips heartbeats, and reads a last line without a line feed', async () => {
-    assert.deepEqual(await daemon.answer(exported(), '\none\n\ntwo'), ['one', 'two'])
+    assert.deepEqual(await daemon.answer(exported(), '\n[1]\n\n[2]'), ['[1]', '[2]'])
   })
 
   it('fails at a line that is an error, or is not text', async () => {

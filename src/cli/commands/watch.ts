@@ -9,7 +9,7 @@ import { commandTimeoutOption, debounceOption, splitAtDashes, timingOf } from '.
 import { execOnChange } from '../act/exec.ts'
 import { formatKey, formOf, parseKey, PIPED_VALUES, withFormOptions } from '../options/bytes.ts'
 import type { Form, FormOptions } from '../options/bytes.ts'
-import { withClient, withExamples } from '../command.ts'
+import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { print, printLine, say, styleFor, warnIfIncomplete } from '../output/output.ts'
 import { valueText } from '../output/printed-value.ts'
@@ -124,7 +124,11 @@ async function watch(prefix: string, options: Options): Promise<void> {
       ...(after === undefined ? {} : { after }),
     })
     warnIfIncomplete(changes.completeness)
-    const reporter = new WatchReporter(what, timeout)
+    const reporter = new WatchReporter(
+      what,
+      timeout,
+      'url' in daemonAddress({ ...options, takesPattern: true }),
+    )
     for await (const change of changes) {
       const notice = change.notice === 'checkpoint' ? undefined : change.notice
       if (notice !== undefined) reporter.note(notice)
@@ -142,10 +146,12 @@ async function watch(prefix: string, options: Options): Promise<void> {
 class WatchReporter {
   readonly #what: string
   readonly #timeout: string
+  readonly #isRemote: boolean
   /** What to say when everything has been printed. */
   #next: string | undefined
 
-  constructor(what: string, timeout: string) {
+  constructor(what: string, timeout: string, isRemote: boolean) {
+    this.#isRemote = isRemote
     this.#what = what
     this.#timeout = timeout
     // A change that is made after this line is printed will be seen: the watch has begun.
@@ -154,7 +160,8 @@ class WatchReporter {
 
   note(notice: NonNullable<FollowEvent['notice']>): void {
     if (notice === 'waiting') {
-      say(`the daemon has stopped; waiting ${this.#timeout} for it to return`)
+      const lost = this.#isRemote ? 'has stopped or is unreachable' : 'has stopped'
+      say(`the daemon ${lost}; waiting ${this.#timeout} for it to return`)
       this.#next = 'the daemon is back, and the watch continues; no change is missing'
     } else if (notice === 'anew') {
       say(`the daemon does not know where this watch was; printing ${this.#what}`)

@@ -25,8 +25,9 @@ import type {
   Written,
 } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
+import { boundedWrites } from './bounded-writes.ts'
 import { DaemonClient } from './daemon-client.ts'
-import { bodyLines, readBody } from './http.ts'
+import { bodyChunks, bodyLines, readBody } from './http.ts'
 import type { Answer } from './http.ts'
 import { KindsClient } from './data-types-client.ts'
 import { completenessOf, parseAnswer, Requests } from './requests.ts'
@@ -266,7 +267,9 @@ export class ControlClient extends DaemonClient {
       options
     const page = { prefix, from, before, reverse, after, limit }
     const path = `/v1/keys${queryOf({ ...page, delimiter, where, values, fields, count })}`
-    const lines = await this.#requests.stream({ method: 'GET', path }, listingLineOfJson)
+    const mayBeSilent = count || (where?.length ?? 0) > 0
+    const call: Call = { method: 'GET', path, mayBeSilent }
+    const lines = await this.#requests.stream(call, listingLineOfJson)
     const listing: Listing<ListedKey | ListedFolder> = {
       completeness: lines.completeness,
       async *[Symbol.asyncIterator]() {
@@ -294,7 +297,7 @@ export class ControlClient extends DaemonClient {
     const answer = await this.#export(range)
     return {
       completeness: completenessOf(answer),
-      [Symbol.asyncIterator]: () => exportedBytes(answer.message),
+      [Symbol.asyncIterator]: () => exportedBytes(bodyChunks(answer)),
     }
   }
 
@@ -313,7 +316,8 @@ export class ControlClient extends DaemonClient {
 
   /**
    * Changes from the moment this resolves until `signal` aborts or the loop is left. Ends with WATCH_OVERFLOW if the reader
-   * is too far behind, and with STOPPING when the daemon stops.
+   * is too far behind, and with STOPPING when the daemon stops. At a URL, it ends with TIMEOUT
+   * when heartbeats are missing.
    *
    * `after`: as in `Daemon.watch`. Daemons of version 0.1.0 refuse it with BAD_REQUEST, as those up
    * to 0.4.0 do with `checkpoints`.
@@ -344,7 +348,9 @@ export class ControlClient extends DaemonClient {
    * mutation gets an answer with `error`, and the stream continues. It rejects only if the stream itself breaks; mutations
    * without an answer may then be written or not.
    *
-   * Mutations are taken from the iterable while the answers are read: a caller that stops reading also stops writing.
+   * Mutations are taken from the iterable while the answers are read: a caller that stops reading also stops writing,
+   * though the daemon may be a backlog of answers ahead. To a URL they go in bounded requests, which
+   * are repeated after an outage if that is safe.
    */
   write(
     mutations: AsyncIterable<Operation> | Iterable<Operation>,
@@ -352,7 +358,10 @@ export class ControlClient extends DaemonClient {
   ): AsyncIterable<WriteAnswer> {
     const timeoutMs =
       options.wait === undefined ? this.#requests.timeoutMs : this.#requests.waitMs(options)
-    return streamWrites(this.#requests.endpoint, timeoutMs, mutations, options)
+    const { endpoint } = this.#requests
+    return endpoint.isRemote
+      ? boundedWrites(this.#requests, timeoutMs, mutations, options)
+      : streamWrites(endpoint, timeoutMs, mutations, options)
   }
 
   #keyCall(key: Uint8Array, options: GetOptions, all = false): Call {

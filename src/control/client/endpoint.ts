@@ -23,6 +23,7 @@ function inMap(endpoint: Endpoint, map: string): Endpoint {
   }
   return {
     name: endpoint.name,
+    isRemote: endpoint.isRemote,
     newAgent: (options) => endpoint.newAgent(options),
     request: (outgoing) => endpoint.request({ ...outgoing, path: pathInMap(map, outgoing.path) }),
     unreachable: (error, sent) => endpoint.unreachable(error, sent),
@@ -32,6 +33,7 @@ function inMap(endpoint: Endpoint, map: string): Endpoint {
 function socketEndpoint(socketPath: string): Endpoint {
   return {
     name: socketPath,
+    isRemote: false,
     newAgent: (options) => new Agent(options),
     request(outgoing) {
       checkSocketPath(socketPath)

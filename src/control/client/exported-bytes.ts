@@ -2,25 +2,21 @@
  * An export as the daemon sends it. A key with all its concurrent values can be longer than the longest string, so its line is
  * never held; only the last line is looked at, because it may say why the export could not continue.
  */
-import { errorOfJson, connectionBroke } from './http.ts'
+import { errorOfJson } from './http.ts'
 import { parseObject } from '../format/json.ts'
 
 /** Every other line begins with a key, and none has a line feed inside. */
 const FAILURE = Buffer.from('\n{"error":')
 
 /** Passes the chunks on. If the last line is an error, it throws that instead. */
-export async function* exportedBytes(chunks: AsyncIterable<unknown>): AsyncGenerator<Buffer> {
+export async function* exportedBytes(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   // Its first byte was given already: a line feed where a line has just ended.
   let rest = Buffer.from('\n')
-  try {
-    for await (const chunk of chunks) {
-      rest = Buffer.concat([rest, chunk as Buffer])
-      const ready = endOfKeys(rest)
-      if (ready > 1) yield rest.subarray(1, ready)
-      rest = rest.subarray(ready - 1)
-    }
-  } catch (error) {
-    throw connectionBroke(error)
+  for await (const chunk of chunks) {
+    rest = Buffer.concat([rest, chunk])
+    const ready = endOfKeys(rest)
+    if (ready > 1) yield rest.subarray(1, ready)
+    rest = rest.subarray(ready - 1)
   }
   if (rest.indexOf(FAILURE) === 0) throw errorOfJson(parseObject(rest.toString().trim()).error)
 }

@@ -7,11 +7,20 @@ import type {
   OutgoingHttpHeaders,
 } from 'node:http'
 import { ERROR_CODES, HearsayError, type ErrorCode } from '../../errors.ts'
-import { COMPLETENESS_HEADER, VERSION_HEADER } from '../format/headers.ts'
+import {
+  COMPLETENESS_HEADER,
+  END_MARKER,
+  END_MARKER_HEADER,
+  VERSION_HEADER,
+} from '../format/headers.ts'
 import type { JsonObject } from '../format/json.ts'
-import { ANSWER_BYTES_MAX } from '../format/limits.ts'
+import { ANSWER_BYTES_MAX, STREAM_SILENCE_MS } from '../format/limits.ts'
 import { LineSplitter, type Line } from '../format/lines.ts'
 import { VERSION } from '../../version.ts'
+import { ProxyError } from './proxy-error.ts'
+
+/** How often a remote stream is checked for silence, milliseconds. */
+const SILENCE_CHECK_MS = 5000
 
 export interface Outgoing {
   method: string
@@ -24,6 +33,8 @@ export interface Outgoing {
 export interface Endpoint {
   /** The path of the socket, or the URL. */
   readonly name: string
+  /** Whether it is a URL, so that a proxy or a network may be in between. */
+  readonly isRemote: boolean
   newAgent(options: AgentOptions): Agent
   request(outgoing: Outgoing): ClientRequest
   /** Explains an error after which no daemon has received the request. Undefined for any other error. */
@@ -41,6 +52,8 @@ export interface Call {
   timeoutMs: number
   /** Wait only for the beginning of the answer: its lines come when there is something to report. */
   stream?: boolean
+  /** The stream has neither heartbeats nor a steady flow, so silence does not show a failure. */
+  mayBeSilent?: boolean
   /** An answer of a daemon that is syncing throws NOT_READY, whatever its status. */
   refusesSyncing?: boolean
   signal?: AbortSignal
@@ -109,13 +122,40 @@ export function send(endpoint: Endpoint, call: Call, kept?: Agent): Sent {
   let awaited: ClientRequest | IncomingMessage = sent
   sent.once('response', (message) => (awaited = message))
   sent.setTimeout(timeoutMs, () => awaited.destroy(timedOut(endpoint, timeoutMs)))
-  if (call.stream === true) sent.once('response', () => sent.setTimeout(0))
+  if (call.stream === true) {
+    sent.once('response', (message) => {
+      sent.setTimeout(0)
+      if (endpoint.isRemote && call.mayBeSilent !== true)
+        abortWhenSilent(endpoint, message, Math.max(timeoutMs, STREAM_SILENCE_MS))
+    })
+  }
   const answered = new Promise<Answer>((resolve, reject) => {
     // Stays until the request ends: a request body may fail after the answer has begun.
     sent.on('error', (error) => reject(connectionError(endpoint, error, sent)))
     sent.once('response', (message) => resolve(answerOf(endpoint, message, call)))
   })
   return { sent, answered }
+}
+
+/**
+ * Aborts a stream on which nothing arrives: a proxy that has lost the daemon may keep this side
+ * open, and answer TCP keep-alive probes. Silence is counted in checks, not by the clock, so a
+ * pause of this process does not count. Neither does backpressure from a reader that is behind.
+ */
+function abortWhenSilent(endpoint: Endpoint, message: IncomingMessage, limitMs: number): void {
+  const { socket } = message
+  let { bytesRead } = socket
+  let silentMs = 0
+  const checks = setInterval(() => {
+    if (message.complete) return clearInterval(checks)
+    const isSilent = socket.bytesRead === bytesRead && message.readableLength === 0
+    silentMs = isSilent ? silentMs + SILENCE_CHECK_MS : 0
+    bytesRead = socket.bytesRead
+    if (silentMs < limitMs) return
+    const text = `nothing has come from ${endpoint.name} for ${limitMs / 1000} s, so the connection is taken for lost`
+    message.destroy(new HearsayError('TIMEOUT', text))
+  }, SILENCE_CHECK_MS).unref()
+  message.once('close', () => clearInterval(checks))
 }
 
 /** Checks that a response comes from hearsay, and turns an error status into a `HearsayError`. */
@@ -131,6 +171,7 @@ async function answerOf(
   }
   if (header(VERSION_HEADER) === undefined) {
     message.destroy()
+    if (endpoint.isRemote && status >= 300) throw new ProxyError(endpoint.name, status)
     throw new HearsayError(
       'DAEMON_FAILED',
       `what answers at ${endpoint.name} is not a hearsay daemon (HTTP ${status} without ${VERSION_HEADER})`,
@@ -166,7 +207,7 @@ function versionMismatch(error: HearsayError, running = ''): HearsayError | unde
 export async function readBody(answer: Answer): Promise<Buffer> {
   const chunks: Buffer[] = []
   let length = 0
-  for await (const chunk of body(answer)) {
+  for await (const chunk of bodyChunks(answer)) {
     length += chunk.length
     if (length > ANSWER_BYTES_MAX) {
       throw new HearsayError('DAEMON_FAILED', `the answer is longer than ${ANSWER_BYTES_MAX} bytes`)
@@ -179,13 +220,26 @@ export async function readBody(answer: Answer): Promise<Buffer> {
 /** The lines of the body without heartbeats. Throws the error that a failure line contains. */
 export async function* bodyLines(answer: Answer): AsyncGenerator<string> {
   const splitter = new LineSplitter(ANSWER_BYTES_MAX)
-  for await (const chunk of body(answer)) {
+  for await (const chunk of bodyChunks(answer)) {
     for (const line of splitter.push(chunk)) {
       const text = lineText(line)
       if (text !== '') yield text
     }
   }
-  for (const line of splitter.end()) yield lineText(line)
+  for (const line of splitter.end()) {
+    // Streams without an end marker can be truncated unnoticed, also within a line.
+    if (!isJson(line.text)) throw connectionBroke(undefined)
+    yield lineText(line)
+  }
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text)
+    return true
+  } catch {
+    return false
+  }
 }
 
 function lineText(line: Line): string {
@@ -198,10 +252,16 @@ function lineText(line: Line): string {
   return line.text
 }
 
-/** The chunks of the body. If the connection breaks, it throws DAEMON_FAILED. */
-async function* body(answer: Answer): AsyncGenerator<Buffer> {
+/** The chunks of the body. If it is truncated, it throws DAEMON_FAILED. */
+export async function* bodyChunks(answer: Answer): AsyncGenerator<Buffer> {
+  let awaitsMarker = answer.header(END_MARKER_HEADER) !== undefined
   try {
-    for await (const chunk of answer.message) yield chunk as Buffer
+    for await (const chunk of answer.message as AsyncIterable<Buffer>) {
+      const hasMarker = awaitsMarker && chunk.at(-1) === END_MARKER.charCodeAt(0)
+      if (hasMarker) awaitsMarker = false
+      yield hasMarker ? chunk.subarray(0, -1) : chunk
+    }
+    if (awaitsMarker) throw new Error('the body has no end marker')
   } catch (error) {
     throw connectionBroke(error)
   } finally {

@@ -1,4 +1,4 @@
-/** The client's side of a streaming write: it sends mutations while answers arrive. */
+/** A bulk write on a unix socket, which is full duplex: mutations are sent while answers arrive. */
 import type { ClientRequest } from 'node:http'
 import type { Operation, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
@@ -22,16 +22,20 @@ export interface WritesOptions {
   timeoutMs?: number
 }
 
+export function writePath({ anySiblings, wait, timeoutMs: timeout }: WritesOptions): string {
+  return `/v1/write${queryOf({ 'any-siblings': anySiblings, wait, timeout })}`
+}
+
 export async function* streamWrites(
   endpoint: Endpoint,
   timeoutMs: number,
   mutations: AsyncIterable<Operation> | Iterable<Operation>,
-  { anySiblings = false, wait, timeoutMs: timeout }: WritesOptions = {},
+  options: WritesOptions,
 ): AsyncGenerator<WriteAnswer> {
   const headers = { 'content-type': NDJSON, 'transfer-encoding': 'chunked' }
   const { sent, answered } = send(endpoint, {
     method: 'POST',
-    path: `/v1/write${queryOf({ 'any-siblings': anySiblings, wait, timeout })}`,
+    path: writePath(options),
     headers,
     timeoutMs,
     stream: true,
@@ -59,7 +63,7 @@ export async function* streamWrites(
   }
 }
 
-function answerOfLine(text: string): WriteAnswer {
+export function answerOfLine(text: string): WriteAnswer {
   const object = parseObject(text)
   const line = object.line as number
   if (object.error !== undefined) return { line, error: errorOfJson(object.error) }

@@ -6,6 +6,7 @@ import type { TLSSocket } from 'node:tls'
 import type { AtUrl } from '../../config/find-daemon.ts'
 import { readTokens, tokenFileFault } from '../../config/token-file.ts'
 import { HearsayError } from '../../errors.ts'
+import { END_MARKER_HEADER } from '../format/headers.ts'
 import type { Endpoint, Outgoing } from './http.ts'
 import { isLoopbackHost } from '../../text/addresses.ts'
 
@@ -14,6 +15,7 @@ const KEEP_ALIVE_MS = 15_000
 
 export class UrlEndpoint implements Endpoint {
   readonly name: string
+  readonly isRemote = true
   readonly #url: URL
   /** The path below which a proxy serves the API. */
   readonly #prefix: string
@@ -48,7 +50,11 @@ export class UrlEndpoint implements Endpoint {
     const options = {
       ...rest,
       path: this.#prefix + path,
-      headers: { ...headers, authorization: `Bearer ${this.#latestToken()}` },
+      headers: {
+        ...headers,
+        [END_MARKER_HEADER]: 'true',
+        authorization: `Bearer ${this.#latestToken()}`,
+      },
       ca: this.#ca,
     }
     const sent = this.#protocol.request(this.#url, options)

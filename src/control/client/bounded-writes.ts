@@ -1,0 +1,136 @@
+/**
+ * A bulk write to a URL, as a sequence of bounded requests. Proxies are half duplex and limit the
+ * size of a body, so one streaming request would stall or be refused.
+ *
+ * One request is in flight at a time, which keeps the order. The next block is gathered meanwhile.
+ */
+import { setImmediate } from 'node:timers/promises'
+import type { Operation } from '../../api/daemon.ts'
+import { NDJSON } from '../format/headers.ts'
+import {
+  WRITE_BLOCK_BYTES,
+  WRITE_BLOCK_LINES,
+  WRITE_LINES_IN_FLIGHT_MAX,
+} from '../format/limits.ts'
+import { mutationJson } from '../format/mutation-json.ts'
+import { bodyLines, connectionBroke } from './http.ts'
+import { isGatewayError, isRateLimited, ProxyError } from './proxy-error.ts'
+import type { Requests } from './requests.ts'
+import { hasCode, isIdempotent, retry, wasNotAccepted } from './retries.ts'
+import { answerOfLine, writePath } from './streaming-writes.ts'
+import type { WriteAnswer, WritesOptions } from './streaming-writes.ts'
+
+type Mutations = AsyncIterable<Operation> | Iterable<Operation>
+
+interface Line {
+  text: string
+  isIdempotent: boolean
+}
+
+export async function* boundedWrites(
+  requests: Requests,
+  timeoutMs: number,
+  mutations: Mutations,
+  options: WritesOptions,
+): AsyncGenerator<WriteAnswer> {
+  /** Sends the lines that have no answer yet, and adds their answers. */
+  async function send(block: Line[], answers: WriteAnswer[]): Promise<void> {
+    const lines = block.slice(answers.length).map(({ text }) => text)
+    const answer = await requests.open({
+      method: 'POST',
+      path: writePath(options),
+      headers: { 'content-type': NDJSON },
+      body: lines.join(''),
+      timeoutMs,
+    })
+    try {
+      for await (const text of bodyLines(answer)) answers.push(answerOfLine(text))
+    } catch (error) {
+      if (answers.length < block.length || block.length === 0) throw error
+    }
+    // A proxy that speaks HTTP/1.0 to the daemon takes a crash for the end of the response.
+    if (answers.length < block.length) throw connectionBroke(undefined)
+  }
+
+  // An empty request comes first: if writing is refused, no mutation has been taken yet.
+  await retry(requests.timeoutMs, isRateLimited, () => send([], []))
+  // With `wait`, all lines of a block wait for their peers at once, so one timeout covers them.
+  const linesMax = options.wait === undefined ? WRITE_BLOCK_LINES : WRITE_LINES_IN_FLIGHT_MAX
+  const blocks = new Blocks(mutations, linesMax)
+  let line = 0
+  try {
+    for (let block = await blocks.take(); block.length > 0; block = await blocks.take()) {
+      const answers: WriteAnswer[] = []
+      try {
+        await retry(
+          requests.timeoutMs,
+          (error) => mayRepeat(error, block.slice(answers.length)),
+          () => send(block, answers),
+        )
+      } finally {
+        // Also before an error, so that the caller knows how far the write came.
+        for (const answer of answers) yield { ...answer, line: ++line }
+      }
+    }
+  } finally {
+    blocks.close()
+  }
+}
+
+function mayRepeat(error: unknown, unanswered: Line[]): boolean {
+  if (wasNotAccepted(error) || hasCode(error, 'OVERLOADED')) return true
+  const isAnswerLost =
+    error instanceof ProxyError ? isGatewayError(error) : hasCode(error, 'DAEMON_FAILED')
+  return isAnswerLost && unanswered.every((line) => line.isIdempotent)
+}
+
+/** Reads mutations ahead, up to one block. A line above WRITE_BLOCK_BYTES is a block of its own. */
+class Blocks {
+  #lines: Line[] = []
+  #bytes = 0
+  #isEnded = false
+  #failure: { error: unknown } | undefined
+  /** Wakes the side that waits: `take` while the block is empty, or `#fill` while it is full. */
+  #wake: (() => void) | undefined
+
+  constructor(mutations: Mutations, linesMax: number) {
+    void this.#fill(mutations, linesMax)
+      .catch((error: unknown) => (this.#failure = { error }))
+      .finally(() => this.close())
+  }
+
+  /** The lines so far, without waiting for a full block. Empty at the end of the source. */
+  async take(): Promise<Line[]> {
+    while (this.#lines.length === 0 && !this.#isEnded) await this.#sleep()
+    // Lets the source add all that it has at hand.
+    await setImmediate()
+    if (this.#failure !== undefined) throw this.#failure.error
+    const lines = this.#lines
+    this.#lines = []
+    this.#bytes = 0
+    this.#wake?.()
+    return lines
+  }
+
+  close(): void {
+    this.#isEnded = true
+    this.#wake?.()
+  }
+
+  async #fill(mutations: Mutations, linesMax: number): Promise<void> {
+    for await (const mutation of mutations) {
+      const text = `${mutationJson(mutation)}\n`
+      const bytes = Buffer.byteLength(text)
+      const isFull = this.#lines.length >= linesMax || this.#bytes + bytes > WRITE_BLOCK_BYTES
+      if (isFull && this.#lines.length > 0 && !this.#isEnded) await this.#sleep()
+      if (this.#isEnded) return
+      this.#lines.push({ text, isIdempotent: isIdempotent(mutation) })
+      this.#bytes += bytes
+      this.#wake?.()
+    }
+  }
+
+  #sleep(): Promise<void> {
+    return new Promise((resolve) => (this.#wake = resolve))
+  }
+}
