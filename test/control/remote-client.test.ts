@@ -59,11 +59,12 @@ describe('control: a client at a URL', function () {
     exchange.response.writeHead(200, DAEMON).end(body)
   }
 
-  it('names the status of an error page', async () => {
+  it('sends a User-Agent, and names the status of an error page', async () => {
     const refused = assert.rejects(client.id(), coded('DAEMON_FAILED', /proxy.* 403 Forbidden/))
-    const { response } = await next()
+    const { request, response } = await next()
     response.writeHead(403).end('<html>')
     await refused
+    assert.equal(request.headers['user-agent'], `hearsay/${VERSION}`)
   })
 
   it('takes a line that breaks off for a lost connection', async () => {

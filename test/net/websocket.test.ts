@@ -130,6 +130,27 @@ describe('peers over WebSockets', function () {
     assert.match(log.text(), /"warn".*the web server answered 502 Bad Gateway/)
   })
 
+  it('send a User-Agent, and name a rate limit and a stripped Upgrade', async () => {
+    const agents = new Set<string | undefined>()
+    const server = createServer(({ url = '', headers }, response) => {
+      agents.add(headers['user-agent'])
+      response.writeHead(Number(url.slice(1))).end()
+    })
+    server.on('connect', ({ headers }, socket: Socket) => {
+      agents.add(headers['user-agent'])
+      socket.on('error', () => undefined).end('HTTP/1.1 429 Slow\r\n\r\n')
+    })
+    const at = `127.0.0.1:${await serve(server)}`
+    const device = await start('device', {})
+    await assert.rejects(device.connect(`ws://${at}/429`), /429 Too Many .* limits the rate/)
+    for (const status of [426, 101]) {
+      await assert.rejects(device.connect(`ws://${at}/${status}`), /Upgrade was stripped/)
+    }
+    process.env['HTTPS_PROXY'] = at
+    await assert.rejects(device.connect('ws://hub.test'), /proxy .* 429 .* limits the rate/)
+    assert.match([...agents].join(), /^hearsay\/[\d.]+$/)
+  })
+
   it('are no address for the other ports', async () => {
     const settings = { metrics: { listen: '/ip4/127.0.0.1/tcp/0/ws' } }
     await assert.rejects(start('hub', settings), /metrics.listen: .* not a TCP address/)
@@ -170,6 +191,43 @@ describe('peers over WebSockets', function () {
       assert.equal(of('ws://hub.example'), 'http://proxy.example:3128/')
       for (const host of ['a.test', 'hub.b.test', '127.0.0.1', '[::1]']) {
         assert.equal(of(`wss://${host}`), undefined)
+      }
+    })
+
+    it('read ranges, domains and ports in NO_PROXY', () => {
+      process.env['HTTPS_PROXY'] = 'proxy.example:3128'
+      const cases: [list: string, direct: string[], proxied: string[]][] = [
+        ['10.0.0.0/8, 192.0.2.7', ['10.9.8.7', '192.0.2.7'], ['11.0.0.1', '192.0.2.70', '10.test']],
+        ['3fff::/20,2001:db8:0::1', ['[3fff::9]', '[2001:db8::1]'], ['[2001:db8::2]', '10.0.0.1']],
+        ['Corp.test', ['corp.test', 'a.b.corp.test', 'corp.test.'], ['xcorp.test', 'corp.test.x']],
+        ['.corp.test', ['corp.test', 'a.corp.test'], ['xcorp.test']],
+        ['*.corp.test', ['a.corp.test'], ['corp.test']],
+        ['a.test:443 [3fff::1]:8443', ['a.test', '[3fff::1]:8443'], ['a.test:8443', '[3fff::1]']],
+        ['*', ['a.test', '10.0.0.1'], []],
+        [',10.0.0.0/33,10.0.0.0/x,/,0.1', [], ['10.0.0.1', 'a.test']],
+      ]
+      for (const [list, direct, proxied] of cases) {
+        process.env['no_proxy'] = list
+        const isDirect = (host: string): boolean => proxyFor(new URL(`wss://${host}`)) === undefined
+        assert.deepEqual([...direct, ...proxied].filter(isDirect), direct, list)
+      }
+    })
+
+    it('name an authentication scheme that is not supported', async () => {
+      let challenges: string[] = []
+      const server = createServer().on('connect', (_request, socket: Socket) => {
+        const headers = challenges.map((one) => `Proxy-Authenticate: ${one}\r\n`).join('')
+        socket.on('error', () => undefined).end(`HTTP/1.1 407 Who\r\n${headers}\r\n`)
+      })
+      process.env['HTTPS_PROXY'] = `http://me:x@127.0.0.1:${await serve(server)}`
+      const device = await start('device', {})
+      for (const [offered, advice] of [
+        [['Negotiate', 'NTLM'], /Negotiate or NTLM authentication.* only Basic/],
+        [['Digest realm="a, Basic b"'], /Digest authentication/],
+        [['NTLM', 'basic realm="a"'], /Check the user and the password/],
+      ] as const) {
+        challenges = [...offered]
+        await assert.rejects(device.connect('wss://hub.test'), advice)
       }
     })
 

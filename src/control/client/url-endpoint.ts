@@ -6,6 +6,7 @@ import type { TLSSocket } from 'node:tls'
 import type { AtUrl } from '../../config/find-daemon.ts'
 import { readTokens, tokenFileFault } from '../../config/token-file.ts'
 import { HearsayError } from '../../errors.ts'
+import { trusting, USER_AGENT } from '../../outbound.ts'
 import { END_MARKER_HEADER } from '../format/headers.ts'
 import type { Endpoint, Outgoing } from './http.ts'
 import { isLoopbackHost } from '../../text/addresses.ts'
@@ -52,10 +53,11 @@ export class UrlEndpoint implements Endpoint {
       path: this.#prefix + path,
       headers: {
         ...headers,
+        ...USER_AGENT,
         [END_MARKER_HEADER]: 'true',
         authorization: `Bearer ${this.#latestToken()}`,
       },
-      ca: this.#ca,
+      ...trusting(this.#ca),
     }
     const sent = this.#protocol.request(this.#url, options)
     sent.setSocketKeepAlive(true, KEEP_ALIVE_MS)

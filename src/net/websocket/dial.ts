@@ -7,6 +7,7 @@ import { connect as connectTls } from 'node:tls'
 import type { Connection, DialTransportOptions, Logger } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { WebSocket } from 'ws'
+import { trusting, USER_AGENT } from '../../outbound.ts'
 import { codeOf } from '../../store/durable-files.ts'
 import { parseAddress } from '../address/addresses.ts'
 import { timeoutSignal } from '../deadlines.ts'
@@ -14,7 +15,17 @@ import { WebSocketError } from '../dial/connect-errors.ts'
 import { happyEyeballs, hostsOf } from '../dial/happy-eyeballs.ts'
 import { resolveName } from '../dial/lookup.ts'
 import { WEBSOCKET_OPTIONS, WebSocketConnection } from './connection.ts'
-import { authorityOf, isSecure, portOf, proxyFor, statusOf, tunnel } from './proxy.ts'
+import {
+  authorityOf,
+  hostOf,
+  isSecure,
+  portOf,
+  proxyFor,
+  RATE_LIMITED,
+  statusOf,
+  TOO_MANY_REQUESTS,
+  tunnel,
+} from './proxy.ts'
 import type { DialSettings } from './transport.ts'
 
 /** For all steps together. It is shorter than the deadline of a whole dial, whose error would not name the step. */
@@ -100,15 +111,21 @@ class Opening {
   async #secure(socket: Socket, url: URL): Promise<Socket> {
     if (!isSecure(url)) return socket
     const host = hostOf(url)
-    const ca = this.#settings.readCa?.()
+    const trust = trusting(this.#settings.readCa?.())
     // SNI has names only.
-    const secure = this.#own(connectTls({ socket, host, ca, servername: isIP(host) ? '' : host }))
+    const secure = this.#own(
+      connectTls({ socket, host, servername: isIP(host) ? '' : host, ...trust }),
+    )
     await once(secure, 'secureConnect', { signal: this.#signal })
     return secure
   }
 
   async #upgrade(socket: Socket, url: URL): Promise<WebSocket> {
-    const webSocket = new WebSocket(url, { ...WEBSOCKET_OPTIONS, createConnection: () => socket })
+    const webSocket = new WebSocket(url, {
+      ...WEBSOCKET_OPTIONS,
+      headers: USER_AGENT,
+      createConnection: () => socket,
+    })
     webSocket.on('error', () => undefined)
     webSocket.on('unexpected-response', (_request, response) => {
       webSocket.emit('error', new WebSocketError(refusalOf(response)))
@@ -116,11 +133,6 @@ class Opening {
     await once(webSocket, 'open', { signal: this.#signal })
     return webSocket
   }
-}
-
-/** Without the brackets of IPv6. */
-function hostOf({ hostname }: URL): string {
-  return hostname.replace(/^\[(.*)\]$/, '$1')
 }
 
 async function step<T>(
@@ -152,13 +164,22 @@ function tlsAdvice(code: string): string {
   return code === 'ERR_SSL_WRONG_VERSION_NUMBER' ? ' That port does not speak TLS.' : ''
 }
 
+const STRIPPED_UPGRADE =
+  'The header Upgrade was stripped on the way. That server, and any proxy that inspects TLS, must pass on the headers Upgrade and Connection.'
+
+const ADVICE: Record<number, string> = {
+  // A 101 is refused only if it lacks the header. A daemon answers 426 to a request that lacks it.
+  101: STRIPPED_UPGRADE,
+  426: STRIPPED_UPGRADE,
+  [TOO_MANY_REQUESTS]: RATE_LIMITED,
+}
+
 function refusalOf(response: IncomingMessage): string {
   const { statusCode = 0 } = response
   const advice =
-    statusCode >= 500
+    ADVICE[statusCode] ??
+    (statusCode >= 500
       ? 'Is the daemon behind it running?'
-      : statusCode === 426
-        ? 'It must pass on the headers Upgrade and Connection.'
-        : 'Check the scheme and the path of the address, and the settings of that server.'
+      : 'Check the scheme and the path of the address, and the settings of that server.')
   return `the web server answered ${statusOf(response)} instead of opening a WebSocket. ${advice}`
 }

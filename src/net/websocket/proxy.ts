@@ -4,20 +4,28 @@ import { request, STATUS_CODES } from 'node:http'
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { unescape } from 'node:querystring'
-import { getProxyForUrl } from 'proxy-from-env'
+import { USER_AGENT } from '../../outbound.ts'
 import { WebSocketError } from '../dial/connect-errors.ts'
 import { isLoopbackHost } from '../../text/addresses.ts'
+import { isExempt } from './no-proxy.ts'
 
 const PROXY_AUTHENTICATION_REQUIRED = 407
+export const TOO_MANY_REQUESTS = 429
+export const RATE_LIMITED =
+  'It limits the rate of requests, which all devices at one address share.'
+/** Only these are named in a message, because the proxy's own words could be anything. */
+const OTHER_SCHEMES = ['Negotiate', 'NTLM', 'Kerberos', 'Digest', 'Bearer']
+
+function variable(name: string): string | undefined {
+  return process.env[name.toLowerCase()] || process.env[name] || undefined
+}
 
 /** The proxy for a `ws` or `wss` URL, by HTTPS_PROXY and NO_PROXY. Throws WebSocketError. */
 export function proxyFor(target: URL): URL | undefined {
-  if (isLoopbackHost(target.hostname)) return undefined
-  const found = getProxyForUrl(`https://${authorityOf(target)}`)
-  if (found === '') return undefined
-  // The library puts https:// before a value without a scheme. For curl and most other programs, it means http://.
-  const hasScheme = Object.values(process.env).includes(found)
-  const proxy = URL.parse(hasScheme ? found : found.replace('https:', 'http:'))
+  const found = variable('HTTPS_PROXY') ?? variable('ALL_PROXY')
+  if (found === undefined || isLoopbackHost(target.hostname)) return undefined
+  if (isExempt(variable('NO_PROXY') ?? '', hostOf(target), portOf(target))) return undefined
+  const proxy = URL.parse(found.includes('://') ? found : `http://${found}`)
   if (proxy !== null && /^https?:\/\/[^/]+\/$/.test(proxy.href)) return proxy
   throw new WebSocketError(
     'HTTPS_PROXY or ALL_PROXY is not the URL of an HTTP proxy. Write http://HOST:PORT or http://USER:PASSWORD@HOST:PORT, with special characters percent-encoded.',
@@ -26,6 +34,11 @@ export function proxyFor(target: URL): URL | undefined {
 
 export function isSecure({ protocol }: URL): boolean {
   return protocol === 'wss:' || protocol === 'https:'
+}
+
+/** Without the brackets of IPv6. */
+export function hostOf({ hostname }: URL): string {
+  return hostname.replace(/^\[(.*)\]$/, '$1')
 }
 
 export function portOf(url: URL): number {
@@ -52,6 +65,7 @@ export async function tunnel(
   const credentials = unescape(`${proxy.username}:${proxy.password}`)
   const headers = {
     host: path,
+    ...USER_AGENT,
     connection: 'keep-alive',
     ...(credentials !== ':' && {
       'proxy-authorization': `Basic ${Buffer.from(credentials).toString('base64')}`,
@@ -62,12 +76,21 @@ export async function tunnel(
   const [response] = (await once(asking, 'connect', { signal })) as [IncomingMessage]
   const { statusCode = 0 } = response
   if (statusCode >= 200 && statusCode < 300) return
-  const advice = [401, PROXY_AUTHENTICATION_REQUIRED].includes(statusCode)
-    ? 'Check the user and the password in HTTPS_PROXY.'
-    : statusCode >= 500
-      ? 'It cannot reach that host.'
-      : 'It must allow CONNECT to that host and port.'
   throw new WebSocketError(
-    `the proxy ${authorityOf(proxy)} answered ${statusOf(response)} for ${path}. ${advice}`,
+    `the proxy ${authorityOf(proxy)} answered ${statusOf(response)} for ${path}. ${adviceOf(response)}`,
   )
+}
+
+function adviceOf({ statusCode = 0, headers }: IncomingMessage): string {
+  if (statusCode === TOO_MANY_REQUESTS) return RATE_LIMITED
+  if (statusCode >= 500) return 'It cannot reach that host.'
+  if (statusCode !== 401 && statusCode !== PROXY_AUTHENTICATION_REQUIRED)
+    return 'It must allow CONNECT to that host and port.'
+  const challenges = headers['proxy-authenticate']?.replaceAll(/"[^"]*"/g, '')
+  const offers = (scheme: string): boolean =>
+    new RegExp(`(?:^|,) *${scheme}(?:[ ,]|$)`, 'i').test(challenges ?? '')
+  if (challenges === undefined || offers('Basic'))
+    return 'Check the user and the password in HTTPS_PROXY.'
+  const schemes = OTHER_SCHEMES.filter(offers).join(' or ') || 'another kind of'
+  return `It asks for ${schemes} authentication, and hearsay supports only Basic. Use a local proxy that logs in for it, such as Px or Cntlm.`
 }
