@@ -211,7 +211,7 @@ async function assembleMember(
     log: options.log,
   })
   const fleet = new MemberFleet({ config, transport, membership, maps })
-  const daemon = new RunningDaemon({ config, options, cluster, fleet, servers: SERVERS })
+  const daemon = new RunningDaemon({ config, options, cluster, fleet, servers: SERVERS, tls })
   const map = { name: DEFAULT_MAP, data, options: engineOptions, loaded, log: options.log }
   await daemon.start({ ...map, transport: transport.transportOf(DEFAULT_MAP), membership })
   return daemon
@@ -247,7 +247,7 @@ async function assembleLeaf(
   await maps.takeRole(data, DEFAULT_MAP, 'reader')
   const loaded = await loadEngine(data, engineOptions, log)
   const fleet = new LeafFleet({ ...parts, maps })
-  const daemon = new RunningDaemon({ config, options, cluster, fleet, servers: SERVERS })
+  const daemon = new RunningDaemon({ config, options, cluster, fleet, servers: SERVERS, tls })
   const map = { name: DEFAULT_MAP, data, options: engineOptions, loaded, log }
   await daemon.start({
     ...map,

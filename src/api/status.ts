@@ -404,6 +404,12 @@ export const Status = z.strictObject({
   ).exactOptional(),
   leaf: LeafStatus.describe('Only on a leaf.').exactOptional(),
   leaves: LeavesStatus.describe('On a member of a fleet with leaves or maps.').exactOptional(),
+  certificates: z
+    .array(
+      z.strictObject({ listener: z.enum(['http', 'redis', 'websocket']), expiresAt: wallClock }),
+    )
+    .describe('The TLS certificates that the daemon serves. Absent without any, and up to 0.4.0.')
+    .exactOptional(),
   http: HttpStatus.describe('Absent without `http.listen`.').exactOptional(),
   redis: RedisStatus.describe('Absent for daemons before version 0.3.0.').exactOptional(),
   counters,

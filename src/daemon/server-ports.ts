@@ -17,6 +17,8 @@ export interface Server {
 export interface RedisPort extends Server, PubsubPort {
   /** Of one map, by default that of the main socket. */
   status(map?: string): RedisStatus
+  /** Undefined without TLS. */
+  certificateExpiresAt(): number | undefined
   /** Throws BAD_CONFIG. */
   reloadPassword(): void
 }

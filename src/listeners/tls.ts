@@ -41,7 +41,7 @@ class Certificate {
   readonly #warnings: ThrottledLog
   #version: string
   #pair: { cert: Buffer; key: Buffer }
-  #server: Server | undefined
+  readonly #servers: Server[] = []
 
   constructor(section: Section, files: TlsFiles, log: Pick<Log, 'info' | 'warn'>) {
     this.#section = section
@@ -59,7 +59,7 @@ class Certificate {
 
   /** Gives the server each renewed certificate, and logs its failed handshakes. */
   serve(server: Server): void {
-    this.#server = server
+    this.#servers.push(server)
     server.prependListener('connection', () => this.#reload())
     server.on('tlsClientError', (error: Error & { reason?: string }, socket) => {
       // Port probes connect and leave: they have no reason.
@@ -84,7 +84,7 @@ class Certificate {
     const protocol = PROTOCOLS[this.#section]
     try {
       this.#pair = readPair(this.#section, this.#files)
-      this.#server?.setSecureContext(this.#pair)
+      for (const server of this.#servers) server.setSecureContext(this.#pair)
       this.#log.info({}, `${protocol} certificate reloaded`)
     } catch (error) {
       const { code, message } = error as HearsayError

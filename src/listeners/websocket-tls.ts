@@ -28,12 +28,11 @@ export function webSocketTlsOf({ listen, websocket = {} }: DaemonConfig, log: Lo
     const message = `listen: ${secure} needs websocket.tlsCertFile and websocket.tlsKeyFile. Behind nginx, listen on ws:// instead`
     throw new HearsayError('BAD_CONFIG', message)
   }
-  const certificate = () => certificateOf('websocket', { ...websocket, listen: secure }, log)!
-  certificate()
+  const certificate = certificateOf('websocket', { ...websocket, listen: secure }, log)!
+  tls.certificateExpiresAt = () => certificate.expiresAt()
   tls.createServer = (accept) => {
-    const own = certificate()
-    const server = createServer(own.options, accept)
-    own.serve(server)
+    const server = createServer(certificate.options, accept)
+    certificate.serve(server)
     return server
   }
   return tls

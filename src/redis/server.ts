@@ -58,6 +58,8 @@ export interface RedisServer {
   mapsChanged(): void
   /** Of one map, by default that of the main socket. */
   status(map?: string): RedisStatus
+  /** Undefined without TLS. */
+  certificateExpiresAt(): number | undefined
   /** Announces the subscriptions here, which a new peer may not know yet. */
   peerConnected(): void
   /** From now on only the password that is in its file works. Throws BAD_CONFIG. */
@@ -179,6 +181,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
         const serverState = maps.peek(map)
         return serverState === undefined ? idleRedisStatus() : redisStatusOf(serverState)
       },
+      certificateExpiresAt: () => tls?.expiresAt(),
       peerConnected: () => maps.find(DEFAULT_MAP)?.messages.subscriptionsChanged(GOSSIP_SETTLE_MS),
       reloadPassword: () => {
         if (password === undefined) return

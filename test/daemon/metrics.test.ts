@@ -10,6 +10,7 @@ import { COUNTERS, describedSources } from '../../src/daemon/metrics/counter-lis
 import { GAUGES, PEER_GAUGES } from '../../src/daemon/metrics/metric-list.ts'
 import { Metrics } from '../../src/daemon/metrics/metrics.ts'
 import { REDIS_METRICS } from '../../src/daemon/metrics/redis-metrics.ts'
+import { CERTIFICATE_METRIC } from '../../src/daemon/metrics/certificate-metric.ts'
 import { HTTP_METRICS } from '../../src/daemon/metrics/http-metrics.ts'
 import { zeroCounters } from '../../src/net/transport.ts'
 import type { Member } from '../../src/api/membership.ts'
@@ -25,6 +26,7 @@ const LISTED = [
   ...COUNTERS,
   ...REDIS_METRICS,
   ...HTTP_METRICS,
+  CERTIFICATE_METRIC,
   ...MAP_METRICS,
 ]
 

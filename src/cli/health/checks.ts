@@ -14,6 +14,7 @@ import { clock, heap, loop } from './machine-checks.ts'
 import { completeness, difference, doubts, gossip, lost, removals, silence } from './peer-checks.ts'
 import { lag, packets } from './lag-checks.ts'
 import { order } from './order-check.ts'
+import { certificateChecks } from './certificate-check.ts'
 import { httpCheck } from './http-check.ts'
 import { holdsNoMap, leafCompleteness, leaves, link, mapChecks } from './map-checks.ts'
 
@@ -60,6 +61,7 @@ export function checksFor(status: Status): readonly Check[] {
     ...mapChecks(status),
     ...(roster ? [rosterCheck] : []),
     ...(http ? [httpCheck(http)] : []),
+    ...certificateChecks(status),
   ]
 }
 

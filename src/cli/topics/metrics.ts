@@ -1,6 +1,7 @@
 /** `hearsay help metrics`: made from the list that the daemon serves. */
 import { FLEET_GAUGES, MEMBER_GAUGES } from '../../daemon/metrics/member-metrics.ts'
 import { COUNTERS } from '../../daemon/metrics/counter-list.ts'
+import { CERTIFICATE_METRIC } from '../../daemon/metrics/certificate-metric.ts'
 import { HTTP_METRICS } from '../../daemon/metrics/http-metrics.ts'
 import { MAP_METRICS } from '../../daemon/metrics/map-metrics.ts'
 import { GAUGES, PEER_GAUGES } from '../../daemon/metrics/metric-list.ts'
@@ -53,6 +54,10 @@ ${definitions(MAP_METRICS.map(labelled))}
 THE HTTP PORT
 
 ${definitions(HTTP_METRICS.map(({ name, help }) => [name, help]))}
+
+TLS
+
+${definitions([labelled(CERTIFICATE_METRIC)])}
 
 REDIS CLIENTS
 

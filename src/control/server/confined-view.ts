@@ -20,7 +20,7 @@ const ALLOWED = {
   ],
   ofDaemon: [
     'version', 'name', 'peerId', 'startedAt', 'upMs', 'dataDir', 'socket', 'addresses', 'bootstrap',
-    'cluster', 'siblingsMax', 'eventLoop', 'formation', 'leaf', 'leaves',
+    'cluster', 'siblingsMax', 'eventLoop', 'formation', 'leaf', 'leaves', 'certificates',
   ],
   link: ['peer', 'name', 'address', 'direction', 'connectedAt', 'linkedMs', 'gossip', 'repairing'],
   member: [

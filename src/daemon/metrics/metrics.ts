@@ -5,6 +5,7 @@ import type { Status } from '../../api/daemon.ts'
 import { FLEET_GAUGES, MEMBER_GAUGES } from './member-metrics.ts'
 import { COUNTERS, describedSources } from './counter-list.ts'
 import type { CounterSource } from './counter-list.ts'
+import { CERTIFICATE_METRIC } from './certificate-metric.ts'
 import { HTTP_METRICS } from './http-metrics.ts'
 import { MAP_METRICS } from './map-metrics.ts'
 import { GAUGES, PEER_GAUGES } from './metric-list.ts'
@@ -40,6 +41,7 @@ export class Metrics {
       ...REDIS_METRICS.map((metric) =>
         this.#sampled(metric, ({ redis }) => (redis === undefined ? [] : metric.read(redis))),
       ),
+      this.#sampled(CERTIFICATE_METRIC, CERTIFICATE_METRIC.read),
       ...HTTP_METRICS.map((metric) =>
         this.#sampled(metric, ({ http }) => {
           const value = http && metric.read(http)

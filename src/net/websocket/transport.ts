@@ -14,6 +14,8 @@ import { isWebSocket } from '../../text/addresses.ts'
 export interface WebSocketTls {
   /** Makes the server for a listen address. Absent without a certificate. */
   createServer?: ((accept: (socket: Socket) => void) => Server) | undefined
+  /** When the certificate of these servers expires. Absent without one. */
+  certificateExpiresAt?: (() => number) | undefined
   /** Reads the certificates that a dial trusts instead of those of Node. */
   readCa?: (() => Buffer) | undefined
 }
