@@ -12,6 +12,7 @@ import { until, utf8 } from '../support/control.ts'
 import { MapFleet, sees } from '../support/map-fleet.ts'
 import { encodeCommand, WireClient } from '../support/redis.ts'
 import { until as eventually } from '../support/waits.ts'
+import { routesOf } from '../support/description.ts'
 
 const TOKEN = 'a-token-of-one-application-0123456789'
 const SCRIPT = "return('zebra')"
@@ -133,9 +134,11 @@ for (const [mine, other] of [
 
     for (const by of ['socket', 'token'] as const) {
       it(`finds no marker on any route of its ${by}`, async () => {
-        const { paths } = JSON.parse(await get(by, '/v1/openapi.json')) as { paths: object }
+        const { paths } = JSON.parse(await get(by, '/v1/openapi.json')) as {
+          paths: Record<string, object>
+        }
         const [leaks, served]: [string[], string[]] = [[], []]
-        for (const [route, methods] of Object.entries(paths) as [string, object][]) {
+        for (const [route, methods] of routesOf(paths)) {
           const plain = route.replaceAll(/\{.*?\}/g, 'string').replace(/watch$/, 'watch?after=')
           const inMaps = [mine, 'default', 'own', '*', 'zebr'].map((map) => pathInMap(map, plain))
           for (const path of new Set([plain, ...inMaps])) {

@@ -1,6 +1,7 @@
 /** The API description is complete enough to generate a client. `openapi.test.ts` checks that it is true. */
 import assert from 'node:assert/strict'
 import { openControl } from '../support/control.ts'
+import { routesOf } from '../support/description.ts'
 
 interface Schema {
   $ref?: string
@@ -14,6 +15,8 @@ interface Body {
   content?: Record<string, { schema: Schema }>
 }
 interface Operation {
+  operationId?: string
+  parameters?: { name: string; in: string }[]
   summary?: string
   requestBody?: Body
   responses: Record<string, Body>
@@ -43,12 +46,27 @@ describe('control: the API description', () => {
   })
 
   function requestsWith(holds: (operation: Operation) => boolean): string[] {
-    return Object.entries(description.paths).flatMap(([route, operations]) =>
+    return routesOf(description.paths).flatMap(([route, operations]) =>
       Object.entries(operations)
         .filter(([, one]) => holds(one))
         .map(([method]) => `${method} ${route}`),
     )
   }
+
+  it('has a distinct operation id for every request, and each parameter of its path', () => {
+    const ids = Object.entries(description.paths).flatMap(([route, operations]) =>
+      Object.values(operations).map(({ operationId = '', parameters = [] }) => {
+        const named = parameters.filter((one) => one.in === 'path').map(({ name }) => `{${name}}`)
+        assert.deepEqual(named, route.match(/\{\w+\}/g) ?? [], route)
+        assert.match(operationId, /^[a-z]+[A-Z][A-Za-z]+$/)
+        return operationId
+      }),
+    )
+    assert.equal(new Set(ids).size, ids.length)
+    for (const id of ['getKeys', 'getKey', 'putKeyInMap', 'getLastHour', 'postRosterTickets'])
+      assert.ok(ids.includes(id), id)
+    assert.ok(!ids.includes('postLeaveInMap'))
+  })
 
   it('has a summary of every request', () => {
     assert.deepEqual(

@@ -11,6 +11,7 @@ import {
   mapWorld,
   type ControlWorld,
 } from '../support/control-worlds.ts'
+import { routesOf } from '../support/description.ts'
 
 interface Media {
   schema: object
@@ -100,6 +101,7 @@ const CASES: Case[] = [
   ['/v1/keys', 'GET', '/v1/keys', 200],
   ['/v1/keys', 'GET', '/v1/keys?values=true', 200],
   ['/v1/keys', 'GET', '/v1/keys?limit=0', 400],
+  ['/v1/page', 'GET', '/v1/page?values=true&limit=1', 200],
   ['/v1/export', 'GET', '/v1/export', 200],
   ['/v1/peers/{peer}', 'DELETE', '/v1/peers/stranger', 404],
   ['/v1/peers/{peer}', 'DELETE', '/v1/peers/FAR_PEER', 200],
@@ -287,7 +289,7 @@ function describeWorld(open: () => Promise<ControlWorld>, cases: readonly Case[]
   })
 
   it('describes every route that was tried here, and no other', () => {
-    const described = Object.entries(description.paths).flatMap(([route, operations]) =>
+    const described = routesOf(description.paths).flatMap(([route, operations]) =>
       Object.keys(operations).map((method) => `${method.toUpperCase()} ${route}`),
     )
     const tried = new Set(CASES.map(([route, method]) => `${method} ${route}`))

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 
 import { openControl, type Control, type RawOptions } from '../support/control.ts'
+import { routesOf } from '../support/description.ts'
 
 interface Schema {
   type?: string
@@ -35,7 +36,7 @@ describe('control: refusals', () => {
     const { paths } = (await control.client.openapi()) as unknown as {
       paths: Record<string, Record<string, Operation>>
     }
-    asked = Object.entries(paths).flatMap(([route, operations]) =>
+    asked = routesOf(paths).flatMap(([route, operations]) =>
       Object.entries(operations)
         .filter(([method]) => method !== 'head')
         .map(([method, { parameters = [] }]) => ({

@@ -12,6 +12,7 @@ import { coded, collect, utf8 } from '../support/control.ts'
 import { EmbeddedDaemons } from '../support/embedded.ts'
 import { useReplacements } from '../support/replacements.ts'
 import { printed, shownBy } from '../support/typing.ts'
+import { routesOf } from '../support/description.ts'
 
 const [WRITE, READ, NEW] = ['w', 'r', 'n'].map((one) => one.repeat(40)) as [string, string, string]
 const ORIGIN = 'https://app.example'
@@ -84,7 +85,7 @@ describe('the HTTP port', function () {
       components: { securitySchemes: { bearer: { scheme: string } } }
     }
     assert.equal(components.securitySchemes.bearer.scheme, 'bearer')
-    const changes = Object.entries(paths).flatMap(([path, methods]) =>
+    const changes = routesOf(paths).flatMap(([path, methods]) =>
       Object.keys(methods)
         .filter((method) => method !== 'get' && method !== 'head' && !path.startsWith('/v1/views'))
         .map((method) => `${method.toUpperCase()} ${path.replace(/\{\w+\}/, 'k')}`),

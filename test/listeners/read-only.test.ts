@@ -14,6 +14,7 @@ import type { Daemon } from '../../src/api/daemon.ts'
 import { COMMANDS } from '../../src/redis/commands/table.ts'
 import { EmbeddedDaemons } from '../support/embedded.ts'
 import { RedisWorld, shown } from '../support/redis.ts'
+import { routesOf } from '../support/description.ts'
 
 const GROUP = process.getuid?.() === 0 ? 1 : process.getgid!()
 
@@ -106,7 +107,7 @@ describe('read-only sockets', function () {
   it('answer every route that reads, and refuse every other one', async () => {
     const description = await text(await send('GET', '/v1/openapi.json'))
     const { paths } = JSON.parse(description) as { paths: Record<string, object> }
-    const routes = Object.entries(paths).flatMap(([path, methods]) =>
+    const routes = routesOf(paths).flatMap(([path, methods]) =>
       Object.keys(methods).map((method) => [method.toUpperCase(), path] as const),
     )
     await daemon.membership.roster!.init()

@@ -5,6 +5,7 @@ import { readdirSync } from 'node:fs'
 import path from 'node:path'
 import { blocksOf, Terminals, textOf } from '../support/terminals.ts'
 import { PROJECT_ROOT, skipBecause } from '../support/daemons.ts'
+import { routesOf } from '../support/description.ts'
 
 /** The languages of the blocks that are run. */
 const RUN = ['console', 'ts', 'python']
@@ -60,7 +61,7 @@ describe('pages', function () {
     const out = await terminals.printed(['hearsayd --data a', asked])
     const { paths } = JSON.parse(out) as { paths: Record<string, object> }
     const page = textOf('docs/api.md')
-    const missing = Object.keys(paths).filter((path) => !page.includes(path))
+    const missing = routesOf(paths).flatMap(([path]) => (page.includes(path) ? [] : [path]))
     assert.ok(Object.keys(paths).length > 10)
     assert.deepEqual(missing, [])
   })

@@ -42,6 +42,7 @@ export const END_MARKER = '\x04'
 export const UNBUFFERED = { 'x-accel-buffering': 'no' }
 
 export const NDJSON = 'application/x-ndjson'
+export const EVENT_STREAM = 'text/event-stream'
 export const BYTES = 'application/octet-stream'
 
 const AS_OF = 'complete-as-of='

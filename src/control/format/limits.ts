@@ -58,6 +58,12 @@ export const CHUNK_BYTES = 64 * 1024
 /** Keys that one step of a listing visits, so that a listing does not delay everything else. */
 export const SCAN_KEYS_MAX = 256
 
+/** Items of a page in JSON, unless the request has a limit. */
+export const PAGE_ITEMS = 1000
+
+/** A page ends after the chunk that reaches this size, bytes. Its client parses it in one piece. */
+export const PAGE_BYTES = 4 * 1024 * 1024
+
 /** Conditions of one listing. Each reads a field of each key in a step. */
 export const CONDITIONS_MAX = 16
 

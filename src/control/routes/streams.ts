@@ -1,4 +1,4 @@
-/** Listing, export and watch: newline-delimited JSON, one object for each key or change. */
+/** Listing, export and watch: NDJSON with one object for each key or change, unless asked otherwise. */
 import { Readable } from 'node:stream'
 import type { FastifyReply } from 'fastify'
 import * as z from 'zod'
@@ -11,21 +11,25 @@ import { exportedLines, isLong } from '../format/export-lines.ts'
 import {
   END_MARKER,
   END_MARKER_HEADER,
+  EVENT_STREAM,
   isPartial,
   NDJSON,
   PARTIAL_HEADER,
   UNBUFFERED,
 } from '../format/headers.ts'
 import { badRequest, bytesField } from '../format/json.ts'
-import { CHUNK_BYTES, CONDITIONS_MAX } from '../format/limits.ts'
+import { CHUNK_BYTES, CONDITIONS_MAX, PAGE_ITEMS } from '../format/limits.ts'
 import { withFields } from '../format/parts.ts'
 import { queryBytes, queryValues } from '../format/percent.ts'
+import { asksForEvents, LINES, resumeAfter, SERVER_SENT_EVENTS } from '../format/watch-framing.ts'
 import type { App } from '../schemas/openapi.ts'
 import { ViewId } from '../schemas/parameters.ts'
-import { COMPLETENESS_HEADERS, lines, orFailure } from '../schemas/responses.ts'
+import { answer, COMPLETENESS_HEADERS, lines, named, orFailure } from '../schemas/responses.ts'
 import { filterOf } from '../server/conditions.ts'
 import type { ControlContext } from '../server/context.ts'
 import { refuseWithoutEffect } from '../server/ignored-parameters.ts'
+import { decodeCursor, pageBody } from '../server/listing-page.ts'
+import type { Source } from '../server/listing-page.ts'
 import { mapsMatching, PatternWatch, withMapField } from '../server/many-maps.ts'
 import { listingBody, WatchBody } from '../server/streams.ts'
 import type { Pages } from '../server/streams.ts'
@@ -72,6 +76,12 @@ const ListQuery = z.strictObject({
     .max(DATABASE_COUNT - 1)
     .describe('keys that Redis clients wrote after SELECT; 0 has all others')
     .exactOptional(),
+})
+
+const PageQuery = ListQuery.extend({
+  limit: ListQuery.shape.limit.describe(`${PAGE_ITEMS} if absent`),
+  count: flag.describe('send no items, and count without the default limit').exactOptional(),
+  cursor: text.describe('the `next` of the previous page; it wins over after').exactOptional(),
 })
 
 /** A bound outside of the prefix is refused: it would select all or nothing, and was probably meant to follow the prefix. */
@@ -127,10 +137,35 @@ async function* oneAfterAnother(
   for (const body of bodies) yield* body
 }
 
+function linesOf({ name, map, pages }: Source): AsyncIterable<string> {
+  const body = listingBody(map, pages)
+  return name === undefined ? body : withMapField(name, body)
+}
+
 const ONLY_RANGE = 'an export takes only prefix, from and before; /v1/keys has pages and filters'
 
 export function streamRoutes(app: App, context: ControlContext): void {
   const { daemon } = context
+
+  /** One for each map of a listing. Also prepares the reply. */
+  function sourcesOf(reply: FastifyReply, query: z.infer<typeof ListQuery>): Source[] {
+    const signal = context.streamSignal(reply)
+    const sourceOf = (map: MapReader): Source => ({
+      map,
+      pages: { ...listingOf(map, reply.request.originalUrl, query), signal },
+    })
+    const pattern = context.patternOf(reply.request)
+    const sources =
+      pattern === undefined || query.view !== undefined
+        ? [sourceOf(context.readerOf(reply, query.view))]
+        : mapsMatching(daemon, pattern).map((name) => ({ name, ...sourceOf(daemon.map(name)) }))
+    // A scan may find its first line later than a client waits for the headers.
+    if (query.count === true || query.where !== undefined) {
+      void reply.headers(UNBUFFERED)
+      reply.raw.once('pipe', () => reply.raw.flushHeaders())
+    }
+    return sources
+  }
 
   app.get(
     '/v1/keys',
@@ -146,25 +181,23 @@ export function streamRoutes(app: App, context: ControlContext): void {
       },
     },
     (request, reply) => {
-      const { originalUrl, query } = request
-      const signal = context.streamSignal(reply)
-      const bodyOf = (map: MapReader): AsyncIterable<string> =>
-        listingBody(map, { ...listingOf(map, originalUrl, query), signal })
-      const pattern = context.patternOf(request)
-      const body =
-        pattern === undefined || query.view !== undefined
-          ? bodyOf(context.readerOf(reply, query.view))
-          : oneAfterAnother(
-              mapsMatching(daemon, pattern).map((name) =>
-                withMapField(name, bodyOf(daemon.map(name))),
-              ),
-            )
-      // A scan may find its first line later than a client waits for the headers.
-      if (query.count === true || query.where !== undefined) {
-        void reply.headers(UNBUFFERED)
-        reply.raw.once('pipe', () => reply.raw.flushHeaders())
-      }
-      sendNdjson(reply, body)
+      sendNdjson(reply, oneAfterAnother(sourcesOf(reply, request.query).map(linesOf)))
+    },
+  )
+
+  // A route of its own, because a generated client has one result type for each operation.
+  app.get(
+    '/v1/page',
+    {
+      schema: {
+        summary: 'A listing as one JSON document, with a cursor for the next page',
+        querystring: PageQuery,
+        response: answer('one page', named('Page'), COMPLETENESS_HEADERS),
+      },
+    },
+    ({ query }, reply) => {
+      const cursor = query.cursor ? decodeCursor(query.cursor) : undefined
+      sendNdjson(reply, pageBody(sourcesOf(reply, query), cursor), 'application/json')
     },
   )
 
@@ -215,21 +248,41 @@ export function streamRoutes(app: App, context: ControlContext): void {
             .describe('send a notice wherever the changes so far give the keys of one moment')
             .exactOptional(),
         }),
-        response: lines('one line for each change', orFailure('Change'), COMPLETENESS_HEADERS),
+        headers: z.object({
+          'last-event-id': text
+            .describe(`with Accept: ${EVENT_STREAM}, the id of the last event; it wins over after`)
+            .exactOptional(),
+        }),
+        response: lines('one line for each change', orFailure('Change'), COMPLETENESS_HEADERS, {
+          [EVENT_STREAM]: {
+            schema: text.describe(
+              'if Accept has only this type: the data of each event is a Change',
+            ),
+          },
+        }),
       },
     },
     (request, reply) => {
       const prefix = queryBytes(request.originalUrl, 'prefix') ?? new Uint8Array()
       const signal = context.streamSignal(reply)
       const pattern = context.patternOf(request)
+      const { query, headers } = request
+      const isEvents = asksForEvents(headers.accept)
+      const after = isEvents ? resumeAfter(headers['last-event-id'], query.after) : query.after
+      const framing = isEvents ? SERVER_SENT_EVENTS : LINES
       const events =
         pattern === undefined
-          ? context.mapOf(request).watch(prefix, signal, request.query.after, request.query)
-          : new PatternWatch(daemon, pattern, { ...request.query, prefix, signal })
+          ? context.mapOf(request).watch(prefix, signal, after, query)
+          : new PatternWatch(daemon, pattern, {
+              ...query,
+              ...(after !== undefined && { after }),
+              prefix,
+              signal,
+            })
       void reply
-        .type(NDJSON)
+        .type(framing.type)
         .headers(UNBUFFERED)
-        .send(new WatchBody(events, signal, context.watchHeartbeatMs))
+        .send(new WatchBody(events, signal, context.watchHeartbeatMs, framing))
     },
   )
 }

@@ -157,6 +157,15 @@ export const ListingSummary = z
   })
   .describe('with where or count: the last line')
 
+export const Page = z
+  .strictObject({
+    items: z.array(z.union([ListedKey, ListedFolder])),
+    count: count.describe('how many keys and folders the page has, or with count=true would have'),
+    scanned: count.describe('how many keys were read for it'),
+    next: text.describe('the cursor of the next page; absent on the last').exactOptional(),
+  })
+  .describe('a part of a listing')
+
 export const Part = z
   .union([
     withBytes(['field', 'value'], { siblingCount, kind }),

@@ -17,6 +17,8 @@ import type {
 import * as z from 'zod'
 import { programReplaced } from '../../errors.ts'
 import type { Components } from './components.ts'
+import { completePaths } from './operations.ts'
+import type { Paths } from './operations.ts'
 import type { Deferred } from './responses.ts'
 
 declare module 'fastify' {
@@ -114,8 +116,7 @@ export function useSchemas(app: FastifyInstance, version: string): () => Promise
         description:
           'HTTP/1.1 on a unix socket: curl --unix-socket PATH http://localhost/v1/status. ' +
           'The TCP port of http.listen serves the same, except administration, and needs a bearer token. ' +
-          'For a named map, /v1/maps/NAME takes the place of /v1 in the paths of keys, export, watch, batch, write, ready, status, ' +
-          'converged, repair, removals, resync, verify and snapshot. ' +
+          'The paths below /v1/maps/{map} are those of a named map. ' +
           'Every response carries Hearsay-Version.',
       },
     },
@@ -123,6 +124,7 @@ export function useSchemas(app: FastifyInstance, version: string): () => Promise
   return async () => {
     all = (await import('./components.ts').catch(programReplaced)).COMPONENTS
     for (const [name, one] of Object.entries(all)) schemas[name] ??= jsonSchema(one, all, name)
-    return app.swagger()
+    const document = app.swagger()
+    return { ...document, paths: completePaths(document.paths as Paths) }
   }
 }

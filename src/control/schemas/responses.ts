@@ -44,9 +44,14 @@ export function answer<S extends Deferred>(description: string, schema: S, heade
   return { 200: json(description, schema, headers), ...ERRORS }
 }
 
-/** An answer in newline-delimited JSON, or an error. */
-export function lines(description: string, line: Deferred, headers?: Headers): object {
-  const content = { [NDJSON]: { schema: line } }
+/** An answer in newline-delimited JSON, or an error. `others`: its other media types. */
+export function lines(
+  description: string,
+  line: Deferred,
+  headers?: Headers,
+  others: Record<string, { schema: Deferred | z.ZodType }> = {},
+): object {
+  const content = { [NDJSON]: { schema: line }, ...others }
   return { 200: { description, ...(headers && { headers }), content }, ...ERRORS }
 }
 

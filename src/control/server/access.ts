@@ -13,6 +13,7 @@ import { confine } from './map-choice.ts'
 const READS = new Set([
   KEY_ROUTE,
   '/v1/keys',
+  '/v1/page',
   '/v1/export',
   '/v1/watch',
   'POST /v1/views',

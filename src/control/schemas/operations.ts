@@ -1,0 +1,42 @@
+/** What the OpenAPI document derives from the routes: operation ids, and the paths of named maps. */
+import { isOfAMap } from '../format/map-path.ts'
+
+interface Operation {
+  parameters?: object[]
+}
+
+export type Paths = Record<string, Record<string, Operation>>
+
+const MAP_PARAMETER = {
+  name: 'map',
+  in: 'path',
+  required: true,
+  description: 'the name of a map; a listing and a watch also take a pattern that ends with *',
+  schema: { type: 'string' },
+}
+
+/**
+ * Generated clients have a function for each id, so this rule does not change. The id is the method
+ * and the words of the path, where a parameter replaces its collection: `GET /v1/keys` is `getKeys`,
+ * and `GET /v1/keys/{key}` is `getKey`.
+ */
+function operationId(method: string, path: string): string {
+  const words = path.replace(/^\/v1/, '').replaceAll(/[^/]+\/\{(\w+)\}/g, '$1')
+  return method + words.replaceAll(/\W+(\w)/g, (_, first: string) => first.toUpperCase())
+}
+
+export function completePaths(paths: Paths): Paths {
+  const all: Paths = {}
+  for (const [path, operations] of Object.entries(paths)) {
+    for (const [method, operation] of Object.entries(operations)) {
+      const id = operationId(method, path)
+      const add = (at: string, one: object): void => void ((all[at] ??= {})[method] = one)
+      add(path, { operationId: id, ...operation })
+      if (!isOfAMap(path)) continue
+      const parameters = [MAP_PARAMETER, ...(operation.parameters ?? [])]
+      const inMap = { operationId: `${id}InMap`, ...operation, parameters }
+      add(path.replace('/v1', '/v1/maps/{map}'), inMap)
+    }
+  }
+  return all
+}

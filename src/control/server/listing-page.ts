@@ -1,0 +1,71 @@
+/**
+ * One page of a listing as a JSON document, for clients that cannot read NDJSON. It is streamed like
+ * any listing. A failure aborts the response, so a part of a page never parses as a whole one.
+ */
+import type { MapReader } from '../../api/daemon.ts'
+import { badRequest } from '../format/json.ts'
+import { PAGE_BYTES, PAGE_ITEMS } from '../format/limits.ts'
+import { withMapField } from './many-maps.ts'
+import { listingLines, startOf } from './streams.ts'
+import type { Pages } from './streams.ts'
+
+/** The listing of one map. `name` is only given with a pattern. */
+export interface Source {
+  name?: string
+  map: MapReader
+  pages: Pages
+}
+
+/** A cursor names the last key of its page, so it needs no state and works on every daemon. */
+interface Cursor {
+  name: string
+  key: Uint8Array
+}
+
+function encodeCursor({ name, key }: Cursor): string {
+  return Buffer.concat([Buffer.from(`${name}/`), key]).toString('base64url')
+}
+
+/** Throws BAD_REQUEST. */
+export function decodeCursor(text: string): Cursor {
+  const bytes = Buffer.from(text, 'base64url')
+  const slash = bytes.indexOf('/')
+  if (slash === -1 || bytes.toString('base64url') !== text)
+    throw badRequest('cursor: expected the "next" of the previous page')
+  return { name: bytes.toString('utf8', 0, slash), key: bytes.subarray(slash + 1) }
+}
+
+export async function* pageBody(sources: Source[], cursor?: Cursor): AsyncGenerator<string> {
+  const { countsOnly = false, limit = countsOnly ? Infinity : PAGE_ITEMS } = sources[0]!.pages
+  const rest = sources
+    .filter(({ name = '' }) => name >= (cursor?.name ?? ''))
+    .toSorted(({ name: a = '' }, { name: b = '' }) => (a < b ? -1 : 1))
+  const total = { count: 0, scanned: 0 }
+  let separator = ''
+  let bytes = 0
+  let next: string | undefined
+  yield '{"items":['
+  for (const source of rest) {
+    const { name, map } = source
+    const after = cursor?.name === (name ?? '') ? cursor.key : source.pages.after
+    const pages = { ...source.pages, after, limit: limit - total.count }
+    const at = startOf(pages)
+    const lines = listingLines(map, pages, at)
+    // JSON has no line feed within a value, and a chunk may end anywhere in a line.
+    for await (const chunk of name === undefined ? lines : withMapField(name, lines)) {
+      const endsItem = chunk.endsWith('\n')
+      yield separator + (endsItem ? chunk.slice(0, -1) : chunk).replaceAll('\n', ',')
+      separator = endsItem ? ',' : ''
+      bytes += Buffer.byteLength(chunk)
+      if (endsItem && bytes >= PAGE_BYTES) break
+    }
+    total.count += at.count
+    total.scanned += at.scanned
+    if (total.count < limit && bytes < PAGE_BYTES) continue
+    const hasMore =
+      source !== rest.at(-1) || map.scan({ ...pages, after: at.after, limit: 1 }).length > 0
+    if (hasMore) next = encodeCursor({ name: name ?? '', key: at.lastListed! })
+    break
+  }
+  yield `],${JSON.stringify({ ...total, next }).slice(1)}`
+}
