@@ -56,6 +56,11 @@ export const RemoveRequest = z.strictObject({
   ticketsOnly: flag
     .describe('Revoke the tickets of this name, and remove no member.')
     .exactOptional(),
+  keepTickets: flag
+    .describe(
+      'Revoke no ticket, and let this daemon redeem those of the removed member. Only for a machine that is not in other hands.',
+    )
+    .exactOptional(),
   timeoutMs: ms
     .max(CONFIRM_MS.most)
     .describe(
