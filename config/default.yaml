@@ -127,6 +127,10 @@ join:
 # Path of a file that has the ticket. Other users can read a flag, but not this file.                       Flag: --join-file FILE
 joinFile:
 
+# true: a daemon that has not joined yet waits until a member redeems its ticket, with a backoff of up to connections.dialBackoffMax.
+# Without it, the daemon exits if none can be reached. A used, expired or revoked ticket always ends it. The systemd unit sets this.
+joinWait: false
+
 # true: take a store that was begun without a network key, with all its data, into the fleet of this key. It works once, and
 # changes nothing afterwards. A store of another fleet is still refused. Back up the directory first. The old store stays there
 # as store.local until you delete it.                                                                        Flag: --adopt

@@ -123,6 +123,12 @@ export type Invited = z.infer<typeof Invited>
 export const Removed = z.strictObject({
   removed: NamedPeer.describe('Absent if only tickets were revoked.').exactOptional(),
   ticketsRevoked: count,
+  ticketsTakenOver: count
+    .describe('Tickets that the removed member redeemed, and this daemon does now. Absent if none.')
+    .exactOptional(),
+  ticketsOrphaned: count
+    .describe('Tickets that the removed member redeemed, and nobody does now. Absent if none.')
+    .exactOptional(),
   unconfirmed: z.array(RosterMember).describe('Members that may still serve the removed machine.'),
 })
 export type Removed = z.infer<typeof Removed>
@@ -142,7 +148,9 @@ export type Granted = z.infer<typeof Granted>
 export const MapChanged = z.strictObject({
   name: text,
   changed: flag.describe('False if the roster said so already.'),
-  bytesMax: count.describe('Absent for `default`, and for a dropped map.').exactOptional(),
+  bytesMax: count.describe('Absent for `default`, a dropped map and a pattern.').exactOptional(),
+  matched: count.describe('For a pattern: how many named maps it matches.').exactOptional(),
+  resized: count.describe('For a pattern: how many of them were smaller.').exactOptional(),
 })
 export type MapChanged = z.infer<typeof MapChanged>
 
@@ -162,7 +170,7 @@ export interface RosterAdmin {
   remove(request: RemoveRequest): Promise<Removed>
   /** Throws NO_ROSTER, NO_ADMIN_KEY, NO_SUCH_MAP, BAD_ARGUMENT. */
   grant(request: GrantRequest): Promise<Granted>
-  /** For a map that exists, it can only raise the size. Throws NO_ROSTER, NO_ADMIN_KEY, BAD_ARGUMENT, ROSTER_FULL. */
+  /** For a map that exists, and for a pattern, it can only raise the size. Throws NO_ROSTER, NO_ADMIN_KEY, NO_SUCH_MAP, BAD_ARGUMENT, ROSTER_FULL. */
   createMap(request: MapRequest): Promise<MapChanged>
   /** Every daemon deletes the map, and its name is never used again. Throws NO_ROSTER, NO_ADMIN_KEY, NO_SUCH_MAP, BAD_ARGUMENT. */
   dropMap(name: string): Promise<MapChanged>

@@ -109,6 +109,8 @@ export interface DaemonConfig extends CoreSettings {
   /** A ticket of `fleet invite`, or the path of a file that has one. A daemon that has joined ignores them. */
   join?: string
   joinFile?: string
+  /** A daemon that has not joined yet retries with backoff until its ticket is redeemed or refused for good. */
+  joinWait?: boolean
   /** Takes a store that was created without a network key into the fleet of the key. */
   adopt: boolean
   /** Peer ids that may connect. If absent, every peer with a secret of the key may. */
@@ -260,6 +262,7 @@ export function defaultConfig(data?: string, at: Surroundings = surroundings()):
     bootstrap: [],
     websocket: {},
     discovery: { mdns: false },
+    joinWait: false,
     adopt: false,
     name: at.hostname,
     first: false,

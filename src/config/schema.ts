@@ -334,6 +334,7 @@ export function settingsSchema(base: PathBase) {
     networkKey: file(base),
     join: word('a ticket of "hearsay fleet invite"', /\S/),
     joinFile: file(base),
+    joinWait: flag(),
     adopt: flag(),
     allow: peerIds(),
     name: word(

@@ -3,7 +3,7 @@
  *
  * | name          | what                                                                             |
  * |---------------|----------------------------------------------------------------------------------|
- * | `roster.json` | admin public key, records, receipts, and the tickets that this daemon has made   |
+ * | `roster.json` | admin public key, records, receipts, and the secrets of this daemon's tickets    |
  * | `network.key` | the key file, unless the setting `networkKey` names another                      |
  * | `leaf.key`    | on a leaf, instead of that: the key file without its secrets                     |
  * | `admin.key`   | the admin key, on admin machines. It is read for each change, so it may be absent |
@@ -52,7 +52,7 @@ export interface RosterState {
   ticketAddresses?: string[] | undefined
   /** A ticket of `joinedWith` whose inviter did not answer. It is tried again at the next start. */
   pendingTicket?: string | undefined
-  /** The secrets of the tickets that this daemon has made, by ticket id, the oldest first. */
+  /** The secrets of the tickets that this daemon has made or taken over, by ticket id, the oldest first. */
   secrets: Map<string, string>
 }
 

@@ -11,13 +11,10 @@ import {
   newNetworkKey,
   readKeyFile,
 } from '../config/key-file.ts'
-import { USUAL_PORT } from '../config/roster-settings.ts'
 import { HearsayError } from '../errors.ts'
 import { DEFAULT_MAP, NAME } from '../api/maps.ts'
 import type { MapRole } from '../api/maps.ts'
 import type { Member } from '../api/membership.ts'
-import { readAddress } from '../net/address/address-text.ts'
-import { endpointOf, isLoopback } from '../net/address/addresses.ts'
 import type { FleetTransport } from '../net/fleet-transport.ts'
 import type { Grants } from '../net/map-network.ts'
 import type { Log } from '../log.ts'
@@ -38,20 +35,32 @@ import type {
 import type { GrantRequest, InviteRequest, MapRequest, RemoveRequest } from '../api/requests.ts'
 import { writeRosterFormat } from '../store/data-dir.ts'
 import type { DataDirectory } from '../store/data-dir.ts'
+import {
+  dialableAddresses,
+  isLoopbackOnly,
+  restartArguments,
+  ticketAddresses,
+} from './addresses.ts'
 import type { RosterState } from './files.ts'
 import type { Welcome } from './join-protocol.ts'
 import { Keeper } from './keeper.ts'
-import { ADDRESS_LENGTH_MAX, ADDRESSES_MAX } from './limits.ts'
-import { outcomeOf, toCreate, toDrop, toGrant, toResync } from './map-changes.ts'
+import {
+  mapsMatching,
+  outcomeOf,
+  toCreate,
+  toDrop,
+  toGrant,
+  toResize,
+  toResync,
+} from './map-changes.ts'
 import { CONFIRM_MS } from '../api/limits.ts'
 import { RosterNetwork } from './network.ts'
 import type { OpenedRoster } from './opening.ts'
 import type { MapStatement } from './records.ts'
-import { targetOf } from './removal.ts'
-import { assertRoomToRemove } from './room.ts'
+import { signRemoval, targetOf } from './removal.ts'
 import { Roster } from './roster.ts'
 import { formatTicket } from './ticket.ts'
-import { issue, openTickets, redeem, withIdEnd } from './tickets.ts'
+import { issue, openTickets, redeem, takeOver, withIdEnd } from './tickets.ts'
 import { confirmationsOf, invitationOf, mapsViewOf, summaryOf } from './views.ts'
 import type { Confirmations, MembersView } from './views.ts'
 
@@ -117,7 +126,7 @@ export class FleetRoster implements RosterAdmin {
       roster: () => this.#rosterInForce(),
       ticketAddresses: () => this.#keeper.state?.ticketAddresses ?? [],
       inviter: {
-        secretOf: (ticket) => this.#keeper.state?.secrets.get(ticket),
+        secretOf: (ticket) => this.#secretOf(ticket),
         redeem: (ticket, peer) => this.#redeem(ticket, peer),
       },
       log: host.log,
@@ -267,12 +276,12 @@ export class FleetRoster implements RosterAdmin {
         throw new HearsayError('ROSTER_EXISTS', message)
       }
       await this.#fleet.applied?.()
-      const isReady = !this.#isKeyless && !this.#isLoopbackOnly()
+      const isReady = !this.#isKeyless && !isLoopbackOnly(this.#config)
       return {
         ...this.view()!,
         adminKeyFile: files.adminKey,
         ...(keptAdminKey ? { keptAdminKey } : {}),
-        ...(isReady ? {} : { restartWith: this.#restartArguments() }),
+        ...(isReady ? {} : { restartWith: restartArguments(this.#host.commandLine ?? []) }),
       }
     })
   }
@@ -282,10 +291,10 @@ export class FleetRoster implements RosterAdmin {
       const state = this.#requireState()
       const { roster } = state
       const key = await this.#keeper.files.readAdminKey(roster)
-      const addresses = this.#ticketAddresses(request.addresses ?? [])
+      const addresses = ticketAddresses(request.addresses ?? [], this.#addresses())
       const cluster = hex(readKeyFile(this.#config.networkKey!).clusterId)
       if (request.leaf === true) this.#assertMapsOffered(roster)
-      const issued = await issue(state, key, request, Date.now())
+      const issued = await issue(state, { peer: this.#keeper.self, key }, request, Date.now())
       await this.#keeper.commit()
       const invitation = invitationOf(issued)
       const { name, usesLeft, ...more } = invitation
@@ -310,9 +319,27 @@ export class FleetRoster implements RosterAdmin {
 
   async createMap(request: MapRequest): Promise<MapChanged> {
     const { name } = request
+    if (name.endsWith('*')) return this.#resizeMaps(request)
     // Also for a map that exists: its creator may have died before anybody had its copy (N1).
     const create = async (): Promise<void> => this.#fleet.createMap?.(name)
     return this.#mapChanged(name, await this.#sign((roster) => toCreate(roster, request), create))
+  }
+
+  /** One commit for all maps, so that each leaf gets one update of the roster. */
+  async #resizeMaps(request: MapRequest): Promise<MapChanged> {
+    let resized = 0
+    const changed = await this.#sign((roster) => {
+      const statements = toResize(roster, request)
+      resized = statements.length
+      return statements
+    })
+    const { name } = request
+    return {
+      name,
+      changed,
+      matched: mapsMatching(this.#requireState().roster, name).length,
+      resized,
+    }
   }
 
   async dropMap(name: string): Promise<MapChanged> {
@@ -363,28 +390,22 @@ export class FleetRoster implements RosterAdmin {
   }
 
   async #remove(request: RemoveRequest): Promise<Omit<Removed, 'unconfirmed'>> {
-    const { roster } = this.#requireState()
+    const state = this.#requireState()
+    const { roster } = state
     const key = await this.#keeper.files.readAdminKey(roster)
-    const removals = this.#confirmations(roster).removed
-    const { member, earlier, tickets } = targetOf(roster, removals, request, Date.now())
-    const removed = member ?? earlier
-    this.#assertRemovable(roster, removed)
-    for (const { ticket } of tickets) await roster.append(key, { type: 'revoke', ticket })
-    if (member !== undefined)
-      await roster.append(key, { type: 'remove', ...member, at: Date.now() })
+    const target = targetOf(roster, this.#confirmations(roster).removed, request, Date.now())
+    const admin = { peer: this.#keeper.self, key }
+    const result = await signRemoval(state, admin, target, request, Date.now())
     await this.#keeper.commit()
-    this.#host.log.info({ removed: member, ticketsRevoked: tickets.length }, 'roster changed')
-    const who = removed === undefined ? {} : { removed: { peer: removed.peer, name: removed.name } }
-    return { ...who, ticketsRevoked: tickets.length }
+    this.#host.log.info({ ...result, removed: target.member }, 'roster changed')
+    return result
   }
 
-  #assertRemovable(roster: Roster, found: NamedPeer | undefined): void {
-    if (found?.peer === this.#keeper.self) {
-      const message =
-        'that is this daemon itself: remove it on another machine that has the admin key'
-      throw new HearsayError('BAD_ARGUMENT', message)
-    }
-    assertRoomToRemove(roster)
+  /** A removed daemon gets no records, so its own roster still names it as the redeemer. */
+  #secretOf(ticket: string): string | undefined {
+    const { state, self } = this.#keeper
+    const isRedeemer = state?.roster.mayRedeem(self, ticket) === true && !this.network.wasRemoved
+    return isRedeemer ? state.secrets.get(ticket) : undefined
   }
 
   async #redeem(ticket: string, peer: PeerId): Promise<Welcome> {
@@ -454,13 +475,16 @@ export class FleetRoster implements RosterAdmin {
     this.#host.log.info({ admin: roster.label, members: roster.members().length }, 'roster made')
   }
 
-  /** The roster is a copy from another machine, and this daemon takes the place of that one. */
-  async #addSelf({ roster }: RosterState): Promise<void> {
+  /** The roster is a copy from another machine, and this daemon takes the place of that one, also as the redeemer of its tickets. */
+  async #addSelf(state: RosterState): Promise<void> {
+    const { roster, secrets } = state
     const key = await this.#keeper.files.readAdminKey(roster)
     await roster.append(key, { type: 'member', ...this.#self() })
     await this.#addRestoredMaps(roster, key)
+    const inherited = openTickets(roster, Date.now()).filter(({ ticket }) => secrets.has(ticket))
+    const tickets = await takeOver(state, { peer: this.#keeper.self, key }, inherited)
     await this.#keeper.commit()
-    this.#host.log.info({ admin: roster.label }, 'this daemon was added to its roster')
+    this.#host.log.info({ admin: roster.label, tickets }, 'this daemon was added to its roster')
   }
 
   /** Their fleet has met L3 and N1 when it created them. If it has dropped one since, the drop wins. */
@@ -523,41 +547,8 @@ export class FleetRoster implements RosterAdmin {
     return this.#cached.confirmations
   }
 
-  /** Where this daemon can be dialled. Loopback addresses count only if there are no others. */
   #addresses(): string[] {
-    const all = this.#fleet.transport.addresses().map(endpointOf)
-    const useful = all.every(isLoopback) ? all : all.filter((address) => !isLoopback(address))
-    return useful.filter(({ length }) => length <= ADDRESS_LENGTH_MAX).slice(0, ADDRESSES_MAX)
-  }
-
-  #isLoopbackOnly(): boolean {
-    const { listen, announce } = this.#config
-    return [...listen, ...announce].every(isLoopback)
-  }
-
-  #ticketAddresses(given: readonly string[]): string[] {
-    const addresses = given.length > 0 ? given.map(readAddress).map(endpointOf) : this.#addresses()
-    if (addresses.length === 0) {
-      const message =
-        'this daemon does not listen, so nobody could redeem its ticket: invite on a machine that others can reach'
-      throw new HearsayError('BAD_ARGUMENT', message)
-    }
-    if (
-      addresses.length > ADDRESSES_MAX ||
-      addresses.some(({ length }) => length > ADDRESS_LENGTH_MAX)
-    ) {
-      const message = `a ticket has at most ${ADDRESSES_MAX} addresses of ${ADDRESS_LENGTH_MAX} characters`
-      throw new HearsayError('BAD_ARGUMENT', message)
-    }
-    return addresses
-  }
-
-  /** The command line with an open `--listen`. It drops an earlier address, which may have the same port, and a ticket, which is a secret. */
-  #restartArguments(): string[] {
-    const typed = this.#host.commandLine ?? []
-    const isDropped = (at: number): boolean =>
-      /^--(listen|join)(=|$)/.test(typed[at] ?? '') || /^--(listen|join)$/.test(typed[at - 1] ?? '')
-    return [...typed.filter((_, at) => !isDropped(at)), '--listen', `0.0.0.0:${USUAL_PORT}`]
+    return dialableAddresses(this.#fleet.transport.addresses())
   }
 }
 

@@ -3,10 +3,11 @@
  * stream exist on it.
  *
  * 1. The new daemon names its ticket by the public id. The inviter says whether it knows it.
- * 2. Noise, with the secret of the ticket as prologue (`net/admission/admission.ts` explains why that is a proof). The ticket names the
- *    peer id of the inviter, so both sides know who the other is.
+ * 2. Noise, with the secret of the ticket as prologue (`net/admission/admission.ts` explains why that is a proof).
  * 3. The inviter sends a refusal, or the key file and the admin public key. A leaf gets a key file without secrets.
  *    Then both run `exchange.ts`.
+ * 4. Every device of a batch knows the secret. So the new daemon accepts the answer only if the
+ *    roster of the ticket's admin key names the other side as the redeemer, and lists the daemon.
  */
 import { noise } from '@chainsafe/libp2p-noise'
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
@@ -16,6 +17,7 @@ import { tcp } from '@libp2p/tcp'
 import { createLibp2p } from 'libp2p'
 import * as z from 'zod'
 import { HearsayError } from '../errors.ts'
+import type { ErrorCode } from '../errors.ts'
 import { failureOf, messagesOf } from '../net/dial/connect-errors.ts'
 import { dialAny } from '../net/dial/happy-eyeballs.ts'
 import type { PeerId } from '../net/transport.ts'
@@ -35,11 +37,14 @@ export const JOIN_PROTOCOL = '/hearsay/join/1'
 /** Size of the two unencrypted messages before the handshake. */
 const PLAIN_BYTES_MAX = 256
 const CONNECT_MS = 10_000
+/** The errors of `Inviter.redeem` that another attempt would meet again. */
+const FINAL_CODES: readonly ErrorCode[] = ['TICKET_REFUSED', 'BAD_ARGUMENT']
 
 const Request = z.object({ ticket: TicketId })
 const Known = z.object({ isKnown: z.boolean() })
 const Answer = z.union([
-  z.object({ refusal: z.string().max(1024) }),
+  /** `isTransient`: the cause is in the inviter, not in the ticket. Absent up to 0.4.0. */
+  z.object({ refusal: z.string().max(1024), isTransient: z.boolean().optional() }),
   z.object({ keyFile: z.string().max(4096), admin: z.hex().length(64) }),
 ])
 
@@ -52,6 +57,14 @@ export interface Welcome {
   keyFile: string
   roster: Roster
 }
+
+export interface Joined extends Welcome {
+  /** The member that has answered: the inviter, or its successor. */
+  redeemer: PeerId
+}
+
+/** A failed join that may succeed later, with the same ticket. */
+export class TransientJoinError extends HearsayError {}
 
 export interface Inviter {
   secretOf(ticket: string): string | undefined
@@ -94,7 +107,7 @@ export function answerJoins(inviter: Inviter, components: NoiseComponents): Conn
     const channel = new StreamChannel(secured.connection, options?.signal)
     const welcome = await inviter.redeem(ticket, peer).catch((error: unknown) => {
       if (!(error instanceof HearsayError)) throw error
-      channel.send({ refusal: error.message })
+      channel.send({ refusal: error.message, isTransient: !FINAL_CODES.includes(error.code) })
     })
     if (welcome !== undefined) {
       const { keyFile, roster } = welcome
@@ -109,14 +122,23 @@ export function answerJoins(inviter: Inviter, components: NoiseComponents): Conn
 }
 
 const FOREIGN =
-  'the daemon at the address of the ticket does not know it: the ticket belongs to another fleet, or to an earlier roster'
+  'the daemon at the address of the ticket does not know it: the ticket belongs to another fleet, to an earlier roster, or to another member'
+
+const NO_REDEEMER =
+  'the daemon at the address of the ticket knows its secret, but is not the member that may redeem it'
+
+/** The refusal of a peer that knows the secret of the ticket. */
+interface Refused {
+  by: PeerId
+  error: HearsayError
+}
 
 async function ask(
   ticket: Ticket,
   components: NoiseComponents,
   connection: MessageStream,
   options: SecureOptions,
-): Promise<Welcome> {
+): Promise<Joined | Refused> {
   const plain = new StreamChannel(connection, options?.signal, PLAIN_BYTES_MAX)
   plain.send({ ticket: ticket.id })
   // Nobody has vouched for this answer, so the other addresses are still tried.
@@ -127,13 +149,19 @@ async function ask(
     ...options,
     signal,
   })
+  const peer = secured.remotePeer.toString()
   const channel = new StreamChannel(secured.connection, options?.signal)
   const answer = parseJson(Answer, await channel.receive(), 'answer')
-  if ('refusal' in answer) throw new HearsayError('TICKET_REFUSED', answer.refusal)
+  if ('refusal' in answer) {
+    const Refusal = answer.isTransient === true ? TransientJoinError : HearsayError
+    return { by: peer, error: new Refusal('TICKET_REFUSED', answer.refusal) }
+  }
   const roster = new Roster(publicKeyFromRaw(Buffer.from(answer.admin, 'hex')))
-  if (roster.label !== ticket.admin) throw new HearsayError('TICKET_REFUSED', FOREIGN)
-  await exchange(roster, ticket.peer, channel)
-  return { keyFile: answer.keyFile, roster }
+  if (roster.label !== ticket.admin) throw new Error(FOREIGN)
+  await exchange(roster, peer, channel)
+  const isListed = roster.standingOf(components.peerId.toString()) === (ticket.role ?? 'member')
+  if (!isListed || !roster.mayRedeem(peer, ticket.id)) throw new Error(NO_REDEEMER)
+  return { keyFile: answer.keyFile, roster, redeemer: peer }
 }
 
 /** Throws TICKET_REFUSED, CONNECT_FAILED. */
@@ -141,17 +169,20 @@ export async function askToJoin(
   ticket: Ticket,
   privateKey: PrivateKey,
   { readCa }: WebSocketTls = {},
-): Promise<Welcome> {
-  let answered!: { resolve: (welcome: Welcome) => void; reject: (error: unknown) => void }
-  const answer = new Promise<Welcome>((resolve, reject) => (answered = { resolve, reject }))
+  signal?: AbortSignal,
+): Promise<Joined> {
+  let answered!: { resolve: (joined: Joined) => void; reject: (error: unknown) => void }
+  const answer = new Promise<Joined>((resolve, reject) => (answered = { resolve, reject }))
+  let refusal: HearsayError | undefined
   const asking = (components: NoiseComponents): ConnectionEncrypter =>
     encrypterOf({
-      outbound: (connection, options) =>
-        ask(ticket, components, connection, options).then(answered.resolve, (error: unknown) => {
-          if (error instanceof HearsayError && error.code === 'TICKET_REFUSED')
-            answered.reject(error)
-          throw error
-        }),
+      outbound: async (connection, options) => {
+        const result = await ask(ticket, components, connection, options)
+        if (!('error' in result)) return answered.resolve(result)
+        refusal = result.error
+        // A refusal has no proof of membership, so only that of the inviter ends the other dials.
+        if (result.by === ticket.peer) answered.reject(refusal)
+      },
     })
   const dialOpts = { noDelay: true, timeout: CONNECT_MS }
   const node = await createLibp2p({
@@ -164,9 +195,9 @@ export async function askToJoin(
     services: { rawTransport },
   })
   const ended = new AbortController()
-  const addresses = ticket.addresses.map((address) => `${address}/p2p/${ticket.peer}`)
-  const dialled = dialAny(node.services.rawTransport.dial, addresses, ended.signal).catch(
-    (error: unknown) => answered.reject(notJoined(ticket, error)),
+  const until = AbortSignal.any([ended.signal, ...(signal ? [signal] : [])])
+  const dialled = dialAny(node.services.rawTransport.dial, ticket.addresses, until).catch(
+    (error: unknown) => answered.reject(refusal ?? notJoined(ticket, error)),
   )
   try {
     return await answer
@@ -177,14 +208,16 @@ export async function askToJoin(
   }
 }
 
-function notJoined({ addresses }: Ticket, error: unknown): HearsayError {
+/** No redeemer has answered. One may later: a hub that is being replaced knows no ticket yet. */
+function notJoined({ addresses }: Ticket, error: unknown): TransientJoinError {
   const all = messagesOf(error).join()
+  if (all.includes(NO_REDEEMER)) return new TransientJoinError('TICKET_REFUSED', NO_REDEEMER)
   if (all.includes(FOREIGN) || all.includes(`negotiate ${JOIN_PROTOCOL}`)) {
-    return new HearsayError('TICKET_REFUSED', FOREIGN)
+    return new TransientJoinError('TICKET_REFUSED', FOREIGN)
   }
-  return new HearsayError(
+  return new TransientJoinError(
     'CONNECT_FAILED',
-    `only the daemon that made the ticket can redeem it, and it cannot be reached at ${addresses.join(', ')}: ` +
+    `only the daemon that made the ticket, or its successor, can redeem it, and it cannot be reached at ${addresses.join(', ')}: ` +
       failureOf(error).reason,
     { cause: error },
   )

@@ -7,7 +7,7 @@ import { formatSize } from '../config/units.ts'
 import { HearsayError } from '../errors.ts'
 import { NAME_LENGTH_MAX } from './limits.ts'
 import type { MapStatement } from './records.ts'
-import { assertRoom, assertRoomToRemove } from './room.ts'
+import { assertRoom, assertRoomForAll, assertRoomToRemove } from './room.ts'
 import type { Roster } from './roster.ts'
 
 const badArgument = (message: string): HearsayError => new HearsayError('BAD_ARGUMENT', message)
@@ -49,6 +49,33 @@ export function toCreate(roster: Roster, { name, bytesMax }: MapRequest): MapSta
   if (before !== undefined && before >= (bytesMax ?? 0)) return []
   assertRoom(roster, { map: before === undefined })
   return [{ type: 'map', map: name, bytesMax: bytesMax ?? MAP_BYTES.usual }]
+}
+
+export function mapsMatching({ maps }: Roster, pattern: string): string[] {
+  return [...maps.sizes.keys()].filter((map) => matches(pattern, map))
+}
+
+/**
+ * Raises the size of each named map that the pattern matches. Each has a record of its own, which
+ * 0.4.0 understands. Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL.
+ */
+export function toResize(roster: Roster, { name: pattern, bytesMax }: MapRequest): MapStatement[] {
+  const quoted = JSON.stringify(pattern)
+  if (!isPattern(pattern))
+    throw badArgument(`${quoted} is no pattern: give a prefix with one * at its end`)
+  if (bytesMax === undefined)
+    throw badArgument(`the pattern ${quoted} only resizes maps that exist: give their size`)
+  assertMapSize(bytesMax)
+  const maps = mapsMatching(roster, pattern)
+  if (maps.length === 0) {
+    const message = `no named map matches ${quoted}: "hearsay map list" shows all`
+    throw new HearsayError('NO_SUCH_MAP', message)
+  }
+  const statements = maps
+    .filter((map) => roster.maps.sizes.get(map)! < bytesMax)
+    .map((map): MapStatement => ({ type: 'map', map, bytesMax }))
+  if (statements.length > 0) assertRoomForAll(roster, statements)
+  return statements
 }
 
 /** Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL. */

@@ -8,12 +8,14 @@ import type { LeafKey, NetworkKey } from '../config/key-file.ts'
 import { replaceKeyFile } from '../config/key-rotation.ts'
 import { HearsayError } from '../errors.ts'
 import type { Log } from '../log.ts'
+import type { PeerId } from '../net/transport.ts'
 import { needsRoster, writeRosterFormat } from '../store/data-dir.ts'
 import type { DataDirectory } from '../store/data-dir.ts'
 import { codeOf } from '../store/durable-files.ts'
 import { RosterFiles } from './files.ts'
 import type { RosterState } from './files.ts'
 import { askToJoin } from './join-protocol.ts'
+import { retryJoin } from './join-wait.ts'
 import { TICKET_ADDRESSES_MAX } from './limits.ts'
 import { parseTicket } from './ticket.ts'
 import type { Ticket } from './ticket.ts'
@@ -35,6 +37,8 @@ export interface OpeningHost {
   /** Throws unless the store can be part of this cluster. */
   assertStoreFits: (clusterId: Uint8Array, isLeaf: boolean) => Promise<void>
   tls?: WebSocketTls
+  /** Ends the wait of `joinWait`. */
+  signal?: AbortSignal | undefined
   log: Log
 }
 
@@ -44,9 +48,11 @@ interface Joining extends Omit<OpeningHost, 'assertStoreFits'> {
   /** The setting `networkKey`: the path of a key file. */
   networkKey: string | undefined
   assertStoreFits: OpeningHost['assertStoreFits'] | undefined
+  /** Present if a transient failure of the join is retried. */
+  backoffMaxMs?: number
 }
 
-/** Throws BAD_CONFIG, BAD_ROSTER, BAD_KEY_FILE, BAD_TICKET, TICKET_REFUSED, CONNECT_FAILED, STORE_OF_OTHER_CLUSTER. */
+/** Throws BAD_CONFIG, BAD_ROSTER, BAD_KEY_FILE, BAD_TICKET, TICKET_REFUSED, CONNECT_FAILED, STORE_OF_OTHER_CLUSTER, STOPPING. */
 export async function openRoster(given: DaemonConfig, host: OpeningHost): Promise<OpenedRoster> {
   const { data, log } = host
   const self = peerIdFromPrivateKey(data.identity).toString()
@@ -66,8 +72,13 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   if (joins ? ticket?.role === 'leaf' : stored?.roster.listsAsLeaf(self) === true)
     refuseMemberSettings(given)
   let state = stored ?? undefined
-  if (joins) state = await join(joining, state)
-  else if (isOwn && joining !== undefined) state = await repair(joining, stored)
+  let inviter: OpenedRoster['inviter']
+  if (joins) {
+    const waits = given.joinWait === true && { backoffMaxMs: given.connections.dialBackoffMax }
+    const joined = await join({ ...joining, ...waits }, state)
+    state = joined.state
+    inviter = { peer: joined.redeemer, addresses: joining.ticket.addresses }
+  } else if (isOwn && joining !== undefined) state = await repair(joining, stored)
   if (state === undefined) {
     if (await needsRoster(data)) throw files.unusable('is missing')
     return { files, state: undefined, config: given }
@@ -77,10 +88,10 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   const named = { ...given, name: roster.nameOf(self) ?? given.name }
   const opened = isLeaf ? await asLeaf(named, files) : asMember(named, files, state)
   await writeRosterFormat(data.path, roster.maps.isUsed)
-  if (!joins) return { files, state, ...opened }
+  if (inviter === undefined) return { files, state, ...opened }
   const members = roster.members().length
   log.info({ as: named.name, members, ...(isLeaf && { leaf: true }) }, 'joined the fleet')
-  return { files, state, ...opened, inviter: joining.ticket }
+  return { files, state, ...opened, inviter }
 }
 
 function asMember(given: DaemonConfig, files: RosterFiles, { adopts }: RosterState) {
@@ -172,8 +183,11 @@ async function repair(joining: Joining, before: RosterState): Promise<RosterStat
         fits ? { ...joining, assertStoreFits: undefined } : joining,
         before,
       )
-      log.info({ inviter: ticket.peer }, 'the ticket was redeemed; this daemon keeps its data')
-      return repaired
+      log.info(
+        { inviter: repaired.redeemer },
+        'the ticket was redeemed; this daemon keeps its data',
+      )
+      return repaired.state
     } catch (error) {
       if (!(error instanceof HearsayError)) throw error
       const isPending = error.code === 'CONNECT_FAILED' || error.code === 'STORE_FAILED'
@@ -190,27 +204,36 @@ async function repair(joining: Joining, before: RosterState): Promise<RosterStat
 }
 
 /** Redeems the ticket, and saves the key file and the roster. Local checks come first, so that they do not use up the ticket. */
-async function join(joining: Joining, before: RosterState | undefined): Promise<RosterState> {
-  const { ticket, networkKey, files, data, assertStoreFits } = joining
+async function join(
+  joining: Joining,
+  before: RosterState | undefined,
+): Promise<{ state: RosterState; redeemer: PeerId }> {
+  const { ticket, networkKey, files, data, assertStoreFits, backoffMaxMs, signal, log } = joining
   if (networkKey !== undefined && hex(readKeyFile(networkKey).clusterId) !== ticket.cluster) {
     const message = `the ticket belongs to another fleet than the key file ${networkKey}`
     throw new HearsayError('TICKET_REFUSED', message)
   }
   await assertStoreFits?.(Buffer.from(ticket.cluster, 'hex'), ticket.role === 'leaf')
-  const { keyFile, roster } = await askToJoin(ticket, data.identity, joining.tls)
+  const ask = (until?: AbortSignal) => askToJoin(ticket, data.identity, joining.tls, until)
+  const { keyFile, roster, redeemer } = await (backoffMaxMs === undefined
+    ? ask()
+    : retryJoin(() => ask(signal), { backoffMaxMs, signal, log }))
   const state = { roster, adopts: false, secrets: new Map<string, string>() }
   if (before?.roster.label === roster.label) {
     // The earlier roster may have a removal that the inviter does not, and tickets that were made here.
     for (const { signed } of before.roster.recordsBeyond([])) await roster.mergeRecord(signed)
     for (const signed of before.roster.receiptsSince(0)) await roster.mergeReceipt(signed)
     state.secrets = before.secrets
+    // A removed redeemer leaves its own removal out.
+    if (!roster.mayRedeem(redeemer, ticket.id))
+      throw new HearsayError('TICKET_REFUSED', `${redeemer} may no longer redeem the ticket`)
   }
   if (ticket.role === 'leaf') await files.writeLeafKey(keyFile)
   else if (networkKey === undefined) await files.writeNetworkKey(keyFile)
   else await updateNamedKeyFile(joining, networkKey, keyFile)
   const joined = { ...state, ...withTicket(before, ticket) }
   await files.write(joined)
-  return joined
+  return { state: joined, redeemer }
 }
 
 /** The file that the setting names is the operator's, so it is replaced only if it lacks the secret that is in use. */

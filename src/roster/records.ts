@@ -21,6 +21,8 @@ const Invite = z.object({
   expiresAt: Count,
   /** Whether the ticket is only for the peer that has this name already. */
   forListed: z.boolean(),
+  /** The first redeemer. Absent up to 0.4.0, whose secrets are not derived from the admin key. */
+  inviter: Peer.optional(),
 })
 /** A peer without a ticket was listed by `fleet init`. */
 const Listing = z.object({ peer: Peer, name: Name, ticket: TicketId.optional() })
@@ -50,9 +52,18 @@ export type MapStatement = z.infer<typeof MapStatement>
 
 const Statement = z.discriminatedUnion('type', [
   Listing.extend({ type: z.literal('member') }),
-  z.object({ type: z.literal('remove'), peer: Peer, name: Name, at: Count }),
+  z.object({
+    type: z.literal('remove'),
+    peer: Peer,
+    name: Name,
+    at: Count,
+    /** The ticket with which the peer joined stays open. Version 0.4.0 ignores this field. */
+    keepsTicket: z.boolean().optional(),
+  }),
   Invite.extend({ type: z.literal('invite') }),
   z.object({ type: z.literal('revoke'), ticket: TicketId }),
+  /** Makes `peer` the redeemer of a ticket. The highest epoch counts; the inviter has 0 (F6). */
+  z.object({ type: z.literal('handover'), ticket: TicketId, peer: Peer, epoch: Count }),
   ...MapStatement.options,
 ])
 export type Statement = z.infer<typeof Statement>

@@ -1,10 +1,12 @@
-/** What the name in `hearsay remove --revoke` stands for. A removal is permanent, so a name with several meanings is refused. */
+/** `hearsay remove --revoke`: what its name stands for, and the records that it signs. */
 import type { RemoveRequest } from '../api/requests.ts'
-import type { NamedPeer, Removal } from '../api/roster.ts'
+import type { NamedPeer, Removal, Removed } from '../api/roster.ts'
 import { HearsayError } from '../errors.ts'
+import type { RosterState } from './files.ts'
+import { assertRoomToRemove } from './room.ts'
 import type { Roster } from './roster.ts'
-import { openTickets } from './tickets.ts'
-import type { OpenTicket } from './tickets.ts'
+import { openTickets, takeOver, ticketsRedeemedBy } from './tickets.ts'
+import type { Admin, OpenTicket } from './tickets.ts'
 import { findNamed, isCalled } from './views.ts'
 
 interface Target {
@@ -12,18 +14,21 @@ interface Target {
   member?: NamedPeer
   /** A peer that was removed before: the command is repeated to wait for the receipts. */
   earlier?: NamedPeer
+  /** The tickets to revoke. */
   tickets: OpenTicket[]
 }
 
-/** Throws UNKNOWN_PEER, BAD_ARGUMENT. */
+/** A removal is permanent, so an ambiguous name is refused. Throws UNKNOWN_PEER, BAD_ARGUMENT. */
 export function targetOf(
   roster: Roster,
   removals: readonly Removal[],
-  { member: text, ticketsOnly = false }: RemoveRequest,
+  { member: text, ticketsOnly = false, keepTickets = false }: RemoveRequest,
   now: number,
 ): Target {
-  const open = openTickets(roster, now)
+  const open = keepTickets ? [] : openTickets(roster, now)
   const tickets = open.filter(({ name }) => name === text)
+  if (ticketsOnly && keepTickets)
+    throw new HearsayError('BAD_ARGUMENT', 'ticketsOnly and keepTickets exclude each other')
   if (ticketsOnly) {
     if (tickets.length === 0) throw unknown('no open ticket', text)
     return { tickets }
@@ -37,10 +42,46 @@ export function targetOf(
   if (tickets.length > 0) return { tickets }
   if (earlier[0] === undefined)
     throw unknown(
-      roster.maps.isUsed ? 'no member, leaf or ticket' : 'no member and no ticket',
+      keepTickets
+        ? 'no member or leaf'
+        : roster.maps.isUsed
+          ? 'no member, leaf or ticket'
+          : 'no member and no ticket',
       text,
     )
   return { earlier: earlier[0], tickets }
+}
+
+/** The caller saves the state. Throws BAD_ARGUMENT, ROSTER_FULL. */
+export async function signRemoval(
+  state: RosterState,
+  admin: Admin,
+  { member, earlier, tickets }: Target,
+  { keepTickets = false }: RemoveRequest,
+  now: number,
+): Promise<Omit<Removed, 'unconfirmed'>> {
+  const { roster } = state
+  const removed = member ?? earlier
+  if (removed?.peer === admin.peer) {
+    const message =
+      'that is this daemon itself: remove it on another machine that has the admin key'
+    throw new HearsayError('BAD_ARGUMENT', message)
+  }
+  assertRoomToRemove(roster)
+  for (const { ticket } of tickets) await roster.append(admin.key, { type: 'revoke', ticket })
+  if (removed === undefined) return { ticketsRevoked: tickets.length }
+  const { peer, name } = removed
+  const terms = { peer, name, at: now, ...(keepTickets && { keepsTicket: true }) }
+  if (member !== undefined) await roster.append(admin.key, { type: 'remove', ...terms })
+  const orphans = ticketsRedeemedBy(roster, peer, now)
+  const ticketsTakenOver = keepTickets ? await takeOver(state, admin, orphans) : 0
+  const ticketsOrphaned = orphans.length - ticketsTakenOver
+  return {
+    removed: { peer, name },
+    ticketsRevoked: tickets.length,
+    ...(ticketsTakenOver > 0 && { ticketsTakenOver }),
+    ...(ticketsOrphaned > 0 && { ticketsOrphaned }),
+  }
 }
 
 /** The tickets that the machine may have, and with which it could return. */

@@ -1,7 +1,12 @@
 /** Whether the roster has room for one more record. Each admin machine checks alone, so a merge may exceed a limit. */
 import { HearsayError } from '../errors.ts'
 import { GRANTS_MAX, LEAVES_MAX, MAP_LINKS_MAX, MEMBERS_MAX, ROSTER_BYTES_MAX } from './limits.ts'
+import type { Statement } from './records.ts'
 import type { Roster } from './roster.ts'
+import { asciiJson } from './signed.ts'
+
+/** What a record has besides its statement, at most: the hash of its predecessor, and its signature. */
+const RECORD_OVERHEAD_BYTES = 150
 
 type Growth = Partial<Record<'member' | 'leaf' | 'map' | 'grant', boolean>>
 
@@ -25,12 +30,21 @@ export function assertRoom(roster: Roster, adds: Growth = {}): void {
   assertHistoryFits(roster, ROSTER_BYTES_MAX.invite)
 }
 
+/** For many records at once, which must leave the room for removals free. Throws ROSTER_FULL. */
+export function assertRoomForAll(roster: Roster, statements: readonly Statement[]): void {
+  const bytes = statements.reduce(
+    (sum, one) => sum + asciiJson(one).length + RECORD_OVERHEAD_BYTES,
+    roster.bytes,
+  )
+  assertHistoryFits({ bytes }, ROSTER_BYTES_MAX.invite)
+}
+
 /** For a record that takes something away. Throws ROSTER_FULL. */
 export function assertRoomToRemove(roster: Roster): void {
   assertHistoryFits(roster, ROSTER_BYTES_MAX.remove)
 }
 
-function assertHistoryFits({ bytes }: Roster, bytesMax: number): void {
+function assertHistoryFits({ bytes }: Pick<Roster, 'bytes'>, bytesMax: number): void {
   if (bytes < bytesMax) return
   throw full(
     `its history has ${bytesMax / 2 ** 20} MiB. "hearsay fleet init --new-key" creates one without history`,

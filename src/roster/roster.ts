@@ -18,6 +18,8 @@ export interface TicketState {
   invite: StatementOf<'invite' | 'inviteLeaf'> | undefined
   isRevoked: boolean
   usedBy: Set<PeerId>
+  /** The one member that may redeem it. Undefined for a ticket of 0.4.0 without a handover. */
+  redeemer: { peer: PeerId; epoch: number } | undefined
 }
 
 interface Digests {
@@ -56,6 +58,8 @@ export class Roster {
   /** A record that lists each peer. */
   readonly #proofs = new Map<PeerId, Signed>()
   readonly #removed = new Set<PeerId>()
+  /** The removed peers whose removal also revokes the ticket with which they joined. */
+  readonly #distrusted = new Set<PeerId>()
   readonly #removals = new Map<string, StatementOf<'remove'>>()
   readonly #tickets = new Map<string, TicketState>()
   readonly #receipts = new Map<PeerId, Receipt & { revision: number }>()
@@ -104,9 +108,15 @@ export class Roster {
     return this.#tickets
   }
 
-  /** A removed machine may still have the ticket with which it joined, so its removal revokes that. */
+  /** A removed machine may still have the ticket with which it joined, so by default its removal revokes that. */
   isRevoked({ isRevoked, usedBy }: Readonly<TicketState>): boolean {
-    return isRevoked || [...usedBy].some((peer) => this.#removed.has(peer))
+    return isRevoked || [...usedBy].some((peer) => this.#distrusted.has(peer))
+  }
+
+  /** Both ends of a join check this (F6). Without a named redeemer, it is the member with the secret. */
+  mayRedeem(peer: PeerId, ticket: string): boolean {
+    const redeemer = this.#tickets.get(ticket)?.redeemer?.peer ?? peer
+    return peer === redeemer && this.standingOf(peer) === 'member'
   }
 
   get size(): number {
@@ -259,16 +269,21 @@ export class Roster {
       }
       case 'remove':
         this.#removed.add(statement.peer)
+        if (statement.keepsTicket !== true) this.#distrusted.add(statement.peer)
         this.#removals.set(hash, statement)
         this.#receipts.delete(statement.peer)
         this.maps.removeLeaf(statement.peer)
         return
       case 'invite':
-        this.#ticket(statement.ticket).invite = statement
+      case 'inviteLeaf': {
+        const { ticket, inviter } = statement
+        this.#ticket(ticket).invite = statement
+        if (inviter !== undefined) this.#nameRedeemer({ ticket, peer: inviter, epoch: 0 })
+        if (statement.type === 'inviteLeaf') this.maps.apply(hash, statement)
         return
-      case 'inviteLeaf':
-        this.#ticket(statement.ticket).invite = statement
-        return this.maps.apply(hash, statement)
+      }
+      case 'handover':
+        return this.#nameRedeemer(statement)
       case 'revoke':
         this.#ticket(statement.ticket).isRevoked = true
         return
@@ -281,16 +296,24 @@ export class Roster {
     }
   }
 
+  /** The peer id breaks the tie of two concurrent handovers. */
+  #nameRedeemer({ ticket, peer, epoch }: Omit<StatementOf<'handover'>, 'type'>): void {
+    const state = this.#ticket(ticket)
+    const before = state.redeemer ?? { peer, epoch: -1 }
+    if (epoch > before.epoch || (epoch === before.epoch && peer < before.peer))
+      state.redeemer = { peer, epoch }
+  }
+
   /** Tickets mean nothing to a leaf, nor do other leaves, unless they may write the same map. */
   #concernsLeaves(statement: Statement | undefined): boolean {
     if (statement?.type === 'leaf') return this.maps.hasWriteGrant(statement.name)
-    return !['invite', 'inviteLeaf', 'revoke'].includes(statement?.type ?? '')
+    return !['invite', 'inviteLeaf', 'revoke', 'handover'].includes(statement?.type ?? '')
   }
 
   #ticket(id: string): TicketState {
     let state = this.#tickets.get(id)
     if (state === undefined) {
-      state = { invite: undefined, isRevoked: false, usedBy: new Set() }
+      state = { invite: undefined, isRevoked: false, usedBy: new Set(), redeemer: undefined }
       this.#tickets.set(id, state)
     }
     return state

@@ -35,11 +35,15 @@ export function sizeOf({ body, signature }: Signed): number {
 const signedBytes = (purpose: Purpose, body: string): Uint8Array =>
   Buffer.from(`hearsay/roster/1 ${purpose}\0${body}`)
 
-export async function sign(key: PrivateKey, purpose: Purpose, content: object): Promise<Signed> {
-  const body = JSON.stringify(content).replaceAll(
+export function asciiJson(content: object): string {
+  return JSON.stringify(content).replaceAll(
     /[^ -~]/g,
     (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
   )
+}
+
+export async function sign(key: PrivateKey, purpose: Purpose, content: object): Promise<Signed> {
+  const body = asciiJson(content)
   const signature = Buffer.from(await key.sign(signedBytes(purpose, body))).toString('base64url')
   return { body, signature }
 }

@@ -1,5 +1,8 @@
-/** Making and redeeming tickets (F6). The roster counts their uses; only their secrets stay on the daemon that made them. */
-import { randomBytes } from 'node:crypto'
+/**
+ * Making, handing over and redeeming tickets (F6). The roster counts their uses and names their
+ * redeemers. It has no secret of a ticket.
+ */
+import { hkdfSync, randomBytes } from 'node:crypto'
 import type { PrivateKey } from '@libp2p/interface'
 import { HearsayError } from '../errors.ts'
 import type { PeerId } from '../net/transport.ts'
@@ -20,7 +23,24 @@ const ID_END_LENGTH = 6
 type Invite = StatementOf<'invite' | 'inviteLeaf'>
 export type OpenTicket = Invite & { usesLeft: number }
 
+/** The tickets that can be redeemed. That of a removed redeemer cannot, until a handover. */
 export function openTickets(roster: Roster, now: number): OpenTicket[] {
+  return validTickets(roster, now).filter(({ ticket }) => {
+    const redeemer = redeemerOf(roster, ticket)
+    return redeemer === undefined || roster.standingOf(redeemer) !== 'removed'
+  })
+}
+
+/** The valid tickets whose redeemer is `peer`, also after its removal. */
+export function ticketsRedeemedBy(roster: Roster, peer: PeerId, now: number): OpenTicket[] {
+  return validTickets(roster, now).filter(({ ticket }) => redeemerOf(roster, ticket) === peer)
+}
+
+const redeemerOf = ({ tickets }: Roster, ticket: string): PeerId | undefined =>
+  tickets.get(ticket)?.redeemer?.peer
+
+/** Not expired, not revoked, and with uses left. */
+function validTickets(roster: Roster, now: number): OpenTicket[] {
   return [...roster.tickets.values()].flatMap((state) => {
     const { invite, usedBy } = state
     if (invite === undefined || invite.expiresAt <= now || roster.isRevoked(state)) return []
@@ -35,10 +55,42 @@ export function withIdEnd(name: string, peer: PeerId): string {
 
 const badArgument = (message: string): HearsayError => new HearsayError('BAD_ARGUMENT', message)
 
+/** A daemon that has the admin key. */
+export interface Admin {
+  peer: PeerId
+  key: PrivateKey
+}
+
+/** A secret is derived from the admin key, so that it survives the loss of its inviter's disk. */
+function deriveSecret({ raw }: PrivateKey, ticket: string): string {
+  const secret = hkdfSync('sha256', raw, ticket, 'hearsay/ticket/1', TICKET_SECRET_BYTES)
+  return Buffer.from(secret).toString('hex')
+}
+
+/**
+ * Makes `admin` the redeemer of those tickets whose secrets it has or can derive, and returns their
+ * number. The caller saves the state.
+ */
+export async function takeOver(
+  { roster, secrets }: RosterState,
+  { peer, key }: Admin,
+  tickets: readonly OpenTicket[],
+): Promise<number> {
+  const taken = tickets.filter(
+    ({ ticket, inviter }) => inviter !== undefined || secrets.has(ticket),
+  )
+  for (const { ticket } of taken) {
+    const epoch = (roster.tickets.get(ticket)?.redeemer?.epoch ?? 0) + 1
+    await roster.append(key, { type: 'handover', ticket, peer, epoch })
+    if (!secrets.has(ticket)) secrets.set(ticket, deriveSecret(key, ticket))
+  }
+  return taken.length
+}
+
 /** Makes a ticket, and adds its record to the roster. The caller saves the state. Throws BAD_ARGUMENT, ROSTER_FULL. */
 export async function issue(
   state: RosterState,
-  key: PrivateKey,
+  { peer: inviter, key }: Admin,
   request: InviteRequest,
   now: number,
 ): Promise<OpenTicket & { secret: string }> {
@@ -67,8 +119,8 @@ export async function issue(
   assertRoom(roster, uses === 1 && !forListed ? growthOf(roster, leaf, name, ownMapBytes) : {})
   makeRoom(secrets, openTickets(roster, now))
   const ticket = randomBytes(TICKET_ID_BYTES).toString('hex')
-  const secret = randomBytes(TICKET_SECRET_BYTES).toString('hex')
-  const terms = { ticket, name, uses, expiresAt: now + ttlMs, forListed }
+  const secret = deriveSecret(key, ticket)
+  const terms = { ticket, name, uses, expiresAt: now + ttlMs, forListed, inviter }
   const invite: Invite = leaf
     ? { type: 'inviteLeaf', ...terms, ownMapBytes }
     : { type: 'invite', ...terms }
@@ -84,7 +136,8 @@ function ownMapBytesOf(roster: Roster, request: InviteRequest): number | undefin
   if (!ownMap) return undefined
   if (uses === 1) assertMapName(roster, name)
   if (bytesMax !== undefined) assertMapSize(bytesMax)
-  return bytesMax ?? MAP_BYTES.own
+  const inherited = uses === 1 ? roster.maps.sizes.get(name) : undefined
+  return bytesMax ?? inherited ?? MAP_BYTES.own
 }
 
 function growthOf(roster: Roster, leaf: boolean, name: string, ownMapBytes: number | undefined) {
@@ -175,7 +228,7 @@ function nameFor(roster: Roster, { name, uses, forListed }: Invite, peer: PeerId
   if (forListed && namesake !== undefined && listed !== name) {
     throw refusal(
       `the ticket is for the ${roster.standingOf(namesake)} ${name}, and this data directory has another peer id. To replace that machine, ` +
-        `run "hearsay remove --revoke ${namesake}", and invite it again`,
+        `run "hearsay remove --revoke --keep-tickets ${namesake}", and invite it again`,
     )
   }
   if (listed !== undefined) return listed

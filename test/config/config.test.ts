@@ -212,6 +212,7 @@ describe('config', () => {
         networkKey: ['/f.key', '/e.key', '/e.key'],
         join: ['hearsay1-f', 'hearsay1-e', 'hearsay1-e'],
         joinFile: ['/f.ticket', '/e.ticket', '/e.ticket'],
+        joinWait: ['false', 'true', true],
         adopt: ['false', 'true', true],
         allow: [`[${PEERS[0]}]`, PEERS.join(', '), PEERS],
         name: ['f', '17', '17'],

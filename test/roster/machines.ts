@@ -47,7 +47,8 @@ export class Machine {
   }
 
   async ticket(name: string, more: Omit<InviteRequest, 'name'> = {}): Promise<string> {
-    return (await issue(this.state, this.admin, { name, ...more }, 0)).ticket
+    return (await issue(this.state, { peer: this.peer, key: this.admin }, { name, ...more }, 0))
+      .ticket
   }
 
   async redeem(ticket: string, other: Machine, now = 0): Promise<Machine> {

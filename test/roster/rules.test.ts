@@ -5,7 +5,7 @@ import { decodeMessage, exchange } from '../../src/roster/exchange.ts'
 import { MESSAGE_BYTES_MAX } from '../../src/roster/limits.ts'
 import { sign } from '../../src/roster/signed.ts'
 import { formatTicket, parseTicket } from '../../src/roster/ticket.ts'
-import { openTickets } from '../../src/roster/tickets.ts'
+import { openTickets, takeOver } from '../../src/roster/tickets.ts'
 import { confirmationsOf } from '../../src/roster/views.ts'
 import { mutateText } from '../fuzz/mutate.ts'
 import { Seeded } from '../support/seeded.ts'
@@ -149,6 +149,36 @@ describe('the roster', function () {
     await first.remove(x)
     await assert.rejects(first.redeem(ticket, x), /removed from the fleet/)
     await assert.rejects(first.redeem(ticket, await first.outsider()), /revoked/)
+  })
+
+  it('F6: one removal without keepsTicket revokes the ticket, in any order', async () => {
+    const ticket = await first.ticket('pump', { uses: 5 })
+    const x = await first.redeem(ticket, await first.outsider())
+    const second = await first.add('second')
+    const removal = { type: 'remove', peer: x.peer, name: 'x', at: 0, keepsTicket: true } as const
+    await first.roster.append(first.admin, removal)
+    await first.redeem(ticket, await first.outsider())
+    await second.remove(x)
+    await meet(first, second)
+    for (const { roster } of [first, second]) assert.deepEqual(openTickets(roster, 0), [])
+  })
+
+  it('F6: a ticket has one redeemer, also after concurrent handovers', async () => {
+    const ticket = await first.ticket('pump', { uses: 5 })
+    const [b, c] = [await first.add('b'), await first.add('c')]
+    const redeemers = ({ roster }: Machine) =>
+      [first, b, c].filter(({ peer }) => roster.mayRedeem(peer, ticket))
+    const take = ({ state, roster, peer, admin }: Machine) =>
+      takeOver(state, { peer, key: admin }, openTickets(roster, 0))
+    assert.deepEqual(redeemers(c), [first])
+    await Promise.all([take(b), take(c)])
+    assert.equal(b.state.secrets.get(ticket), first.state.secrets.get(ticket))
+    await meet(b, c)
+    assert.deepEqual([redeemers(b), redeemers(b).length], [redeemers(c), 1])
+    await meet(first, c)
+    await take(first)
+    await meet(first, b)
+    assert.deepEqual(redeemers(b), [first])
   })
 
   it('F9: two members that have never heard of each other meet', async () => {

@@ -3,7 +3,7 @@ import { Command } from 'commander'
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Initialised, Removed } from '../../api/roster.ts'
-import { CONFIRM_MS, TICKET_TTL_MS } from '../../api/limits.ts'
+import { CONFIRM_MS, MAP_BYTES, TICKET_TTL_MS } from '../../api/limits.ts'
 import { withExamples } from '../command.ts'
 import { parseCount, parseSizeFlag } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
@@ -15,8 +15,9 @@ import { namesOf } from '../../text/roster.ts'
 import { quote, invocationOf } from '../output/shell-words.ts'
 import { bytesInWords, count, span } from '../../text/quantities.ts'
 import { someOf } from '../../text/some-of.ts'
+import { capacityText } from '../output/map-capacity.ts'
 import { grantCommand } from './grant.ts'
-import { withMaps, withRoster } from './with-roster.ts'
+import { withKeptTickets, withMaps, withRoster } from './with-roster.ts'
 
 export function fleetCommand(): Command {
   const command = new Command('fleet')
@@ -41,8 +42,8 @@ of the daemon where "init" ran. Copy it to a second machine, or to a safe place.
 Reads, writes and restarts never need it. "init" uses an admin.key that is there
 already: so a new machine takes the place of a dead one that had the key.
 
-A ticket is a secret. Only the daemon that made it can redeem it, so the new
-machine must be able to reach that one.
+A ticket is a secret. Only the daemon that made it can redeem it, or one that
+has taken its place, so the new machine must be able to reach that one.
 
 A member holds every map, and may change it. A leaf holds only its own map and
 those that it is granted, and talks only to members.
@@ -176,7 +177,7 @@ async function invite(name: string, options: InviteOptions): Promise<void> {
   if (request.uses === 1 && namesake !== undefined) {
     say(
       `${name} is a ${leaf ? 'leaf' : 'member'} already, so the ticket works only with its present data directory. For a new disk, ` +
-        `run "hearsay remove --revoke ${namesake.peer}" first, and invite it again`,
+        `run "hearsay remove --revoke --keep-tickets ${namesake.peer}" first, and invite it again`,
     )
   }
   if (
@@ -186,6 +187,11 @@ async function invite(name: string, options: InviteOptions): Promise<void> {
     maps.some((map) => map.name === name)
   )
     say(`the map ${name} exists: the new leaf gets it with its keys, and may change them`)
+  if (ownMap) {
+    const existing =
+      request.uses === 1 ? maps.find((map) => map.name === name)?.bytesMax : undefined
+    say(capacityText(Math.max(existing ?? 0, request.bytesMax ?? existing ?? MAP_BYTES.own)))
+  }
   if (made.addresses.every((address) => /^\/(ip4\/127\.|ip6\/::1\/)/.test(address))) {
     say(
       'this daemon listens on loopback, so the ticket works only on this machine; for others, restart it with --listen 0.0.0.0:4001',
@@ -196,13 +202,23 @@ async function invite(name: string, options: InviteOptions): Promise<void> {
 /** Takes a member or a leaf off the roster, or revokes only its tickets. Throws TOO_FEW_PEERS unless every member confirms in time. */
 export async function revoke(
   member: string,
-  options: GlobalOptions & TimeoutOptions & { ticket?: boolean },
+  options: GlobalOptions & TimeoutOptions & { ticket?: boolean; keepTickets?: boolean },
 ): Promise<void> {
   const timeoutMs = parseTimeout(options, CONFIRM_MS.most) ?? CONFIRM_MS.usual
+  const keepTickets = options.keepTickets === true
   const task = (client: ControlClient): Promise<Removed> =>
-    client.removeMember({ member, timeoutMs, ticketsOnly: options.ticket === true })
-  const result = await withRoster(options, task, 'the members to confirm')
-  const { removed, ticketsRevoked, unconfirmed } = result
+    client.removeMember({
+      member,
+      timeoutMs,
+      ticketsOnly: options.ticket === true,
+      ...(keepTickets && { keepTickets }),
+    })
+  const result = await (keepTickets ? withKeptTickets : withRoster)(
+    options,
+    task,
+    'the members to confirm',
+  )
+  const { removed, ticketsRevoked, ticketsTakenOver, ticketsOrphaned, unconfirmed } = result
   if (options.json === true) await printJson(result)
   else {
     if (ticketsRevoked > 0)
@@ -211,6 +227,16 @@ export async function revoke(
       sayOnTerminal(
         'it knows the ticket with which it joined, so other machines need a new one too',
       )
+    if (ticketsTakenOver !== undefined)
+      await printLine(
+        `this daemon now redeems ${count(ticketsTakenOver, 'ticket')} of ${removed?.name}`,
+      )
+    if (ticketsOrphaned !== undefined) {
+      const cure = keepTickets
+        ? 'This daemon lacks the secrets: make new tickets'
+        : 'Unless the machine is in other hands, repeat this with --keep-tickets to redeem them here'
+      say(`nobody redeems ${count(ticketsOrphaned, 'ticket')} of ${removed?.name} now. ${cure}`)
+    }
     const confirmed = unconfirmed.length === 0 ? '; every member has confirmed' : ''
     if (removed !== undefined) await printLine(`removed ${removed.name}${confirmed}`)
   }

@@ -8,8 +8,8 @@ import { bytesInWords, count, number, span } from '../../text/quantities.ts'
 import { withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseSizeFlag } from '../options/numbers.ts'
-import { printJson, printLine, say, styleFor, table } from '../output/output.ts'
-import { withMaps } from './with-roster.ts'
+import { printJson, printLine, say, sayOnTerminal, styleFor, table } from '../output/output.ts'
+import { withMapPatterns, withMaps } from './with-roster.ts'
 
 export function mapCommand(): Command {
   const command = new Command('map')
@@ -22,7 +22,7 @@ export function mapCommand(): Command {
     )
     .addCommand(
       aboutOneMap('create', create)
-        .description('make an empty map on all members, or raise the size of one')
+        .description('make an empty map on all members, or raise the size of maps')
         .option('--size <size>', 'how large it may grow in memory (64MiB)'),
     )
     .addCommand(
@@ -41,12 +41,16 @@ export function mapCommand(): Command {
 Every fleet has the map "default". Members hold all maps. A leaf holds only its
 own map, and those that "hearsay fleet grant" gives it.
 
+With a pattern, which is a prefix with * at its end, create makes no map: it
+raises all named maps that match now to --size.
+
 create, drop and resync need a roster and the admin key ("hearsay help fleet").
 Use resync when readers have diverged, as after a restore of all members. On a
 leaf it needs no key, and cures only that leaf.`,
     )
   return withExamples(command, [
     'hearsay map create catalog --size 2GiB',
+    "hearsay map create 'pump-*' --size 4MiB",
     'hearsay map list',
     'hearsay map drop pump-7 --force',
     'hearsay map resync default',
@@ -89,9 +93,15 @@ function stateOf({ completeness }: HeldMap): string {
 
 async function create(name: string, options: GlobalOptions & { size?: string }): Promise<void> {
   const size = options.size === undefined ? {} : { bytesMax: parseSizeFlag(options.size, '--size') }
-  const made = await withMaps(options, (client) => client.createMap({ name, ...size }))
+  const withDaemon = name.endsWith('*') ? withMapPatterns : withMaps
+  const made = await withDaemon(options, (client) => client.createMap({ name, ...size }))
   if (options.json === true) return printJson(made)
-  const { changed, bytesMax = 0 } = made
+  const { changed, bytesMax = 0, matched, resized = 0 } = made
+  if (matched !== undefined) {
+    const rest = resized < matched ? `; ${number(matched - resized)} had at least that already` : ''
+    await printLine(`raised ${count(resized, 'map')} to ${formatSize(size.bytesMax!)}${rest}`)
+    return sayOnTerminal('a leaf that joins later gets the size of its ticket')
+  }
   await printLine(
     `the map ${name} ${changed ? 'now has' : 'exists already, with'} a size of ${formatSize(bytesMax)}`,
   )

@@ -20,6 +20,7 @@ interface Options extends GlobalOptions {
 interface RemoveOptions extends Options {
   revoke?: boolean
   ticket?: boolean
+  keepTickets?: boolean
   timeout?: string
 }
 
@@ -33,6 +34,12 @@ export function removeCommand(): Command {
     .addOption(new Option('--away <duration>', AWAY_ABOUT).conflicts(['revoke', 'ticket']))
     .option('--revoke', 'keep it out permanently; needs a roster and the admin key')
     .option('--ticket', 'only revoke the tickets of this name; remove no member')
+    .addOption(
+      new Option(
+        '--keep-tickets',
+        'with --revoke: the tickets that it knows stay usable',
+      ).conflicts('ticket'),
+    )
     .option('--timeout <duration>', 'with --revoke: how long to wait for the members (10s)')
     .action(async (peer: string | undefined, _options: unknown, self: Command) =>
       remove(peer, self.optsWithGlobals<RemoveOptions>()),
@@ -49,6 +56,10 @@ use "hearsay leave" on its machine, or --revoke if you cannot trust it.
 member has not confirmed: until it has, the machine may still connect there. The
 revocation stays, and spreads by itself.
 
+--revoke also ends the ticket with which the machine joined, for its whole
+batch, and the tickets that it made. If it is broken or reflashed, and not in
+other hands, add --keep-tickets. This daemon then redeems those that it made.
+
 After members.forgetAfter a silent daemon is no longer listed, but it may still
 exist. So a daemon without a peer is not converged, fresh or drained until you
 remove the silent ones, too. "hearsay doctor" names them.`,
@@ -57,6 +68,7 @@ remove the silent ones, too. "hearsay doctor" names them.`,
     'hearsay remove edge-7',
     'hearsay remove --away 7d',
     'hearsay remove --revoke pump-7    # it was stolen',
+    'hearsay remove --revoke --keep-tickets pump-7    # it was reflashed',
     'hearsay remove --ticket pump',
   ])
 }
@@ -80,6 +92,9 @@ async function remove(peer: string | undefined, options: RemoveOptions): Promise
   }
   if (options.timeout !== undefined) {
     throw new HearsayError('BAD_ARGUMENT', '--timeout: works only with --revoke')
+  }
+  if (options.keepTickets === true) {
+    throw new HearsayError('BAD_ARGUMENT', '--keep-tickets: works only with --revoke')
   }
   await forgetOneOrAway(peer, { ...options, fleet: true })
   if (peer === undefined || options.json === true) return

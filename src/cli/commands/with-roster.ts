@@ -21,4 +21,6 @@ function refusing(tooOld: RegExp, lacking: string) {
 }
 
 export const withRoster = refusing(/^0\.[12]\./, 'roster')
+export const withKeptTickets = refusing(/^0\.[1-4]\./, '--keep-tickets')
+export const withMapPatterns = refusing(/^0\.[1-4]\./, 'patterns for resizing')
 export const withMaps = refusing(/^0\.[123]\./, 'leaves and named maps')

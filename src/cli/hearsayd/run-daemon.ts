@@ -14,6 +14,7 @@ import { defaultSocket, surroundings } from '../../config/config.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { environmentWarnings } from '../../config/variables.ts'
 import type { Daemon } from '../../api/daemon.ts'
+import type { DaemonOptions } from '../../daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { VERSION } from '../../version.ts'
 import { rejectFlagsAsValues } from '../options/flag-values.ts'
@@ -29,7 +30,10 @@ import { DEFAULT_MAP } from '../../api/maps.ts'
 /** Exit code of a process that was ended by a second signal: the one that shells show for SIGINT. */
 const EXIT_AT_ONCE = 130
 
-async function start(config: DaemonConfig, log: Logger, onLeft: () => void): Promise<Daemon> {
+async function start(
+  config: DaemonConfig,
+  options: Pick<DaemonOptions, 'log' | 'onLeft' | 'signal'>,
+): Promise<Daemon> {
   // Extra sockets are for other users, who must be able to enter the directory whatever the umask is.
   const umask = process.umask(0o022)
   try {
@@ -42,8 +46,7 @@ async function start(config: DaemonConfig, log: Logger, onLeft: () => void): Pro
   const { createDaemon } = await import('../../daemon.ts')
   const commandLine = process.argv.slice(2)
   return createDaemon(config, {
-    log,
-    onLeft,
+    ...options,
     commandLine,
     onFatal: () => process.exit(EXIT.failed),
   })
@@ -180,9 +183,18 @@ export async function runDaemon(onStarted?: () => void): Promise<number> {
     const manager = ServiceManager.of(process.env, log)
     let onLeft = (): void => undefined
     const left = new Promise<undefined>((resolve) => (onLeft = () => resolve(undefined)))
-    const daemon = await start(config, log, onLeft).catch((error: unknown) => {
+    const stopping = new AbortController()
+    void stopAsked.then(() => stopping.abort())
+    const { signal } = stopping
+    const daemon = await start(config, { log, onLeft, signal }).catch((error: unknown) => {
+      if (signal.aborted && error instanceof HearsayError && error.code === 'STOPPING')
+        return undefined
       throw withSocketOrigin(error, config, command.opts())
     })
+    if (daemon === undefined) {
+      log.info('stopped before it had joined')
+      return EXIT.done
+    }
     onStarted?.()
     if (!process.stdout.isTTY) reloadOnHangup(daemon, log)
     await announce(config, daemon, log)

@@ -98,7 +98,7 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
     {
       bodyLimit: BODY_BYTES_MAX,
       schema: {
-        summary: 'Creates a named map, or raises its size',
+        summary: 'Creates a named map, or raises the size of one, or of all that a pattern matches',
         body: MapRequest,
         response: answer('signed', named('MapChanged')),
       },

@@ -1,0 +1,18 @@
+/** How many small readings fit into a named map. A test fills a real map to check this estimate. */
+import { formatSize } from '../../config/units.ts'
+import { number, span } from '../../text/quantities.ts'
+
+/** At most what a map is charged for a string with a key of 20 bytes, a value of 8, and a fixed TTL. */
+const READING_BYTES = 304
+const MINUTE_MS = 60_000
+
+export function capacityText(bytesMax: number): string {
+  const exact = Math.floor(bytesMax / READING_BYTES)
+  // Two significant digits, rounded down: the estimate must not promise more than fits.
+  const unit = 10 ** (String(exact).length - 2)
+  const readings = Math.floor(exact / unit) * unit
+  return (
+    `an own map of ${formatSize(bytesMax)} holds about ${number(readings)} small readings: ` +
+    `${span(readings * MINUTE_MS)} at one a minute. For a longer TTL, raise --size`
+  )
+}

@@ -1,0 +1,46 @@
+/** The addresses at which other daemons reach this one, for its receipts and its tickets. */
+import type { DaemonConfig } from '../config/config.ts'
+import { USUAL_PORT } from '../config/roster-settings.ts'
+import { HearsayError } from '../errors.ts'
+import { readAddress } from '../net/address/address-text.ts'
+import { endpointOf, isLoopback } from '../net/address/addresses.ts'
+import { ADDRESS_LENGTH_MAX, ADDRESSES_MAX } from './limits.ts'
+
+/** Loopback addresses count only if there are no others. */
+export function dialableAddresses(advertised: readonly string[]): string[] {
+  const all = advertised.map(endpointOf)
+  const useful = all.every(isLoopback) ? all : all.filter((address) => !isLoopback(address))
+  return useful.filter(({ length }) => length <= ADDRESS_LENGTH_MAX).slice(0, ADDRESSES_MAX)
+}
+
+export function isLoopbackOnly({ listen, announce }: DaemonConfig): boolean {
+  return [...listen, ...announce].every(isLoopback)
+}
+
+/** The given addresses, or else the daemon's own. Throws BAD_ARGUMENT, BAD_ADDRESS. */
+export function ticketAddresses(given: readonly string[], own: string[]): string[] {
+  const addresses = given.length > 0 ? given.map(readAddress).map(endpointOf) : own
+  if (addresses.length === 0) {
+    const message =
+      'this daemon does not listen, so nobody could redeem its ticket: invite on a machine that others can reach'
+    throw new HearsayError('BAD_ARGUMENT', message)
+  }
+  if (
+    addresses.length > ADDRESSES_MAX ||
+    addresses.some(({ length }) => length > ADDRESS_LENGTH_MAX)
+  ) {
+    const message = `a ticket has at most ${ADDRESSES_MAX} addresses of ${ADDRESS_LENGTH_MAX} characters`
+    throw new HearsayError('BAD_ARGUMENT', message)
+  }
+  return addresses
+}
+
+/**
+ * The command line with an open `--listen`. It drops an earlier address, which may have the same
+ * port, and a ticket, which is a secret.
+ */
+export function restartArguments(typed: readonly string[]): string[] {
+  const isDropped = (at: number): boolean =>
+    /^--(listen|join)(=|$)/.test(typed[at] ?? '') || /^--(listen|join)$/.test(typed[at - 1] ?? '')
+  return [...typed.filter((_, at) => !isDropped(at)), '--listen', `0.0.0.0:${USUAL_PORT}`]
+}
