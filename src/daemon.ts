@@ -86,6 +86,7 @@ export async function createDaemon(
       assertStoreFits: (clusterId, isLeaf) =>
         assertStoreFits(data, clusterId, { adopts: settings.adopt, isLeaf }),
       tls,
+      signal: options.signal,
       log,
     })
     const assemble = opened.leafKey === undefined ? assembleMember : assembleLeaf
