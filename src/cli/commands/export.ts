@@ -1,12 +1,14 @@
+import { StringDecoder } from 'node:string_decoder'
 import { Command } from 'commander'
 
 import type { ControlClient, Stream } from '../../control/client/client.ts'
 import { isPartial } from '../../control/format/headers.ts'
-import type { KeyRange } from '../../api/daemon.ts'
+import type { Completeness, KeyRange } from '../../api/daemon.ts'
+import { matches } from '../../api/maps.ts'
 import { HearsayError } from '../../errors.ts'
 import { parseKeyRange, withBoundOptions } from '../options/key-range.ts'
 import type { KeyRangeOptions } from '../options/key-range.ts'
-import { withClient, withExamples } from '../command.ts'
+import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { print, say, warnIfIncomplete } from '../output/output.ts'
 import { linesWithPrefix } from '../output/export-filter.ts'
@@ -27,7 +29,15 @@ export function exportCommand(): Command {
     .action(async (file: string, _options: unknown, self: Command) => {
       const options = self.optsWithGlobals<Options>()
       const range = parseKeyRange(options, 'text')
-      await withClient(options, (client) => runExport(client, file, range))
+      const chosen = { ...options, takesPattern: true }
+      const { map } = daemonAddress(chosen)
+      await withClient(chosen, (client) =>
+        runExport(file, (write) =>
+          map?.endsWith('*') === true
+            ? writeMaps(client, map, write, range)
+            : writeKeys(client, write, range),
+        ),
+      )
     })
     .addHelpText(
       'after',
@@ -38,23 +48,62 @@ followed, and pipes and devices are written to. The export is no snapshot: a key
 that changes meanwhile is written with its value at that time.
 
 If concurrent writes gave a key several types, only the type that "get" shows is
-written. "get --all" shows the others, and "hearsay backup" keeps them.`,
+written. "get --all" shows the others, and "hearsay backup" keeps them.
+
+With a pattern in --map, all maps that match are written, and each line names
+its map in the field "map". "import" takes the lines of one map, without it.`,
     )
   return withExamples(withBoundOptions(command), [
     'hearsay export backup.ndjson',
     'hearsay export --prefix shop/ shop.ndjson',
+    "hearsay --map 'pump-*' export pumps.ndjson",
     'hearsay export | gzip > backup.ndjson.gz',
     "hearsay export | jq -r 'select(.siblings | length > 1) | .key'    # keys with concurrent values",
   ])
 }
 
-async function runExport(client: ControlClient, file: string, range: KeyRange): Promise<void> {
+async function runExport(file: string, fill: (write: Write) => Promise<number>): Promise<void> {
   if (file === '-') {
-    await writeKeys(client, print, range)
+    await fill(print)
     return
   }
-  const keys = await writeOutputFile(file, (write) => writeKeys(client, write, range))
+  const keys = await writeOutputFile(file, fill)
   say(`exported ${count(keys, 'key')} to ${file}`)
+}
+
+/** Exports each map by itself, so this also works with a daemon of 0.4.0. Throws NO_SUCH_MAP. */
+async function writeMaps(
+  client: ControlClient,
+  pattern: string,
+  write: Write,
+  range: KeyRange,
+): Promise<number> {
+  // Loaded only here, because their schemas would slow down the start of every command.
+  const { withMapField } = await import('../../control/server/many-maps.ts')
+  const { worstCompleteness } = await import('../../api/status.ts')
+  const names = (await client.mapNames()).filter((name) => matches(pattern, name)).sort()
+  if (names.length === 0) {
+    const message = `no map here matches ${JSON.stringify(pattern)}: "hearsay map list" shows all`
+    throw new HearsayError('NO_SUCH_MAP', message)
+  }
+  const counter = new KeyCounter()
+  const states: Completeness[] = []
+  for (const name of names) {
+    const bytes = await client.map(name).exportBytes(range)
+    states.push(bytes.completeness)
+    for await (const text of withMapField(name, decoded(bytes))) {
+      const chunk = Buffer.from(text)
+      await write(chunk)
+      counter.add(chunk)
+    }
+  }
+  warnIfIncomplete(worstCompleteness(states.map((state) => ({ completeness: () => state }))))
+  return counter.keys
+}
+
+async function* decoded(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
+  const decoder = new StringDecoder()
+  for await (const chunk of chunks) yield decoder.write(chunk)
 }
 
 async function writeKeys(client: ControlClient, write: Write, range: KeyRange): Promise<number> {
