@@ -14,6 +14,7 @@ import path from 'node:path'
 
 import { PACKAGE_ROOT, VERSION } from '../../version.ts'
 import { UNBUNDLED } from '../unbundled.ts'
+import { manPages } from './man-pages.ts'
 
 export const ARCHITECTURES = ['x64', 'arm64'] as const
 export type Architecture = (typeof ARCHITECTURES)[number]
@@ -37,6 +38,8 @@ const COPIED = [
   'CHANGELOG.md',
   'LICENSE',
 ]
+/** Where the Debian package has the tree. */
+export const HOME = 'usr/lib/hearsay'
 export const PROGRAMS = ['hearsay', 'hearsayd']
 export const COMPLETIONS = { bash: 'hearsay', zsh: '_hearsay', fish: 'hearsay.fish' }
 
@@ -82,6 +85,7 @@ export function writeTree(tree: string, architecture: Architecture, scratch: str
       }),
     )
   }
+  for (const [file, text] of manPages(`/${HOME}`)) put(`man/${file}`, text)
   const node = path.join(scratch, 'node')
   download(
     `node-linux-${architecture}`,
@@ -100,7 +104,7 @@ export function writeTree(tree: string, architecture: Architecture, scratch: str
   copyUnbundled(tree, architecture, scratch)
 }
 
-/** With machine code for this architecture only. */
+/** With machine code for this architecture and for glibc only, as the Node of the tree is. */
 function copyUnbundled(tree: string, architecture: Architecture, scratch: string): void {
   const folders = new Set(UNBUNDLED.map((name) => `node_modules/${name}`))
   for (const folder of folders) {
@@ -112,7 +116,8 @@ function copyUnbundled(tree: string, architecture: Architecture, scratch: string
   const foreign = readdirSync(path.join(level, 'prebuilds')).filter(
     (name) => name !== `linux-${architecture}`,
   )
-  for (const folder of ['build', 'deps', ...foreign.map((name) => `prebuilds/${name}`)]) {
+  const musl = `prebuilds/linux-${architecture}/classic-level.musl.node`
+  for (const folder of ['build', 'deps', musl, ...foreign.map((name) => `prebuilds/${name}`)]) {
     rmSync(path.join(level, folder), { recursive: true, force: true })
   }
   const crc32 = `@node-rs/crc32-linux-${architecture}-gnu`

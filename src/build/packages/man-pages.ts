@@ -1,0 +1,114 @@
+/** Manual pages in roff, from the commands and topics that `--help` and `hearsay help` print. */
+import type { Command } from 'commander'
+
+import { daemonCommand } from '../../cli/hearsayd/daemon-flags.ts'
+import { program } from '../../cli/program.ts'
+import { TOPICS, topicText } from '../../cli/topics/index.ts'
+import { PACKAGE_ROOT, VERSION } from '../../version.ts'
+
+/**
+ * The pages by their paths, such as `man1/hearsay.1`.
+ *
+ * @param home where the package is installed; the help names its files by the path of this checkout
+ */
+export function manPages(home: string): Map<string, string> {
+  const pages = new Map<string, string>()
+  const add = (name: string, section: number, about: string, body: string[]): void => {
+    const title = `.TH "${name.toUpperCase()}" ${section} "" "hearsay ${VERSION}" "hearsay manual"`
+    const lines = [title, '.nh', '.ad l', '.SH NAME', `${name} \\- ${escaped(about)}`, ...body]
+    pages.set(`man${section}/${name}.${section}`, `${lines.join('\n')}\n`)
+  }
+  const hearsay = program()
+  const topics = Object.keys(TOPICS).map((topic) => `hearsay-${topic}(7)`)
+  add('hearsay', 1, 'read, write and administer a peer-to-peer key-value store', [
+    ...commandSections(hearsay),
+    '.SH COMMANDS',
+    ...subcommandsOf(hearsay).flatMap(subsection),
+    ...seeAlso(['hearsayd(1)', ...topics]),
+  ])
+  add('hearsayd', 1, 'daemon of a peer-to-peer key-value store', [
+    ...commandSections(daemonCommand()),
+    ...seeAlso(['hearsay(1)', 'hearsay-config(7)']),
+  ])
+  for (const [topic, { about }] of Object.entries(TOPICS)) {
+    const text = topicText(topic)!.replaceAll(
+      `${PACKAGE_ROOT.replace(/\/$/, '')}/config/`,
+      `${home}/config/`,
+    )
+    add(`hearsay-${topic}`, 7, about, ['.SH DESCRIPTION', ...verbatim(text)])
+  }
+  return pages
+}
+
+function commandSections(command: Command): string[] {
+  return [
+    '.SH SYNOPSIS',
+    escaped(command.createHelp().commandUsage(command)),
+    '.SH DESCRIPTION',
+    escaped(command.description()),
+    ...verbatim(epilogueOf(command)),
+    '.SH OPTIONS',
+    ...parameters(command),
+  ]
+}
+
+/** At any depth, without the hidden ones. */
+function subcommandsOf(command: Command): Command[] {
+  const visible = command.createHelp().visibleCommands(command)
+  return command.commands
+    .filter((one) => visible.includes(one))
+    .flatMap((one) => [one, ...subcommandsOf(one)])
+}
+
+function subsection(command: Command): string[] {
+  return [
+    `.SS ${escaped(command.createHelp().commandUsage(command))}`,
+    escaped(command.description()),
+    ...parameters(command),
+    ...verbatim(epilogueOf(command)),
+  ]
+}
+
+function parameters(command: Command): string[] {
+  const help = command.createHelp()
+  const isRoot = command.parent === null
+  const options = help.visibleOptions(command).filter(({ long }) => isRoot || long !== '--help')
+  return [
+    ...help.visibleArguments(command).map((one) => [one.name(), help.argumentDescription(one)]),
+    ...options.map((one) => [help.optionTerm(one), help.optionDescription(one)]),
+  ].flatMap(([term = '', about = '']) => ['.TP', `\\fB${escaped(term)}\\fR`, escaped(about)])
+}
+
+/** What `addHelpText` has added. Commander gives it only to the output of the help. */
+function epilogueOf(command: Command): string {
+  let text = ''
+  command.configureOutput({ writeOut: (part) => (text += part) })
+  command.configureHelp({ ...command.configureHelp(), formatHelp: () => '' }).outputHelp()
+  return text
+}
+
+function verbatim(text: string): string[] {
+  const lines = text.replace(/^\n+/, '').trimEnd()
+  return lines === '' ? [] : ['.PP', '.nf', escaped(lines), '.fi']
+}
+
+const seeAlso = (pages: string[]): string[] => ['.SH SEE ALSO', escaped(pages.join(', '))]
+
+/** Without these escapes, roff prints typographic hyphens and quotes, which a shell does not take. */
+const GLYPHS: Record<string, string> = {
+  '\\': '\\e',
+  '-': '\\-',
+  "'": '\\(aq',
+  '"': '\\(dq',
+  '`': '\\(ga',
+  '^': '\\(ha',
+  '~': '\\(ti',
+}
+
+function escaped(text: string): string {
+  const unicode = (glyph: string): string =>
+    `\\[u${glyph.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0')}]`
+  return text
+    .replaceAll(/[\\'"`^~-]|[^\t\n -~]/gu, (glyph) => GLYPHS[glyph] ?? unicode(glyph))
+    .replaceAll(/^\./gm, '\\&.')
+}
