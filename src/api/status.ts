@@ -1,5 +1,6 @@
 /** The status of a daemon. `daemon.ts` has the methods, and says how times are given. */
 import * as z from 'zod'
+import { Launch } from './launch.ts'
 import { count, duration, flag, hex32, ms, text, texts, typed, wallClock } from './fields.ts'
 import { Formation, MemberSummary } from './membership.ts'
 import { NamedPeer, RosterSummary } from './roster.ts'
@@ -404,6 +405,9 @@ export const Status = z.strictObject({
   ).exactOptional(),
   leaf: LeafStatus.describe('Only on a leaf.').exactOptional(),
   leaves: LeavesStatus.describe('On a member of a fleet with leaves or maps.').exactOptional(),
+  launch: Launch.describe(
+    'Only under systemd, or if the environment overrides the settings file.',
+  ).exactOptional(),
   http: HttpStatus.describe('Absent without `http.listen`.').exactOptional(),
   redis: RedisStatus.describe('Absent for daemons before version 0.3.0.').exactOptional(),
   counters,
