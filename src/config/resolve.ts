@@ -3,9 +3,11 @@
  * error names the place where the setting was given.
  */
 import path from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import { multiaddr } from '@multiformats/multiaddr'
 import type * as z from 'zod'
 
+import type { Launch } from '../api/launch.ts'
 import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
 import { nearest } from '../nearest.ts'
@@ -34,15 +36,28 @@ export interface Sources {
 
 /** Throws BAD_CONFIG, or BAD_ARGUMENT for a flag. */
 export function resolveConfig(sources: Sources = {}): DaemonConfig {
+  return resolveSources(sources).config
+}
+
+export interface Resolved {
+  config: DaemonConfig
+  /** The absolute path of the settings file. */
+  file: string | undefined
+  overridden: Launch['overridden']
+}
+
+/** Like `resolveConfig`, but it also says which settings of the file lose to the environment. */
+export function resolveSources(sources: Sources = {}): Resolved {
   return withoutSecrets(() => resolve(sources))
 }
 
-function resolve(sources: Sources): DaemonConfig {
+function resolve(sources: Sources): Resolved {
   const at = sources.at ?? surroundings()
   const cwd = sources.cwd ?? process.cwd()
-  const file = sources.file ?? pathOfVariable(at.env, 'HEARSAY_CONFIG')
+  const shown = sources.file ?? pathOfVariable(at.env, 'HEARSAY_CONFIG') ?? ''
+  const file = shown === '' ? undefined : path.resolve(cwd, shown)
   const layers = [
-    file === undefined || file === '' ? {} : fromFile(path.resolve(cwd, file), file, at.home),
+    file === undefined ? {} : fromFile(file, shown, at.home),
     fromAssignments(assignmentsOf(at.env), 'BAD_CONFIG', cwd, at.home),
     fromAssignments(sources.flags ?? [], 'BAD_ARGUMENT', cwd, at.home),
   ]
@@ -53,7 +68,20 @@ function resolve(sources: Sources): DaemonConfig {
   )
   if (combined.listen === undefined && usesRoster(config)) config.listen = [ROSTER_LISTEN]
   checkTogether(config)
-  return config
+  const overridden = assignmentsOf(at.env).flatMap(({ path: keys, by }) => {
+    const [inFile, inEnvironment, inFlags] = layers.map((layer) => valueAt(layer, keys))
+    const loses = inFile !== undefined && !isDeepStrictEqual(inFile, inEnvironment)
+    // A flag is typed on purpose, and wins over both.
+    return loses && inFlags === undefined ? [{ setting: keys.join('.'), variable: by }] : []
+  })
+  return { config, file, overridden }
+}
+
+function valueAt(settings: Settings, keys: readonly string[]): unknown {
+  return keys.reduce<unknown>(
+    (at, key) => (at as Record<string, unknown> | undefined)?.[key],
+    settings,
+  )
 }
 
 function fromAssignments(

@@ -1,6 +1,7 @@
 /** What a roster changes in the settings: it brings its own network key, and its members must be able to reach each other. */
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import path from 'node:path'
+import { HearsayError } from '../errors.ts'
 import type { DaemonConfig } from './config.ts'
 
 export const ROSTER_FILE = 'roster.json'
@@ -14,6 +15,18 @@ export const USUAL_PORT = 4001
 /** Whether the daemon has a roster, or will get one at its start. */
 export function usesRoster({ data, join, joinFile }: DaemonConfig): boolean {
   return (join ?? joinFile) !== undefined || existsSync(path.join(data, ROSTER_FILE))
+}
+
+/** The file may have the whole line that `fleet invite` prints. Throws BAD_TICKET. */
+export function readTicketFile(file: string): string {
+  try {
+    return readFileSync(file, 'utf8').replace(/^\s*hearsayd --join /, '')
+  } catch (cause) {
+    const what = /hearsay\d+-[\w-]{40}/.test(file)
+      ? 'this is the ticket itself, not the path of a file: use --join'
+      : `${file} cannot be read (${(cause as NodeJS.ErrnoException).code})`
+    throw new HearsayError('BAD_TICKET', `joinFile: ${what}`)
+  }
 }
 
 /** Machines share their settings, but only some have the key file that these name. The others get theirs with a ticket. */

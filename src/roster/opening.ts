@@ -1,17 +1,16 @@
 /** What a daemon does about its roster before it loads the map: it reads the roster, or gets one with a ticket (F7). */
 import { existsSync } from 'node:fs'
-import { readFile } from 'node:fs/promises'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { DaemonConfig } from '../config/config.ts'
 import { hex, readKeyFile } from '../config/key-file.ts'
 import type { LeafKey, NetworkKey } from '../config/key-file.ts'
 import { replaceKeyFile } from '../config/key-rotation.ts'
+import { readTicketFile } from '../config/roster-settings.ts'
 import { HearsayError } from '../errors.ts'
 import type { Log } from '../log.ts'
 import type { PeerId } from '../net/transport.ts'
 import { needsRoster, writeRosterFormat } from '../store/data-dir.ts'
 import type { DataDirectory } from '../store/data-dir.ts'
-import { codeOf } from '../store/durable-files.ts'
 import { RosterFiles } from './files.ts'
 import type { RosterState } from './files.ts'
 import { askToJoin } from './join-protocol.ts'
@@ -63,7 +62,7 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
     if (!hasTicket) throw error
   })
   const isListed = stored !== undefined && stored.roster.standingOf(self) !== 'unlisted'
-  const ticket = await ticketOf(given, isListed)
+  const ticket = ticketOf(given, isListed)
   const joining = ticket && { ...host, ticket, files, networkKey: given.networkKey }
   const isOwn = isListed && ticket?.admin === stored.roster.label
   // After a change of the admin key, an earlier ticket must not lead back to the old one.
@@ -131,24 +130,13 @@ function refuseMemberSettings({ networkKey, first, bootstrapExpect, adopt }: Dae
 }
 
 /** The ticket that the settings give. A member needs none, so its `joinFile` may have been deleted. */
-async function ticketOf(config: DaemonConfig, isListed: boolean): Promise<Ticket | undefined> {
+function ticketOf(config: DaemonConfig, isListed: boolean): Ticket | undefined {
   const { join: text, joinFile } = config
   if (text !== undefined && joinFile !== undefined) {
     throw new HearsayError('BAD_CONFIG', 'join and joinFile exclude each other: give one ticket')
   }
   if (joinFile === undefined) return text === undefined ? undefined : parseTicket(text)
-  let content: string
-  try {
-    content = await readFile(joinFile, 'utf8')
-  } catch (error) {
-    if (isListed && codeOf(error) === 'ENOENT') return undefined
-    const what = /hearsay\d+-[\w-]{40}/.test(joinFile)
-      ? 'this is the ticket itself, not the path of a file: use --join'
-      : `${joinFile} cannot be read (${codeOf(error)})`
-    throw new HearsayError('BAD_TICKET', `joinFile: ${what}`)
-  }
-  // The file may have the whole line that `fleet invite` prints.
-  return parseTicket(content.replace(/^\s*hearsayd --join /, ''))
+  return isListed && !existsSync(joinFile) ? undefined : parseTicket(readTicketFile(joinFile))
 }
 
 const hasUsedTicket = ({ joinedWith }: RosterState, { id }: Ticket): boolean =>

@@ -1,10 +1,21 @@
 /** A data directory belongs to another user. The message must say so: the advice for a damaged directory would lose data. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { chmodSync, chownSync, existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readdirSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import path from 'node:path'
 
 import { Home, RunningDaemon } from '../support/cli.ts'
+import { skipBecause } from '../support/daemons.ts'
 
 const NOBODY = 65534
 
@@ -65,5 +76,52 @@ describe('as another user, hearsayd', function () {
     rmSync(home.path('d/allow.json'))
     await RunningDaemon.start(home)
     assert.equal(await home.ok('get', 'greeting'), 'hello')
+  })
+})
+
+describe('as root, in the data directory of another user', function () {
+  this.timeout(120_000)
+  let home: Home
+
+  before(function () {
+    if (process.getuid?.() !== 0) skipBecause(this, 'it needs root')
+  })
+  beforeEach(() => {
+    home = new Home()
+    chmodSync(home.dir, 0o755)
+    mkdirSync(home.path('d'), { mode: 0o700 })
+    chownSync(home.path('d'), NOBODY, NOBODY)
+  })
+  afterEach(() => home.close())
+
+  const filesOfRoot = (): string[] =>
+    readdirSync(home.path('d'), { recursive: true, encoding: 'utf8' }).filter(
+      (name) => lstatSync(home.path(`d/${name}`)).uid !== NOBODY,
+    )
+
+  it('hearsayd and restore leave only files of that user, also after a crash', async () => {
+    const daemon = await RunningDaemon.start(home)
+    await home.ok('put', 'greeting', 'hello')
+    await home.ok('backup', home.path('backup'))
+    await daemon.stop('SIGKILL')
+    assert.deepEqual(filesOfRoot(), [])
+
+    symlinkSync(home.path('backup/manifest.json'), home.path('d/link'))
+    await home.ok('restore', home.path('backup'), '--data', home.path('d'))
+    assert.deepEqual(filesOfRoot(), [])
+    assert.equal(lstatSync(home.path('backup/manifest.json')).uid, 0)
+
+    writeFileSync(home.path('d/admin.key'), 'copied by root', { mode: 0o600 })
+    await RunningDaemon.start(home)
+    assert.equal(await home.ok('get', 'greeting'), 'hello')
+    assert.deepEqual(filesOfRoot(), [])
+  })
+
+  it('hearsayd stays root for a key file of root, and hands its files over at its exit', async () => {
+    writeFileSync(home.path('fleet.key'), await home.ok('network-key'), { mode: 0o600 })
+    const daemon = await RunningDaemon.start(home, ['--network-key', home.path('fleet.key')])
+    assert.equal(await daemon.stop(), 0)
+    assert.ok(existsSync(home.path('d/identity.key')))
+    assert.deepEqual(filesOfRoot(), [])
   })
 })

@@ -3,14 +3,16 @@ import { Command } from 'commander'
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Initialised, Removed } from '../../api/roster.ts'
+import type { Launch } from '../../api/launch.ts'
 import { CONFIRM_MS, MAP_BYTES, TICKET_TTL_MS } from '../../api/limits.ts'
-import { withExamples } from '../command.ts'
+import { withClient, withExamples } from '../command.ts'
 import { parseCount, parseSizeFlag } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
 import { olderWaitOption, parseDurationFlag, parseTimeout } from '../options/durations.ts'
 import type { TimeoutOptions } from '../options/durations.ts'
 import { printJson, printLine, say, sayOnTerminal } from '../output/output.ts'
 import { rosterViewLines } from '../output/roster-lines.ts'
+import { fitAdvice, RESTART, settingsFileOf } from '../output/service-advice.ts'
 import { namesOf } from '../../text/roster.ts'
 import { quote, invocationOf } from '../output/shell-words.ts'
 import { bytesInWords, count, span } from '../../text/quantities.ts'
@@ -101,10 +103,13 @@ function olderRemoveCommand(): Command {
 
 async function init(options: GlobalOptions & { newKey?: boolean }): Promise<void> {
   const newKey = options.newKey === true
-  const made = await withRoster(options, (client) => client.initRoster({ newKey }))
+  const [made, { launch }] = await withRoster(
+    options,
+    async (client) => [await client.initRoster({ newKey }), await client.status()] as const,
+  )
   if (options.json === true) return printJson(made)
   const hearsay = invocationOf('hearsay') + daemonFlag(options)
-  for (const line of initLines(made, hearsay)) await printLine(line)
+  for (const line of initLines(made, hearsay, launch)) await printLine(line)
 }
 
 /** The flag that chose the daemon, to repeat it in a proposed command. */
@@ -116,6 +121,7 @@ function daemonFlag({ socket, data }: GlobalOptions): string {
 function initLines(
   { members, maps = [], adminKeyFile, keptAdminKey, restartWith, needsRestart }: Initialised,
   hearsay: string,
+  launch: Launch | undefined,
 ) {
   const lines = [
     `The roster has ${count(members.length, 'member')}: ${members.map(({ name }) => name).join(', ')}.`,
@@ -137,6 +143,10 @@ function initLines(
   const why = needsRestart
     ? 'The daemon needs a restart for its new network key, and keeps its data.'
     : 'Other machines cannot reach this daemon.'
+  if (launch?.systemd === true) {
+    const listen = `If ${settingsFileOf(launch)} sets "listen" to loopback, change that to [0.0.0.0:4001].`
+    return [...lines, '', `${why} ${listen} Then type:`, '', `  ${RESTART}`]
+  }
   const command = [invocationOf('hearsayd'), ...restartWith.map(quote)].join(' ')
   return [...lines, '', `${why} Stop it, then type:`, '', `  ${command}`]
 }
@@ -170,7 +180,7 @@ async function invite(name: string, options: InviteOptions): Promise<void> {
   if (options.json === true) return printJson(made)
   const times = request.uses === 1 ? 'once' : `${request.uses} times`
   sayOnTerminal(
-    `run this on the new machine; it works ${times}, within ${span(request.ttlMs)}. Keep it secret`,
+    `run this on the new machine, with --service at its end if that has the systemd unit; it works ${times}, within ${span(request.ttlMs)}. Keep it secret`,
   )
   await printLine(`hearsayd --join ${made.ticket}`)
   const namesake = [...members, ...leaves].find((one) => one.name === name && one.joined)
@@ -193,9 +203,10 @@ async function invite(name: string, options: InviteOptions): Promise<void> {
     say(capacityText(Math.max(existing ?? 0, request.bytesMax ?? existing ?? MAP_BYTES.own)))
   }
   if (made.addresses.every((address) => /^\/(ip4\/127\.|ip6\/::1\/)/.test(address))) {
-    say(
-      'this daemon listens on loopback, so the ticket works only on this machine; for others, restart it with --listen 0.0.0.0:4001',
-    )
+    const { launch } = await withClient(options, (client) => client.status())
+    const advice =
+      'this daemon listens on loopback, so the ticket works only on this machine; for others, restart it with --listen 0.0.0.0:4001'
+    say(fitAdvice(advice, launch))
   }
 }
 

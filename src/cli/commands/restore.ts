@@ -15,6 +15,7 @@ import type { FormOptions } from '../options/bytes.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine, say, warnIfIncomplete } from '../output/output.ts'
+import { fitAdvice, isServiceDirectory, UNIT } from '../output/service-advice.ts'
 import { count } from '../../text/quantities.ts'
 import { withWholeMapOptions } from '../options/whole-map.ts'
 import type { WholeMapOptions } from '../options/whole-map.ts'
@@ -176,16 +177,19 @@ async function rejoinMaps(dir: string, options: Options): Promise<void> {
   const { cluster, role } = maps[0]!
   const isLocal = cluster === Buffer.from(clusterOf(undefined).id).toString('hex')
   const needsKey = !isLocal && role === undefined
-  const key = needsKey ? ' with the key file of its fleet (--network-key), which no backup has' : ''
+  const systemd = isServiceDirectory(data)
+  const setting = systemd ? 'the setting networkKey' : '--network-key'
+  const key = needsKey ? ` with the key file of its fleet (${setting}), which no backup has` : ''
+  const start = systemd ? `Run "systemctl start ${UNIT}"` : 'Start hearsayd'
   const { items, asOf, inMaps } = totalOf(maps)
   say(
-    `${data} now has the backup of ${asOf}, ${count(items, 'value')}${inMaps}. Start hearsayd${key}: its peers ` +
+    `${data} now has the backup of ${asOf}, ${count(items, 'value')}${inMaps}. ${start}${key}: its peers ` +
       'send what was written since, and it deletes what they have deleted since',
   )
   if (maps.every(({ mapName }) => mapName === undefined)) return
-  say(
-    'a named map is served when the roster lists it. If this directory has none, start with --join and a new ticket, or, if all disks were lost, run "hearsay fleet init"',
-  )
+  const advice =
+    'a named map is served when the roster lists it. If this directory has none, start with --join and a new ticket, or, if all disks were lost, run "hearsay fleet init"'
+  say(fitAdvice(advice, { systemd }))
 }
 
 /** A dry run asks a running daemon. `--data` may name the directory to restore into, on which none runs. */

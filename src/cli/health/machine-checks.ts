@@ -1,7 +1,8 @@
-/** Checks of what the machine gives to the daemon: clock, CPU and memory. */
+/** Checks of what the machine gives to the daemon: clock, CPU, memory and settings. */
 import type { Check } from './check.ts'
 import type { EventLoop, Status } from '../../api/daemon.ts'
 import { clockIsOff } from '../output/peer-lines.ts'
+import { fitAdvice, overrideWarnings } from '../output/service-advice.ts'
 import { bytesInWords, count, span } from '../../text/quantities.ts'
 
 const MiB = 1024 * 1024
@@ -91,6 +92,26 @@ export const heap: Check = {
   },
   fine: ({ memory: { rssBytes, heapUsedBytes, heapLimitBytes } }) =>
     `${bytesInWords(rssBytes)}, heap ${bytesInWords(heapUsedBytes)} of ${bytesInWords(heapLimitBytes)}`,
+}
+
+/** An override is only a note: the environment wins by design, and the daemon works. */
+const settings: Check = {
+  name: 'settings',
+  problem: () => undefined,
+  note: ({ launch }) => (launch && overrideWarnings(launch).join(' ')) || undefined,
+  fine: () => 'the environment overrides nothing in the settings file',
+}
+
+/** Fits the advice of all checks to the way that the daemon was started, and checks that too. */
+export function withLaunch(checks: readonly Check[], { launch }: Status): readonly Check[] {
+  if (launch === undefined) return checks
+  const fitted = (advice: string | undefined) => advice && fitAdvice(advice, launch)
+  const fit = (check: Check): Check => ({
+    ...check,
+    problem: (...args) => fitted(check.problem(...args)),
+    note: (...args) => fitted(check.note?.(...args)),
+  })
+  return [...checks.map(fit), settings]
 }
 
 /** Shares of the map: from which tombstones are named, and from which deleting keys is no advice. */

@@ -2,9 +2,8 @@
 import { Command, Option } from 'commander'
 
 import { LOG_LEVELS } from '../../config/config.ts'
-import type { DaemonConfig } from '../../config/config.ts'
-import { resolveConfig } from '../../config/resolve.ts'
-import type { Assignment } from '../../config/resolve.ts'
+import { resolveSources } from '../../config/resolve.ts'
+import type { Assignment, Resolved } from '../../config/resolve.ts'
 import { withoutTickets } from '../../config/secrets.ts'
 import { VERSION } from '../../version.ts'
 
@@ -23,6 +22,7 @@ export interface Flags {
   first?: boolean
   bootstrapExpect?: string
   logLevel?: string
+  service?: boolean
 }
 
 const repeatable = (value: string, before: string[] | undefined) => [...(before ?? []), value]
@@ -48,6 +48,14 @@ export function daemonCommand(): Command {
     .option('--network-key <file>', 'key file of the fleet ("hearsay network-key" makes one)')
     .option('--join <ticket>', 'join a fleet with a ticket of "hearsay fleet invite"')
     .option('--join-file <file>', 'join a fleet with the ticket in this file')
+    .addOption(
+      new Option(
+        '--service',
+        'with a ticket, as root: let the systemd service join, and enable it',
+      ).conflicts(
+        ['config', ...Object.keys(SETTINGS)].filter((flag) => !FOR_SERVICE.includes(flag)),
+      ),
+    )
     .option('--adopt', 'take a map that was created without a key file into this fleet')
     .option('--name <name>', 'name of this daemon in status and logs; by default the host name')
     .option('--first', 'first daemon of a new fleet: it has no other daemon to copy the map from')
@@ -72,6 +80,8 @@ second one immediately. SIGHUP makes it read the key file again, like "hearsay
 network-key reload", and the Redis password, except on a terminal, where closing
 it stops the daemon.
 
+Started as root on the data directory of another user, it runs as that user.
+
 Exit codes: 0 stopped, 1 could not start, 2 wrong usage, 70 a bug.
 
 Examples:
@@ -79,13 +89,17 @@ Examples:
   hearsayd --data /tmp/second --bootstrap /ip4/127.0.0.1/tcp/4001/p2p/12D3KooW…
   hearsayd --network-key fleet.key --listen /ip4/0.0.0.0/tcp/4001 --first
   hearsayd --join hearsay1-…
+  hearsayd --join hearsay1-… --service
   hearsayd --config pod.yaml --bootstrap hearsay.example --bootstrap-expect 3
   hearsayd --config /etc/hearsay/hearsay.yaml --log-level debug`,
     )
 }
 
+/** The service has all other settings from its unit. */
+const FOR_SERVICE = ['join', 'joinFile', 'adopt']
+
 /** The setting of each flag. */
-const SETTINGS: Record<Exclude<keyof Flags, 'config'>, readonly string[]> = {
+const SETTINGS: Record<Exclude<keyof Flags, 'config' | 'service'>, readonly string[]> = {
   data: ['data'],
   socket: ['socket', 'path'],
   redisSocket: ['redis', 'socket'],
@@ -102,13 +116,13 @@ const SETTINGS: Record<Exclude<keyof Flags, 'config'>, readonly string[]> = {
 }
 
 /** Throws BAD_ARGUMENT for a flag, and BAD_CONFIG for the environment and the file. */
-export function configOf(flags: Flags): DaemonConfig {
+export function settingsOf(flags: Flags): Resolved {
   const statements = Object.entries(SETTINGS).flatMap(([flag, setting]): Assignment[] => {
     const value = flags[flag as keyof typeof SETTINGS]
     const by = `--${flag.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`
     return value === undefined ? [] : [{ path: [...setting], value, by }]
   })
-  return resolveConfig({
+  return resolveSources({
     flags: statements,
     ...(flags.config === undefined ? {} : { file: flags.config }),
   })

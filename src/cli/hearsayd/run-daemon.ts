@@ -12,13 +12,18 @@ import type { Logger } from 'pino'
 
 import { defaultSocket, surroundings } from '../../config/config.ts'
 import type { DaemonConfig } from '../../config/config.ts'
+import { readTicketFile } from '../../config/roster-settings.ts'
 import { environmentWarnings } from '../../config/variables.ts'
+import type { Launch } from '../../api/launch.ts'
 import type { Daemon } from '../../api/daemon.ts'
 import type { DaemonOptions } from '../../daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { VERSION } from '../../version.ts'
 import { rejectFlagsAsValues } from '../options/flag-values.ts'
-import { configOf, daemonCommand } from './daemon-flags.ts'
+import { fitAdvice, overrideWarnings, RUNTIME_UNITS, UNIT } from '../output/service-advice.ts'
+import { daemonCommand, settingsOf } from './daemon-flags.ts'
+import type { Flags } from './daemon-flags.ts'
+import { dropPrivileges } from './drop-privileges.ts'
 import { ServiceManager } from './service-manager.ts'
 import type { Condition } from './service-manager.ts'
 import { welcome } from './welcome.ts'
@@ -31,17 +36,21 @@ import { DEFAULT_MAP } from '../../api/maps.ts'
 const EXIT_AT_ONCE = 130
 
 async function start(
-  config: DaemonConfig,
-  options: Pick<DaemonOptions, 'log' | 'onLeft' | 'signal'>,
+  given: DaemonConfig,
+  options: Pick<DaemonOptions, 'log' | 'onLeft' | 'signal' | 'launch'>,
 ): Promise<Daemon> {
   // Extra sockets are for other users, who must be able to enter the directory whatever the umask is.
   const umask = process.umask(0o022)
+  let created: string[]
   try {
-    for (const socket of config.extraSockets ?? []) makeSocketDirectory(socket.path, config)
+    created = (given.extraSockets ?? []).flatMap((socket) =>
+      makeSocketDirectory(socket.path, given),
+    )
   } finally {
     process.umask(umask)
   }
-  makeSocketDirectory(config.socket.path, config)
+  created.push(...makeSocketDirectory(given.socket.path, given))
+  const config = dropPrivileges(given, created, options.log)
   // Loaded only now, because --help and errors in settings do not need it.
   const { createDaemon } = await import('../../daemon.ts')
   const commandLine = process.argv.slice(2)
@@ -52,12 +61,12 @@ async function start(
   })
 }
 
-/** The daemon itself creates its data directory, with the right mode. */
-function makeSocketDirectory(socket: string, config: DaemonConfig): void {
+/** Returns the directory if it is new. The daemon itself creates its data directory, with the right mode. */
+function makeSocketDirectory(socket: string, config: DaemonConfig): string[] {
   const dir = path.dirname(socket)
-  if (dir === config.data) return
+  if (dir === config.data) return []
   try {
-    mkdirSync(dir, { recursive: true, mode: 0o755 })
+    return mkdirSync(dir, { recursive: true, mode: 0o755 }) === undefined ? [] : [dir]
   } catch (error) {
     throw new HearsayError(
       'SOCKET_UNUSABLE',
@@ -167,15 +176,34 @@ function exitOnUncaughtErrors(log: Logger): void {
   }
 }
 
+/** Throws BAD_ARGUMENT, BAD_TICKET, DAEMON_FAILED. */
+async function letServiceJoin({ join, joinFile, adopt = false }: Flags): Promise<void> {
+  if ((join === undefined) === (joinFile === undefined))
+    throw new HearsayError('BAD_ARGUMENT', '--service: needs either --join or --join-file')
+  const { joinService } = await import('./join-service.ts')
+  // Ctrl-C ends only systemctl, so that the drop-in with the ticket is still removed.
+  void stopSignal()
+  const ticket = join ?? readTicketFile(joinFile!)
+  joinService({ ticket, adopt }, { runtimeUnits: RUNTIME_UNITS, env: process.env })
+  process.stdout.write(
+    `The service ${UNIT} runs, and starts at each boot. "hearsay status" shows its fleet.\n`,
+  )
+}
+
 /** @returns the exit code */
 export async function runDaemon(onStarted?: () => void): Promise<number> {
   let warnings: string[] = []
+  const launch: Launch = { systemd: (process.env['NOTIFY_SOCKET'] ?? '') !== '', overridden: [] }
   try {
     const command = daemonCommand()
     rejectFlagsAsValues(command, process.argv.slice(2))
     command.parse()
+    const flags = command.opts<Flags>()
+    if (flags.service === true) return await letServiceJoin(flags).then(() => EXIT.done)
     warnings = environmentWarnings(process.env)
-    const config = configOf(command.opts())
+    const { config, file, overridden } = settingsOf(flags)
+    Object.assign(launch, { overridden }, file !== undefined && { settingsFile: file })
+    warnings.push(...overrideWarnings(launch))
     const log = await createLogger(config.log, config.name)
     for (const warning of warnings.splice(0)) log.warn(warning)
     exitOnUncaughtErrors(log)
@@ -186,11 +214,14 @@ export async function runDaemon(onStarted?: () => void): Promise<number> {
     const stopping = new AbortController()
     void stopAsked.then(() => stopping.abort())
     const { signal } = stopping
-    const daemon = await start(config, { log, onLeft, signal }).catch((error: unknown) => {
-      if (signal.aborted && error instanceof HearsayError && error.code === 'STOPPING')
-        return undefined
-      throw withSocketOrigin(error, config, command.opts())
-    })
+    const isNotable = launch.systemd || overridden.length > 0
+    const daemon = await start(config, { log, onLeft, signal, ...(isNotable && { launch }) }).catch(
+      (error: unknown) => {
+        if (signal.aborted && error instanceof HearsayError && error.code === 'STOPPING')
+          return undefined
+        throw withSocketOrigin(error, config, flags)
+      },
+    )
     if (daemon === undefined) {
       log.info('stopped before it had joined')
       return EXIT.done
@@ -205,7 +236,9 @@ export async function runDaemon(onStarted?: () => void): Promise<number> {
     for (const warning of warnings) process.stderr.write(`hearsayd: warning: ${warning}\n`)
     if (!(error instanceof CommanderError)) {
       const text =
-        error instanceof HearsayError ? refusalText(error) : String((error as Error).stack)
+        error instanceof HearsayError
+          ? refusalText(new HearsayError(error.code, fitAdvice(error.message, launch)))
+          : String((error as Error).stack)
       process.stderr.write(`hearsayd: ${text}\n`)
     }
     return error instanceof HearsayError || error instanceof CommanderError

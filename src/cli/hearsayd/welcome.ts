@@ -6,6 +6,7 @@ import { surroundings } from '../../config/config.ts'
 import type { RosterSummary, Status } from '../../api/daemon.ts'
 import { isLoopback } from '../../net/address/addresses.ts'
 import { styleFor, table } from '../output/output.ts'
+import { isServiceDirectory, UNIT } from '../output/service-advice.ts'
 import { quote, invocationOf } from '../output/shell-words.ts'
 import { findSocket } from '../../config/find-socket.ts'
 
@@ -36,6 +37,9 @@ export function welcome(
       ? [['a second one', secondDaemonCommand(config, status.addresses[0])]]
       : []),
     ['stop', 'Ctrl-C'],
+    ...(isServiceDirectory(config.data)
+      ? [['then, as a service', `systemctl enable --now ${UNIT}`]]
+      : []),
   ]
   return [
     '',

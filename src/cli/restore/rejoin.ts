@@ -11,6 +11,7 @@ import { HearsayError } from '../../errors.ts'
 import { identityOfBackup } from '../../store/backup-dir.ts'
 import type { BackedUpMap, Backup } from '../../store/backup-dir.ts'
 import { openDataDirectory, writeMapsFormat } from '../../store/data-dir.ts'
+import { chownToOwner, foreignOwnerOf } from '../../store/dir-owner.ts'
 import { mapPath, openMapDirectory, writeMapNote } from '../../store/map-directory.ts'
 import { writeRestoredAt } from '../../store/restored-at.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
@@ -38,6 +39,8 @@ export async function rejoin(
   const identity = withIdentity ? await identityFor(maps[0]!.directory, data) : undefined
   // Opening gives the directory a private key, which would be in the way of the next attempt with another backup.
   await forEach(maps, (map) => withBackup(map, check))
+  // A backup is private, so root must read it as root. Its files change their owner afterwards.
+  const owner = foreignOwnerOf(data)
   const opened = await openDataDirectory(data, identity)
   const removeHandler = whenInterrupted(() => say('interrupted; to restore, run the command again'))
   try {
@@ -50,6 +53,7 @@ export async function rejoin(
   } finally {
     removeHandler()
     await opened.close()
+    if (owner !== undefined) chownToOwner(data, owner)
   }
   return maps.map(({ manifest }) => manifest)
 }

@@ -1,6 +1,6 @@
 /** Each flag of `hearsayd` changes the configuration that the daemon gets. */
 import assert from 'node:assert/strict'
-import { configOf, daemonCommand } from '../../../src/cli/hearsayd/daemon-flags.ts'
+import { daemonCommand, settingsOf } from '../../../src/cli/hearsayd/daemon-flags.ts'
 import type { Flags } from '../../../src/cli/hearsayd/daemon-flags.ts'
 
 const VALUES: Record<string, string[]> = {
@@ -20,11 +20,11 @@ const VALUES: Record<string, string[]> = {
 }
 
 /** These are no settings. */
-const OTHERS = ['--config', '--version', '--help']
+const OTHERS = ['--config', '--service', '--version', '--help']
 
 describe('hearsayd takes the flag', () => {
   const config = (...args: string[]): string =>
-    JSON.stringify(configOf(daemonCommand().parse(args, { from: 'user' }).opts<Flags>()))
+    JSON.stringify(settingsOf(daemonCommand().parse(args, { from: 'user' }).opts<Flags>()).config)
 
   for (const { long } of daemonCommand().options) {
     if (long === undefined || OTHERS.includes(long)) continue

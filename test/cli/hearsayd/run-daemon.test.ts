@@ -6,13 +6,18 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 
+import { examine } from '../../../src/cli/commands/doctor.ts'
+import type { Finding } from '../../../src/cli/health/doctor.ts'
 import { runDaemon } from '../../../src/cli/hearsayd/run-daemon.ts'
 import { formatNetworkKey, newNetworkKey } from '../../../src/config/key-file.ts'
+import { ControlClient } from '../../../src/control/client/client.ts'
 // Its modules must see the real process while they are loaded.
 import '../../../src/daemon.ts'
+import { formatTicket } from '../../../src/roster/ticket.ts'
 import { VERSION } from '../../../src/version.ts'
 import { parseLines } from '../../support/cli.ts'
 import { until } from '../../support/control.ts'
+import { freePort } from '../../support/daemons.ts'
 import { NotifyShell } from '../../support/notify-shell.ts'
 import { PretendedProcess } from '../../support/pretended-process.ts'
 import { useReplacements } from '../../support/replacements.ts'
@@ -39,7 +44,7 @@ describe('a run of hearsayd', () => {
       try {
         await until('it is ready', () => stdout.text.includes('is ready') || stderr.text !== '')
         assert.equal(stderr.text, '')
-        meanwhile()
+        await meanwhile()
       } finally {
         own.emit('SIGTERM')
         await ended
@@ -72,6 +77,41 @@ describe('a run of hearsayd', () => {
     await serve()
     assert.equal((statSync(data).mode & 0o777).toString(8), '700')
     assert.equal(line('the variable HEARSAY_NAMEE is not a setting')['level'], 40)
+  })
+
+  it('says in its log and in doctor that the environment overrides the file', async () => {
+    const file = path.join(dir, 'hearsay.yaml')
+    writeFileSync(file, `data: ${dir}/ssd\nname: a\nlog: { level: info }\n`)
+    Object.assign(process.env, { HEARSAY_NAME: 'a', HEARSAY_LOG_LEVEL: 'warn' })
+    process.argv.push('--config', file, '--log-level', 'info')
+    let findings: Finding[] = []
+    await serve(async () => {
+      findings = await examine(new ControlClient({ socketPath: path.join(data, 'hearsay.sock') }))
+    })
+    const { level, msg } = line(
+      `"data" in ${file} has no effect, because the variable HEARSAY_DATA`,
+    )
+    assert.equal(level, 40)
+    assert.deepEqual(
+      findings.filter(({ check }) => check === 'settings'),
+      [{ check: 'settings', level: 'note', text: msg }],
+    )
+    assert.ok(!existsSync(path.join(dir, 'ssd')))
+  })
+
+  it('ends with 0 at a signal while it waits to join', async () => {
+    const peer = '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'
+    const [id, secret, cluster] = ['0'.repeat(16), '0'.repeat(64), '0'.repeat(32)]
+    const addresses = [`/ip4/127.0.0.1/tcp/${await freePort()}`]
+    const ticket = formatTicket({ id, secret, cluster, admin: id, peer, addresses })
+    Object.assign(process.env, { HEARSAY_JOIN: ticket, HEARSAY_JOIN_WAIT: 'true' })
+    const code = await own.during(async ({ stdout }) => {
+      const ended = runDaemon()
+      await until('it waits', () => stdout.text.includes('waiting to join'))
+      own.emit('SIGTERM')
+      return ended
+    })
+    assert.equal(code, 0)
   })
 
   it('welcomes a person on a terminal, and does not outlive the terminal', async () => {
