@@ -10,7 +10,7 @@ import { expired, format } from './expiry-checks.ts'
 import { memberChecks } from './member-checks.ts'
 import { rosterCheck } from './roster-check.ts'
 import { damage, rollback, space, store, storeCheck } from './store-checks.ts'
-import { clock, heap, loop } from './machine-checks.ts'
+import { clock, heap, loop, withLaunch } from './machine-checks.ts'
 import { completeness, difference, doubts, gossip, lost, removals, silence } from './peer-checks.ts'
 import { lag, packets } from './lag-checks.ts'
 import { order } from './order-check.ts'
@@ -54,13 +54,14 @@ const LEAF_CHECKS = [
 export function checksFor(status: Status): readonly Check[] {
   const { roster, http, leaf } = status
   const ofLeaf = holdsNoMap(status) ? [link, space, loop, heap] : LEAF_CHECKS
-  return [
+  const checks = [
     ...(leaf ? ofLeaf : CHECKS),
     ...(status.leaves ? [leaves] : []),
     ...mapChecks(status),
     ...(roster ? [rosterCheck] : []),
     ...(http ? [httpCheck(http)] : []),
   ]
+  return withLaunch(checks, status)
 }
 
 /** Problems and notes as whole sentences, the most important first. */
