@@ -35,6 +35,7 @@ const ELSEWHERE: Record<string, string> = {
   networkKey: 'test/processes/membership.test.ts',
   join: 'test/processes/roster.test.ts',
   joinFile: 'test/processes/roster.test.ts',
+  joinWait: 'test/roster/device-life.test.ts',
   adopt: 'test/processes/membership.test.ts',
   allow: 'test/processes/membership.test.ts',
   first: 'test/processes/new-disk.test.ts',
