@@ -3,20 +3,23 @@ import { Command } from 'commander'
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Initialised, Removed } from '../../api/roster.ts'
-import { CONFIRM_MS, TICKET_TTL_MS } from '../../api/limits.ts'
-import { withExamples } from '../command.ts'
+import type { Launch } from '../../api/launch.ts'
+import { CONFIRM_MS, MAP_BYTES, TICKET_TTL_MS } from '../../api/limits.ts'
+import { withClient, withExamples } from '../command.ts'
 import { parseCount, parseSizeFlag } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
 import { olderWaitOption, parseDurationFlag, parseTimeout } from '../options/durations.ts'
 import type { TimeoutOptions } from '../options/durations.ts'
 import { printJson, printLine, say, sayOnTerminal } from '../output/output.ts'
 import { rosterViewLines } from '../output/roster-lines.ts'
+import { fitAdvice, RESTART, settingsFileOf } from '../output/service-advice.ts'
 import { namesOf } from '../../text/roster.ts'
 import { quote, invocationOf } from '../output/shell-words.ts'
 import { bytesInWords, count, span } from '../../text/quantities.ts'
 import { someOf } from '../../text/some-of.ts'
+import { capacityText } from '../output/map-capacity.ts'
 import { grantCommand } from './grant.ts'
-import { withMaps, withRoster } from './with-roster.ts'
+import { withKeptTickets, withMaps, withRoster } from './with-roster.ts'
 
 export function fleetCommand(): Command {
   const command = new Command('fleet')
@@ -41,8 +44,8 @@ of the daemon where "init" ran. Copy it to a second machine, or to a safe place.
 Reads, writes and restarts never need it. "init" uses an admin.key that is there
 already: so a new machine takes the place of a dead one that had the key.
 
-A ticket is a secret. Only the daemon that made it can redeem it, so the new
-machine must be able to reach that one.
+A ticket is a secret. Only the daemon that made it can redeem it, or one that
+has taken its place, so the new machine must be able to reach that one.
 
 A member holds every map, and may change it. A leaf holds only its own map and
 those that it is granted, and talks only to members.
@@ -100,10 +103,13 @@ function olderRemoveCommand(): Command {
 
 async function init(options: GlobalOptions & { newKey?: boolean }): Promise<void> {
   const newKey = options.newKey === true
-  const made = await withRoster(options, (client) => client.initRoster({ newKey }))
+  const [made, { launch }] = await withRoster(
+    options,
+    async (client) => [await client.initRoster({ newKey }), await client.status()] as const,
+  )
   if (options.json === true) return printJson(made)
   const hearsay = invocationOf('hearsay') + daemonFlag(options)
-  for (const line of initLines(made, hearsay)) await printLine(line)
+  for (const line of initLines(made, hearsay, launch)) await printLine(line)
 }
 
 /** The flag that chose the daemon, to repeat it in a proposed command. */
@@ -115,6 +121,7 @@ function daemonFlag({ socket, data }: GlobalOptions): string {
 function initLines(
   { members, maps = [], adminKeyFile, keptAdminKey, restartWith, needsRestart }: Initialised,
   hearsay: string,
+  launch: Launch | undefined,
 ) {
   const lines = [
     `The roster has ${count(members.length, 'member')}: ${members.map(({ name }) => name).join(', ')}.`,
@@ -136,6 +143,10 @@ function initLines(
   const why = needsRestart
     ? 'The daemon needs a restart for its new network key, and keeps its data.'
     : 'Other machines cannot reach this daemon.'
+  if (launch?.systemd === true) {
+    const listen = `If ${settingsFileOf(launch)} sets "listen" to loopback, change that to [0.0.0.0:4001].`
+    return [...lines, '', `${why} ${listen} Then type:`, '', `  ${RESTART}`]
+  }
   const command = [invocationOf('hearsayd'), ...restartWith.map(quote)].join(' ')
   return [...lines, '', `${why} Stop it, then type:`, '', `  ${command}`]
 }
@@ -169,14 +180,14 @@ async function invite(name: string, options: InviteOptions): Promise<void> {
   if (options.json === true) return printJson(made)
   const times = request.uses === 1 ? 'once' : `${request.uses} times`
   sayOnTerminal(
-    `run this on the new machine; it works ${times}, within ${span(request.ttlMs)}. Keep it secret`,
+    `run this on the new machine, with --service at its end if that has the systemd unit; it works ${times}, within ${span(request.ttlMs)}. Keep it secret`,
   )
   await printLine(`hearsayd --join ${made.ticket}`)
   const namesake = [...members, ...leaves].find((one) => one.name === name && one.joined)
   if (request.uses === 1 && namesake !== undefined) {
     say(
       `${name} is a ${leaf ? 'leaf' : 'member'} already, so the ticket works only with its present data directory. For a new disk, ` +
-        `run "hearsay remove --revoke ${namesake.peer}" first, and invite it again`,
+        `run "hearsay remove --revoke --keep-tickets ${namesake.peer}" first, and invite it again`,
     )
   }
   if (
@@ -186,23 +197,39 @@ async function invite(name: string, options: InviteOptions): Promise<void> {
     maps.some((map) => map.name === name)
   )
     say(`the map ${name} exists: the new leaf gets it with its keys, and may change them`)
+  if (ownMap) {
+    const existing =
+      request.uses === 1 ? maps.find((map) => map.name === name)?.bytesMax : undefined
+    say(capacityText(Math.max(existing ?? 0, request.bytesMax ?? existing ?? MAP_BYTES.own)))
+  }
   if (made.addresses.every((address) => /^\/(ip4\/127\.|ip6\/::1\/)/.test(address))) {
-    say(
-      'this daemon listens on loopback, so the ticket works only on this machine; for others, restart it with --listen 0.0.0.0:4001',
-    )
+    const { launch } = await withClient(options, (client) => client.status())
+    const advice =
+      'this daemon listens on loopback, so the ticket works only on this machine; for others, restart it with --listen 0.0.0.0:4001'
+    say(fitAdvice(advice, launch))
   }
 }
 
 /** Takes a member or a leaf off the roster, or revokes only its tickets. Throws TOO_FEW_PEERS unless every member confirms in time. */
 export async function revoke(
   member: string,
-  options: GlobalOptions & TimeoutOptions & { ticket?: boolean },
+  options: GlobalOptions & TimeoutOptions & { ticket?: boolean; keepTickets?: boolean },
 ): Promise<void> {
   const timeoutMs = parseTimeout(options, CONFIRM_MS.most) ?? CONFIRM_MS.usual
+  const keepTickets = options.keepTickets === true
   const task = (client: ControlClient): Promise<Removed> =>
-    client.removeMember({ member, timeoutMs, ticketsOnly: options.ticket === true })
-  const result = await withRoster(options, task, 'the members to confirm')
-  const { removed, ticketsRevoked, unconfirmed } = result
+    client.removeMember({
+      member,
+      timeoutMs,
+      ticketsOnly: options.ticket === true,
+      ...(keepTickets && { keepTickets }),
+    })
+  const result = await (keepTickets ? withKeptTickets : withRoster)(
+    options,
+    task,
+    'the members to confirm',
+  )
+  const { removed, ticketsRevoked, ticketsTakenOver, ticketsOrphaned, unconfirmed } = result
   if (options.json === true) await printJson(result)
   else {
     if (ticketsRevoked > 0)
@@ -211,6 +238,16 @@ export async function revoke(
       sayOnTerminal(
         'it knows the ticket with which it joined, so other machines need a new one too',
       )
+    if (ticketsTakenOver !== undefined)
+      await printLine(
+        `this daemon now redeems ${count(ticketsTakenOver, 'ticket')} of ${removed?.name}`,
+      )
+    if (ticketsOrphaned !== undefined) {
+      const cure = keepTickets
+        ? 'This daemon lacks the secrets: make new tickets'
+        : 'Unless the machine is in other hands, repeat this with --keep-tickets to redeem them here'
+      say(`nobody redeems ${count(ticketsOrphaned, 'ticket')} of ${removed?.name} now. ${cure}`)
+    }
     const confirmed = unconfirmed.length === 0 ? '; every member has confirmed' : ''
     if (removed !== undefined) await printLine(`removed ${removed.name}${confirmed}`)
   }

@@ -10,7 +10,7 @@ import { arrivals, expired, format } from './expiry-checks.ts'
 import { memberChecks } from './member-checks.ts'
 import { rosterCheck } from './roster-check.ts'
 import { damage, rollback, space, store, storeCheck } from './store-checks.ts'
-import { clock, heap, loop } from './machine-checks.ts'
+import { clock, heap, loop, withLaunch } from './machine-checks.ts'
 import { completeness, difference, doubts, gossip, lost, removals, silence } from './peer-checks.ts'
 import { lag, packets } from './lag-checks.ts'
 import { order } from './order-check.ts'
@@ -55,7 +55,7 @@ const LEAF_CHECKS = [
 export function checksFor(status: Status): readonly Check[] {
   const { roster, http, leaf } = status
   const ofLeaf = holdsNoMap(status) ? [link, space, loop, heap] : LEAF_CHECKS
-  return [
+  const checks = [
     ...(leaf ? ofLeaf : CHECKS),
     ...(status.expiredOnArrival ? [arrivals] : []),
     ...(status.leaves ? [leaves, ...leafChecks(status)] : []),
@@ -64,6 +64,7 @@ export function checksFor(status: Status): readonly Check[] {
     ...(http ? [httpCheck(http)] : []),
     ...certificateChecks(status),
   ]
+  return withLaunch(checks, status)
 }
 
 /** Problems and notes as whole sentences, the most important first. */
