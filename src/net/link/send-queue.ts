@@ -39,7 +39,10 @@ export class SendQueue {
   readonly #lanes: Record<Lane, Flows> = { control: new Flows(), bulk: new Flows() }
   readonly #backlogBytesMax: number
 
-  /** A lane in which `backlogBytesMax` wait takes no further message. One of any size fits into an empty lane. */
+  /**
+   * A lane holds `backlogBytesMax`, and one message of any size. That may be anywhere in it: the
+   * end of a pull follows its largest value at once.
+   */
   constructor(backlogBytesMax = Infinity) {
     this.#backlogBytesMax = backlogBytesMax
   }
@@ -67,8 +70,10 @@ export class SendQueue {
   push(lane: Lane, bytes: Uint8Array, flow = 0): boolean {
     const cost = bytes.byteLength + OVERHEAD_BYTES
     const room = SEND_QUEUE_BYTES_MAX - (lane === 'bulk' ? CONTROL_RESERVE_BYTES : 0)
-    if (this.bytes + cost > room || this.#lanes[lane].bytes >= this.#backlogBytesMax) return false
-    this.#lanes[lane].push(flow, bytes)
+    const flows = this.#lanes[lane]
+    const backlog = flows.bytes + cost - Math.max(flows.largest, cost)
+    if (this.bytes + cost > room || backlog >= this.#backlogBytesMax) return false
+    flows.push(flow, bytes)
     return true
   }
 
@@ -112,6 +117,8 @@ class Flows {
   readonly #flows = new Map<number, Fifo>()
   length = 0
   bytes = 0
+  /** The cost of the largest message; 0 from when that has left until the next one comes. */
+  largest = 0
   /** How much of the first message has been taken. */
   offset = 0
 
@@ -128,13 +135,17 @@ class Flows {
     this.#flows.set(flow, fifo)
     fifo.push(bytes)
     this.length++
-    this.bytes += bytes.byteLength + OVERHEAD_BYTES
+    const cost = bytes.byteLength + OVERHEAD_BYTES
+    this.bytes += cost
+    this.largest = Math.max(this.largest, cost)
   }
 
   shift(): void {
     const [flow, fifo] = this.#flows.entries().next().value!
     this.length--
-    this.bytes -= fifo.first!.byteLength + OVERHEAD_BYTES
+    const cost = fifo.first!.byteLength + OVERHEAD_BYTES
+    this.bytes -= cost
+    if (cost === this.largest) this.largest = 0
     this.offset = 0
     fifo.shift()
     this.#flows.delete(flow)
