@@ -13,6 +13,7 @@ import { randomBytes } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
 import path from 'node:path'
 import { codeOf, writeFileAtomic } from './durable-files.ts'
+import type { IoQueue } from './io-threads.ts'
 
 const EPOCH_FILE = 'epoch'
 const EPOCH_BYTES = 8
@@ -26,7 +27,7 @@ export interface Epoch {
   keep(): Promise<void>
 }
 
-export async function readEpoch(directory: string): Promise<Epoch> {
+export async function readEpoch(directory: string, io: IoQueue = (task) => task()): Promise<Epoch> {
   const file = path.join(directory, EPOCH_FILE)
   const line = await readFile(file, 'latin1').catch((error: unknown) =>
     codeOf(error) === 'ENOENT' ? `${'00'.repeat(EPOCH_BYTES)}\n` : '',
@@ -35,7 +36,7 @@ export async function readEpoch(directory: string): Promise<Epoch> {
   const id = isKept ? Buffer.from(line.trimEnd(), 'hex') : randomBytes(EPOCH_BYTES)
   // A failure costs only speed, or a listing after the next start.
   const write = (text: string): Promise<boolean> =>
-    writeFileAtomic(file, text, 0o600).then(
+    io(() => writeFileAtomic(file, text, 0o600)).then(
       () => true,
       () => false,
     )

@@ -22,13 +22,15 @@ export const LEVEL_OPTIONS = {
   cacheSize: 64 * KiB,
 }
 
-/** A daemon may have thousands of small stores. `writeBufferBytes` keeps their buffers small. */
-export async function openLevel(directory: string, writeBufferBytes = Infinity): Promise<Level> {
+export async function openLevel(
+  directory: string,
+  writeBufferSize = LEVEL_OPTIONS.writeBufferSize,
+): Promise<Level> {
   const level: Level = new ClassicLevel<Uint8Array, Uint8Array>(directory, {
     keyEncoding: 'view',
     valueEncoding: 'view',
     ...LEVEL_OPTIONS,
-    writeBufferSize: Math.min(LEVEL_OPTIONS.writeBufferSize, writeBufferBytes),
+    writeBufferSize,
   })
   await level.open()
   return level

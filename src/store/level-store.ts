@@ -70,9 +70,15 @@ import {
 import { damageOf, discardUnfinished, openChained } from './level-salvage.ts'
 import type { Opened } from './level-salvage.ts'
 import { readRawFiles } from './plain-read.ts'
+import { UNSHARED } from './store-budget.ts'
+import type { StoreShare } from './store-budget.ts'
 import type { KeyRange, LoadOptions, Store, StoreBatch, StoreRecord } from './store.ts'
 
-type Batch = ChainedBatch<Level, Uint8Array, Uint8Array>
+interface Prepared {
+  batch: ChainedBatch<Level, Uint8Array, Uint8Array>
+  /** What it takes in the memtable. */
+  bytes: number
+}
 
 const KiB = 1024
 const MiB = 1024 * KiB
@@ -93,6 +99,9 @@ const RELEASE_SLICES = 256
  */
 const TICK_MS = 50
 
+/** What an entry of the memtable takes besides its key and value: checksum, tag and skip list node. */
+const ENTRY_BYTES = 40
+
 /** After the key of every record. */
 const BEHIND_RECORDS = Uint8Array.of(0x02)
 
@@ -101,18 +110,25 @@ const openDirectories = new Set<string>()
 
 /**
  * Opens the store in `directory`, and creates the directory if it is missing. If lists or files are damaged, the store is
- * rebuilt from what the tables and logs still have, and `load` reports the damage.
+ * rebuilt from what the tables and logs still have, and `load` reports the damage. The store releases `share` when it is closed.
  */
-export async function openLevelStore(directory: string, writeBufferBytes?: number): Promise<Store> {
+export function openLevelStore(directory: string, share = UNSHARED): Promise<Store> {
+  return open(directory, share).catch((error: unknown) => {
+    share.release()
+    throw error
+  })
+}
+
+async function open(directory: string, share: StoreShare): Promise<Store> {
   const identity = await prepareDirectory(directory)
   if (openDirectories.has(identity)) throw locked(directory, `this process (${process.pid})`)
   openDirectories.add(identity)
   try {
     await discardUnfinished(directory)
     const damage = await damageOf(directory)
-    const opened = await openChained(directory, writeBufferBytes)
+    const opened = await share.io(() => openChained(directory, share.writeBufferBytes))
     opened.damage.push(...damage)
-    return new LevelStore(directory, opened, () => openDirectories.delete(identity))
+    return new LevelStore(directory, opened, share, () => openDirectories.delete(identity))
   } catch (error) {
     openDirectories.delete(identity)
     throw error instanceof HearsayError ? error : openFailed(directory, error)
@@ -138,6 +154,7 @@ class LevelStore implements Store {
   readonly #directory: string
   readonly #level: Level
   readonly #damage: readonly string[]
+  readonly #share: StoreShare
   readonly #release: () => void
   /** Number of the latest commit that was given to LevelDB. */
   #head: number
@@ -148,11 +165,17 @@ class LevelStore implements Store {
   #syncedDirectoryMtime: number | undefined
   #closing: Promise<void> | undefined
 
-  constructor(directory: string, { level, head, damage }: Opened, release: () => void) {
+  constructor(
+    directory: string,
+    { level, head, damage }: Opened,
+    share: StoreShare,
+    release: () => void,
+  ) {
     this.#directory = directory
     this.#level = level
     this.#head = head
     this.#damage = damage
+    this.#share = share
     this.#release = release
     if (damage.length > 0) this.#failure = damaged(directory, damage.join('; '))
   }
@@ -245,10 +268,12 @@ class LevelStore implements Store {
     return records
   }
 
-  /** Compacts a range without records: LevelDB begins every compaction by writing its memory to a table. */
+  /** Compacts a range without records: LevelDB begins every compaction by flushing its memtable. */
+  readonly #flush = (): Promise<void> => this.#level.compactRange(BEHIND_RECORDS, BEHIND_RECORDS)
+
   async *inspect(damaged: (what: string) => void): AsyncIterable<number> {
     this.#refuseClosed()
-    await this.#level.compactRange(BEHIND_RECORDS, BEHIND_RECORDS)
+    await this.#share.io(this.#flush)
     yield* readRawFiles(this.#directory, {
       unreadable: damaged,
       damaged: (name, fault) => damaged(`${name}: ${fault}`),
@@ -265,7 +290,7 @@ class LevelStore implements Store {
     if ((await this.sizeBytes()) < RELEASE_BYTES_MIN) return
     try {
       await this.#level.close()
-      await this.#level.open()
+      await this.#share.io(() => this.#level.open())
     } catch (error) {
       throw openFailed(this.#directory, error)
     }
@@ -289,13 +314,16 @@ class LevelStore implements Store {
     const prepared = empty || this.#failure !== undefined ? undefined : this.#prepare(batch)
     await this.#tail
     if (this.#failure !== undefined) {
-      await prepared?.close()
+      await prepared?.batch.close()
       throw failedBefore(this.#directory, this.#failure)
     }
     if (prepared === undefined) return
-    try {
-      await prepared.write({ sync: true })
+    const write = async (): Promise<void> => {
+      await prepared.batch.write({ sync: true })
       await this.#syncDirectoryIfChanged()
+    }
+    try {
+      await this.#share.commit(write, prepared.bytes, this.#flush)
     } catch (error) {
       this.#failure = commitFailed(this.#directory, error)
       throw this.#failure
@@ -309,17 +337,23 @@ class LevelStore implements Store {
     this.#syncedDirectoryMtime = Math.abs(Date.now() - mtimeMs) > TICK_MS ? mtimeMs : undefined
   }
 
-  #prepare({ puts, deletes }: StoreBatch): Batch {
-    const batch: Batch = this.#level.batch()
-    for (const key of deletes) batch.del(recordKey(key))
+  #prepare({ puts, deletes }: StoreBatch): Prepared {
+    const batch = this.#level.batch()
+    let bytes = 0
+    for (const key of deletes) {
+      batch.del(recordKey(key))
+      bytes += key.length
+    }
     for (const { key, value } of puts) {
       const ours = recordKey(key)
       batch.put(ours, seal(ours, value))
+      bytes += key.length + value.length
     }
     batch.del(chainKey(this.#head))
     this.#head++
     const link = chainKey(this.#head)
-    return batch.put(link, seal(link, new Uint8Array(0)))
+    batch.put(link, seal(link, new Uint8Array(0)))
+    return { batch, bytes: bytes + ENTRY_BYTES * batch.length }
   }
 
   async sizeBytes(): Promise<number> {
@@ -339,6 +373,7 @@ class LevelStore implements Store {
     this.#closing ??= this.#tail
       .then(() => this.#level.close())
       .finally(() => {
+        this.#share.release()
         this.#release()
       })
     return this.#closing

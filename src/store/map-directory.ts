@@ -9,7 +9,9 @@ import path from 'node:path'
 import * as z from 'zod'
 import { HearsayError } from '../errors.ts'
 import { codeOf, makeDirectory, sweepTemporaryFiles } from './durable-files.ts'
+import { queueIo } from './io-threads.ts'
 import { StateFile } from './state-file.ts'
+import type { StoreShare } from './store-budget.ts'
 import { NEW_STORE_DIRECTORY, OpenStoreDirectory, openStoreIn } from './store-directory.ts'
 import type { StoreDirectory } from './store-directory.ts'
 import { readEpoch } from './epoch.ts'
@@ -18,8 +20,6 @@ const MAPS_DIRECTORY = 'maps'
 const NOTE_FILE = 'map.json'
 const DROPPED_SUFFIX = '.dropped'
 const DIRECTORY_MODE = 0o700
-/** LevelDB's write buffer, as a share of the size of the map. It takes at least 64 KiB. */
-const WRITE_BUFFER_SHARE = 1 / 16
 
 const MapNote = z.object({
   name: z.string(),
@@ -35,12 +35,15 @@ export type MapNote = z.infer<typeof MapNote>
 export const mapPath = (data: string, id: Uint8Array): string =>
   path.join(data, MAPS_DIRECTORY, Buffer.from(id).toString('hex'))
 
-/** Opens the directory of a named map, and creates it if it is missing. `bytesMax`: the size of the map. */
-export async function openMapDirectory(at: string, bytesMax: number): Promise<StoreDirectory> {
+/** Opens the directory of a named map, and creates it if it is missing. `takeShare`: see `StoreBudget.share`. */
+export async function openMapDirectory(
+  at: string,
+  takeShare?: () => StoreShare,
+): Promise<StoreDirectory> {
   const isNew = await makeDirectory(at, DIRECTORY_MODE)
-  const open = () => openStoreIn(at, Math.ceil(WRITE_BUFFER_SHARE * bytesMax))
+  const open = () => openStoreIn(at, takeShare)
   if (!isNew) await sweepTemporaryFiles(at)
-  const epoch = await readEpoch(at)
+  const epoch = await readEpoch(at, queueIo)
   const directory = new OpenStoreDirectory({ path: at, epoch, store: await open() }, open)
   // After the opening, which finishes a replacement that was complete.
   await rm(path.join(at, NEW_STORE_DIRECTORY), { recursive: true, force: true }).catch(() => {})

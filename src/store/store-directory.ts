@@ -5,6 +5,7 @@ import path from 'node:path'
 import { syncDirectory, writeFileAtomic } from './durable-files.ts'
 import type { Epoch } from './epoch.ts'
 import { openLevelStore } from './level-store.ts'
+import type { StoreShare } from './store-budget.ts'
 import type { Store, StoreBatch } from './store.ts'
 
 export const STORE_DIRECTORY = 'store'
@@ -49,10 +50,10 @@ export function markFirstStart(at: string): Promise<void> {
   return writeFileAtomic(path.join(at, FIRST_START_FILE), '', 0o600)
 }
 
-/** Opens the store of a directory. `writeBufferBytes`: see `openLevel`. */
-export async function openStoreIn(at: string, writeBufferBytes?: number): Promise<Store> {
+/** Opens the store of a directory. `takeShare`: see `StoreBudget.share`. */
+export async function openStoreIn(at: string, takeShare?: () => StoreShare): Promise<Store> {
   await finishReplacing(at)
-  return openLevelStore(path.join(at, STORE_DIRECTORY), writeBufferBytes)
+  return openLevelStore(path.join(at, STORE_DIRECTORY), takeShare?.())
 }
 
 /**

@@ -90,6 +90,23 @@ describe('named maps and leaves', () => {
     await sees(back, 'pump', 't/2', '21')
   })
 
+  it('treats a resized map like one that was created at that size, at once', async () => {
+    const hub = await fleet.found()
+    const pump = await fleet.join({ name: 'pump', leaf: true, ownMap: true, bytesMax: 2 ** 16 })
+    await until('it is complete', () => pump.map('own').completeness().state === 'complete')
+    // More than the link of a leaf with a small map takes in one message.
+    const large = new Uint8Array(2 ** 21)
+    await assert.rejects(hub.map('pump').put(utf8('hub'), large), { code: 'MEMORY_FULL' })
+
+    await fleet.admin.createMap({ name: 'pump', bytesMax: 2 ** 24 })
+    assert.equal((await hub.map('pump').status()).memory.nearlyFull, false)
+    await hub.map('pump').put(utf8('hub'), large)
+    await until('the leaf has it', () => pump.map('own').get(utf8('hub')) !== undefined)
+    await pump.map('own').put(utf8('leaf'), large)
+    await until('the hub has it', () => hub.map('pump').get(utf8('leaf')) !== undefined)
+    assert.equal((await hub.status()).transport.protocolViolations, 0)
+  })
+
   it('saves and drops the unsent writes of a writer that may only read from then on (L9)', async () => {
     const hub = await fleet.found()
     await fleet.admin.createMap({ name: 'notes' })

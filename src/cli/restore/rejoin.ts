@@ -84,7 +84,7 @@ async function restoreNamed(map: BackedUpMap, data: string): Promise<void> {
   const { manifest } = map
   const { role = 'member', bytesMax } = manifest
   const at = mapPath(data, Buffer.from(manifest.map, 'hex'))
-  const directory = await openMapDirectory(at, bytesMax!)
+  const directory = await openMapDirectory(at)
   try {
     await replace(directory, map)
     // After the store: the old one may be a reader's, and must not pass for a writer's after a crash (L9).

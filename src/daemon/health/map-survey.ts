@@ -1,9 +1,10 @@
 /** The problems of all maps of a daemon, by kind. Its size does not grow with the number of maps. */
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import type { MapProblem, MapsStatus } from '../../api/daemon.ts'
 import { MAP_PROBLEMS } from '../../api/map-status.ts'
 import type { MapProblemKind } from '../../api/map-status.ts'
 import type { HearsayError } from '../../errors.ts'
+import { FILES_RESERVED, openFilesLimit } from '../../store/open-files.ts'
 import type { HostedMap } from '../maps/hosted-map.ts'
 import type { HostedMaps } from '../maps/hosted-maps.ts'
 import { nowOfProcess } from '../now.ts'
@@ -19,8 +20,6 @@ const REUSE_MS_PER_MAP = 5
 const NAMED_MAX = 5
 const LEAF_MAPS_MAX = 100
 const FILES_PER_MAP = 5
-/** For clients, peers and the runtime. */
-const FILES_RESERVED = 256
 
 export class MapSurvey {
   readonly #maps: HostedMaps
@@ -113,14 +112,4 @@ function stateOf(map: HostedMap): NonNullable<MapsStatus['each']>[number] {
   const { name, role, driver } = map
   const diverged = driver.view.divergence !== undefined
   return { name, role, completeness: map.completeness(), diverged }
-}
-
-/** Infinity where it is not known. */
-function openFilesLimit(): number {
-  try {
-    const limits = readFileSync('/proc/self/limits', 'utf8')
-    return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Infinity)
-  } catch {
-    return Infinity
-  }
 }

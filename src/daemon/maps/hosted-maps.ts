@@ -147,6 +147,7 @@ export class HostedMaps {
 
   async #update(): Promise<void> {
     const wanted = this.#source.wanted()
+    this.#host.memory.resize()
     if (wanted.has(DEFAULT_MAP) !== this.#holdsDefault) {
       this.#holdsDefault = !this.#holdsDefault
       if (!this.#holdsDefault) this.default.endWatches(this.#notHeld(DEFAULT_MAP))

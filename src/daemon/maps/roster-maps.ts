@@ -23,6 +23,7 @@ import {
   writeMapNote,
 } from '../../store/map-directory.ts'
 import { readRestoredAt } from '../../store/restored-at.ts'
+import { StoreBudget } from '../../store/store-budget.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import { someOf } from '../../text/some-of.ts'
 import { VERSION } from '../../version.ts'
@@ -32,6 +33,7 @@ import { loadEngine } from '../engine/load-engine.ts'
 import { namedMapOptions } from '../engine/options.ts'
 import { MapMembers } from '../members/map-members.ts'
 import { NO_MEMBERS } from '../members/map-membership.ts'
+import { memoryLimit } from '../memory/memory-monitor.ts'
 import type { MapParts } from './hosted-map.ts'
 import type { HostedMaps, MapSource } from './hosted-maps.ts'
 
@@ -51,6 +53,7 @@ export interface RosterMapsParts {
 
 export class RosterMaps implements MapSource {
   readonly #parts: RosterMapsParts
+  readonly #budget: StoreBudget
   #maps: HostedMaps | undefined
   #wanted: { all: readonly WantedMap[]; byName: Map<string, WantedMap> } | undefined
   /** How many dropped maps were deleted here since the start. Undefined before the first sweep. */
@@ -58,6 +61,7 @@ export class RosterMaps implements MapSource {
 
   constructor(parts: RosterMapsParts) {
     this.#parts = parts
+    this.#budget = new StoreBudget(memoryLimit(parts.config.limits.memory))
   }
 
   /** From now on the maps follow the roster. */
@@ -110,7 +114,9 @@ export class RosterMaps implements MapSource {
     const { cluster, network } = this.#parts
     const log = this.#parts.log.child({ map: name })
     const map = mapId(cluster.id, name)
-    const data = await openMapDirectory(mapPath(this.#parts.data, map), this.sizeOf(name))
+    const bytesMax = (): number => this.sizeOf(name)
+    const takeShare = () => this.#budget.share(bytesMax)
+    const data = await openMapDirectory(mapPath(this.#parts.data, map), takeShare)
     const transport = network.transportOf(name)
     try {
       await this.takeRole(data, name, role)
@@ -121,7 +127,6 @@ export class RosterMaps implements MapSource {
       }
       const loaded = await loadEngine(data, options, log)
       const membership = members ?? NO_MEMBERS
-      const bytesMax = (): number => this.sizeOf(name)
       return { name, data, options, loaded, transport, membership, bytesMax, log }
     } catch (error) {
       await transport.close()

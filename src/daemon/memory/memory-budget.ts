@@ -59,20 +59,23 @@ export class MemoryBudget {
     const monitor = (this.#monitor ??= this.#startMonitor())
     if (this.#maps.size > 1 && map.replica().bytes < SMALL_MAP_BYTES) this.#setBounds(map)
     else monitor.measure()
-    let refusedAt = -Infinity
+    /** The latest refused write. It says nothing about a map that was resized since. */
+    let refused: { at: number; size: number | undefined } | undefined
+    const wasRefused = (): boolean =>
+      refused !== undefined &&
+      refused.size === map.bytesMax?.() &&
+      performance.now() < refused.at + REFUSED_RECENTLY_MS
     const isAtSize = (): boolean => map.replica().memory.capacity === map.bytesMax?.()
     return {
       room: () => {
         const { bytes: mapBytes, memory } = map.replica()
         const mapBytesMax = Math.max(0, Math.floor(memory.capacity))
         const nearlyFull =
-          mapBytes >= (1 - NEARLY_FULL_SHARE) * mapBytesMax ||
-          performance.now() < refusedAt + REFUSED_RECENTLY_MS ||
-          memory.leavesOut
+          mapBytes >= (1 - NEARLY_FULL_SHARE) * mapBytesMax || wasRefused() || memory.leavesOut
         return { mapBytes, mapBytesMax, nearlyFull, boundBy: isAtSize() ? 'size' : monitor.boundBy }
       },
       onWriteRefused: () => {
-        refusedAt = performance.now()
+        refused = { at: performance.now(), size: map.bytesMax?.() }
         if (!isAtSize()) monitor.collect()
       },
       stop: () => {
@@ -81,6 +84,11 @@ export class MemoryBudget {
         this.#monitor = undefined
       },
     }
+  }
+
+  /** Applies the sizes that the maps have now, without waiting for the next measurement. */
+  resize(): void {
+    this.#maps.forEach(this.#setBounds)
   }
 
   #startMonitor(): MemoryMonitor {
