@@ -13,7 +13,7 @@ import { VERSION } from './version.ts'
 export const SERVERS: Servers = { exportedLines, startRedis, startMetrics, startHttp }
 
 async function startRedis(host: ServerHost): Promise<RedisPort> {
-  const { daemon, maps, publishPubsub, config, log } = host
+  const { daemon, maps, config, log } = host
   const server = await startRedisServer({
     mapOf: (name) => {
       const map = maps.get(name)
@@ -22,8 +22,7 @@ async function startRedis(host: ServerHost): Promise<RedisPort> {
         fleet: map,
         isSyncing: () => map.completeness().state === 'syncing',
         onChange: (listener) => map.onChange(listener),
-        // The messages of a named map stay on their daemon.
-        publishPubsub: map === maps.default ? publishPubsub : undefined,
+        publishPubsub: map.publishPubsub,
       }
     },
     memoryBytes: memoryLimit(config.limits.memory),

@@ -16,8 +16,6 @@ export interface Fleet {
   stop(): Promise<void>
   /** Dials a peer, and remembers its address. Throws BAD_ADDRESS, CONNECT_FAILED. */
   connect(address: string): Promise<PeerId>
-  /** Broadcasts Pub/Sub messages. Absent if they stay on this daemon. */
-  readonly publishPubsub: ((bytes: Uint8Array) => void) | undefined
   /** Whether the fleet has leaves or named maps. */
   hasMaps(): boolean
   /** The leaves that hold a map, by the roster. */

@@ -14,7 +14,9 @@ export interface Server {
   close(isWriting?: () => boolean): Promise<void>
 }
 
-export interface RedisPort extends Server, PubsubPort {
+export interface RedisPort extends Server {
+  /** Undefined for a map that no Redis client can reach. */
+  pubsubOf(map: string): PubsubPort | undefined
   /** Of one map, by default that of the main socket. */
   status(map?: string): RedisStatus
   /** Throws BAD_CONFIG. */
@@ -31,8 +33,6 @@ export interface HttpServers extends Server {
 export interface ServerHost {
   daemon: Daemon
   maps: HostedMaps
-  /** Broadcasts Pub/Sub messages. Absent if they stay on this daemon. */
-  publishPubsub: ((bytes: Uint8Array) => void) | undefined
   config: DaemonConfig
   log: Log
   isStopping: () => boolean

@@ -220,6 +220,7 @@ class Libp2pTransport implements FleetTransport {
       start: (handlers) => this.start(handlers),
       send: (peer, lane, bytes) => this.send(peer, lane, bytes),
       publish: (bytes) => this.publish(bytes),
+      publishPubsub: (bytes) => this.publishPubsub(bytes),
       connect: (address) => this.connect(address),
       disconnect: (peer, reason, retryAfterMs) => this.disconnect(peer, reason, retryAfterMs),
       neighbours: () => [...this.neighbours(), ...this.#readers.neighbours()],

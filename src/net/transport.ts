@@ -57,7 +57,7 @@ export interface TransportHandlers {
   suspect?(peer: PeerId, isSuspect: boolean): void
   /** `from` is the connected peer that sent it here: the author itself, or another one. */
   gossip(author: PeerId, bytes: Uint8Array, from: PeerId): GossipVerdict
-  /** A gossip payload with pub/sub messages, which are no part of the map (`FleetTransport.publishPubsub`). */
+  /** A gossip payload with pub/sub messages, which are no part of the map (`Transport.publishPubsub`). */
   pubsub?(author: PeerId, bytes: Uint8Array, from: PeerId): GossipVerdict
   /**
    * Another process runs with the identity of this peer, on a copied data directory. Called on both sides whenever they
@@ -125,6 +125,8 @@ export interface Transport {
    * and counted.
    */
   publish(bytes: Uint8Array): void
+  /** As `publish`, for Pub/Sub messages. They pass only between members. */
+  publishPubsub?(bytes: Uint8Array): void
   /** Dials, and waits for the link. Remembers the address. Throws BAD_ADDRESS, or CONNECT_FAILED with the probable cause. */
   connect(address: string): Promise<PeerId>
   /** Ends the link, and does not dial this peer for `retryAfterMs`. */

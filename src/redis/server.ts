@@ -9,6 +9,7 @@ import { redisSocketOf } from '../config/config.ts'
 import type { DaemonConfig } from '../config/config.ts'
 import { CLOSE_GRACE_MS } from '../api/limits.ts'
 import { DEFAULT_MAP } from '../api/maps.ts'
+import type { PubsubPort } from '../daemon/network-events.ts'
 import { listenOnSocket } from '../listeners/socket-file.ts'
 import { HearsayError } from '../errors.ts'
 import { extraSocketsOf } from '../listeners/extra-sockets.ts'
@@ -26,8 +27,6 @@ import type { ServerState, ServerStateOptions } from './server-state.ts'
 import { PasswordFile } from './connection/password.ts'
 import { redisStatusOf } from './monitoring/status.ts'
 
-/** Gossip begins a moment after a connection. */
-const GOSSIP_SETTLE_MS = 1_000
 const AUTH_MS = 10_000
 const KEEP_ALIVE_MS = 300_000
 const UNENCRYPTED =
@@ -52,14 +51,12 @@ export interface RedisServer {
   socket: string | undefined
   /** Port of the TCP address, if there is one. */
   port: number | undefined
-  /** Takes a pub/sub payload of another daemon, which is for `default`. False if it is malformed. */
-  receive(author: string, bytes: Uint8Array): boolean
+  /** Undefined for a map that no Redis client can reach: most maps of a hub need no server state. */
+  pubsubOf(map: string): PubsubPort | undefined
   /** The daemon has begun or ceased to hold a map. Disconnects the clients of those that it has lost. */
   mapsChanged(): void
   /** Of one map, by default that of the main socket. */
   status(map?: string): RedisStatus
-  /** Announces the subscriptions here, which a new peer may not know yet. */
-  peerConnected(): void
   /** From now on only the password that is in its file works. Throws BAD_CONFIG. */
   reloadPassword(): void
   /** Clients stay connected while `isWriting`: they could not know whether their writes were applied. */
@@ -153,7 +150,9 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
   try {
     const socket = await openSocket(serverFor({ needsPassword: false }), config, log)
     if (socket !== undefined) servers.push(socket.server)
+    const reachable = new Set([DEFAULT_MAP, mainMap])
     for (const { isReadOnly, map = DEFAULT_MAP, ...file } of extraSocketsOf(config, 'redis')) {
+      reachable.add(map)
       const server = serverFor({ needsPassword: false, isReadOnly, map })
       await listenOnSocket(server, file)
       servers.push(server)
@@ -169,7 +168,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
     if ((socket ?? tcp) !== undefined) log.info(where, 'open for Redis clients')
     return {
       ...where,
-      receive: (author, bytes) => maps.find(DEFAULT_MAP)?.messages.receive(author, bytes) ?? true,
+      pubsubOf: (map) => (reachable.has(map) ? maps.find(map)?.messages : undefined),
       mapsChanged: () => {
         const lost = maps.endLost()
         for (const [socket, { serverState }] of lost.length === 0 ? [] : connections)
@@ -179,7 +178,6 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
         const serverState = maps.peek(map)
         return serverState === undefined ? idleRedisStatus() : redisStatusOf(serverState)
       },
-      peerConnected: () => maps.find(DEFAULT_MAP)?.messages.subscriptionsChanged(GOSSIP_SETTLE_MS),
       reloadPassword: () => {
         if (password === undefined) return
         password.reload()

@@ -29,7 +29,11 @@ describe('messages between daemons', () => {
     const start = async (name: string, other: string): Promise<WireClient> => {
       const publishPubsub = (bytes: Uint8Array): void => {
         sizes.push(bytes.length)
-        assert.equal(servers[other]?.receive(name, bytes), true, 'the other server takes no post')
+        assert.equal(
+          servers[other]?.pubsubOf('default')?.receive(name, bytes) ?? true,
+          true,
+          'the other server takes no post',
+        )
       }
       const { server, socket } = await world.start({}, { publishPubsub })
       servers[name] = server
@@ -63,7 +67,7 @@ describe('messages between daemons', () => {
     assert.match(await b.say('INFO stats'), /messages_sent:0\r\n.*received:2\r\n/s)
     await servers['b']!.close()
     assert.equal(await a.say('PUBLISH news hello'), ':0', 'a server that has ended has listeners')
-    assert.equal(servers['a']!.receive('b', Uint8Array.of(255)), false)
+    assert.equal(servers['a']!.pubsubOf('default')?.receive('b', Uint8Array.of(255)), false)
   })
 
   it('have no more bytes together than gossip carries', async () => {

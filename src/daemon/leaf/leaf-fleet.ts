@@ -23,8 +23,6 @@ export class LeafFleet implements Fleet {
   readonly self: PeerId
   readonly membership: Membership
   readonly maps: RosterMaps
-  /** Pub/Sub does not cross the link of a leaf (L2). */
-  readonly publishPubsub = undefined
   readonly #parts: LeafFleetParts
   #resyncs: Resyncs | undefined
   #hosted: HostedMaps | undefined

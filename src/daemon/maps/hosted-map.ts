@@ -73,6 +73,8 @@ export interface MapHost {
   leavesOf(map: string): NamedPeer[]
   /** The parts of a status that the daemon adds for this map. */
   ownStatus(map: string): Partial<Status>
+  /** Takes the Pub/Sub messages that travel with this map. */
+  pubsubOf(map: string): PubsubPort | undefined
 }
 
 /** A map that was read from its store, and does not run yet. */
@@ -171,8 +173,8 @@ export class HostedMap implements DaemonMap {
     host.views.knowPeer(transport.self)
   }
 
-  /** Connects the map with its peers. `redis` gets the Pub/Sub messages that travel with it. Throws LISTEN_FAILED. */
-  async start(redis: () => PubsubPort | undefined = () => undefined): Promise<void> {
+  /** Connects the map with its peers. Throws LISTEN_FAILED. */
+  async start(): Promise<void> {
     const { transport, options } = this.#parts
     await transport.start(
       networkEvents({
@@ -181,11 +183,17 @@ export class HostedMap implements DaemonMap {
         hash: options.hash,
         isGossipEnabled: this.#host.config.gossip.enabled,
         onPeerConnected: (peer) => this.#host.views.knowPeer(peer),
-        redis,
+        redis: () => this.#host.pubsubOf(this.name),
         fatal: this.#fatal,
       }),
     )
     if (!this.#hasFailed) this.membership.start(this.driver, this.health)
+  }
+
+  /** Broadcasts Pub/Sub messages. Undefined if they stay on this daemon, as on a leaf (L2). */
+  get publishPubsub(): ((bytes: Uint8Array) => void) | undefined {
+    if (this.role !== 'member' || !this.#host.config.gossip.enabled) return undefined
+    return (bytes) => this.#parts.transport.publishPubsub?.(bytes)
   }
 
   /** The directory of its store. */

@@ -31,7 +31,6 @@ export class MemberFleet implements Fleet {
   readonly self: PeerId
   readonly membership: FleetAdmin
   readonly maps: FollowedMaps
-  readonly publishPubsub: Fleet['publishPubsub']
   #endSearch: () => void = () => undefined
   #stopPolling: () => void = () => undefined
   readonly #config: DaemonConfig
@@ -44,9 +43,6 @@ export class MemberFleet implements Fleet {
     this.self = transport.self
     this.membership = membership
     this.maps = maps
-    this.publishPubsub = config.gossip.enabled
-      ? (bytes) => transport.publishPubsub(bytes)
-      : undefined
     this.#config = config
     this.#transport = transport
   }

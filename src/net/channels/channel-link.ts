@@ -148,13 +148,15 @@ export class ChannelLink {
 
   /** Sends a payload now, or later, or drops it and reports that (`GossipWindow`). */
   sendGossip(channel: Channel, payload: Payload): void {
+    // No pull brings a Pub/Sub message, so its loss is not reported.
+    const isMessage = payload.kind === 'pubsub'
     const send = (): void => {
-      const bytes = encodeChannelMessage({ kind: 'gossip', channel: channel.id, ...payload })
-      if (this.#link.send('control', bytes, channel.id)) channel.unsent--
+      const bytes = encodeChannelMessage({ ...payload, channel: channel.id })
+      if (this.#link.send('control', bytes, channel.id) && !isMessage) channel.unsent--
     }
-    channel.unsent++
+    if (!isMessage) channel.unsent++
     const bytes = payload.bytes.byteLength + PAYLOAD_OVERHEAD_BYTES
-    if (this.#link.admitsGossip({ bytes, isMessage: false, send })) send()
+    if (this.#link.admitsGossip({ bytes, isMessage, send })) send()
   }
 
   sendRoster(bytes: Uint8Array): void {
@@ -201,7 +203,8 @@ export class ChannelLink {
       if (message.kind === 'accept' && leads) return this.#open(channel)
       throw violation('a message on a channel that is not open')
     }
-    if (message.kind === 'gossip') return this.#host.gossip(channel, message)
+    if (message.kind === 'gossip' || message.kind === 'pubsub')
+      return this.#host.gossip(channel, message)
     if (message.kind !== 'message') throw violation('a second acceptance')
     if (this.isPeerLeaf && bytes.byteLength > this.#messageBytesMax(channel)) {
       throw violation('a message that is larger than its map')

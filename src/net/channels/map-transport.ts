@@ -79,19 +79,27 @@ export class MapTransport implements Transport {
   }
 
   publish(bytes: Uint8Array): void {
+    this.#publish('gossip', bytes)
+  }
+
+  publishPubsub(bytes: Uint8Array): void {
+    this.#publish('pubsub', bytes)
+  }
+
+  #publish(kind: Payload['kind'], bytes: Uint8Array): void {
     if (this.#running === undefined || bytes.byteLength > GOSSIP_BYTES_MAX) {
       this.#counters.messagesDropped++
       return
     }
     this.#counters.gossipPublished++
     this.#counters.gossipBytesPublished += bytes.byteLength
-    this.spread(this.self, bytes)
+    this.spread(this.self, bytes, kind)
   }
 
-  /** Sends a payload on every channel. */
-  spread(author: PeerId, bytes: Uint8Array): void {
+  /** Sends a payload on every channel that carries its kind. */
+  spread(author: PeerId, bytes: Uint8Array, kind: Payload['kind'] = 'gossip'): void {
     if (this.#channels.size === 0 || bytes.byteLength > GOSSIP_BYTES_MAX) return
-    this.#passOn({ id: this.#newId(), author, bytes }, this.self, 'forward')
+    this.#passOn({ kind, id: this.#newId(), author, bytes }, this.self, 'forward')
   }
 
   async connect(address: string): Promise<PeerId> {
@@ -164,7 +172,10 @@ export class MapTransport implements Transport {
     this.#call(event, (handlers) => handlers[event]?.(peer))
   }
 
-  onGossip({ link, role }: Channel, received: Payload): void {
+  onGossip(channel: Channel, received: Payload): void {
+    const { kind, bytes } = received
+    if (!carries(channel, kind)) return
+    const { link, role } = channel
     const counters = this.#counters
     const { peer: from, isPeerLeaf } = link
     // Of a leaf, only the bytes are taken: it could name another author, or use up the id of another payload.
@@ -173,19 +184,19 @@ export class MapTransport implements Transport {
       counters.gossipDuplicates++
       return
     }
-    const { bytes } = received
     counters.gossipReceived++
     counters.gossipBytesReceived += bytes.byteLength
     if ((isPeerLeaf && role === 'reader') || !this.#network.mayWrite(author, this.#map)) {
       counters.gossipTurnedAway++
       return
     }
-    const verdict = this.#call('gossip', (handlers) => handlers.gossip(author, bytes, from))
+    const verdict = this.#call(kind, (handlers) => handlers[kind]?.(author, bytes, from))
     if (verdict === 'reject') {
       counters.gossipRejected++
       if (isPeerLeaf) this.disconnect(from, 'it sent malformed gossip', REJECTED_PAUSE_MS)
     } else if (verdict !== undefined) {
-      this.#passOn({ id: isPeerLeaf ? this.#newId() : received.id, author, bytes }, from, verdict)
+      const id = isPeerLeaf ? this.#newId() : received.id
+      this.#passOn({ kind, id, author, bytes }, from, verdict)
     }
   }
 
@@ -193,7 +204,7 @@ export class MapTransport implements Transport {
   #passOn(payload: Payload, from: PeerId, verdict: GossipVerdict): void {
     const sent = payload.author === this.self ? { ...payload, author: '' } : payload
     for (const [peer, channel] of this.#channels) {
-      if (peer === from || peer === payload.author) continue
+      if (peer === from || peer === payload.author || !carries(channel, payload.kind)) continue
       if (channel.link.isPeerLeaf || verdict === 'forward') channel.link.sendGossip(channel, sent)
     }
   }
@@ -222,4 +233,9 @@ export class MapTransport implements Transport {
     const handlers = this.#running?.handlers
     return handlers && this.#network.guard(name, () => call(handlers))
   }
+}
+
+/** Pub/Sub does not cross the link of a leaf (L2). */
+function carries({ role }: Channel, kind: Payload['kind']): boolean {
+  return kind === 'gossip' || role === 'member'
 }

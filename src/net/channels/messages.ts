@@ -12,8 +12,9 @@
  * | 4    | gossip  | id, 8 bytes; length of the author, 1 byte; the author, unless it sends; a payload |
  * | 5    | roster  | a message of `roster/exchange.ts`                                                 |
  * | 6    | status  | 1 byte; bit 0 says that the member reaches none of the other members              |
+ * | 9    | pubsub  | as gossip, with Pub/Sub messages; only between members                            |
  *
- * The last two have channel 0, and pass only between a member and a leaf. Other kinds are ignored, so a later release can add some.
+ * Kinds 5 and 6 have channel 0, and pass only between a member and a leaf. Other kinds are ignored, so a later release can add some.
  */
 import * as varint from 'uint8-varint'
 import type { MapRole } from '../../api/maps.ts'
@@ -22,6 +23,7 @@ import { GOSSIP_BYTES_MAX } from '../transport.ts'
 import type { PeerId } from '../transport.ts'
 
 export interface Payload {
+  kind: 'gossip' | 'pubsub'
   /** Random bytes, by which members know a copy. */
   id: Uint8Array
   /** Empty on the wire if the sender is the author. */
@@ -33,11 +35,22 @@ export type ChannelMessage = { channel: number } & (
   | { kind: 'offer'; role: MapRole; map: string }
   | { kind: 'accept' | 'close' }
   | { kind: 'message' | 'roster'; bytes: Uint8Array }
-  | ({ kind: 'gossip' } & Payload)
+  | Payload
   | { kind: 'status'; isCutOff: boolean }
 )
 
-const KINDS = ['offer', 'accept', 'close', 'message', 'gossip', 'roster', 'status'] as const
+const KINDS = [
+  'offer',
+  'accept',
+  'close',
+  'message',
+  'gossip',
+  'roster',
+  'status',
+  undefined,
+  undefined,
+  'pubsub',
+] as const
 const ROLES: readonly MapRole[] = ['member', 'writer', 'reader']
 
 export const PAYLOAD_ID_BYTES = 8
@@ -61,7 +74,8 @@ function restOf(message: ChannelMessage): Uint8Array[] {
     case 'message':
     case 'roster':
       return [message.bytes]
-    case 'gossip': {
+    case 'gossip':
+    case 'pubsub': {
       const author = Buffer.from(message.author, 'latin1')
       return [message.id, Uint8Array.of(author.length), author, message.bytes]
     }
@@ -100,6 +114,7 @@ export function decodeChannelMessage(bytes: Uint8Array): ChannelMessage | undefi
     case 'roster':
       return { kind, channel, bytes: rest }
     case 'gossip':
+    case 'pubsub':
       return { kind, channel, ...decodePayload(rest) }
     case 'status':
       return { kind, channel, isCutOff: ((rest[0] ?? 0) & 1) === 1 }
@@ -108,7 +123,7 @@ export function decodeChannelMessage(bytes: Uint8Array): ChannelMessage | undefi
   return undefined
 }
 
-function decodePayload(rest: Uint8Array): Payload {
+function decodePayload(rest: Uint8Array): Omit<Payload, 'kind'> {
   const authorAt = PAYLOAD_ID_BYTES + 1
   const bytesAt = authorAt + (rest[PAYLOAD_ID_BYTES] ?? 0)
   if (rest.length < bytesAt || rest.length > bytesAt + GOSSIP_BYTES_MAX) {

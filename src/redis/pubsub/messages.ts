@@ -21,6 +21,8 @@ const PAYLOAD_BYTES_MAX = MESSAGE_BYTES_MAX + 1024
 const BYTES_PER_SECOND = 8 * 1024 * 1024
 const ANNOUNCE_DELAY_MS = 20
 const ANNOUNCE_INTERVAL_MS = 5_000
+/** Gossip begins a moment after a connection. */
+const GOSSIP_SETTLE_MS = 1_000
 const FORGOTTEN_MS = 3.5 * ANNOUNCE_INTERVAL_MS
 /** Daemons whose subscribers are remembered. */
 const DAEMONS_MAX = 10_000
@@ -92,6 +94,11 @@ export class FleetMessages {
     const dot = this.#host.order.lastDot()
     const after = dot && { actor: fromBinary(dot.actor), counter: dot.counter }
     this.#host.send?.(Post.encode({ said, sharded, ...after }))
+  }
+
+  /** Announces the subscriptions here, which a new peer may not know yet. */
+  peerConnected(): void {
+    this.subscriptionsChanged(GOSSIP_SETTLE_MS)
   }
 
   /** The subscriptions here have changed, or a new peer may need them. */
