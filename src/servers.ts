@@ -14,6 +14,9 @@ export const SERVERS: Servers = { exportedLines, startRedis, startMetrics, start
 
 async function startRedis(host: ServerHost): Promise<RedisPort> {
   const { daemon, maps, config, log } = host
+  // A Redis connection has its map from its first byte, so these maps are opened before the sockets.
+  for (const { map = DEFAULT_MAP } of [config.socket, ...extraSocketsOf(config, 'redis')])
+    await maps.opening(map)
   const server = await startRedisServer({
     mapOf: (name) => {
       const map = maps.get(name)
@@ -38,7 +41,10 @@ async function startMetrics(host: ServerHost): Promise<Server | undefined> {
   const address = host.config.metrics?.listen
   if (address === undefined) return undefined
   const daemon = {
-    metrics: () => host.daemon.metrics(),
+    metrics: async () => {
+      await host.maps.opening()
+      return host.daemon.metrics()
+    },
     ailment: () => host.daemon.ailment(),
     completeness: () => host.maps.find(host.config.socket.map ?? DEFAULT_MAP)?.completeness(),
   }
@@ -54,6 +60,7 @@ async function startHttp({ daemon, maps, config, log }: ServerHost): Promise<Htt
     version: VERSION,
     log,
     memory: () => maps.default.driver.map.memory.requests,
+    opening: (map?: string) => maps.opening(map),
   }
   let port: HttpPort | undefined
   // Tokens or a certificate without an address are a mistake, which the port reports.

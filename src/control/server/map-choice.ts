@@ -1,12 +1,17 @@
 /** Which map a request means: the one in its path, or else that of its token or socket, or else `default`. */
 import { unescape } from 'node:querystring'
-import type { FastifyRequest } from 'fastify'
+import type { FastifyRequest, onRequestHookHandler } from 'fastify'
 import { HearsayError } from '../../errors.ts'
-import { splitMapPath } from '../format/map-path.ts'
+import { isOfAMap, splitMapPath } from '../format/map-path.ts'
 import { pathOf } from './key-path.ts'
 
 /** The only map that a request may use. */
 const confined = new WeakMap<FastifyRequest, string>()
+
+/** Routes about the daemon whose answers depend on no named map. */
+const WITHOUT_MAPS = new Set(['/v1/id', '/v1/members', '/v1/openapi.json'])
+/** It is about one map, but also counts the others. */
+const STATUS = '/v1/status'
 
 /** The name or pattern in the path of a request. */
 export function mapInPath(request: FastifyRequest): string | undefined {
@@ -29,4 +34,23 @@ export function confine(
 
 export function confinedTo(request: FastifyRequest): string | undefined {
   return confined.get(request)
+}
+
+/** Settles when a map is no longer being opened; without a name, all. Undefined if none is. */
+export type MapOpening = (map?: string) => Promise<void> | undefined
+
+/**
+ * The sockets open before the named maps. This hook holds a request until the maps of its answer are
+ * open, so that no client sees a map missing, or a part of the list. It must run after `confine`.
+ */
+export function awaitMaps(opening: MapOpening, socketMap: string): onRequestHookHandler {
+  return (request, _reply, done) => {
+    const { url = '' } = request.routeOptions
+    if (WITHOUT_MAPS.has(url)) return done()
+    const map = mapInPath(request) ?? confinedTo(request) ?? socketMap
+    const isOfOne = isOfAMap(url) && url !== STATUS && !map.endsWith('*')
+    const opened = isOfOne ? opening(map) : opening()
+    if (opened === undefined) done()
+    else opened.then(() => done(), done)
+  }
 }

@@ -52,6 +52,8 @@ import { abortWhenStalled } from './request-body.ts'
 import { useSchemas } from '../schemas/openapi.ts'
 import { listenOnSocket } from '../../listeners/socket-file.ts'
 import { mapsMatching, worstOf } from './many-maps.ts'
+import { awaitMaps } from './map-choice.ts'
+import type { MapOpening } from './map-choice.ts'
 import { notFound, refuseMalformed } from './no-route.ts'
 
 type Hook = (request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void) => void
@@ -75,6 +77,8 @@ export interface ApiOptions {
   log: Pick<Log, 'info' | 'error'>
   /** The daemon's budget for the memory of requests. Without it, only the fixed limits apply. */
   memory?: () => RequestMemory
+  /** If absent, all maps are open. */
+  opening?: MapOpening
   watchHeartbeatMs?: number
   bodyStallMs?: number
   snapshotReadTimeoutMs?: number
@@ -150,7 +154,7 @@ async function close(
 
 function createApp(
   context: ControlContext,
-  { log, isReadOnly, isConfined, tcp, bodyStallMs = BODY_STALL_MS }: ApiOptions,
+  { log, isReadOnly, isConfined, tcp, opening, bodyStallMs = BODY_STALL_MS }: ApiOptions,
 ): FastifyInstance {
   const http = { maxHeaderSize: HEADER_BYTES_MAX, ...tcp?.timeouts }
   // The routes use nothing in which an HTTPS server differs, so both have the type of an HTTP server.
@@ -191,7 +195,10 @@ function createApp(
     const refusal =
       (isConfined === true ? confinedRefusal(request, context.mapName) : undefined) ??
       (isReadOnly === true ? readOnlyRefusal(request) : undefined)
-    if (refusal !== undefined) return done(refusal)
+    done(refusal)
+  })
+  if (opening !== undefined) app.addHook('onRequest', awaitMaps(opening, context.mapName))
+  app.addHook('onRequest', (request, reply, done) => {
     // A program may keep its stream of writes open, and write occasionally.
     if (request.routeOptions.url !== WRITE_ROUTE) abortWhenStalled(request, reply, bodyStallMs)
     done()

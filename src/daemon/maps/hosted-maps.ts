@@ -10,6 +10,7 @@ import type { Log } from '../../log.ts'
 import { stopping } from '../engine/core-driver.ts'
 import { HostedMap } from './hosted-map.ts'
 import type { MapHost, MapParts } from './hosted-map.ts'
+import { ALL_MAPS, OpeningWaits } from './opening-waits.ts'
 
 const RETRY_MS = 60_000
 /** Maps that are opened or closed at a time. Each step waits for the disk several times. */
@@ -38,6 +39,9 @@ export class HostedMaps {
   readonly #named = new Map<string, HostedMap>()
   readonly #failures = new Map<string, HearsayError>()
   readonly #listeners = new Set<(name: string) => void>()
+  readonly #waits = new OpeningWaits()
+  /** Whether each map of the start was opened, or has failed. */
+  #hasStarted = false
   #holdsDefault: boolean
   /** Settles when all steps that were asked for have ended. It never rejects. */
   #steps: Promise<unknown> = Promise.resolve()
@@ -91,6 +95,22 @@ export class HostedMaps {
     return wanted.filter((name) => name !== DEFAULT_MAP && !this.#named.has(name))
   }
 
+  /**
+   * Resolves when a map was opened, or has failed; that map is opened next. Without a name, it waits
+   * for all maps of the start. Undefined if there is nothing to wait for. Rejects with STOPPING.
+   */
+  opening(asked = ALL_MAPS): Promise<void> | undefined {
+    const name = this.#nameOf(asked)
+    if (!this.#isOpening(name)) return undefined
+    return this.#isFrozen ? Promise.reject(stopping()) : this.#waits.for(name)
+  }
+
+  #isOpening(name: string): boolean {
+    if (name === ALL_MAPS) return !this.#hasStarted
+    if (name === DEFAULT_MAP || this.#named.has(name) || this.#failures.has(name)) return false
+    return this.#source.wanted().has(name)
+  }
+
   /** The maps that could not be opened, with the reasons. */
   get failures(): ReadonlyMap<string, HearsayError> {
     return this.#failures
@@ -121,6 +141,7 @@ export class HostedMaps {
   async freeze(): Promise<void> {
     this.#isFrozen = true
     clearTimeout(this.#retry)
+    for (const name of this.#waits.names()) this.#waits.end(name, stopping())
     await this.#steps
   }
 
@@ -157,17 +178,31 @@ export class HostedMaps {
     const outdated = [...this.#named.values()].filter(
       ({ name, role }) => wanted.get(name)?.role !== role,
     )
-    await this.#inParallel(outdated, (map) => this.#close(map))
+    await this.#inParallel(outdated.values(), (map) => this.#close(map))
     const missing = [...wanted].filter(([name]) => name !== DEFAULT_MAP && !this.#named.has(name))
-    await this.#inParallel(missing, ([name, { role }]) => this.#open(name, role))
+    await this.#inParallel(this.#awaitedFirst(new Map(missing)), ([name, { role }]) =>
+      this.#open(name, role),
+    )
+    this.#hasStarted ||= !this.#isFrozen
+    for (const name of this.#waits.names()) if (!this.#isOpening(name)) this.#waits.end(name)
     await this.#source.sweep().catch((err: unknown) => {
       this.#log.warn({ err }, 'the store of a dropped map could not be deleted')
     })
     this.#retryLater()
   }
 
-  async #inParallel<T>(all: T[], step: (one: T) => Promise<void>): Promise<void> {
-    const todo = all.values()
+  /** Takes the maps out of `missing` one by one. Those that a request waits for come first. */
+  *#awaitedFirst<T>(missing: Map<string, T>): Generator<[string, T]> {
+    while (missing.size > 0) {
+      const [first] = missing.keys()
+      const name = this.#waits.names().find((awaited) => missing.has(awaited)) ?? first!
+      const wanted = missing.get(name)!
+      missing.delete(name)
+      yield [name, wanted]
+    }
+  }
+
+  async #inParallel<T>(todo: IterableIterator<T>, step: (one: T) => Promise<void>): Promise<void> {
     const work = async (): Promise<void> => {
       for (const one of todo) if (!this.#isFrozen) await step(one)
     }
@@ -188,6 +223,7 @@ export class HostedMaps {
         this.#log.error({ code, map: name }, message)
       this.#failures.set(name, new HearsayError('STORE_FAILED', message, { cause }))
     }
+    this.#waits.end(name)
   }
 
   async #close(map: HostedMap): Promise<void> {
