@@ -48,6 +48,7 @@ import { openRoster } from './roster/opening.ts'
 import type { OpenedRoster } from './roster/opening.ts'
 import { openDataDirectory } from './store/data-dir.ts'
 import type { DataDirectory } from './store/data-dir.ts'
+import { releaseReserveIfFull } from './store/disk-reserve.ts'
 import { LogDestination } from './log-destination.ts'
 import { readRestoredAt } from './store/restored-at.ts'
 import { SERVERS } from './servers.ts'
@@ -79,6 +80,7 @@ export async function createDaemon(
   const settings = withoutAbsentKeyFile({ ...givenConfig, listen, announce, bootstrap })
   refuseContradictions(settings)
   const tls = webSocketTlsOf(settings, log)
+  await releaseReserveIfFull(settings.data)
   const data = await openDataDirectory(settings.data)
   try {
     const opened = await openRoster(settings, {

@@ -160,6 +160,8 @@ class LevelStore implements Store {
   #head: number
   /** Settles when every commit that was requested so far has settled. Never rejects. */
   #tail: Promise<void> = Promise.resolve()
+  /** Since the store was opened. */
+  #committedBytes = 0
   #failure: HearsayError | undefined
   /** When the directory had last changed before its names were synced. Undefined if there may be a later change. */
   #syncedDirectoryMtime: number | undefined
@@ -318,6 +320,7 @@ class LevelStore implements Store {
       throw failedBefore(this.#directory, this.#failure)
     }
     if (prepared === undefined) return
+    this.#committedBytes += prepared.bytes
     const write = async (): Promise<void> => {
       await prepared.batch.write({ sync: true })
       await this.#syncDirectoryIfChanged()
@@ -354,6 +357,11 @@ class LevelStore implements Store {
     const link = chainKey(this.#head)
     batch.put(link, seal(link, new Uint8Array(0)))
     return { batch, bytes: bytes + ENTRY_BYTES * batch.length }
+  }
+
+  /** A flush that fails on a full disk leaves two logs. */
+  get logBytesMax(): number {
+    return Math.min(this.#committedBytes, 2 * this.#share.memtableBytesMax())
   }
 
   async sizeBytes(): Promise<number> {

@@ -120,6 +120,22 @@ describe('a full disk', function () {
     assert.deepEqual([keys, store.loss], [LARGE + 1, undefined])
   })
 
+  it('lets a daemon start again and again from its reserve, and serve reads', async function () {
+    const disk = smallDisk(fleet())
+    if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
+    const a = await fleet().start({ data: path.join(disk.dir, 'data') })
+    // The next start turns the log with this value into a table.
+    await a.client.put(bytes('large'), randomBytes(4 * LARGE_BYTES))
+    const reserved = (): number => 512 * statSync(path.join(a.data, 'reserve')).blocks
+    for (let start = 0; start < 2; start++) {
+      await until('the reserve', () => reserved() > 4 * LARGE_BYTES)
+      await a.kill()
+      fill(path.join(disk.dir, `filler-${start}`))
+      await a.start()
+      assert.ok((await a.client.get(bytes('large'))).found)
+    }
+  })
+
   it('prevents the start of a daemon, with a clear message, until there is room', async function () {
     const disk = smallDisk(fleet())
     if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)

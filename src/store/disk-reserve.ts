@@ -1,0 +1,84 @@
+/**
+ * The file `reserve` in the data directory: disk space that a start on a full disk gets back.
+ *
+ * LevelDB cannot open a store without writing: it turns its logs into tables, and deletes them only
+ * then. So the reserve follows the largest log that a store may have. One store after another can
+ * use the same space. It never shrinks, so it costs a flash disk one write.
+ *
+ * A released reserve is a sparse file, which keeps its size for the time when there is room again.
+ */
+import { randomBytes } from 'node:crypto'
+import { constants, open, stat, statfs, truncate } from 'node:fs/promises'
+import type { FileHandle } from 'node:fs/promises'
+import path from 'node:path'
+
+const RESERVE_FILE = 'reserve'
+/** Room for a manifest and the state files. The reserve also grows in steps of this size. */
+const STEP_BYTES = 256 * 1024
+/** The reserve takes at most this share of a small file system. */
+const DISK_SHARE = 1 / 16
+const RETRY_MS = 10_000
+/** The unit of `Stats.blocks`. */
+const BLOCK_BYTES = 512
+
+/** Call it before the data directory is opened. Never throws: the opening reports what is wrong. */
+export async function releaseReserveIfFull(data: string): Promise<void> {
+  const file = path.join(data, RESERVE_FILE)
+  try {
+    const [{ size }, { bavail, bsize }] = [await stat(file), await statfs(data)]
+    if (bavail * bsize >= size) return
+    await truncate(file, 0)
+    await truncate(file, size)
+  } catch {}
+}
+
+export class DiskReserve {
+  readonly #data: string
+  /** The size that was last asked for and provided. */
+  #bytes = 0
+  #growing: Promise<void> | undefined
+  /** Monotonic time before which nothing is tried. */
+  #retryAt = -Infinity
+
+  constructor(data: string) {
+    this.#data = data
+  }
+
+  /** Makes the reserve large enough for logs of this size, as far as there is room. Never rejects. */
+  cover(logBytes: number): Promise<void> {
+    const bytes = STEP_BYTES * (1 + Math.round(logBytes / STEP_BYTES))
+    if (bytes > this.#bytes && performance.now() >= this.#retryAt) {
+      this.#growing ??= this.#grow(bytes)
+        .catch(() => void (this.#retryAt = performance.now() + RETRY_MS))
+        .finally(() => (this.#growing = undefined))
+    }
+    return this.settled()
+  }
+
+  /** Resolves when nothing is being written. */
+  async settled(): Promise<void> {
+    await this.#growing
+  }
+
+  async #grow(bytes: number): Promise<void> {
+    const { blocks, bsize } = await statfs(this.#data)
+    const flags = constants.O_WRONLY | constants.O_CREAT | constants.O_NOFOLLOW
+    const file = await open(path.join(this.#data, RESERVE_FILE), flags, 0o600)
+    try {
+      await allocate(file, Math.min(bytes, Math.max(DISK_SHARE * blocks * bsize, STEP_BYTES)))
+      this.#bytes = bytes
+    } finally {
+      await file.close()
+    }
+  }
+}
+
+/** Node has no fallocate. The bytes are random, because a file system may compress. */
+async function allocate(file: FileHandle, bytes: number): Promise<void> {
+  const { size, blocks } = await file.stat()
+  const allocated = Math.min(size, blocks * BLOCK_BYTES)
+  for (let at = allocated; at < Math.max(size, bytes);) {
+    const chunk = randomBytes(Math.min(STEP_BYTES, Math.ceil(Math.max(size, bytes) - at)))
+    at += (await file.write(chunk, 0, chunk.length, at)).bytesWritten
+  }
+}
