@@ -11,6 +11,7 @@ import { randomBytes } from 'node:crypto'
 import { constants, open, stat, statfs, truncate } from 'node:fs/promises'
 import type { FileHandle } from 'node:fs/promises'
 import path from 'node:path'
+import { syncDirectory } from './durable-files.ts'
 
 const RESERVE_FILE = 'reserve'
 /** Room for a manifest and the state files. The reserve also grows in steps of this size. */
@@ -66,10 +67,12 @@ export class DiskReserve {
     const file = await open(path.join(this.#data, RESERVE_FILE), flags, 0o600)
     try {
       await allocate(file, Math.min(bytes, Math.max(DISK_SHARE * blocks * bsize, STEP_BYTES)))
-      this.#bytes = bytes
+      await file.sync()
     } finally {
       await file.close()
     }
+    await syncDirectory(this.#data)
+    this.#bytes = bytes
   }
 }
 
