@@ -2,18 +2,18 @@
 import assert from 'node:assert/strict'
 import { connect, type Client } from '../../src/client/index.ts'
 import { collect, utf8 } from '../support/control.ts'
-import { daemonWorld, type ControlWorld } from '../support/control-worlds.ts'
+import { describeEachMap } from '../support/each-map.ts'
 import { useReplacements } from '../support/replacements.ts'
 
-describe('the small client', () => {
-  let world: ControlWorld
+/** The client warns once in a process, and this suite runs for each kind of map. */
+let hasWarned = false
+
+describeEachMap('the small client', (world) => {
   let map: Client
   const replace = useReplacements()
   before(async () => {
-    world = await daemonWorld({ bootstrap: [] })
     map = await connect({ socket: world.socketPath })
   })
-  after(() => world.close())
 
   it('writes, reads and deletes text and bytes', async () => {
     await map.put('text', 'grün')
@@ -53,7 +53,7 @@ describe('the small client', () => {
   })
 
   it('sets and ends an expiry, and refuses a misspelt one', async () => {
-    const expiry = () => world.daemon.get(utf8('lease'))?.siblings[0]?.expiresAt
+    const expiry = () => world.map.get(utf8('lease'))?.siblings[0]?.expiresAt
     await map.put('lease', 'v', { ttlMs: 600_000 })
     assert.notEqual(expiry(), undefined)
     await map.persist('lease')
@@ -83,7 +83,7 @@ describe('the small client', () => {
     for (const [method, ...args] of wrong) {
       it(`refuses ${method}(${JSON.stringify(args).slice(1, -1)})`, async () => {
         await assert.rejects(loose()[method](...args), TypeError)
-        assert.equal(world.daemon.get(utf8('loose')), undefined)
+        assert.equal(world.map.get(utf8('loose')), undefined)
       })
     }
 
@@ -96,7 +96,7 @@ describe('the small client', () => {
 
     it('obeys numbers as text, and works as the callback of an array', async () => {
       await loose().put('digits', 'v', { ttlMs: '600000' }, undefined)
-      assert.notEqual(world.daemon.get(utf8('digits'))?.siblings[0]?.expiresAt, undefined)
+      assert.notEqual(world.map.get(utf8('digits'))?.siblings[0]?.expiresAt, undefined)
       assert.deepEqual(await Promise.all(['none', 'digits'].map(loose().get, map)), [
         undefined,
         'v',
@@ -110,15 +110,17 @@ describe('the small client', () => {
         assert.equal(await loose().incr('warned', 1, { ttlMs: 5 }), expected)
         await loose().get('warned', { stalems: 5 })
       }
-      assert.deepEqual(warnings, [
+      const first = [
         'incr ignores the option ttlMs',
         'get ignores the option stalems; did you mean staleMs?',
-      ])
+      ]
+      assert.deepEqual(warnings, hasWarned ? [] : first)
+      hasWarned = true
     })
   })
 
   it('lists and watches keys with their kinds, but no key that is not text', async () => {
-    await world.daemon.put(Buffer.from('l/a\xff', 'latin1'), utf8('v'))
+    await world.map.put(Buffer.from('l/a\xff', 'latin1'), utf8('v'))
     await map.batch([
       { op: 'put', key: 'l/b', value: 'v' },
       { op: 'incr', key: 'l/c', by: 5 },

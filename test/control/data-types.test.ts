@@ -7,8 +7,7 @@ import { readKeys } from '../../src/import/read-file.ts'
 import { ControlClient } from '../../src/control/client/client.ts'
 import type { Operation } from '../../src/api/daemon.ts'
 import { collect, utf8 } from '../support/control.ts'
-import { daemonWorld } from '../support/control-worlds.ts'
-import type { ControlWorld } from '../support/control-worlds.ts'
+import { describeEachMap } from '../support/each-map.ts'
 
 /** More than one step of a listing visits, and more bytes than one chunk of an answer has. */
 const NAMES = Array.from(
@@ -34,13 +33,11 @@ function areAll(what: string, parts: readonly { name: string; value?: string }[]
   assert.equal(short(wrong.map(({ name }) => name)), '', `${what} with a wrong value`)
 }
 
-describe('control: a hash and a set with many parts', () => {
-  let world: ControlWorld
+describeEachMap('control: a hash and a set with many parts', (world) => {
   let client: ControlClient
   const [hash, set] = [utf8('hash'), utf8('set')]
 
   before(async () => {
-    world = await daemonWorld()
     client = new ControlClient({ socketPath: world.socketPath })
     await client.batch(
       NAMES.flatMap((name): Operation[] => [
@@ -49,7 +46,6 @@ describe('control: a hash and a set with many parts', () => {
       ]),
     )
   })
-  after(() => world.close())
 
   it('are read whole, each part once, and in order', async () => {
     const { kinds } = client

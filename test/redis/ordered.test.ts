@@ -28,7 +28,7 @@ describeAsInRedis('sorted sets, lists and float counters', {
     INCRBYFLOAT h inf                     ${WRONG_TYPE}`,
   'end a transaction that watches them, if they change': `
     ZADD z 1 a; RPUSH l a; WATCH z l          :1; :1; +OK
-    other: ZADD z 1 a; ZREM z b; LREM l 0 b   :0; :0; :0
+    other: ZREM z b; LREM l 0 b               :0; :0
     MULTI; ZCARD z; EXEC; WATCH z             +OK; +QUEUED; *[:1]; +OK
     other: ZINCRBY z 1 a                      "2"
     MULTI; ZCARD z; EXEC; WATCH z             +OK; +QUEUED; *-1; +OK

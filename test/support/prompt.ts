@@ -3,13 +3,11 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { pino } from 'pino'
-import { defaultConfig } from '../../src/config/config.ts'
 import { startControlServer } from '../../src/control/server/server.ts'
 import type { Daemon } from '../../src/api/daemon.ts'
-import { createDaemon } from '../../src/daemon.ts'
 import { VERSION } from '../../src/version.ts'
-import { silent, until } from './control.ts'
+import { silent } from './control.ts'
+import type { ServedMap } from './each-map.ts'
 import { MapDaemon } from './map-daemon.ts'
 import { NOW } from './status-fixture.ts'
 import { useReplacements } from './replacements.ts'
@@ -26,8 +24,8 @@ export const said = (...all: string[]): string => lines(...all.map((text) => `he
 
 export const SYNCING = 'this daemon is still syncing: missing keys may arrive soon'
 
-/** Call it in `describe`. Nothing listens at its socket. */
-export function prompt() {
+/** Call it in `describe`. Without `socket`, nothing listens at its socket. */
+export function prompt(socket?: () => string) {
   let directory: string
   before(() => {
     directory = mkdtempSync(path.join(tmpdir(), 'hs-'))
@@ -35,7 +33,7 @@ export function prompt() {
   after(() => rmSync(directory, { recursive: true }))
   const file = (name: string): string => path.join(directory, name)
   const type = (line: Line, streams: Streams = {}): Promise<Shown> =>
-    typingAt(file('socket'), { slowReader: true, ...streams })(line)
+    typingAt(socket?.() ?? file('socket'), { slowReader: true, ...streams })(line)
   const shows = async (line: Line, expected: Partial<Shown> = {}, streams?: Streams) =>
     assert.deepEqual(
       { line, ...(await type(line, streams)) },
@@ -74,17 +72,10 @@ export function promptAtMap() {
   return { ...at, daemon }
 }
 
-/** A real daemon without peers. Its map is empty when a test begins. */
-export function promptAtDaemon() {
-  let daemon: Daemon
-  after(() => daemon.stop())
-  const at = prompt()
-  before(async () => {
-    const config = defaultConfig(at.file('data'))
-    const socket = { ...config.socket, path: at.file('socket') }
-    daemon = await createDaemon({ ...config, socket }, { log: pino({ level: 'silent' }) })
-    await until('the map is complete', () => daemon.completeness().state === 'complete')
-  })
-  beforeEach(() => Promise.all(daemon.scan({ limit: 1000 }).map(({ key }) => daemon.delete(key))))
-  return { ...at, daemon: () => daemon }
+/** A real daemon. Its map is empty when a test begins. */
+export function promptAtDaemon(served: ServedMap) {
+  beforeEach(() =>
+    Promise.all(served.map.scan({ limit: 1000 }).map(({ key }) => served.map.delete(key))),
+  )
+  return { ...prompt(() => served.socketPath), daemon: () => served.map }
 }

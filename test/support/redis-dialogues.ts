@@ -8,6 +8,7 @@
  *     9000 ms later    (nothing)  expired a
  */
 import assert from 'node:assert/strict'
+import { describeEachMap } from './each-map.ts'
 import { commandsOf, MemoryRedis } from './redis-memory.ts'
 import { eventsUntilNow, RedisWorld, shown } from './redis.ts'
 
@@ -15,6 +16,9 @@ export const WRONG_TYPE = '-WRONGTYPE Operation against a key holding the wrong 
 export const NO_INTEGER = '-ERR value is not an integer or out of range'
 
 const LISTEN = 'CONFIG SET notify-keyspace-events EA; PSUBSCRIBE __keyevent*'
+
+/** Commands whose answers a slow fsync would change: they read a TTL, or set one in milliseconds. */
+const TIMED = /\b(H?P?TTL|PX|H?PEXPIRE|PSETEX)\b/i
 
 /** By their titles. */
 type Tables = Record<string, string>
@@ -61,7 +65,7 @@ export function dialogues(redis: MemoryRedis, tables: Tables): void {
   for (const [title, table] of Object.entries(tables)) it(title, () => play(table, stage))
 }
 
-/** A suite of tables. Where redis-server is installed, it confirms them. Each command has one answer, and no time passes. */
+/** A suite of tables, in memory and in each kind of map. Where redis-server is installed, it confirms them. Each command has one answer, and no time passes. */
 export function describeAsInRedis(subject: string, tables: Tables): void {
   describe(`as in Redis, ${subject}`, () => dialogues(MemoryRedis.forEachTest(), tables))
 
@@ -71,14 +75,23 @@ export function describeAsInRedis(subject: string, tables: Tables): void {
     before(async function () {
       socket = (await world.redisServer()) ?? this.skip()
     })
-    beforeEach(() => world.client(socket).say('FLUSHALL'))
-    after(() => world.end())
-    const stage: Stage = {
-      client: () => realSpeaker(world, socket),
-      pass: () => assert.fail('a test cannot move the clock of redis-server'),
-    }
-    for (const [title, table] of Object.entries(tables)) it(title, () => play(table, stage))
+    realDialogues(world, () => socket, tables)
   })
+
+  const untimed = Object.entries(tables).filter(([, table]) => !TIMED.test(table))
+  describeEachMap(`as in Redis, ${subject}`, (served) =>
+    realDialogues(new RedisWorld(), () => served.redisSocket, Object.fromEntries(untimed)),
+  )
+}
+
+function realDialogues(world: RedisWorld, socket: () => string, tables: Tables): void {
+  beforeEach(() => world.client(socket()).say('FLUSHALL'))
+  after(() => world.end())
+  const stage: Stage = {
+    client: () => realSpeaker(world, socket()),
+    pass: () => assert.fail('a test cannot move the clock of a real server'),
+  }
+  for (const [title, table] of Object.entries(tables)) it(title, () => play(table, stage))
 }
 
 function realSpeaker(world: RedisWorld, socket: string): Speaker {

@@ -2,9 +2,10 @@
 import assert from 'node:assert/strict'
 import { utf8 } from '../../support/control.ts'
 import { promptAtDaemon } from '../../support/prompt.ts'
+import { describeEachMap } from '../../support/each-map.ts'
 
-describe('hearsay del with one bound and no prefix', () => {
-  const { type, daemon } = promptAtDaemon()
+describeEachMap('hearsay del with one bound and no prefix', (served) => {
+  const { type, daemon } = promptAtDaemon(served)
   beforeEach(() => Promise.all(['a', 'b', 'c'].map((key) => daemon().put(utf8(key), utf8('1')))))
 
   const asks = /^hearsay: .* to the end of the map\. Delete 2 keys\? \[y\/N\] /

@@ -1,6 +1,7 @@
 /** What each command for keys prints for a pipe, for people on a terminal, and with `--json`. */
 import assert from 'node:assert/strict'
 import { promptAtDaemon } from '../../support/prompt.ts'
+import { describeEachMap } from '../../support/each-map.ts'
 import { steady } from '../../support/typing.ts'
 
 const WROTE = '{"dot":{},"token":"T","superseded":0}'
@@ -110,8 +111,8 @@ const SESSIONS: Record<string, Step[]> = {
   ],
 }
 
-describe('commands for keys', () => {
-  const { daemon, replace, type: hearsay } = promptAtDaemon()
+describeEachMap('commands for keys', (served) => {
+  const { daemon, replace, type: hearsay } = promptAtDaemon(served)
   const onTerminal = (line: string) => hearsay(line, { terminals: ['out', 'err'] })
 
   for (const [what, steps] of Object.entries(SESSIONS)) {

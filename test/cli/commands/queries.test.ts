@@ -9,12 +9,13 @@ import { ControlClient } from '../../../src/control/client/client.ts'
 import { useCannedDaemon } from '../../support/canned-daemon.ts'
 import { collect, utf8 } from '../../support/control.ts'
 import { lines, promptAtDaemon, said } from '../../support/prompt.ts'
+import { describeEachMap } from '../../support/each-map.ts'
 
-describe('queries', () => {
-  const { shows, type, file } = promptAtDaemon()
+describeEachMap('queries', (served) => {
+  const { shows, type, file } = promptAtDaemon(served)
   let map: Client
   beforeEach(async () => {
-    map = await connect({ socket: file('socket') })
+    map = await connect({ socket: served.socketPath })
     await map.batch(['1', '2', '3'].map((value) => ({ op: 'put', key: `log/${value}`, value })))
     await map.hset('p/boot', { category: 'shoes', price: '120' })
     await map.hset('p/cap', { category: 'hats', price: '9' })
@@ -96,7 +97,7 @@ describe('queries', () => {
       ['"absent" | zrange | size', '0', 'absent'],
     ] as const) {
       writeFileSync(file('template'), `{{ ${source} }}`)
-      const view = new View(new ControlClient({ socketPath: file('socket') }))
+      const view = new View(new ControlClient({ socketPath: served.socketPath }))
       assert.equal(await (await loadTemplate(file('template')))(view), expected)
       assert.ok(view.isOutdatedBy({ key: utf8(changed) }), source)
     }

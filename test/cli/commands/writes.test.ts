@@ -7,10 +7,11 @@ import { VALUE_BYTES_MAX } from '../../../src/api/limits.ts'
 import type { Written } from '../../../src/api/daemon.ts'
 import { utf8 } from '../../support/control.ts'
 import { lines, promptAtDaemon, said, SYNCING } from '../../support/prompt.ts'
+import { describeEachMap } from '../../support/each-map.ts'
 import { HOUR_MS } from '../../support/status-fixture.ts'
 
-describe('commands that write', () => {
-  const { daemon, file, replace, type, shows, showsPeople, json } = promptAtDaemon()
+describeEachMap('commands that write', (served) => {
+  const { daemon, file, replace, type, shows, showsPeople, json } = promptAtDaemon(served)
   const tells = (line: string, ...messages: string[]) =>
     showsPeople(line, { err: said(...messages) })
   const put = (key: string, value = 'v') => daemon().put(utf8(key), utf8(value))
