@@ -1,5 +1,5 @@
 /** Applies the health model to all maps of a daemon. Its summary does not grow with their number. */
-import { existsSync, readFileSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import type { MapProblem, MapsStatus } from '../../api/daemon.ts'
 import { lagBehindMembers, MAP_RULES } from '../../api/map-health.ts'
 import { MAP_PROBLEMS } from '../../api/problems.ts'
@@ -8,6 +8,7 @@ import type { MapProblemKind } from '../../api/problems.ts'
 import type { Now } from '../../core/now.ts'
 import type { HearsayError } from '../../errors.ts'
 import type { Impairment } from '../../net/channels/messages.ts'
+import { FILES_RESERVED, openFilesLimit } from '../../store/open-files.ts'
 import type { HostedMap } from '../maps/hosted-map.ts'
 import type { HostedMaps } from '../maps/hosted-maps.ts'
 import { nowOfProcess } from '../now.ts'
@@ -23,8 +24,6 @@ const FAR_BEHIND_MS = 30_000
 const NAMED_MAX = 5
 const LEAF_MAPS_MAX = 100
 const FILES_PER_MAP = 5
-/** For clients, peers and the runtime. */
-const FILES_RESERVED = 256
 
 /** What a survey has found in one map. */
 interface MapFindings {
@@ -142,14 +141,4 @@ function stateOf(map: HostedMap): NonNullable<MapsStatus['each']>[number] {
   const { name, role, driver } = map
   const diverged = driver.view.divergence !== undefined
   return { name, role, completeness: map.completeness(), diverged }
-}
-
-/** Infinity where it is not known. */
-function openFilesLimit(): number {
-  try {
-    const limits = readFileSync('/proc/self/limits', 'utf8')
-    return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Infinity)
-  } catch {
-    return Infinity
-  }
 }

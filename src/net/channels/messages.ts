@@ -14,6 +14,7 @@
  * | 6    | status  | flags, 1 byte (1 impaired, 2 duplicate); then the rank of the impairment, 1 byte  |
  * | 7    | report  | JSON: the health of a leaf, or between members what they know of leaves           |
  * | 8    | run     | the id of the leaf's process, 8 bytes; varint milliseconds since its start        |
+ * | 9    | pubsub  | as gossip, with Pub/Sub messages; only between members                            |
  *
  * Kinds 5 to 8 have channel 0. Only a report also passes between members. Other kinds are ignored, so a later release can add
  * some. 0.4.0 knows the kinds up to 6, and of a status only the first flag, which it takes for `cut-off`.
@@ -25,6 +26,7 @@ import { GOSSIP_BYTES_MAX } from '../transport.ts'
 import type { PeerId } from '../transport.ts'
 
 export interface Payload {
+  kind: 'gossip' | 'pubsub'
   /** Random bytes, by which members know a copy. */
   id: Uint8Array
   /** Empty on the wire if the sender is the author. */
@@ -52,7 +54,7 @@ export type ChannelMessage = { channel: number } & (
   | { kind: 'offer'; role: MapRole; map: string }
   | { kind: 'accept' | 'close' }
   | { kind: 'message' | 'roster' | 'report'; bytes: Uint8Array }
-  | ({ kind: 'gossip' } & Payload)
+  | Payload
   | ({ kind: 'status' } & MemberStatus)
   | ({ kind: 'run' } & Run)
 )
@@ -67,6 +69,7 @@ const KINDS = [
   'status',
   'report',
   'run',
+  'pubsub',
 ] as const
 const ROLES: readonly MapRole[] = ['member', 'writer', 'reader']
 
@@ -97,7 +100,8 @@ function restOf(message: ChannelMessage): Uint8Array[] {
       return [message.bytes]
     case 'run':
       return [message.id, varint.encode(message.upMs)]
-    case 'gossip': {
+    case 'gossip':
+    case 'pubsub': {
       const author = Buffer.from(message.author, 'latin1')
       return [message.id, Uint8Array.of(author.length), author, message.bytes]
     }
@@ -146,6 +150,7 @@ export function decodeChannelMessage(bytes: Uint8Array): ChannelMessage | undefi
     case 'run':
       return { kind, channel, ...decodeRun(rest) }
     case 'gossip':
+    case 'pubsub':
       return { kind, channel, ...decodePayload(rest) }
     case 'status':
       return { kind, channel, ...decodeStatus(rest) }
@@ -167,7 +172,7 @@ function decodeRun(rest: Uint8Array): Run {
   }
 }
 
-function decodePayload(rest: Uint8Array): Payload {
+function decodePayload(rest: Uint8Array): Omit<Payload, 'kind'> {
   const authorAt = PAYLOAD_ID_BYTES + 1
   const bytesAt = authorAt + (rest[PAYLOAD_ID_BYTES] ?? 0)
   if (rest.length < bytesAt || rest.length > bytesAt + GOSSIP_BYTES_MAX) {
