@@ -14,7 +14,8 @@ export const SERVERS: Servers = { exportedLines, startRedis, startMetrics, start
 
 async function startRedis(host: ServerHost): Promise<RedisPort> {
   const { daemon, maps, config, log } = host
-  // A Redis connection has its map from its first byte, so these maps are opened before the sockets.
+  // A Redis connection has its map from its first byte, so these maps are opened before the
+  // sockets.
   for (const { map = DEFAULT_MAP } of [config.socket, ...extraSocketsOf(config, 'redis')])
     await maps.opening(map)
   const server = await startRedisServer({

@@ -51,7 +51,9 @@ export interface RedisServer {
   socket: string | undefined
   /** Port of the TCP address, if there is one. */
   port: number | undefined
-  /** Undefined for a map that no Redis client can reach: most maps of a hub need no server state. */
+  /**
+   * Undefined for a map that no Redis client can reach: most maps of a hub need no server state.
+   */
   pubsubOf(map: string): PubsubPort | undefined
   /** The daemon has begun or ceased to hold a map. Disconnects the clients of those that it has lost. */
   mapsChanged(): void

@@ -45,7 +45,9 @@ export class DiskReserve {
     this.#data = data
   }
 
-  /** Makes the reserve large enough for logs of this size, as far as there is room. Never rejects. */
+  /**
+   * Makes the reserve large enough for logs of this size, as far as there is room. Never rejects.
+   */
   cover(logBytes: number): Promise<void> {
     const bytes = STEP_BYTES * (1 + Math.round(logBytes / STEP_BYTES))
     if (bytes > this.#bytes && performance.now() >= this.#retryAt) {

@@ -99,7 +99,9 @@ const RELEASE_SLICES = 256
  */
 const TICK_MS = 50
 
-/** What an entry of the memtable takes besides its key and value: checksum, tag and skip list node. */
+/**
+ * What an entry of the memtable takes besides its key and value: checksum, tag and skip list node.
+ */
 const ENTRY_BYTES = 40
 
 /** After the key of every record. */
@@ -110,7 +112,8 @@ const openDirectories = new Set<string>()
 
 /**
  * Opens the store in `directory`, and creates the directory if it is missing. If lists or files are damaged, the store is
- * rebuilt from what the tables and logs still have, and `load` reports the damage. The store releases `share` when it is closed.
+ * rebuilt from what the tables and logs still have, and `load` reports the damage. The store
+ * releases `share` when it is closed.
  */
 export function openLevelStore(directory: string, share = UNSHARED): Promise<Store> {
   return open(directory, share).catch((error: unknown) => {

@@ -35,7 +35,10 @@ export type MapNote = z.infer<typeof MapNote>
 export const mapPath = (data: string, id: Uint8Array): string =>
   path.join(data, MAPS_DIRECTORY, Buffer.from(id).toString('hex'))
 
-/** Opens the directory of a named map, and creates it if it is missing. `takeShare`: see `StoreBudget.share`. */
+/**
+ * Opens the directory of a named map, and creates it if it is missing. `takeShare`: see
+ * `StoreBudget.share`.
+ */
 export async function openMapDirectory(
   at: string,
   takeShare?: () => StoreShare,

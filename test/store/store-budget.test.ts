@@ -88,7 +88,7 @@ describe('the budget of the stores of named maps', () => {
     const disk = new EventEmitter()
     let writes = 0
     const write = (): Promise<void> => Promise.resolve(void writes++)
-    await full.commit(write, 2 * MiB, () => once(disk, 'flushed').then())
+    await full.commit(write, 2 * MiB, async () => void (await once(disk, 'flushed')))
     const stalled = other.commit(write, 1, () => assert.fail('it is not the largest'))
     await turns()
     const writesMeanwhile = writes

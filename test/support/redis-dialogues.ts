@@ -17,7 +17,9 @@ export const NO_INTEGER = '-ERR value is not an integer or out of range'
 
 const LISTEN = 'CONFIG SET notify-keyspace-events EA; PSUBSCRIBE __keyevent*'
 
-/** Commands whose answers a slow fsync would change: they read a TTL, or set one in milliseconds. */
+/**
+ * Commands whose answers a slow fsync would change: they read a TTL, or set one in milliseconds.
+ */
 const TIMED = /\b(H?P?TTL|PX|H?PEXPIRE|PSETEX)\b/i
 
 /** By their titles. */
@@ -65,7 +67,10 @@ export function dialogues(redis: MemoryRedis, tables: Tables): void {
   for (const [title, table] of Object.entries(tables)) it(title, () => play(table, stage))
 }
 
-/** A suite of tables, in memory and in each kind of map. Where redis-server is installed, it confirms them. Each command has one answer, and no time passes. */
+/**
+ * A suite of tables, in memory and in each kind of map. Where redis-server is installed, it
+ * confirms them. Each command has one answer, and no time passes.
+ */
 export function describeAsInRedis(subject: string, tables: Tables): void {
   describe(`as in Redis, ${subject}`, () => dialogues(MemoryRedis.forEachTest(), tables))
 

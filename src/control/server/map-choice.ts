@@ -40,17 +40,17 @@ export function confinedTo(request: FastifyRequest): string | undefined {
 export type MapOpening = (map?: string) => Promise<void> | undefined
 
 /**
- * The sockets open before the named maps. This hook holds a request until the maps of its answer are
- * open, so that no client sees a map missing, or a part of the list. It must run after `confine`.
+ * The sockets open before the named maps. This hook holds a request until the maps of its answer
+ * are open, so that no client misses a map, or gets a partial list. It must run after `confine`.
  */
 export function awaitMaps(opening: MapOpening, socketMap: string): onRequestHookHandler {
-  return (request, _reply, done) => {
+  return (request, _reply, proceed) => {
     const { url = '' } = request.routeOptions
-    if (WITHOUT_MAPS.has(url)) return done()
+    if (WITHOUT_MAPS.has(url)) return proceed()
     const map = mapInPath(request) ?? confinedTo(request) ?? socketMap
     const isOfOne = isOfAMap(url) && url !== STATUS && !map.endsWith('*')
     const opened = isOfOne ? opening(map) : opening()
-    if (opened === undefined) done()
-    else opened.then(() => done(), done)
+    if (opened === undefined) proceed()
+    else opened.then(() => proceed(), proceed)
   }
 }

@@ -96,8 +96,9 @@ export class HostedMaps {
   }
 
   /**
-   * Resolves when a map was opened, or has failed; that map is opened next. Without a name, it waits
-   * for all maps of the start. Undefined if there is nothing to wait for. Rejects with STOPPING.
+   * Resolves when a map was opened, or has failed; that map is opened next. Without a name, it
+   * waits for all maps of the start. Undefined if there is nothing to wait for. Rejects with
+   * STOPPING.
    */
   opening(asked = ALL_MAPS): Promise<void> | undefined {
     const name = this.#nameOf(asked)
