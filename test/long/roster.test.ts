@@ -318,7 +318,7 @@ describe('daemons with a roster', function () {
     copyFileSync(daemons.path('safe'), daemons.path('b', 'admin.key'))
     const ofOldKey = await rosterOf(b).invite({ name: 'd' })
     const { admin } = await rosterOf(b).init({ newKey: true })
-    const foreign = { code: 'TICKET_REFUSED', message: /another fleet, or to an earlier roster/ }
+    const foreign = { code: 'TICKET_REFUSED', message: /another fleet, to an earlier roster/ }
     await assert.rejects(start('d', { join: ofOldKey.ticket }), foreign)
     await c.stop()
     c = await start('c')

@@ -129,7 +129,12 @@ describe('behind nginx', function () {
             yield { op: 'put', key: bytes(`${own}bulk/${n}`), value: Buffer.alloc(200_000, 'x') }
           }
         }
-        const answers = await collect(client.write(puts())).finally(() => Promise.all(restarts))
+        let answers
+        try {
+          answers = await collect(client.write(puts()))
+        } finally {
+          await Promise.all(restarts)
+        }
         assert.deepEqual(
           answers.map((answer) => 'written' in answer && answer.line),
           Array.from({ length: 30 }, (_, n) => n + 1),

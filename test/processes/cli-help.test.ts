@@ -62,6 +62,7 @@ describe('help on the command line', function () {
         'import',
         'incr',
         'leave',
+        'leaves',
         'list',
         'lpop',
         'lpush',

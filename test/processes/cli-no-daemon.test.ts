@@ -64,6 +64,7 @@ describe('commands without a daemon', function () {
       ['id'],
       ['web'],
       ['leave'],
+      ['leaves'],
       ['fleet', 'status'],
       ['map', 'list'],
       ['forget', '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'],
