@@ -267,6 +267,14 @@ groups:
           summary: '{{ $labels.instance }} refused {{ $value }} writes'
           description: More was written than the disk can save in time (OVERLOADED).
 
+      - alert: HearsayCertificateExpires
+        expr: hearsay_certificate_expiry_timestamp_seconds - time() < 7 * 24 * 3600
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: 'The {{ $labels.listener }} certificate of {{ $labels.instance }} expires within a week'
+          description: Renew it. "hearsay doctor" there says when it expires.
+
       - alert: HearsayStrangersAtTheDoor
         expr: increase(hearsay_inbound_connections_total[1h]) - increase(hearsay_inbound_handshakes_total[1h]) > 100
         labels: { severity: ticket }

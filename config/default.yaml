@@ -79,8 +79,8 @@ redis:
 
 # For Prometheus and for probes.
 metrics:
-  # TCP address that serves /metrics, /healthz and /readyz, such as 0.0.0.0:9464. It has no password, shows no keys, and accepts
-  # no writes. Default: none.
+  # TCP address that serves /metrics, /livez, /healthz and /readyz, such as 0.0.0.0:9464. It has no password, shows no keys, and
+  # accepts no writes. Default: none.
   listen:
 
 # Addresses on which other daemons can connect to this one. The default works only on this machine, and port 0 takes any free

@@ -83,7 +83,7 @@ export interface DaemonConfig extends CoreSettings {
     allowFlush?: boolean
   }
   metrics?: {
-    /** Multiaddr of the TCP port with /metrics, /healthz and /readyz. If absent, there is none. */
+    /** Multiaddr of the TCP port with /metrics and the probes. If absent, there is none. */
     listen?: string
   }
   /** Multiaddrs to listen on. */

@@ -207,3 +207,19 @@ tests:
             exp_annotations:
               summary: The leaf pump-1 has been silent for 1d 1h 0m 0s
               description: 'Check the device. If it will not return: "hearsay remove --revoke pump-1".'
+
+  - name: a certificate is named a week before it expires
+    interval: 1m
+    input_series:
+      - series: hearsay_certificate_expiry_timestamp_seconds{instance="a", job="h", listener="redis"}
+        values: 600000x30
+      - series: hearsay_certificate_expiry_timestamp_seconds{instance="a", job="h", listener="http"}
+        values: 700000x30
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: HearsayCertificateExpires
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a, job: h, listener: redis }
+            exp_annotations:
+              summary: The redis certificate of a expires within a week
+              description: Renew it. "hearsay doctor" there says when it expires.

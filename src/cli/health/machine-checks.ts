@@ -1,17 +1,12 @@
 /** Checks of what the machine gives to the daemon: clock, CPU, memory and settings. */
 import type { Check } from './check.ts'
 import type { EventLoop, Status } from '../../api/daemon.ts'
+import { CLOCK_TRUSTED_AFTER_MS } from '../../api/map-health.ts'
 import { clockIsOff } from '../output/peer-lines.ts'
 import { fitAdvice, overrideWarnings } from '../output/service-advice.ts'
 import { bytesInWords, count, span } from '../../text/quantities.ts'
 
 const MiB = 1024 * 1024
-
-/**
- * Every daemon doubts its clock after its start. Without peers this lasts ten minutes, and is not reported earlier,
- * milliseconds.
- */
-const CLOCK_TRUSTED_AFTER_MS = 15 * 60_000
 
 export const clock: Check = {
   name: 'clock',

@@ -119,7 +119,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   UNKNOWN_VERSION:
     'One daemon has switched to a format that the other does not offer. Upgrade the older one, or remove its setting upgrade.format.',
   DUPLICATE_IDENTITY:
-    'Two daemons run on copies of one data directory, for example on a cloned machine. The one that was started later has exited: start it with an empty data directory.',
+    'Two daemons run on copies of one data directory, for example on a cloned machine. The one that was started later has exited, and has kept its data: start it with an empty data directory, and a leaf with a ticket.',
   PROTOCOL_VIOLATION:
     'A peer broke the protocol and was disconnected. Its log or version may say why.',
   TIMEOUT: 'There was no answer in time. The request may have been carried out or not.',
@@ -178,7 +178,7 @@ const LOGGED: Record<string, string> = {
   STORE_ROLLED_BACK:
     'The store is an old copy: it was restored or copied, or rolled back by its disk. Peers send back what they have.',
   WATCHDOG_WITHHELD:
-    'The daemon cannot do its work, so it sends no watchdog ping to systemd. If this lasts, systemd restarts it.',
+    'A daemon of 0.4.0 or older cannot write its store, so it sends no watchdog ping. If this lasts, systemd restarts it.',
 }
 
 const ALL = [
