@@ -133,7 +133,7 @@ function summaryOf(daemon: Daemon): string {
 }
 
 /** Nobody waits for an answer to a signal, so an error in the file can only be logged. */
-function reloadOnHangup(daemon: Daemon, log: Logger): void {
+function reloadSecrets(daemon: Daemon, log: Logger): void {
   const { membership } = daemon
   const reloads = {
     'the network key': () => {
@@ -142,16 +142,31 @@ function reloadOnHangup(daemon: Daemon, log: Logger): void {
     },
     'the Redis password': () => daemon.reloadRedisPassword(),
   }
-  process.on('SIGHUP', () => {
-    for (const [what, reload] of Object.entries(reloads)) {
-      try {
-        reload()
-      } catch (error) {
-        const { code, message } = error as HearsayError
-        log.error({ code }, `${what} was not reloaded: ${message}`)
-      }
+  for (const [what, reload] of Object.entries(reloads)) {
+    try {
+      reload()
+    } catch (error) {
+      const { code, message } = error as HearsayError
+      log.error({ code }, `${what} was not reloaded: ${message}`)
     }
+  }
+}
+
+/**
+ * The sockets answer before the start has ended, so SIGHUP may come that early, and its default
+ * action would kill the process. Such a reload is deferred until the daemon is given.
+ */
+function reloadOnHangup(log: Logger): (daemon: Daemon) => void {
+  let started: Daemon | undefined
+  let isDeferred = false
+  process.on('SIGHUP', () => {
+    if (started === undefined) isDeferred = true
+    else reloadSecrets(started, log)
   })
+  return (daemon) => {
+    started = daemon
+    if (isDeferred) reloadSecrets(daemon, log)
+  }
 }
 
 /** Resolves at the first signal, which may come during the start. The second signal kills the process. */
@@ -210,6 +225,7 @@ export async function runDaemon(onStarted?: () => void): Promise<number> {
     for (const warning of warnings.splice(0)) log.warn(warning)
     exitOnUncaughtErrors(log)
     const stopAsked = stopSignal()
+    const enableReload = process.stdout.isTTY ? undefined : reloadOnHangup(log)
     const manager = ServiceManager.of(process.env, log)
     let onLeft = (): void => undefined
     const left = new Promise<undefined>((resolve) => (onLeft = () => resolve(undefined)))
@@ -229,7 +245,7 @@ export async function runDaemon(onStarted?: () => void): Promise<number> {
       return EXIT.done
     }
     onStarted?.()
-    if (!process.stdout.isTTY) reloadOnHangup(daemon, log)
+    enableReload?.(daemon)
     await announce(config, daemon, log)
     await serve(daemon, log, Promise.race([stopAsked, left]), manager)
     return EXIT.done

@@ -133,6 +133,22 @@ describe('a run of hearsayd', () => {
     assert.equal(line('the network key was not reloaded')['code'], 'BAD_KEY_FILE')
   })
 
+  it('defers a SIGHUP that comes during the start', async () => {
+    const file = path.join(dir, 'fleet.key')
+    writeFileSync(file, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
+    process.argv.push('--network-key', file)
+    await own.during(async ({ stdout }) => {
+      const ended = runDaemon(() => {
+        rmSync(file)
+        own.emit('SIGHUP')
+      })
+      await until('it is ready', () => stdout.text.includes('is ready'))
+      own.emit('SIGTERM')
+      return ended
+    })
+    assert.equal(line('the network key was not reloaded')['code'], 'BAD_KEY_FILE')
+  })
+
   it('logs no error at SIGHUP if it has no key file', async () => {
     assert.equal(await serve(() => own.emit('SIGHUP')), 0)
     assert.doesNotMatch(own.stdout.text, /not reloaded/)
