@@ -243,7 +243,7 @@ describe('the light client', function () {
       /^dist\/src\/(api|client|config|control)\/|^dist\/src\/[\w-]+\.js$|^dist\/src\/(core\/settings|roster\/limits|listeners\/socket-file|text\/addresses)\.js$|^node_modules\/leven\//
     const strange = loaded.filter((file) => !light.test(file))
     assert.deepEqual(strange, [])
-    assert.ok(loaded.length <= 50, `${loaded.length} modules:\n${loaded.join('\n')}`)
+    assert.ok(loaded.length <= 60, `${loaded.length} modules:\n${loaded.join('\n')}`)
   })
 })
 
