@@ -149,16 +149,17 @@ describe(`hearsay fleet${lack}`, function () {
     await clientOf('machine1').invite({ name: 'spare' })
 
     const reinstalled = await type('machine1', 'hearsay fleet invite pump-7').end
-    const advised = /pump-7 is a member already[^]*"(hearsay remove --revoke \w+)"/.exec(
-      reinstalled.err,
-    )
+    const advised =
+      /pump-7 is a member already[^]*"hearsay remove --revoke --keep-tickets (\w+)"/.exec(
+        reinstalled.err,
+      )
     assert.equal(
       await ok('machine1', 'hearsay remove --ticket pump-7'),
       'revoked 1 ticket of pump-7',
     )
     await clientOf('machine1').invite({ name: 'pump-7' })
 
-    const waited = await type('machine1', `${advised![1]} --timeout 1s`).end
+    const waited = await type('machine1', `hearsay remove --revoke ${advised![1]} --timeout 1s`).end
     assert.deepEqual([waited.code, waited.out], [5, 'revoked 1 ticket of pump-7\nremoved pump-7\n'])
     assert.match(waited.err, /not confirmed yet by router,/)
     for (const command of ['members', 'doctor']) {
