@@ -16,6 +16,8 @@ class Memory implements ProcessMemory {
   live = 1_000
   garbage = 0
   young = 0
+  /** Dead buffers, which V8 counts until the collection after the one that found them. */
+  unswept = 0
   machine = 1_000_000
   collections = 0
   report: ((collections: Collection[]) => void) | undefined
@@ -24,9 +26,10 @@ class Memory implements ProcessMemory {
   heapUsed = () => this.live + this.garbage
   youngUsed = () => this.young
   youngSize = () => this.young
-  external = () => 500
+  external = () => 500 + this.unswept
   machineMemory = () => this.machine
   collect = (collection: Collection = 'full') => {
+    this.unswept = 0
     if (collection === 'young') return
     this.collections++
     this.garbage = 0
@@ -139,6 +142,14 @@ describe('the watch over the memory', () => {
     memory.live -= 1_000
     time.tick(1_000)
     assert.equal(room(), before - 2_000, 'some is free again')
+  })
+
+  it('lowers no limit for buffers that a full collection has not swept yet', () => {
+    start(5_000)
+    const before = watch.room().mapBytesMax
+    memory.unswept = 3_000
+    memory.report?.(['full'])
+    assert.equal(watch.room().mapBytesMax, before)
   })
 
   it('lowers no limit for what requests held during a collection', () => {

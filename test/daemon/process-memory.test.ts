@@ -75,4 +75,18 @@ describe('the memory of the process', () => {
       end()
     }
   })
+
+  it('does not report a young collection that it forced', async () => {
+    processMemory.collect('young')
+    const seen: Collection[] = []
+    const end = processMemory.onCollections((collections) => seen.push(...collections))
+    try {
+      processMemory.collect('young')
+      processMemory.collect()
+      await until('a full collection is reported', () => seen.includes('full'))
+      assert.equal(seen[0], 'full')
+    } finally {
+      end()
+    }
+  })
 })

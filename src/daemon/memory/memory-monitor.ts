@@ -147,6 +147,8 @@ export class MemoryMonitor {
   }
 
   #measure(collected: boolean): void {
+    // V8 sweeps dead buffers concurrently, and counts them until its next collection begins.
+    if (collected) this.#memory.collect('young')
     const heap = this.#memory.heapUsed()
     const all = heap + this.#memory.external()
     const map = this.#host.mapBytes()

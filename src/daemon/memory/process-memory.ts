@@ -67,12 +67,23 @@ function collect(collection: Collection = 'full'): void {
   else collector({ type: 'minor' })
 }
 
-/** Reports garbage collections soon after they ended. Returns a function that ends the reports. */
+interface CollectionEntry extends PerformanceEntry {
+  detail: { kind: number; flags: number }
+}
+
+/**
+ * Reports garbage collections soon after they ended, except the young ones that `collect` forced:
+ * those are no sign of load. Returns a function that ends the reports.
+ */
 function onCollections(report: (collections: Collection[]) => void): () => void {
   const observer = new PerformanceObserver((list) => {
-    const entries = list.getEntries() as (PerformanceEntry & { detail: { kind: number } })[]
-    const full = constants.NODE_PERFORMANCE_GC_MAJOR
-    report(entries.map(({ detail }) => (detail.kind === full ? 'full' : 'young')))
+    const entries = list.getEntries() as CollectionEntry[]
+    report(
+      entries.flatMap(({ detail }): Collection[] => {
+        if (detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR) return ['full']
+        return detail.flags & constants.NODE_PERFORMANCE_GC_FLAGS_FORCED ? [] : ['young']
+      }),
+    )
   })
   observer.observe({ entryTypes: ['gc'] })
   return () => observer.disconnect()
