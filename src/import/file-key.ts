@@ -41,6 +41,8 @@ export interface ReadOptions {
   format?: Format
   /** CSV and JSON: the column that has the keys, or several with commas between them. */
   key?: string
+  /** With `key`: each JSON object is stored as it is, not as a hash. */
+  asJson?: boolean
   /** YAML: which document, from 1. Empty ones do not count. */
   document?: number
   /** The encoding of text that is not UTF-8 and has no byte-order mark. */

@@ -156,7 +156,7 @@ export class Import {
       if (this.#failure !== undefined) return
       if (key.continued !== true || firstLine === 0) firstLine = line
       // A push that is repeated adds its element twice. So a list resumes at its first line, which empties it.
-      const isPush = key.operations?.at(-1)?.op === 'rpush'
+      const isPush = key.operations?.some(({ op }) => op === 'rpush') === true
       yield* this.#keyMutations(isPush ? firstLine : line, key)
     }
   }

@@ -1,8 +1,10 @@
 /** JSON objects with `--key`, in a list or one after another. Each becomes a hash, whose fields are named as settings are. */
+import { parseExactJson } from '../control/format/json-path.ts'
 import { parseJson } from '../control/format/json.ts'
 import { HearsayError } from '../errors.ts'
 import { BadLine, badFile, LeftOut } from './file-key.ts'
 import type { FileKey } from './file-key.ts'
+import { cellsAt } from './json-objects.ts'
 import { readJsonSettings } from './json-settings.ts'
 import { jsonValues } from './json-values.ts'
 import { hashOfRow, keyColumns, columnsText } from './rows.ts'
@@ -12,7 +14,7 @@ export function readJsonRows(text: string, leftOut: LeftOut, option: string): Fi
   return Array.from(jsonValues(text), ({ line, column, text: row }) => {
     try {
       parseJson(row, { line, column })
-      const cells = keyCellsOf(fieldsOf(row, leftOut), option)
+      const cells = keyCellsOf(row, fieldsOf(row, leftOut), option)
       return { line, key: hashOfRow(cells, () => fieldsOf(row, new LeftOut())) }
     } catch (error) {
       if (!(error instanceof HearsayError)) throw error
@@ -29,7 +31,7 @@ function fieldsOf(row: string, leftOut: LeftOut): Field[] {
   }))
 }
 
-function keyCellsOf(fields: readonly Field[], option: string): string[] {
+function keyCellsOf(row: string, fields: readonly Field[], option: string): string[] {
   const names = fields.map(({ field }) => Buffer.from(field).toString())
   const texts = fields.map(({ value }) => Buffer.from(value).toString())
   if (new Set(names).size < names.length) {
@@ -38,6 +40,8 @@ function keyCellsOf(fields: readonly Field[], option: string): string[] {
   }
   const positions = keyColumns(names, option)
   if (positions !== undefined) return positions.map((at) => texts[at]!)
+  const nested = cellsAt(parseExactJson(row), option)
+  if (nested !== undefined) return nested
   const hasList = texts.some((text) => text.startsWith('[{'))
   throw badFile(
     `this object has no field ${JSON.stringify(option)}; its fields are ${columnsText(names)}` +

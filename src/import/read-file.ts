@@ -8,7 +8,9 @@ import { isUtf8 } from 'node:buffer'
 import { Readable } from 'node:stream'
 import { isDeepStrictEqual } from 'node:util'
 
+import type { ImportedKey } from '../control/format/import-json.ts'
 import { parseJson } from '../control/format/json.ts'
+import { parseExactJson } from '../control/format/json-path.ts'
 import { LINE_BYTES_MAX } from '../control/format/limits.ts'
 import { LineSplitter } from '../control/format/lines.ts'
 import type { Line } from '../control/format/lines.ts'
@@ -21,8 +23,10 @@ import { BadLine, badFile, LeftOut, onLine } from './file-key.ts'
 import type { FileKey, FileKeys, Format, JsonForm, ReadOptions } from './file-key.ts'
 import { hearsay } from './hearsay.ts'
 import { jsonFormOf, readDocument, readWith } from './json-document.ts'
+import { objectReader } from './json-objects.ts'
 import { readJsonRows } from './json-rows.ts'
 import { JSON_SETTINGS, readJsonSettings } from './json-settings.ts'
+import { jsonValues } from './json-values.ts'
 import { readLongLine } from './long-line.ts'
 import { namedValues } from './named-values.ts'
 import { hasJavaEscapes, readProperties } from './properties.ts'
@@ -68,12 +72,16 @@ export async function readKeys(
   const isBlank = line === '' || (line.startsWith('#') && end === undefined)
   if (isBlank && head.length < HEAD_BYTES_MAX) return { form: 'an empty file', keys: [] }
   const whole = end !== undefined || head.length < HEAD_BYTES_MAX
+  // Old programs of the Mac end lines with a single carriage return. JSON has none inside its strings.
+  const jsonText = (): Chunks =>
+    head.includes(0x0a) || !/\r[^]/.test(head.toString('latin1')) ? all : withLineFeeds(all)
+  if (options.asJson === true && options.key !== undefined) {
+    const isLines = line.startsWith('{') && (!whole || parseExactJson(line.trim()) !== undefined)
+    return readObjects(jsonText(), options.key, isLines)
+  }
   const asJson = async (named?: JsonForm): Promise<FileKeys> => {
-    // Old programs of the Mac end lines with a single carriage return. JSON has none inside its strings.
-    const text =
-      head.includes(0x0a) || !/\r[^]/.test(head.toString('latin1')) ? all : withLineFeeds(all)
     const ofLines = whole ? formOfLine(line) : formOfFields(line)
-    const read = await readJson(text, leftOut, { ofLines, named })
+    const read = await readJson(jsonText(), leftOut, { ofLines, named })
     if (read.form !== etcd.name || options.emptyValues === true) return read
     return { ...read, keys: withValues(read.keys) }
   }
@@ -154,10 +162,32 @@ async function readJson(
 ): Promise<FileKeys> {
   if (ofLines !== undefined) {
     const form = named ?? ofLines
-    return { form: form.name, keys: keysOfLines(text, form, leftOut) }
+    const keys = keysOfLines(
+      text,
+      (line) => readWith(form, parseJson(line), leftOut),
+      (bytes) => readLongLine(bytes, form, leftOut),
+    )
+    return { form: form.name, keys }
   }
   const read = readDocument(await textOf(text), leftOut, named)
   return { ...read, keys: refuseDuplicates(read.keys) }
+}
+
+/** `isLines`: the file has one object on each line. Otherwise it is a list, or its objects span lines. */
+async function readObjects(text: Chunks, option: string, isLines: boolean): Promise<FileKeys> {
+  const read = objectReader(option)
+  if (isLines) {
+    const tooLong = (bytes: Buffer): never => {
+      throw badFile(`the line has ${bytes.length} bytes: no value can be that long`)
+    }
+    const keys = keysOfLines(text, (one, line) => read(one, { line, column: 1 }), tooLong)
+    return { form: 'JSON lines', keys }
+  }
+  const keys = Array.from(jsonValues(await textOf(text)), ({ text: one, ...start }) => ({
+    line: start.line,
+    key: onLine(start.line, () => read(one, start)),
+  }))
+  return { form: 'JSON objects', keys }
 }
 
 function readText(
@@ -261,21 +291,21 @@ function formOfFields(line: string): JsonForm | undefined {
 
 async function* keysOfLines(
   text: Chunks,
-  form: JsonForm,
-  leftOut: LeftOut,
+  readLine: (text: string, line: number) => ImportedKey,
+  readLong: (bytes: Buffer) => ImportedKey,
 ): AsyncGenerator<FileKey> {
   const splitter = new LineSplitter(LINE_BYTES_MAX, LONG_LINE_BYTES_MAX)
   const read = (line: Line): FileKey[] => {
     const { number, fault, bytes } = line
     if (bytes !== undefined) {
-      return [{ line: number, key: onLine(number, () => readLongLine(bytes, form, leftOut)) }]
+      return [{ line: number, key: onLine(number, () => readLong(bytes)) }]
     }
     if (fault === 'too-long') throw new BadLine(number, `longer than ${LONG_LINE_BYTES_MAX} bytes`)
     if (fault !== undefined) throw new BadLine(number, NOT_UTF8)
     // Also characters that JSON does not count as space: a byte-order mark between two joined files, a no-break space.
     const trimmed = line.text.trim()
     if (trimmed === '') return []
-    const key = onLine(number, () => readWith(form, parseJson(trimmed), leftOut))
+    const key = onLine(number, () => readLine(trimmed, number))
     return [{ line: number, key }]
   }
   for await (const chunk of text) for (const line of splitter.push(chunk)) yield* read(line)

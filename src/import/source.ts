@@ -9,6 +9,7 @@ import { databaseOf, prefixOf } from '../core/data-types/cells/databases.ts'
 import { HearsayError } from '../errors.ts'
 import { latin1Of } from '../latin1.ts'
 import { codeOf } from '../store/durable-files.ts'
+import { withDefaultExpiry } from './default-ttl.ts'
 import { BadLine, LeftOut } from './file-key.ts'
 import type { FileKey, FileKeys, ReadOptions } from './file-key.ts'
 import { readKeys, readNamedProperties } from './read-file.ts'
@@ -21,6 +22,8 @@ import type { Chunks } from './text.ts'
 
 export interface SourceOptions extends ReadOptions, ServerFlags {
   fromLine: number
+  /** The TTL of the keys that have none in the source, from the moment when each is read. */
+  ttlMs?: number
 }
 
 /** The keys of one source. It can be read only once. */
@@ -93,7 +96,8 @@ export class Source {
 
   /** Skips expired values. Written, they would only delete the value that exists now. */
   async *keys(): AsyncGenerator<FileKey> {
-    const { fromLine, prefix } = this.#options
+    const { fromLine, prefix, ttlMs } = this.#options
+    let keyReadAt: number | undefined
     for await (const { line, key } of this.#read.keys) {
       this.lines = line
       if (line < fromLine) continue
@@ -103,7 +107,10 @@ export class Source {
       )
       if (key.continued !== true) this.expired += key.siblings.length - siblings.length
       if (siblings.length === 0) continue
-      const living = { ...key, siblings }
+      // All lines of a large collection share one expiry.
+      if (key.continued !== true || keyReadAt === undefined) keyReadAt = now
+      let living: FileKey['key'] = { ...key, siblings }
+      if (ttlMs !== undefined) living = withDefaultExpiry(living, keyReadAt + ttlMs)
       yield { line, key: prefix === undefined ? living : withPrefix(living, prefix) }
     }
   }

@@ -1,10 +1,12 @@
 import { Command, Option } from 'commander'
 
 import type { Status } from '../../api/daemon.ts'
+import { EXPIRY_MS_MAX } from '../../api/limits.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatKey, formatValue, parseKey } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
+import { parseDurationFlag } from '../options/durations.ts'
 import { parseCount } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
 import { FORMATS } from '../../import/file-key.ts'
@@ -31,7 +33,10 @@ interface Options
   document?: string
   fromLine?: string
   prefix?: string
+  ttl?: string
 }
+
+const TTL = { like: '90s or 24h', least: 1, most: EXPIRY_MS_MAX }
 
 export function importCommand(): Command {
   const command = new Command('import')
@@ -42,6 +47,7 @@ export function importCommand(): Command {
     .option('--dry-run', 'print the keys of the file, but write nothing')
     .option('--values', 'with --dry-run: print the values, too')
     .option('--prefix <prefix>', 'add this prefix to each key')
+    .option('--ttl <duration>', 'the TTL of keys that have none in the file: 90s, 24h, 7d')
     .option('--from-line <n>', 'write from this line on, to resume an import')
     .addOption(new Option('--format <format>', 'instead of recognising it').choices(FORMATS))
     .option('--encoding <name>', 'of text that is not UTF-8, such as windows-1252')
@@ -49,6 +55,7 @@ export function importCommand(): Command {
       '--key <column>',
       'CSV, JSON: each row becomes a hash under this column, or under several: A,B',
     )
+    .option('--as-json', 'with --key: store each JSON object as it is, not as a hash')
     .option('--document <n>', 'YAML: which of several documents, from 1')
     .option('--literal', '.env: take ${VAR} and the like literally')
     .option('--empty-values', 'etcd: take an export in which all values are empty')
@@ -80,7 +87,8 @@ Reads what "export" writes, with all concurrent values, and:
   .env                      NAME=value
   Java properties           a file called *.properties, or --format properties
   CSV                       the columns key and value; or any, with --key
-  a JSON list of objects    with --key
+  JSON objects              with --key, in a list or one a line, as mongoexport
+                            writes them; the key may be nested: '_id.$oid'
 The file may be compressed with gzip. The output names the format that was
 recognised, and counts what was left out. --dry-run needs no daemon.
 
@@ -95,6 +103,7 @@ merge with the one that arrives later; after --timeout the exit code is 5.`,
     'hearsay import redis://cache.internal:6379 --password-file redis.password',
     'hearsay import settings.yaml --prefix shop/',
     'hearsay import products.csv --key sku --prefix products/',
+    `hearsay import mongoexport.json --key '_id.$oid' --as-json --ttl 7d`,
     'consul kv export | hearsay import - --dry-run --values',
     `echo '{"key": "greeting", "value": "hello"}' | hearsay import -`,
     'hearsay --data a export | hearsay --data b import -',
@@ -102,7 +111,7 @@ merge with the one that arrives later; after --timeout the exit code is 5.`,
 }
 
 async function runImport(file: string, options: Options): Promise<void> {
-  const { fromLine, prefix, document, ...flags } = options
+  const { fromLine, prefix, document, ttl, ...flags } = options
   checkFlags(options)
   const awaitWholeMap = wholeMapWait(options)
   // Loaded only here, because its parsers would slow down the start of every command.
@@ -112,6 +121,7 @@ async function runImport(file: string, options: Options): Promise<void> {
     onWarning: (text) => say(`warning: ${text}`),
     fromLine: fromLine === undefined ? 1 : parseCount(fromLine, '--from-line'),
     ...(document === undefined ? {} : { document: parseCount(document, '--document') }),
+    ...(ttl === undefined ? {} : { ttlMs: parseDurationFlag('--ttl', ttl, TTL) }),
     ...(prefix === undefined ? {} : { prefix: parseKey(prefix, 'text', '--prefix') }),
   })
   let keys: number
@@ -140,6 +150,14 @@ function checkFlags(options: Options): void {
   const refuse = (message: string) => new HearsayError('BAD_ARGUMENT', message)
   if (key === '' || (key !== undefined && !['csv', 'json'].includes(format ?? 'csv'))) {
     throw refuse('--key: expected the name of a column of CSV, or of a field of JSON objects')
+  }
+  if (options.asJson === true) {
+    if (key === undefined || format === 'csv') {
+      throw refuse('--as-json is for JSON objects, and needs --key with the path of their keys')
+    }
+    if (key.endsWith('.')) {
+      throw refuse(`--key: ${key} ends with a dot; put a path with $ in single quotes: '_id.$oid'`)
+    }
   }
   if (document !== undefined && (key !== undefined || (format ?? 'yaml') !== 'yaml')) {
     throw refuse('--document is only for YAML')
