@@ -29,6 +29,15 @@ export async function product(map: Client, id: number): Promise<Product | undefi
   return text === undefined ? undefined : (JSON.parse(text) as Product)
 }
 
+/** The daemon filters, so only the matching products are sent. */
+export async function cheaperThan(map: Client, price: number): Promise<Product[]> {
+  const found: Product[] = []
+  for await (const { value } of map.list('products/', { whereJson: `price<${price}` })) {
+    found.push(JSON.parse(value) as Product)
+  }
+  return found
+}
+
 // Runs only if this file is the program, not if it is imported.
 if (process.argv[1] === import.meta.filename) {
   const map = await connect({ waitForReady: true })

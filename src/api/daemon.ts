@@ -214,6 +214,14 @@ export interface RangeOptions {
   from?: number
   /** Of a sorted set: only lesser scores. */
   before?: number
+  /** Of a sorted set: only what follows this position, in the direction of the range. The ranks count from there. */
+  cursor?: ScoreCursor
+}
+
+/** A position in the order of a sorted set. The set need not have the member. */
+export interface ScoreCursor {
+  score: number
+  member: Uint8Array
 }
 
 export interface PartsOptions {

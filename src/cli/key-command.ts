@@ -9,6 +9,7 @@ import type { GlobalOptions } from './command.ts'
 import { formatKey, formOf, parseKey, withFormOptions } from './options/bytes.ts'
 import type { Form, FormOptions } from './options/bytes.ts'
 import { parseIndex, parseScore } from './options/numbers.ts'
+import { parseCursor } from './options/score-cursor.ts'
 import { awaitedBy, confirmOptions, withWaitOptions } from './options/waiting.ts'
 import type { WaitOptions } from './options/waiting.ts'
 import { printJson, sayOnTerminal, warnIfIncomplete, warnOfClock } from './output/output.ts'
@@ -64,20 +65,21 @@ export function writeCommand<Flags>(row: WriteRow<Flags>): () => Command {
 
 /** A command that prints a sorted set or a list by rank. */
 export function rangeCommand(kind: Collection, row: Row): () => Command {
-  return readCommand<{ reverse?: boolean; from?: string; before?: string }>({
+  return readCommand<{ reverse?: boolean; from?: string; before?: string; cursor?: string }>({
     ...row,
     arguments: [
       ['[start]', 'the first index, from 0; negative from the end', '0'],
       ['[stop]', 'the last one', '-1'],
     ],
     options: [['--reverse', 'count and print from the other end'], ...(row.options ?? [])],
-    print: ({ key, args: [start, stop], options }) =>
+    print: ({ key, args: [start, stop], form, options }) =>
       printParts(key, kind, options, {
         start: parseIndex(start!, 'START'),
         stop: parseIndex(stop!, 'STOP'),
         reverse: options.reverse === true,
         ...(options.from !== undefined && { from: parseScore(options.from, '--from') }),
         ...(options.before !== undefined && { before: parseScore(options.before, '--before') }),
+        ...parseCursor(options.cursor ?? '', form, '--cursor'),
       }),
   })
 }

@@ -52,6 +52,11 @@ const conditions = accepting('a string or an array of strings', (value) =>
   [value].flat().every((one) => typeof one === 'string'),
 )
 
+const cursor = accepting('a { member, score } of the previous page', (value) => {
+  const { score } = value as { score?: unknown }
+  return typeof score === 'number' && !Number.isNaN(score)
+})
+
 const CONFIRM = { wait: number, timeoutMs: number }
 const GET: Signature = {
   before: 1,
@@ -71,6 +76,7 @@ const QUERY = {
   limit: number,
   delimiter: text,
   where: conditions,
+  whereJson: conditions,
   onScanned: listener,
 }
 const VARIADIC: Signature = { before: Infinity }
@@ -128,7 +134,7 @@ export const METHODS = {
   zincr: { before: 3 },
   zrem: VARIADIC,
   zscore: { before: 2 },
-  zrange: { ...RANGE, options: { ...RANGE.options, from: number, before: number } },
+  zrange: { ...RANGE, options: { ...RANGE.options, from: number, before: number, cursor } },
   lpush: VARIADIC,
   rpush: VARIADIC,
   lrange: RANGE,

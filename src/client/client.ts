@@ -5,7 +5,7 @@ import type { Collection, Part } from '../api/data-types.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
 import type { ControlClient, FolderOptions } from '../control/client/client.ts'
 import { refuseUnknownFields } from '../control/format/json.ts'
-import type { SiblingView, Written } from '../api/daemon.ts'
+import type { RangeOptions as PartRange, SiblingView, Written } from '../api/daemon.ts'
 import { HearsayError, wrongType } from '../errors.ts'
 import { checkArgumentsOf, METHODS, refusePattern } from './arguments.ts'
 import type { Lease, LeaseOptions } from './lease.ts'
@@ -89,7 +89,9 @@ export interface QueryOptions {
   delimiter?: string
   /** Only hashes that meet all these conditions, such as `category=shoes` and `price<50`. */
   where?: string | readonly string[]
-  /** Gets the number of keys that the daemon read, at the end of a count or of a listing with `where`. */
+  /** Only JSON values that meet all these conditions, such as `size.width<50`, `added>=2026-03-01` and `tags=sale`. */
+  whereJson?: string | readonly string[]
+  /** Gets the number of keys that the daemon read, at the end of a count or of a listing with a filter. */
   onScanned?: (keys: number) => void
 }
 
@@ -114,6 +116,8 @@ export interface ScoreRangeOptions extends RangeOptions {
   from?: number
   /** Only lesser scores. */
   before?: number
+  /** The next page: only what follows this result of the previous one, even if it was removed since. */
+  cursor?: Scored<Value> | undefined
 }
 
 export interface Scored<V = string> {
@@ -459,8 +463,10 @@ export class Client {
   /** Members of a sorted set by score; empty if there is none. */
   zrange(key: string, options: ScoreRangeOptions & AsBytes): Promise<Scored<Uint8Array>[]>
   zrange(key: string, options?: ScoreRangeOptions & { as?: 'text' }): Promise<Scored[]>
-  async zrange(key: string, { as, ...range }: ScoreRangeOptions = {}): Promise<Scored<Value>[]> {
-    const parts = await this.#range(key, 'zset', range)
+  async zrange(key: string, options: ScoreRangeOptions = {}): Promise<Scored<Value>[]> {
+    const { as, cursor: last, ...range } = options
+    const cursor = last && { score: last.score, member: bytesOfValue(last.member, 'cursor.member') }
+    const parts = await this.#range(key, 'zset', { ...range, ...(cursor && { cursor }) })
     return parts.map(({ member, score }) => ({ member: valueAs(member!, as), score: score! }))
   }
 
@@ -509,7 +515,7 @@ export class Client {
     return (await this.batch(values.map((value) => ({ op, key, value })))).at(-1)!.size!
   }
 
-  async #range(key: string, kind: Collection, range: Omit<RangeOptions, 'as'>): Promise<Part[]> {
+  async #range(key: string, kind: Collection, range: PartRange): Promise<Part[]> {
     const [name, type] = [bytesOfKey(key), COLLECTIONS[kind]]
     const lines = await this.#parts(() => this.#control.kinds.lines(name, type, range))
     return lines.map((line) => partOfJson(type, line))
@@ -565,6 +571,7 @@ function listingOf(prefix: string, options: QueryOptions): FolderOptions {
     reverse: options.reverse ?? false,
     limit: options.limit,
     where: [options.where ?? []].flat().map((condition) => bytesOfKey(condition, 'where')),
+    whereJson: [options.whereJson ?? []].flat().map((one) => bytesOfKey(one, 'whereJson')),
   }
 }
 

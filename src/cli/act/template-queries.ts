@@ -4,6 +4,7 @@ import { toValue } from 'liquidjs'
 import { scoreOfText } from '../../api/data-types.ts'
 import type { RangeOptions } from '../../api/daemon.ts'
 import type { FolderOptions } from '../../control/client/client.ts'
+import { parseCursor } from '../options/score-cursor.ts'
 import type { Warn } from './strict-liquid.ts'
 import { booleanOf, Compared } from './template-values.ts'
 
@@ -14,11 +15,13 @@ export function listingOf(args: unknown[], warn: Warn): FolderOptions | undefine
     if (name === 'from' || name === 'before' || name === 'after' || name === 'delimiter') {
       query[name] = Buffer.from(textOf(name, value))
     } else if (name === 'where') query.where = [...(query.where ?? []), textOf(name, value)]
-    else if (name === 'limit') query.limit = numberOf(name, value)
+    else if (name === 'where_json' || name === 'where-json') {
+      query.whereJson = [...(query.whereJson ?? []), textOf(name, value)]
+    } else if (name === 'limit') query.limit = numberOf(name, value)
     else if (name === 'reverse') query.reverse = flagOf(name, value)
     else
       warn(
-        `${name} is ignored; a listing takes from, before, reverse, after, limit, delimiter and where`,
+        `${name} is ignored; a listing takes from, before, reverse, after, limit, delimiter, where and where_json`,
       )
   }
   return Object.keys(query).length === 0 ? undefined : { delimiter: undefined, ...query }
@@ -30,7 +33,8 @@ export function scoreRangeOf(args: unknown[]): RangeOptions {
     if (name === 'from' || name === 'before' || name === 'start' || name === 'stop') {
       range[name] = numberOf(name, value)
     } else if (name === 'reverse') range.reverse = flagOf(name, value)
-    else throw new Error(`zrange takes from, before, reverse, start and stop, not ${name}`)
+    else if (name === 'cursor') Object.assign(range, parseCursor(textOf(name, value), 'text', name))
+    else throw new Error(`zrange takes from, before, cursor, reverse, start and stop, not ${name}`)
   }
   return range
 }

@@ -6,7 +6,12 @@ import { COLLECTIONS } from '../../api/data-types.ts'
 import { fromBinary } from '../../core/dots/bytes.ts'
 import { HearsayError } from '../../errors.ts'
 import { DATABASE_COUNT, prefixOf } from '../../core/data-types/cells/databases.ts'
-import type { ControlClient, FolderOptions, ListedKey } from '../../control/client/client.ts'
+import type {
+  ControlClient,
+  FolderOptions,
+  ListedKey,
+  ListingSummary,
+} from '../../control/client/client.ts'
 import {
   formatKey,
   formatValue,
@@ -30,6 +35,7 @@ import {
   sayOnTerminal,
   warnIfIncomplete,
 } from '../output/output.ts'
+import { noCandidateHint, typoHints } from '../output/filter-hints.ts'
 import { valueText } from '../output/printed-value.ts'
 import { bytesInWords, count } from '../../text/quantities.ts'
 
@@ -40,6 +46,7 @@ interface Options extends GlobalOptions, FormOptions, KeyRangeOptions {
   reverse?: boolean
   delimiter?: string
   where?: string[]
+  whereJson?: string[]
   limit?: string
   after?: string
   database?: string
@@ -47,6 +54,14 @@ interface Options extends GlobalOptions, FormOptions, KeyRangeOptions {
 
 /** A value longer than this is truncated on a terminal: some lines of it. Elsewhere it is written whole. */
 const SHOWN_BYTES_MAX = 200
+
+const JSON_CONDITIONS = `A PATH has dots, as in size.width. It looks at every element of an array, unless
+it names one, as in tags[0]. A number is compared as a number, and anything else
+as text, which suits ISO 8601 dates. A value in double quotes is always text.`
+
+function addCondition(condition: string, others: string[] = []): string[] {
+  return [...others, condition]
+}
 
 export function listCommand(): Command {
   const command = new Command('list')
@@ -61,7 +76,15 @@ export function listCommand(): Command {
     .option(
       '--where <condition>',
       'only hashes with FIELD=VALUE, or < <= > >= a number; repeatable',
-      (condition: string, others?: string[]) => [...(others ?? []), condition],
+      addCondition,
+    )
+    .addOption(
+      new Option(
+        '--where-json <condition>',
+        'only JSON values with PATH=VALUE, or < <= > >=; repeatable',
+      )
+        .argParser(addCondition)
+        .conflicts('where'),
     )
     .option('--values', 'with the value, after a tab')
     .option('--fields', 'with each FIELD=VALUE of a hash, after a tab')
@@ -70,7 +93,7 @@ export function listCommand(): Command {
     .action(async (prefix: string | undefined, _options: unknown, self: Command) =>
       list(prefix ?? '', self.optsWithGlobals<Options>()),
     )
-    .addHelpText('after', `\n${PIPED_VALUES}`)
+    .addHelpText('after', `\n${JSON_CONDITIONS}\n\n${PIPED_VALUES}`)
   return withExamples(withFormOptions(command), [
     'hearsay list',
     'hearsay list services/ --values',
@@ -79,13 +102,14 @@ export function listCommand(): Command {
     'hearsay list --delimiter /',
     "hearsay --map 'pump-*' list --reverse --limit 1    # one of each map",
     "hearsay list products/ --where category=shoes --where 'price<50' --fields",
+    "hearsay list products/ --where-json tags=sale --where-json 'added>=2026-03-01'",
     'hearsay list services/ --values --json | jq -r .value',
   ])
 }
 
 async function list(prefix: string, options: Options): Promise<void> {
   const form = formOf(options)
-  const { after, limit, delimiter, reverse, where, values, fields } = options
+  const { after, limit, delimiter, reverse, where, whereJson, values, fields } = options
   const start = databaseOf(options.database)
   const inDatabase = (key: Uint8Array | undefined) => key && Buffer.concat([start, key])
   const begin = parseKey(prefix, form, 'PREFIX')
@@ -99,9 +123,11 @@ async function list(prefix: string, options: Options): Promise<void> {
     delimiter: delimiter === undefined ? undefined : parseKey(delimiter, form, '--delimiter'),
     reverse,
     where,
+    whereJson,
     values,
     fields,
   }
+  for (const hint of typoHints(where)) say(hint)
   await withClient({ ...options, takesPattern: true }, async (client) => {
     if (options.count === true) return printCount(client, query, options)
     const listing = await client.list(query)
@@ -127,8 +153,10 @@ async function list(prefix: string, options: Options): Promise<void> {
     }
     await lines.flush()
     const { summary } = listing
-    if (summary !== undefined) say(`read ${count(summary.scanned, 'key')}, found ${summary.count}`)
-    else if (isEmpty && options.json !== true) {
+    if (summary !== undefined) {
+      say(`read ${count(summary.scanned, 'key')}, found ${summary.count}`)
+      hintIfNoCandidate(summary, query)
+    } else if (isEmpty && options.json !== true) {
       const like = prefix === '' ? '' : ` with the prefix ${formatKey(begin, form)}`
       const range = (from ?? before) === undefined ? '' : ' in this range'
       const page = after === undefined ? '' : ' after that one'
@@ -141,9 +169,17 @@ async function list(prefix: string, options: Options): Promise<void> {
 async function printCount(client: ControlClient, query: FolderOptions, options: Options) {
   const { completeness, ...summary } = await client.count(query)
   warnIfIncomplete(completeness)
-  if (options.json === true) return printJson(summary)
-  await printLine(String(summary.count))
-  if (query.where !== undefined) say(`read ${count(summary.scanned, 'key')}`)
+  if (options.json === true) await printJson({ count: summary.count, scanned: summary.scanned })
+  else {
+    await printLine(String(summary.count))
+    if ((query.where ?? query.whereJson) !== undefined) say(`read ${count(summary.scanned, 'key')}`)
+  }
+  hintIfNoCandidate(summary, query)
+}
+
+function hintIfNoCandidate(summary: ListingSummary, { whereJson }: FolderOptions): void {
+  const hint = noCandidateHint(summary, whereJson !== undefined)
+  if (hint !== undefined) say(hint)
 }
 
 /** The prefix of the keys in a Redis database. */

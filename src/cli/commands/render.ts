@@ -51,7 +51,8 @@ A template is one file, without includes. It has these filters, too:
   "KEY" | get: 80      the same with a default
   "KEY" | zrange       a range of a sorted set, as in zrange: from: 100
   "PREFIX" | count     how many keys; this and list take the options of
-                       "hearsay list", as in list: reverse: true, limit: 10
+                       "hearsay list", as in list: reverse: true, limit: 10,
+                       where_json: "price<5"
   TEXT | parse_json    the data in a JSON text; it takes a default, too
   "NAME" | env         an environment variable; it takes a default, too
   TEXT | to_boolean    true, yes, on, 1, or false, no, off, 0; or an error

@@ -85,12 +85,16 @@ the same time stays.`,
     options: [
       ['--from <score>', 'only this score and greater ones'],
       ['--before <score>', 'only lesser scores'],
+      ['--cursor <score:member>', 'the next page: only what follows this line'],
     ],
-    notes: 'With --from or --before, the indexes count within that range.',
+    notes: `With --from, --before or --cursor, the indexes count within that range.
+To page, give the score and the member of the last line as --cursor. That skips
+no member with the same score, also if the last one was removed meanwhile.`,
     examples: [
       'hearsay zrange scores',
       'hearsay zrange scores 0 9 --reverse    # the top ten',
       'hearsay zrange scores --from 100 --before 200',
+      'hearsay zrange scores 0 9 --reverse --cursor 95:ben    # the ten after ben',
     ],
   }),
 ]

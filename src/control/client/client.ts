@@ -61,6 +61,8 @@ export interface ListOptions extends KeyRange {
   limit?: number | undefined
   /** Only hashes that meet all these conditions, such as `category=shoes` and `price<50`. */
   where?: readonly (string | Uint8Array)[] | undefined
+  /** Only JSON values that meet all these conditions, such as `size.width<50` and `tags=sale`. */
+  whereJson?: readonly (string | Uint8Array)[] | undefined
   values?: boolean | undefined
   /** With the fields of hashes. */
   fields?: boolean | undefined
@@ -72,7 +74,7 @@ export interface FolderOptions extends ListOptions {
 }
 
 export interface Listing<T> extends Stream<T> {
-  /** With `where`, once the listing was read to its end. */
+  /** With a filter, once the listing was read to its end. */
   summary?: ListingSummary
 }
 
@@ -266,8 +268,9 @@ export class ControlClient extends DaemonClient {
     const { prefix, from, before, reverse, after, limit, delimiter, where, values, fields } =
       options
     const page = { prefix, from, before, reverse, after, limit }
-    const path = `/v1/keys${queryOf({ ...page, delimiter, where, values, fields, count })}`
-    const mayBeSilent = count || (where?.length ?? 0) > 0
+    const filter = { where, 'where-json': options.whereJson }
+    const path = `/v1/keys${queryOf({ ...page, delimiter, ...filter, values, fields, count })}`
+    const mayBeSilent = count || Object.values(filter).some((all) => (all?.length ?? 0) > 0)
     const call: Call = { method: 'GET', path, mayBeSilent }
     const lines = await this.#requests.stream(call, listingLineOfJson)
     const listing: Listing<ListedKey | ListedFolder> = {
@@ -275,11 +278,7 @@ export class ControlClient extends DaemonClient {
       async *[Symbol.asyncIterator]() {
         for await (const line of lines) {
           if (!('scanned' in line)) yield line
-          else {
-            // With a pattern, each map has one.
-            const { count: found = 0, scanned = 0 } = listing.summary ?? {}
-            listing.summary = { count: found + line.count, scanned: scanned + line.scanned }
-          }
+          else listing.summary = addSummary(listing.summary, line)
         }
       },
     }
@@ -302,6 +301,10 @@ export class ControlClient extends DaemonClient {
   }
 
   async #export(range: KeyRange): Promise<Answer> {
+    // The options of a listing are a range, too. A daemon of 0.4.0 would ignore this one, so it is never sent.
+    if ((range as ListOptions).whereJson !== undefined) {
+      throw new HearsayError('BAD_REQUEST', 'an export takes no whereJson; list has filters')
+    }
     const { prefix, from, before } = range
     const isPartial = header.isPartial(range)
     const path = `/v1/export${isPartial ? queryOf({ prefix, from, before }) : ''}`
@@ -370,6 +373,14 @@ export class ControlClient extends DaemonClient {
     const path = keyPath(key) + queryOf(query)
     return { method: 'GET', path, timeoutMs: this.#requests.waitMs(options) }
   }
+}
+
+/** With a pattern, each map has a summary. */
+function addSummary(sum: ListingSummary | undefined, next: ListingSummary): ListingSummary {
+  const { count, scanned, candidates } = sum ?? { count: 0, scanned: 0, candidates: 0 }
+  const total = { count: count + next.count, scanned: scanned + next.scanned }
+  if (candidates === undefined || next.candidates === undefined) return total
+  return { ...total, candidates: candidates + next.candidates }
 }
 
 function messageOf(body: Buffer): string {

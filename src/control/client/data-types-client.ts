@@ -1,5 +1,5 @@
 /** The client's side of the collections. */
-import { scoreOfText } from '../../api/data-types.ts'
+import { scoreOfText, scoreText } from '../../api/data-types.ts'
 import type { CollectionType, PartsName } from '../../api/data-types.ts'
 import type { Completeness, PartView, RangeOptions, SiblingView } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
@@ -56,7 +56,9 @@ export class KindsClient {
     { parts }: CollectionType,
     query: RangeOptions & { all?: boolean } = {},
   ): Promise<Stream<JsonObject>> {
-    return this.#keys.stream(key, { parts, ...query }, (object) => object)
+    const { cursor: last, ...range } = query
+    const cursor = last && Buffer.concat([Buffer.from(`${scoreText(last.score)}:`), last.member])
+    return this.#keys.stream(key, { parts, ...range, cursor }, (object) => object)
   }
 
   /** One field of a hash. */

@@ -58,6 +58,8 @@ export interface ListingSummary {
   count: number
   /** How many keys the daemon read for it. */
   scanned: number
+  /** Only if a filter found nothing: how many of the keys had the type that it is for. */
+  candidates?: number
 }
 
 function kindFields({ kind, size }: Pick<SiblingView, 'kind' | 'size'>): string {

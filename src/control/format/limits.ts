@@ -58,6 +58,12 @@ export const CHUNK_BYTES = 64 * 1024
 /** Keys that one step of a listing visits, so that a listing does not delay everything else. */
 export const SCAN_KEYS_MAX = 256
 
+/** A step of a listing ends after a filter has read values of this size, bytes. It may parse each of them. */
+export const FILTERED_BYTES_MAX = 1024 * 1024
+
+/** Nodes of one JSON value that a filter parses. Each may take 100 bytes of heap, and 16 MiB can hold ten times as many. */
+export const JSON_NODES_MAX = 1_000_000
+
 /** Items of a page in JSON, unless the request has a limit. */
 export const PAGE_ITEMS = 1000
 

@@ -9,7 +9,13 @@
  */
 import type { FastifyReply } from 'fastify'
 import * as z from 'zod'
-import type { Completeness, EntryView, MapReader, SiblingView } from '../../api/daemon.ts'
+import type {
+  Completeness,
+  EntryView,
+  MapReader,
+  ScoreCursor,
+  SiblingView,
+} from '../../api/daemon.ts'
 import { count, flag, text } from '../../api/fields.ts'
 import {
   BY_PARTS,
@@ -86,6 +92,11 @@ export function keyReadRoute(app: App, context: ControlContext): void {
             .describe('of a sorted set: only this score and greater ones; ranks count within them')
             .exactOptional(),
           before: text.describe('of a sorted set: only lesser scores').exactOptional(),
+          cursor: text
+            .describe(
+              'of a sorted set: SCORE:MEMBER of the last line of the previous page, percent-encoded; only what follows it, and ranks count from there. Empty for the first page',
+            )
+            .exactOptional(),
           after: text
             .describe(
               'first wait until the write that gave this token has arrived here; Hearsay-Awaited counts its changes, and is 0 if nothing was awaited',
@@ -126,6 +137,7 @@ export function keyReadRoute(app: App, context: ControlContext): void {
       }
       const name = keyOf(request)
       const scores = scoresOf(request.query)
+      const cursor = cursorOf(request.originalUrl)
       if (after !== undefined) {
         const awaited = await waits.arrival(name, after, { timeoutMs })
         void reply.header(header.AWAITED_HEADER, awaited)
@@ -156,15 +168,19 @@ export function keyReadRoute(app: App, context: ControlContext): void {
         const message = `from and before are for a sorted set, and the key is a ${labelOf(kind)}`
         throw new HearsayError('WRONG_KIND', message)
       }
+      if (type?.order !== 'score' && cursor !== undefined) {
+        const message = `cursor is for a sorted set, and the key is a ${labelOf(kind)}`
+        throw new HearsayError('WRONG_KIND', message)
+      }
       if (type !== undefined) {
-        const { from: _from, before: _before, ...ranks } = request.query
+        const { from: _from, before: _before, cursor: _cursor, ...ranks } = request.query
         const signal = context.streamSignal(reply)
         // The pages are read in later turns, between which a write could show in part.
         const kinds = view === undefined ? views.pin(name, signal) : map.kinds
         const pages =
           type.order === undefined
             ? partPages(kinds, name, type)
-            : kinds.range(name, type.kind, { ...ranks, ...scores })
+            : kinds.range(name, type.kind, { ...ranks, ...scores, ...(cursor && { cursor }) })
         sendNdjson(reply, partLines(pages, { type, all: all === true, signal }))
       } else if (all === true) {
         // In pieces, because all siblings together can be longer than the longest possible string.
@@ -190,6 +206,16 @@ function scoresOf(query: { from?: string; before?: string }): { from?: number; b
     scores[name] = score
   }
   return scores
+}
+
+/** A score has no colon, so the member needs no escapes. Throws BAD_REQUEST. */
+function cursorOf(url: string): ScoreCursor | undefined {
+  const bytes = Buffer.from(queryBytes(url, 'cursor') ?? [])
+  if (bytes.length === 0) return undefined
+  const colon = bytes.indexOf(':')
+  const score = colon === -1 ? undefined : scoreOfText(bytes.toString('latin1', 0, colon))
+  if (score !== undefined) return { score, member: bytes.subarray(colon + 1) }
+  throw new HearsayError('BAD_REQUEST', `cursor: expected SCORE:MEMBER, found ${bytes.toString()}`)
 }
 
 function sendField(

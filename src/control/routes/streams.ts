@@ -18,7 +18,7 @@ import {
   UNBUFFERED,
 } from '../format/headers.ts'
 import { badRequest, bytesField } from '../format/json.ts'
-import { CHUNK_BYTES, CONDITIONS_MAX, PAGE_ITEMS } from '../format/limits.ts'
+import { CHUNK_BYTES, PAGE_ITEMS } from '../format/limits.ts'
 import { withFields } from '../format/parts.ts'
 import { queryBytes, queryValues } from '../format/percent.ts'
 import { asksForEvents, LINES, resumeAfter, SERVER_SENT_EVENTS } from '../format/watch-framing.ts'
@@ -68,6 +68,11 @@ const ListQuery = z.strictObject({
   where: texts
     .describe('only hashes that meet all these conditions, such as category=shoes or price<50')
     .exactOptional(),
+  'where-json': texts
+    .describe(
+      'only JSON values that meet all these conditions, such as size.width<50, added>=2026-03-01 or tags=sale',
+    )
+    .exactOptional(),
   values: flag.describe("whether to send the winners' values").exactOptional(),
   fields: flag.describe('whether to send the fields of hashes').exactOptional(),
   count: flag.describe('send only the summary').exactOptional(),
@@ -107,8 +112,6 @@ function listingOf(
   const { prefix, from, before } = rangeOf(url)
   const delimiter = queryBytes(url, 'delimiter')
   if (delimiter?.length === 0) throw badRequest('delimiter is empty')
-  const where = [...queryValues(url, 'where')]
-  if (where.length > CONDITIONS_MAX) throw badRequest(`where: at most ${CONDITIONS_MAX} conditions`)
   const hasFields = (entry: EntryView): boolean => fields && entry.siblings[0]?.kind === 'hash'
   return {
     prefix: inDatabase(prefix),
@@ -118,7 +121,7 @@ function listingOf(
     limit,
     reverse,
     countsOnly,
-    filter: where.length === 0 ? undefined : filterOf(kinds, where),
+    filter: filterOf(kinds, [...queryValues(url, 'where')], [...queryValues(url, 'where-json')]),
     folders: delimiter && {
       delimiter,
       line: (folder) => `{${bytesField('folder', folder.subarray(start.length))}}`,
@@ -160,7 +163,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
         ? [sourceOf(context.readerOf(reply, query.view))]
         : mapsMatching(daemon, pattern).map((name) => ({ name, ...sourceOf(daemon.map(name)) }))
     // A scan may find its first line later than a client waits for the headers.
-    if (query.count === true || query.where !== undefined) {
+    if (query.count === true || (query.where ?? query['where-json']) !== undefined) {
       void reply.headers(UNBUFFERED)
       reply.raw.once('pipe', () => reply.raw.flushHeaders())
     }
@@ -204,7 +207,12 @@ export function streamRoutes(app: App, context: ControlContext): void {
   app.get(
     '/v1/export',
     {
-      onRequest: refuseWithoutEffect({ after: ONLY_RANGE, limit: ONLY_RANGE, where: ONLY_RANGE }),
+      onRequest: refuseWithoutEffect({
+        after: ONLY_RANGE,
+        limit: ONLY_RANGE,
+        where: ONLY_RANGE,
+        'where-json': ONLY_RANGE,
+      }),
       schema: {
         summary: 'Every key with all its siblings and their expiry; not a snapshot',
         querystring: z.looseObject(RANGE),

@@ -154,8 +154,11 @@ export const ListingSummary = z
     map,
     count: count.describe('how many keys and folders the listing has'),
     scanned: count.describe('how many keys were read for it'),
+    candidates: count
+      .describe('if a filter found nothing: how many were hashes, or with where-json JSON')
+      .exactOptional(),
   })
-  .describe('with where or count: the last line')
+  .describe('with where, where-json or count: the last line')
 
 export const Page = z
   .strictObject({

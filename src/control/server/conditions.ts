@@ -1,32 +1,65 @@
 /**
- * Conditions on the fields of hashes: `FIELD=VALUE` compares bytes, and `<`, `<=`, `>` and `>=` compare decimal numbers exactly.
- * The name of the field ends at the first operator, so a value needs no escapes.
+ * The filter of a listing. A condition is a name, an operator and an operand. The name ends at the first operator, so an operand
+ * needs no escapes. Numbers are compared exactly, as decimals.
+ *
+ * `where` names a field of a hash, and `where-json` a path in a string that is JSON. docs/queries.md has the rules.
  */
 import { Big } from 'big.js'
 import type { EntryView, Kinds } from '../../api/daemon.ts'
-import { decimalIn } from '../../core/data-types/index.ts'
+import { decimalIn, parseDecimal } from '../../core/data-types/index.ts'
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
+import { HearsayError } from '../../errors.ts'
+import { quoted } from '../../text/escapes.ts'
+import {
+  nodeCount,
+  parseExactJson,
+  parseJsonPath,
+  scalarOf,
+  valuesAt,
+} from '../format/json-path.ts'
+import type { JsonPath, Scalar } from '../format/json-path.ts'
 import { badRequest } from '../format/json.ts'
+import { CONDITIONS_MAX, JSON_NODES_MAX } from '../format/limits.ts'
+
+/** Whether a key meets all conditions. Undefined if it is no candidate: no hash for `where`, no JSON for `where-json`. */
+export type Filter = (entry: EntryView) => boolean | undefined
 
 const CONDITION = /^([^=<>]+)(=|[<>]=?)(.*)$/s
+const JSON_CONDITION = /^((?:\\.|[^\\=<>])+)(==?|[<>]=?)(.*)$/s
 
 /** The results of a comparison that each operator accepts. */
 const SIGNS: Record<string, number[]> = { '<': [-1], '<=': [-1, 0], '>': [1], '>=': [0, 1] }
+
+/** Undefined without conditions. Of concurrent values, the winner counts. Throws BAD_REQUEST. */
+export function filterOf(
+  kinds: Kinds,
+  where: Uint8Array[],
+  whereJson: Uint8Array[],
+): Filter | undefined {
+  if (where.length > 0 && whereJson.length > 0) {
+    throw badRequest('where is for hashes and where-json for strings, and no key is both: give one')
+  }
+  if (where.length + whereJson.length > CONDITIONS_MAX) {
+    const name = where.length > 0 ? 'where' : 'where-json'
+    throw badRequest(`${name}: at most ${CONDITIONS_MAX} conditions`)
+  }
+  if (where.length > 0) return hashFilter(kinds, where.map(parseCondition))
+  return whereJson.length > 0 ? jsonFilter(whereJson.map(parseJsonCondition)) : undefined
+}
 
 interface Condition {
   field: Uint8Array
   accepts: (value: Uint8Array) => boolean
 }
 
-/** Whether a key is a hash that meets all conditions. Of concurrent values of a field, the winner counts. Throws BAD_REQUEST. */
-export function filterOf(kinds: Kinds, texts: Uint8Array[]): (entry: EntryView) => boolean {
-  const conditions = texts.map(parseCondition)
-  return ({ key, siblings }) =>
-    siblings[0]?.kind === 'hash' &&
-    conditions.every(({ field, accepts }) => {
+function hashFilter(kinds: Kinds, conditions: Condition[]): Filter {
+  return ({ key, siblings }) => {
+    if (siblings[0]?.kind !== 'hash') return undefined
+    return conditions.every(({ field, accepts }) => {
       const value = kinds.field(key, field)?.siblings[0]?.value
       return value !== undefined && accepts(value)
     })
+  }
 }
 
 function parseCondition(text: Uint8Array): Condition {
@@ -46,4 +79,80 @@ function parseCondition(text: Uint8Array): Condition {
     return number !== undefined && SIGNS[operator]!.includes(new Big(number).cmp(bound))
   }
   return { field, accepts }
+}
+
+interface JsonCondition {
+  path: JsonPath
+  accepts: (value: Scalar) => boolean
+}
+
+/** It skips a byte-order mark. */
+const UTF8 = new TextDecoder()
+
+/** The filter throws VALUE_TOO_LARGE: to skip such a value would make the result wrong. */
+function jsonFilter(conditions: JsonCondition[]): Filter {
+  return ({ key, siblings: [winner] }) => {
+    const text = winner?.kind === 'register' ? UTF8.decode(winner.value) : ''
+    if (!/^\s*[[{]/.test(text)) return undefined
+    if (text.length > JSON_NODES_MAX && nodeCount(text) > JSON_NODES_MAX) {
+      const message = `where-json: ${quoted(Buffer.from(key))} has more than ${JSON_NODES_MAX} JSON nodes; split it, or choose a range without it`
+      throw new HearsayError('VALUE_TOO_LARGE', message)
+    }
+    const document = parseExactJson(text)
+    if (document === undefined) return undefined
+    return conditions.every(({ path, accepts }) =>
+      valuesAt(document, path)
+        .flat()
+        .some((value) => {
+          const scalar = scalarOf(value)
+          return scalar !== undefined && accepts(scalar)
+        }),
+    )
+  }
+}
+
+function parseJsonCondition(bytes: Uint8Array): JsonCondition {
+  const text = UTF8.decode(bytes)
+  const refused = (expected: string): Error =>
+    badRequest(`where-json: expected ${expected}, found ${text || 'nothing'}`)
+  const [, name, operator = '', rest = ''] = JSON_CONDITION.exec(text) ?? []
+  const operand = rest.trim()
+  // "a!=b", "a=>b" and "a<>b" have operators of other languages.
+  if (name === undefined || name.endsWith('!') || /^[=<>]/.test(operand)) {
+    throw refused('a path, one of = < <= > >=, and a value')
+  }
+  const path = parseJsonPath(name.trim())
+  if (path === undefined) throw refused('a path such as size.width or tags[0]')
+  const isEquality = operator.startsWith('=')
+  if (operand === '' && !isEquality) throw refused(`a number or a text after ${operator}`)
+  const json = parseExactJson(operand)
+  if (/^[[{]/.test(operand) && json !== undefined) {
+    throw refused('one value, which may be an element of an array')
+  }
+  const isQuoted = typeof json === 'string'
+  if (!isQuoted && /^"|^'.*'$/s.test(operand)) throw refused('a text in double quotes, or in none')
+  if (!isEquality)
+    return { path, accepts: comparison(operator, isQuoted ? json : operand, isQuoted) }
+  if (isQuoted) return { path, accepts: (value) => value.type === 'string' && value.text === json }
+  const number = parseDecimal(operand)
+  const accepts = (value: Scalar): boolean =>
+    value.type === 'number' && number !== undefined
+      ? parseDecimal(value.text) === number
+      : value.text === operand
+  return { path, accepts }
+}
+
+/** A number is not compared with a text, or "n/a" would be greater than every price. A year is, with a date. */
+function comparison(operator: string, bound: string, isQuoted: boolean): JsonCondition['accepts'] {
+  const signs = SIGNS[operator]!
+  const boundNumber = isQuoted ? undefined : parseDecimal(bound)
+  const boundBytes = Buffer.from(bound)
+  const isYear = /^\d{4}$/.test(bound)
+  return ({ type, text }) => {
+    if (boundNumber === undefined || (isYear && /^\d{4}-\d\d-\d\d/.test(text))) {
+      return type === 'string' && signs.includes(Buffer.compare(Buffer.from(text), boundBytes))
+    }
+    const number = parseDecimal(text)
+    return number !== undefined && signs.includes(new Big(number).cmp(boundNumber))
+  }
 }
