@@ -3,6 +3,7 @@ import { Command } from 'commander'
 
 import { VERSION } from '../version.ts'
 import { allowCommand } from './commands/allow.ts'
+import { appendCommand } from './commands/append.ts'
 import { backupCommand } from './commands/backup.ts'
 import { batchCommand } from './commands/batch.ts'
 import { completionCommand } from './commands/completion.ts'
@@ -53,6 +54,7 @@ const COMMANDS: Record<string, (() => Command)[]> = {
     listCommand,
     watchCommand,
     ...KEY_COMMANDS,
+    appendCommand,
     batchCommand,
     importCommand,
     exportCommand,

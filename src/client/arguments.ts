@@ -2,6 +2,7 @@
  * An argument is obeyed or refused, also in a program without types. Only an unknown option is let pass, with a warning,
  * because released programs may give one.
  */
+import { WHEN_FULL } from '../control/client/producer.ts'
 import { HearsayError, wrongType } from '../errors.ts'
 import { nearest } from '../nearest.ts'
 
@@ -51,6 +52,11 @@ const as: Reader = (value) => {
 const conditions = accepting('a string or an array of strings', (value) =>
   [value].flat().every((one) => typeof one === 'string'),
 )
+
+const whenFull: Reader = (value) => {
+  if ((WHEN_FULL as readonly unknown[]).includes(value)) return value
+  throw new TypeError("whenFull must be 'wait', 'drop-oldest' or 'fail'")
+}
 
 const CONFIRM = { wait: number, timeoutMs: number }
 const GET: Signature = {
@@ -103,6 +109,11 @@ export const METHODS = {
   get: GET,
   getAll: GET,
   put: { before: 2, options: { ...CONFIRM, ttlMs: number, fixed: flag }, isStrict: true },
+  append: {
+    before: 2,
+    options: { ttlMs: number, fixed: flag, whenFull, onWait: listener, signal },
+    isStrict: true,
+  },
   lease: { before: 2, options: { ttlMs: number, onStatus: listener }, isStrict: true },
   delete: { before: 1, options: { ...CONFIRM, token: text } },
   list: { before: 1, options: { as, ...QUERY, fields: flag }, streams: true },

@@ -4,6 +4,9 @@ import { COLLECTIONS, isCollection, scoreOfText } from '../api/data-types.ts'
 import type { Collection, Part } from '../api/data-types.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
 import type { ControlClient, FolderOptions } from '../control/client/client.ts'
+import { Producer } from '../control/client/producer.ts'
+import type { WhenFull } from '../control/client/producer.ts'
+import type { Appended } from '../control/format/append.ts'
 import { refuseUnknownFields } from '../control/format/json.ts'
 import type { SiblingView, Written } from '../api/daemon.ts'
 import { HearsayError, wrongType } from '../errors.ts'
@@ -72,6 +75,15 @@ export interface PutOptions extends ConfirmOptions {
   ttlMs?: number
   /** The TTL cannot be changed, and costs less: for readings, log lines and caches. */
   fixed?: boolean
+}
+
+export interface AppendOptions extends Pick<PutOptions, 'ttlMs' | 'fixed'> {
+  /** `wait` if absent. `fail` throws MEMORY_FULL. */
+  whenFull?: WhenFull
+  /** Called before each wait for room or for the daemon. Without it, a full map causes a process warning. */
+  onWait?: (cause: HearsayError) => void
+  /** Ends a wait with its reason. */
+  signal?: AbortSignal
 }
 
 /** Chooses among the keys with a prefix. `from` and `before` are whole keys, so they begin with the prefix. */
@@ -146,6 +158,7 @@ export interface ChangeBatch<V = string> {
 
 /** The options of `put`. If a misspelt one were ignored, a value that should expire would be kept forever. */
 const PUT_FIELDS = new Set(['ttlMs', 'fixed', 'wait', 'timeoutMs'])
+const APPEND_FIELDS = new Set(Object.keys(METHODS.append.options))
 const LEASE_FIELDS = new Set(['ttlMs', 'check', 'toleratedFailures', 'onStatus'])
 
 /**
@@ -218,6 +231,34 @@ export class Client {
     refuseUnknownFields({ ...options }, PUT_FIELDS)
     const [name, bytes] = [bytesOfKey(key), bytesOfValue(value)]
     return this.#retryWrite(() => this.#control.put(name, bytes, options), true)
+  }
+
+  /**
+   * Stores each value under a new key that begins with `prefix` and sorts by time. Resolves when all are on disk. It
+   * retries across a restart of the daemon, and stores none twice. A `HearsayError` has `stored`: how many were acknowledged.
+   */
+  async append(
+    prefix: string,
+    values: Value | readonly Value[],
+    options: AppendOptions = {},
+  ): Promise<Appended> {
+    refuseUnknownFields({ ...options }, APPEND_FIELDS)
+    const all = [values].flat().map((value) => bytesOfValue(value))
+    const producer = new Producer(this.#control, bytesOfKey(prefix, 'the prefix'), {
+      ...options,
+      whenFull: options.whenFull ?? 'wait',
+      onWait: options.onWait ?? warnOnceIfFull(),
+      retryTimeoutMs: this.#retryTimeoutMs,
+    })
+    try {
+      await producer.send(all)
+      return producer.total
+    } catch (error) {
+      const { stored } = producer.total
+      throw error instanceof HearsayError ? Object.assign(error, { stored }) : error
+    } finally {
+      await producer.close()
+    }
   }
 
   /**
@@ -539,6 +580,15 @@ export class Client {
 
   #retryWrite<T>(ask: () => Promise<T>, idempotent: boolean): Promise<T> {
     return retryWrite(this.#retryTimeoutMs, ask, idempotent)
+  }
+}
+
+function warnOnceIfFull(): (cause: HearsayError) => void {
+  let hasWarned = false
+  return ({ code, message }) => {
+    if (hasWarned || code !== 'MEMORY_FULL') return
+    hasWarned = true
+    process.emitWarning(`append waits for room: ${message}`, { type: 'HearsayWarning', code })
   }
 }
 

@@ -2,6 +2,7 @@
 export { connect } from './connect.ts'
 export type { ConnectOptions } from './connect.ts'
 export type {
+  AppendOptions,
   Change,
   ChangeBatch,
   Client,
@@ -18,6 +19,7 @@ export type {
   ScoreRangeOptions,
   WatchOptions,
 } from './client.ts'
+export type { Appended } from '../control/format/append.ts'
 export type { HealthCheck } from './health-check.ts'
 export type { Lease, LeaseOptions, LeaseStatus } from './lease.ts'
 export type { Write } from './operations.ts'

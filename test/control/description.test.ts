@@ -82,6 +82,7 @@ describe('control: the API description', () => {
     )
     assert.deepEqual(requestsWith(({ requestBody }) => isTyped(requestBody ?? {})).sort(), [
       'post /v1/allow',
+      'post /v1/append',
       'post /v1/batch',
       'post /v1/peers',
       'post /v1/removals',

@@ -34,6 +34,7 @@ import { completenessOf, parseAnswer, Requests } from './requests.ts'
 import type { Call, ClientOptions, Found, Stream } from './requests.ts'
 import { streamWrites } from './streaming-writes.ts'
 import type { WriteAnswer, WritesOptions } from './streaming-writes.ts'
+import type { Appended } from '../format/append.ts'
 import { entryOfJson, listingLineOfJson } from '../format/entry-json.ts'
 import type { ListedFolder, ListedKey, ListingSummary } from '../format/entry-json.ts'
 import { exportedBytes } from './exported-bytes.ts'
@@ -95,6 +96,16 @@ export interface GetOptions {
 export interface PutOptions extends WriteOptions, ConfirmOptions {
   /** Time to live in milliseconds, from now on the daemon's clock. Not together with `expiresAt`. */
   ttlMs?: number
+}
+
+export interface AppendRequest {
+  ttlMs?: number | undefined
+  fixed?: boolean | undefined
+  /** If the map is full, delete the oldest appended keys of the prefix. */
+  dropOldest?: boolean | undefined
+  /** A unique id of the sender. With `sequence`, it makes a retry idempotent: see docs/append.md. */
+  producer?: string
+  sequence?: number
 }
 
 export interface OpenView {
@@ -238,6 +249,25 @@ export class ControlClient extends DaemonClient {
     const answer = await this.#requests.text(call)
     const lines = answer.toString('utf8').trimEnd().split('\n')
     return lines.map((line) => parseObject(line).written as Written)
+  }
+
+  /** Stores each value under a new key that sorts by time, atomically. One request, of at most 10,000 values. */
+  async append(
+    prefix: Uint8Array,
+    values: readonly Uint8Array[],
+    { ttlMs: ttl, fixed, dropOldest, producer, sequence }: AppendRequest = {},
+  ): Promise<Appended> {
+    const query = { prefix, ttl, fixed, 'drop-oldest': dropOldest, producer, sequence }
+    const lines = values.map(({ buffer, byteOffset, length }) =>
+      Buffer.from(buffer, byteOffset, length).toString('base64'),
+    )
+    const call: Call = {
+      method: 'POST',
+      path: `/v1/append${queryOf({ ...query, format: 'base64' })}`,
+      headers: { 'content-type': header.BYTES },
+      body: lines.map((line) => `${line}\n`).join(''),
+    }
+    return this.#requests.json(call)
   }
 
   /** Visible keys in the order of their bytes. */

@@ -75,6 +75,12 @@ const HeldRemovals = z.strictObject({
   ),
 })
 const ReadView = z.strictObject({ view: text, order: OrderState })
+const Appended = z.strictObject({
+  stored: count.describe('How many values were stored.'),
+  dropped: count.describe('How many old keys were deleted to make room.'),
+  last: text.describe('The key of the last value, without the prefix.').exactOptional(),
+  clockDoubt: text.describe('With a TTL: why the clock may be wrong.').exactOptional(),
+})
 const RemovalsDecided = z.strictObject({ keys: count })
 
 const SnapshotLine = z.xor([
@@ -137,6 +143,7 @@ export const COMPONENTS = {
   Failure,
   Written,
   WriteAnswer,
+  Appended,
   Mutation,
   Part,
   Whole,

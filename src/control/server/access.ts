@@ -46,6 +46,7 @@ const ADMINISTRATION_READS = new Set([
 const WRITES = new Set([
   `PUT ${KEY_ROUTE}`,
   `DELETE ${KEY_ROUTE}`,
+  'POST /v1/append',
   'POST /v1/batch',
   'POST /v1/write',
 ])

@@ -59,9 +59,13 @@ export class ControlContext {
     this.snapshotReadTimeoutMs = options.snapshotReadTimeoutMs
   }
 
+  mapNameOf(request: FastifyRequest): string {
+    return mapInPath(request) ?? confinedTo(request) ?? this.mapName
+  }
+
   /** Throws NO_SUCH_MAP, BAD_REQUEST. */
   mapOf(request: FastifyRequest): DaemonMap {
-    const name = mapInPath(request) ?? confinedTo(request) ?? this.mapName
+    const name = this.mapNameOf(request)
     if (name === DEFAULT_MAP) return this.daemon
     if (!name.endsWith('*')) return this.daemon.map(name)
     const message = `${name} is a pattern, which only a listing and a watch take: name one map`

@@ -37,6 +37,7 @@ import {
 } from '../format/limits.ts'
 import { CLOSE_GRACE_MS, VALUE_BYTES_MAX } from '../../api/limits.ts'
 import { confinedRefusal, readOnlyRefusal } from './access.ts'
+import { appendRoute } from '../routes/append.ts'
 import { BATCH_ROUTE, batchRoute } from '../routes/batch.ts'
 import { convergedRoutes } from '../routes/converged.ts'
 import { keyReadRoute } from '../routes/key-read.ts'
@@ -236,6 +237,7 @@ function registerRoutes(app: FastifyInstance, context: ControlContext): void {
     storeRoutes,
     writeRoute,
     batchRoute,
+    appendRoute,
   ]
   for (const routes of mapRoutes) {
     app.register((scope, _options, done) => {

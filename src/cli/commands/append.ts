@@ -1,0 +1,185 @@
+import { Command, Option } from 'commander'
+
+import { EXPIRY_MS_MAX, VALUE_BYTES_MAX } from '../../api/limits.ts'
+import type { ControlClient } from '../../control/client/client.ts'
+import { Producer, WHEN_FULL } from '../../control/client/producer.ts'
+import type { ProducerOptions, WhenFull } from '../../control/client/producer.ts'
+import { HearsayError } from '../../errors.ts'
+import { count } from '../../text/quantities.ts'
+import { withClient, withExamples } from '../command.ts'
+import type { GlobalOptions } from '../command.ts'
+import { refusalText } from '../exit.ts'
+import { lineBatches } from '../input-lines.ts'
+import { whenInterrupted } from '../interrupt.ts'
+import { parseBytes, parseKey } from '../options/bytes.ts'
+import { parseDurationFlag } from '../options/durations.ts'
+import { printLine, say, sayOnTerminal, warnOfClock } from '../output/output.ts'
+
+interface Options extends GlobalOptions {
+  ttl?: string
+  fixed?: boolean
+  whenFull: WhenFull
+  retryTimeout?: string
+}
+
+/** A notice that goes on being true is repeated after this time. */
+const NOTICE_INTERVAL_MS = 60_000
+
+export function appendCommand(): Command {
+  const command = new Command('append')
+    .description('store each line of standard input under a new key that sorts by time')
+    .argument('<prefix>', 'each key begins with it, such as out/')
+    .argument('[value]', 'store this one value instead')
+    .option('--ttl <duration>', 'TTL of each value: 90s, 24h, 7d; an outbox has none')
+    .option('--fixed', 'the TTL cannot be changed; cheaper')
+    .addOption(
+      new Option('--when-full <action>', 'what to do while the map is full')
+        .choices(WHEN_FULL)
+        .default('wait'),
+    )
+    .option('--retry-timeout <duration>', 'give up when the daemon is down for this long')
+    .addHelpText(
+      'after',
+      `
+It waits through a restart of the daemon, and stores no line twice. Exit code 0
+means that all input is on the disk of this daemon. Otherwise it says how many
+lines are. --json prints the totals after each batch.`,
+    )
+    .action((prefix: string, value: string | undefined, _options: unknown, self: Command) =>
+      append(prefix, value, self.optsWithGlobals<Options>()),
+    )
+  return withExamples(command, [
+    'journalctl -f -o json | hearsay --map own append out/',
+    'hearsay append readings/ 21.5 --ttl 7d --fixed',
+    'hearsay append logs/ --when-full drop-oldest < app.log',
+    'hearsay list logs/ --reverse --limit 10    # the latest ten',
+  ])
+}
+
+async function append(prefix: string, value: string | undefined, options: Options): Promise<void> {
+  const prefixBytes = parseKey(prefix, 'text', 'PREFIX')
+  const settings = settingsOf(options)
+  const one = value === undefined || value === '-' ? undefined : parseBytes(value, 'text', 'VALUE')
+  const task = async (client: ControlClient): Promise<void> => {
+    // A wrong socket, map or prefix fails now, and not when the first line comes.
+    await client.append(prefixBytes, []).catch((error: unknown) => {
+      const isDown = error instanceof HearsayError && error.code === 'NO_DAEMON'
+      if (!isDown || options.retryTimeout === undefined) throw error
+    })
+    if (one === undefined && process.stdin.isTTY) say('type lines, and end them with Ctrl-D')
+    const run = new AppendRun(client, prefixBytes, settings, options.json === true)
+    await run.store(one === undefined ? lineBatches(process.stdin) : [[one]])
+  }
+  await withClient(options, task, null)
+}
+
+function settingsOf({ ttl, fixed, whenFull, retryTimeout }: Options): ProducerOptions {
+  if (fixed === true && ttl === undefined)
+    throw new HearsayError('BAD_ARGUMENT', '--fixed needs --ttl')
+  const ttlRange = { like: '90s or 24h', least: 1, most: EXPIRY_MS_MAX }
+  return {
+    ttlMs: ttl === undefined ? undefined : parseDurationFlag('--ttl', ttl, ttlRange),
+    fixed,
+    whenFull,
+    retryTimeoutMs:
+      retryTimeout === undefined
+        ? Infinity
+        : parseDurationFlag('--retry-timeout', retryTimeout, { like: '30s or 5m' }),
+  }
+}
+
+/** Feeds a producer, and reports its progress. */
+class AppendRun {
+  readonly #producer: Producer
+  readonly #isJson: boolean
+  /** When each kind of notice was last written. */
+  readonly #saidAt = new Map<string, number>()
+  #skipped = 0
+  #droppedSaid = 0
+  #hasSaidWait = false
+
+  constructor(
+    client: ControlClient,
+    prefix: Uint8Array,
+    settings: ProducerOptions,
+    isJson: boolean,
+  ) {
+    this.#isJson = isJson
+    this.#producer = new Producer(client, prefix, {
+      ...settings,
+      onWait: (cause) => this.#onWait(cause),
+      onStored: () => this.#onStored(),
+      onTooLarge: ({ message }) => this.#skip(message.replace(/^write \d+ of \d+: /, '')),
+    })
+  }
+
+  async store(
+    batches: AsyncIterable<Uint8Array[] | 'too-long'> | Iterable<Uint8Array[]>,
+  ): Promise<void> {
+    const stopListening = whenInterrupted(() => say(`interrupted: ${this.#summary()}`))
+    try {
+      for await (const batch of batches) {
+        if (batch === 'too-long') this.#skip(`it has more than ${VALUE_BYTES_MAX} bytes`)
+        else await this.#producer.send(batch)
+      }
+    } catch (error) {
+      say(`stopped: ${this.#summary()}`)
+      throw error
+    } finally {
+      await this.#producer.close()
+      stopListening()
+    }
+    const { stored, dropped } = this.#producer.total
+    if (stored === 0 || this.#skipped > 0) await this.#printTotals()
+    if (this.#skipped > 0) throw new HearsayError('VALUE_TOO_LARGE', this.#summary())
+    if (dropped > 0) say(this.#summary())
+    else if (!this.#isJson) sayOnTerminal(this.#summary())
+  }
+
+  #summary(): string {
+    const { total, inDoubt } = this.#producer
+    return [
+      `stored ${count(total.stored, 'line')}`,
+      ...(this.#skipped > 0 ? [`skipped ${count(this.#skipped, 'long line')}`] : []),
+      ...(total.dropped > 0 ? [`dropped ${count(total.dropped, 'old key')}`] : []),
+      ...(inDoubt > 0 ? [`the next ${count(inDoubt, 'line')} may be stored too`] : []),
+    ].join('; ')
+  }
+
+  #skip(reason: string): void {
+    say(`skipped line ${this.#producer.total.stored + ++this.#skipped}: ${reason}`)
+  }
+
+  #onWait(cause: HearsayError): void {
+    const what = cause.code === 'MEMORY_FULL' ? 'room in the map' : 'the daemon'
+    if (!this.#isDue(what)) return
+    say(`waiting for ${what}: ${refusalText(cause)}`)
+    this.#hasSaidWait = true
+  }
+
+  async #onStored(): Promise<void> {
+    const { dropped, clockDoubt } = this.#producer.total
+    if (this.#hasSaidWait) say('appending again')
+    this.#hasSaidWait = false
+    if (dropped > this.#droppedSaid && this.#isDue('dropped')) {
+      say(`the map is full: dropped ${count(dropped, 'old key')} so far`)
+      this.#droppedSaid = dropped
+    }
+    if (clockDoubt !== undefined && !this.#saidAt.has('clock') && this.#isDue('clock'))
+      warnOfClock(clockDoubt)
+    await this.#printTotals()
+  }
+
+  async #printTotals(): Promise<void> {
+    if (!this.#isJson) return
+    const { stored, dropped, last } = this.#producer.total
+    await printLine(JSON.stringify({ stored, skipped: this.#skipped, dropped, last }))
+  }
+
+  #isDue(notice: string): boolean {
+    const now = performance.now()
+    if (now - (this.#saidAt.get(notice) ?? -Infinity) < NOTICE_INTERVAL_MS) return false
+    this.#saidAt.set(notice, now)
+    return true
+  }
+}

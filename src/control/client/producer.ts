@@ -1,0 +1,154 @@
+/** Appends values in batches, and retries a batch until it is stored exactly once. */
+import { randomBytes } from 'node:crypto'
+import { setTimeout } from 'node:timers/promises'
+import { HearsayError } from '../../errors.ts'
+import { receiptKey } from '../format/append.ts'
+import type { Appended } from '../format/append.ts'
+import { WRITE_BLOCK_BYTES } from '../format/limits.ts'
+import type { ControlClient } from './client.ts'
+import { isGatewayError, isRateLimited, ProxyError } from './proxy-error.ts'
+import { hasCode } from './retries.ts'
+
+export const BATCH_VALUES = 1_000
+const BACKOFF_MS = { least: 50, most: 1_000 }
+
+export const WHEN_FULL = ['wait', 'drop-oldest', 'fail'] as const
+export type WhenFull = (typeof WHEN_FULL)[number]
+
+export interface ProducerOptions {
+  ttlMs?: number | undefined
+  fixed?: boolean | undefined
+  whenFull: WhenFull
+  /** How long one outage of the daemon may last. */
+  retryTimeoutMs: number
+  /** Ends a wait with its reason. */
+  signal?: AbortSignal | undefined
+  /** Called before each wait, with the error that causes it. */
+  onWait?: ((cause: HearsayError) => void) | undefined
+  /** Called when `total` has grown. */
+  onStored?: () => void | Promise<void>
+  /** With it, a value that is too large is skipped. */
+  onTooLarge?: (error: HearsayError) => void
+}
+
+export class Producer {
+  /** Of all acknowledged batches. */
+  readonly total: Appended = { stored: 0, dropped: 0 }
+  /** How many values after the acknowledged ones were sent without an answer, and may be stored. */
+  inDoubt = 0
+  readonly #id = randomBytes(12).toString('base64url')
+  readonly #client: ControlClient
+  readonly #prefix: Uint8Array
+  readonly #options: ProducerOptions
+  #sequence = 1
+  /** Halved when a batch is refused for its size, and doubled after a success. */
+  #batchValues = BATCH_VALUES
+
+  constructor(client: ControlClient, prefix: Uint8Array, options: ProducerOptions) {
+    this.#client = client
+    this.#prefix = prefix
+    this.#options = options
+  }
+
+  /** Resolves when all values are on disk. Calls must not overlap. */
+  async send(values: readonly Uint8Array[]): Promise<void> {
+    const { onTooLarge, onStored } = this.#options
+    for (let at = 0; at < values.length; ) {
+      let answer: Appended
+      try {
+        answer = await this.#storeSome(values.slice(at, at + BATCH_VALUES))
+      } catch (error) {
+        if (onTooLarge === undefined || !hasCode(error, 'VALUE_TOO_LARGE')) throw error
+        onTooLarge(error as HearsayError)
+        at++
+        continue
+      }
+      // After a retry, the answer is that of the attempt that was stored, whatever its length.
+      at += answer.stored
+      const { stored, dropped } = this.total
+      Object.assign(this.total, answer, {
+        stored: stored + answer.stored,
+        dropped: dropped + answer.dropped,
+      })
+      await onStored?.()
+    }
+  }
+
+  /** Deletes the receipt. If that fails, the daemon deletes it later. */
+  async close(): Promise<void> {
+    if (this.#sequence === 1 || this.inDoubt > 0) return
+    await this.#client.delete(receiptKey(this.#id)).catch(() => undefined)
+  }
+
+  /** Stores the first values, at least one. A VALUE_TOO_LARGE error is about the first. */
+  async #storeSome(values: readonly Uint8Array[]): Promise<Appended> {
+    const { whenFull, retryTimeoutMs, signal, onWait } = this.#options
+    let downSince: number | undefined
+    for (let waitMs = BACKOFF_MS.least; ; ) {
+      signal?.throwIfAborted()
+      const batch = firstBatch(values, this.#batchValues)
+      try {
+        return await this.#request(batch)
+      } catch (error) {
+        const isTooMuch = hasCode(error, 'MEMORY_FULL', 'VALUE_TOO_LARGE', 'WRITE_TOO_LARGE')
+        if (isTooMuch) {
+          // The daemon has found no receipt, so no earlier attempt was stored.
+          this.inDoubt = 0
+          downSince = undefined
+          this.#batchValues = Math.ceil(batch.length / 2)
+          if (batch.length > 1) continue
+          if (!hasCode(error, 'MEMORY_FULL') || whenFull !== 'wait') throw error
+        } else {
+          downSince ??= performance.now()
+          if (!isTransient(error) || performance.now() - downSince >= retryTimeoutMs) throw error
+        }
+        onWait?.(error as HearsayError)
+      }
+      await setTimeout(waitMs, undefined, { signal }).catch(() => undefined)
+      waitMs = Math.min(2 * waitMs, BACKOFF_MS.most)
+    }
+  }
+
+  async #request(batch: readonly Uint8Array[]): Promise<Appended> {
+    const { ttlMs, fixed, whenFull } = this.#options
+    const before = this.inDoubt
+    this.inDoubt = Math.max(before, batch.length)
+    try {
+      const answer = await this.#client.append(this.#prefix, batch, {
+        ttlMs,
+        fixed,
+        dropOldest: whenFull === 'drop-oldest',
+        producer: this.#id,
+        sequence: this.#sequence,
+      })
+      this.#sequence++
+      this.inDoubt = 0
+      this.#batchValues = Math.min(2 * this.#batchValues, BATCH_VALUES)
+      return answer
+    } catch (error) {
+      if (!hasCode(error, 'DAEMON_FAILED', 'TIMEOUT', 'STORE_FAILED')) this.inDoubt = before
+      throw error
+    }
+  }
+}
+
+function firstBatch(values: readonly Uint8Array[], countMax: number): readonly Uint8Array[] {
+  let bytes = 0
+  const end = values.findIndex(
+    (value, at) => ((bytes += value.length) > WRITE_BLOCK_BYTES && at > 0) || at === countMax,
+  )
+  return end === -1 ? values : values.slice(0, end)
+}
+
+function isTransient(error: unknown): boolean {
+  if (error instanceof ProxyError) return isGatewayError(error) || isRateLimited(error)
+  return hasCode(
+    error,
+    'NO_DAEMON',
+    'STOPPING',
+    'DAEMON_FAILED',
+    'TIMEOUT',
+    'OVERLOADED',
+    'STORE_FAILED',
+  )
+}

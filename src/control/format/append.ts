@@ -1,0 +1,35 @@
+/** What the daemon and its clients share about an append: the answer, the receipt's key, and how bytes split into lines. */
+
+/** Values of one request. They are one commit, which delays every other request. */
+export const APPEND_VALUES_MAX = 10_000
+
+/** The key of a producer's receipt is this and its id. */
+export const RECEIPT_PREFIX = '.append/'
+
+export interface Appended {
+  /** How many values were stored. */
+  stored: number
+  /** How many old keys were deleted to make room. */
+  dropped: number
+  /** The key of the last value, without the prefix. Absent if there was no value. */
+  last?: string
+  /** With a TTL: why the clock of the daemon may be wrong. */
+  clockDoubt?: string
+}
+
+export function receiptKey(producer: string): Buffer {
+  return Buffer.from(RECEIPT_PREFIX + producer)
+}
+
+export const LINE_FEED = 10
+const CARRIAGE_RETURN = 13
+
+/** The lines without their LF or CRLF, whatever their encoding. The last one needs no line end. */
+export function* rawLines(bytes: Buffer): Generator<Buffer> {
+  for (let start = 0; start < bytes.length; ) {
+    const end = bytes.indexOf(LINE_FEED, start)
+    if (end === -1) return yield bytes.subarray(start)
+    yield bytes.subarray(start, end > start && bytes[end - 1] === CARRIAGE_RETURN ? end - 1 : end)
+    start = end + 1
+  }
+}

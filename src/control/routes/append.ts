@@ -1,0 +1,117 @@
+/** Stores each line of a body under a new key. `server/appends.ts` has the rules. */
+import * as z from 'zod'
+import { flag, text } from '../../api/fields.ts'
+import { EXPIRY_MS_MAX } from '../../api/limits.ts'
+import { APPEND_VALUES_MAX, rawLines } from '../format/append.ts'
+import { BYTES } from '../format/headers.ts'
+import { badRequest, bytesOfBase64 } from '../format/json.ts'
+import { LINE_BYTES_MAX } from '../format/limits.ts'
+import { queryBytes } from '../format/percent.ts'
+import type { App } from '../schemas/openapi.ts'
+import { answer, binary, COMPLETENESS_HEADERS, named } from '../schemas/responses.ts'
+import { Appends } from '../server/appends.ts'
+import type { Batch } from '../server/appends.ts'
+import { noMemory } from '../server/context.ts'
+import type { ControlContext } from '../server/context.ts'
+import { reserveBody } from '../server/request-body.ts'
+
+/** Heap for one value, from its line to its answer. */
+const VALUE_HEAP_BYTES = 2_000
+
+const AppendQuery = z.strictObject({
+  prefix: text.describe('each new key begins with it; percent-encoded bytes'),
+  format: z
+    .enum(['lines', 'value', 'base64'])
+    .describe(
+      'lines (default): each line is a value; value: the whole body is one; base64: each line is a value in base64',
+    )
+    .exactOptional(),
+  ttl: z
+    .int()
+    .min(1)
+    .max(EXPIRY_MS_MAX)
+    .describe('time to live from now on, milliseconds')
+    .exactOptional(),
+  fixed: flag
+    .describe('makes the TTL a fixed one: it cannot be changed, and costs less')
+    .exactOptional(),
+  'drop-oldest': flag
+    .describe('if the map is full, delete the oldest appended keys of the prefix')
+    .exactOptional(),
+  producer: text
+    .regex(/^[\w-]{1,64}$/)
+    .describe('a unique id of the sender; with sequence, it makes a retry idempotent')
+    .exactOptional(),
+  sequence: z
+    .int()
+    .min(1)
+    .describe('the number of this batch; it rises after each answer with status 200')
+    .exactOptional(),
+})
+type AppendQuery = z.infer<typeof AppendQuery>
+
+export function appendRoute(app: App, context: ControlContext): void {
+  app.removeAllContentTypeParsers()
+  app.addContentTypeParser(
+    '*',
+    { parseAs: 'buffer', bodyLimit: LINE_BYTES_MAX },
+    (_request, body, done) => done(null, body),
+  )
+  app.post(
+    '/v1/append',
+    {
+      onRequest: (request, reply, done) =>
+        done(reserveBody(context, request, reply, LINE_BYTES_MAX)),
+      schema: {
+        summary: 'Stores each line under a new key that sorts by time, atomically',
+        consumes: [BYTES],
+        sent: binary.describe(`at most ${APPEND_VALUES_MAX} lines; any bytes`),
+        querystring: AppendQuery,
+        response: answer('stored, and on disk', named('Appended'), COMPLETENESS_HEADERS),
+      },
+    },
+    async (request, reply) => {
+      const { query } = request
+      const body = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
+      const values = valuesOf(body, query)
+      const heap = VALUE_HEAP_BYTES * values.length
+      if (!context.reservation(reply).grow({ heap, external: 2 * body.length })) {
+        throw noMemory('a batch of this size', 'send several smaller ones')
+      }
+      return Appends.of(context.daemon).append({
+        map: context.mapOf(request),
+        mapName: context.mapNameOf(request),
+        prefix: queryBytes(request.originalUrl, 'prefix')!,
+        values,
+        expiry: expiryOf(query),
+        dropsOldest: query['drop-oldest'] === true,
+        producer: producerOf(query),
+      })
+    },
+  )
+}
+
+function valuesOf(body: Buffer, { format }: AppendQuery): Uint8Array[] {
+  if (format === 'value') return [body]
+  const values: Uint8Array[] = []
+  for (const line of rawLines(body)) {
+    if (values.length === APPEND_VALUES_MAX)
+      throw badRequest(`the body has more than ${APPEND_VALUES_MAX} lines: send several requests`)
+    values.push(
+      format === 'base64'
+        ? bytesOfBase64(line.toString('latin1'), `line ${values.length + 1}`)
+        : line,
+    )
+  }
+  return values
+}
+
+function expiryOf({ ttl, fixed = false }: AppendQuery): Batch['expiry'] {
+  return { fixed, ...(ttl !== undefined && { expiresAt: Date.now() + ttl }) }
+}
+
+function producerOf({ producer: id, sequence }: AppendQuery): Batch['producer'] {
+  if (id !== undefined && sequence !== undefined) return { id, sequence }
+  if (id === undefined && sequence === undefined) return undefined
+  throw badRequest('producer and sequence work only together: give both')
+}
