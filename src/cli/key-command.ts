@@ -6,6 +6,7 @@ import type { Collection } from '../api/data-types.ts'
 import { HearsayError } from '../errors.ts'
 import { withClient, withExamples } from './command.ts'
 import type { GlobalOptions } from './command.ts'
+import { readDash } from './input-value.ts'
 import { formatKey, formOf, parseKey, withFormOptions } from './options/bytes.ts'
 import type { Form, FormOptions } from './options/bytes.ts'
 import { parseIndex, parseScore } from './options/numbers.ts'
@@ -23,6 +24,8 @@ interface Row {
   /** The arguments after the key. */
   arguments?: Parameter[]
   options?: Parameter[]
+  /** It has `--stdin`, so its values must be read with `piped`. */
+  takesStdin?: true
   /** The text of the help after the options. */
   notes?: string
   examples: string[]
@@ -36,6 +39,8 @@ export interface Input<Flags = unknown> {
   /** The arguments after the key, with their defaults. */
   args: string[]
   form: Form
+  /** Standard input, if this argument stands for it. */
+  piped: (argument: string) => Uint8Array | undefined
   options: GlobalOptions & FormOptions & WaitOptions & Flags
 }
 
@@ -88,13 +93,16 @@ function commandOf<Flags>(row: Row, run: (input: Input<Flags>) => Promise<void>)
     command.argument(syntax, about, byDefault)
   for (const [syntax, about, byDefault] of row.options ?? [])
     command.option(syntax, about, byDefault)
+  if (row.takesStdin) command.option('--stdin', '"-" stands for all of standard input, as in "put"')
   if (row.notes !== undefined) command.addHelpText('after', `\n${row.notes}`)
-  return withExamples(command, row.examples).action(() => {
+  return withExamples(command, row.examples).action(async () => {
     const [keyText, ...args] = command.processedArgs.flat() as string[]
-    const options = command.optsWithGlobals() as Input<Flags>['options']
+    const options = command.optsWithGlobals() as Input<Flags>['options'] & { stdin?: boolean }
     const form = formOf(options)
     const key = parseKey(keyText!, form, 'KEY')
-    return run({ key, shownKey: formatKey(key, form), args, form, options })
+    const input = row.takesStdin && (await readDash(args, form, options.stdin === true))
+    const piped = (argument: string) => (argument === '-' ? input : undefined)
+    return run({ key, shownKey: formatKey(key, form), args, form, piped, options })
   })
 }
 

@@ -28,10 +28,12 @@ const ELSEWHERE = new Map([
 const HINTS: Record<string, (command: Command, message: string) => string | undefined> = {
   'commander.excessArguments': (command) =>
     command.name() === 'put' ? 'a value with spaces needs quotes around it' : undefined,
-  'commander.missingArgument': (command, message) =>
-    command.name() === 'put' && message.includes("'value'")
+  'commander.missingArgument': (command, message) => {
+    if (command.opts()['stdin'] === true) return '--stdin needs "-" in the place of the value'
+    return command.name() === 'put' && message.includes("'value'")
       ? '"-" as the value reads it from standard input'
-      : undefined,
+      : undefined
+  },
   'commander.unknownOption': (command, message) => {
     if (/'--?(?:prefix|recurse|recursive)'/.test(message)) return '"list" and "watch" take a prefix'
     if (['register', 'render'].includes(command.name())) return 'your command goes after --'

@@ -15,15 +15,16 @@ export const HASH_COMMANDS = [
   writeCommand({
     name: 'hset',
     description: 'write fields of a hash',
+    takesStdin: true,
     arguments: [['<field>'], ['<value...>', 'the value; more fields and values may follow']],
     notes: 'All of them are written atomically.',
     examples: ['hearsay hset users/anna name Anna', 'hearsay hset users/anna name Anna city Bern'],
-    operations: ({ key, args, form }) =>
+    operations: ({ key, args, form, piped }) =>
       pairsOf(args, `the field ${args.at(-1)} has no value`).map(([field, value]) => ({
         op: 'hset',
         key,
-        field: parseKey(field, form, 'FIELD'),
-        value: parseBytes(value, form, 'VALUE'),
+        field: piped(field) ?? parseKey(field, form, 'FIELD'),
+        value: piped(value) ?? parseBytes(value, form, 'VALUE'),
       })),
     summary: (all, { shownKey }) =>
       `wrote ${count(all.length, 'field')} of ${shownKey}, ${countAdded(all)} new`,

@@ -37,14 +37,15 @@ list is longer until the next trim.`,
   writeCommand<{ count: string }>({
     name: 'lrem',
     description: 'remove the elements of a list that equal a value',
+    takesStdin: true,
     arguments: [['<value>']],
     options: [['--count <n>', 'only the first N; the last ones if N is negative; all if 0', '0']],
     notes: 'Exit code 3 when there was none.',
     examples: ["hearsay lrem feed 'deploy started'"],
-    operations: ({ key, args: [value], form, options }) => ({
+    operations: ({ key, args: [value], form, piped, options }) => ({
       op: 'lrem',
       key,
-      value: parseKey(value!, form, 'VALUE'),
+      value: piped(value!) ?? parseKey(value!, form, 'VALUE'),
       count: parseIndex(options.count, '--count'),
     }),
     notFound: ({ shownKey }) => `${shownKey} has no such element`,
@@ -58,12 +59,13 @@ function pushCommand(op: 'lpush' | 'rpush', end: string): () => Command {
   return writeCommand({
     name: op,
     description: `add elements at the ${end} of a list`,
+    takesStdin: true,
     arguments: [['<value...>']],
     notes: `Concurrent pushes all stay, in the same order on every daemon. So a list that
 two machines empty and refill at the same time has the elements of both.`,
     examples: [`hearsay ${op} feed 'deploy started'`],
-    operations: ({ key, args, form }) =>
-      args.map((value) => ({ op, key, value: parseKey(value, form, 'VALUE') })),
+    operations: ({ key, args, form, piped }) =>
+      args.map((value) => ({ op, key, value: piped(value) ?? parseKey(value, form, 'VALUE') })),
     summary: (all, { shownKey }) => `${shownKey} has ${count(all.at(-1)!.size ?? 0, 'element')}`,
   })
 }

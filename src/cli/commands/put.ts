@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { Command } from 'commander'
 
-import { EXPIRY_MS_MAX, VALUE_BYTES_MAX } from '../../api/limits.ts'
+import { EXPIRY_MS_MAX } from '../../api/limits.ts'
 import { HearsayError } from '../../errors.ts'
 import { awaitedBy, confirmOptions, withWaitOptions } from '../options/waiting.ts'
 import type { WaitOptions } from '../options/waiting.ts'
@@ -10,10 +10,10 @@ import type { Form, FormOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
-import { printJson, say, sayOnTerminal, warnOfClock } from '../output/output.ts'
+import { printJson, sayOnTerminal, warnOfClock } from '../output/output.ts'
 import { withFlagInTokenError, parseToken } from '../options/tokens.ts'
 import { bytesInWords, count, span } from '../../text/quantities.ts'
-import { readAtMost } from '../input.ts'
+import { readValue } from '../input-value.ts'
 
 interface Options extends GlobalOptions, FormOptions, WaitOptions {
   ttl?: string
@@ -90,20 +90,5 @@ async function put(key: string, value: string, options: Options): Promise<void> 
 
 /** The bytes of the value argument; for "-", those of standard input. */
 async function valueOf(text: string, form: Form): Promise<Uint8Array> {
-  if (text !== '-') return parseBytes(text, form, 'VALUE')
-  if (process.stdin.isTTY) say('type the value, and end it with Ctrl-D')
-  const input = await readInput()
-  if (form === 'text') return input
-  // Digits in a file usually end with a line feed.
-  return parseBytes(input.toString('latin1').trim(), form, 'standard input')
-}
-
-/** Twice the size of the largest value, because it may be hexadecimal. The daemon refuses a value that is too large. */
-const INPUT_BYTES_MAX = 2 * VALUE_BYTES_MAX + 2
-
-async function readInput(): Promise<Buffer> {
-  const input = await readAtMost(process.stdin, INPUT_BYTES_MAX)
-  if (input !== undefined) return input
-  const message = `standard input has more bytes than a value may have (${VALUE_BYTES_MAX} bytes)`
-  throw new HearsayError('VALUE_TOO_LARGE', message)
+  return text === '-' ? readValue(form) : parseBytes(text, form, 'VALUE')
 }

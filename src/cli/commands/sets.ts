@@ -12,10 +12,15 @@ export const SET_COMMANDS = [
   writeCommand({
     name: 'sadd',
     description: 'add members to a set',
+    takesStdin: true,
     arguments: [['<member...>']],
     examples: ['hearsay sadd online anna', 'hearsay sadd online anna ben carla'],
-    operations: ({ key, args, form }) =>
-      args.map((member) => ({ op: 'sadd', key, member: parseKey(member, form, 'MEMBER') })),
+    operations: ({ key, args, form, piped }) =>
+      args.map((member) => ({
+        op: 'sadd',
+        key,
+        member: piped(member) ?? parseKey(member, form, 'MEMBER'),
+      })),
     summary: (all, { shownKey }) => {
       const others = countAdded(all) < all.length ? '; the others were there' : ''
       return `added ${countAdded(all)} of ${all.length} to ${shownKey}${others}`
@@ -24,12 +29,17 @@ export const SET_COMMANDS = [
   writeCommand({
     name: 'srem',
     description: 'remove members from a set',
+    takesStdin: true,
     arguments: [['<member...>']],
     notes: `Exit code 3 when none of them was there. A member that another machine adds at
 the same time stays.`,
     examples: ['hearsay srem online anna', 'hearsay del online    # the whole set'],
-    operations: ({ key, args, form }) =>
-      args.map((member) => ({ op: 'srem', key, member: parseKey(member, form, 'MEMBER') })),
+    operations: ({ key, args, form, piped }) =>
+      args.map((member) => ({
+        op: 'srem',
+        key,
+        member: piped(member) ?? parseKey(member, form, 'MEMBER'),
+      })),
     notFound: ({ shownKey, args }) => `nothing to remove from ${shownKey}: ${args.join(', ')}`,
     summary: (all, { shownKey }) =>
       `removed ${count(countChanged(all), 'member')} from ${shownKey}`,
@@ -43,6 +53,7 @@ the same time stays.`,
   readCommand({
     name: 'sismember',
     description: 'whether a set has a member',
+    takesStdin: true,
     arguments: [['<member>']],
     notes: 'Prints yes, or no with exit code 3.',
     examples: [
@@ -53,8 +64,8 @@ the same time stays.`,
   }),
 ]
 
-async function printIsMember({ key, args: [name], form, options }: Input): Promise<void> {
-  const member = parseKey(name!, form, 'MEMBER')
+async function printIsMember({ key, args: [name], form, piped, options }: Input): Promise<void> {
+  const member = piped(name!) ?? parseKey(name!, form, 'MEMBER')
   const { isMember, completeness } = await withClient(options, (client) =>
     client.kinds.has(key, member),
   )

@@ -20,6 +20,7 @@ export const SORTED_SET_COMMANDS = [
   writeCommand<{ greater?: boolean; less?: boolean }>({
     name: 'zadd',
     description: 'set the scores of members of a sorted set',
+    takesStdin: true,
     arguments: [['<score-and-member...>']],
     options: [
       ['--greater', 'only raise a score; of concurrent ones the greatest stays'],
@@ -30,13 +31,13 @@ export const SORTED_SET_COMMANDS = [
       'hearsay zadd scores 120 anna 95 ben',
       'hearsay zadd scores --greater 110 anna    # a high score',
     ],
-    operations: ({ key, args, form, options: { greater = false, less = false } }) =>
+    operations: ({ key, args, form, piped, options: { greater = false, less = false } }) =>
       pairsOf(args, 'expected a score and a member, or several such pairs').map(
         ([score, member]) => ({
           op: 'zadd',
           key,
           score: parseScore(score, 'SCORE'),
-          member: parseKey(member, form, 'MEMBER'),
+          member: piped(member) ?? parseKey(member, form, 'MEMBER'),
           greater,
           less,
         }),
@@ -47,13 +48,14 @@ export const SORTED_SET_COMMANDS = [
   writeCommand({
     name: 'zincr',
     description: 'increment the score of a member, and print it',
+    takesStdin: true,
     arguments: [['<member>'], ['[n]', 'a number', '1']],
     notes: 'Increments on both sides of a partition all count.',
     examples: ['hearsay zincr scores anna 2.5'],
-    operations: ({ key, args: [member, n], form }) => ({
+    operations: ({ key, args: [member, n], form, piped }) => ({
       op: 'zincr',
       key,
-      member: parseKey(member!, form, 'MEMBER'),
+      member: piped(member!) ?? parseKey(member!, form, 'MEMBER'),
       by: parseScore(n!, 'N'),
     }),
     printValue: ({ value = '' }) => printLine(value),
@@ -61,12 +63,17 @@ export const SORTED_SET_COMMANDS = [
   writeCommand({
     name: 'zrem',
     description: 'remove members from a sorted set',
+    takesStdin: true,
     arguments: [['<member...>']],
     notes: `Exit code 3 when none of them was there. A member that another machine writes at
 the same time stays.`,
     examples: ['hearsay zrem scores anna'],
-    operations: ({ key, args, form }) =>
-      args.map((member) => ({ op: 'zrem', key, member: parseKey(member, form, 'MEMBER') })),
+    operations: ({ key, args, form, piped }) =>
+      args.map((member) => ({
+        op: 'zrem',
+        key,
+        member: piped(member) ?? parseKey(member, form, 'MEMBER'),
+      })),
     notFound: ({ shownKey, args }) => `nothing to remove from ${shownKey}: ${args.join(', ')}`,
     summary: (all, { shownKey }) =>
       `removed ${count(countChanged(all), 'member')} from ${shownKey}`,
@@ -74,6 +81,7 @@ the same time stays.`,
   readCommand({
     name: 'zscore',
     description: 'print the score of a member of a sorted set',
+    takesStdin: true,
     arguments: [['<member>']],
     notes: 'With --json also its rank: 0 has the least score.',
     examples: ['hearsay zscore scores anna'],
@@ -95,8 +103,8 @@ the same time stays.`,
   }),
 ]
 
-async function printScore({ key, args: [name], form, options }: Input): Promise<void> {
-  const member = parseKey(name!, form, 'MEMBER')
+async function printScore({ key, args: [name], form, piped, options }: Input): Promise<void> {
+  const member = piped(name!) ?? parseKey(name!, form, 'MEMBER')
   const found = await withClient(options, (client) => client.kinds.score(key, member))
   warnIfIncomplete(found.completeness)
   if (!found.found) throw new HearsayError('NOT_FOUND', found.message)

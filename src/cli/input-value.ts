@@ -1,0 +1,50 @@
+/** A dash in the place of a value, which stands for standard input. */
+import { fstatSync } from 'node:fs'
+
+import { VALUE_BYTES_MAX } from '../api/limits.ts'
+import { HearsayError } from '../errors.ts'
+import { readAtMost } from './input.ts'
+import { parseBytes } from './options/bytes.ts'
+import type { Form } from './options/bytes.ts'
+import { say } from './output/output.ts'
+
+/** Twice the size of the largest value, because it may be hexadecimal. The daemon refuses a value that is too large. */
+const INPUT_BYTES_MAX = 2 * VALUE_BYTES_MAX + 2
+
+/** All of standard input, as one value. */
+export async function readValue(form: Form): Promise<Uint8Array> {
+  if (process.stdin.isTTY) say('type the value, and end it with Ctrl-D')
+  const input = await readAtMost(process.stdin, INPUT_BYTES_MAX)
+  if (input === undefined) {
+    const message = `standard input has more bytes than a value may have (${VALUE_BYTES_MAX} bytes)`
+    throw new HearsayError('VALUE_TOO_LARGE', message)
+  }
+  if (form === 'text') return input
+  // Digits in a file usually end with a line feed.
+  return parseBytes(input.toString('latin1').trim(), form, 'standard input')
+}
+
+/**
+ * The value of the dash among `args`, if `--stdin` is given. Without the flag a dash stands for itself, because released
+ * scripts may store one.
+ */
+export async function readDash(
+  args: readonly string[],
+  form: Form,
+  hasFlag: boolean,
+): Promise<Uint8Array | undefined> {
+  const dashes = args.filter((text) => text === '-').length
+  if (hasFlag && dashes === 1) return readValue(form)
+  if (hasFlag) {
+    const message = `--stdin needs exactly one "-" after the key, in the place of the value, but there are ${dashes}`
+    throw new HearsayError('BAD_ARGUMENT', message)
+  }
+  if (dashes > 0 && isInputPiped())
+    say('warning: "-" is taken as a dash, and standard input is not read: add --stdin to read it')
+  return undefined
+}
+
+/** A terminal and /dev/null are character devices. */
+function isInputPiped(): boolean {
+  return !fstatSync(0).isCharacterDevice()
+}
