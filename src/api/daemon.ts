@@ -342,6 +342,8 @@ export interface DaemonMap {
   completeness(): Completeness
   /** Whether the writes of other daemons show whole and in their order. */
   order(): OrderState
+  /** How many bytes local writes may still add. `size` is present if the size of a named map is the limit, not the daemon's memory. */
+  room(): { free: number; size?: number }
   status(): Promise<Status>
   peers(): PeerStatus[]
   /** Runs one anti-entropy session now, with the given peer or with every connected one. Throws UNKNOWN_PEER. */

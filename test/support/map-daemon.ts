@@ -79,6 +79,7 @@ export class MapDaemon implements Daemon {
     problems: () => [],
     onChange: () => () => undefined,
   }
+  readonly room = () => ({ free: Infinity })
   readonly resync = () => Promise.reject(new HearsayError('BAD_REQUEST', 'this is no reader'))
   readonly map = (name: string): this => {
     if (name === 'default') return this

@@ -2,7 +2,7 @@ import { Command, Option } from 'commander'
 
 import { EXPIRY_MS_MAX, VALUE_BYTES_MAX } from '../../api/limits.ts'
 import type { ControlClient } from '../../control/client/client.ts'
-import { Producer, WHEN_FULL } from '../../control/client/producer.ts'
+import { isTransient, Producer, WHEN_FULL } from '../../control/client/producer.ts'
 import type { ProducerOptions, WhenFull } from '../../control/client/producer.ts'
 import { HearsayError } from '../../errors.ts'
 import { count } from '../../text/quantities.ts'
@@ -37,13 +37,17 @@ export function appendCommand(): Command {
         .choices(WHEN_FULL)
         .default('wait'),
     )
-    .option('--retry-timeout <duration>', 'give up when the daemon is down for this long')
+    .option(
+      '--retry-timeout <duration>',
+      'give up after this long without the daemon; also waits for it at the start',
+    )
     .addHelpText(
       'after',
       `
 It waits through a restart of the daemon, and stores no line twice. Exit code 0
 means that all input is on the disk of this daemon. Otherwise it says how many
-lines are. --json prints the totals after each batch.`,
+lines are. A line that is too large is skipped, and the exit code is 1. --json
+prints the totals after each batch. While it runs, it has a key in .append/.`,
     )
     .action((prefix: string, value: string | undefined, _options: unknown, self: Command) =>
       append(prefix, value, self.optsWithGlobals<Options>()),
@@ -63,8 +67,7 @@ async function append(prefix: string, value: string | undefined, options: Option
   const task = async (client: ControlClient): Promise<void> => {
     // A wrong socket, map or prefix fails now, and not when the first line comes.
     await client.append(prefixBytes, []).catch((error: unknown) => {
-      const isDown = error instanceof HearsayError && error.code === 'NO_DAEMON'
-      if (!isDown || options.retryTimeout === undefined) throw error
+      if (!isTransient(error) || options.retryTimeout === undefined) throw error
     })
     if (one === undefined && process.stdin.isTTY) say('type lines, and end them with Ctrl-D')
     const run = new AppendRun(client, prefixBytes, settings, options.json === true)

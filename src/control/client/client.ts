@@ -34,6 +34,7 @@ import { completenessOf, parseAnswer, Requests } from './requests.ts'
 import type { Call, ClientOptions, Found, Stream } from './requests.ts'
 import { streamWrites } from './streaming-writes.ts'
 import type { WriteAnswer, WritesOptions } from './streaming-writes.ts'
+import { bodyOfValues } from '../format/append.ts'
 import type { Appended } from '../format/append.ts'
 import { entryOfJson, listingLineOfJson } from '../format/entry-json.ts'
 import type { ListedFolder, ListedKey, ListingSummary } from '../format/entry-json.ts'
@@ -258,14 +259,12 @@ export class ControlClient extends DaemonClient {
     { ttlMs: ttl, fixed, dropOldest, producer, sequence }: AppendRequest = {},
   ): Promise<Appended> {
     const query = { prefix, ttl, fixed, 'drop-oldest': dropOldest, producer, sequence }
-    const lines = values.map(({ buffer, byteOffset, length }) =>
-      Buffer.from(buffer, byteOffset, length).toString('base64'),
-    )
+    const { format, body } = bodyOfValues(values)
     const call: Call = {
       method: 'POST',
-      path: `/v1/append${queryOf({ ...query, format: 'base64' })}`,
+      path: `/v1/append${queryOf({ ...query, format })}`,
       headers: { 'content-type': header.BYTES },
-      body: lines.map((line) => `${line}\n`).join(''),
+      body,
     }
     return this.#requests.json(call)
   }

@@ -183,8 +183,13 @@ async function answerOf(
   }
   const answer = { status, header, message }
   if (status < 400 || accept.includes(status)) return answer
-  const error = errorOfBody(await readBody(answer), status)
-  throw versionMismatch(error, header(VERSION_HEADER)) ?? error
+  throw await errorOfAnswer(answer)
+}
+
+/** Reads the body of a response with an error status. */
+export async function errorOfAnswer(answer: Answer): Promise<HearsayError> {
+  const error = errorOfBody(await readBody(answer), answer.status)
+  return versionMismatch(error, answer.header(VERSION_HEADER)) ?? error
 }
 
 export function notReady(): HearsayError {

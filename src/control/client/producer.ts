@@ -41,6 +41,8 @@ export class Producer {
   readonly #prefix: Uint8Array
   readonly #options: ProducerOptions
   #sequence = 1
+  /** Whether a request that timed out may still arrive. Only the receipt stops it from being stored again. */
+  #hasStrayRequest = false
   /** Halved when a batch is refused for its size, and doubled after a success. */
   #batchValues = BATCH_VALUES
 
@@ -53,7 +55,7 @@ export class Producer {
   /** Resolves when all values are on disk. Calls must not overlap. */
   async send(values: readonly Uint8Array[]): Promise<void> {
     const { onTooLarge, onStored } = this.#options
-    for (let at = 0; at < values.length; ) {
+    for (let at = 0; at < values.length;) {
       let answer: Appended
       try {
         answer = await this.#storeSome(values.slice(at, at + BATCH_VALUES))
@@ -74,9 +76,9 @@ export class Producer {
     }
   }
 
-  /** Deletes the receipt. If that fails, the daemon deletes it later. */
+  /** Deletes the receipt. If that fails, a later producer's first batch does. */
   async close(): Promise<void> {
-    if (this.#sequence === 1 || this.inDoubt > 0) return
+    if (this.#sequence === 1 || this.inDoubt > 0 || this.#hasStrayRequest) return
     await this.#client.delete(receiptKey(this.#id)).catch(() => undefined)
   }
 
@@ -84,7 +86,7 @@ export class Producer {
   async #storeSome(values: readonly Uint8Array[]): Promise<Appended> {
     const { whenFull, retryTimeoutMs, signal, onWait } = this.#options
     let downSince: number | undefined
-    for (let waitMs = BACKOFF_MS.least; ; ) {
+    for (let waitMs = BACKOFF_MS.least; ;) {
       signal?.throwIfAborted()
       const batch = firstBatch(values, this.#batchValues)
       try {
@@ -97,7 +99,7 @@ export class Producer {
           downSince = undefined
           this.#batchValues = Math.ceil(batch.length / 2)
           if (batch.length > 1) continue
-          if (!hasCode(error, 'MEMORY_FULL') || whenFull !== 'wait') throw error
+          if (!hasCode(error, 'MEMORY_FULL') || whenFull === 'fail') throw error
         } else {
           downSince ??= performance.now()
           if (!isTransient(error) || performance.now() - downSince >= retryTimeoutMs) throw error
@@ -127,6 +129,7 @@ export class Producer {
       return answer
     } catch (error) {
       if (!hasCode(error, 'DAEMON_FAILED', 'TIMEOUT', 'STORE_FAILED')) this.inDoubt = before
+      if (hasCode(error, 'TIMEOUT') || isGatewayError(error)) this.#hasStrayRequest = true
       throw error
     }
   }
@@ -140,7 +143,8 @@ function firstBatch(values: readonly Uint8Array[], countMax: number): readonly U
   return end === -1 ? values : values.slice(0, end)
 }
 
-function isTransient(error: unknown): boolean {
+/** Whether a retry may succeed without anybody's help. */
+export function isTransient(error: unknown): boolean {
   if (error instanceof ProxyError) return isGatewayError(error) || isRateLimited(error)
   return hasCode(
     error,

@@ -6,7 +6,7 @@ import { findDaemon } from '../../config/find-daemon.ts'
 import type { DaemonAddress, MapOptions, UrlOptions } from '../../config/find-daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { endpointOf } from './endpoint.ts'
-import { readBody, bodyLines, openAnswer } from './http.ts'
+import { readBody, bodyLines, errorOfAnswer, openAnswer } from './http.ts'
 import type { Answer, Call as HttpCall, Endpoint } from './http.ts'
 import * as header from '../format/headers.ts'
 import { isOfAMap } from '../format/map-path.ts'
@@ -33,6 +33,9 @@ export type Call = Omit<HttpCall, 'timeoutMs'> & { timeoutMs?: number }
 
 /** The connections that the client of a map shares with the one that made it. A daemon takes fewer connections than it has maps. */
 const shared = new WeakMap<ClientOptions, Agent>()
+
+/** The releases before named maps. */
+const WITHOUT_MAPS = /^0\.[0-3]\./
 
 export class Requests {
   readonly address: DaemonAddress
@@ -85,8 +88,11 @@ export class Requests {
     const answer = await this.#open({ ...call, accept: [...(call.accept ?? []), 404] })
     if (answer.status !== 404) return answer
     if (answer.header(header.COMPLETENESS_HEADER) === undefined) {
+      const version = answer.header(header.VERSION_HEADER) ?? ''
+      // A later daemon has maps, and lacks only this route.
+      if (!WITHOUT_MAPS.test(version)) throw await errorOfAnswer(answer)
       answer.message.destroy()
-      const message = `hearsayd runs version ${answer.header(header.VERSION_HEADER)}, in which no map can be chosen: restart it to run the installed version`
+      const message = `hearsayd runs version ${version}, in which no map can be chosen: restart it to run the installed version`
       throw new HearsayError('NO_SUCH_MAP', message)
     }
     if (call.accept?.includes(404) === true) return answer

@@ -26,10 +26,25 @@ const CARRIAGE_RETURN = 13
 
 /** The lines without their LF or CRLF, whatever their encoding. The last one needs no line end. */
 export function* rawLines(bytes: Buffer): Generator<Buffer> {
-  for (let start = 0; start < bytes.length; ) {
+  for (let start = 0; start < bytes.length;) {
     const end = bytes.indexOf(LINE_FEED, start)
     if (end === -1) return yield bytes.subarray(start)
     yield bytes.subarray(start, end > start && bytes[end - 1] === CARRIAGE_RETURN ? end - 1 : end)
     start = end + 1
   }
+}
+
+/** The body of a request. Base64 is a third larger, so it is used only if `rawLines` would not give the values back. */
+export function bodyOfValues(values: readonly Uint8Array[]): {
+  format: 'lines' | 'value' | 'base64'
+  body: Uint8Array
+} {
+  if (values.length === 1) return { format: 'value', body: values[0]! }
+  const areLines = values.every((one) => !one.includes(LINE_FEED) && one.at(-1) !== CARRIAGE_RETURN)
+  const lines = areLines
+    ? values
+    : values.map((value) => Buffer.from(Buffer.from(value).toString('base64')))
+  const end = Buffer.of(LINE_FEED)
+  const body = Buffer.concat(lines.flatMap((line) => [line, end]))
+  return { format: areLines ? 'lines' : 'base64', body }
 }

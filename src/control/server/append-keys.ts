@@ -29,7 +29,11 @@ export function appendedRange(prefix: Uint8Array): KeyRange {
 
 /** Undefined unless an append has made the key. */
 export function stampOf({ key }: EntryView, prefix: Uint8Array): Stamp | undefined {
-  const parts = SUFFIX.exec(Buffer.from(key.subarray(prefix.length)).toString('latin1'))
+  return stampOfSuffix(Buffer.from(key.subarray(prefix.length)).toString('latin1'))
+}
+
+export function stampOfSuffix(suffix: string): Stamp | undefined {
+  const parts = SUFFIX.exec(suffix)
   if (parts === null) return undefined
   const [, year, month, dayAndHour, minute, rest, counter] = parts
   const ms = Date.parse(`${year}-${month}-${dayAndHour}:${minute}:${rest}`)

@@ -1,31 +1,17 @@
-/**
- * Stores a batch of values under new keys, in one atomic write.
- *
- * A producer numbers its batches. The same write stores a receipt with that number, outside of the
- * prefix. So a retry is recognised after a crash, even if a consumer has deleted the values.
- */
-import * as z from 'zod'
+/** Stores a batch of values under new keys. Its receipt, and the deletes that make room for it, are in the same atomic write. */
 import type { Daemon, DaemonMap, EntryView, Operation, WriteOptions } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { APPEND_VALUES_MAX, RECEIPT_PREFIX, receiptKey } from '../format/append.ts'
 import type { Appended } from '../format/append.ts'
+import { badRequest } from '../format/json.ts'
 import { SCAN_KEYS_MAX } from '../format/limits.ts'
-import { appendedRange, nextStamp, stampOf, suffixesFrom } from './append-keys.ts'
+import { appendedRange, nextStamp, stampOf, stampOfSuffix, suffixesFrom } from './append-keys.ts'
 import type { Stamp } from './append-keys.ts'
+import { checkPrefix, putReceipt, readReceipt, staleReceipts } from './append-receipts.ts'
 
-/** A killed producer leaves its receipt. A daemon keeps this many of its own, and all recent ones. */
-const RECEIPTS_KEPT = 32
-const RECEIPT_KEPT_MS = 3_600_000
-/** The first attempt to make room drops this share of the batch's length; each further one doubles it. */
-const FIRST_DROP_SHARE = 1 / 4
-
-const Receipt = z.object({
-  sequence: z.int(),
-  stored: z.int(),
-  dropped: z.int(),
-  last: z.string(),
-})
-type Receipt = z.infer<typeof Receipt>
+/** What an appended key takes in a map besides its prefix and its value. An estimate: the write decides what fits. */
+const KEY_OVERHEAD_BYTES = 300
+/** What is dropped in addition after the estimate was too low. It doubles with each attempt. */
+const SLACK_BYTES = 512
 
 export interface Batch {
   map: DaemonMap
@@ -37,14 +23,19 @@ export interface Batch {
   producer: { id: string; sequence: number } | undefined
 }
 
+/** Writes the batch, and deletes these keys. */
+type Write = (oldest: readonly EntryView[]) => Promise<Appended>
+
 const byDaemon = new WeakMap<Daemon, Appends>()
 
 export class Appends {
   readonly #daemon: Daemon
   /** By map and prefix: the stamp after those of uncommitted batches, which no scan shows yet. */
   readonly #reserved = new Map<string, Stamp>()
-  /** By producer: its latest batch in progress. A retry must wait for the receipt of that. */
-  readonly #inProgress = new Map<string, Promise<unknown>>()
+  /** A retry must wait for the receipt of an attempt that is still in progress. */
+  readonly #byProducer = new Queues()
+  /** Concurrent batches would choose the same keys to drop. */
+  readonly #dropsByMap = new Queues()
 
   private constructor(daemon: Daemon) {
     this.#daemon = daemon
@@ -58,115 +49,130 @@ export class Appends {
 
   /** Resolves when the batch is on disk. Throws what a write throws. */
   async append(batch: Batch): Promise<Appended> {
+    const { map, mapName, producer } = batch
     checkPrefix(batch.prefix)
     if (batch.values.length === 0) return { stored: 0, dropped: 0 }
-    if (batch.producer === undefined) return this.#store(batch, [])
-    const { id, sequence } = batch.producer
-    const run = (): Promise<Appended> => this.#storeOnce(batch, id, sequence)
-    const done = this.#inProgress.get(id)?.then(run, run) ?? run()
-    this.#inProgress.set(id, done)
-    try {
-      return await done
-    } finally {
-      if (this.#inProgress.get(id) === done) this.#inProgress.delete(id)
-    }
+    if (producer === undefined) return this.#store(batch, [])
+    const { id, sequence } = producer
+    return this.#byProducer.run(`${mapName}/${id}`, async () => {
+      const receipt = readReceipt(map, id)
+      if (receipt === undefined) return this.#store(batch, staleReceipts(map, Date.now()))
+      const { sequence: latest, ...answer } = receipt
+      if (sequence === latest) return answer
+      if (sequence > latest) return this.#store(batch, [], stampOfSuffix(answer.last))
+      throw badRequest(
+        `producer ${id} has already stored batch ${latest}, so ${sequence} is out of order: continue with ${latest + 1}, or use a new id`,
+      )
+    })
   }
 
-  async #storeOnce(batch: Batch, id: string, sequence: number): Promise<Appended> {
-    const entry = batch.map.get(receiptKey(id))
-    if (entry === undefined) return this.#store(batch, this.#staleReceipts(batch.map))
-    const { sequence: latest, ...answer } = receiptOf(entry, id)
-    if (sequence === latest) return answer
-    if (sequence > latest) return this.#store(batch, [])
-    const message = `producer ${id} has already stored batch ${latest}, so ${sequence} is out of order: continue with ${latest + 1}, or use a new id`
-    throw new HearsayError('BAD_REQUEST', message)
-  }
-
-  #staleReceipts(map: DaemonMap): EntryView[] {
-    const timeOf = ({ siblings }: EntryView): number => siblings[0]!.time.ms
-    return map
-      .scan({ prefix: Buffer.from(RECEIPT_PREFIX), limit: SCAN_KEYS_MAX })
-      .filter((entry) => isString(entry) && entry.siblings[0]!.writer === this.#daemon.peerId)
-      .sort((a, b) => timeOf(b) - timeOf(a))
-      .slice(RECEIPTS_KEPT)
-      .filter((entry) => timeOf(entry) < Date.now() - RECEIPT_KEPT_MS)
-  }
-
-  async #store(batch: Batch, stale: EntryView[]): Promise<Appended> {
-    const { map, prefix, values } = batch
-    const lane = `${batch.mapName}/${Buffer.from(prefix).toString('latin1')}`
-    const least = nextStamp(map, prefix, this.#daemon.peerId, Date.now())
-    const reserved = this.#reserved.get(lane) ?? least
-    const first = reserved > least ? reserved : least
+  /** `previous` is the producer's last key, which a consumer may have deleted. */
+  async #store(batch: Batch, stale: EntryView[], previous: Stamp = -1n): Promise<Appended> {
+    const { map, mapName, prefix, values } = batch
+    checkSizes(batch)
+    const lane = `${mapName}/${Buffer.from(prefix).toString('latin1')}`
+    const first = [
+      nextStamp(map, prefix, this.#daemon.peerId, Date.now()),
+      this.#reserved.get(lane) ?? 0n,
+      previous + 1n,
+    ].reduce((a, b) => (a > b ? a : b))
     const end = first + BigInt(values.length)
     this.#reserved.set(lane, end)
+    const write = writeOf(batch, suffixesFrom(first, values.length), stale)
     try {
-      return await writeMakingRoom(batch, suffixesFrom(first, values.length), stale)
+      return await write([])
+    } catch (error) {
+      if (!batch.dropsOldest || !isFull(error)) throw error
+      return await this.#dropsByMap.run(mapName, () => writeDropping(batch, write))
     } finally {
       if (this.#reserved.get(lane) === end) this.#reserved.delete(lane)
     }
   }
 }
 
-/** Old keys are dropped in the same write, so a batch that does not fit anyway drops none. */
-async function writeMakingRoom(
-  batch: Batch,
-  suffixes: string[],
-  stale: EntryView[],
-): Promise<Appended> {
+/** Runs the tasks of one name one after the other. */
+class Queues {
+  readonly #last = new Map<string, Promise<unknown>>()
+
+  async run<T>(name: string, task: () => Promise<T>): Promise<T> {
+    const done = this.#last.get(name)?.then(task, task) ?? task()
+    this.#last.set(name, done)
+    try {
+      return await done
+    } finally {
+      if (this.#last.get(name) === done) this.#last.delete(name)
+    }
+  }
+}
+
+/** A producer would wait for ever with a value for which the map never has room. */
+function checkSizes({ map, values }: Batch): void {
+  const { size = Infinity } = map.room()
+  const value = values.find(({ length }) => length > size / 2)
+  if (value === undefined) return
+  const message = `a value has ${value.length} bytes, which is more than half of the map's size (${size} bytes)`
+  throw new HearsayError('VALUE_TOO_LARGE', message)
+}
+
+function writeOf(batch: Batch, suffixes: string[], stale: EntryView[]): Write {
   const { map, prefix, values, expiry, producer } = batch
   const puts = values.map((value, at): Operation => {
     const key = Buffer.concat([prefix, Buffer.from(suffixes[at]!)])
     return { op: 'put', key, value, ...expiry }
   })
-  let oldest: EntryView[] = []
-  for (let limit = Math.ceil(FIRST_DROP_SHARE * values.length); ; limit *= 2) {
+  return async (oldest) => {
     const answer = { stored: values.length, dropped: oldest.length, last: suffixes.at(-1)! }
     const deletes = [...oldest, ...stale].map(({ key, token }): Operation => {
       return { op: 'delete', key, token }
     })
-    const receipt = producer === undefined ? [] : [putReceipt(producer, answer)]
+    const receipt = producer && putReceipt(producer.id, { sequence: producer.sequence, ...answer })
+    const written = await map.write([...deletes, ...puts, ...(receipt ? [receipt] : [])])
+    // A consumer may have deleted some of them first.
+    const dropped = written.slice(0, oldest.length).filter(({ dot }) => dot !== undefined).length
+    const { clockDoubt } = written[deletes.length]!
+    return { ...answer, dropped, ...(clockDoubt !== undefined && { clockDoubt }) }
+  }
+}
+
+/** A batch that does not fit anyway drops nothing. */
+async function writeDropping({ map, prefix, values }: Batch, write: Write): Promise<Appended> {
+  const batchBytes = values.reduce((bytes, value) => bytes + bytesOf(prefix, value), 0)
+  for (let slack = 0; ; slack = Math.max(2 * slack, SLACK_BYTES)) {
+    const wanted = batchBytes + slack - map.room().free
+    const oldest: EntryView[] = []
+    let freed = 0
+    for (const entry of oldestFirst(map, prefix)) {
+      if (freed >= wanted) break
+      oldest.push(entry)
+      freed += bytesOf(prefix, entry.siblings[0]!.value)
+    }
     try {
-      const written = await map.write([...deletes, ...puts, ...receipt])
-      // A consumer or another producer may have deleted some of them first.
-      const dropped = written.slice(0, oldest.length).filter(({ dot }) => dot !== undefined).length
-      const { clockDoubt } = written[deletes.length]!
-      return { ...answer, dropped, ...(clockDoubt !== undefined && { clockDoubt }) }
+      return await write(oldest)
     } catch (error) {
-      const isFull = error instanceof HearsayError && error.code === 'MEMORY_FULL'
-      if (!isFull || !batch.dropsOldest || limit > APPEND_VALUES_MAX) throw error
-      const more = map
-        .scan({ ...appendedRange(prefix), limit: limit + SCAN_KEYS_MAX })
-        .filter((entry) => isString(entry) && stampOf(entry, prefix) !== undefined)
-        .slice(0, limit)
-      if (more.length <= oldest.length) throw error
-      oldest = more
+      // Beyond this slack, the cause is the memory for the request, and no drop helps.
+      if (!isFull(error) || freed < wanted || slack > batchBytes + 2 * SLACK_BYTES) throw error
     }
   }
 }
 
-function putReceipt({ id, sequence }: NonNullable<Batch['producer']>, answer: Appended): Operation {
-  const value = Buffer.from(JSON.stringify({ sequence, ...answer }))
-  return { op: 'put', key: receiptKey(id), value }
+/** The keys of the prefix that an append has made. */
+function* oldestFirst(map: DaemonMap, prefix: Uint8Array): Generator<EntryView> {
+  for (let after: Uint8Array | undefined; ;) {
+    const page = map.scan({ ...appendedRange(prefix), after, limit: SCAN_KEYS_MAX })
+    yield* page.filter((entry) => isString(entry) && stampOf(entry, prefix) !== undefined)
+    if (page.length < SCAN_KEYS_MAX) return
+    after = page.at(-1)!.key
+  }
 }
 
-function receiptOf({ siblings }: EntryView, id: string): Receipt {
-  try {
-    return Receipt.parse(JSON.parse(Buffer.from(siblings[0]!.value).toString()))
-  } catch (cause) {
-    const message = `the key ${RECEIPT_PREFIX}${id} holds no receipt: delete it, or use another producer id`
-    throw new HearsayError('BAD_REQUEST', message, { cause })
-  }
+function bytesOf(prefix: Uint8Array, value: Uint8Array): number {
+  return KEY_OVERHEAD_BYTES + prefix.length + value.length
 }
 
 function isString({ siblings }: EntryView): boolean {
   return siblings.every(({ kind }) => kind === 'register')
 }
 
-/** A consumer of the prefix must not see the receipts, because it would delete them. */
-function checkPrefix(prefix: Uint8Array): void {
-  const text = Buffer.from(prefix).toString('latin1')
-  if (!RECEIPT_PREFIX.startsWith(text) && !text.startsWith(RECEIPT_PREFIX)) return
-  const fault = text === '' ? 'is empty' : `overlaps ${RECEIPT_PREFIX}, which holds the receipts`
-  throw new HearsayError('BAD_REQUEST', `the prefix ${fault}: use one such as out/`)
+function isFull(error: unknown): boolean {
+  return error instanceof HearsayError && error.code === 'MEMORY_FULL'
 }

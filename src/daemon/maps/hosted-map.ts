@@ -260,6 +260,12 @@ export class HostedMap implements DaemonMap {
     return this.driver.view.completeness(nowOfProcess())
   }
 
+  room(): ReturnType<DaemonMap['room']> {
+    const { mapBytes, mapBytesMax, boundBy } = this.driver.room
+    const free = Math.max(0, mapBytesMax - mapBytes)
+    return boundBy === 'size' ? { free, size: mapBytesMax } : { free }
+  }
+
   summary(): HeldMap {
     const { mapBytes: bytes, mapBytesMax: bytesMax } = this.driver.room
     const { keys, completeness } = this.driver.status()

@@ -78,6 +78,10 @@ export abstract class MapHandle implements DaemonMap {
     return this.held().order()
   }
 
+  room(): ReturnType<DaemonMap['room']> {
+    return this.held().room()
+  }
+
   async status(): Promise<Status> {
     return this.held().status()
   }
