@@ -28,7 +28,10 @@ describe('append, with processes', function () {
   async function losingFirstAck(daemon: TestDaemon) {
     const relay = { socket: path.join(fleet().dir, 'relay'), hasLost: false, isOpen: true }
     const server = createServer((front) => {
-      if (!relay.isOpen) return void front.destroy()
+      if (!relay.isOpen) {
+        front.destroy()
+        return
+      }
       const back = connectSocket(daemon.socket)
       for (const side of [front, back])
         side.on('error', () => undefined).on('close', () => [front.destroy(), back.destroy()])

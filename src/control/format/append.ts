@@ -28,7 +28,10 @@ const CARRIAGE_RETURN = 13
 export function* rawLines(bytes: Buffer): Generator<Buffer> {
   for (let start = 0; start < bytes.length;) {
     const end = bytes.indexOf(LINE_FEED, start)
-    if (end === -1) return yield bytes.subarray(start)
+    if (end === -1) {
+      yield bytes.subarray(start)
+      return
+    }
     yield bytes.subarray(start, end > start && bytes[end - 1] === CARRIAGE_RETURN ? end - 1 : end)
     start = end + 1
   }
