@@ -40,6 +40,7 @@ describe('help on the command line', function () {
       const names = await commandNames(home)
       assert.deepEqual(names.sort(), [
         'allow',
+        'append',
         'backup',
         'batch',
         'completion',

@@ -21,6 +21,7 @@ describe('commands without a daemon', function () {
   describe('no daemon is exit code 4', () => {
     const needing: string[][] = [
       ['put', 'k', 'v'],
+      ['append', 'out/', 'v'],
       ['get', 'k'],
       ['get', 'k', '--all'],
       ['del', 'k'],
