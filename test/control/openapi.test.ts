@@ -117,12 +117,12 @@ const CASES: Case[] = [
   ['/v1/keys/{key}', 'DELETE', '/v1/keys/plain', 200],
   ['/v1/batch', 'POST', '/v1/batch?wait=1&timeout=20000', 200, '{"op":"delete","key":"b"}'],
   ['/v1/batch', 'POST', '/v1/batch', 400, '{"op":"delete","key":"b"}\nbad'],
-  ['/v1/append', 'POST', '/v1/append?prefix=out/', 200, 'one\ntwo'],
   ['/v1/append', 'POST', '/v1/append?prefix=', 400, 'one'],
 ]
 
 /** Only a real daemon has this: the map in memory has plain strings only. */
 const KINDS_CASES: Case[] = [
+  ['/v1/append', 'POST', '/v1/append?prefix=out/', 200, 'one\ntwo'],
   [
     '/v1/batch',
     'POST',
