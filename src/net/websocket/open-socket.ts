@@ -1,0 +1,124 @@
+/** Connects to the server of a URL in steps: TCP, the tunnel of a proxy, and TLS. A failure names its step. */
+import { once } from 'node:events'
+import { connect, isIP } from 'node:net'
+import type { Socket } from 'node:net'
+import { connect as connectTls } from 'node:tls'
+import { trusting } from '../../outbound.ts'
+import { codeOf } from '../../store/durable-files.ts'
+import { timeoutSignal } from '../deadlines.ts'
+import { WebSocketError } from '../dial/connect-errors.ts'
+import { happyEyeballs, hostsOf } from '../dial/happy-eyeballs.ts'
+import { resolveName } from '../dial/lookup.ts'
+import { authorityOf, hostOf, isSecure, portOf, proxyFor, tunnel } from './proxy.ts'
+
+export interface SocketSettings {
+  /** How long a host may take to answer at all. */
+  connectTimeoutMs: number
+  readCa?: (() => string | Buffer | undefined) | undefined
+  /** The setting or flag for a private CA, for messages. */
+  caSetting: string
+}
+
+/** Destroying the socket also destroys those below it. */
+export function openSocket(url: URL, settings: SocketSettings, signal: AbortSignal): Promise<Socket> {
+  return new Opening(settings, signal).open(url)
+}
+
+class Opening {
+  readonly #settings: SocketSettings
+  readonly #signal: AbortSignal
+  readonly #sockets: Socket[] = []
+  readonly #tlsAdvice = (code: string): string => tlsAdvice(code, this.#settings.caSetting)
+
+  constructor(settings: SocketSettings, signal: AbortSignal) {
+    this.#settings = settings
+    this.#signal = signal
+  }
+
+  async open(url: URL): Promise<Socket> {
+    try {
+      const proxy = proxyFor(url)
+      const plain = await (proxy === undefined ? this.#connect(url) : this.#through(proxy, url))
+      return await step('TLS failed', this.#secure(plain, url), this.#tlsAdvice)
+    } catch (error) {
+      for (const socket of this.#sockets.toReversed()) socket.destroy()
+      throw error
+    }
+  }
+
+  /** Between two steps nothing else listens for the errors of a socket. The next step then fails. */
+  #own<T extends Socket>(socket: T): T {
+    this.#sockets.push(socket)
+    return socket.on('error', () => undefined)
+  }
+
+  async #connect(url: URL): Promise<Socket> {
+    const attempt = async (host: string, until: AbortSignal): Promise<Socket> => {
+      const socket = this.#own(connect({ host, port: portOf(url), noDelay: true }))
+      const { signal, clear } = timeoutSignal(this.#settings.connectTimeoutMs, until)
+      try {
+        await once(socket, 'connect', { signal })
+        return socket
+      } catch (error) {
+        socket.destroy()
+        throw error
+      } finally {
+        clear()
+      }
+    }
+    const host = hostOf(url)
+    const hosts = isIP(host) === 0 ? await hostsOf(`/dns/${host}`, resolveName) : [host]
+    return happyEyeballs(hosts, attempt, this.#signal)
+  }
+
+  async #through(proxy: URL, url: URL): Promise<Socket> {
+    const name = `the proxy ${authorityOf(proxy)}`
+    const plain = await step(`${name} cannot be reached`, this.#connect(proxy))
+    const socket = await step(`TLS with ${name} failed`, this.#secure(plain, proxy), this.#tlsAdvice)
+    await step(`${name} opened no tunnel`, tunnel(socket, proxy, url, this.#signal))
+    return socket
+  }
+
+  /** The socket itself if the URL has no TLS. */
+  async #secure(socket: Socket, url: URL): Promise<Socket> {
+    if (!isSecure(url)) return socket
+    const host = hostOf(url)
+    const trust = trusting(this.#settings.readCa?.())
+    // SNI has names only.
+    const secure = this.#own(
+      connectTls({ socket, host, servername: isIP(host) ? '' : host, ...trust }),
+    )
+    await once(secure, 'secureConnect', { signal: this.#signal })
+    return secure
+  }
+}
+
+export async function step<T>(
+  failure: string,
+  work: Promise<T>,
+  advice: (code: string) => string = () => '',
+): Promise<T> {
+  try {
+    return await work
+  } catch (error) {
+    if (error instanceof WebSocketError) throw error
+    throw new WebSocketError(`${failure}: ${causeOf(error)}.${advice(codeOf(error) ?? '')}`)
+  }
+}
+
+export function causeOf(error: unknown): string {
+  if (error instanceof AggregateError) return causeOf(error.errors[0])
+  // The message of OpenSSL has its source file and line. `reason` is the part for people.
+  const { name, message, reason = message } = error as Error & { reason?: string }
+  return name === 'AbortError' || name === 'TimeoutError' ? 'no answer in time' : reason.trim()
+}
+
+function tlsAdvice(code: string, caSetting: string): string {
+  if (/SELF_SIGNED|UNABLE_TO_(?:GET_ISSUER|VERIFY)/.test(code)) {
+    return ` The certificate is not trusted. For a private CA, set ${caSetting}.`
+  }
+  if (/CERT_HAS_EXPIRED|CERT_NOT_YET_VALID/.test(code))
+    return ' Is the clock of this machine right?'
+  return code === 'ERR_SSL_WRONG_VERSION_NUMBER' ? ' That port does not speak TLS.' : ''
+}
+
