@@ -252,6 +252,15 @@ groups:
           summary: 'The leaf {{ $labels.name }} has been silent for {{ $value | humanizeDuration }}'
           description: 'Check the device. If it will not return: "hearsay remove --revoke {{ $labels.name }}".'
 
+      - alert: HearsayForwardBacklog
+        # From "hearsay forward --metrics-file". If that process has stopped, HearsayMetricsOld fires.
+        # Without the file, a backlog shows when a map is nearly full: HearsayLeafProblem, HearsayMapsNeedAttention.
+        expr: hearsay_forward_backlog_seconds > 900
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} has had a backlog in {{ $labels.prefix }} for {{ $value | humanizeDuration }}'
+          description: The target is down, too slow, or rejects values. The log of "hearsay forward" says which. Devices wait when their maps are full.
+
       - alert: HearsayLeavesRefused
         expr: hearsay_leaves_connected >= hearsay_leaves_limit and hearsay_leaves > hearsay_leaves_connected
         for: 5m

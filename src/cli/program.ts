@@ -13,6 +13,7 @@ import { delCommand } from './commands/del.ts'
 import { doctorCommand } from './commands/doctor.ts'
 import { exportCommand } from './commands/export.ts'
 import { fleetCommand } from './commands/fleet.ts'
+import { forwardCommand } from './commands/forward.ts'
 import { getCommand } from './commands/get.ts'
 import { HASH_COMMANDS } from './commands/hashes.ts'
 import { helpCommand, topicList } from './commands/help.ts'
@@ -56,6 +57,7 @@ const COMMANDS: Record<string, (() => Command)[]> = {
     batchCommand,
     importCommand,
     exportCommand,
+    forwardCommand,
   ],
   'Service discovery and config files:': [registerCommand, renderCommand],
   'Counters, hashes and sets:': [...COUNTER_COMMANDS, ...HASH_COMMANDS, ...SET_COMMANDS],

@@ -208,6 +208,38 @@ tests:
               summary: The leaf pump-1 has been silent for 1d 1h 0m 0s
               description: 'Check the device. If it will not return: "hearsay remove --revoke pump-1".'
 
+  - name: a long backlog of a forwarder alerts, and a short outage does not
+    interval: 1m
+    input_series:
+      - series: hearsay_forward_backlog_seconds{instance="a", job="node", map="pump-*", prefix="out/"}
+        values: 0+60x20 0x10
+      - series: hearsay_forward_backlog_seconds{instance="b", job="node", map="pump-*", prefix="out/"}
+        values: 0+60x10 0+60x10 0x10
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: HearsayForwardBacklog
+        exp_alerts:
+          - exp_labels: { severity: ticket, instance: a, job: node, map: pump-*, prefix: out/ }
+            exp_annotations:
+              summary: a has had a backlog in out/ for 20m 0s
+              description: The target is down, too slow, or rejects values. The log of "hearsay forward" says which. Devices wait when their maps are full.
+      - eval_time: 25m
+        alertname: HearsayForwardBacklog
+
+  - name: a backlog that fills a map names its leaf, also without the metrics of a forwarder
+    interval: 1m
+    input_series:
+      - series: hearsay_leaf_problem{instance="a", job="h", name="pump-1", peer="p", problem="full"}
+        values: 1x30
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: HearsayLeafProblem
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: h, name: pump-1, peer: p, problem: full }
+            exp_annotations:
+              summary: 'The leaf pump-1: full'
+              description: '"hearsay leaves --problems" on any member says what to do.'
+
   - name: a certificate is named a week before it expires
     interval: 1m
     input_series:

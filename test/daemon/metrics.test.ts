@@ -8,6 +8,7 @@ import { FLEET_GAUGES, MEMBER_GAUGES } from '../../src/daemon/metrics/member-met
 import { forTextfile } from '../../src/cli/commands/metrics.ts'
 import { COUNTERS, describedSources } from '../../src/daemon/metrics/counter-list.ts'
 import { GAUGES, PEER_GAUGES } from '../../src/daemon/metrics/metric-list.ts'
+import { FORWARD_METRICS } from '../../src/cli/forward/metrics-file.ts'
 import { Metrics } from '../../src/daemon/metrics/metrics.ts'
 import { REDIS_METRICS } from '../../src/daemon/metrics/redis-metrics.ts'
 import { CERTIFICATE_METRIC } from '../../src/daemon/metrics/certificate-metric.ts'
@@ -209,6 +210,7 @@ describe('config/alerts.yaml', () => {
     const known = new Set([...text.matchAll(/^# TYPE (\S+) /gm)].map(([, name]) => name!))
     // From node_exporter.
     known.add('node_textfile_mtime_seconds')
+    for (const { name } of FORWARD_METRICS) known.add(name)
     assert.ok(alerts.length > 10)
     for (const { alert, expr } of alerts) {
       const named = [...expr.matchAll(/\b(?:hearsay|nodejs|process|node_textfile)_[a-z_]+/g)].map(

@@ -83,6 +83,7 @@ function pack(): string {
     'config/default.yaml',
     'config/lan.yaml',
     'config/hearsayd.service',
+    'config/hearsay-forward@.service',
     'config/alerts.yaml',
     'docs/operating.md',
     'README.md',

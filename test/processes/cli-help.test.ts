@@ -51,6 +51,7 @@ describe('help on the command line', function () {
         'expire',
         'export',
         'fleet',
+        'forward',
         'get',
         'hdel',
         'help',

@@ -47,6 +47,7 @@ describe('commands without a daemon', function () {
       ['watch'],
       ['render', '/dev/null', '-'],
       ['export'],
+      ['forward', 'out/', '--dry-run'],
       ['import', '-'],
       ['status'],
       ['top', '--once'],

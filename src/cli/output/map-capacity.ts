@@ -13,6 +13,6 @@ export function capacityText(bytesMax: number): string {
   const readings = Math.floor(exact / unit) * unit
   return (
     `an own map of ${formatSize(bytesMax)} holds about ${number(readings)} small readings: ` +
-    `${span(readings * MINUTE_MS)} at one a minute. For a longer TTL, raise --size`
+    `${span(readings * MINUTE_MS)} at one a minute. For a longer outage or TTL, raise --size`
   )
 }

@@ -119,7 +119,7 @@ function firstToken(file: string): string {
   }
 }
 
-function readCa(file: string): Buffer {
+export function readCa(file: string): Buffer {
   try {
     const bytes = readFileSync(file)
     if (!bytes.includes('-----BEGIN CERTIFICATE')) throw new Error('expected certificates in PEM')

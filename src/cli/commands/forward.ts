@@ -1,0 +1,140 @@
+import { Command, Option } from 'commander'
+
+import { HearsayError } from '../../errors.ts'
+import { count } from '../../text/quantities.ts'
+import { splitAtDashes } from '../act/arguments.ts'
+import { daemonAddress, withClient, withExamples } from '../command.ts'
+import type { GlobalOptions } from '../command.ts'
+import { EXIT } from '../exit.ts'
+import { chooseTarget } from '../forward/choose-target.ts'
+import type { TargetOptions } from '../forward/choose-target.ts'
+import { Forwarder } from '../forward/forwarder.ts'
+import { keepMetricsFile } from '../forward/metrics-file.ts'
+import { Outbox } from '../forward/outbox.ts'
+import { ndjsonOf, TargetError } from '../forward/target.ts'
+import type { Target } from '../forward/target.ts'
+import { formatKey, parseKey } from '../options/bytes.ts'
+import { print, printJson, say } from '../output/output.ts'
+
+type Options = GlobalOptions &
+  TargetOptions & { once?: boolean; dryRun?: boolean; metricsFile?: string }
+
+const USAGE = '<prefix> --to <url> | <prefix> -- <command...>'
+
+export function forwardCommand(): Command {
+  const command = new Command('forward')
+    .description('DELETE values after delivering them to a database, a URL or a command')
+    .argument('<prefix>', 'the keys to deliver and delete; not empty')
+    .argument('[command...]', 'after --; it reads NDJSON, and exits with 0 if it is stored')
+    .option('--to <url>', 'postgres:// or https:// (or HEARSAY_FORWARD_TO)')
+    .option('--table <name>', 'for PostgreSQL (default: hearsay)')
+    .option('--to-header-file <file>', 'for HTTP: lines such as "Authorization: …"')
+    .option('--to-ca-file <file>', 'for HTTPS: the CA to trust')
+    .option('--to-timeout <duration>', 'for one batch (default: 1m)')
+    .option('--command-timeout <duration>', 'for one run of the command (default: 1m)')
+    .option('--once', 'exit after the values that are there')
+    .option('--dry-run', 'print these values; deliver and delete nothing')
+    .addOption(
+      new Option('--metrics-file <file>', 'keep metrics in it, for node_exporter').conflicts([
+        'once',
+        'dryRun',
+      ]),
+    )
+    .action((_prefix: string, _command: string[], _options: unknown, self: Command) => run(self))
+    .addHelpText(
+      'after',
+      `
+The keys are an outbox: each value is delivered at least once, in no order, and
+then deleted on every machine. Write them without a TTL, as "hearsay append"
+does. Only strings are forwarded. It runs until it is stopped, waits during an
+outage, and keeps no state. Run it on each hub, with the same target.
+
+PostgreSQL gets a table, which drops duplicates. The password comes from
+~/.pgpass, PGPASSFILE or PGPASSWORD. A URL gets a POST of NDJSON, and only a 2xx
+counts. A command gets the same on standard input, up to 1,000 lines at a time:
+
+  {"id":…,"map":…,"key":…,"value":…,"time":…,"writer":…}
+
+Drop duplicates by "id". Bytes that are no text come as "keyBase64" and
+"valueBase64". After a failure the target gets an empty batch, to tell an outage
+from a bad value. A bad value stays in its map, is logged, and is retried.
+
+With --once the exit code is 1 if the target is down, or has rejected a value.`,
+    )
+  return withExamples(command, [
+    "hearsay --map 'pump-*' forward out/ --dry-run",
+    "hearsay --map 'pump-*' forward out/ --to postgres://db/plant",
+    "hearsay --map 'pump-*' forward out/ --to https://ingest.example/",
+    "hearsay forward out/ --once -- sh -c 'cat >> out.jsonl && sync out.jsonl'",
+  ])
+}
+
+async function run(self: Command): Promise<void> {
+  const options = { ...self.optsWithGlobals<Options>(), takesPattern: true }
+  const expected = { usage: USAGE, least: 1, most: 1, needsCommand: false }
+  const { own, command } = splitAtDashes(self, expected)
+  const prefix = parseKey(own[0]!, 'text', 'PREFIX')
+  if (prefix.length === 0) {
+    const message = 'PREFIX is empty, so every key would be deleted: give one such as out/'
+    throw new HearsayError('BAD_ARGUMENT', message)
+  }
+  const target = await chooseTarget(command, options)
+  if (target === undefined && options.dryRun !== true)
+    throw new HearsayError('BAD_ARGUMENT', `the target is missing: hearsay forward ${USAGE}`)
+  const { map } = daemonAddress(options)
+  const labels = { ...(map !== undefined && { map }), prefix: formatKey(prefix, 'text') }
+  await withClient(
+    options,
+    (client) => {
+      const outbox = new Outbox(client, { prefix, isPattern: map?.endsWith('*') === true }, say)
+      return options.dryRun === true ? dryRun(outbox) : forward(outbox, target!, options, labels)
+    },
+    null,
+  )
+}
+
+async function forward(
+  outbox: Outbox,
+  target: Target,
+  { once = false, metricsFile, json }: Options,
+  labels: { map?: string; prefix: string },
+): Promise<void> {
+  const forwarder = new Forwarder(outbox, target, { once, say })
+  const stopMetrics =
+    metricsFile === undefined
+      ? undefined
+      : keepMetricsFile(metricsFile, labels, () => forwarder.progress)
+  if (!once) say(`delivering the keys with the prefix ${labels.prefix} to ${target.name}, and deleting them`)
+  let isComplete = false
+  try {
+    isComplete = await forwarder.run()
+  } catch (error) {
+    if (!(error instanceof TargetError)) throw error
+    say(`delivery to ${target.name} failed: ${error.message}`)
+  } finally {
+    stopMetrics?.()
+    target.close?.()
+  }
+  const { delivered, rejected } = forwarder.progress
+  if (!isComplete) process.exitCode = EXIT.failed
+  if (json === true) await printJson({ delivered, rejected, complete: isComplete })
+  // Cron mails all output, so a success is silent there.
+  else if (!isComplete) say(`delivered ${count(delivered, 'value')}; the others stay`)
+  else if (process.stderr.isTTY) say(`delivered and deleted ${count(delivered, 'value')}`)
+}
+
+async function dryRun(outbox: Outbox): Promise<void> {
+  const pass = await outbox.open()
+  let total = 0
+  try {
+    for (let isCaughtUp = false; !isCaughtUp; ) {
+      const batch = (await pass.take(Infinity))!
+      await print(ndjsonOf(batch.values))
+      total += batch.values.length
+      isCaughtUp = batch.isCaughtUp
+    }
+  } finally {
+    pass.close()
+  }
+  say(`would deliver and delete ${count(total, 'value')}`)
+}
