@@ -69,6 +69,7 @@ import { w18 } from './workloads/w18-load.ts'
 import { w19 } from './workloads/w19-start.ts'
 import { w21 } from './workloads/w21-redis.ts'
 import { w22 } from './workloads/w22-leaves.ts'
+import { w23 } from './workloads/w23-outbox.ts'
 
 const WORKLOADS: readonly Workload[] = [
   w1,
@@ -92,6 +93,7 @@ const WORKLOADS: readonly Workload[] = [
   w19,
   w21,
   w22,
+  w23,
 ]
 const REPETITIONS = 3
 

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { TestDaemon } from '../support/daemons.ts'
 import { program, wholeNumber } from '../support/program.ts'
 import { Seeded } from '../support/seeded.ts'
-import { campaign, withFleet } from './campaign.ts'
+import { campaign, warningsOf, withFleet } from './campaign.ts'
 import { Readings } from './edge/readings.ts'
 import { SHIFTS, Site } from './edge/site.ts'
 import type { SiteOptions } from './edge/site.ts'
@@ -147,7 +147,7 @@ await campaign(() =>
       await run.work(options)
       console.log('the readings have ended')
       console.log(`both hubs have every reading, and level memory: ${await run.settle()}`)
-      console.log(`warnings and errors in the logs: ${site.warnings().join('; ') || 'none'}`)
+      console.log(`warnings and errors in the logs: ${warningsOf(fleet).join('; ') || 'none'}`)
       return true
     },
   ),

@@ -8,6 +8,7 @@ const IN_THIS_FOLDER = [
   'costs',
   'damage',
   'edge',
+  'forward',
   'guarantees',
   'import-trial',
   'nightly',

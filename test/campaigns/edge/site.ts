@@ -82,17 +82,6 @@ export class Site {
     this.hubs[1] = await this.#join(1, dead.name)
   }
 
-  /** Each message with the number of its lines. */
-  warnings(): string[] {
-    const counts = new Map<string, number>()
-    for (const line of this.#fleet.daemons.flatMap(({ log }) => log.split('\n'))) {
-      if (!/^\{"level":[456]0,.*\}$/.test(line)) continue
-      const { code, msg } = JSON.parse(line) as { code?: string; msg: string }
-      counts.set(code ?? msg, (counts.get(code ?? msg) ?? 0) + 1)
-    }
-    return [...counts].map(([what, times]) => `${what} (${times})`)
-  }
-
   async #join(machine: number, name: string, options: DaemonOptions = {}): Promise<TestDaemon> {
     const { ticket } = await this.hubs[0]!.client.invite({ name })
     const settings = { join: ticket, ...(machine < HUBS ? {} : { listen: [] }) }
