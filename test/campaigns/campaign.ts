@@ -52,14 +52,13 @@ async function interrupted(): Promise<never> {
   process.exit(EXIT_INTERRUPTED)
 }
 
-  /** Each warning or error in the logs, with the number of its lines. */
+/** Each warning or error in the logs, with the number of its lines. */
 export function warningsOf(fleet: Fleet): string[] {
-    const counts = new Map<string, number>()
-    for (const line of fleet.daemons.flatMap(({ log }) => log.split('\n'))) {
-      if (!/^\{"level":[456]0,.*\}$/.test(line)) continue
-      const { code, msg } = JSON.parse(line) as { code?: string; msg: string }
-      counts.set(code ?? msg, (counts.get(code ?? msg) ?? 0) + 1)
-    }
-    return [...counts].map(([what, times]) => `${what} (${times})`)
+  const counts = new Map<string, number>()
+  for (const line of fleet.daemons.flatMap(({ log }) => log.split('\n'))) {
+    if (!/^\{"level":[456]0,.*\}$/.test(line)) continue
+    const { code, msg } = JSON.parse(line) as { code?: string; msg: string }
+    counts.set(code ?? msg, (counts.get(code ?? msg) ?? 0) + 1)
   }
-
+  return [...counts].map(([what, times]) => `${what} (${times})`)
+}

@@ -70,7 +70,10 @@ class Run {
       await Promise.all(leaves.map((leaf) => this.#append(leaf, round)))
       await until(`${total} rows`, async () => (await this.#rows()) >= total, DRAIN)
     }
-    await Promise.all([work().finally(() => delivered.abort()), this.#disturb(round, delivered.signal)])
+    await Promise.all([
+      work().finally(() => delivered.abort()),
+      this.#disturb(round, delivered.signal),
+    ])
     await this.#awaitEmptyMaps()
     await this.#checkTable(round)
     await this.#checkAlarms()
@@ -134,7 +137,10 @@ class Run {
       assert.deepEqual(untrue, [], `false alarms on ${hub.name}`)
       this.#diskMiB[round] = Math.max(this.#diskMiB[round] ?? 0, bytesIn(hub.data) / MiB)
     }
-    assert.ok(this.#forwarderMiB() <= FORWARDER_MIB_MAX, `a forwarder took ${this.#forwarderMiB()} MiB`)
+    assert.ok(
+      this.#forwarderMiB() <= FORWARDER_MIB_MAX,
+      `a forwarder took ${this.#forwarderMiB()} MiB`,
+    )
   }
 
   #forwarderMiB(): number {
@@ -143,7 +149,10 @@ class Run {
 
   async #rows(): Promise<number> {
     const counted = this.#plant.postgres.query<{ count: string }>('select count(*) from hearsay')
-    return counted.then(([row]) => Number(row!.count), () => 0)
+    return counted.then(
+      ([row]) => Number(row!.count),
+      () => 0,
+    )
   }
 
   async #awaitEmptyMaps(): Promise<void> {
@@ -161,7 +170,10 @@ class Run {
       from (select map, (value::jsonb->>'n')::int as n from hearsay where value::jsonb->>'pump' = map) as parsed
       group by map order by map`)
     const names = this.#plant.leaves.map(({ name }) => name).sort()
-    assert.deepEqual(found, names.map((map) => ({ map, rows: lines, lines, min: 0, max: lines - 1 })))
+    assert.deepEqual(
+      found,
+      names.map((map) => ({ map, rows: lines, lines, min: 0, max: lines - 1 })),
+    )
     assert.equal(await this.#rows(), lines * names.length)
   }
 
@@ -179,7 +191,10 @@ class Run {
     for (const forwarder of forwarders) {
       await until(`no backlog in ${forwarder.name}`, () => forwarder.backlogSeconds === 0, DRAIN)
       const lines = forwarder.log.trimEnd().split('\n')
-      assert.deepEqual(lines.filter((line) => !TRUE_REPORT.test(line)), [])
+      assert.deepEqual(
+        lines.filter((line) => !TRUE_REPORT.test(line)),
+        [],
+      )
     }
     for (const daemon of [...hubs, ...leaves])
       assert.deepEqual(daemon.logged('{"level":50,'), [], `errors in the log of ${daemon.name}`)
@@ -197,7 +212,8 @@ class Run {
 
 function bytesIn(dir: string): number {
   const files = readdirSync(dir, { recursive: true, encoding: 'utf8' })
-  const sizeOf = (file: string): number => statSync(path.join(dir, file), { throwIfNoEntry: false })?.size ?? 0
+  const sizeOf = (file: string): number =>
+    statSync(path.join(dir, file), { throwIfNoEntry: false })?.size ?? 0
   return files.reduce((sum, file) => sum + sizeOf(file), 0)
 }
 
@@ -224,7 +240,9 @@ await campaign(() =>
       console.log(`kills: ${kills.join(', ')}`)
       console.log(`warnings in the logs: ${warningsOf(fleet).join('; ') || 'none'}`)
       run.checkGrowth()
-      console.log('every line is in the table once, no alarm was false, and memory and disk are level')
+      console.log(
+        'every line is in the table once, no alarm was false, and memory and disk are level',
+      )
       return true
     },
   ),

@@ -42,7 +42,8 @@ describe('hearsay forward into PostgreSQL', function () {
   const once = (words: string[], more: Record<string, string> = {}) =>
     home.run('hearsay', ['forward', 'out/', '--once', ...words], { env: { ...env, ...more } })
   const put = (key: string, value = key) => daemon.put(bytes(`out/${key}`), bytes(value))
-  const left = (): string[] => daemon.scan({ limit: 100 }).map(({ key }) => Buffer.from(key).toString())
+  const left = (): string[] =>
+    daemon.scan({ limit: 100 }).map(({ key }) => Buffer.from(key).toString())
   const values = async (table = 'hearsay'): Promise<unknown[]> =>
     (await postgres.query(`select value from ${table} order by key`)).map(({ value }) => value)
 
@@ -140,8 +141,12 @@ describe('hearsay forward into PostgreSQL', function () {
     const unit = read('config/hearsay-forward@.service')
     const [, line] = /^ExecStart=hearsay (.*)$/m.exec(unit)!
     const metrics = home.path('hearsay.prom')
-    const words = line!.replace('${PREFIX}', 'out/').replace('$OPTIONS', `--metrics-file ${metrics}`)
-    const child = home.spawn('hearsay', words.split(' '), { env: { ...env, HEARSAY_FORWARD_TO: postgres.url } })
+    const words = line!
+      .replace('${PREFIX}', 'out/')
+      .replace('$OPTIONS', `--metrics-file ${metrics}`)
+    const child = home.spawn('hearsay', words.split(' '), {
+      env: { ...env, HEARSAY_FORWARD_TO: postgres.url },
+    })
     const ran = finished(child)
     let log = ''
     child.stderr.on('data', (chunk: Buffer) => (log += String(chunk)))

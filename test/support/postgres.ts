@@ -88,14 +88,23 @@ export class Postgres {
       ...this.#spawnOptions,
       stdio: ['ignore', 'ignore', 'pipe'],
     })
-    child.stderr.on('data', (chunk: Buffer) => (this.#log = (this.#log + String(chunk)).slice(-8000)))
+    child.stderr.on(
+      'data',
+      (chunk: Buffer) => (this.#log = (this.#log + String(chunk)).slice(-8000)),
+    )
     child.once('exit', () => (this.#child = undefined))
     this.#child = child
     running.add(this)
   }
 
   async query<Row = Record<string, unknown>>(sql: string, database = 'postgres'): Promise<Row[]> {
-    const client = new Client({ host: '127.0.0.1', port: this.port, user: 'postgres', database, ssl: false })
+    const client = new Client({
+      host: '127.0.0.1',
+      port: this.port,
+      user: 'postgres',
+      database,
+      ssl: false,
+    })
     client.on('error', () => undefined)
     await client.connect()
     try {
@@ -109,7 +118,9 @@ export class Postgres {
   signalAll(signal: NodeJS.Signals): void {
     const pid = this.#child?.pid
     if (pid === undefined) return
-    const children = readdirSync('/proc').filter((name) => /^\d+$/.test(name) && parentOf(name) === pid)
+    const children = readdirSync('/proc').filter(
+      (name) => /^\d+$/.test(name) && parentOf(name) === pid,
+    )
     for (const one of [pid, ...children.map(Number)]) {
       try {
         process.kill(one, signal)

@@ -104,7 +104,8 @@ async function forward(
     metricsFile === undefined
       ? undefined
       : keepMetricsFile(metricsFile, labels, () => forwarder.progress)
-  if (!once) say(`delivering the keys with the prefix ${labels.prefix} to ${target.name}, and deleting them`)
+  if (!once)
+    say(`delivering the keys with the prefix ${labels.prefix} to ${target.name}, and deleting them`)
   let isComplete = false
   try {
     isComplete = await forwarder.run()
@@ -127,7 +128,7 @@ async function dryRun(outbox: Outbox): Promise<void> {
   const pass = await outbox.open()
   let total = 0
   try {
-    for (let isCaughtUp = false; !isCaughtUp; ) {
+    for (let isCaughtUp = false; !isCaughtUp;) {
       const batch = (await pass.take(Infinity))!
       await print(ndjsonOf(batch.values))
       total += batch.values.length

@@ -38,7 +38,11 @@ export async function dial(
   }
 }
 
-async function open(url: URL, settings: DialSettings, signal: AbortSignal): Promise<{ webSocket: WebSocket; socket: Socket }> {
+async function open(
+  url: URL,
+  settings: DialSettings,
+  signal: AbortSignal,
+): Promise<{ webSocket: WebSocket; socket: Socket }> {
   const socket = await openSocket(url, { ...settings, caSetting: 'websocket.tlsCaFile' }, signal)
   try {
     return { socket, webSocket: await step('no WebSocket opened', upgrade(socket, url, signal)) }
@@ -49,18 +53,18 @@ async function open(url: URL, settings: DialSettings, signal: AbortSignal): Prom
 }
 
 async function upgrade(socket: Socket, url: URL, signal: AbortSignal): Promise<WebSocket> {
-    const webSocket = new WebSocket(url, {
-      ...WEBSOCKET_OPTIONS,
-      headers: USER_AGENT,
-      createConnection: () => socket,
-    })
-    webSocket.on('error', () => undefined)
-    webSocket.on('unexpected-response', (_request, response) => {
-      webSocket.emit('error', new WebSocketError(refusalOf(response)))
-    })
-    await once(webSocket, 'open', { signal })
-    return webSocket
-  }
+  const webSocket = new WebSocket(url, {
+    ...WEBSOCKET_OPTIONS,
+    headers: USER_AGENT,
+    createConnection: () => socket,
+  })
+  webSocket.on('error', () => undefined)
+  webSocket.on('unexpected-response', (_request, response) => {
+    webSocket.emit('error', new WebSocketError(refusalOf(response)))
+  })
+  await once(webSocket, 'open', { signal })
+  return webSocket
+}
 
 const STRIPPED_UPGRADE =
   'The header Upgrade was stripped on the way. That server, and any proxy that inspects TLS, must pass on the headers Upgrade and Connection.'

@@ -20,7 +20,11 @@ export interface SocketSettings {
 }
 
 /** Destroying the socket also destroys those below it. */
-export function openSocket(url: URL, settings: SocketSettings, signal: AbortSignal): Promise<Socket> {
+export function openSocket(
+  url: URL,
+  settings: SocketSettings,
+  signal: AbortSignal,
+): Promise<Socket> {
   return new Opening(settings, signal).open(url)
 }
 
@@ -74,7 +78,11 @@ class Opening {
   async #through(proxy: URL, url: URL): Promise<Socket> {
     const name = `the proxy ${authorityOf(proxy)}`
     const plain = await step(`${name} cannot be reached`, this.#connect(proxy))
-    const socket = await step(`TLS with ${name} failed`, this.#secure(plain, proxy), this.#tlsAdvice)
+    const socket = await step(
+      `TLS with ${name} failed`,
+      this.#secure(plain, proxy),
+      this.#tlsAdvice,
+    )
     await step(`${name} opened no tunnel`, tunnel(socket, proxy, url, this.#signal))
     return socket
   }
@@ -121,4 +129,3 @@ function tlsAdvice(code: string, caSetting: string): string {
     return ' Is the clock of this machine right?'
   return code === 'ERR_SSL_WRONG_VERSION_NUMBER' ? ' That port does not speak TLS.' : ''
 }
-

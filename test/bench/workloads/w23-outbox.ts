@@ -12,7 +12,11 @@ import { hearsay } from '../systems/hearsay.ts'
 
 const SAMPLE_MS = 20
 
-async function timed(home: Home, args: string[], input = ''): Promise<{ seconds: number; mib: number }> {
+async function timed(
+  home: Home,
+  args: string[],
+  input = '',
+): Promise<{ seconds: number; mib: number }> {
   const began = performance.now()
   const child = home.spawn('hearsay', args)
   child.stdin.end(input)
@@ -36,18 +40,29 @@ async function measure(lines: number, note: Notes): Promise<void> {
     cluster.fleet.onClose(() => home.close())
     const input = Array.from(
       { length: lines },
-      (_, n) => `{"unit":"pump.service","priority":6,"n":${n},"message":"the pressure is within its limits"}\n`,
+      (_, n) =>
+        `{"unit":"pump.service","priority":6,"n":${n},"message":"the pressure is within its limits"}\n`,
     ).join('')
 
     const append = await timed(home, ['--socket', socket, 'append', 'out/'], input)
     note('append', 'lines/s', lines / append.seconds, '≥ 20,000')
     note('append: peak memory', 'MiB', append.mib, '≤ 150')
 
-    const forward = await timed(home, ['--socket', socket, 'forward', 'out/', '--once', '--to', postgres.url])
+    const forward = await timed(home, [
+      '--socket',
+      socket,
+      'forward',
+      'out/',
+      '--once',
+      '--to',
+      postgres.url,
+    ])
     note('forward', 'lines/s', lines / forward.seconds, '≥ 5,000')
     note('forward: peak memory', 'MiB', forward.mib, '≤ 150')
 
-    const rows = await postgres.query('select count(*)::int as rows, count(distinct value)::int as lines from hearsay')
+    const rows = await postgres.query(
+      'select count(*)::int as rows, count(distinct value)::int as lines from hearsay',
+    )
     assert.deepEqual(rows, [{ rows: lines, lines }])
     assert.equal((await client.count()).count, 0)
   } finally {

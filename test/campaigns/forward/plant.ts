@@ -68,7 +68,10 @@ export interface Plant {
   leaves: TestDaemon[]
 }
 
-export async function buildPlant(fleet: Fleet, options: { leaves: number; kbit: number }): Promise<Plant> {
+export async function buildPlant(
+  fleet: Fleet,
+  options: { leaves: number; kbit: number },
+): Promise<Plant> {
   const network = Namespaces.create(fleet, HUBS + options.leaves)
   if (typeof network === 'string') throw new NotPermitted(network)
   const postgres = await Postgres.create()
@@ -96,7 +99,8 @@ export async function buildPlant(fleet: Fleet, options: { leaves: number; kbit: 
   const leaves: TestDaemon[] = []
   for (let i = 0; i < options.leaves; i++) {
     const machine = HUBS + i
-    const refusal = network.throttle(machine, options.kbit) ?? network.throttleTo(machine, options.kbit)
+    const refusal =
+      network.throttle(machine, options.kbit) ?? network.throttleTo(machine, options.kbit)
     if (refusal !== undefined) throw new NotPermitted(refusal)
     const name = `pump-${i}`
     const invite = () => first.client.invite({ name, leaf: true, ownMap: true })

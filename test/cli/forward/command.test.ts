@@ -30,7 +30,8 @@ describe('hearsay forward', function () {
 
   const forward = (...words: string[]) =>
     typingAt(defaultConfig(daemons.path('a')).socket.path)(['forward', ...words])
-  const left = (): string[] => daemon.scan({ limit: 100 }).map(({ key }) => Buffer.from(key).toString())
+  const left = (): string[] =>
+    daemon.scan({ limit: 100 }).map(({ key }) => Buffer.from(key).toString())
 
   beforeEach(async () => {
     requests = []
@@ -97,7 +98,10 @@ describe('hearsay forward', function () {
       [['out/', '--to', 'http://127.0.0.1:1', '--', 'true'], /but the target is a command/],
       [['out/', '--to', 'http://127.0.0.1:1', '--table', 't'], /--table is for PostgreSQL/],
       [['out/', '--to', 'postgres://127.0.0.1:1', '--table', 'a.b.c'], /SCHEMA\.NAME/],
-      [['out/', '--to', 'http://127.0.0.1:1', '--to-header-file', daemons.path('headers')], /line 1/],
+      [
+        ['out/', '--to', 'http://127.0.0.1:1', '--to-header-file', daemons.path('headers')],
+        /line 1/,
+      ],
       [['out/', '--dry-run', '--to', 'http://me:secret@ingest.invalid'], /not encrypted/],
       [['out/', '--metrics-file', daemons.path('no/file'), '--', 'true'], /--metrics-file: ENOENT/],
     ] as const) {
@@ -114,7 +118,11 @@ describe('hearsay forward', function () {
       const file = daemons.path('lines')
       const lines = (await forward('out/', '--dry-run')).out
       const shown = await forward('out/', '--once', '--json', '--', 'sh', '-c', 'cat > "$0"', file)
-      assert.deepEqual(shown, { code: 0, out: '{"delivered":2,"rejected":0,"complete":true}\n', err: '' })
+      assert.deepEqual(shown, {
+        code: 0,
+        out: '{"delivered":2,"rejected":0,"complete":true}\n',
+        err: '',
+      })
       assert.deepEqual([readFileSync(file, 'utf8'), left()], [lines, []])
     })
 
@@ -141,7 +149,12 @@ describe('hearsay forward', function () {
     it('posts NDJSON with the headers of a file', async () => {
       writeFileSync(daemons.path('headers'), '# ours\r\nAuthorization: Bearer secret\r\n')
       const lines = (await forward('out/', '--dry-run')).out
-      const to = ['--to', `${await serve(() => 204)}/in?a=1`, '--to-header-file', daemons.path('headers')]
+      const to = [
+        '--to',
+        `${await serve(() => 204)}/in?a=1`,
+        '--to-header-file',
+        daemons.path('headers'),
+      ]
       assert.equal((await forward('out/', '--once', ...to)).code, 0)
       const { message, body } = requests[0]!
       const { method, url, headers } = message
@@ -186,7 +199,12 @@ describe('hearsay forward', function () {
       const files = { tlsCertFile: daemons.path('cert'), tlsKeyFile: daemons.path('key') }
       const cert = certify(files, '127.0.0.1', 'ingest.invalid')
       const tls = { cert, key: readFileSync(files.tlsKeyFile) }
-      const port = await listening(createTlsServer(tls, answering(() => 200)))
+      const port = await listening(
+        createTlsServer(
+          tls,
+          answering(() => 200),
+        ),
+      )
       const proxy = createServer().on('connect', (_message, client: Socket) => {
         const server = connect(port, '127.0.0.1')
         client.write('HTTP/1.1 200 OK\r\n\r\n')

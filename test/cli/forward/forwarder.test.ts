@@ -36,7 +36,11 @@ describe('the forwarder', function () {
     await fleet.end()
   })
 
-  function make(map: string, options: { once: boolean; signal?: AbortSignal; retryMs?: number }, at = 'hub') {
+  function make(
+    map: string,
+    options: { once: boolean; signal?: AbortSignal; retryMs?: number },
+    at = 'hub',
+  ) {
     const say = (line: string): void => void said.push(line)
     const source = { prefix: bytes('out/'), isPattern: map.endsWith('*') }
     const send = async (values: readonly Value[]): Promise<void> => {
@@ -63,11 +67,16 @@ describe('the forwarder', function () {
     if (!fleet.hub.maps.names().includes(map)) await fleet.admin.createMap({ name: map })
     await until(`the map ${map}`, () => fleet.hub.maps.names().includes(map))
     const key = (): Uint8Array => bytes(`out/${String(keys++).padStart(6, '0')}`)
-    await fleet.hub.map(map).write(values.map((one) => ({ op: 'put', key: key(), value: bytes(one) })))
+    await fleet.hub
+      .map(map)
+      .write(values.map((one) => ({ op: 'put', key: key(), value: bytes(one) })))
   }
 
   const left = (map: string): string[] =>
-    fleet.hub.map(map).scan({ limit: 10_000 }).map(({ siblings }) => text(siblings[0]!.value))
+    fleet.hub
+      .map(map)
+      .scan({ limit: 10_000 })
+      .map(({ siblings }) => text(siblings[0]!.value))
   const storedTexts = (): string[] => Array.from(stored.values(), ({ value }) => text(value)).sort()
   const rejectBad = (values: readonly Value[]): void => {
     if (values.some(({ value }) => text(value).startsWith('bad')))
@@ -86,7 +95,10 @@ describe('the forwarder', function () {
   it('ends a batch at 4 MiB', async () => {
     for (let i = 0; i < 3; i++) await write('default', ['x'.repeat(3 * 2 ** 20)])
     await make('default', { once: true }).run()
-    assert.deepEqual(batches.map(({ length }) => length), [2, 1])
+    assert.deepEqual(
+      batches.map(({ length }) => length),
+      [2, 1],
+    )
   })
 
   it('keeps and delivers a value that overwrites one in flight', async () => {
@@ -101,7 +113,8 @@ describe('the forwarder', function () {
 
   it('delivers each sibling, and deletes the key only when all are stored', async () => {
     const { token } = await fleet.hub.put(bytes('out/a'), bytes('old'))
-    for (const value of ['good', 'bad']) await fleet.hub.put(bytes('out/a'), bytes(value), { token })
+    for (const value of ['good', 'bad'])
+      await fleet.hub.put(bytes('out/a'), bytes(value), { token })
     onBatch = rejectBad
     assert.equal(await make('default', { once: true }).run(), false)
     assert.deepEqual(storedTexts(), ['good'])
@@ -127,7 +140,10 @@ describe('the forwarder', function () {
     await write('default', ['line'])
     const shop = await fleet.join({ name: 'shop', leaf: true })
     await fleet.admin.grant({ pattern: 'shop', map: 'default', access: 'read' })
-    await until('the line', () => shop.maps.names().includes('default') && shop.scan({ limit: 1 }).length > 0)
+    await until(
+      'the line',
+      () => shop.maps.names().includes('default') && shop.scan({ limit: 1 }).length > 0,
+    )
     await assert.rejects(make('default', { once: false }, 'shop').run(), { code: 'READ_ONLY' })
   })
 
@@ -155,7 +171,10 @@ describe('the forwarder', function () {
     assert.equal(left('pump-1').length, 4010)
     assert.ok(forwarder.progress.backlogMs > 0)
     onBatch = () => undefined
-    await until('no backlog', () => left('pump-1').length === 0 && forwarder.progress.backlogMs === 0)
+    await until(
+      'no backlog',
+      () => left('pump-1').length === 0 && forwarder.progress.backlogMs === 0,
+    )
     assert.equal(stored.size, 4010)
     assert.equal(said[0], 'delivery to memory failed, retrying: it is down')
     assert.match(said[1]!, /^delivery to memory works again/)
@@ -172,7 +191,10 @@ describe('the forwarder', function () {
     assert.equal(stored.size, 150)
     assert.equal(forwarder.progress.rejected, 1)
     assert.ok(forwarder.progress.backlogMs > 0)
-    assert.match(said.join('\n'), /^out\/\d+ in the map pump-1 was rejected, and stays there: it is bad$/)
+    assert.match(
+      said.join('\n'),
+      /^out\/\d+ in the map pump-1 was rejected, and stays there: it is bad$/,
+    )
     onBatch = () => undefined
     await until('no backlog', () => forwarder.progress.backlogMs === 0)
     assert.deepEqual([left('pump-1'), forwarder.progress.rejected], [[], 0])
@@ -196,7 +218,10 @@ describe('the forwarder', function () {
     await until('the early ones', () => left('pump-2').length === 0)
     await Promise.all([write('pump-1', ['bad again']), write('pump-2', ['late'])])
     await until('the late one', () => left('pump-2').length === 0)
-    assert.deepEqual(batches.filter((batch) => batch.includes('late')), [['late']])
+    assert.deepEqual(
+      batches.filter((batch) => batch.includes('late')),
+      [['late']],
+    )
     assert.ok(batches.length < 150, `${batches.length} runs`)
   })
 
