@@ -68,7 +68,12 @@ class Run {
     const delivered = new AbortController()
     const work = async (): Promise<void> => {
       await Promise.all(leaves.map((leaf) => this.#append(leaf, round)))
-      await until(`${total} rows`, async () => (await this.#rows()) >= total, DRAIN)
+      // A count scans the table, so it is not repeated at once.
+      await until(
+        `${total} rows`,
+        async () => (await this.#rows()) >= total || sleep(1000, false),
+        DRAIN,
+      )
     }
     await Promise.all([
       work().finally(() => delivered.abort()),

@@ -176,6 +176,22 @@ describe('hearsay forward into PostgreSQL', function () {
     assert.match(err, /no answer within 100ms/)
   })
 
+  it('leaves no statement waiting for a lock after a timeout', async () => {
+    await put('a')
+    await once(['--to', postgres.url])
+    await put('b')
+    const holder = await postgres.connect()
+    try {
+      await holder.query('begin; lock table hearsay')
+      assert.equal((await once(['--to', postgres.url, '--to-timeout', '500ms'])).code, 1)
+      const waiting = () => postgres.query('select from pg_locks where not granted')
+      await until('the server to cancel it', async () => (await waiting()).length === 0)
+    } finally {
+      await holder.end()
+    }
+    assert.deepEqual([left(), await values()], [['out/b'], ['a']])
+  })
+
   it('reads sslmode and its variables as psql does', async () => {
     assert.match((await once(['--to', `${postgres.url}?sslmode=require`])).err, /not support SSL/)
     const [cert, key] = [path.join(postgres.dir, 'cert'), path.join(postgres.dir, 'key')]

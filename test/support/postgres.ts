@@ -97,7 +97,7 @@ export class Postgres {
     running.add(this)
   }
 
-  async query<Row = Record<string, unknown>>(sql: string, database = 'postgres'): Promise<Row[]> {
+  async connect(database = 'postgres'): Promise<Client> {
     const client = new Client({
       host: '127.0.0.1',
       port: this.port,
@@ -107,6 +107,11 @@ export class Postgres {
     })
     client.on('error', () => undefined)
     await client.connect()
+    return client
+  }
+
+  async query<Row = Record<string, unknown>>(sql: string, database?: string): Promise<Row[]> {
+    const client = await this.connect(database)
     try {
       return (await client.query(sql)).rows as Row[]
     } finally {

@@ -121,8 +121,7 @@ export class Forwarder {
       if (isCaughtUp && this.#options.once) return this.#bisect(Infinity)
       await this.#bisect(QUARANTINE_SLICE_MS)
       const hasLeftovers = quarantine.hasParts || quarantine.nextPassAt < Infinity
-      // A full batch is no backlog if nothing follows it, and then no later batch would say so.
-      if (isCaughtUp && !hasLeftovers && (!isFull || pass.isEmpty)) this.#backlogSince = undefined
+      if (isCaughtUp && !hasLeftovers && !isFull) this.#backlogSince = undefined
     }
   }
 

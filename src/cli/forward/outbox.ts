@@ -109,7 +109,7 @@ export class Outbox {
   }
 }
 
-/** One watch: all keys, then their changes. It buffers one batch, and then applies backpressure. */
+/** One watch: all keys, then their changes. It buffers at most one batch, and reads nothing while one is in flight. */
 export class Pass {
   readonly #closed: AbortController
   /** By id, because a watch may send a key twice while it catches up. */
@@ -118,6 +118,9 @@ export class Pass {
   /** When the buffer becomes a batch although it is not full. */
   #dueAt = Infinity
   #isCaughtUp = false
+  /** From the return of a batch until the next `take`. */
+  #isInFlight = false
+  #wasFull = false
   #failure: { error: unknown } | undefined
   #wakeReader: (() => void) | undefined
   #wakeTaker: (() => void) | undefined
@@ -134,12 +137,14 @@ export class Pass {
     })
   }
 
-  get isEmpty(): boolean {
-    return this.#buffer.size === 0
-  }
-
   /** Undefined if no batch is due by `deadline`, a time of `performance.now`. Throws the error of the watch. */
   async take(deadline: number): Promise<Batch | undefined> {
+    if (this.#isInFlight) {
+      this.#isInFlight = false
+      // A batch that is not full follows a full one, even if it is empty: it ends the backlog.
+      if (this.#wasFull) this.#setDue(performance.now() + BATCH.ms)
+      this.#wakeReader?.()
+    }
     while (this.#failure === undefined && performance.now() < this.#dueAt) {
       if (performance.now() >= deadline) return undefined
       await this.#sleep(Math.min(this.#dueAt, deadline))
@@ -150,7 +155,8 @@ export class Pass {
     this.#buffer = new Map()
     this.#bytes = 0
     this.#dueAt = Infinity
-    this.#wakeReader?.()
+    this.#isInFlight = true
+    this.#wasFull = batch.isFull
     return batch
   }
 
@@ -164,6 +170,8 @@ export class Pass {
     valuesOf: (event: WatchEvent) => Value[],
   ): Promise<void> {
     for await (const event of events) {
+      while ((this.#isInFlight || this.#isFull()) && !this.#closed.signal.aborted)
+        await new Promise<void>((wake) => (this.#wakeReader = wake))
       if (this.#closed.signal.aborted) return
       if (event.notice === 'caught-up' && !this.#isCaughtUp) {
         this.#isCaughtUp = true
@@ -174,9 +182,7 @@ export class Pass {
         this.#buffer.set(value.id, value)
         this.#bytes += bytesOf(value)
       }
-      if (!this.#isFull()) continue
-      this.#setDue(0)
-      await new Promise<void>((wake) => (this.#wakeReader = wake))
+      if (this.#isFull()) this.#setDue(0)
     }
     throw new HearsayError('DAEMON_FAILED', 'the daemon has ended the watch')
   }

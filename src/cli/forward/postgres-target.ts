@@ -2,6 +2,8 @@
 import { isAscii, isUtf8 } from 'node:buffer'
 import { userInfo } from 'node:os'
 import { Client, DatabaseError, escapeIdentifier } from 'pg'
+import { parseIntoClientConfig } from 'pg-connection-string'
+import pgpass from 'pgpass'
 
 import { HearsayError } from '../../errors.ts'
 import { span } from '../../text/quantities.ts'
@@ -32,9 +34,14 @@ const PRIMARY_KEY = `
   select conname from pg_constraint join pg_attribute on attrelid = conrelid and attnum = any (conkey)
   where conrelid = to_regclass($1) and contype = 'p' and attname = 'id'`
 
-/** With asynchronous commit, a crash of the server would lose rows whose values are already deleted. */
-const BEGIN = `
+/**
+ * With asynchronous commit, a crash of the server would lose rows whose values are already deleted.
+ * The server needs the timeout too: the locks of an abandoned transaction would block every hub.
+ */
+const begin = (timeoutMs: number): string => `
   begin isolation level read committed;
+  set local statement_timeout = ${Math.ceil(timeoutMs)};
+  set local idle_in_transaction_session_timeout = ${Math.ceil(timeoutMs)};
   select set_config('synchronous_commit', 'on', true) where current_setting('synchronous_commit') = 'off'`
 
 interface Session {
@@ -80,7 +87,7 @@ export class PostgresTarget implements Target {
       this.close()
       const cause = error instanceof AggregateError ? (error.errors[0] as Error) : (error as Error)
       const message = hasTimedOut ? `no answer within ${span(this.#timeoutMs)}` : cause.message
-      throw new TargetError('outage', printable(explained(message)))
+      throw new TargetError('outage', printable(message))
     } finally {
       clearTimeout(timer)
     }
@@ -99,7 +106,7 @@ export class PostgresTarget implements Target {
       const texts = buffers.map((one) => (session.isText(one) ? one.toString() : null))
       return [texts, buffers.map((one, i) => (texts[i] === null ? one : null))]
     }
-    await client.query(BEGIN)
+    await client.query(begin(this.#timeoutMs))
     try {
       await client.query(insert, [
         values.map(({ id }) => id),
@@ -141,7 +148,13 @@ export class PostgresTarget implements Target {
   }
 
   async #connect(url: URL): Promise<Client> {
-    const client = new Client({ connectionString: url.href, fallback_application_name: 'hearsay' })
+    const config = parseIntoClientConfig(url.href)
+    const client: Client = new Client({
+      fallback_application_name: 'hearsay',
+      ...config,
+      // `pg` would read the file itself, but prints a deprecation warning then.
+      password: config.password || process.env['PGPASSWORD'] || (() => passwordFromFile(client)),
+    })
     this.#client = client
     // The server has closed an idle connection. That is no outage: the next batch opens another.
     client.on('error', () => this.#client === client && this.close())
@@ -153,7 +166,7 @@ export class PostgresTarget implements Target {
   async #primaryKey(client: Client): Promise<string> {
     const table = [this.#table]
     // `create table if not exists` needs the right to create, and fails if two hubs run it at once.
-    await client.query('begin isolation level read committed')
+    await client.query(begin(this.#timeoutMs))
     await client.query('select pg_advisory_xact_lock(hashtext($1))', table)
     const missing = await client.query('select where to_regclass($1) is null', table)
     if (missing.rowCount === 1)
@@ -193,8 +206,11 @@ function systemUser(): string {
   }
 }
 
-function explained(message: string): string {
-  return message.includes('client password must be')
-    ? 'the server asks for a password: put it in ~/.pgpass, PGPASSFILE or PGPASSWORD'
-    : message
+/** The file is read for each connection, so that a password can be rotated. */
+async function passwordFromFile({ host, port, database, user }: Client): Promise<string> {
+  const password = await new Promise<string | undefined>((found) =>
+    pgpass({ host, port, database, user }, found),
+  )
+  if (password !== undefined) return password
+  throw new Error('the server asks for a password: put it in ~/.pgpass, PGPASSFILE or PGPASSWORD')
 }
