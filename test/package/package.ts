@@ -22,6 +22,7 @@ import {
 import { homedir, tmpdir } from 'node:os'
 import path from 'node:path'
 import { freePort, PROJECT_ROOT, until } from '../support/daemons.ts'
+import { Postgres } from '../support/postgres.ts'
 import { WireClient } from '../support/redis.ts'
 
 const work = mkdtempSync(path.join(tmpdir(), 'hearsay-package-'))
@@ -155,6 +156,7 @@ async function useInstalled(home: string): Promise<void> {
   assert.match(hearsay('b', 'top', '--once'), /\na +agrees/)
   step('two daemons from the package agree, and doctor has nothing to say')
   await loadsOnDemand('a')
+  await forwards('a')
   await servesPage('a')
   for (const child of running.splice(0)) {
     child.kill('SIGTERM')
@@ -212,6 +214,19 @@ async function loadsOnDemand(name: string): Promise<void> {
   writeFileSync(path.join(work, 'template'), '{{ "greeting" | get | upcase }}')
   assert.equal(hearsay(name, 'render', 'template', '-'), 'HELLO')
   step('a Lua script runs, and a template is rendered')
+}
+
+/** `pg` is loaded on use. */
+async function forwards(name: string): Promise<void> {
+  const postgres = await Postgres.create()
+  try {
+    hearsay(name, 'put', 'out/1', '21.5')
+    hearsay(name, 'forward', 'out/', '--once', '--to', postgres.url)
+    assert.deepEqual(await postgres.query('select value from hearsay'), [{ value: '21.5' }])
+  } finally {
+    await postgres.close()
+  }
+  step('forward delivers to PostgreSQL')
 }
 
 async function servesPage(name: string): Promise<void> {

@@ -1,8 +1,10 @@
 /** The rules of `hearsay forward`, with a real daemon and a target in memory. */
 import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
+import { setImmediate as turn } from 'node:timers/promises'
 
 import { Forwarder } from '../../../src/cli/forward/forwarder.ts'
-import { Outbox } from '../../../src/cli/forward/outbox.ts'
+import { Outbox, Pass } from '../../../src/cli/forward/outbox.ts'
 import { TargetError } from '../../../src/cli/forward/target.ts'
 import type { Value } from '../../../src/cli/forward/target.ts'
 import { defaultConfig } from '../../../src/index.ts'
@@ -263,5 +265,26 @@ describe('the forwarder', function () {
     await until('no backlog', () => forwarder.progress.backlogMs === 0)
     assert.deepEqual([left('pump-2'), batches.length], [[], 1])
     assert.match(said.join(), /delivered values stay in the map pump-1: .*NO_SUCH_MAP/)
+  })
+})
+
+describe('a pass over an outbox', () => {
+  it('reads nothing while a batch is in flight', async () => {
+    let read = 0
+    const events = Readable.from(numbered('out/', 5000).map((key) => ({ key: bytes(key) })))
+    const version = { token: '', undelivered: 1 }
+    const pass = new Pass(
+      events,
+      ({ key }) => [
+        { id: String(read++), map: 'm', key, value: key, timeMs: 0, writer: '', version },
+      ],
+      new AbortController(),
+    )
+    for (const total of [1000, 2000]) {
+      assert.equal((await pass.take(Infinity))!.values.length, 1000)
+      await turn()
+      assert.equal(read, total)
+    }
+    pass.close()
   })
 })
