@@ -105,7 +105,9 @@ class Run {
       const n = round * this.#lines + i
       return `{"pump":"${leaf.name}","n":${n},"celsius":${20 + (n % 50) / 10}}\n`
     })
-    const args = ['--socket', leaf.socket, '--map', 'own', 'append', 'out/']
+    // The leaf may be down when the command starts.
+    const retry = ['--retry-timeout', '10m']
+    const args = ['--socket', leaf.socket, '--map', 'own', 'append', 'out/', ...retry]
     const { code, err } = await this.#plant.home.run('hearsay', args, { input: lines.join('') })
     assert.equal(code, 0, `append on ${leaf.name}: ${err}`)
   }
