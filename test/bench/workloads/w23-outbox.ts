@@ -4,6 +4,8 @@
  * One daemon, and each command as a process, whose start counts. The memory is that of the command.
  */
 import assert from 'node:assert/strict'
+import { chmodSync, statSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { finished, Home } from '../../support/cli.ts'
 import { Postgres } from '../../support/postgres.ts'
 import type { Notes, Workload } from '../bench-run.ts'
@@ -34,6 +36,8 @@ async function measure(lines: number, note: Notes): Promise<void> {
   const cluster = await hearsay.open(1)
   try {
     const { socket, client } = cluster.nodes[0]!.daemon
+    // Under root, PostgreSQL runs as another user, who must be able to enter the benchmark's directory.
+    chmodSync(tmpdir(), statSync(tmpdir()).mode | 0o011)
     const postgres = await Postgres.create()
     const home = new Home()
     cluster.fleet.onClose(() => postgres.close())
