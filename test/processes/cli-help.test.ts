@@ -52,6 +52,7 @@ describe('help on the command line', function () {
         'expire',
         'export',
         'fleet',
+        'forward',
         'get',
         'hdel',
         'help',

@@ -48,6 +48,7 @@ describe('commands without a daemon', function () {
       ['watch'],
       ['render', '/dev/null', '-'],
       ['export'],
+      ['forward', 'out/', '--dry-run'],
       ['import', '-'],
       ['status'],
       ['top', '--once'],
