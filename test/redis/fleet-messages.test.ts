@@ -85,8 +85,6 @@ describe('messages between daemons', () => {
     const before = sizes.length
     await a.all(Array.from({ length: 100 }, () => ['PUBLISH', 'news', 'x']))
     assert.ok(sizes.length - before < 10, `${sizes.length - before} posts for 100 small messages`)
-    const refusal = /^-ERR the channel and the message have 61444 bytes, at most 61440 are sent/
-    assert.match(shown(await a.ask('PUBLISH', 'news', 'x'.repeat(61_440))), refusal)
   })
 
   it('leave room on the connections for the map', () => {

@@ -34,9 +34,18 @@ describe('Redis subscribers', () => {
       SUBSCRIBE a   *["subscribe" "a" :1]
       PING; PING x  *["pong" ""]; *["pong" "x"]
       GET a         -ERR Can't execute 'get': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
-    'get at most 60 KiB of channel and message': `
-      PUBLISH a ${'x'.repeat(61_439)}   :0
-      PUBLISH ab ${'x'.repeat(61_439)}  -ERR the channel and the message have 61441 bytes, at most 61440 are sent through a fleet`,
+  })
+
+  it('get messages of at most 1 MiB, on channels of at most 60 KiB', async () => {
+    const client = redis.client()
+    const publish = (channel: number, message: number): Promise<string> =>
+      client.say(`PUBLISH ${'c'.repeat(channel)} ${'x'.repeat(message)}`)
+    assert.equal(await publish(61_440, 1_048_576), ':0')
+    assert.match(await publish(61_441, 1), /^-ERR the channel has 61441 bytes, at most 61440 /)
+    assert.match(
+      await publish(1, 1_048_577),
+      /^-ERR the message has 1048577 bytes, at most 1048576 /,
+    )
   })
 
   it('can send all commands in RESP3, and get messages in order with the answers', async () => {

@@ -3,7 +3,7 @@ import type { Arguments } from './arguments.ts'
 import { IN_SCRIPT, connectionCommand } from './command.ts'
 import type { Caller, ConnectionCommand, Commands } from './command.ts'
 import { globOf } from '../resp/glob.ts'
-import { MESSAGE_BYTES_MAX } from '../pubsub/messages.ts'
+import { CHANNEL_BYTES_MAX, MESSAGE_BYTES_MAX } from '../pubsub/messages.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import type { Reply } from '../resp/reply.ts'
 import type { ChannelKind, SubscriptionKind } from '../pubsub/subscriptions.ts'
@@ -41,13 +41,17 @@ function unsubscribing(word: string, kind: SubscriptionKind): ConnectionCommand 
   })
 }
 
+function checkSize(what: string, { length }: Uint8Array, bytesMax: number): void {
+  if (length <= bytesMax) return
+  throw new Refusal(
+    `ERR the ${what} has ${length} bytes, at most ${bytesMax} are sent through a fleet`,
+  )
+}
+
 function publishing(kind: ChannelKind): ConnectionCommand {
   const previewReply = ({ shared }: Caller, args: Arguments): number => {
-    const bytes = args.bytes(1).length + args.bytes(2).length
-    if (bytes > MESSAGE_BYTES_MAX) {
-      const message = `ERR the channel and the message have ${bytes} bytes, at most ${MESSAGE_BYTES_MAX} are sent through a fleet`
-      throw new Refusal(message)
-    }
+    checkSize('channel', args.bytes(1), CHANNEL_BYTES_MAX)
+    checkSize('message', args.bytes(2), MESSAGE_BYTES_MAX)
     const channel = args.text(1)
     return (
       shared.subscriptions.receiverCount(channel, kind) +

@@ -1,22 +1,24 @@
 /**
  * Pub/Sub messages between the daemons of a fleet. They go by gossip, at most once, and are never stored. A payload names the
- * latest write of its daemon, and is delivered after it (`post-queue.ts`).
+ * latest write of its daemon, and is delivered after it (`post-queue.ts`). A large message travels in fragments (`fragments.ts`).
  *
  * Each daemon announces its subscriptions: soon after a change, and periodically while it has any, because a payload
  * can be lost and a daemon can crash.
  */
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { Post } from '../../core/wire/messages.ts'
-import type { Audience, Said } from '../../core/wire/messages.ts'
+import type { Audience, Fragment, Said } from '../../core/wire/messages.ts'
 import { globOf } from '../resp/glob.ts'
 import type { ChannelKind, Counts, SubscriptionKind } from './subscriptions.ts'
+import { fragmentsOf, isWellFormed, Reassembly } from './fragments.ts'
 import { PostQueue } from './post-queue.ts'
 import type { WriteOrder } from './post-queue.ts'
 import { ACTOR_BYTES, isCounter } from '../../core/dots/dot.ts'
 
-/** The size of a channel and its message together. With what surrounds them they fit in one payload of gossip. */
-export const MESSAGE_BYTES_MAX = 60 * 1024
-const PAYLOAD_BYTES_MAX = MESSAGE_BYTES_MAX + 1024
+export const MESSAGE_BYTES_MAX = 1024 * 1024
+export const CHANNEL_BYTES_MAX = 60 * 1024
+/** What fits in one payload of gossip, with room for its envelope. */
+const PAYLOAD_BYTES_MAX = 61 * 1024
 /** What one daemon sends in a second: the gossip of the map goes over the same connections. */
 const BYTES_PER_SECOND = 8 * 1024 * 1024
 const ANNOUNCE_DELAY_MS = 20
@@ -48,6 +50,7 @@ export interface FleetMessagesHost {
 export class FleetMessages {
   readonly #host: FleetMessagesHost
   readonly #queue: PostQueue
+  readonly #reassembly = new Reassembly(() => this.counters.dropped++)
   readonly #daemons = new Map<string, Listeners>()
   #waiting: { channel: string; text: string; kind: ChannelKind }[] = []
   #bytes = 0
@@ -89,11 +92,15 @@ export class FleetMessages {
       const messages = kind === 'shards' ? sharded : said
       messages.push({ channel: fromBinary(channel), text: fromBinary(text) })
     }
+    // A message of this size is alone in its payload, so an older daemon misses no other.
+    const isLarge = this.#bytes > PAYLOAD_BYTES_MAX
     this.#waiting = []
     this.#bytes = 0
     const dot = this.#host.order.lastDot()
     const after = dot && { actor: fromBinary(dot.actor), counter: dot.counter }
-    this.#host.send?.(Post.encode({ said, sharded, ...after }))
+    const payload = Post.encode({ said, sharded, ...after })
+    if (!isLarge) return this.#host.send?.(payload)
+    for (const fragment of fragmentsOf(payload)) this.#host.send?.(Post.encode({ fragment }))
   }
 
   /** Announces the subscriptions here, which a new peer may not know yet. */
@@ -122,19 +129,27 @@ export class FleetMessages {
 
   /** A pub/sub payload of another daemon. False if it is malformed. */
   receive(author: string, bytes: Uint8Array): boolean {
-    let post: Post
-    try {
-      post = Post.decode(bytes)
-    } catch {
-      return false
-    }
+    const post = decodePost(bytes)
+    if (post?.fragment !== undefined) return this.#receiveFragment(author, post.fragment)
+    return post !== undefined && this.#receivePost(author, post, bytes.length)
+  }
+
+  #receiveFragment(author: string, fragment: Fragment): boolean {
+    if (!isWellFormed(fragment)) return false
+    const payload = this.#reassembly.add(author, fragment)
+    if (payload === undefined) return true
+    const post = decodePost(payload)
+    return post !== undefined && this.#receivePost(author, post, payload.length)
+  }
+
+  #receivePost(author: string, post: Post, bytes: number): boolean {
     const { actor, counter = 0, said, sharded } = post
     if (actor !== undefined && (actor.length !== ACTOR_BYTES || !isCounter(counter))) return false
     if (post.audience !== undefined) this.#remember(author, post.audience)
     if (said.length + sharded.length === 0) return true
     this.#queue.add(author, {
       dot: actor && { actor: toBinary(actor), counter },
-      bytes: bytes.length,
+      bytes,
       deliver: () => this.#deliver(post),
       drop: () => void (this.counters.dropped += said.length + sharded.length),
     })
@@ -199,9 +214,18 @@ export class FleetMessages {
   /** Sends what is waiting, and announces that there are no subscribers here any more. */
   stop(): void {
     this.#flush()
+    this.#reassembly.stop()
     clearTimeout(this.#timer)
     this.#announceAt = -Infinity
     if (this.#isRemembered) this.#host.send?.(Post.encode({ said: [], audience: NOBODY }))
+  }
+}
+
+function decodePost(bytes: Uint8Array): Post | undefined {
+  try {
+    return Post.decode(bytes)
+  } catch {
+    return undefined
   }
 }
 
