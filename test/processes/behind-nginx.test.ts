@@ -5,6 +5,7 @@ import path from 'node:path'
 import { run } from '../../src/cli/run.ts'
 import { connect } from '../../src/client/index.ts'
 import type { Client } from '../../src/client/index.ts'
+import type { WriteAnswer } from '../../src/control/client/streaming-writes.ts'
 import { ControlClient } from '../../src/index.ts'
 import type { Operation } from '../../src/index.ts'
 import { coded, collect } from '../support/control.ts'
@@ -129,7 +130,7 @@ describe('behind nginx', function () {
             yield { op: 'put', key: bytes(`${own}bulk/${n}`), value: Buffer.alloc(200_000, 'x') }
           }
         }
-        let answers
+        let answers: WriteAnswer[]
         try {
           answers = await collect(client.write(puts()))
         } finally {
