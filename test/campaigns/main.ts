@@ -19,6 +19,7 @@ const IN_THIS_FOLDER = [
   'roster',
   'soak',
   'upgrade',
+  'vm',
 ]
 const FILES = new Map<string, string>([
   ...IN_THIS_FOLDER.map((name) => [name, `${name}.js`] as const),
