@@ -35,7 +35,7 @@ const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: string]>>
   'disk-low': ['its disk is nearly full', 'Make room before its store fails.'],
   silent: [
     'no member has seen it for long',
-    'If it will not return: "hearsay remove --revoke NAME".',
+    'If it will not return: "hearsay remove --revoke NAME", with --keep-tickets if other devices need its ticket.',
   ],
 }
 

@@ -139,6 +139,19 @@ describe('the tracker of leaves', () => {
     })
   }
 
+  it('keeps a clone in the record if the copy dials another member before that knows of it', async () => {
+    connect(a, 'original', MINUTE_MS)
+    await pass(3)
+    a.leafDuplicated('p', 'copy')
+    connect(b, 'copy', 0).close()
+    await pass(5)
+    assert.deepEqual(views(), ['a true', 'a true', 'a true'])
+    for (const { records } of running) assert.equal(records.get('p')?.clone?.address, 'copy')
+    const before = messages
+    await pass(10)
+    assert.equal(messages, before)
+  })
+
   it('takes a restarted leaf for no copy while its dead link lingers at another member', async () => {
     const crashed = connect(a, 'earlier', MINUTE_MS)
     await pass(3)

@@ -4,6 +4,7 @@
  *
  * The member of a leaf writes it. A new connection takes a greater epoch, and its member counts the
  * sequence up. So a member that notices a dead link late never overwrites the leaf's next member.
+ * `clone` is a register of its own: an expelled copy may dial a member that does not know of it yet.
  */
 import * as z from 'zod'
 import type { Log } from '../../log.ts'
@@ -62,12 +63,16 @@ export class LeafRecords {
     return [...this.#entries.values()].filter((entry) => entry.revision > revision)
   }
 
-  /** Takes a record if it is newer. */
+  /** Takes a record if it is newer, and the later of the two clones. */
   merge(record: LeafRecord): void {
     const held = this.get(record.peer)
-    if (held === undefined ? this.#entries.size >= RECORDS_MAX : !isNewer(record, held)) return
+    if (held === undefined && this.#entries.size >= RECORDS_MAX) return
+    const winner = held === undefined || isNewer(record, held) ? record : held
+    const clone = (record.clone?.at ?? 0) > (held?.clone?.at ?? 0) ? record.clone : held?.clone
+    if (winner === held && clone === held.clone) return
+    const merged = { ...winner, ...(clone && { clone }) }
     this.#entries.delete(record.peer)
-    this.#entries.set(record.peer, { record, revision: ++this.revision })
+    this.#entries.set(record.peer, { record: merged, revision: ++this.revision })
   }
 
   delete(leaf: PeerId): void {
