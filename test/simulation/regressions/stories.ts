@@ -335,6 +335,11 @@ export const STORIES: readonly Story[] = [
     steps: '0: RPUSH k # | pass 500 | clock 1 -3600000 | 1: RPUSH k # | pass 500 | expect k e1 e2',
   },
   {
+    name: 'a push by a clock that is seconds behind follows the elements that it has seen',
+    nodes: 2,
+    steps: '0: RPUSH k # | pass 500 | clock 1 -3000 | 1: RPUSH k # | pass 500 | expect k e1 e2',
+  },
+  {
     name: 'two pushes of the same millisecond do not interleave',
     nodes: 2,
     steps: '0: RPUSH k # # # | 1: RPUSH k # # # | pass 500',
