@@ -240,7 +240,6 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'K15',
-
     what: 'a push takes its position from the clock alone',
     world: 'expiry',
     file: 'data-types/types/list.js',

@@ -422,7 +422,6 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'repair in vain',
-    features: ['full disk', 'large siblings'],
     what: 'a daemon whose store has failed goes on pulling',
     file: 'peers/sessions.js',
     find: `!this.#host.storeFailed() &&`,

@@ -3,6 +3,7 @@ import { toBinary } from '../../src/core/dots/bytes.ts'
 import { Change } from '../../src/core/map/change.ts'
 import { encodeBatch } from '../../src/core/map/records/records.ts'
 import { Replica } from '../../src/core/map/replica.ts'
+import { check } from '../support/checks/check-failure.ts'
 import { quickHash } from '../support/quick-hash.ts'
 import { Seeded } from '../support/seeded.ts'
 import { isLeaf } from '../support/sim-network.ts'
@@ -57,7 +58,16 @@ export class Run extends Simulation {
     else if (step.do === 'probe') this.probes.ask(step.probe, nodes[step.node]!, nodes[step.other]!)
     else if (step.do === 'expect') this.commands.expect(step.key, step.value)
     else if (step.do === 'expectFreed') this.commands.expectFreed(nodes[step.node]!)
+    else if (step.do === 'expectTraffic') this.#expectTraffic(step.ms, step.bytesMax)
     else this.faults.inject(step)
+  }
+
+  #expectTraffic(ms: number, bytesMax: number): void {
+    const { network } = this.fleet
+    const before = network.bytes
+    this.fleet.pass(ms)
+    const bytes = network.bytes - before
+    check(bytes <= bytesMax, 'traffic', () => `${bytes} bytes in ${ms} ms, above ${bytesMax}`)
   }
 
   #form(): void {

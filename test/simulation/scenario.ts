@@ -223,6 +223,8 @@ type Request =
   | { do: 'probe'; probe: Probe; node: number; other: number }
   | { do: 'expect'; key: string; value: string }
   | { do: 'expectFreed'; node: number }
+  /** Time passes, and meanwhile all links together carry at most so many bytes. */
+  | { do: 'expectTraffic'; ms: number; bytesMax: number }
 
 /** A fault with an infinite duration lasts until another step, or the recovery, ends it. */
 export type Fault =

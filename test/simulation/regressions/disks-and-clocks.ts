@@ -5,6 +5,24 @@ import type { Regression } from './history.ts'
 
 export const DISKS_AND_CLOCKS: Regression[] = [
   [
+    'a daemon whose disk is full does not repeat a repair that it cannot commit',
+    scenario(
+      425,
+      {
+        nodes: 2,
+        endMs: 10_000,
+        workload: 'large siblings',
+        faults: { linkDelay: [1, 20], gossipDelay: [1, 20], commitTime: [0, 5] },
+      },
+      [
+        [8, 5_041, { do: 'diskFull', node: 1, ms: 63_000 }],
+        [10, 5_701, write(0, blind(1, 33_000), blind(1, 70_000))],
+        // Less than one copy of the two values.
+        [11, 8_000, { do: 'expectTraffic', ms: 60_000, bytesMax: 100_000 }],
+      ],
+    ),
+  ],
+  [
     'a daemon with a full disk does not repair the same changes again and again',
     scenario(425, { nodes: 5, endMs: 10_000 }, [
       [8, 5_041, { do: 'diskFull', node: 1, ms: 4_519 }],
