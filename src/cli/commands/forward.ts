@@ -1,3 +1,4 @@
+import { setFlagsFromString } from 'node:v8'
 import { Command, Option } from 'commander'
 
 import { HearsayError } from '../../errors.ts'
@@ -99,6 +100,7 @@ async function forward(
   { once = false, metricsFile, json }: Options,
   labels: { map?: string; prefix: string },
 ): Promise<void> {
+  limitYoungGeneration()
   const forwarder = new Forwarder(outbox, target, { once, say })
   const stopMetrics =
     metricsFile === undefined
@@ -122,6 +124,11 @@ async function forward(
   // Cron mails all output, so a success is silent there.
   else if (!isComplete) say(`delivered ${count(delivered, 'value')}; the others stay`)
   else if (process.stderr.isTTY) say(`delivered and deleted ${count(delivered, 'value')}`)
+}
+
+/** Under a steady load Node 24 grows the young generation to 128 MiB, nearly all of it garbage. */
+function limitYoungGeneration(): void {
+  if (process.versions.v8.startsWith('13.')) setFlagsFromString('--semi-space-growth-factor=1')
 }
 
 async function dryRun(outbox: Outbox): Promise<void> {
