@@ -117,7 +117,7 @@ async function mayDelete(client: ControlClient, range: KeyRange, options: Option
     from === undefined ? `the start of the map to ${bound}` : `${bound} to the end of the map`
   const reach = `without --prefix, this range reaches from ${ends}`
   if (asks) return confirm(`${reach}. Delete ${count(found, 'key')}?`)
-  say(`warning: ${reach}; add --force if that is intended`)
+  say(`warning: ${reach}. Deleting it; --force silences this warning`)
   return true
 }
 

@@ -7,6 +7,10 @@
  */
 import type { Command, Option } from 'commander'
 
+import { nearest } from '../../nearest.ts'
+
+const DRY_RUN = '--dry-run'
+
 /** Reports wrong usage through the command that `args` name. `--from=--dry-run` is allowed. */
 export function rejectFlagsAsValues(root: Command, args: readonly string[]): void {
   let command = root
@@ -23,12 +27,17 @@ export function rejectFlagsAsValues(root: Command, args: readonly string[]): voi
   // A global option may come before the command whose flag it would take.
   for (const [option, value] of values) {
     const flag = value.startsWith('--') ? value.split('=', 1)[0]! : value
-    if (!flags.has(flag)) continue
+    if (!flags.has(flag) && !(flags.has(DRY_RUN) && isMistypedDryRun(flag))) continue
     // The message omits what follows `=`, which may be a secret such as a ticket.
     command.error(
       `error: ${option} needs a value, but the flag ${flag} follows it. Is a variable empty? If that is the value, write ${option}=${flag}`,
     )
   }
+}
+
+/** Such as `--dry` or `--dryrun`: whoever types it expects that nothing is changed. */
+function isMistypedDryRun(word: string): boolean {
+  return word.startsWith('--') && (word === '--dry' || nearest(word, [DRY_RUN]) !== undefined)
 }
 
 function flagsOf(command: Command): [string, Option][] {

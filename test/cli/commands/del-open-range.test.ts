@@ -14,6 +14,8 @@ describeEachMap('hearsay del with one bound and no prefix', (served) => {
   /** Without an answer, standard input is no terminal. */
   const cases: [flags: string, answer: string | null, says: RegExp, code: number, left: string][] =
     [
+      ['--from --dry', null, /--from needs a value/, 2, 'abc'],
+      ['--from --dryrun', null, /--from needs a value/, 2, 'abc'],
       ['--from b', 'y\n', asks, 0, 'a'],
       ['--from b', 'no\n', asks, 1, 'abc'],
       ['--from b', '\n', asks, 1, 'abc'],
