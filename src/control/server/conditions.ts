@@ -131,6 +131,8 @@ function parseJsonCondition(bytes: Uint8Array): JsonCondition {
   }
   const isQuoted = typeof json === 'string'
   if (!isQuoted && /^"|^'.*'$/s.test(operand)) throw refused('a text in double quotes, or in none')
+  const instant = isQuoted ? undefined : instantOf(operand)
+  if (instant !== undefined) return { path, accepts: timeComparison(operator, operand, instant) }
   if (!isEquality)
     return { path, accepts: comparison(operator, isQuoted ? json : operand, isQuoted) }
   if (isQuoted) return { path, accepts: (value) => value.type === 'string' && value.text === json }
@@ -140,6 +142,24 @@ function parseJsonCondition(bytes: Uint8Array): JsonCondition {
       ? parseDecimal(value.text) === number
       : value.text === operand
   return { path, accepts }
+}
+
+const TIMESTAMP = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(\.\d{1,18})?(Z|[+-]\d\d:\d\d)$/
+
+/** The seconds since 1970 of an RFC 3339 timestamp, exactly. */
+function instantOf(text: string): Big | undefined {
+  const [, seconds, fraction = '', zone] = TIMESTAMP.exec(text) ?? []
+  const ms = seconds === undefined ? NaN : Date.parse(seconds + zone!)
+  return Number.isNaN(ms) ? undefined : new Big(ms / 1000).plus(`0${fraction}`)
+}
+
+/** As text, timestamps would sort wrongly if their zones or the lengths of their fractions differ. */
+function timeComparison(operator: string, bound: string, instant: Big): JsonCondition['accepts'] {
+  const signs = SIGNS[operator] ?? [0]
+  const boundBytes = Buffer.from(bound)
+  return ({ type, text }) =>
+    type === 'string' &&
+    signs.includes(instantOf(text)?.cmp(instant) ?? Buffer.compare(Buffer.from(text), boundBytes))
 }
 
 /** A number is not compared with a text, or "n/a" would be greater than every price. A year is, with a date. */
