@@ -32,7 +32,7 @@ export function readWith(form: JsonForm, value: unknown, leftOut: LeftOut): Impo
       /^(?:unknown field|"(?:key|value)" must be a string)/.test(error.message)
     throw mayBeSettings
       ? badFile(
-          `${error.message}${error.message.endsWith('?') ? ' For' : '; for'} one object of settings, add --format json; for a list of records, --key FIELD`,
+          `${error.message}${error.message.endsWith('?') ? ' For' : '; for'} one object of settings, add --format json; for a list of records, --key FIELD, and --as-json to store each as it is`,
         )
       : error
   }
