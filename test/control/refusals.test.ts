@@ -13,6 +13,7 @@ interface Schema {
 interface Parameter {
   name: string
   in: string
+  required?: boolean
   schema: Schema
 }
 interface Operation {
@@ -71,12 +72,16 @@ describe('control: refusals', () => {
 
   it('name the parameter that has a wrong value, and the value', async () => {
     for (const { method, route, parameters } of asked) {
+      const needed = parameters
+        .filter(({ required, schema }) => required === true && schema.type === 'string')
+        .map(({ name }) => `${name}=some&`)
+        .join('')
       for (const { name, schema } of parameters) {
         if (schema.type === 'string') continue
         for (const value of ['soon', '-1', '1.5', '']) {
           // Ranks count from the end if they are negative.
           if (value === '-1' && (name === 'start' || name === 'stop')) continue
-          const message = await refusal(method, `${route}?${name}=${value}`)
+          const message = await refusal(method, `${route}?${needed}${name}=${value}`)
           const found = value === '' ? 'nothing' : value
           assert(message.startsWith(`${name}: expected `), message)
           assert(message.endsWith(`, found ${found}`), message)
