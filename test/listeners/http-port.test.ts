@@ -92,7 +92,7 @@ describe('the HTTP port', function () {
     )
     assert.ok(changes.length > 10)
     for (const line of [...changes, 'GET /v1/snapshot', 'GET /v1/network-key', 'GET /v1/roster']) {
-      const isOfMap = /\/v1\/(keys|batch|write)/.test(line)
+      const isOfMap = /\/v1\/(keys|batch|write|append)/.test(line)
       assert.equal(await outcome(READ, line), isOfMap ? '403 READ_ONLY' : '403 NEEDS_SOCKET', line)
       assert.equal((await outcome(WRITE, line)) === '403 NEEDS_SOCKET', !isOfMap, line)
     }

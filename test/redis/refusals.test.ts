@@ -19,7 +19,7 @@ describe('a refused Redis command', () => {
     ['an empty key', 'SET "" private', /command SET: the key is empty/],
     ['an empty key in a transaction', 'MULTI; INCR ""; EXEC', /command INCR: the key is empty/],
     ['a large value', `SET private ${'x'.repeat(70_000)}`, /command SET: an argument has 70000/],
-    ['a large message', `PUBLISH private ${'x'.repeat(62_000)}`, /command PUBLISH: the channel/],
+    ['a long channel', `PUBLISH ${'x'.repeat(62_000)} private`, /command PUBLISH: the channel/],
     ['a setting', 'CONFIG SET requirepass private', /command CONFIG SET: only notify-keyspace/],
     ['FLUSHALL', 'FLUSHALL', /command FLUSHALL: .*redis\.allowFlush$/],
     ['a blocking pop', 'BLPOP private 0', /command BLPOP: .*two machines could take the same job/],
