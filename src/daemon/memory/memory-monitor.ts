@@ -146,10 +146,18 @@ export class MemoryMonitor {
       this.#memory.collect()
   }
 
+  /**
+   * V8 sweeps dead buffers concurrently, and counts them until its next collection begins. A young
+   * collection promotes live objects, so none is forced while the heap is the tighter limit.
+   */
+  #sweepIfBinding(): void {
+    const allowed = this.#limit - this.#memory.external()
+    if (allowed < WRITES_SHARE * this.#memory.heapLimit()) this.#memory.collect('young')
+  }
+
   #measure(collected: boolean): void {
-    // V8 sweeps dead buffers concurrently, and counts them until its next collection begins.
-    if (collected) this.#memory.collect('young')
     const heap = this.#memory.heapUsed()
+    if (collected) this.#sweepIfBinding()
     const all = heap + this.#memory.external()
     const map = this.#host.mapBytes()
     const ofHeap = (share: number): number => share * this.#memory.heapLimit() - heap
