@@ -80,9 +80,13 @@ export class Lives {
     for (const { life, outcome } of this.#lives) {
       if (known.includes(life)) continue
       await life.write(there)
-      await life.end(here, Date.now() + random.int(...SOON_MS))
+      // A write after the deadline would outlive it, so a key that must end gets the distant one.
+      await life.end(here, outcome === 'ends' ? end : Date.now() + random.int(...SOON_MS))
       await life.write(there)
-      if (outcome === 'ends') continue
+      if (outcome === 'ends') {
+        assert.ok(Date.now() < end, 'the write came before the deadline')
+        continue
+      }
       await life.end(there, outcome === 'never ends' ? undefined : Date.now() + LONG_MS)
       await life.write(there)
     }
