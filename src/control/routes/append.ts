@@ -13,7 +13,7 @@ import { Appends } from '../server/appends.ts'
 import type { Batch } from '../server/appends.ts'
 import { noMemory } from '../server/context.ts'
 import type { ControlContext } from '../server/context.ts'
-import { reserveBody } from '../server/request-body.ts'
+import { bufferBodies, reserveBody } from '../server/request-body.ts'
 
 /** Heap for one value, from its line to its answer. */
 const VALUE_HEAP_BYTES = 2_000
@@ -51,12 +51,7 @@ const AppendQuery = z.strictObject({
 type AppendQuery = z.infer<typeof AppendQuery>
 
 export function appendRoute(app: App, context: ControlContext): void {
-  app.removeAllContentTypeParsers()
-  app.addContentTypeParser(
-    '*',
-    { parseAs: 'buffer', bodyLimit: LINE_BYTES_MAX },
-    (_request, body, done) => done(null, body),
-  )
+  bufferBodies(app, LINE_BYTES_MAX)
   app.post(
     '/v1/append',
     {

@@ -13,7 +13,7 @@ import { COMPLETENESS_HEADERS, lines, named } from '../schemas/responses.ts'
 import { awaitConfirmations } from '../server/confirm.ts'
 import { noMemory } from '../server/context.ts'
 import type { ControlContext } from '../server/context.ts'
-import { reserveBody } from '../server/request-body.ts'
+import { bufferBodies, reserveBody } from '../server/request-body.ts'
 
 /** Heap for one write, from its line to its answer. */
 const WRITE_HEAP_BYTES = 2_000
@@ -23,12 +23,7 @@ export const BATCH_ROUTE = '/v1/batch'
 const sent = named('Mutation')
 
 export function batchRoute(app: App, context: ControlContext): void {
-  app.removeAllContentTypeParsers()
-  app.addContentTypeParser(
-    '*',
-    { parseAs: 'buffer', bodyLimit: LINE_BYTES_MAX },
-    (_request, body, done) => done(null, body),
-  )
+  bufferBodies(app, LINE_BYTES_MAX)
   app.post(
     BATCH_ROUTE,
     {

@@ -22,7 +22,7 @@ import { answer, binary, COMPLETENESS_HEADERS, ETAG, named } from '../schemas/re
 import { awaitConfirmations } from '../server/confirm.ts'
 import type { ControlContext } from '../server/context.ts'
 import { KEY_ROUTE, keyOf } from '../server/key-path.ts'
-import { reserveBody } from '../server/request-body.ts'
+import { bufferBodies, reserveBody } from '../server/request-body.ts'
 
 const IfMatch = z.object({
   'if-match': text
@@ -66,12 +66,7 @@ async function sendWritten(
 }
 
 export function keyWriteRoutes(app: App, context: ControlContext): void {
-  app.removeAllContentTypeParsers()
-  app.addContentTypeParser(
-    '*',
-    { parseAs: 'buffer', bodyLimit: VALUE_BYTES_MAX },
-    (_request, body, done) => done(null, body),
-  )
+  bufferBodies(app, VALUE_BYTES_MAX)
   app.put(
     KEY_ROUTE,
     {

@@ -4,6 +4,7 @@ import { overloaded, type ControlContext } from './context.ts'
 import { onRequestEnd } from './request-end.ts'
 import { HearsayError } from '../../errors.ts'
 import { errorBody } from '../format/http-errors.ts'
+import type { App } from '../schemas/openapi.ts'
 
 /** Reserves memory before the body is read; the largest allowed size if its length is unknown. Returns an error if there is not enough. */
 export function reserveBody(
@@ -48,4 +49,12 @@ export function abortWhenStalled(
       .send(errorBody(new HearsayError('BAD_REQUEST', message)))
   }, stallMs)
   onRequestEnd(reply, () => clearInterval(timer))
+}
+
+/** Gives the routes of this scope their bodies as bytes, whatever the content type. */
+export function bufferBodies(app: App, bodyLimit: number): void {
+  app.removeAllContentTypeParsers()
+  app.addContentTypeParser('*', { parseAs: 'buffer', bodyLimit }, (_request, body, done) =>
+    done(null, body),
+  )
 }
