@@ -318,6 +318,8 @@ class Leaf implements LeafNetwork {
         roster: (bytes) => roster.receive(bytes),
         status: ({ impairment, isDuplicate }) => {
           if (isDuplicate === true) {
+            // A member that does not know of the original would take the writes of this copy.
+            this.#closing.abort(new Error('this daemon is a copy'))
             link.end('another process has the identity of this leaf')
             return this.#handlers?.duplicateIdentity(peer)
           }
