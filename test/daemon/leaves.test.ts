@@ -1,9 +1,9 @@
 /** What any member says of the leaves of the whole fleet, with whole daemons. */
 import assert from 'node:assert/strict'
 import { cpSync } from 'node:fs'
-import { pino } from 'pino'
 import { defaultConfig } from '../../src/index.ts'
 import type { Daemon, HearsayError } from '../../src/index.ts'
+import { CollectedLog } from '../support/collected-log.ts'
 import { utf8 } from '../support/control.ts'
 import { MapFleet, sees, textOf } from '../support/map-fleet.ts'
 import { typingAt } from '../support/typing.ts'
@@ -68,7 +68,8 @@ describe('the leaves of another member', () => {
     )
     assert.doesNotMatch(both, /well/)
     assert.doesNotMatch(await shows('leaves --silent 0s', 0, /^silent /m), /^full/m)
-    assert.doesNotMatch(await shows('leaves --problems', 0, /^full /m), /^silent/m)
+    const hinted = await shows('leaves --problems', 0, /^full [^]*add --silent 10m/m)
+    assert.doesNotMatch(hinted, /^silent/m)
     await shows('leaves --silent 5', 2, /--silent: expected a duration/)
     await shows('doctor', 1, /!! +leaves full +1 leaf, full: a map is full/)
     const metrics = await second.metrics()
@@ -93,13 +94,15 @@ describe('the leaves of another member', () => {
     const connectedAt = await until('its link', linkOf)
     // Network delay makes a process look younger, so the two starts are well apart.
     await until('some uptime', async () => (await original.status()).upMs! > 3_000)
+    const log = new CollectedLog()
     const error = await new Promise<HearsayError>((onFatal) => {
-      fleet.start('copy', {}, { log: pino({ level: 'silent' }), onFatal }).catch(onFatal)
+      fleet.start('copy', {}, { log: log.logger, onFatal }).catch(onFatal)
     })
     assert.equal(error.code, 'DUPLICATE_IDENTITY')
     await has('pump', 'cloned')
     assert.equal(await linkOf(), connectedAt)
     await fleet.stop()
+    assert.ok(!log.has(/no member is reached/), 'the copy has dialled further members')
     assert.equal(textOf((await fleet.restart('copy')).map('own'), 'k'), 'v')
   })
 
@@ -117,6 +120,9 @@ describe('the leaves of another member', () => {
     await second.map('pump').put(utf8('interval'), utf8('60'))
     await shows('--map pump converged --leaves --timeout 30s', 0, /confirmed by 1 of 1 leaf/)
     assert.equal(textOf(writer.map('own'), 'interval'), '60')
+    await fleet.admin.remove({ member: 'shop' })
+    await until('the removal', () => rowOf('shop') === undefined)
+    await shows('converged --leaves --timeout 30s', 0, /no leaf holds this map.*--map/)
     await writer.stop()
     await until('its absence', () => rowOf('pump')?.connected === false)
     await shows('--map pump converged --leaves', 1, /offline.*: pump\n/)

@@ -20,6 +20,11 @@ import { print, printJson, say } from '../output/output.ts'
 type Options = GlobalOptions &
   TargetOptions & { once?: boolean; dryRun?: boolean; metricsFile?: string }
 
+type Source = {
+  map?: string
+  prefix: string
+}
+
 const USAGE = '<prefix> --to <url> | <prefix> -- <command...>'
 
 export function forwardCommand(): Command {
@@ -83,12 +88,14 @@ async function run(self: Command): Promise<void> {
   if (target === undefined && options.dryRun !== true)
     throw new HearsayError('BAD_ARGUMENT', `the target is missing: hearsay forward ${USAGE}`)
   const { map } = daemonAddress(options)
-  const labels = { ...(map !== undefined && { map }), prefix: formatKey(prefix, 'text') }
+  const source = { ...(map !== undefined && { map }), prefix: formatKey(prefix, 'text') }
   await withClient(
     options,
     (client) => {
       const outbox = new Outbox(client, { prefix, isPattern: map?.endsWith('*') === true }, say)
-      return options.dryRun === true ? dryRun(outbox) : forward(outbox, target!, options, labels)
+      return options.dryRun === true
+        ? dryRun(outbox, source)
+        : forward(outbox, target!, options, source)
     },
     null,
   )
@@ -98,16 +105,16 @@ async function forward(
   outbox: Outbox,
   target: Target,
   { once = false, metricsFile, json }: Options,
-  labels: { map?: string; prefix: string },
+  source: Source,
 ): Promise<void> {
   limitYoungGeneration()
   const forwarder = new Forwarder(outbox, target, { once, say })
   const stopMetrics =
     metricsFile === undefined
       ? undefined
-      : keepMetricsFile(metricsFile, labels, () => forwarder.progress)
+      : keepMetricsFile(metricsFile, source, () => forwarder.progress)
   if (!once)
-    say(`delivering the keys with the prefix ${labels.prefix} to ${target.name}, and deleting them`)
+    say(`delivering the keys with the prefix ${source.prefix} to ${target.name}, and deleting them`)
   let isComplete = false
   try {
     isComplete = await forwarder.run()
@@ -123,7 +130,13 @@ async function forward(
   if (json === true) await printJson({ delivered, rejected, complete: isComplete })
   // Cron mails all output, so a success is silent there.
   else if (!isComplete) say(`delivered ${count(delivered, 'value')}; the others stay`)
-  else if (process.stderr.isTTY) say(`delivered and deleted ${count(delivered, 'value')}`)
+  else if (process.stderr.isTTY) say(`delivered and deleted ${valuesText(delivered, source)}`)
+}
+
+/** On a hub, no value at all usually means that `--map` is missing. */
+function valuesText(values: number, { map }: Source): string {
+  const hint = values === 0 && map === undefined ? "; for other maps, add --map 'NAME*'" : ''
+  return count(values, 'value') + hint
 }
 
 /** Under a steady load Node 24 grows the young generation to 128 MiB, nearly all of it garbage. */
@@ -131,7 +144,7 @@ function limitYoungGeneration(): void {
   if (process.versions.v8.startsWith('13.')) setFlagsFromString('--semi-space-growth-factor=1')
 }
 
-async function dryRun(outbox: Outbox): Promise<void> {
+async function dryRun(outbox: Outbox, source: Source): Promise<void> {
   const pass = await outbox.open()
   let total = 0
   try {
@@ -144,5 +157,5 @@ async function dryRun(outbox: Outbox): Promise<void> {
   } finally {
     pass.close()
   }
-  say(`would deliver and delete ${count(total, 'value')}`)
+  say(`would deliver and delete ${valuesText(total, source)}`)
 }

@@ -49,6 +49,8 @@ async function leaves(options: Options): Promise<void> {
   const list = await withClient(options, (client) => client.leaves({ silentMs, problems }))
   if (options.json === true) return printJson(list)
   for (const line of leafLines(list)) await printLine(line)
+  if (problems === true && silent === undefined && list.connected < list.listed)
+    await printLine('Silence is a problem after a day. To see it earlier, add --silent 10m.')
 }
 
 function leafLines({ listed, connected, leaves: some, unheard }: LeafList): string[] {

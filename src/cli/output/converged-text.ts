@@ -84,7 +84,9 @@ export function convergedLeavesLines(answer: ConvergedLeaves, nameOf: NameOf): s
   return [
     converged && peers.length === 0 ? `yes, as of ${new Date(asOf).toISOString()}` : first,
     ...rest,
-    `confirmed by ${number(confirmed)} of ${count(listed, 'leaf', 'leaves')}`,
+    listed === 0
+      ? 'no leaf holds this map: to ask about the map of a device, add --map NAME'
+      : `confirmed by ${number(confirmed)} of ${count(listed, 'leaf', 'leaves')}`,
     ...laggards
       .slice(0, LAGGARDS_MAX)
       .map(

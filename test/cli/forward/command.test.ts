@@ -85,6 +85,7 @@ describe('hearsay forward', function () {
     assert.equal(second!['valueBase64'], 'AP8=')
     assert.deepEqual([code, err], [0, 'hearsay: would deliver and delete 2 values\n'])
     assert.deepEqual([left(), requests], [['out/1', 'out/2'], []])
+    assert.match((await forward('none/', '--dry-run')).err, /0 values; for other maps, add --map/)
   })
 
   it('refuses wrong usage, and quotes no credentials', async () => {
