@@ -63,6 +63,21 @@ describe('devices', function () {
       assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 360)
       await page.getByLabel('Filter the leaves').fill('shop')
       await page.getByRole('row', { name: /pump/ }).waitFor({ state: 'detached' })
+
+      const list = hub.leaves()
+      const broken = list.leaves[0]!
+      const leaves = Array.from({ length: 999 }, (_, n) => {
+        return { ...broken, peer: `peer-${n}`, name: `shop-${n}`, problems: [] }
+      })
+      const json = { ...list, listed: 1000, connected: 1000, leaves: [...leaves, broken] }
+      await page.route('**/v1/leaves', (route) => route.fulfill({ json }))
+      await page.getByLabel('Filter the leaves').fill('')
+      const rows = page.locator('.leaves tbody tr')
+      await rows.nth(999).waitFor()
+      assert.match(await rows.first().innerText(), /pump[^]*its clock is wrong/)
+      assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 360)
+      await page.getByLabel('Filter the leaves').fill('shop-99')
+      await until('the filter', async () => (await rows.count()) === 10)
     } finally {
       await browser.close()
       await web.close()
