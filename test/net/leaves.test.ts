@@ -239,10 +239,7 @@ describe('leaves on the network', () => {
         const stopped: string[] = []
         const processOf = (name: string) => {
           const { network } = fleet().unstartedLeaf(machine)
-          const duplicateIdentity = (): void => {
-            stopped.push(name)
-            void network.close()
-          }
+          const duplicateIdentity = (): void => void stopped.push(name)
           const start = () => network.start({ report: () => text('{}'), duplicateIdentity })
           return { network, start }
         }
@@ -257,7 +254,10 @@ describe('leaves on the network', () => {
         await newcomer.start()
         await until('one to stop', () => stopped.length > 0)
         await until('the link of the other', () => older.network.status().member !== undefined)
-        assert.deepEqual([stopped, member.network.leaves().length], [['younger'], 1])
+        // The younger one is not closed. Had it dialled again, it would be expelled before this one.
+        await processOf('youngest').start()
+        await until('another to stop', () => stopped.length > 1)
+        assert.deepEqual([stopped, member.network.leaves().length], [['younger', 'youngest'], 1])
       })
     }
 
