@@ -1,8 +1,8 @@
 /**
- * Binary strings: bytes that are kept as a string with one character of 0 to 255 for each.
+ * Binary strings: byte sequences stored as strings with one character (0 to 255) per byte.
  *
- * A binary string needs little memory (the engine uses one byte per character), can be the key of a Map, and `<` compares
- * it in byte order. Keys, fields and actors are kept in this form.
+ * A binary string is compact (V8 uses one byte per character), can be a Map key, and `<` compares
+ * it in byte order. Keys, fields and actors use this form.
  */
 import { fromString } from 'uint8arrays/from-string'
 import { bytesOfLatin1, hexOfLatin1, latin1At } from '../../latin1.ts'
@@ -10,16 +10,16 @@ import { bytesOfLatin1, hexOfLatin1, latin1At } from '../../latin1.ts'
 /** The identity of one run of a daemon: a binary string of 16 bytes. */
 export type ActorId = string
 
-/** Up to here a loop is faster than the call: the engine copies so short a string where it adds to it. */
+/** Up to this length a loop beats `latin1At`: V8 keeps such short concatenations flat. */
 const SHORT_BYTES_MAX = 12
-/** For keys and actors a loop is faster than the call. */
+/** Up to this length, typical of keys and actors, a loop beats `bytesOfLatin1`. */
 const LOOP_BYTES_MAX = 64
 
 export function toBinary(bytes: Uint8Array): string {
   return binaryAt(bytes, 0, bytes.length)
 }
 
-/** `toBinary` of a part of the bytes, without a view of it. */
+/** `toBinary` of a byte range, without allocating a subarray. */
 export function binaryAt(bytes: Uint8Array, from: number, length: number): string {
   if (length === 16) return toBinary16(bytes, from)
   if (length > SHORT_BYTES_MAX) return latin1At(bytes, from, length)
@@ -39,13 +39,13 @@ export function toHex(binary: string): string {
   return hexOfLatin1(binary)
 }
 
-/** `undefined` if the text is not pairs of hexadecimal digits. Upper and lower case are accepted. */
+/** `undefined` unless the text is pairs of hexadecimal digits, in either case. */
 export function fromHex(hex: string): string | undefined {
   if (!/^(?:[0-9a-f]{2})*$/i.test(hex)) return undefined
   return toBinary(fromString(hex.toLowerCase(), 'base16'))
 }
 
-/** Twice as fast as the call, for the length of an actor or a hash. */
+/** Unrolled for 16 bytes, the length of an actor or a hash: twice as fast as `latin1At`. */
 function toBinary16(b: Uint8Array, at: number): string {
   return String.fromCharCode(
     b[at]!,

@@ -1,4 +1,7 @@
-/** Dots and intervals in a message. The message has a table with each actor once, and dots refer to its index. */
+/**
+ * Wire encoding of dots and intervals. A message lists each actor once in a table, and dots refer
+ * to actors by index.
+ */
 import { fromBinary, toBinary } from './bytes.ts'
 import type { ActorId } from './bytes.ts'
 import { decodeIntervals, encodeIntervals, fromRanges } from './intervals.ts'
@@ -12,7 +15,7 @@ import { packNumbers, unpackNumbers } from '../wire/numbers.ts'
 
 type Bytes = Uint8Array<ArrayBuffer>
 
-/** Dots in one list of a message. A longer list is malformed. */
+/** Maximum number of dots in one list of a message. A longer list is malformed. */
 export const DOTS_MAX = 131_072
 
 export class ActorTable {
@@ -64,14 +67,14 @@ export function decodeDots(
   return dots
 }
 
-/** Counters of one actor. */
+/** An inclusive range of one actor's counters. */
 export interface DotRange extends Range {
   actor: ActorId
 }
 
 /**
- * Turns ranges in any order into intervals by actor. They are sorted once, because adding them one by one would copy a long
- * set each time.
+ * Groups unordered ranges into intervals by actor. Sorts once, because adding ranges one by one
+ * would copy a long interval list each time.
  */
 export function gather(ranges: Iterable<DotRange>): Map<ActorId, Intervals> {
   const byActor = new Map<ActorId, DotRange[]>()

@@ -1,15 +1,18 @@
 /**
- * The causal context: every dot that this replica has seen. It is a version vector with gaps: intervals of counters for each
- * actor. Nothing is removed from it: a replica that forgot a dot would take a removed item for a new one. Only a resync (L8)
- * and a revoked expiry (E19) want that.
+ * The causal context: every dot that this replica has seen. It is a version vector with gaps:
+ * intervals of counters for each actor. It only grows, because a replica that forgot a dot would
+ * mistake a removed item for a new one. The exceptions are a resync (L8) and a revoked expiry
+ * (E19), which need exactly that.
  *
- * It has two parts, to keep it small. `open` has the actors that changed recently or have gaps. An actor whose dots are
- * exactly 1..head waits there until there are enough of them. Then they move together to `packed`, an immutable table that
- * is replaced as a whole. If an actor is in both, `open` is right. A snapshot shares `packed` and copies `open`.
+ * To save memory it has two tiers. `open` holds the actors that changed recently or have gaps.
+ * Actors whose dots are exactly 1..head move in batches to `packed`, an immutable table that is
+ * replaced as a whole. If an actor is in both, `open` takes precedence. A snapshot shares `packed`
+ * and copies `open`.
  *
- * The hash of a context is the sum (four 32-bit lanes, each modulo 2^32) of one keyed hash for each actor, over its id and
- * its intervals in their canonical form. So the hash depends only on the dots, not on the order in which they came. After a
- * change, the old hash of the actor is subtracted and the new one is added. There is one sum for each bucket.
+ * The hash of a context is the sum (four 32-bit lanes, each modulo 2^32) of one keyed hash per
+ * actor, over its id and its canonical intervals. So the hash depends only on the set of dots, not
+ * on their arrival order. It is updated incrementally: subtract the actor's old hash, add the new
+ * one. Each bucket has its own sum.
  */
 import { fromBinary } from './bytes.ts'
 import type { ActorId } from './bytes.ts'
@@ -20,16 +23,25 @@ import { bucketOf, BUCKETS, PackedHeads } from './packed-heads.ts'
 
 export { bucketOf, BUCKETS } from './packed-heads.ts'
 
-/** How many actors in `open` must be ready before they are packed: this many, or this part of the packed ones if that is more. */
+/**
+ * Packing starts when the gapless actors in `open` exceed both this count and `PACKABLE_PART` of
+ * the packed actors.
+ */
 const PACKABLE_MAX = 1024
-/** An open actor needs about 150 bytes, so a 64th costs 2.3 bytes per packed actor, and the work of packing stays linear. */
+/**
+ * An open actor takes about 150 bytes, so 1/64 costs 2.3 bytes per packed actor and keeps the total
+ * packing work linear.
+ */
 const PACKABLE_PART = 1 / 64
-/** Actors whose hash still has to be updated. This limits the memory that a long pull needs for them. */
+/** Maximum number of actors with a pending hash update. Bounds memory during a long pull. */
 const DIRTY_MAX = 4096
-/** A commit needs the encoded sets of its actors before and after it, and the next commit needs them again. */
+/**
+ * Size of the encoding cache. A commit encodes its actors' intervals before and after the change,
+ * and the next commit reuses them.
+ */
 const ENCODED_MAX = 16
 
-/** The memory of an actor that is packed, of one that is not, and of each of its intervals. */
+/** Memory cost of a packed actor, of an open actor, and of each interval of an open actor. */
 const PACKED_ACTOR_BYTES = 24
 export const OPEN_ACTOR_BYTES = 134
 export const INTERVAL_BYTES = 16
@@ -46,9 +58,9 @@ interface Encoded {
 
 type OpenBucket = Map<ActorId, Intervals>
 
-/** The methods for reading that a context and its snapshots share. */
+/** The read-only interface shared by a context and its snapshots. */
 export abstract class ContextView implements Iterable<[ActorId, Intervals]> {
-  /** By bucket. */
+  /** Indexed by bucket. */
   protected open: (OpenBucket | undefined)[]
   protected packed: PackedHeads
   protected dotCount: number
@@ -107,7 +119,10 @@ export abstract class ContextView implements Iterable<[ActorId, Intervals]> {
     return true
   }
 
-  /** Every actor once, by bucket; within a bucket in any order. The context must not change meanwhile. */
+  /**
+   * Yields each actor once, in bucket order and unordered within a bucket. The context must not
+   * change during iteration.
+   */
   *[Symbol.iterator](): Generator<[ActorId, Intervals], undefined> {
     for (let bucket = 0; bucket < BUCKETS; bucket++) {
       if (this.actorCounts[bucket]! > 0) yield* this.bucket(bucket)
@@ -130,12 +145,12 @@ export class ContextSnapshot extends ContextView {}
 
 export class Context extends ContextView {
   readonly #hash: (bytes: Uint8Array) => Uint8Array
-  /** How many actors in `open` could be packed. */
+  /** Number of gapless actors in `open`, which are ready to be packed. */
   #packable = 0
   #openBytes = 0
-  /** Actors that changed since the sums were last updated, with the intervals that the sums include. */
+  /** Actors with a pending hash update, mapped to the intervals that the sums still reflect. */
   readonly #dirty = new Map<ActorId, Intervals>()
-  /** A cache of the latest encodings. The next one takes the place `#encodedNext`. */
+  /** A ring buffer that caches recent encodings. `#encodedNext` is the next slot to overwrite. */
   readonly #encoded: Encoded[] = []
   #encodedNext = 0
   readonly #sums = new Int32Array(BUCKETS * LANES)
@@ -147,7 +162,7 @@ export class Context extends ContextView {
     this.#hash = hash
   }
 
-  /** Its memory, about. */
+  /** Approximate memory usage. */
   get bytes(): number {
     return PACKED_ACTOR_BYTES * this.packed.size + this.#openBytes
   }
@@ -160,7 +175,7 @@ export class Context extends ContextView {
     this.grow(actor, intervals.union(this.get(actor), seen))
   }
 
-  /** Uses this list as the seen dots of an actor. It must have all earlier ones, and more. */
+  /** Sets the seen dots of an actor. `after` must be a superset of its current dots. */
   grow(actor: ActorId, after: Intervals): void {
     const before = this.get(actor)
     const gained = intervals.count(after) - intervals.count(before)
@@ -172,7 +187,7 @@ export class Context extends ContextView {
     if (this.#packable > Math.max(PACKABLE_MAX, this.packed.size * PACKABLE_PART)) this.#pack()
   }
 
-  /** Removes all dots of some actors. It rebuilds the context, because the packed part is immutable. */
+  /** Removes all dots of some actors. Rebuilds the context, because `packed` is immutable. */
   remove(actors: { has(actor: ActorId): boolean }): void {
     const others = [...this].filter(([actor]) => !actors.has(actor))
     this.open.fill(undefined)
@@ -200,7 +215,10 @@ export class Context extends ContextView {
     return bytesOf(lanes)
   }
 
-  /** The canonical bytes of a set of dots, and their keyed hash: this is the actor's part of the context's hash. */
+  /**
+   * Returns the canonical encoding of an actor's dots and its keyed hash, which is the actor's term
+   * in the context hash.
+   */
   encode(actor: ActorId, set: Intervals): Encoded {
     for (const known of this.#encoded) {
       if (known.set === set && known.actor === actor) return known
@@ -246,7 +264,7 @@ export class Context extends ContextView {
     this.#packable = 0
   }
 
-  /** Updates the sums. */
+  /** Applies the pending hash updates of the dirty actors. */
   #settle(): void {
     for (const [actor, before] of this.#dirty) {
       this.#addToSums(actor, before, -1)
@@ -275,7 +293,7 @@ function isPackable(set: Intervals): boolean {
   return set.length === 2 && set[0] === 1
 }
 
-/** Big-endian, as the lanes of hashes are read. */
+/** Serializes lanes in big-endian order, the order in which they are read from hashes. */
 function bytesOf(lanes: Int32Array): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(lanes.length * 4)
   const view = new DataView(bytes.buffer)
@@ -283,7 +301,7 @@ function bytesOf(lanes: Int32Array): Uint8Array<ArrayBuffer> {
   return bytes
 }
 
-/** Intervals by actor: part of a context as it travels. */
+/** A subset of a causal context as sent to peers: intervals by actor. */
 export type ContextPart = ReadonlyMap<ActorId, Intervals>
 
 export function intervalsIn(part: ContextPart, actor: ActorId): Intervals {

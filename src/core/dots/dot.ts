@@ -2,7 +2,7 @@
 import type { ActorId } from './bytes.ts'
 
 export const ACTOR_BYTES = 16
-/** The end of an actor id, which names its daemon. */
+/** Length of the actor id's suffix that identifies its daemon. */
 export const PEER_BYTES = 8
 
 export interface Dot {
@@ -14,12 +14,12 @@ export function isCounter(counter: number): boolean {
   return Number.isSafeInteger(counter) && counter > 0
 }
 
-/** A copy of an item's dot, which does not keep the item in memory. */
+/** Copies an item's dot, so that keeping the dot does not retain the item. */
 export function dotOf({ actor, counter }: Dot): Dot {
   return { actor, counter }
 }
 
-/** The hash of the peer id of an actor's daemon. */
+/** The hash of the peer id of the daemon that ran this actor. */
 export function peerOf(actor: ActorId): string {
   return actor.slice(-PEER_BYTES)
 }

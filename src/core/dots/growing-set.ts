@@ -1,12 +1,16 @@
 /**
- * A set of positive integers that grows in very many small steps. Adding to one list of intervals would copy all of it.
- * Here a step copies only the recent numbers, and occasionally these are joined with the rest.
+ * A set of positive integers optimized for many small inserts. Inserting into one immutable
+ * interval list would copy the whole list, so inserts go to a small buffer that is merged into the
+ * main list when it is full.
  */
 import type { ActorId } from './bytes.ts'
 import * as intervals from './intervals.ts'
 import type { Intervals } from './intervals.ts'
 
-/** Size of the list of recent numbers. Copying this many is faster than everything else that is done with a dot. */
+/**
+ * Capacity of the insert buffer. Copying this many numbers costs less than the rest of the work on
+ * a dot.
+ */
 const RECENT_MAX = 1024
 
 export class GrowingSet {
@@ -33,7 +37,7 @@ export class GrowingSet {
     return this.#settled
   }
 
-  /** Members of `set` that are not in this one. */
+  /** The members of `set` that this set lacks. */
   missingOf(set: Intervals): Intervals {
     return intervals.subtract(intervals.subtract(set, this.#settled), this.#recent)
   }
@@ -72,7 +76,7 @@ export class GrowingDots implements Iterable<[ActorId, Intervals]> {
     return this.#sets.get(actor)?.head ?? 0
   }
 
-  /** The given counters of an actor, without those that are in here. */
+  /** The given counters of an actor that this set lacks. */
   missingOf(actor: ActorId, counters: Intervals): Intervals {
     return this.#sets.get(actor)?.missingOf(counters) ?? counters
   }

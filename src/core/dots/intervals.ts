@@ -1,9 +1,9 @@
 /**
  * Sets of positive integers as closed intervals: which counters of an actor have been seen.
  *
- * A set is the flat list [from0, to0, from1, to1, …] with 1 <= from <= to, and each from is at least 2 above the to before
- * it. So the intervals are ascending, disjoint and never adjacent. Each set has exactly one form, and equal sets have equal
- * lists. A list never changes after it was made, so everybody who has one has a snapshot.
+ * A set is the flat list [from0, to0, from1, to1, …] with 1 <= from <= to, and each from at least 2
+ * above the previous to. So the intervals are ascending, disjoint and never adjacent, and this form
+ * is canonical: equal sets have equal lists. Lists are immutable, so any reference is a snapshot.
  */
 import { packNumbers, unpackNumbers } from '../wire/numbers.ts'
 
@@ -11,13 +11,13 @@ export type Intervals = readonly number[]
 
 export const EMPTY: Intervals = []
 
-/** The numbers from..to, both included. */
+/** The inclusive range from..to. */
 export interface Range {
   from: number
   to: number
 }
 
-/** True if the numbers are a set in its one form. Numbers from outside are checked here before anything else. */
+/** Whether the numbers are a set in canonical form. Untrusted input must pass this check first. */
 export function isValid(numbers: readonly number[]): numbers is Intervals {
   if (numbers.length % 2 !== 0) return false
   let lowest = 1
@@ -31,7 +31,9 @@ export function isValid(numbers: readonly number[]): numbers is Intervals {
   return true
 }
 
-/** The smallest index of an interval that ends at `n` or above; the number of intervals if there is none. */
+/**
+ * Index of the first interval that ends at or above `n`; the number of intervals if there is none.
+ */
 function firstEndingAt(set: Intervals, n: number): number {
   let low = 0
   let high = set.length / 2
@@ -75,7 +77,10 @@ export function equals(a: Intervals, b: Intervals): boolean {
   return true
 }
 
-/** The set with [from, to] added. If it had them already, the same list is returned. `from` > `to` adds nothing. */
+/**
+ * Returns the set with [from, to] added, or the same list if it already covers that range. `from` >
+ * `to` adds nothing.
+ */
 export function addRange(set: Intervals, from: number, to: number): Intervals {
   if (from > to) return set
   // Intervals first..last-1 overlap or touch [from, to], and are joined into one.
@@ -104,7 +109,7 @@ export function union(a: Intervals, b: Intervals): Intervals {
   if (a.length === 0) return b
   if (b.length === 0) return a
   if (b.length === 2) return addRange(a, b[0]!, b[1]!)
-  // Created with its full length: a long list that grows is copied many times, and most of the time is spent on new memory.
+  // Preallocate: growing a long array copies it repeatedly, and allocation would dominate the time.
   const joined = new Array<number>(a.length + b.length)
   let length = 0
   let i = 0
@@ -124,7 +129,6 @@ export function union(a: Intervals, b: Intervals): Intervals {
   return joined
 }
 
-/** The intervals of a set, one by one. */
 export function rangesOf(set: Intervals): Range[] {
   const ranges: Range[] = []
   for (let i = 0; i < set.length; i += 2) ranges.push({ from: set[i]!, to: set[i + 1]! })
@@ -178,11 +182,11 @@ export function gaps(set: Intervals): Intervals {
 }
 
 /**
- * The canonical bytes of a set: for each interval, varints of (from - lowest possible from) and (to - from). Each set has
- * exactly one encoding, so the encoding can be hashed.
+ * The canonical encoding of a set: for each interval, varints of (from - lowest possible from) and
+ * (to - from). Each set has exactly one encoding, so the encoding can be hashed.
  */
 export function encodeIntervals(set: Intervals): Uint8Array<ArrayBuffer> {
-  // For a long plain list, new memory would take more time than everything else.
+  // A typed array, because allocating a long plain array would dominate the time.
   const steps = new Float64Array(set.length)
   let lowest = 1
   for (let i = 0; i < set.length; i += 2) {
@@ -193,7 +197,7 @@ export function encodeIntervals(set: Intervals): Uint8Array<ArrayBuffer> {
   return packNumbers(steps)
 }
 
-/** `undefined` if the bytes are not the canonical form of a set. No bytes are the empty set. */
+/** `undefined` if the bytes are not a canonical encoding. Empty input is the empty set. */
 export function decodeIntervals(bytes: Uint8Array): Intervals | undefined {
   if (hasPaddedVarint(bytes)) return undefined
   const steps = unpackNumbers(bytes, bytes.length)
@@ -207,7 +211,7 @@ export function decodeIntervals(bytes: Uint8Array): Intervals | undefined {
   return Number.isSafeInteger(head(steps)) ? steps : undefined
 }
 
-/** A varint that is longer than necessary ends in a zero byte after a continued byte. */
+/** Detects an overlong varint: a zero byte that follows a continuation byte. */
 function hasPaddedVarint(bytes: Uint8Array): boolean {
   for (let i = 1; i < bytes.length; i++) if (bytes[i] === 0 && bytes[i - 1]! >= 0x80) return true
   return false

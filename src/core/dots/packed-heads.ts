@@ -1,14 +1,14 @@
 /**
- * An immutable table of actors whose dots are exactly 1..head, sorted by actor. Each needs 24 bytes: the id as four 32-bit
- * words, and the head as a double. A million such actors must fit in memory; as entries of a Map they would need five times
- * as much.
+ * An immutable table of actors whose dots are exactly 1..head, sorted by actor. Each takes 24
+ * bytes: the id as four 32-bit words, and the head as a double. A million such actors must fit in
+ * memory, and a Map would take five times as much.
  */
 import type { ActorId } from './bytes.ts'
 import { ACTOR_BYTES } from './dot.ts'
 
 export const BUCKETS = 256
 
-/** Actors are distributed over buckets, so that two replicas can compare a large context in parts. */
+/** Actors are partitioned into buckets, so that replicas can compare a large context in parts. */
 export function bucketOf(actor: ActorId): number {
   return actor.charCodeAt(0)
 }
@@ -20,7 +20,7 @@ export class PackedHeads {
 
   readonly #ids: Uint32Array
   readonly #heads: Float64Array
-  /** Where each bucket begins, and one more entry for the end of the last one. */
+  /** Start position of each bucket, plus a sentinel for the end of the last bucket. */
   readonly #starts = new Uint32Array(BUCKETS + 1)
 
   private constructor(ids: Uint32Array, heads: Float64Array) {
@@ -79,7 +79,10 @@ export class PackedHeads {
     return position < 0 ? 0 : this.#heads[position]!
   }
 
-  /** A table that has these heads, too. They replace older ones of the same actors. Ascending by actor. */
+  /**
+   * Returns a copy of the table with these heads inserted or replaced. `updates` must be sorted by
+   * actor.
+   */
   with(updates: readonly (readonly [ActorId, number])[]): PackedHeads {
     const positions = updates.map(([actor]) => this.#search(actor))
     const size = this.size + positions.filter((position) => position < 0).length
@@ -104,7 +107,9 @@ export class PackedHeads {
     return new PackedHeads(ids, heads)
   }
 
-  /** The position of the actor, or the complement of the position where it would be inserted. */
+  /**
+   * Binary search. Returns the actor's position, or the bitwise complement of its insertion point.
+   */
   #search(actor: ActorId): number {
     const ids = this.#ids
     const a = wordOf(actor, 0)
