@@ -1,9 +1,9 @@
 /**
- * A change: everything that one commit does to the replica, calculated before it is written to the disk.
+ * A change: everything that one commit does to the replica, computed before it is written to disk.
  *
- * It is a view of the replica in which later steps see the earlier ones. So many mutations, deltas and chunks share one
- * atomic batch. The replica itself does not change until the batch is in the store; then `apply` changes it. After a failed
- * commit nothing has to be undone.
+ * It is a copy-on-write view of the replica in which later operations see earlier ones, so many
+ * mutations, deltas and chunks can share one atomic batch. `apply` updates the replica only after
+ * the batch is in the store, so a failed commit needs no rollback.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -31,15 +31,18 @@ export class Change {
   readonly wall: number
   readonly added = new Set<Item>()
   readonly removed = new Set<Item>()
-  /** Who has removed an item, where that is known (E17): a command, here or elsewhere, or the garbage collection of a peer. */
+  /**
+   * The cause of each removal, where known (E17): a local or remote command, or a peer's garbage
+   * collection.
+   */
   readonly removers = new Map<Item, 'command' | 'collector'>()
   readonly #seen = new GrowingDots()
-  /** Dots that are dead only because a peer said so. */
+  /** Dots known to be dead only from a peer's report (`hearsay-dots.ts`). */
   readonly hearsay = new GrowingDots()
   readonly cells: CellChanges
   readonly watermarks: WatermarkChange
   readonly tentative: TentativeChange
-  /** Dead dots that leave the context. */
+  /** Dead dots to remove from the context. */
   #forgotten: Map<ActorId, Intervals> | undefined
   readonly #addedByKey = new Map<string, Item[]>()
   readonly #addedByDot = new Map<ActorId, Map<number, Item>>()
@@ -53,9 +56,9 @@ export class Change {
   #hasFormat2 = false
   #touched = false
   #forgetsDeadDots = false
-  /** Memory was found for a whole write or pull. */
+  /** Set inside `admitTogether` when the whole write or pull has passed the memory check. */
   #hasRoom = false
-  /** The change has accepted another content of a dot that the map holds (R14). */
+  /** Whether a held item was replaced by a conflicting item with the same dot (R14). */
   #hasOtherContents = false
   #seenAfter: ReadonlyMap<ActorId, Intervals> | undefined
   #renewed: ReadonlySet<string> | undefined
@@ -78,12 +81,15 @@ export class Change {
     return !this.#touched && added.size === 0 && removed.size === 0 && this.#seen.size === 0
   }
 
-  /** An item of a peer can arrive before the message that the fleet has switched. */
+  /**
+   * The format after this change. A peer's format 2 item can arrive before the message that the
+   * fleet has switched.
+   */
   get format(): Format {
     return this.#hasFormat2 ? 2 : this.replica.format
   }
 
-  /** Asks for a batch although the map does not change: every batch has the meta record of the replica. */
+  /** Forces a commit even if the map is unchanged, which persists the metadata record. */
   forceCommit(): void {
     this.#touched = true
   }
@@ -117,13 +123,13 @@ export class Change {
       : [...kept, ...added].sort(winnerFirst)
   }
 
-  /** Whether memory has room for an item of a peer: see `MemoryBound.admits`. */
+  /** Whether a peer's item fits the memory limit: see `MemoryBound.admits`. */
   admits(item: Item, replaced: () => readonly Item[], replaceable = replaced): boolean {
     if (this.isBeyondCeiling(item)) return false
     return this.#hasRoom || this.replica.memory.admits(this, item, replaced, replaceable)
   }
 
-  /** Whether a named map must skip an item of a peer in any case (N4). */
+  /** Whether a peer's item exceeds the hard limit of a named map and must be skipped (N4). */
   isBeyondCeiling(item: Item): boolean {
     const { replica } = this
     if (!replica.memory.isConfined) return false
@@ -131,7 +137,10 @@ export class Change {
     return replica.memory.isBeyondCeiling(this, item, siblings)
   }
 
-  /** `take` adds items of a peer that belong together. If they fit as a whole, none is skipped for the order in which they come. */
+  /**
+   * Runs `take`, which adds a peer's related items, under one memory check. If the items fit as a
+   * whole, none is skipped because of their order.
+   */
   admitTogether(items: readonly Item[], replaced: () => readonly Item[], take: () => void): void {
     const unseen = items.filter(({ actor, counter }) => !this.covers(actor, counter))
     this.#hasRoom = this.replica.memory.takesAll(this, unseen, replaced)
@@ -149,7 +158,10 @@ export class Change {
     return this.#seen.actors()
   }
 
-  /** Everything seen of the actors whose dots this change has marked. Call it when nothing more is added. */
+  /**
+   * The resulting context of each actor that this change touches. Cached, so read it only when the
+   * change is complete.
+   */
   get seenAfter(): ReadonlyMap<ActorId, Intervals> {
     return (this.#seenAfter ??= this.#forgetsDeadDots ? this.#heldDots() : this.#changedDots())
   }
@@ -160,7 +172,8 @@ export class Change {
       Array.from(this.#seen, ([actor, seen]) => [actor, intervals.union(context.get(actor), seen)]),
     )
     if (this.#forgotten === undefined) return after
-    // Held implies seen, and a dead dot can have got another content (R14).
+    // Keep the dots of held items: held implies seen, and a conflicting item may have revived a
+    // dead dot (R14).
     const items = [...this.replica.heldOf(this.#forgotten), ...this.added]
     const held = gather(items.filter((item) => !this.removed.has(item)).map(rangeOf))
     for (const [actor, dots] of this.#forgotten) {
@@ -178,7 +191,10 @@ export class Change {
     this.watermarks.markUnverified()
   }
 
-  /** Makes the context after this change exactly the dots of the held items, so that peers send all else again (L8). */
+  /**
+   * Resets the context to exactly the dots of the held items, so that peers resend everything else
+   * (L8).
+   */
   forgetDeadDots(): void {
     this.#forgetsDeadDots = this.#touched = true
     this.watermarks.markUnverified()
@@ -188,7 +204,9 @@ export class Change {
     return this.#forgetsDeadDots
   }
 
-  /** The dots of the items after this change. An actor of the context that has none is there too. */
+  /**
+   * The dots of the items held after this change. Known actors without items map to the empty set.
+   */
   #heldDots(): Map<ActorId, Intervals> {
     const stay = [...this.replica.fromDot('', 0)].filter((item) => !this.removed.has(item))
     const held = gather([...stay, ...this.added].map(rangeOf))
@@ -203,7 +221,7 @@ export class Change {
     return this.#seen.missingOf(actor, rest)
   }
 
-  /** Marks dots that are seen but not held, only because a peer says so (R13). */
+  /** Marks dots as dead on a peer's word alone (R13). */
   addHearsay(actor: ActorId, dots: Intervals): void {
     for (const { from, to } of intervals.rangesOf(dots)) this.hearsay.addRange(actor, from, to)
   }
@@ -228,7 +246,7 @@ export class Change {
     byDot.set(item.counter, item)
   }
 
-  /** Removes a held item. Its dot stays seen; that is what a removal is. */
+  /** Removes a held item. Its dot stays in the context, which is what marks it as removed. */
   remove(item: Item): void {
     if (this.removed.has(item)) return
     this.#growth -= sizeOf(item)
@@ -242,7 +260,7 @@ export class Change {
     this.#addedByDot.get(item.actor)!.delete(item.counter)
   }
 
-  /** Takes back the removal of an item that the replica holds (L7). */
+  /** Undoes the removal of an item that the replica holds (L7). */
   restore(item: Item): void {
     invariant(this.removed.delete(item), 'L7', 'an item is restored that was not removed')
     this.#growth += sizeOf(item)
@@ -250,7 +268,7 @@ export class Change {
     this.#dropped.delete(item)
   }
 
-  /** Replaces a held item by another content of the same dot (R14). */
+  /** Replaces a held item with a conflicting item that has the same dot (R14). */
   replace(own: Item, other: Item): void {
     invariant(own.actor === other.actor && own.counter === other.counter, 'R14', 'two dots')
     this.#hasOtherContents = true
@@ -258,26 +276,32 @@ export class Change {
     this.#insert(other)
   }
 
-  /** Removes a held item without a known mutation that did so. It can still be told from another content of its dot. */
+  /**
+   * Removes a held item when no superseding mutation is known. The item is cached, so that a
+   * conflict on its dot can still be detected (`dropped.ts`).
+   */
   drop(item: Item): void {
     this.remove(item)
     this.#dropped.add(item)
   }
 
-  /** Drops an item that has expired, and that readers have not seen since. */
+  /** Drops an expired item. It is already hidden from readers, so watchers are not notified. */
   purge(item: Item): void {
     this.drop(item)
     this.#purged.add(item)
   }
 
-  /** Accepts a content of a dot that was dropped with this or another content (R14). */
+  /**
+   * Inserts an item whose dot is already dead, because this item or a conflicting one was dropped
+   * (R14).
+   */
   readmit(item: Item): void {
     invariant(this.held(item.actor, item.counter) === undefined, 'R14', 'two contents are held')
     this.#insert(item)
     this.#readmitted.add(item)
   }
 
-  /** Remembers the key of a delete. */
+  /** Records in the removal log that the delete `mutation` removed `item`. */
   logRemoval(mutation: Dot, item: Item): void {
     this.#removals.push({
       actor: mutation.actor,
@@ -287,12 +311,14 @@ export class Change {
     })
   }
 
-  /** Notes a delete for `mutations`. It may have removed a later value than the one held here. */
+  /**
+   * Records a delete for `mutations`. The delete may have removed a newer value than the local one.
+   */
   noteDelete({ actor, counter }: Dot, key: string): void {
     this.#deletes.push({ actor, counter, key })
   }
 
-  /** Applies this change to the replica. Only when its batch is in the store. */
+  /** Applies this change to the replica. Call it only after the batch is in the store. */
   apply(): void {
     this.replica.beforeChange?.(this)
     this.watermarks.apply()
@@ -319,9 +345,12 @@ export class Change {
     for (const removal of this.#removals) this.replica.removals.add(removal)
   }
 
-  /** The string that takes the place of another one, if the key has no other item before or after this change. */
+  /**
+   * The plain string that can replace `removed` in place. Requires that the key has no other item
+   * before or after this change.
+   */
   #successorOf(removed: Item): Item | undefined {
-    // Its dot may still be that of an item of another key.
+    // After a dot conflict, an item of another key may still occupy the new item's dot.
     if (this.#hasOtherContents) return undefined
     const added = this.#addedByKey.get(removed.key)
     if (added?.length !== 1 || !isPlainString(removed) || !this.replica.isAlone(removed))
@@ -329,12 +358,15 @@ export class Change {
     return isPlainString(added[0]!) ? added[0] : undefined
   }
 
-  /** Cells that were written again, and that read as before. Call it when nothing more is added, and before `apply`. */
+  /**
+   * Cells rewritten without a visible change. Cached, so read it only when the change is complete,
+   * and before `apply`.
+   */
   get renewed(): ReadonlySet<string> {
     return (this.#renewed ??= renewedIn(this))
   }
 
-  /** Added items and known deletes in the order of the writes. Call it when `renewed` may be. */
+  /** Added items and known deletes, in write order. Cached like `renewed`. */
   get mutations(): readonly CellMutation[] {
     return (this.#mutations ??= inWriteOrder(
       [...this.added, ...this.#removals, ...this.#deletes],
@@ -343,9 +375,9 @@ export class Change {
   }
 
   /**
-   * Keys that may read differently after this change, for readers who know of expiries up to
-   * `expiredUntil`. They have the order of the writes; removals without a known delete come last.
-   * Call it before `apply`.
+   * Keys whose visible value may have changed, for readers already notified of expiries up to
+   * `expiredUntil`. They are in write order; removals without a known delete come last. Call it
+   * before `apply`.
    */
   keysChanged(expiredUntil = -Infinity): Set<string> {
     const gone = new Set<string>()

@@ -7,7 +7,7 @@ import type { Change } from './change.ts'
 import type { Dot, Item } from './item.ts'
 import type { WriteSpan } from '../order/watermarks.ts'
 
-/** Dots that one mutation may replace. A larger delete is several mutations. */
+/** Maximum number of dots that one mutation supersedes. A larger delete is split. */
 export const SUPERSEDES_MAX = 256
 
 /** `item` is absent for a delete and for an announcement. */
@@ -19,13 +19,16 @@ export interface Delta {
   announcedBytes: number
   /** A delete by garbage collection, not by a client (E17). */
   isCollected?: boolean
-  /** The write that it belongs to. Absent if its writer runs a release that keeps no order. */
+  /** The write that this delta belongs to. Absent if the writer's release has no write ordering. */
   write?: WriteSpan | undefined
   /** In the first delta of a run: the last dot of the daemon's previous run (O3). */
   follows?: Dot | undefined
 }
 
-/** Applies the deltas of one write. Room is checked for all of them together, so that a full replica can still take a RENAME. */
+/**
+ * Applies the deltas of one write. Memory is checked for the write as a whole, so that a full
+ * replica can still accept a RENAME.
+ */
 export function applyDeltas(
   change: Change,
   deltas: readonly Delta[],
@@ -40,7 +43,8 @@ export function applyDeltas(
       for (const delta of deltas) unexplained += applyDelta(change, delta)
     })
   }
-  // The dot of a skipped item is covered if a later delta supersedes it, but its removals are missing.
+  // Coverage is not enough: a later delta can supersede a skipped item and so cover its dot, while
+  // the skipped delta's removals are still missing.
   const isComplete =
     change.replica.memory.itemsLeftOut === skippedBefore &&
     deltas.every(({ dot }) => change.covers(dot.actor, dot.counter))
@@ -48,14 +52,16 @@ export function applyDeltas(
 }
 
 /**
- * Accepts a mutation that came by gossip. The merge is commutative and idempotent.
+ * Merges a delta received by gossip. The merge is commutative and idempotent.
  *
- * Returns how many more mutations are now unexplained, that is, seen without their effect (R13): a replaced write that never arrived may itself
- * have replaced an item that is still here. It is one less if this is such a write, and it was only late.
+ * Returns the change in the number of unexplained mutations: those whose dot is seen but whose
+ * effect is not applied (R13). Each superseded write that never arrived adds one, because it may
+ * itself have superseded an item that is still held. If this delta is such a write arriving late,
+ * it subtracts one.
  */
 export function applyDelta(change: Change, delta: Delta): number {
-  // Announced: nothing may change before the item is here. Otherwise the values that it replaces would disappear without a
-  // replacement (R5). A pull brings it with everything that belongs to it.
+  // An announcement changes nothing: otherwise the superseded values would disappear before their
+  // replacement arrives (R5). A pull fetches the item together with its removals.
   if (delta.announcedBytes > 0) return 0
   const { dot, item } = delta
   if (item !== undefined && !hasRoomFor(change, item, delta.supersedes)) return 0
@@ -66,7 +72,8 @@ export function applyDelta(change: Change, delta: Delta): number {
     if (item === undefined) change.markSeen(dot.actor, dot.counter)
     else change.add(item)
   }
-  // Also when the delta's own dot was covered already: a mark that arrived some other way says nothing of these.
+  // Also when the delta's own dot was covered already: a dot can enter the context without the
+  // removals of its mutation.
   for (const gone of delta.supersedes) {
     const held = change.held(gone.actor, gone.counter)
     if (held !== undefined) {
@@ -80,7 +87,10 @@ export function applyDelta(change: Change, delta: Delta): number {
   return wasSeen && removed + missed > 0 ? missed - 1 : missed
 }
 
-/** Without room a delta has no effect: what it replaces stays until anti-entropy fetches both (R5). */
+/**
+ * A delta that does not fit has no effect: the superseded items stay until anti-entropy fetches the
+ * item and its removals together (R5).
+ */
 function hasRoomFor(change: Change, item: Item, supersedes: readonly Dot[]): boolean {
   if (change.covers(item.actor, item.counter)) return true
   return change.admits(

@@ -1,8 +1,11 @@
 /**
- * Items that were removed recently because they had expired, or because a peer knows their dot and has no item for it under
- * their key. If the peer has another content of the dot under another key, neither side sees the other's item in the list
- * of one key. Then the removed item would be called removed there without any notice. While it is remembered, the conflict
- * is noticed as soon as the other content shows (R14).
+ * A cache of recently dropped items: those that expired, and those whose dot a peer has seen
+ * without holding an item for it under that key.
+ *
+ * It detects dot conflicts across keys (R14). If the peer holds a different item with the same dot
+ * under another key, a per-key comparison shows neither side the other's item, and each would
+ * silently count as removed. While the dropped item is cached, the conflict is detected as soon as
+ * the other item arrives.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -10,7 +13,7 @@ import { dotText, hashPrefix, sizeOf } from './item.ts'
 import type { Dot, Item } from './item.ts'
 
 const ITEMS_MAX = 4096
-/** The memory of all remembered items. */
+/** Memory limit of the cache. */
 const BYTES_MAX = 8 * 1024 * 1024
 
 export class Dropped {
@@ -19,7 +22,7 @@ export class Dropped {
   readonly #bytesMax: () => number
   #bytes = 0
 
-  /** @param bytesMax what it may take now, if that is less than usual */
+  /** @param bytesMax returns the current size limit, which applies if it is below `BYTES_MAX` */
   constructor(bytesMax = (): number => Infinity) {
     this.#bytesMax = bytesMax
   }
@@ -44,7 +47,7 @@ export class Dropped {
     this.#bytes -= sizeOf(item)
   }
 
-  /** The removed item with this dot, unless its content has this hash. */
+  /** The dropped item with this dot, if its hash differs from `prefix`. */
   withOtherContent(dot: Dot, prefix: string): Item | undefined {
     const item = this.#byDot.get(dotText(dot))
     return item === undefined || hashPrefix(item) === prefix ? undefined : item
@@ -52,9 +55,10 @@ export class Dropped {
 }
 
 /**
- * Whether the removed item is the one to keep of two contents of its dot, given the hash of the other one. It is if it
- * would stay when both were held. Otherwise each could replace the next around a ring of replicas, forever. An item that
- * expires loses, because it disappears by itself.
+ * Whether a dropped item wins the conflict with another item of the same dot, whose hash is
+ * `prefix`. The greater hash wins, as it does between held items; otherwise the two could replace
+ * each other forever around a ring of replicas. An item with an expiry always loses, because it
+ * disappears anyway.
  */
 export function winsDotConflict(dropped: Item, prefix: string): boolean {
   return dropped.expiry === 0 && hashPrefix(dropped) > prefix

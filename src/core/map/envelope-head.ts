@@ -1,14 +1,18 @@
 /**
- * Reads what an item keeps of its envelope. This runs for every item that arrives or is loaded, and `Envelope.decode` spends most of
- * its time on views of the fields.
+ * A fast decoder for the envelope fields that an `Item` keeps. It runs for every received or loaded
+ * item, and `Envelope.decode` spends most of its time allocating subarrays.
  *
- * Invariant: it throws exactly where `Envelope.decode` does, so the value of an accepted item can be read later.
+ * Invariant: it throws on exactly the inputs on which `Envelope.decode` throws, so the value of an
+ * accepted item can always be decoded later.
  */
 import { reader } from 'protons-runtime'
 import type { Reader } from 'protons-runtime'
 import { binaryAt } from '../dots/bytes.ts'
 
-/** The fields of `Envelope` in `wire/messages.proto`. Absent bytes are empty, except the generation. */
+/**
+ * The fields of `Envelope` in `wire/messages.proto`. Absent byte fields default to empty, except
+ * `generation`.
+ */
 export class EnvelopeHead {
   actor = ''
   counter = 0
@@ -25,7 +29,10 @@ export class EnvelopeHead {
   isFixed = false
 }
 
-/** No name is longer. A longer one is cut to this, so that an envelope cannot make a large string. */
+/**
+ * Longer than any valid name. Names are truncated to this length, so that a malformed envelope
+ * cannot allocate a large string.
+ */
 const NAME_BYTES_READ = 8192
 
 export function readHead(envelope: Uint8Array): EnvelopeHead {
@@ -52,7 +59,7 @@ export function readHead(envelope: Uint8Array): EnvelopeHead {
   return head
 }
 
-/** Skips a field of bytes, and returns its length. */
+/** Skips a length-delimited field, and returns its length. */
 function skipBytes(input: Reader): number {
   const length = input.uint32()
   input.skip(length)

@@ -1,8 +1,9 @@
 /**
- * Finds the value of an envelope without decoding it. The decoder makes a view of every field, which takes longer than the rest of
- * a read.
+ * A fast path that locates the value in an envelope. The full decoder allocates a subarray for
+ * every field, which costs more than the rest of a read.
  *
- * The decoder also accepts numbers and tags that no release writes, and reads them in its own way. Those are left to it.
+ * Unusual varints and tags, which no release writes, fall back to the full decoder, so that both
+ * paths agree.
  */
 
 const VARINT = 0
@@ -13,12 +14,15 @@ const WIRE_TYPES = [
   undefined, BYTES, VARINT, VARINT, BYTES, BYTES, VARINT, VARINT, VARINT, BYTES, BYTES, BYTES, VARINT, VARINT,
 ]
 const VALUE_FIELD = 9
-/** The fields of 64 bits, as a set of bits. */
+/** A bitmask of the field numbers that hold 64-bit integers. */
 const WIDE_FIELDS = (1 << 2) | (1 << 6) | (1 << 8) | (1 << 12)
 const WIDE_BYTES_MAX = 8
 const NARROW_BYTES_MAX = 4
 
-/** A view of the value of the envelope in `bytes` from `start` to `end`. Undefined if it has none, or only the decoder can tell. */
+/**
+ * Returns a view of the value of the envelope at `bytes[start..end)`. Undefined if it has no value,
+ * or needs the full decoder.
+ */
 export function findValue(bytes: Uint8Array, start: number, end: number): Uint8Array | undefined {
   let valueStart = -1
   let valueEnd = -1

@@ -1,12 +1,13 @@
 /**
- * Dots that are dead here only because a peer said so: this replica saw neither their items nor what removed them. If
- * another replica asks whether they are really removed, it must be told this, because the peer that it checks may be the
- * source (R13).
+ * Hearsay dots: dots known to be dead only from a peer's report. This replica saw neither their
+ * items nor the mutations that removed them. So it is no independent witness when another replica
+ * asks it to confirm such a removal: the peer under suspicion may be the source (R13).
  *
- * Every replica has very many of these: everything that was dead before it joined. So they are stored roughly, with errors
- * to one side only: a dot may be called hearsay that is not, never the opposite. Each actor has a limited number of
- * intervals, and the smallest gaps between them are dropped first. Above a number of actors, the oldest are remembered by
- * three bytes of their id, with all of their dots. An error only means that a verdict does not count although it could.
+ * Every replica has very many of these, since they include everything removed before it joined. So
+ * the set is approximate, with false positives but no false negatives. Each actor has a bounded
+ * number of intervals, and the smallest gaps are merged first. Beyond `ACTORS_MAX`, the oldest
+ * actors move to a bitmap indexed by an id prefix, and all their dots count as hearsay. A false
+ * positive only discards a valid confirmation.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -14,11 +15,13 @@ import type { ActorId } from '../dots/bytes.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 
-/** Intervals of one actor: a record of at most some 600 bytes in every batch that adds to it. */
+/** Maximum intervals per actor. Bounds its record, rewritten on each update, to about 600 bytes. */
 const INTERVALS_MAX = 64
-/** Actors with their own intervals: at most some 5 MiB. */
+/** Maximum number of actors with their own intervals: about 5 MiB. */
 const ACTORS_MAX = 4096
-/** One bit for each value of the first 20 bits of an id, which are random. */
+/**
+ * Size of the bitmap of evicted actors, indexed by the first 20 bits of an id, which are random.
+ */
 const BITS = 2 ** 20
 const WHOLE: Intervals = [1, Number.MAX_SAFE_INTEGER]
 
@@ -42,7 +45,7 @@ export class HearsayDots implements Iterable<[ActorId, Intervals]> {
     return isOld ? WHOLE : intervals.EMPTY
   }
 
-  /** The intervals of an actor after these dots were added. */
+  /** Returns the intervals that an actor would have with `dots` added, without changing the set. */
   with(actor: ActorId, dots: Intervals): Intervals {
     return mergeClosestIntervals(intervals.union(this.get(actor), dots))
   }
@@ -70,14 +73,14 @@ function bitOf(actor: ActorId): number {
   return (a << 12) | (b << 4) | (c >>> 4)
 }
 
-/** Joins the closest intervals until few enough are left. */
+/** Merges the closest intervals until at most `INTERVALS_MAX` remain. */
 function mergeClosestIntervals(set: Intervals): Intervals {
   const excess = set.length / 2 - INTERVALS_MAX
   if (excess <= 0) return set
   const gaps: number[] = []
   for (let i = 2; i < set.length; i += 2) gaps.push(set[i]! - set[i - 1]!)
   const widths = gaps.toSorted((a, b) => a - b)
-  // At least `excess` gaps are as small as this.
+  // At least `excess` gaps are no wider than this.
   const gapMax = widths[excess - 1]!
   const joined: number[] = [set[0]!]
   for (const [index, gap] of gaps.entries()) {

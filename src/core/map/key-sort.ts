@@ -1,29 +1,33 @@
 /**
- * Sorts by key, with a radix sort that begins at the first character. A sort that compares would visit each of a million
- * keys twenty times in random order, and wait for memory every time. This one sorts numbers, and visits a key a few times.
+ * An MSD radix sort by key. On a million keys, a comparison sort would access each key twenty times
+ * in random order, with a cache miss each time. This sort works on packed numbers and accesses each
+ * key only a few times.
  */
 interface Keyed {
   /** A binary string. */
   readonly key: string
 }
 
-/** A digit has this many characters, each of them a byte or the end of the key. */
+/** Characters per radix digit. Each has 257 values: a byte, or the end of the key. */
 const DIGIT_CHARACTERS = 3
 const CHARACTER_VALUES = 257
-/** A number is a digit times this, plus a position in the input. That fits into the 53 bits of a double. */
+/** A sort number is digit * POSITIONS + input index, which fits the 53 bits of a double. */
 const POSITIONS = 2 ** 28
-/** Common characters that one step skips at most. Without a limit, keys that begin with each other take cubic time. */
+/**
+ * The longest common prefix that one step skips. Without a limit, keys that are prefixes of each
+ * other take cubic time.
+ */
 const LOOKAHEAD = 64
 
 /** Stable: items with the same key keep their order. */
 export function sortedByKey<T extends Keyed>(items: readonly T[]): readonly T[] {
-  // Keys that contain a time or a serial number are often written in their order.
+  // Fast path: keys that contain a time or a serial number are often already sorted.
   if (items.every(({ key }, at) => at === 0 || items[at - 1]!.key <= key)) return items
   const keys = items.map(({ key }) => key)
   const numbers = new Float64Array(items.length).map((_, position) => position)
   const keyAt = (at: number): string => keys[positionIn(numbers[at]!)]!
 
-  /** The keys of this range have their first `depth` characters in common. */
+  /** Sorts the range [from, to), whose keys share their first `depth` characters. */
   function sort(from: number, to: number, depth: number): void {
     const first = keyAt(from)
     let common = Math.min(first.length, depth + LOOKAHEAD)

@@ -1,18 +1,20 @@
 /**
- * How large the map may become, so that the process does not run out of memory.
+ * The memory limits of a map, which keep the process from running out of memory.
  *
- * The core cannot see how much memory is in use. The shell measures it, without garbage, and says up to which size the map
- * may grow. Between two measurements the core uses the sizes of items. So a write step can decide by itself, and always
- * decides the same in tests.
+ * The core cannot measure memory. The shell measures live memory and sets the size to which the map
+ * may grow. Between measurements the core accounts by item sizes, so admission is a local decision,
+ * and deterministic in tests.
  *
- * There are two limits. Above the first, local writes that make the map larger are refused. Deletes still work, and so do
- * writes that replace a value by one that is no larger. Changes of peers were acknowledged elsewhere, and are accepted up
- * to the second limit. Above that, an item of a peer that makes the map larger is skipped. Its dot stays unseen. So the
- * items that it replaces stay here (R5), nothing looks removed, and anti-entropy fetches it when there is room (R19). Removals are
- * always accepted.
+ * There are two limits. Above the first, local writes that grow the map are rejected. Deletes still
+ * work, and so do overwrites that are no larger. Writes from peers were already acknowledged
+ * elsewhere, so they are accepted up to the second limit. Above that, a peer's item that grows the
+ * map is skipped, and its dot stays unseen. So the items that it supersedes stay (R5), nothing
+ * looks removed, and anti-entropy fetches the item when there is room (R19). Removals are always
+ * accepted.
  *
- * A leaf can make any item look exempt, or like the replacement of others. So a named map is *confined*: at twice the second limit
- * it accepts no item at all, and each buffer beside it follows its size (N4).
+ * A malicious leaf can make any item look exempt, or like an overwrite. So a named map is
+ * *confined*: it has a hard limit of twice the second limit, above which it accepts no item at all,
+ * and its buffers are bounded in proportion to its size (N4).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -23,51 +25,57 @@ import type { Refusal } from './refusal.ts'
 import { RequestMemory } from './request-memory.ts'
 import { SkippedItems } from './skipped-items.ts'
 
-/** Sizes of the map, as `Replica.bytes` counts them. */
+/** The limits for local writes and for writes from peers, in the units of `Replica.bytes`. */
 export interface MemoryBounds {
   writes: number
   peers: number
 }
 
-/** Called between the steps of a load, with the memory that the next step will take at once. Throws if the map does not fit. */
+/**
+ * Called between the steps of a load, with the bytes that the next step will allocate. Throws if
+ * the map does not fit.
+ */
 export type MemoryCheck = (bytesToCome?: number) => void
-/** How many items or keys one such step has. */
+/** Items or keys per load step. */
 export const LOAD_STEP_ITEMS = 1024
 const READER_BYTES = { least: 2 ** 20, most: 2 ** 26 }
 
-/** A change of the map, with the memory that its items take afterwards. */
+/** A pending change. `bytes` is the size of the map after it. */
 interface Sized {
   readonly bytes: number
 }
 
-/** The time between two pulls that bring skipped items again, milliseconds. */
+/** Minimum interval between pulls that would resend skipped items, in milliseconds. */
 const PULL_AGAIN_MS = 5 * 60_000
-/** Each log beside the map may take this share of what the map may take. */
+/** The size limit of each auxiliary log, as a fraction of the map's capacity. */
 const LOG_SHARE = 1 / 16
 const NAMED_MAX = 5
-/** A limit that has grown by this factor has room for what was skipped. A measurement of the memory moves it by less. */
+/** Skipped items are retried when the limit grows by this factor. Measurement noise is smaller. */
 const RAISED_FACTOR = 1.25
-/** The buffers of a confined map are large enough for the usual messages, however small the map is. */
+/** Minimum buffer size of a named map, so that ordinary messages fit however small the map is. */
 const BUFFER_BYTES_MIN = 1024 * 1024
-/** One for each possible member. Every change of a key takes time for each of its siblings. */
+/**
+ * Sibling limit in a named map: one per possible member. Updating a key costs time for each
+ * sibling.
+ */
 const CONFINED_SIBLINGS_MAX = 4096
 
 export class MemoryBound {
   readonly requests = new RequestMemory()
   #bounds: MemoryBounds = { writes: Infinity, peers: Infinity }
   readonly skipped = new SkippedItems()
-  /** Monotonic time of the latest pull that brought skipped items again. */
+  /** Monotonic time of the latest pull that was allowed to resend skipped items. */
   #pulledAt = -Infinity
   /** The limit for peers when an item was last skipped. */
   #boundWhenFull = Infinity
   /** Whether this is a named map, which leaves may write. */
   isConfined = false
-  /** Counts since the start. */
+  /** Counters since startup. */
   writesRefused = 0
   itemsLeftOut = 0
-  /** By how much the latest refused write would have made the map larger. */
+  /** The bytes that the latest rejected write would have added to the map. */
   refusedBytes = 0
-  /** Names of the absent members for which expired data waits. */
+  /** Names of the absent members that block garbage collection of expired keys. */
   waitsFor = (): string[] => []
 
   set(bounds: MemoryBounds): void {
@@ -76,49 +84,52 @@ export class MemoryBound {
   }
 
   /**
-   * Bytes for a log that remembers what was deleted. It grows while the map shrinks, so deletes could use up the memory that
-   * they free.
+   * The size limit of each log of deletions. Such a log grows as the map shrinks, so without a
+   * limit deletes could consume the memory that they free.
    */
   get logBytes(): number {
     return LOG_SHARE * this.#bounds.writes
   }
 
-  /** What the old values for watches, and those for read views, may take, each. */
+  /** The limit on old values retained for watches, and separately for read views. */
   get readerBytes(): number {
     return Math.min(Math.max(this.logBytes, READER_BYTES.least), READER_BYTES.most)
   }
 
-  /** What the context, the inbox or the staged changes of a confined map may take, each. */
+  /** In a named map, the size limit of each of the context, the inbox and the staged changes. */
   get bufferBytes(): number {
     return this.isConfined ? Math.max(this.#bounds.writes, BUFFER_BYTES_MIN) : Infinity
   }
 
-  /** How much larger local writes may still make a map of this size. */
+  /** The bytes that local writes may still add to a map of size `bytes`. */
   room(bytes: number): number {
     return Math.max(0, this.#bounds.writes - bytes)
   }
 
-  /** How large local writes may make the map. */
+  /** The map's size limit for local writes. */
   get capacity(): number {
     return this.#bounds.writes
   }
 
-  /** How large writes of peers may make the map. */
+  /** The map's size limit for writes from peers. */
   get capacityForPeers(): number {
     return this.#bounds.peers
   }
 
-  /** Whether items of peers are skipped now. */
+  /** Whether items from peers are currently being skipped for lack of memory. */
   get leavesOut(): boolean {
     return !this.skipped.isEmpty
   }
 
-  /** Whether items are skipped now, but no expiry records. */
+  /** Whether items are being skipped, and none of them can be an expiry record. */
   get leavesOutOnlyValues(): boolean {
     return this.leavesOut && !this.skipped.mayHaveRecords
   }
 
-  /** The refusal of a local write, if it does not fit. `growth`, the exact number, needs a lookup of every key. So it is calculated only near the limit. */
+  /**
+   * Returns `MEMORY_FULL` if a local write does not fit. The exact `growth` needs a lookup of every
+   * key, so it is only called near the limit.
+   */
   refusalFor(change: Sized, growthAtMost: number, growth: () => number): Refusal | undefined {
     if (change.bytes + growthAtMost <= this.#bounds.writes) return undefined
     const bytes = growth()
@@ -136,8 +147,9 @@ export class MemoryBound {
   }
 
   /**
-   * Whether an item of a peer may be accepted. `replaced` are the items that it replaces, and
-   * `replaceable` those that a pull may yet show it to replace.
+   * Whether a peer's item may be accepted; if not, it is recorded as skipped. `replaced` returns
+   * the items that it supersedes, and `replaceable` those that a later pull may show it to
+   * supersede.
    */
   admits(
     change: Sized,
@@ -153,7 +165,10 @@ export class MemoryBound {
     return false
   }
 
-  /** Whether a confined map must skip an item of a peer, whatever it is and replaces. `siblings`: how many its key has. */
+  /**
+   * Whether a peer's item exceeds a hard limit of a named map; if so, it is recorded as skipped. No
+   * item is exempt. `siblings` is the number of items of its key.
+   */
   isBeyondCeiling(change: Sized, item: Item, siblings: number): boolean {
     const ceiling = 2 * Math.max(this.#bounds.peers, BUFFER_BYTES_MIN)
     if (change.bytes + sizeOf(item) <= ceiling && siblings < CONFINED_SIBLINGS_MAX) return false
@@ -167,7 +182,7 @@ export class MemoryBound {
     this.#boundWhenFull = this.#bounds.peers
   }
 
-  /** Whether all of these items fit. A no skips nothing yet. */
+  /** Whether all of these items fit together. Unlike `admits`, it records nothing as skipped. */
   takesAll(change: Sized, items: readonly Item[], replaced: () => readonly Item[]): boolean {
     const size = items.reduce((bytes, item) => bytes + sizeOf(item), 0)
     return this.#fits(change, size, replaced)
@@ -190,7 +205,10 @@ export class MemoryBound {
     this.skipped.release(this.#bounds.peers - bytes)
   }
 
-  /** Whether a pull is worth its traffic. `omitsSkipped`: the peer honours the list of skipped items. */
+  /**
+   * Whether a pull is worth its traffic. Rate-limits pulls that would resend skipped items.
+   * `omitsSkipped`: the peer honours the skip list.
+   */
   mayPull(bytes: number, mono: number, omitsSkipped: boolean): boolean {
     if (!this.leavesOut || (omitsSkipped && !this.skipped.hasOverflowed)) return true
     const hasRoom = bytes < this.#bounds.writes && this.hasRoomForSkipped(bytes)

@@ -1,7 +1,8 @@
 /**
- * Expiry. An item is hidden at the moment when it expires. It is purged only at its expiry + the allowed skew of clocks + a
- * grace (a minute for a fixed TTL), and not while the clock is in doubt (R12). A purge takes no dot: every replica purges by the same rule. Digests
- * leave expired items out, so replicas that purge at different moments do not differ.
+ * Purges expired items. An item is hidden as soon as it expires. It is purged only after its expiry
+ * plus the allowed clock skew plus a grace period (a minute for a fixed TTL), and never while the
+ * clock is in doubt (R12). A purge takes no dot, because every replica applies the same rule.
+ * Digests exclude expired items, so replicas that purge at different times still compare equal.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -12,16 +13,19 @@ import type { Now } from '../now.ts'
 import type { CoreSettings } from '../settings.ts'
 import type { Work } from '../work.ts'
 
-/** Items that one pass purges. This takes some milliseconds, in which nothing else is done. */
+/** Maximum items per purge pass. A pass blocks the event loop for a few milliseconds. */
 const PURGED_MAX = 250
 /**
- * Pause after a pass that left something, milliseconds. Together this is more than 20,000 items a second, as many as can be
- * written in that time. Otherwise expired items would pile up.
+ * Pause after a full pass, in milliseconds. This allows more than 20,000 purges a second, which
+ * keeps up with the maximum write rate, so expired items do not pile up.
  */
 const PAUSE_MS = 5
-/** The place before every item that expires. */
+/** The lower bound of all items that have an expiry. */
 const FIRST = boundAt(1, 0)
-/** The grace of a fixed TTL (E18). Digests compare what expires after the current minute. */
+/**
+ * The grace period of a fixed TTL (E18). Digests include items that expire after the current
+ * minute.
+ */
 const FIXED_GRACE_MS = 60_000
 /** Expiries that one step reports to watchers. */
 const EXPIRIES_PER_STEP = 10_000
@@ -29,27 +33,32 @@ const EXPIRIES_PER_STEP = 10_000
 interface PurgeHost {
   mono(): number
   submit(work: Work): void
-  /** Whether the item must stay for now, because it hides others (`data-types/compaction/compactor.ts`). */
+  /**
+   * Whether the item must not be purged yet, because it hides others
+   * (`data-types/compaction/compactor.ts`).
+   */
   keeps(item: Item): boolean
   changed(keys: Set<string>): void
-  /** Whether a removal by this clock is tentative (E19). */
+  /** Whether purges are tentative, because no peer has confirmed the local clock (E19). */
   isTentative(): boolean
-  /** The wall-clock time by which items are due. */
+  /** The wall-clock time against which expiries are compared. */
   purgeTime(now: Now): number
 }
 
 export class Purge {
   readonly #replica: Replica
   readonly #settings: CoreSettings['expiry']
-  /** Watchers know the expiry of every item before this place, and of no other. */
+  /** Watchers have been notified of exactly the expiries before this bound. */
   #notifiedBefore: Bound
   #nextPurgeAt: number
   /**
-   * Where the next pass begins. A pass continues after the one before, also after items that must stay. So a round reaches
-   * every item once and ends, and those that stay are asked for again after the usual interval.
+   * The cursor of the next pass. It also advances past items that must stay, so a sweep visits each
+   * item once and terminates. Those items are retried after the usual interval.
    */
   #purgeFrom = FIRST
-  /** The time between two purges while there is room, and the monotonic time of the latest. */
+  /**
+   * The purge interval while the map has free memory, and the monotonic time of the latest purge.
+   */
   readonly #everyMs: () => number
   #purgedAt = -Infinity
 
@@ -77,19 +86,19 @@ export class Purge {
     return Math.min(now.mono + expiresIn, this.#nextPurgeAt)
   }
 
-  /** The position of watchers: see `expirySince`. */
+  /** The expiry cursor of watchers: see `expirySince`. */
   get notifiedBefore(): Bound {
     return this.#notifiedBefore
   }
 
-  /** Watchers know of all expiries up to this moment, wall-clock milliseconds. */
+  /** Watchers have been notified of all expiries up to this time, in wall-clock milliseconds. */
   get notifiedUntil(): number {
     return this.#notifiedBefore.ms - 1
   }
 
   run(now: Now, clockInDoubt: boolean, host: PurgeHost): void {
     const until = afterExpiry(now.wall)
-    // This runs with every event, and many happen in one millisecond.
+    // Skip the scan within the same millisecond: this method runs on every event.
     if (!this.#replica.expires) this.#notifiedBefore = until
     else if (compareBounds(this.#notifiedBefore, until) !== 0) {
       const { keys, before } = expirySince(this.#replica, this.#notifiedBefore, until)
@@ -126,7 +135,7 @@ export class Purge {
     })
   }
 
-  /** A map with leaves saves commits while it is less than half full (N5). */
+  /** Purge less often while a map with leaves is under half full, to save commits (N5). */
   #mayWait(mono: number): boolean {
     const { bytes, memory } = this.#replica
     const everyMs = this.#everyMs()
@@ -134,13 +143,13 @@ export class Purge {
     return mono < this.#purgedAt + everyMs && bytes < memory.capacity / 2
   }
 
-  /** How long an item stays after its expiry. */
+  /** How long an item is retained after its expiry. */
   #keptMs(isFixed: boolean): number {
     const { skew, grace } = this.#settings
     return skew + (isFixed ? Math.min(grace, FIXED_GRACE_MS) : grace)
   }
 
-  /** Whether an expiry was reported that has not happened, because the clock was set back since. */
+  /** Whether the clock was set back to before the time up to which expiries were reported. */
   #clockWentBack(now: Now): boolean {
     return compareBounds(this.#notifiedBefore, afterExpiry(now.wall)) > 0
   }
@@ -156,9 +165,10 @@ export class Purge {
 }
 
 /**
- * Watchers know the expiry of every item before the place `notified`, and of no other. They must be brought up to `until`.
- * Returns a limited number of keys, and the place up to which they bring the watchers: keys with an item that has expired,
- * or, if the clock was set back, with one that is there again, the last to expire first.
+ * Moves the watchers' expiry cursor from `notified` towards `until` by one bounded step. Returns
+ * the keys with an item that expired in between, and the new cursor. If the clock was set back, the
+ * cursor moves backwards, latest expiry first, and the keys are those whose items are visible
+ * again.
  */
 export function expirySince(
   replica: Replica,
@@ -178,14 +188,14 @@ export function expirySince(
     const bound = boundOf(item)
     if (compareBounds(bound, until) >= 0) break
     keys.add(item.key)
-    // Continue with the next item, not the next millisecond: any number of items may expire at one moment.
+    // Resume at the next item, not the next millisecond: any number of items can share an expiry.
     if (keys.size >= EXPIRIES_PER_STEP)
       return { keys, before: { ...bound, counter: item.counter + 1 } }
   }
   return { keys, before: until }
 }
 
-/** The place after everything that has expired at `wall`. */
+/** The bound just after all items that have expired at `wall`. */
 function afterExpiry(wall: number): Bound {
   return boundAt(1, Math.floor(wall) + 1)
 }

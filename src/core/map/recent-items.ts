@@ -1,23 +1,23 @@
 /**
- * A two-way set-associative cache of the items that readers looked up by key. The search in the ordered index visits some twenty
- * items all over the memory, and most of them are CPU cache misses.
+ * A two-way set-associative cache of the items that readers looked up by key. A search in the
+ * ordered index touches about twenty scattered items, mostly CPU cache misses.
  *
- * Each key has two places, which it shares with other keys, and the latest one takes one of them. So the memory is limited.
+ * Each key hashes to a pair of slots, and a new entry evicts one of them, so memory is bounded.
  */
 import type { Item } from './item.ts'
 
 type Places = (Item | undefined)[]
 
-/** The number of places is a power of two, and grows with the number of items up to the largest: 4 MiB. */
+/** The slot count is a power of two that grows with the number of items, up to 4 MiB. */
 const PLACES_MIN = 64
 const PLACES_MAX = 512 * 1024
-/** With fewer places for each item, many would lose theirs. */
+/** With fewer slots per item, collisions would evict many entries. */
 const PLACES_PER_ITEM = 4
 
 export class RecentItems {
   #places = placesFor(0)
 
-  /** The item that was remembered for this key, if no other has taken its place. */
+  /** The cached item of a key, or undefined on a miss. */
   get(key: string): Item | undefined {
     const place = this.#firstPlace(key)
     const first = this.#places[place]
@@ -26,9 +26,9 @@ export class RecentItems {
     return second?.key === key ? second : undefined
   }
 
-  /** Remembers the only item of a key. `items`: how many there are in all. */
+  /** Caches an item that has no siblings. `items` is the number of items in the replica. */
   add(item: Item, items: number): void {
-    // The cache is cleared, because each key gets other places.
+    // Resizing clears the cache, because every key hashes to different slots.
     if (this.#places.length < Math.min(items * PLACES_PER_ITEM, PLACES_MAX)) {
       this.#places = placesFor(items)
     }
@@ -36,19 +36,19 @@ export class RecentItems {
     this.#places[this.#places[place] === undefined ? place : place ^ 1] = item
   }
 
-  /** An item takes the place of the only one of its key. */
+  /** Updates the entry, if cached, after the only item of a key was overwritten. */
   replace(old: Item, item: Item): void {
     const place = this.#placeOf(item.key)
     if (this.#places[place] === old) this.#places[place] = item
   }
 
-  /** Call it when the items of a key change. */
+  /** Invalidates the entry of a key whose items have changed. */
   forget(key: string): void {
     const place = this.#placeOf(key)
     if (this.#places[place]?.key === key) this.#places[place] = undefined
   }
 
-  /** Where the item of a key is, if it is there. */
+  /** The slot that holds the key's item, if it is cached. */
   #placeOf(key: string): number {
     const place = this.#firstPlace(key)
     return this.#places[place]?.key === key ? place : place ^ 1

@@ -1,6 +1,6 @@
 /** Why a local write is refused. */
 
-/** Codes are those of the error policy. */
+/** `code` is a stable error code from `errors.ts`. */
 export interface Refusal {
   code:
     | 'EMPTY_KEY'
@@ -30,7 +30,10 @@ export const READ_ONLY: Refusal = {
 export interface WriteLimits {
   valueBytes: number
   siblings: number
-  /** A command with more mutations takes several commits. If absent, the limit of a transaction. */
+  /**
+   * A command with more mutations is split over several commits. Defaults to the limit of an atomic
+   * write.
+   */
   wholeMutations?: number
 }
 

@@ -1,24 +1,27 @@
 /**
- * The removal log: which keys the latest deletes changed, by the dot of the delete.
+ * The removal log: the keys that recent deletes changed, indexed by the dot of the delete.
  *
- * A delete leaves no item, so a dead dot alone does not say which key it emptied. While the log remembers the delete, a
- * pull names the key together with the dead dot, and the asker can remove the items in the same round trip. The log is
- * limited, and empty at the start. If it has forgotten the delete, the range step of repair finds the key instead. Only
- * deletes are logged: a put that removed something is an item itself, and names its key while it is held.
+ * A delete leaves no item, so a dead dot alone does not identify its key. While the delete is in
+ * this log, a pull sends the key with the dead dot, and the initiator removes the items in the same
+ * round trip. The log is bounded and not persisted. On a miss, range-based set reconciliation finds
+ * the key instead. Only deletes are logged: a put is an item, which identifies its key for as long
+ * as it is held.
  */
 import type { ActorId } from '../dots/bytes.ts'
 import { compareDots } from './item.ts'
 import type { Dot } from './item.ts'
 
-/** About 300 bytes each: at most some 20 MiB. Above that the oldest are forgotten. */
+/** About 300 bytes per entry, so at most about 20 MiB. Beyond that the oldest are evicted. */
 const REMOVALS_MAX = 65_536
-/** What a removal takes in memory besides its key, about. */
+/** Approximate memory of an entry, excluding its key. */
 const REMOVAL_BYTES = 300
-/** The share of a full log that is forgotten at a time, because forgetting moves all the rest. */
+/**
+ * The fraction of a full log to evict at once, because each eviction shifts the remaining entries.
+ */
 const FORGOTTEN_SHARE = 1 / 16
 
 export interface Removal extends Dot {
-  /** `actor` and `counter` name the mutation. This is what it removed. */
+  /** The dot of the removed item. The inherited `actor` and `counter` are the dot of the delete. */
   removed: Dot
   key: string
 }
@@ -26,16 +29,16 @@ export interface Removal extends Dot {
 type ByRemoved = Map<ActorId, Map<number, Removal>>
 
 export class RemovalLog {
-  /** By the actor of the mutation, ascending. Nearly all arrive in this order. */
+  /** Entries by the delete's actor, sorted by counter. Nearly all arrive in this order. */
   readonly #byActor = new Map<ActorId, Removal[]>()
   /** The actor of each removal, the oldest first. */
   readonly #arrivals: ActorId[] = []
-  /** By the actor and the counter of what was removed. Only the range step needs it, so it is made on demand. */
+  /** An index by the removed item's dot. Built lazily, because only set reconciliation needs it. */
   #byRemoved: ByRemoved | undefined
   readonly #bytesMax: () => number
   #bytes = 0
 
-  /** @param bytesMax what the log may take now, if that is less than usual */
+  /** @param bytesMax returns the current size limit of the log */
   constructor(bytesMax = (): number => Infinity) {
     this.#bytesMax = bytesMax
   }
@@ -60,7 +63,9 @@ export class RemovalLog {
     this.#forget(this.#arrivals.length)
   }
 
-  /** An actor loses its removals with the lowest counters, even if those arrived late. */
+  /**
+   * Evicts `count` entries. Each actor loses its lowest counters first, even if those arrived late.
+   */
   #forget(count: number): void {
     const counts = new Map<ActorId, number>()
     for (const actor of this.#arrivals.splice(0, count)) {
@@ -74,7 +79,7 @@ export class RemovalLog {
     this.#byRemoved = undefined
   }
 
-  /** The delete that removed an item, if it is remembered. */
+  /** The dot of the delete that removed an item, if it is still in the log. */
   of(removed: Dot): Dot | undefined {
     if (this.#byRemoved === undefined) {
       this.#byRemoved = new Map()
@@ -85,7 +90,7 @@ export class RemovalLog {
     return this.#byRemoved.get(removed.actor)?.get(removed.counter)
   }
 
-  /** How many `inRange` yields. */
+  /** The number of removals that `inRange` would yield. */
   countInRange(actor: ActorId, from: number, to: number): number {
     const ofActor = this.#byActor.get(actor) ?? []
     const upTo = (last: number): number => countWhile(ofActor, ({ counter }) => counter <= last)
@@ -111,7 +116,7 @@ function compare(a: Removal, b: Removal): number {
   return a.counter - b.counter || compareDots(a.removed, b.removed)
 }
 
-/** A binary search that looks at the end first. */
+/** Length of the prefix that satisfies `isBefore`. A binary search that probes the end first. */
 function countWhile(sorted: readonly Removal[], isBefore: (one: Removal) => boolean): number {
   let low = 0
   let high = sorted.length

@@ -1,15 +1,19 @@
 /**
- * The replica in memory: the context, the held items and their three orders.
- * `docs/internals/protocol.md` explains the words, and the rules R1 to R19.
+ * The in-memory replica: the causal context, the held items, and their three sorted indexes (by
+ * key, by dot, and by timestamp or expiry). `docs/internals/protocol.md` defines the terms, and the
+ * rules R1 to R19.
  *
- * It does not interpret items. It reports each insert and removal to the secondary indexes, which belong to the data types.
+ * The replica does not interpret items. It reports each insert and removal to the secondary
+ * indexes, which belong to the data types.
  *
  * Invariants
- * - Everything here is committed: a `Change` is applied only when its batch is in the store. So every read, digest and
- *   answer to a peer contains only durable local mutations (R6), and items and context of the same moment (R2, R4).
- * - The dot of every held item is in the context. If a dot is in the context and its item is not held, the item was
- *   removed.
- * - A removal leaves only its dot in the context, which tells removed from never seen. The tombstones of counters are ordinary items.
+ * - All state is committed: a `Change` is applied only when its batch is in the store (R18 exempts
+ *   batches of only gossip). So every read, digest and response to a peer contains only durable
+ *   local mutations (R6), and a consistent view of items and context (R2, R4).
+ * - The dot of every held item is in the context. If a dot is in the context and its item is not
+ *   held, the item was removed.
+ * - A removal leaves no tombstone: its dot in the context distinguishes removed from never seen.
+ *   The tombstones of counters are ordinary items.
  */
 import { compareText } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
@@ -38,8 +42,9 @@ import { rangesOf } from '../dots/intervals.ts'
 import { readHead } from './envelope-head.ts'
 
 /**
- * A place in the order of the range step. Items without expiry are ordered by (timestamp, dot) in space 0, and items with
- * expiry by (expiry, dot) in space 1. So the expired ones are the beginning of space 1, and a horizon can cut them off.
+ * A position in the sort order of range-based set reconciliation. Items without an expiry sort by
+ * (timestamp, dot) in space 0, and items with one by (expiry, dot) in space 1. So expired items
+ * form a prefix of space 1, which a comparison can exclude with one bound.
  */
 export interface Bound {
   space: number
@@ -55,7 +60,7 @@ export function boundOf(item: Item): Bound {
     : { space: 1, ms: item.expiry, tick: 0, actor: item.actor, counter: item.counter }
 }
 
-/** The place before everything in `space` that has a time of `ms` or later. */
+/** The bound just before all items in `space` with a time of `ms` or later. */
 export function boundAt(space: number, ms: number): Bound {
   return { space, ms, tick: 0, actor: '', counter: 0 }
 }
@@ -71,7 +76,7 @@ function compareOrder(a: Item, b: Item): number {
   return b.expiry === 0 ? 1 : a.expiry - b.expiry || compareDots(a, b)
 }
 
-/** Compares an item with a bound, without making a bound of the item. */
+/** Returns a comparator of items against `bound` that allocates no `Bound` per item. */
 function itemAgainst(bound: Bound): (item: Item) => number {
   return (item) => {
     const space = item.expiry === 0 ? 0 : 1
@@ -94,7 +99,10 @@ const BY_ORDER: RangeIndexOptions<Item> = {
   isMostlyAppended: true,
 }
 
-/** Shares of a named map's size. A thousand small maps that purge readings would otherwise keep gigabytes. */
+/**
+ * Limits of the dropped-item cache and of the slab size, as fractions of a named map's size. A
+ * thousand small maps that purge items would otherwise retain gigabytes.
+ */
 const DROPPED_SHARE = 1 / 64
 const SLAB_SHARE = 1 / 128
 
@@ -110,10 +118,10 @@ export class Replica {
   readonly tentative = new TentativeLog(() => this.memory.logBytes)
   readonly hearsay = new HearsayDots()
   readonly dropped = new Dropped(() => this.memory.bufferBytes * DROPPED_SHARE)
-  /** Held items that were removed, and that a reader keeps for now (`readers/early-removals.ts`). */
+  /** Items whose removal a read-only replica has deferred (`readers/early-removals.ts`). */
   readonly kept = new Set<Item>()
   readonly changes = new ChangeLog(undefined, () => this.memory.logBytes)
-  /** Is called before each change is applied, while a read view is open. */
+  /** A callback that runs before each change is applied. Set while a read view is open. */
   beforeChange: ((change: ItemChanges) => void) | undefined
   readonly #indexes = new ReplicaIndexes(this)
   // The secondary indexes, for readers.
@@ -124,14 +132,14 @@ export class Replica {
   readonly tombstones = this.#indexes.tombstones
   /** The format in which this replica writes (`self/format.ts`). It reads both. */
   format: Format = 1
-  /** Why the format is not 2 yet, for people. */
+  /** A human-readable reason why the map is still in format 1. */
   whyFormat1 = (): string => 'this map has format 1'
   #byKey = new RangeIndex<Item>(BY_KEY)
   #byDot = new RangeIndex<Item>(BY_DOT)
   #byOrder = new RangeIndex<Item>(BY_ORDER)
   /** A cache for `#byKey`, of keys with a single item. */
   readonly #recent = new RecentItems()
-  /** All items of an actor share one string. */
+  /** Interned actor ids with reference counts, so that all items of an actor share one string. */
   readonly #actors = new Map<ActorId, { id: ActorId; items: number }>()
   /** The envelopes of the held items. */
   readonly slabs = new Slabs(
@@ -140,7 +148,7 @@ export class Replica {
   )
   /** How large the map may become. */
   readonly memory = new MemoryBound()
-  /** How many items each key has that has more than one. */
+  /** Item counts of the keys that have more than one item. */
   readonly #siblingCounts = new Map<string, number>()
   #bytes = 0
   #itemsOfFormat2 = 0
@@ -152,32 +160,32 @@ export class Replica {
     this.watermarks = new Watermarks(this.context)
   }
 
-  /** Held items. */
+  /** Number of held items. */
   get size(): number {
     return this.#byDot.size
   }
 
-  /** Memory that the held items take, about. */
+  /** Approximate memory of the held items and the secondary indexes. */
   get bytes(): number {
     return this.#bytes + this.#indexes.bytes
   }
 
-  /** Whether it holds an item with an expiry of its own. */
+  /** Whether any item has its own expiry. */
   get expires(): boolean {
     return this.#expiringItems > 0
   }
 
-  /** Whether it holds a string with a fixed TTL. */
+  /** Whether any string has a fixed TTL. */
   get hasFixed(): boolean {
     return this.#fixedItems > 0
   }
 
-  /** Whether it holds an item that format 1 does not have. */
+  /** Whether any item requires format 2. */
   get hasFormat2(): boolean {
     return this.#itemsOfFormat2 > 0
   }
 
-  /** Whether anything in it is more than a plain string. */
+  /** Whether any item belongs to a data type other than a plain string. */
   get hasKinds(): boolean {
     return this.#indexes.hasKinds
   }
@@ -193,12 +201,12 @@ export class Replica {
     return item !== undefined && item.counter === counter && item.actor === actor ? item : undefined
   }
 
-  /** Whether a held item is the only one of its key. Fast, because it is asked for every item of a pull. */
+  /** Whether a held item has no siblings. O(1), because it runs for every item of a pull. */
   isAlone({ key }: Pick<Item, 'key'>): boolean {
     return !this.#siblingCounts.has(key)
   }
 
-  /** How many items a key has that has any. */
+  /** The number of items of a key. The key must have at least one. */
   siblingCount(key: string): number {
     return this.#siblingCounts.get(key) ?? 1
   }
@@ -208,7 +216,9 @@ export class Replica {
     return this.#indexes.hasOnlyTombstones(name)
   }
 
-  /** Every held item of a key, the winner first. Readers often ask for the same keys again, so a single item is remembered. */
+  /**
+   * Every held item of a key, the winner first. Keys with one item are cached for repeated reads.
+   */
   siblings(key: string): Item[] {
     const recent = this.#recent.get(key)
     if (recent !== undefined) return [recent]
@@ -217,12 +227,13 @@ export class Replica {
     return items
   }
 
-  /** `siblings` without the cache, for writes: most keys that are written are not asked for again soon. */
+  /** Like `siblings`, but bypasses the cache. For writes, whose keys are rarely read again soon. */
   findSiblings(key: string): Item[] {
     const cursor = this.#byKey.from((entry) => (entry.key < key ? -1 : 1))
     const first = cursor.take()
     if (first?.key !== key) return []
-    // Nearly always the only one. This runs for every key of a pull, and an array that grows takes memory for seventeen.
+    // Start with an exact-size array: this runs for every key of a pull, most keys have one item,
+    // and V8 allocates 17 slots on the first push.
     const items = [first]
     for (let item = cursor.take(); item?.key === key; item = cursor.take()) items.push(item)
     return items.length > 1 ? items.sort(winnerFirst) : items
@@ -241,7 +252,7 @@ export class Replica {
   /** The ranks of the held items whose names begin with `prefix`. */
   ranksWith(prefix: string): { first: number; count: number } {
     const first = this.rankOfName(prefix)
-    // Names have one byte in each character, so this sorts after all of them.
+    // Names are binary strings, so U+0100 sorts after every character in them.
     return { first, count: this.rankOfName(`${prefix}\u0100`) - first }
   }
 
@@ -255,7 +266,7 @@ export class Replica {
     return this.#byDot.from((entry) => compareDots(entry, probe))
   }
 
-  /** The held items among some dots. */
+  /** Yields the held items whose dots are in `dots`. */
   *heldOf(dots: ContextPart): Generator<Item, undefined> {
     for (const [actor, set] of dots) {
       for (const { from, to } of rangesOf(set)) {
@@ -268,7 +279,9 @@ export class Replica {
     }
   }
 
-  /** The dots of `heldOf`. A range that is held whole takes O(log n), however long it is. */
+  /**
+   * The dots of the items that `heldOf` yields. A fully held range takes O(log n) at any length.
+   */
   heldDotsOf(dots: ContextPart): ContextPart {
     const held: DotRange[] = []
     const rankOf = (probe: Dot): number =>
@@ -287,7 +300,7 @@ export class Replica {
     return gather(held)
   }
 
-  /** Held items in the order of the range step, from `bound` on. */
+  /** Held items in reconciliation order (see `Bound`), starting at `bound`. */
   fromBound(bound: Bound): Iterable<Item> {
     return this.#byOrder.from(itemAgainst(bound))
   }
@@ -309,7 +322,7 @@ export class Replica {
     return this.#byOrder.at(rank)
   }
 
-  /** Only for loading: moves all items into an empty replica, and leaves the array empty. They ascend by dot. */
+  /** Bulk-loads an empty replica. `items` must be sorted by dot, and is emptied. */
   load(items: Item[], checkMemory?: MemoryCheck): void {
     this.#buildOrders(items)
     items.length = 0
@@ -360,7 +373,7 @@ export class Replica {
     this.#release(item)
   }
 
-  /** Only for `Change`: puts a string in the place of another one that is the only item of its key. */
+  /** Only for `Change`: overwrites a plain string that has no siblings. */
   replace(old: Item, item: Item): void {
     this.#shareActor(item)
     item.moveTo(this.slabs)

@@ -1,28 +1,37 @@
 /**
- * Memory for requests in progress, beside the map: their arguments, the writes of the current commit, and replies.
+ * Memory accounting for in-flight requests: their arguments, the writes of the current commit, and
+ * replies. The map itself is accounted separately.
  *
- * A request takes many times its size on the wire, and a full heap ends the process. So each part of a request is estimated before
- * it is built, and the request is refused if it does not fit. The shell measures how much is free.
+ * A request takes many times its wire size in memory, and heap exhaustion kills the process. So
+ * each part of a request is estimated before it is allocated, and the request is rejected if it
+ * does not fit. The shell measures the free memory.
  */
 
-/** Bytes, as estimated. */
+/** Estimated memory usage in bytes. */
 export interface Footprint {
   heap: number
-  /** Buffers, and strings of a megabyte or more that are made from them. */
+  /** Off-heap memory: buffers, and strings of a megabyte or more created from them. */
   external: number
 }
 
-/** What is free in the heap, and in all memory of the process. */
+/** Free bytes in the heap, and in the process as a whole. */
 export interface Spare {
   heap: number
   all: number
-  /** Whether less than this is free: `heap` and `all` are then the minimum that requests always get. */
+  /**
+   * Whether the heap budget is used up, so that `heap` is only the guaranteed minimum for requests.
+   */
   isExhausted?: boolean
 }
 
-/** A request up to this size is never refused. Its client waits instead (`isTight`). */
+/**
+ * A request up to this size is never rejected. Its client gets backpressure instead (`isTight`).
+ */
 export const SMALL_BYTES = 64 * 1024
-/** A write takes several times as much as its waiting request, so those may fill only this share. */
+/**
+ * Queued requests may use only this fraction of free memory, because executing a write takes
+ * several times as much.
+ */
 const WAITING_SHARE = 1 / 8
 
 export function noMemoryFor(what: string, advice: string): string {
@@ -35,12 +44,12 @@ export class RequestMemory {
   #commit: Footprint = { heap: 0, external: 0 }
   #peak = 0
 
-  /** Sets the function by which the shell says what is free. */
+  /** Sets the callback that reports free memory. */
   measureBy(spare: () => Spare): void {
     this.#spare = spare
   }
 
-  /** Whether there is room for this beside all that is held. */
+  /** Whether `footprint` fits in addition to all current reservations. */
   fits(footprint: Footprint): boolean {
     const bytes = footprint.heap + footprint.external
     if (bytes <= SMALL_BYTES) return true
@@ -49,7 +58,7 @@ export class RequestMemory {
     return fits
   }
 
-  /** The most that requests have taken since the last call. */
+  /** Returns the peak memory of requests since the last call, and resets it. */
   takePeak(): number {
     const peak = Math.max(this.#peak, this.#heldBytes)
     this.#peak = this.#heldBytes
@@ -60,7 +69,7 @@ export class RequestMemory {
     return this.#held.heap + this.#held.external
   }
 
-  /** Whether so little is free that nothing more should be kept for long. */
+  /** Whether memory is too low for further long-lived allocations. */
   get isExhausted(): boolean {
     return this.#spare().isExhausted === true
   }
@@ -70,7 +79,9 @@ export class RequestMemory {
     return Math.max(SMALL_BYTES, Math.min(heap, all - this.#held.external) - this.#held.heap)
   }
 
-  /** Whether clients should wait for their replies before more of their requests are read. */
+  /**
+   * Whether to apply backpressure: read no more requests from a client until it has its replies.
+   */
   get isTight(): boolean {
     return !this.#isWithin({ heap: 0, external: 0 }, WAITING_SHARE)
   }
@@ -105,10 +116,13 @@ export class RequestMemory {
   }
 }
 
-/** The memory that one request holds while it arrives in parts. */
+/** The memory reserved for one request while it is being received. */
 export class Reservation {
   readonly #memory: () => RequestMemory
-  /** Where the footprint is held. After a failed commit the daemon has a new `RequestMemory`. */
+  /**
+   * The pool that holds the reservation. After a failed commit the daemon has a new
+   * `RequestMemory`.
+   */
   #holder: RequestMemory | undefined
   #footprint: Footprint = { heap: 0, external: 0 }
 

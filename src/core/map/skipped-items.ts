@@ -1,8 +1,9 @@
 /**
- * The dots of the items of peers for which a full map had no room (R19). Pulls name them, so that
- * they are not sent again. They are kept in batches, so that a little room costs a little traffic.
+ * The skip list: the dots of peers' items that a full map had no room for (R19). Pull requests
+ * include it, so that peers do not resend those items. Dots are grouped in batches, so that freeing
+ * a little memory triggers only a little traffic.
  *
- * This is only a cache: an item that it does not know arrives once more.
+ * This is only a cache: an item that is missing from it is just sent again.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -11,25 +12,27 @@ import type { Dot } from '../dots/dot.ts'
 import { GrowingDots } from '../dots/growing-set.ts'
 import { countWithin, rangesOf } from '../dots/intervals.ts'
 
-/** The size of a batch's items: this share of the map's capacity, and at least this many bytes. */
+/** Total item size per batch: a fraction of the map's capacity, with a minimum. */
 const BATCH_SHARE = 1 / 256
 const BATCH_BYTES_MIN = 16 * 1024
 /** The memory of this cache: a share of the map's capacity, within bounds. */
 const MEMORY = { share: 1 / 16, min: 256 * 1024, max: 4 * 1024 * 1024 }
-/** What an actor of a batch takes of that, and each of its intervals. */
+/** Estimated memory of each actor in a batch, and of each of its intervals. */
 const ACTOR_BYTES = 400
 const INTERVAL_BYTES = 32
 
 export interface Skip {
   /** The size of the item. */
   bytes: number
-  /** With less room than this it would be skipped again. */
+  /** The free memory that the item needs in order to be accepted. */
   roomNeeded: number
-  /** It was skipped whatever its kind, so it may be an expiry record (N4). */
+  /**
+   * Whether a hard limit skipped it regardless of kind, so that it may be an expiry record (N4).
+   */
   isAnyKind: boolean
 }
 
-/** Has the total size of its items, and the least room that one of them needs. */
+/** A group of skipped items. `bytes` is their total, and `roomNeeded` their minimum. */
 class Batch implements Skip {
   readonly dots = new GrowingDots()
   bytes = 0
@@ -53,9 +56,9 @@ class Batch implements Skip {
 
 export class SkippedItems {
   #batches: Batch[] = []
-  /** The sum of the batches, and of the items that found no place in them. */
+  /** The aggregate of all batches, plus the sizes of items that overflowed the list. */
   #all = new Batch()
-  /** Whether some dots found no place, so that each pull brings their items again. */
+  /** Whether some dots did not fit in the list, so that every pull resends their items. */
   hasOverflowed = false
 
   /** The least room that one of the items needs; Infinity if there is none. */
@@ -97,7 +100,10 @@ export class SkippedItems {
     }
   }
 
-  /** Forgets the overflow, and about as many items as fit into `room`. The next pull brings them. */
+  /**
+   * Clears the overflow flag, and removes about as many items from the list as fit into `room`. The
+   * next pull fetches them.
+   */
   release(room: number): void {
     let left = room
     this.#keep((batch) => {

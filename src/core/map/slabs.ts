@@ -1,24 +1,25 @@
 /**
- * A slab allocator that keeps the envelopes of held items off the heap. On the heap they would be half of everything, and each
- * pause of the garbage collector, however short, would visit all their pages.
+ * A slab allocator that keeps the envelopes of held items off the V8 heap. There they would make up
+ * half of the heap, and every GC pause, even a short one, would visit all their pages.
  *
- * Envelopes are appended to slabs, each after its length. Bytes are never written twice, so a view does not change while
- * somebody uses it. A released envelope leaves its bytes in the slab. If less than half of a slab is in use, the rest is
- * moved, and the garbage collector frees the slab. So slabs need at most about twice the memory in use.
+ * Slabs are append-only, and each envelope has a length prefix. Bytes are never overwritten, so
+ * views stay valid. Releasing an envelope leaves a hole. When less than half of a slab is live, its
+ * envelopes are moved and the garbage collector frees it. So slabs take at most about twice the
+ * live size.
  */
 import { findValue } from './envelope-value.ts'
 
-/** Longer envelopes get their own array, because a slab wastes the space that is too small for the next envelope. */
+/** Longer envelopes get their own array, to limit the space wasted at the end of a slab. */
 const ENVELOPE_BYTES_MAX = 2048
 const LENGTH_BYTES = 2
-/** Each slab is twice as large as the one before, up to a size that can be moved in a fraction of a millisecond. */
+/** Slab sizes double, up to a size that can be evacuated in a fraction of a millisecond. */
 const SLAB_BYTES_MIN = 8 * 1024
 const SLAB_BYTES_MAX = 64 * 1024
 
 export class Slab {
   readonly owner: Slabs
   readonly bytes: Uint8Array
-  /** Written bytes, and how many of them are in use. */
+  /** Bytes appended, and bytes not yet released. */
   used = 0
   live = 0
 
@@ -71,16 +72,16 @@ export class Slabs {
   readonly #move: (place: Place) => void
   readonly #bytesMax: () => number
   #newest = new Slab(this, 0)
-  /** Empty slabs for a load. */
+  /** Empty slabs preallocated by `reserve`. */
   readonly #reserved: Slab[] = []
   #liveBytes = 0
-  /** Sparse slabs that have lost envelopes since the latest `compact`, and before it. */
+  /** Sparse slabs with releases since the latest `compact`, and in the period before it. */
   #released = new Set<Slab>()
   #releasedBefore = new Set<Slab>()
 
   /**
-   * @param move calls `add` again for the owner of the envelope at this place; a released one has no owner
-   * @param bytesMax the size of the largest slab, if that is less than usual
+   * @param move relocates the envelope at a place by calling `add`, unless it was released
+   * @param bytesMax returns the slab size limit, which applies if it is below `SLAB_BYTES_MAX`
    */
   constructor(move: (place: Place) => void, bytesMax = (): number => Infinity) {
     this.#bytesMax = bytesMax
@@ -93,8 +94,8 @@ export class Slabs {
   }
 
   /**
-   * Allocates slabs for a load of this many bytes. V8 collects the whole heap after every 64 MiB of new arrays, and that is cheap only
-   * before the items exist.
+   * Preallocates slabs for loading this many bytes. V8 runs a full GC after every 64 MiB of new
+   * array buffers, which is cheap only before the items exist.
    */
   reserve(bytes: number): void {
     for (let left = bytes; left >= 2 * SLAB_BYTES_MAX; left -= SLAB_BYTES_MAX) {
@@ -116,7 +117,6 @@ export class Slabs {
     }
   }
 
-  /** Releases the envelope at a place. */
   release({ slab, at }: Place): void {
     const bytes = LENGTH_BYTES + slab.lengthAt(at)
     slab.live -= bytes
@@ -124,7 +124,10 @@ export class Slabs {
     if (slab.live * 2 < slab.bytes.length) this.#released.add(slab)
   }
 
-  /** Evacuates sparse slabs after a commit. A slab waits for one more commit, because a large delete would remove what was just moved. */
+  /**
+   * Evacuates sparse slabs after a commit. Each slab waits one extra commit, because a large delete
+   * in progress would remove the envelopes just moved.
+   */
   compact(): void {
     if (this.#released.size + this.#releasedBefore.size === 0) return
     const due = this.#releasedBefore

@@ -1,6 +1,6 @@
 /**
  * The log of tentative removals: the dots of items that were freed as expired while no peer had
- * confirmed the clock (E19). `peers/tentative-review.ts` decides what becomes of them.
+ * confirmed the clock (E19). `peers/tentative-review.ts` later finalizes or revokes them.
  *
  * Each entry is a record of the store, in the same batch as its removals.
  *
@@ -15,20 +15,20 @@ import { TentativeRecord } from '../wire/messages.ts'
 import { sideRecord, sideRecordIn } from './change-log/change-log.ts'
 import type { RawBatch, RawRecord } from './records/raw-batch.ts'
 
-/** The first of the records' numbers, which are outside of the ring of the change log. */
+/** The first slot of this log's side records, outside the ring buffer of the change log. */
 const FIRST_SLOT = 2 ** 31
-/** A smaller entry takes further dots, so that a commit rewrites little. */
+/** Dots are appended to an entry only below this size, so that a commit rewrites little. */
 const ENTRY_BYTES = 2048
-/** The bounds of the log's size, which otherwise follows that of the map. */
+/** Bounds on the number of entries, which otherwise scales with the map's capacity. */
 const ENTRIES_MIN = 32
 const ENTRIES_MAX = 2048
 
 export interface TentativeEntry {
-  /** The dots were taken out of the context, and peers may still send their items. */
+  /** Whether the dots were removed from the context, so that peers may resend their items. */
   isRevoked: boolean
-  /** All its items had expired at this time of the wall clock. */
+  /** The wall-clock time by which all items of the entry had expired. */
   expiredBy: number
-  /** Encoded, because an interval then takes two bytes instead of sixteen. */
+  /** Kept encoded: an interval then takes two bytes instead of sixteen. */
   dots: TentativeRecord['dots']
 }
 
@@ -37,7 +37,7 @@ export function dotsIn({ dots }: TentativeEntry): ContextPart {
 }
 
 export class TentativeLog {
-  /** By the number of their record. */
+  /** Entries by slot. */
   readonly entries = new Map<number, TentativeEntry>()
   readonly #bytesMax: () => number
 
@@ -49,7 +49,7 @@ export class TentativeLog {
     return Math.min(Math.max(this.#bytesMax() / ENTRY_BYTES, ENTRIES_MIN), ENTRIES_MAX)
   }
 
-  /** Some dots, without those that are missing here because their removal was revoked. */
+  /** Returns `dots` minus those whose removal was revoked. */
   withoutRevoked(dots: ContextPart): ContextPart {
     const rest = new Map(dots)
     for (const entry of this.entries.values()) {
@@ -59,7 +59,7 @@ export class TentativeLog {
     return rest
   }
 
-  /** Takes a record of the store. False if it is no entry of this log. */
+  /** Loads a record from the store. False if it is not an entry of this log. */
   load(record: RawRecord): boolean {
     const found = sideRecordIn(record, FIRST_SLOT, FIRST_SLOT + ENTRIES_MAX)
     if (found === undefined) return false
@@ -76,7 +76,7 @@ export class TentativeLog {
   }
 }
 
-/** What one commit does to the log. Like its `Change`, it is a view. */
+/** One commit's updates to the log. Like its `Change`, it is a copy-on-write view. */
 export class TentativeChange {
   readonly #log: TentativeLog
   #after: Map<number, TentativeEntry> | undefined
@@ -85,12 +85,14 @@ export class TentativeChange {
     this.#log = log
   }
 
-  /** The entries after the commit, to be changed in place. An entry itself is immutable. */
+  /** The entries after the commit. Callers may modify the Map, but each entry is immutable. */
   get entries(): Map<number, TentativeEntry> {
     return (this.#after ??= new Map(this.#log.entries))
   }
 
-  /** Logs removals. A full log keeps the earlier ones, whose items peers are most likely to hold. */
+  /**
+   * Logs removals. A full log keeps its earlier entries, whose items peers are most likely to hold.
+   */
   add(removed: readonly Dot[], expiredBy: number): void {
     const slot = removed.length === 0 ? undefined : this.#openSlot()
     if (slot === undefined) return

@@ -8,15 +8,16 @@ import type { ActorId } from '../dots/bytes.ts'
 import type { Context } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
 
-/** An added item, which has a timestamp, or the dot of a delete with the name of its cell. */
+/** An added item, or a delete with the name of its cell. Only an item has a timestamp. */
 export interface CellMutation extends Dot {
   readonly key: string
   readonly ms?: number
 }
 
 /**
- * Sorts mutations by actor, and then by counter. Of two runs of one daemon, the later one is not in
- * the context `before` the commit (O3). If both are new, only their timestamps can tell.
+ * Groups mutations by actor, and sorts each group by counter. Of two runs of one daemon, the later
+ * one cannot be in `before`, the context before the commit (O3), so known actors come first. New
+ * actors are ordered by timestamp.
  */
 export function inWriteOrder(mutations: CellMutation[], before: Context): CellMutation[] {
   mutations.sort((a, b) => a.counter - b.counter)
@@ -32,7 +33,7 @@ export function inWriteOrder(mutations: CellMutation[], before: Context): CellMu
   return [...runs.values()].sort((a, b) => a.ms - b.ms).flatMap((run) => run.mutations)
 }
 
-/** Adds a name, or moves it to the end: a name has the place of its latest change. */
+/** Adds a name or moves it to the end, so that the set is ordered by latest change. */
 export function addLast(names: Set<string>, name: string): void {
   names.delete(name)
   names.add(name)

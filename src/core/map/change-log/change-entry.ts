@@ -1,14 +1,19 @@
 /**
- * An entry of the change log: a binary string of the two states, then fields, each after its length. An empty field ends a
- * section. The sections are the added dots, with a field for each actor; keys; and, of cells that read as before, the new dots
- * and the old ones.
+ * Encoding of a change log entry: a binary string with the state ids before and after the commit,
+ * followed by length-prefixed fields. An empty field ends a section. The sections are:
  *
- * Dots and keys each have the order of the writes. If a delete came before an added item, a fifth
- * section has the place of each key: the number of added dots before it. Releases up to 0.4.0
+ * 1. the added dots, one field per actor;
+ * 2. the keys that lost values and gained none;
+ * 3. the new dots of renewed cells (rewritten without a visible change);
+ * 4. the old dots of those cells;
+ * 5. only if a delete preceded an added item: for each key, the number of added dots before it.
+ *
+ * Dots and keys are each in write order, and section 5 interleaves them. Releases up to 0.4.0
  * ignore that section.
  *
- * The very first field is the commit's entry in the log of superseded dots (`order/superseded-log.ts`). It looks like the dots of an
- * actor of zeros, of which releases up to 0.3.0 find no items.
+ * The very first field is the commit's entry in the log of superseded dots
+ * (`order/superseded-log.ts`). It is disguised as the dots of an all-zero actor, for which releases
+ * up to 0.3.0 find no items.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import { gather } from '../../dots/codec.ts'
@@ -26,12 +31,12 @@ const LENGTH_BYTES = 3
 const SECTION = '\0'.repeat(LENGTH_BYTES)
 const NO_ACTOR = '\0'.repeat(ACTOR_BYTES)
 
-/** What a commit does to the map. */
+/** The parts of a `Change` that a log entry records. */
 export interface Changed {
   readonly added: ReadonlySet<Item>
   readonly removed: ReadonlySet<Item>
   readonly mutations: readonly CellMutation[]
-  /** Cells that read as before. */
+  /** Cells that were rewritten without a visible change. */
   readonly renewed?: ReadonlySet<string>
   readonly watermarks: { readonly logEntry: Uint8Array }
 }
@@ -62,11 +67,13 @@ export function encodeEntry(change: Changed, before: string, after: string): str
   return start + joined(sections)
 }
 
-/** The added items, and the keys that are gone with their places, in the order of the writes. */
+/**
+ * Returns the added items, and the deleted keys with their positions among them, in write order.
+ */
 function changesOf(change: Changed): { added: CellMutation[]; gone: Map<string, number> } {
   const { renewed } = change
   const names = new Set<string>()
-  // A record goes only after its values, which changes nothing for readers.
+  // An expiry record is removed only after its values, so its removal is invisible to readers.
   for (const item of change.removed) {
     if (!isMetadata(item) && renewed?.has(item.key) !== true) names.add(item.key)
   }
@@ -84,7 +91,7 @@ function changesOf(change: Changed): { added: CellMutation[]; gone: Map<string, 
   return { added, gone }
 }
 
-/** How many added dots precede the key with this index. `places`: the field of the fifth section. */
+/** Number of added dots that precede the deleted key at `index`. `places` is section 5. */
 export function placeOf(places: string, index: number): number {
   const at = index * LENGTH_BYTES
   return at < places.length ? lengthAt(places, at) : Infinity
@@ -92,7 +99,7 @@ export function placeOf(places: string, index: number): number {
 
 function fieldsFor(items: readonly CellMutation[]): string[] {
   const ranges = rangesIn(items)
-  // Nearly every commit has one.
+  // Fast path: nearly every commit has a single range.
   if (ranges.length === 1) {
     const { actor, from, to } = ranges[0]!
     return [actor + toBinary(encodeIntervals([from, to]))]
@@ -109,7 +116,7 @@ function joined(all: readonly (readonly string[])[]): string {
   return parts.join('')
 }
 
-/** The dots of a writer usually follow each other. */
+/** Coalesces dots into ranges. A writer's dots are usually consecutive. */
 function rangesIn(added: readonly CellMutation[]): DotRange[] {
   const ranges: DotRange[] = []
   let last: DotRange | undefined
@@ -129,14 +136,17 @@ export function sectionsOf(entry: string): string[][] {
   return all
 }
 
-/** The entry's part of the log of superseded dots. Undefined for an entry of a release that keeps no order. */
+/**
+ * Extracts the commit's entry in the log of superseded dots. Undefined if a release without write
+ * ordering wrote the entry.
+ */
 export function supersededOf(entry: string): Uint8Array | undefined {
   const [first] = fieldsOf(entry)
   return first?.startsWith(NO_ACTOR) === true ? fromBinary(first.slice(ACTOR_BYTES)) : undefined
 }
 
 export function renewalsOf(entry: string): Renewal[] {
-  // Few entries have more than one section.
+  // Fast path: few entries have more than one section.
   if (!entry.includes(SECTION)) return []
   const [, , fresh, old] = sectionsOf(entry)
   return fresh === undefined || old === undefined || old.length === 0

@@ -1,20 +1,25 @@
 /**
- * The change log: which keys the latest commits changed, for watchers that reconnect.
+ * The change log: the keys that recent commits changed, so that a watcher can resume after a
+ * reconnect.
  *
- * A state of the map is named by the hash in the store's record of sums (`record-layout.ts`), which is in every batch. An entry
- * is in the batch that it describes, and names the state before and after it. A watcher that names the last state it knows
- * gets everything that has changed since, if entries lead from there to the current state. So it misses nothing when
- * another history led here: an older copy of the store, a restored backup, or commits of a version without this log.
+ * A state of the map is identified by the hash in the metadata record (`record-layout.ts`), which
+ * every batch writes. Each entry is written in the batch that it describes, and holds the state ids
+ * before and after that batch. A watcher resumes from its last state id only if a chain of entries
+ * links it to the current state. So a watcher never misses changes silently when the history has
+ * diverged: an older copy of the store, a restored backup, or commits by a release without this
+ * log.
  *
- * Changes that a commit added are written as dots. If the item of a dot is still held, it names its key. Any other was
- * removed by a later commit, which has its own entry. Only keys that lost values and got none are written by name.
+ * Added items are logged as dots. If the replica still holds the item, the dot resolves to its key.
+ * Otherwise a later commit removed the item, and that commit has its own entry. Only keys that lost
+ * values and gained none are logged by name.
  *
- * A commit can write cells again that read as before (`data-types/write/renewed.ts`). Only a watcher that does not know the
- * contents yet is notified of these. So the entry has their old dots, too: an earlier entry that names one of them leads to the
- * cells of the later one.
+ * A commit can renew cells: rewrite them without a visible change (`data-types/write/renewed.ts`).
+ * Only a watcher that has not yet seen their contents is notified. So the entry also lists their
+ * old dots, which link an earlier entry to the renewed cells.
  *
- * In the store the entries are a ring buffer of records. They look like hearsay of actors that begin with zeros, because version
- * 0.1.0 ignores such records. It would take a record of an unknown kind for damage.
+ * On disk the entries form a ring buffer of records. They are disguised as hearsay records of
+ * actors with a zero prefix, because release 0.1.0 ignores those but treats an unknown record type
+ * as corruption.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
@@ -40,11 +45,11 @@ import { RenewalIndex } from './renewals.ts'
 import type { Dots, Renewal } from './renewals.ts'
 
 /**
- * `entries` limits the commits, because each costs some 7 µs of CPU time at the next start. `bytes` limits all entries together, for
- * deletes of very many keys.
+ * `entries` limits the number of commits, because each costs about 7 µs of CPU time at startup.
+ * `bytes` limits the total size, which matters for mass deletes.
  */
 const LIMITS = { entries: 16_384, bytes: 8 * 1024 * 1024 }
-/** Entries that one step reads, so that nothing else waits for long. */
+/** Maximum number of entries that one call of `since` reads, to avoid blocking the event loop. */
 const ENTRIES_PER_STEP = 2048
 
 const HEARSAY = 0x68
@@ -59,43 +64,43 @@ interface HeldItems {
 export class ChangeLog {
   readonly #limits: typeof LIMITS
   readonly #bytesMax: () => number
-  /** The oldest first. Those before `#forgotten` do not belong to the log any more. */
+  /** Oldest first. Entries before the index `#forgotten` have been evicted. */
   #entries: string[] = []
   #forgotten = 0
   #bytes = 0
   /** The renewals of all entries, the oldest first. */
   #renewals: Renewal[] = []
-  /** Made when a watcher needs it. Undefined after the renewals have changed. */
+  /** Built lazily for watchers, and invalidated when `#renewals` changes. */
   #renewalIndex: RenewalIndex | undefined
   #state = ''
-  /** Number of the record that the next entry gets. */
+  /** The ring buffer slot of the next entry. */
   #slot = 0
   /** The entry of the batch in progress. */
   #next: string | undefined
   #nextRenews = false
-  /** How many of the oldest entries that batch deletes. */
+  /** Number of oldest entries that the batch in progress evicts. */
   #surplus = 0
   readonly #loaded = new Map<string, { slot: number; entry: string }>()
 
-  /** @param bytesMax what the log may take now, if that is less than usual */
+  /** @param bytesMax returns the current size limit, which applies if it is below `limits.bytes` */
   constructor(limits = LIMITS, bytesMax = (): number => Infinity) {
     this.#limits = limits
     this.#bytesMax = bytesMax
   }
 
-  /** The current state. */
+  /** The id of the map's current state. */
   get state(): string {
     return this.#state
   }
 
-  /** Accepts an entry from the store. */
+  /** Loads one entry from the store. `begin` then links the loaded entries. */
   load({ key, value }: RawRecord): void {
     const entry = decodeBase64(value)
     if (entry === undefined || entry.length < 2 * STATE_BYTES) return
     this.#loaded.set(stateAfter(entry), { slot: slotOf(key), entry })
   }
 
-  /** Begins in a state of the map, with the entries that lead to it. */
+  /** Starts the log at `state`, keeping only the chain of loaded entries that leads to it. */
   begin(state: string): void {
     if (state === this.#state) return
     const entries: string[] = []
@@ -118,7 +123,7 @@ export class ChangeLog {
     this.#state = state
   }
 
-  /** Adds to a batch the entry for its changes. `state` is the one after it. */
+  /** Adds the log entry for `change` to its batch. `state` is the state id after the batch. */
   write(batch: RawBatch, change: Changed, state: string): void {
     this.#next = state === this.#state ? undefined : encodeEntry(change, this.#state, state)
     if (this.#next === undefined) return
@@ -132,7 +137,7 @@ export class ChangeLog {
     batch.puts.push(recordOf(this.#slot, this.#next))
   }
 
-  /** The latest batch is in the store. */
+  /** Appends the pending entry, once its batch is in the store. */
   committed(): void {
     const entry = this.#next
     if (entry === undefined) return
@@ -148,7 +153,7 @@ export class ChangeLog {
     this.#next = undefined
   }
 
-  /** The whole log, for a store that is written again. */
+  /** All entries as records, for rewriting a store. */
   *records(): Generator<RawRecord> {
     const { length } = this.#entries
     for (let at = this.#forgotten; at < length; at++) {
@@ -157,9 +162,9 @@ export class ChangeLog {
   }
 
   /**
-   * Keys that changed after a state, and the state up to which these are all; the next call continues from there. It ends
-   * with the commit that brings the number of keys to `wanted`. Undefined if the log does not know that state, or no longer
-   * does. The keys have the order of their latest changes.
+   * Returns the keys that changed after `state`, ordered by their latest change, and the state id
+   * from which the next call continues. Stops after the commit that brings the number of keys to
+   * `wanted`. Undefined if `state` is unknown or has been evicted.
    */
   since(
     state: string,
@@ -180,14 +185,17 @@ export class ChangeLog {
     return { keys, state: stateAfter(entries[at - 1]!) }
   }
 
-  /** The entries of the log of superseded dots; undefined for a commit of a release that keeps no order. */
+  /**
+   * Yields the entries of the log of superseded dots, or undefined for a commit by a release
+   * without write ordering.
+   */
   *supersededLatestFirst(): Generator<Uint8Array | undefined, undefined> {
     for (let at = this.#entries.length - 1; at >= this.#forgotten; at--) {
       yield supersededOf(this.#entries[at]!)
     }
   }
 
-  /** How many of the oldest entries must be forgotten to make room for one more. */
+  /** Number of oldest entries to evict to make room for a new one. */
   #surplusFor({ length }: string): number {
     const bytesMax = Math.min(this.#limits.bytes, this.#bytesMax())
     let bytes = this.#bytes + length
@@ -199,13 +207,12 @@ export class ChangeLog {
     return at - this.#forgotten
   }
 
-  /** Number of a record in the ring. */
   #wrapSlot(slot: number): number {
     const { entries } = this.#limits
     return (slot + entries) % entries
   }
 
-  /** The keys that an entry has changed, without those that renewals in `reached` have already led to. */
+  /** The keys that an entry changed. Renewals in `reached` were already visited and are skipped. */
   *#keysOf(entry: string, held: HeldItems, reached: Set<Renewal>): Generator<string> {
     const [added, gone = [], , , [places = ''] = []] = sectionsOf(entry)
     const dots = dotsOf(added!)
@@ -216,7 +223,7 @@ export class ChangeLog {
     }
     yield* gone.slice(next)
     if (this.#renewals.length === 0) return
-    // Cells that had one of these dots before they were written again, and some that were written again together with them.
+    // Follow renewals of these dots. This may also yield other cells renewed in the same commit.
     this.#renewalIndex ??= new RenewalIndex(this.#renewals)
     for (const { fresh } of this.#renewalIndex.from(dots, reached)) {
       for (const { key } of keysHeld(fresh, held)) yield key
@@ -236,17 +243,20 @@ export class ChangeLog {
   }
 }
 
-/** Whether a record of hearsay is an entry of the log. */
+/** Whether a record with the hearsay prefix is really a change log entry or a side record. */
 export function isEntry({ key }: RawRecord): boolean {
   return key.length === KEY_BYTES && key.subarray(1, 1 + ZEROS).every((byte) => byte === 0)
 }
 
-/** A record that looks like an entry, so that older releases ignore it too. Its number is outside of the ring. */
+/**
+ * Makes a side record: other data disguised as a log entry, so that older releases ignore it too.
+ * Its slot must lie outside the ring buffer.
+ */
 export function sideRecord(slot: number, bytes: Uint8Array): RawRecord {
   return recordOf(slot, toBinary(bytes))
 }
 
-/** The content of such a record; undefined unless its number is in `from`..`to`. */
+/** Decodes a side record. Undefined unless its slot is in `from`..`to`. */
 export function sideRecordIn(
   { key, value }: RawRecord,
   from: number,
@@ -261,7 +271,7 @@ export function watermarksRecord(bytes: Uint8Array): RawRecord {
   return sideRecord(WATERMARKS_SLOT, bytes)
 }
 
-/** The watermarks in their record; undefined for any other entry. */
+/** The encoded watermarks, or undefined if this is not the watermarks record. */
 export function watermarksIn(record: RawRecord): Uint8Array | undefined {
   return sideRecordIn(record, WATERMARKS_SLOT)?.bytes
 }
@@ -270,7 +280,7 @@ function slotOf(key: Uint8Array): number {
   return lane(key, 1 + ZEROS) >>> 0
 }
 
-/** `place`: how many of the dots come before that of the key. */
+/** Resolves dots to the keys of held items. `place` is the dot's index within `dots`. */
 function* keysHeld(dots: Dots, held: HeldItems): Generator<{ key: string; place: number }> {
   let before = 0
   for (const [actor, intervals] of dots) {
@@ -295,7 +305,7 @@ function recordKey(slot: number): Uint8Array {
   return key
 }
 
-/** Undefined for a record that an older version has changed. */
+/** Undefined if the value is not base64, because an older release has modified the record. */
 function decodeBase64(bytes: Uint8Array): string | undefined {
   try {
     return atob(toBinary(bytes))

@@ -1,24 +1,29 @@
-/** What a watcher has missed while it was disconnected or too slow. */
+/** Finds the changes that a watcher missed while it was disconnected or too slow. */
 import { expirySince } from '../purge.ts'
 import { boundAt, compareBounds } from '../replica.ts'
 import type { Bound, Replica } from '../replica.ts'
 
-/** Keys that one step reads, which takes some milliseconds. */
+/** Keys per step. A step takes a few milliseconds. */
 const STEP_KEYS = 1024
 
-/** The position of a watcher: all commits up to a state of the map, and all expiries before a place. */
+/**
+ * A watcher's cursor: it has seen all commits up to `state`, and all expiries before
+ * `expiredBefore`.
+ */
 export interface WatchPosition {
   state: string
   expiredBefore: Bound
 }
 
-/** Finds the keys whose TTL ended between two moments. `until` of the answer says how far it has come. */
+/**
+ * Finds the keys whose TTL ended in a time range. The returned `until` is where the scan stopped.
+ */
 interface KeyDeadlines {
   between(from: number, until: number): { keys: ReadonlySet<string>; until: number }
 }
 
 export interface Missed {
-  /** Some keys that have changed, or all of them. Each may have changed back. */
+  /** One page of changed keys. A key may have changed back since. */
   keys: Set<string>
   /** The position of the watcher after these keys. */
   position: WatchPosition
@@ -26,7 +31,10 @@ export interface Missed {
   isAll: boolean
 }
 
-/** Undefined if the change log does not know the state in `position`, or no longer does. */
+/**
+ * Returns the next page of missed keys. Undefined if the state in `position` is not in the change
+ * log.
+ */
 export function missedSince(
   replica: Replica,
   keyDeadlines: KeyDeadlines,

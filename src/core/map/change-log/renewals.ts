@@ -1,6 +1,7 @@
 /**
- * Cells that were written again and read as before (`data-types/write/renewed.ts`), by the dots that they had until then. One `EXPIRE`
- * for each session makes thousands of renewals, so a watcher that was away must not compare each change with all of them.
+ * An index of renewals, the rewrites of cells without a visible change
+ * (`data-types/write/renewed.ts`), by the dots that they replaced. One `EXPIRE` per user session
+ * makes thousands of renewals, so a resuming watcher must not scan all of them for each change.
  */
 import type { ActorId } from '../../dots/bytes.ts'
 import { rangesOf } from '../../dots/intervals.ts'
@@ -8,7 +9,7 @@ import type { Intervals, Range } from '../../dots/intervals.ts'
 
 export type Dots = ReadonlyMap<ActorId, Intervals>
 
-/** What an entry of the change log says of these cells. */
+/** The old and new dots of the cells that one change log entry renewed. */
 export interface Renewal {
   entry: string
   old: Dots
@@ -17,7 +18,7 @@ export interface Renewal {
 
 interface Replaced extends Range {
   renewal: Renewal
-  /** The greatest `to` up to here. Ranges rarely overlap, but a dot can come back and be replaced once more. */
+  /** Running maximum of `to`. Ranges rarely overlap, but a dot can return and be replaced again. */
   reach: number
 }
 
@@ -41,8 +42,8 @@ export class RenewalIndex {
   }
 
   /**
-   * The renewals that lead from these dots to the current cells: those that replaced one of the dots, or a dot of another such
-   * renewal. Those in `reached` are left out, and the others are added to it.
+   * Yields the renewals that replaced any of these dots, directly or transitively. `reached` is the
+   * visited set: its members are skipped, and yielded renewals are added to it.
    */
   *from(dots: Dots, reached: Set<Renewal>): Generator<Renewal> {
     const known = [dots]

@@ -1,11 +1,14 @@
 /**
- * The image of a replica: a cache of its items, in blocks that load several times as fast as the records of its store.
+ * The image of a replica: a snapshot of its items, in blocks that load several times faster than
+ * the store's records. It is only a cache.
  *
- * The first block is the label: the bytes that the items take in slabs, the version of this layout, and the count and the sum of the hashes of the items. Every batch of the
- * store has these, too (`record-layout.ts`). So the label tells whether the image has the items of the store, whichever release has
- * written there since. All that is not an item is always read from the store.
+ * The first block is the label: the items' total size in slabs, the layout version, the item count
+ * and the sum of the item hashes. Every batch also writes the count and the sum to the store
+ * (`record-layout.ts`), so the label shows whether the image is current, whichever release has
+ * written to the store since. Everything other than items is always read from the store.
  *
- * In the other blocks, each item has its length (4 bytes, big-endian) and then the value of its record. The items ascend by dot.
+ * The other blocks hold the items in dot order, each as a length (4 bytes, big-endian) followed by
+ * the value of its record.
  */
 import { packNumbers, unpackNumbers } from '../../wire/numbers.ts'
 import { decodeItem, lane, setLane } from '../item.ts'
@@ -24,14 +27,20 @@ function labelOf({ count, items }: Sums): number[] {
   return [VERSION, count, ...items.map((value) => value >>> 0)]
 }
 
-/** The bytes that the items of an image take in slabs; undefined if its label is not that of a store with these sums. */
+/**
+ * Returns the slab bytes that the image's items need. Undefined if the label does not match the
+ * store's checksums.
+ */
 export function readImageLabel(label: Uint8Array, sums: Sums): number | undefined {
   const expected = labelOf(sums)
   const [slabBytes, ...found] = unpackNumbers(label, 1 + expected.length) ?? []
   return expected.every((number, at) => number === found[at]) ? slabBytes : undefined
 }
 
-/** The blocks of the image. Each is valid until the next is taken. The replica must not change meanwhile. */
+/**
+ * Yields the blocks of the image. The buffer is reused, so a block is valid only until the next
+ * one. The replica must not change during iteration.
+ */
 export function* encodeImage(replica: Replica): Generator<Uint8Array, undefined> {
   yield packNumbers([replica.slabs.liveBytes, ...labelOf(sumsOf(replica))])
   let block = new Uint8Array(BLOCK_BYTES)
@@ -52,7 +61,10 @@ export function* encodeImage(replica: Replica): Generator<Uint8Array, undefined>
   return undefined
 }
 
-/** Gives `take` each item of a block, with the hash that is stored there. False if the block is malformed, or `take` refuses an item. */
+/**
+ * Calls `take` for each item of a block, trusting the stored hash. False if the block is malformed,
+ * or `take` rejects an item.
+ */
 export function readImageBlock(block: Uint8Array, take: (item: Item) => boolean): boolean {
   const hash = new Uint8Array(HASH_BYTES)
   const stored = (): Uint8Array => hash

@@ -1,5 +1,5 @@
 /**
- * Rebuilds a replica from the records of its store (`record-layout.ts`), and finds what is wrong with them.
+ * Rebuilds a replica from the records of its store (`record-layout.ts`), and detects corruption.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -34,19 +34,22 @@ import { sumsOf } from './records.ts'
 import { Replica } from '../replica.ts'
 import type { MemoryCheck } from '../memory-bound.ts'
 
-/** How many faults of a store are named; the rest is only counted. */
+/** Maximum number of faults to describe. Further ones are only counted. */
 const DAMAGE_NAMED_MAX = 16
-/** What the three orders of a replica take for an item, beyond its place in the list of the loaded ones. */
+/** Memory per item of the replica's three sorted indexes, beyond the list of loaded items. */
 const ORDERS_BYTES = 20
 
 export interface Loaded {
   replica: Replica
   meta: Meta
-  /** Absent in a store that was never used, and if it cannot be read. */
+  /** The map id. Absent if the store is new, or the record is unreadable. */
   map: Uint8Array | undefined
-  /** Human-readable descriptions of the damage. If there is damage, the replica is as `record-layout.ts` describes. */
+  /**
+   * Human-readable descriptions of any corruption. If there is some, the replica has only the
+   * intact items and their dots (`record-layout.ts`).
+   */
   damage: readonly string[]
-  /** Items that were written and are not intact; undefined if their count was lost as well. */
+  /** Number of missing or corrupt items; undefined if the stored count was lost too. */
   itemsLost: number | undefined
 }
 
@@ -77,17 +80,23 @@ export class Loader {
   #unreadable = 0
   readonly #sum: Sum = [0, 0, 0, 0]
   #last: Item | undefined
-  /** The dots of its actor in the context. */
+  /** The context's intervals for the actor of `#last`. */
   #seen = EMPTY
 
-  /** @param keepsItems false to check a store without keeping all of it in memory; then `finish` cannot be used */
+  /**
+   * @param keepsItems false to verify a store without keeping its items in memory; `finish` cannot
+   * be used then
+   */
   constructor(hash: Hash, keepsItems = true) {
     this.#hash = hash
     this.#replica = new Replica(hash)
     this.#keepsItems = keepsItems
   }
 
-  /** Whether the store may belong to another cluster: it names no map, and no item in it can be read with this cluster's key. */
+  /**
+   * Whether the store may belong to another cluster: it has no map id, and none of its items
+   * verifies with this cluster's key.
+   */
   get strange(): boolean {
     return this.#map === undefined && this.#intact === 0 && this.#unreadable > 0
   }
@@ -101,19 +110,25 @@ export class Loader {
     }
   }
 
-  /** Prepares for the image with this label, after all other records were added. False if the store should have other items. */
+  /**
+   * Prepares to load an image. Call it after adding all non-item records. False if the label does
+   * not match the store.
+   */
   expectImage(label: Uint8Array): boolean {
     const slabBytes = this.#meta && readImageLabel(label, this.#meta.sums)
     if (slabBytes !== undefined) this.#replica.slabs.reserve(slabBytes)
     return slabBytes !== undefined
   }
 
-  /** Adds a block of that image in place of the records of its items; false if it is malformed. Nothing refers to the block afterwards. */
+  /**
+   * Adds the items of one image block instead of their records. False if the block is malformed.
+   * The caller may reuse the buffer afterwards.
+   */
   addImage(block: Uint8Array): boolean {
     return readImageBlock(block, (item) => this.#take(item))
   }
 
-  /** Whether the added items are those of the store's last commit. */
+  /** Whether the added items match the count and checksum of the store's last commit. */
   get hasAllItems(): boolean {
     const sums = this.#meta?.sums
     return sums?.count === this.#intact && sameSum(sums.items, this.#sum)
@@ -124,7 +139,7 @@ export class Loader {
     return this.#items.length * ORDERS_BYTES
   }
 
-  /** The store could not read something. Everything before and after it is still used. */
+  /** Records a fault in the store. Loading continues with the readable records. */
   damaged(what: string): void {
     if (this.#damage.includes(what)) return
     if (this.#damage.length < DAMAGE_NAMED_MAX) this.#damage.push(what)
@@ -141,18 +156,18 @@ export class Loader {
     return this.#map
   }
 
-  /** The sums of the records that were added. */
+  /** The checksums of the records added so far. */
   get sums(): Sums {
     const context = sumOf(this.#replica.context.hash())
     return { count: this.#intact, items: this.#sum, context }
   }
 
-  /** The state of the replica, by the records that were added. */
+  /** The replica's metadata, from the records added so far. */
   get meta(): Meta {
     return this.#withIdentity(this.#meta?.meta ?? NO_META)
   }
 
-  /** Whether the added records have the items and the context of a replica. */
+  /** Whether the added records have the same item count and checksums as `replica`. */
   hasSumsOf(replica: Replica): boolean {
     const [own, other] = [this.sums, sumsOf(replica)]
     return (
@@ -162,7 +177,7 @@ export class Loader {
     )
   }
 
-  /** What the added records contain. */
+  /** Summarizes the records added so far. */
   summary(): StoreSummary {
     const { context } = this.#replica
     return {
@@ -175,7 +190,7 @@ export class Loader {
     }
   }
 
-  /** What is wrong with the store. Call it when all records were added. */
+  /** Verifies the checksums, and returns all faults. Call it after adding all records. */
   check(): readonly string[] {
     if (this.#records > 0) this.#checkSums()
     const more = this.#damagedMore === 0 ? [] : [`and ${this.#damagedMore} more`]
@@ -202,7 +217,7 @@ export class Loader {
     const meta = this.#withIdentity({ ...NO_META, clock: this.#meta?.meta.clock ?? 0 })
     const format2 = this.#meta?.meta.format2
     if (format2 !== undefined) meta.format2 = format2
-    // The record is lost, so assume a fleet.
+    // The metadata record is lost, so assume that the daemon had peers.
     else if (replica.hasFormat2) meta.format2 = { ...NO_HISTORY, isShared: true, hadFleet: true }
     const written = this.#meta?.sums.count
     const itemsLost = written === undefined ? undefined : Math.max(written - this.#intact, 0)
@@ -284,10 +299,11 @@ export class Loader {
 
   #take(item: Item): boolean {
     if (this.#repeats(item)) return false
-    // Strings are shared at once: a million copies would survive the garbage collector until the end of the load.
+    // Intern strings immediately: otherwise a million duplicates would stay live until the load
+    // ends.
     if (item.generation === this.#last?.generation) item.generation = this.#last?.generation
     if (item.actor === this.#last?.actor) item.actor = this.#last.actor
-    // Contexts come before items, so they are complete by now.
+    // Context records sort before item records, so the context is complete by now.
     else this.#seen = this.#replica.context.get(item.actor)
     this.#last = item
     this.#intact++
@@ -303,7 +319,7 @@ export class Loader {
     return true
   }
 
-  /** Keys ascend, so only damage can bring one again. */
+  /** Records ascend by dot, so a repeated or out-of-order dot means corruption. */
   #repeats(item: Item): boolean {
     return this.#last !== undefined && compareDots(this.#last, item) >= 0
   }

@@ -1,4 +1,4 @@
-/** What the core hands to a store, and gets back: bytes under bytes. */
+/** The binary key-value records and write batches that the core exchanges with a store. */
 import { toBinary } from '../../dots/bytes.ts'
 
 export interface RawRecord {
@@ -11,7 +11,7 @@ export interface RawBatch {
   deletes: Uint8Array[]
 }
 
-/** One batch with the effect of these in their order. */
+/** Merges batches into one that has the same effect as applying them in order. */
 export function mergeBatches(batches: readonly RawBatch[]): RawBatch {
   if (batches.length === 1) return batches[0]!
   const puts = new Map<string, RawRecord>()

@@ -14,18 +14,20 @@
  * | `h` zeros (12) 2^31 + n (4)  | tentative removals (`tentative-log.ts`)                       |
  * | `h` zeros (12) ones (4)      | the watermarks (`order/watermarks.ts`)                        |
  *
- * Every batch has `m`. So if a store lost, kept or changed a record by itself, it does not agree with its own sums. This
- * must be noticed: if an item is missing while its dot is in the context, it looks exactly like a removed one (R8). And if
- * the context has or lacks a wrong dot, the replica never accepts that change, or takes an old one for new.
+ * Every batch writes `m`, the metadata record, so a lost, stale or modified record causes a
+ * checksum mismatch. Detection is essential: a missing item whose dot is in the context looks
+ * exactly like a removed one (R8). And with a spurious or missing dot in the context, the replica
+ * would never accept that mutation, or mistake an old one for new.
  *
- * The identity (`map-identity.ts`) looks like the context of an actor without dots, because version 0.1.0 ignores that. It
- * would take a record of an unknown kind for damage. The identity is in no sum.
+ * A corrupt store therefore loads as the intact items, with exactly their dots as the context. Such
+ * a replica reports nothing as removed, so its responses stay safe, and peers resend the rest.
  *
- * Hearsay is in no sum either. If a record of it is lost, this replica becomes a false witness, which matters only if
- * another replica is damaged, too.
+ * The identity (`map-identity.ts`) is disguised as the context of an actor without dots, because
+ * release 0.1.0 ignores that but treats an unknown record type as corruption. No checksum covers
+ * the identity.
  *
- * Therefore a damaged store gives another kind of replica: the intact items, and exactly their dots as its context. It
- * calls nothing "removed", so all its answers are right, and peers send back the rest.
+ * No checksum covers hearsay either. Losing such a record makes this replica a false witness of
+ * removals, which matters only if another replica is corrupt too.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -40,7 +42,7 @@ import type { Format, Hash, Item } from '../item.ts'
 import type { RawRecord } from './raw-batch.ts'
 import { pooledBytes } from '../../../latin1.ts'
 
-/** The first byte of a key: the kind of its record. */
+/** Record types: the first byte of a record's key. */
 export const CONTEXT = 0x63
 export const HEARSAY = 0x68
 export const ITEM = 0x69
@@ -48,14 +50,17 @@ export const META = 0x6d
 export const MAP = 0x76
 export const HASH_BYTES = 16
 export const MAP_BYTES = 16
-/** How many numbers the meta record has, by format: the format, count, two sums of four lanes, completeness, clock, loss. Format 2 adds five. */
+/**
+ * Number of fields in the metadata record, by format: format, count, two checksums of four lanes,
+ * `completeAsOf`, `clock`, `lossAt`. Format 2 adds five.
+ */
 const META_NUMBERS = [undefined, 13, 18]
 
-/** What a daemon remembers of the rounds of garbage collection (`expiry/gc/collector.ts`). */
+/** The persistent state of garbage collection (`expiry/gc/collector.ts`). */
 export interface RoundHistory {
   /** The daemon has had a peer, and has not seen all other members leave. */
   hadFleet: boolean
-  /** The mark of `expiry/gc/mark.ts`. */
+  /** The high-water mark of unconfirmed deletions (`expiry/gc/mark.ts`). */
   forcedAt: number
 }
 
@@ -69,25 +74,28 @@ interface Format2 extends RoundHistory {
   isShared: boolean
 }
 
-/** What a replica knows besides its items and context. Milliseconds of wall clock; 0 for never. */
+/** The metadata of a replica. Times are wall-clock milliseconds; 0 for never. */
 export interface Meta {
   completeAsOf: number
   /** Wall clock at the latest commit. If the clock is earlier at the start, it has jumped back. */
   clock: number
-  /** When lost records were found, if peers have not sent them back yet. */
+  /** When data loss was detected; 0 once peers have resent the lost records. */
   lossAt: number
-  /** For a map without a network key: a binary string of 16 bytes; absent while it has none. */
+  /**
+   * The identity of a map without a network key, as a binary string of 16 bytes. Absent until it
+   * has one.
+   */
   identity?: string
   /** Absent in format 1. */
   format2?: Format2
 }
 
-/** For a replica that has seen nothing. */
+/** The metadata of a new replica. */
 export const NO_META: Meta = { completeAsOf: 0, clock: 0, lossAt: 0 }
 
 export type Sum = [number, number, number, number]
 
-/** Sums over all records of a store. */
+/** The item count and checksums of a store. */
 export interface Sums {
   count: number
   items: Sum
@@ -95,11 +103,11 @@ export interface Sums {
   context: Sum
 }
 
-/** The content of one record, for readers of a copy of a store without its network key. */
+/** A decoded record, for tools that read a copy of a store without its network key. */
 export type RecordContent =
   { actor: ActorId; seen: Intervals } | { item: Item } | 'neither' | 'unreadable'
 
-/** The hash of an item is the stored one, unchecked. */
+/** Decodes a record without verifying an item's stored hash. */
 export function contentOf({ key, value }: RawRecord): RecordContent {
   if (key[0] === CONTEXT) {
     const seen = decodeIntervals(value)
@@ -128,7 +136,8 @@ export function encodeMeta(meta: Meta, { count, items, context }: Sums, hash: Ha
     meta.completeAsOf,
     meta.clock,
     meta.lossAt,
-    // The third and fourth are the number and size of a quorum in 0.3.0, which passes the mark on only with a number.
+    // 0.3.0 reads the third and fourth fields as the number and size of a quorum, and propagates
+    // the high-water mark only if that number is nonzero.
     ...(more ? [+more.isShared, +more.hadFleet, Math.sign(more.forcedAt), 0, more.forcedAt] : []),
   ])
   const bytes = new Uint8Array(HASH_BYTES + numbers.length)
@@ -161,7 +170,7 @@ export function actorKey(kind: number, actor: ActorId): Uint8Array {
   return key
 }
 
-/** Written in place, like `itemValue`: this runs for every item that is committed. */
+/** Avoids temporary arrays, like `itemValue`, because it runs for every committed item. */
 export function itemKey({ actor, counter }: Item): Uint8Array {
   const key = new Uint8Array(1 + ACTOR_BYTES + 8)
   key[0] = ITEM
@@ -185,7 +194,10 @@ export function writeItemValue(item: Item, into: Uint8Array, at: number): void {
   into.set(item.envelope, at + HASH_BYTES)
 }
 
-/** Compared in place, like `hasKey`: this runs for every item at the start. */
+/**
+ * Whether a record's stored hash matches the item. Allocates nothing, like `hasKey`, because it
+ * runs for every item at startup.
+ */
 export function hasHash(item: Item, value: Uint8Array): boolean {
   return (
     lane(value, 0) === item.lane0 &&

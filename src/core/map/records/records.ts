@@ -28,9 +28,9 @@ import type { Replica } from '../replica.ts'
 import { watermarksRecord } from '../change-log/change-log.ts'
 import { encodeOrderState } from '../../order/watermarks.ts'
 
-/** Records in one batch when a store is written again. */
+/** Maximum records per batch when rewriting a store. */
 const REWRITE_BATCH_RECORDS = 1024
-/** Bytes of items in one such batch. It ends with the item that exceeds this. */
+/** Soft limit on the item bytes of such a batch. The last item may exceed it. */
 const REWRITE_BATCH_BYTES = 1024 * 1024
 
 /** The atomic batch that changes the store from the replica's state to the change's. */
@@ -71,12 +71,15 @@ export function encodeBatch(change: Change, meta: Meta, hash: Hash): RawBatch {
   return { puts, deletes }
 }
 
-/** Names the state of the map in the store after a batch: the hash over sums, count and clock. */
+/**
+ * The state id of the map after a batch: a prefix of the metadata record's hash, which covers the
+ * checksums, count and clock.
+ */
 export function stateAfter({ puts }: RawBatch): string {
   return stateOf(puts.findLast(({ key }) => key[0] === META)!.value)
 }
 
-/** Names the current state of a replica, as `stateAfter` of its latest batch did. */
+/** The current state id of a replica. Equals `stateAfter` of its latest batch. */
 export function stateNow(replica: Replica, meta: Meta, hash: Hash): string {
   return stateOf(encodeMeta(meta, sumsOf(replica), hash))
 }
@@ -103,7 +106,7 @@ export function encodeBirth(map: Uint8Array, hash: Hash, identity?: string): Raw
   }
 }
 
-/** Adds to a batch that the map has another identity from now on. */
+/** Adds a change of the map's identity to a batch. */
 export function encodeIdentity(batch: RawBatch, before: string | undefined, after?: string): void {
   batch.deletes.push(...identityRecords(before).map(({ key }) => key))
   batch.puts.push(...identityRecords(after))
@@ -115,8 +118,8 @@ function identityRecords(identity: string | undefined): RawRecord[] {
 }
 
 /**
- * A whole replica, for an empty store. Only all batches together make a store that loads. The replica must not change
- * meanwhile.
+ * Encodes a whole replica as batches for an empty store. The store is valid only after the last
+ * batch. The replica must not change during iteration.
  */
 export function* encodeAll(
   replica: Replica,

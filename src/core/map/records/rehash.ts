@@ -1,4 +1,4 @@
-/** The records of a store, rebuilt for another cluster. */
+/** Migrates the records of a store to another cluster. */
 import { toBinary, toHex } from '../../dots/bytes.ts'
 import type { Hash } from '../item.ts'
 import { Loader } from './loader.ts'
@@ -16,14 +16,15 @@ import {
 import type { Meta } from './record-layout.ts'
 
 /**
- * The records of an intact store for another cluster: with the id of its map, hashes made with its key, and a replica that
- * does not know yet what others have there. Dots, contents, context and hearsay stay, so nothing seems new, removed or
- * witnessed. A map of a cluster needs no identity. Only the context of the store is in memory.
+ * Converts the records of an intact store for another cluster: sets the new map id, rehashes items
+ * with the new key, and resets completeness. Dots, contents, context and hearsay are preserved, so
+ * nothing appears new, removed or witnessed. The identity is deleted, because a map with a network
+ * key needs none. Only the context is kept in memory.
  */
 export class Rehash {
   readonly #from: Hash
   readonly #to: Hash
-  /** Adds up what is written. */
+  /** Accumulates the checksums of the new records. */
   readonly #written: Loader
   #meta: Meta | undefined
 
@@ -33,7 +34,7 @@ export class Rehash {
     this.#written = new Loader(to, false)
   }
 
-  /** The new records for these ones, which come in ascending order of their keys. Throws if one cannot be read. */
+  /** Converts records, which must come in ascending key order. Throws if one is unreadable. */
   add(records: readonly RawRecord[]): RawBatch {
     const puts: RawRecord[] = []
     const deletes: Uint8Array[] = []
@@ -47,7 +48,10 @@ export class Rehash {
     return { puts, deletes }
   }
 
-  /** The last records of the other store, when all records were added. Throws if the record of sums was missing. */
+  /**
+   * Returns the final batch, after all records were added. Throws if the metadata record was
+   * missing.
+   */
   end(map: Uint8Array): RawBatch {
     if (this.#meta === undefined) throw new Error('the record of sums and count cannot be read')
     const meta = { ...this.#meta, completeAsOf: 0 }
