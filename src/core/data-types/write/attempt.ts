@@ -22,7 +22,10 @@ export function beginTransaction(host: TransactionHost): WriteTransaction {
   return new WriteTransaction(host, host.change.format === 1 ? FORMAT_1 : FORMAT_2)
 }
 
-/** Adds the command's mutations to the commit, up to its end or its first yield. A refusal adds nothing. */
+/**
+ * Runs a command until it ends or yields, and adds its mutations to the commit. A rejected command
+ * adds nothing.
+ */
 export function attempt<T>(
   host: TransactionHost,
   command: Command<T | typeof UNFINISHED>,

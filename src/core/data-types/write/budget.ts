@@ -1,8 +1,9 @@
 /**
- * The memory of one write transaction. It has two limits:
+ * Memory accounting for one write transaction. It enforces two limits:
  *
- * - Request memory (`map/request-memory.ts`) must hold its mutations and what it has read, until its commit ends.
- * - The map (`map/memory-bound.ts`) must have room for what it adds.
+ * - Its mutations and reads must fit in request memory (`map/request-memory.ts`) until the commit
+ *   ends.
+ * - Its new items must fit in the map (`map/memory-bound.ts`).
  */
 import type { Change } from '../../map/change.ts'
 import { KIND_RECORD, sizeOf } from '../../map/item.ts'
@@ -12,16 +13,21 @@ import { isTombstone } from '../counter/item-counts.ts'
 import type { Mutation } from './overlay.ts'
 import { RefusedWrite } from './refusals.ts'
 
-/** The heap that a mutation takes until it is stored and sent, besides its name. */
+/** Heap usage of a mutation until it is stored and sent, excluding its name. */
 const MUTATION_HEAP_BYTES = 1_000
-/** Meanwhile an item exists in the map, in the batch of the store, and in a message. */
+/** An in-flight item has three copies: in the map, in the store's batch, and in a message. */
 const COPIES = 3
-/** A write within these is never refused for its footprint, so that a full daemon can still delete in steps. */
+/**
+ * A write within these limits is never rejected for request memory, so that a full daemon can still
+ * delete in steps.
+ */
 const SMALL_WRITE = { mutations: 2_000, bytes: 1024 * 1024 }
-/** By how much the footprint of a large command may grow between two chances to yield. */
+/** The factor by which a large command's footprint may grow between two yield points. */
 const HEADROOM = 1.1
 
-/** The refusal of a request that may fit when the commands before it have left memory. */
+/**
+ * Rejects a request for lack of request memory. A retry may succeed once earlier commands finish.
+ */
 export class NoRequestMemory extends RefusedWrite {
   constructor(what: string, advice: string) {
     super('MEMORY_FULL', noMemoryFor(what, advice))
@@ -29,18 +35,18 @@ export class NoRequestMemory extends RefusedWrite {
 }
 
 export class WriteBudget {
-  /** What the new items take in the map. The growth of the map is at most this. */
+  /** Total size of the new items: an upper bound on the growth of the map. */
   itemBytes = 0
   readonly #change: Change
   readonly #mutations: readonly Mutation[]
-  /** By how much the map may still grow. It is negative in a map above its limit. */
+  /** The bytes by which the map may still grow. Negative if it is above its limit. */
   readonly #room: number
   #writtenHeap = 0
   #writtenExternal = 0
   #readHeap = 0
   #readExternal = 0
   #exemptGrowth = 0
-  // A savepoint follows each command of a pipeline, so it allocates nothing.
+  // Plain numbers, so that the savepoint after each command of a pipeline allocates nothing.
   #savedReadHeap = 0
   #savedReadExternal = 0
   #savedExemptGrowth = 0
@@ -56,7 +62,7 @@ export class WriteBudget {
     this.#writtenHeap += sign * (MUTATION_HEAP_BYTES + COPIES * (item?.key.length ?? 0))
     if (item !== undefined) {
       this.#writtenExternal += sign * COPIES * item.envelopeBytes
-      // A TTL can be set in a full map: it is a way to free memory.
+      // Expiry records are not charged: setting a TTL is a way to free memory in a full map.
       if (item.kind !== KIND_RECORD) this.itemBytes += sign * sizeOf(item)
     }
     const isSmall =
@@ -82,7 +88,10 @@ export class WriteBudget {
     })
   }
 
-  /** Releases what `run` has reserved when it ends. Its reads must be garbage by then. */
+  /**
+   * Calls `run`, then releases what it reserved. The data that it read must be unreferenced by
+   * then.
+   */
   withTemporaryReservation<T>(run: () => T): T {
     const [heap, external] = [this.#readHeap, this.#readExternal]
     try {
@@ -93,7 +102,10 @@ export class WriteBudget {
     }
   }
 
-  /** Refuses the write if the map has no room for it and for `more`. That is called only near the limit. */
+  /**
+   * Rejects the write unless the map has room for it plus `more()` bytes. `moreAtMost` is an upper
+   * bound, so that `more` is only called near the limit.
+   */
   needRoom(moreAtMost: number, more: () => number): void {
     const growth = (): number => growthOf(this.#mutations) - this.#exemptGrowth + more()
     const { memory } = this.#change.replica
@@ -101,12 +113,15 @@ export class WriteBudget {
     if (refusal !== undefined) throw new RefusedWrite(refusal.code, refusal.message)
   }
 
-  /** Lets the write make the map larger by this much, even if it is full. */
+  /** Allows the write to grow the map by `growth` bytes, even if the map is full. */
   exemptFromMemoryLimit(growth: number): void {
     this.#exemptGrowth += Math.max(0, growth)
   }
 
-  /** Refuses the write if the map has no room for the mutations so far. Otherwise `rollBack` returns to this state. */
+  /**
+   * Sets the state to which `rollBack` returns. Rejects the write if the map has no room for the
+   * mutations so far.
+   */
   savepoint(): void {
     if (this.itemBytes > this.#room) this.needRoom(0, () => 0)
     this.#savedReadHeap = this.#readHeap
@@ -122,7 +137,7 @@ export class WriteBudget {
     this.#exemptGrowth = this.#savedExemptGrowth
   }
 
-  /** Keeps the footprint of the write from other requests until its commit has ended. */
+  /** Reserves the write's request memory until its commit ends. */
   holdForCommit(): void {
     this.#change.replica.memory.requests.holdForCommit(this.#footprint)
   }
@@ -139,13 +154,14 @@ export class WriteBudget {
   }
 }
 
-/** By how many bytes some mutations make the map larger. */
+/** The net growth of the map from these mutations, in bytes. */
 export function growthOf(mutations: readonly Mutation[]): number {
   let bytes = 0
   for (const { item, gone } of mutations) {
     let growth = item === undefined || item.kind === KIND_RECORD ? 0 : sizeOf(item)
     for (const one of gone) growth -= sizeOf(one)
-    // A tombstone can be larger than the counts that it replaces, and a delete is never refused.
+    // A tombstone can be larger than the counts that it replaces, but a delete must never be
+    // rejected.
     bytes += item !== undefined && isTombstone(item) ? Math.min(0, growth) : growth
   }
   return bytes

@@ -1,8 +1,10 @@
 /**
- * How a format of the store turns a write into items. `attempt.ts` chooses the rules for each transaction: `format2.ts` has today's, and
- * `format1/rules.ts` those of a fleet that still has a daemon of 0.2.0 or earlier.
+ * The strategy interface by which a store format turns writes into items. `attempt.ts` picks one
+ * per transaction: `format2.ts` is current, and `format1/rules.ts` serves fleets that still have a
+ * daemon of 0.2.0 or earlier.
  *
- * The caller has checked the type of the key. A method that can be large may yield (`step-limit.ts`), and is then called again.
+ * The caller has checked the key's type. A method with unbounded work may yield (`step-limit.ts`),
+ * and is then called again.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -10,35 +12,41 @@ import type { Collection } from '../../../api/data-types.ts'
 import type { Dot, Item, Lifetime } from '../../map/item.ts'
 import type { Progress } from './progress.ts'
 
-/** The cell `name` of a key. `exists`: whether the key does. */
+/** The cell `name` of `key` that a write targets, and whether the key exists. */
 export interface Target {
   key: string
   name: string
   exists: boolean
 }
 
-/** A member of the result of a STORE command. `lifetime` is what `putResult` has returned for the member before it. */
+/**
+ * A member of a STORE command's result. `lifetime` is what `putResult` returned for the previous
+ * member.
+ */
 export interface ResultMember {
   name: string
   value: Uint8Array | undefined
   lifetime: Lifetime
 }
 
-/** The items whose counts an increment adds to, those of them that it replaces, and its TTL. */
+/** The items that an increment adds to, the subset that it supersedes, and the new item's TTL. */
 export interface IncrementBase {
   items: Item[]
   gone: Item[]
   ttl: { expiry: number } | { lifetime: Lifetime }
 }
 
-/** `Txn` is the `WriteTransaction`, which imports this file. */
+/** `Txn` is `WriteTransaction`. It is a type parameter to avoid an import cycle. */
 export interface FormatRules<Txn> {
-  /** Whether a delete also removes what has expired (E4). */
+  /** Whether a delete also removes expired items (E4). */
   readonly removesExpired: boolean
-  /** Whether a string with a TTL is written after the parts that it replaces are gone. */
+  /** Whether SET with a TTL removes the key's collection cells before it writes the string. */
   readonly writesExpiringStringLast: boolean
 
-  /** Writes a string in the place of `observed`, or of all strings of the key. `until` is 0 for no TTL. Returns its dot. */
+  /**
+   * Replaces `observed`, or all string values of the key, with a new string. `until` is 0 for no
+   * TTL. Returns its dot.
+   */
   putString(
     txn: Txn,
     key: string,
@@ -54,9 +62,9 @@ export interface FormatRules<Txn> {
     until: number,
     observed?: readonly Item[],
   ): Dot
-  /** The strings of a key that a version token can name. */
+  /** The string items of a key that a version token can refer to. */
   stringsOf(txn: Txn, key: string): readonly Item[]
-  /** Removes some of `stringsOf`. */
+  /** Removes a subset of the items from `stringsOf`. */
   removeStrings(txn: Txn, key: string, items: readonly Item[]): void
 
   /** Writes a field of a hash, or a member of a set. Returns whether it is new. */
@@ -72,14 +80,14 @@ export interface FormatRules<Txn> {
   /** EXPIRE, and PERSIST with `until` 0. Returns whether the key exists. */
   setExpiry(txn: Txn, key: string, until: number, progress: Progress): boolean
 
-  /** The steps of `replacement.ts`: what comes before the first member, each member, each old cell, and the end. */
+  /** The phases of `replacement.ts`: prepare, write each member, remove each old cell, finish. */
   prepareReplacement(txn: Txn, key: string): (txn: Txn) => unknown
   putResult(txn: Txn, key: string, member: ResultMember): Lifetime
   removeReplaced(txn: Txn, key: string, name: string, old: readonly Item[]): void
   endReplacement(txn: Txn, key: string): void
 
-  /** Writes never merge items of different generations. */
+  /** The generation id of an item. Writes never merge items of different generations. */
   generationOf(item: Item): string
-  /** Whether compaction may write the items of a key again. */
+  /** Whether compaction may rewrite the items of a key. */
   mayCompact(txn: Txn, key: string): boolean
 }

@@ -1,7 +1,9 @@
 /**
- * Writes in format 2. Every value belongs to a generation, whose TTL is a record of its own. So EXPIRE writes no value again.
+ * Writes in format 2. Every value belongs to a generation, whose TTL is a separate expiry record.
+ * So EXPIRE rewrites no values.
  *
- * A key can still have items and a TTL of format 1, from before its fleet switched. Writes convert or remove these.
+ * A key can still have format 1 items and a format 1 TTL from before the fleet switched. Writes
+ * convert or remove them.
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
@@ -75,7 +77,8 @@ function putFixedString(
   until: number,
   observed?: readonly Item[],
 ): Dot {
-  // What is left of a TTL of format 1 hides items by the last digits of their expiry.
+  // A leftover format 1 TTL cell hides items by the last digits of their expiry, so avoid those
+  // digits.
   const expiry = hasTtlCell(txn, key)
     ? momentFor(until, undefined, generationsOf(txn, key).over)
     : until
@@ -106,7 +109,10 @@ function addPart(
   return isNew
 }
 
-/** The generation that a write joins: the visible one with the latest deadline. If the key shows nothing, it begins one (E1). */
+/**
+ * The generation that a write joins: the visible one with the latest deadline, or a new one if the
+ * key does not exist (E1).
+ */
 export function lifetimeToJoin(txn: WriteTransaction, key: string, exists: boolean): Lifetime {
   let best = { generation: OWN_GENERATION, deadline: 0 }
   for (const [generation, deadline] of exists ? shownGenerations(txn, key, txn.wall) : []) {
@@ -117,13 +123,16 @@ export function lifetimeToJoin(txn: WriteTransaction, key: string, exists: boole
   return best.generation === OWN_GENERATION ? newLifetime(0) : best
 }
 
-/** The items of a cell that a new part replaces. Those that have expired stay: elsewhere, their TTL may have been extended (E1). */
+/**
+ * The items of a cell that a new part supersedes. Expired items stay, because a peer may have
+ * extended their TTL (E1).
+ */
 function unexpiredItems(txn: WriteTransaction, key: string, name: string): readonly Item[] {
   const items = txn.siblings(name)
   return items.length === 0 ? items : items.filter(unexpired(txn, key, txn.wall))
 }
 
-/** Writes one part of a collection in the place of what its cell shows. */
+/** Writes one part of a collection, superseding the visible items of its cell. */
 export function putPart(
   txn: WriteTransaction,
   { key, name, exists }: Target,
@@ -133,12 +142,16 @@ export function putPart(
   const lifetime = latestPart(txn, key)?.lifetime ?? lifetimeToJoin(txn, key, exists)
   const gone = leaveTombstones(txn, key, name, unexpiredItems(txn, key, name))
   txn.mutate(name, gone, value === undefined ? { lifetime } : { value, lifetime })
-  // The deadline of generation zero depends on which of its items are left.
+  // Do not cache `OWN_GENERATION`, or generation zero, whose deadline depends on its remaining
+  // items.
   if (lifetime.generation === OWN_GENERATION || lifetime.generation === GENERATION_ZERO) return
   txn.latestPart = { key, kind, lifetime, next: txn.nextCounter }
 }
 
-/** What the part before this one has looked up. A part changes neither the type of its key nor the generation that the next one joins. */
+/**
+ * The key type and generation cached by the previous `putPart`, if still valid. Writing a part
+ * changes neither.
+ */
 export function latestPart(txn: WriteTransaction, key: string): WriteTransaction['latestPart'] {
   const latest = txn.latestPart
   return latest?.key === key && latest.next === txn.nextCounter ? latest : undefined
@@ -159,7 +172,7 @@ function putResult(
 function beginIncrement(txn: WriteTransaction, { key, name, exists }: Target): IncrementBase {
   const lifetime = lifetimeToJoin(txn, key, exists)
   const items = itemsToMerge(txn, currentItems(txn, key, name), lifetime.generation)
-  // A reset must outlive the generation of this increment (E5).
+  // Keep tombstones: a reset must outlive the generation of this increment (E5).
   const gone = items.filter((item) => isPartOf(item, txn.peer) && !isTombstone(item))
   return { items, gone, ttl: { lifetime } }
 }
@@ -173,16 +186,17 @@ function removePart(txn: WriteTransaction, key: string, name: string): boolean {
 function removeKey(txn: WriteTransaction, key: string): boolean {
   const wasThere = kindOf(txn, key, txn.wall) !== undefined
   clearCells(txn, key)
-  // The string goes last, because it may hide the rest.
+  // Remove the string last, because it may hide collection cells.
   clearCell(txn, key, key)
   return wasThere
 }
 
-/** Removes all parts of a key, and its TTL of format 1. It may yield. */
+/** Removes all collection cells of a key, and its format 1 TTL. May yield. */
 function clearCells(txn: WriteTransaction, key: string): void {
   if (cellGenerations(txn, key).length > 0) {
     const { cellCounts } = txn.committed
-    // Tombstones stay, and a delete in steps must not pass all of them again in each commit.
+    // Resume from a cursor, so that a multi-commit delete does not rescan its own tombstones in
+    // every commit.
     const cleared = cellCounts.of(key)?.cleared
     const isLarge = txn.step.expect(cleared === undefined ? heldParts(txn, key) : Infinity)
     for (const tag of PART_TAGS) {

@@ -1,8 +1,8 @@
 /**
  * The writes that all data types share: deletes, TTLs, and the check of a key's type.
  *
- * Each write checks everything that it needs before it changes anything. So a command of a script or of MULTI can fail while the
- * others stay.
+ * Each write validates before it mutates, so one command of a script or MULTI can fail without
+ * affecting the others.
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
@@ -19,7 +19,7 @@ import { STEP_MUTATIONS_MAX } from './step-limit.ts'
 import { clearCell, latestPart } from './format2.ts'
 import type { Progress } from './progress.ts'
 
-/** Removes one part of a collection, also if it has expired (E4). Returns whether it was there. */
+/** Removes one part of a collection, even an expired one (E4). Returns whether it was visible. */
 export function removePart(
   txn: WriteTransaction,
   key: string,
@@ -31,8 +31,8 @@ export function removePart(
 }
 
 /**
- * Removes the parts of a sorted set or a list that `choose` gives. Returns how many. Very many take several commits; a member
- * whose score changes meanwhile stays.
+ * Removes the sorted set members or list elements that `choose` selects, and returns their number.
+ * A large removal takes several commits; a member whose score changes in between is kept.
  */
 export function removeRanked(
   txn: WriteTransaction,
@@ -44,7 +44,7 @@ export function removeRanked(
   if (progress.ranked === undefined && !checkKind(txn, key, [BY_TAG[tag].kind])) return 0
   const ranks = ranksOf(txn, key, tag, txn.wall)
   const state = (progress.ranked ??= { parts: choose(ranks), at: 0, removed: 0 })
-  // Only then: a pipeline that is interrupted takes one commit for each of its commands.
+  // Only large removals yield, because an interrupted pipeline takes one commit per command.
   const isLarge = state.parts.length > STEP_MUTATIONS_MAX
   txn.step.expect(state.parts.length)
   for (; state.at < state.parts.length; state.at++) {
@@ -58,8 +58,8 @@ export function removeRanked(
 }
 
 /**
- * DEL, also of what has expired (E4). Returns whether the key was there. If the key has very many cells, this continues in the
- * next commit.
+ * DEL, including expired items (E4). Returns whether the key existed. A very large key takes
+ * several commits.
  */
 export function removeKey(txn: WriteTransaction, key: string): boolean {
   return txn.rules.removeKey(txn, key)
@@ -77,7 +77,7 @@ export function setExpiry(
   return txn.rules.setExpiry(txn, key, until, progress)
 }
 
-/** Refuses to change a fixed TTL, or to keep it for another value (E18). */
+/** Rejects a write that would change a fixed TTL, or carry it over to a new value (E18). */
 export function refuseIfFixedTtl(txn: WriteTransaction, key: string): void {
   if (!hasFixedTtl(txn, key, txn.wall)) return
   throw new RefusedWrite('FIXED_TTL', 'the key has a fixed TTL: it can only be replaced or deleted')

@@ -1,8 +1,9 @@
 /**
- * Room in the map for the commands that replace a whole key. They can take several commits, and a refusal between two of them would
- * leave the key half done. So they are checked before their first step, and are let through after it.
+ * Memory admission for commands that replace a whole key. They can span several commits, and a
+ * rejection in between would leave the key half written. So they are checked before their first
+ * step, and get extra allowance after it.
  *
- * An atomic write needs no such check: it is refused as a whole.
+ * An atomic write needs no such check, because it is rejected as a whole.
  */
 import { ITEM_BYTES, sizeOf } from '../../map/item.ts'
 import { cellName } from '../cells/cells.ts'
@@ -16,12 +17,15 @@ import type { Command, WriteTransaction } from './transaction.ts'
 
 /** A moved item has a new dot and timestamp, whose encoding can be longer by this much. */
 const MOVE_GROWTH_MAX = 32
-/** At most what a stored member takes in the map, besides its name. */
+/** An upper bound on the memory of a stored member, excluding its name. */
 const PART_BYTES = ITEM_BYTES + 100
-/** An item has its name twice: as text, and in its envelope. */
+/** An item stores its name twice: as a string, and in its envelope. */
 const NAME_COPIES = 2
 
-/** Refuses to copy or move a collection that would not fit. `clearsTarget`: whether what `to` has now is freed. */
+/**
+ * Rejects a copy or move of a collection that would not fit. `clearsTarget`: whether the current
+ * contents of `to` are freed.
+ */
 export function needRoomForTransfer(
   txn: WriteTransaction,
   { from, to, isMove }: { from: string; to: string; isMove: boolean },
@@ -38,7 +42,10 @@ export function needRoomForTransfer(
   )
 }
 
-/** Refuses to replace a key by members that would not fit. `members` is called only where memory may be short. */
+/**
+ * Rejects the replacement of a key if the new members would not fit. `members` is only called near
+ * the limit.
+ */
 export function needRoomForMembers(
   txn: WriteTransaction,
   key: string,
@@ -52,7 +59,7 @@ export function needRoomForMembers(
     let needed = 0
     for (const name of members()) {
       needed += each + NAME_COPIES * name.length
-      // The members of a set stay until its sorted set is whole.
+      // When a sorted set replaces a set, the old members stay until the result is complete.
       if (tag !== 'm') needed += memoryOfCell(txn, cellName(key, 'm', name))
     }
     return needed - memoryOf(txn, key)
@@ -60,8 +67,9 @@ export function needRoomForMembers(
 }
 
 /**
- * Lets the later steps of a command take back what it has freed, and use the reserve for writes of peers. That is the reserve at
- * its start: its own garbage lowers the limits.
+ * Wraps a command so that its later steps can reuse the memory that it freed, and the reserve for
+ * writes from peers. The limit is captured in the first step, because the command's own garbage
+ * lowers it later.
  */
 export function withRoomToFinish<T>(command: Command<T>): Command<T> {
   let capacity: number | undefined
@@ -80,12 +88,15 @@ export function withRoomToFinish<T>(command: Command<T>): Command<T> {
   }
 }
 
-/** Lets a full map take the move of one part, whose mutations begin at the index `first`. */
+/**
+ * Allows the small growth from moving one part, even in a full map. `first` is the index of the
+ * move's first mutation.
+ */
 export function allowMove(txn: WriteTransaction, first: number): void {
   txn.budget.exemptFromMemoryLimit(Math.min(MOVE_GROWTH_MAX, growthOf(txn.mutations.slice(first))))
 }
 
-/** What a key takes in the map. This reads all of its cells. */
+/** The memory of a key in the map. Scans all of its cells. */
 function memoryOf(txn: WriteTransaction, key: string): number {
   let bytes = memoryOfCell(txn, key)
   for (const tag of PART_TAGS) {

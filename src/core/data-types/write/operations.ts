@@ -1,4 +1,7 @@
-/** The writes of the HTTP API and of the library, as one command: a put, a delete, an operation of a data type, or several. */
+/**
+ * Runs the writes of the HTTP API and the library as one command: a put, a delete, a data type
+ * operation, or a batch of these.
+ */
 import type { KindMutation } from '../../../api/data-types.ts'
 import { dotOf } from '../../dots/dot.ts'
 import { KEY_BYTES_MAX } from '../../map/item.ts'
@@ -20,12 +23,18 @@ import type { Progress } from './progress.ts'
 export type LocalOperation = LocalMutation | { op: 'typed'; key: string; write: KindMutation }
 
 export interface LocalResult extends Mutated {
-  /** The dot of a put's value, or of the last mutation of another write. Absent if a removal found nothing. */
+  /**
+   * The dot of a put's value, or of another write's last mutation. Absent if a removal found
+   * nothing.
+   */
   dot: Dot | undefined
   superseded: number
-  /** The dots of the key's values after a put or a delete; those of the earlier mutations for another write. */
+  /**
+   * After a put or a delete: the dots of the key's values. After another write: the dots of all its
+   * mutations but the last.
+   */
   held: Dot[]
-  /** What an operation of a data type answers. */
+  /** The response of a data type operation. */
   outcome: Outcome | undefined
 }
 
@@ -33,11 +42,14 @@ interface Done {
   progress: Progress
   held: Dot[] | undefined
   outcome: Outcome | undefined
-  /** Its own mutations, if it is one of several operations. */
+  /** This operation's mutations, if it is part of a batch. */
   mutated: Mutated | undefined
 }
 
-/** Operations as one command. Several are atomic: if one of them is refused, all are. One alone may take several commits. */
+/**
+ * A command made of operations. A batch is atomic: one rejection rejects all. A single operation
+ * may span several commits.
+ */
 export class Operations {
   readonly #all: readonly LocalOperation[]
   readonly #done: Done[] = []
@@ -60,7 +72,10 @@ export class Operations {
     return this.#all.length > 1
   }
 
-  /** The checks that do not read the map, so that the caller need not wait for a commit. */
+  /**
+   * Runs the checks that do not read the map, so that invalid input fails without waiting for a
+   * commit.
+   */
   refusal(limits: WriteLimits): Refusal | undefined {
     for (let at = 0; at < this.#all.length; at++) {
       const refusal = refuseBySize(this.#all[at]!, limits)
@@ -88,7 +103,8 @@ export class Operations {
     let outcome: Outcome | undefined
     if (one.op === 'typed') outcome = operate(txn, one.key, one.write, progress)
     else {
-      // Puts and deletes do not count for the limit: their work is no larger than the request.
+      // Puts and deletes are exempt from the mutation limit: the request size already bounds their
+      // work.
       txn.step.allowOneMore()
       putOrDelete(txn, one, progress)
       held = txn.siblings(one.key).map(dotOf)
@@ -102,7 +118,7 @@ export class Operations {
     this.#progress = {}
   }
 
-  /** The result of each operation. `all` is what the command has done in all its commits. */
+  /** The result of each operation. `all` holds the command's mutations across all its commits. */
   results(all: Mutated): LocalResult[] {
     return this.#done.map(({ progress, held, outcome, mutated = all }) => {
       const { dots, removed } = mutated

@@ -1,7 +1,8 @@
 /**
- * The map as a write transaction sees it: its own mutations, over the commit that is being made, over the committed map.
+ * A write transaction's view of the map, in three layers: its own mutations, the pending commit,
+ * and the committed replica.
  *
- * The overlay changes nothing below it. So a refused write leaves nothing behind.
+ * The overlay never modifies the lower layers, so a rejected write leaves no trace.
  */
 import { CountChanges } from '../../expiry/generation.ts'
 import type { CountChange } from '../../expiry/generation.ts'
@@ -15,7 +16,10 @@ import type { Tag } from '../cells/cells.ts'
 import type { EmptyCollections, MapView } from '../cells/map-view.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 
-/** One dot: it removes the items `gone` from the cell `name`, and adds `item` unless it is a delete. */
+/**
+ * A change with one dot: it removes the items `gone` from the cell `name`, and adds `item` unless
+ * it is a delete.
+ */
 export interface Mutation {
   name: string
   dot: Dot
@@ -35,7 +39,9 @@ export class Overlay implements MapView {
   readonly #cells = new Map<string, readonly Item[]>()
   readonly #names = new CellNames()
   readonly #counts = new CountChanges()
-  /** A write asks for its cell several times in a row, and each search of the map is slow. */
+  /**
+   * A one-entry cache: a write reads its cell several times in a row, and index lookups are slow.
+   */
   #lastLookup: { name: string; items: readonly Item[] } | undefined
   #hasKinds = false
 
@@ -44,7 +50,7 @@ export class Overlay implements MapView {
     this.format = change.format
   }
 
-  /** Whether this view shows the writes of other daemons whole and in order. */
+  /** Whether this view shows the writes of other daemons atomically and in order. */
   get order(): OrderVerdict {
     return this.#change.watermarks.verdict
   }
@@ -65,7 +71,7 @@ export class Overlay implements MapView {
   siblings(name: string): readonly Item[] {
     const changed = this.#cells.get(name)
     if (changed !== undefined) return changed
-    // A map of plain strings has no cells to search for, and every write asks for some.
+    // Fast path: every write looks up cells, and a map of only plain strings has none.
     if (isCell(name) && !this.#change.cells.hasKinds) return NONE
     if (this.#lastLookup?.name !== name) {
       this.#lastLookup = { name, items: this.#change.siblings(name) }
@@ -80,7 +86,7 @@ export class Overlay implements MapView {
 
   *cells(key: string, tag: Tag, after = ''): Generator<string> {
     const change = this.#change
-    // The change also names cells that an earlier write of the same commit has emptied.
+    // The change also yields cells that an earlier write of this commit emptied, so deduplicate.
     const yielded = new Set<string>()
     if (change.cells.hasKinds) {
       for (const name of change.cells.names(key, tag, after)) {
@@ -95,7 +101,7 @@ export class Overlay implements MapView {
   }
 
   changed(key: string, tag: Tag): readonly ReadonlySet<string>[] {
-    // The two sets are not merged: this is asked for every member that is added, and one commit can have very many.
+    // Return both sets unmerged: this runs for every added member, and a commit can have very many.
     return [this.#change.cells.changed(key, tag), this.#names.with(cellPrefix(key, tag))]
   }
 
@@ -118,7 +124,7 @@ export class Overlay implements MapView {
     yield* this.#cells.keys()
   }
 
-  /** Appends a mutation. `setCell` must follow the last one of a cell. */
+  /** Appends a mutation. Call `setCell` after the last mutation of a cell. */
   protected append(mutation: Mutation): void {
     this.#mutations.push(mutation)
     const { item, gone } = mutation
@@ -136,7 +142,10 @@ export class Overlay implements MapView {
     this.#forgetEmpty(name)
   }
 
-  /** Undoes all mutations but the first `count`. The logs record this as further changes, so indexes that follow them stay right. */
+  /**
+   * Undoes all but the first `count` mutations. The cell logs record each undo as a new change, so
+   * the indexes that follow them stay consistent.
+   */
   protected truncate(count: number): void {
     for (const { name, item, gone } of this.#mutations.splice(count).reverse()) {
       if (item !== undefined) this.#counts.count(item, -1)
@@ -146,7 +155,10 @@ export class Overlay implements MapView {
     }
   }
 
-  /** A changed part can make its collection visible. So can a changed TTL of its key. */
+  /**
+   * Invalidates the cache of empty collections: a change to a part or to the key's TTL can make a
+   * collection visible.
+   */
   #forgetEmpty(name: string): void {
     const { empty } = this
     for (const tag of PART_TAGS) {

@@ -1,9 +1,9 @@
 /**
  * Put and delete, with or without a version token.
  *
- * Both replace exactly the held items of the key that the writer had seen: those that are held now, expired ones included, or
- * those that its version token names. A dot that is not held here is left alone: it may belong to any key, and a write must
- * change only its own.
+ * Both supersede exactly the items of the key that the writer observed: all held items, including
+ * expired ones, or those listed in the version token. A dot in the token that this replica does not
+ * hold is ignored: it could belong to any key, and a write must affect only its own key.
  *
  * Rules: docs/internals/protocol.md#the-rules and docs/internals/data-types.md#the-rules
  */
@@ -34,13 +34,13 @@ export interface LocalMutation {
   expiry?: number
   /** Whether `expiry` is a fixed TTL. */
   isFixed?: boolean
-  /** The items that the writer had seen, if they are not those that are held now. */
+  /** The dots from a version token. If absent, the write supersedes all held items. */
   observed?: readonly Dot[] | undefined
   /** Lifts `limits.siblings`, for a key that is restored unchanged. */
   anySiblings?: boolean
 }
 
-/** Leaves the dot of a put in `progress.written`, and sets `progress.foundNothing` for a delete. */
+/** Stores the dot of a put in `progress.written`, and sets `progress.foundNothing` for a delete. */
 export function putOrDelete(
   txn: WriteTransaction,
   mutation: LocalMutation,
@@ -62,12 +62,18 @@ function untilOf({ expiry = 0, isFixed = false }: LocalMutation): Until {
   return isFixed && expiry !== 0 ? { fixed: expiry } : expiry
 }
 
-/** Whether an item has a field that no release writes. A later one may, for a part of a key: that stays unless a token names it. */
+/**
+ * Whether an item uses `field`, which is reserved for future releases to address part of a key.
+ * Such an item is kept unless a token lists it.
+ */
 function isOfLaterVersion({ field }: Item): boolean {
   return field !== ''
 }
 
-/** Replaces or deletes the strings that a version token names. The new value inherits the counter's reset tombstones (K1). */
+/**
+ * Replaces or deletes the strings that a version token lists. The new value inherits the counter's
+ * reset tombstones (K1).
+ */
 function writeObserved(
   txn: WriteTransaction,
   mutation: LocalMutation,

@@ -7,7 +7,7 @@ import { parseCell } from '../cells/cells.ts'
 import type { MapView } from '../cells/map-view.ts'
 import { COLLECTIONS } from '../../../api/data-types.ts'
 
-/** Whoever catches it drops the transaction, or rolls it back to its savepoint. */
+/** Rejects a write. The catcher must discard the transaction, or roll it back to its savepoint. */
 export class RefusedWrite extends Error {
   readonly refusal: Refusal
 
@@ -17,7 +17,7 @@ export class RefusedWrite extends Error {
   }
 }
 
-/** Refuses a write that older daemons could not read. `what` is a plural. */
+/** Rejects a write that needs format 2 while the map is in format 1. `what` is a plural noun. */
 export function needFormat2(view: MapView, what: string): void {
   if (view.format > 1) return
   const message = `${what} need format 2, but ${view.committed.whyFormat1()}`
@@ -29,7 +29,10 @@ export function checkValueSize({ length }: Uint8Array, limits: WriteLimits): voi
   if (refusal !== undefined) throw new RefusedWrite(refusal.code, refusal.message)
 }
 
-/** Checks a name that format 1 could not hold. Format 2 can, if only the prefix of its database makes it so long. */
+/**
+ * Validates a name that is too long for format 1. Format 2 accepts it if only the database prefix
+ * puts it over the limit.
+ */
 export function checkLongName(view: MapView, name: string): void {
   const length = countedLength(name)
   if (length > KEY_BYTES_MAX) throw new RefusedWrite('KEY_TOO_LARGE', tooLongMessage(name, length))
@@ -37,7 +40,7 @@ export function checkLongName(view: MapView, name: string): void {
   throw new RefusedWrite('KEY_TOO_LARGE', longNameMessage(view.committed.whyFormat1()))
 }
 
-/** Counts the bytes that the client gave. What the name has besides them is taken off the limit. */
+/** Reports the length that the client sent, and subtracts the encoding overhead from the limit. */
 function tooLongMessage(name: string, length: number): string {
   const cell = parseCell(name)
   const over = (given: number): string =>

@@ -1,11 +1,12 @@
 /**
- * The marker of a RENAME that has moved only a part of its key (K20).
+ * The marker of a RENAME that has moved only part of its key (K20).
  *
- * After a crash, a client repeats the RENAME. The new key must then stay, because it has the only copy of that part. The marker
- * tells this from a RENAME onto any other key. It names the generations of both keys, so it ends when one of them is made anew.
+ * When a client retries the RENAME after a crash, the destination must not be cleared, because it
+ * holds the only copy of the moved part. The marker distinguishes such a retry from an ordinary
+ * RENAME. It lists the generations of both keys, so recreating either key invalidates it.
  *
- * It is a tombstone of no counts under the name of the old key. So every release replicates it, shows it to nobody, and drops it
- * after some days.
+ * The marker is an empty counter tombstone under the source key. So every release replicates it,
+ * hides it from clients, and drops it after some days.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -19,7 +20,7 @@ import { NO_SHARDS, shardId } from '../counter/shards.ts'
 import { shownGenerations } from '../read/reading.ts'
 import type { WriteTransaction } from './transaction.ts'
 
-/** Whether `to` has what an earlier RENAME has moved from `from`. */
+/** Whether an interrupted RENAME has already moved part of `from` to `to`. */
 export function isHalfRenamed(txn: WriteTransaction, from: string, to: string): boolean {
   return markersOf(txn, from).some((marker) => {
     const named = generationsIn(marker)
@@ -29,13 +30,16 @@ export function isHalfRenamed(txn: WriteTransaction, from: string, to: string): 
   })
 }
 
-/** Writes the marker, unless it is there or nothing has moved yet. Format 1 has no generations, and gets none. */
+/**
+ * Writes the marker, unless it exists or nothing has moved yet. Format 1 has no generation ids, so
+ * it gets no marker.
+ */
 export function markHalfRenamed(txn: WriteTransaction, from: string, to: string): void {
   const [target] = shownGenerations(txn, to, txn.wall).keys()
   if (target === undefined || target === GENERATION_ZERO || isHalfRenamed(txn, from, to)) return
   const value = fromBinary([target, ...shownGenerations(txn, from, txn.wall).keys()].join(''))
   if (value.length > txn.limits.valueBytes) return
-  // Without a shard, readers would take the item for a value of a later version.
+  // A dummy shard: without one, readers would treat the item as a value from a newer release.
   const shard = {
     actor: txn.actor,
     start: txn.nextCounter,
@@ -52,12 +56,12 @@ export function removeRenameMarkers(txn: WriteTransaction, from: string): void {
   if (markers.length > 0) txn.mutate(from, markers)
 }
 
-/** The tombstone of a reset has no value. */
+/** A marker is a tombstone with a value. The tombstone of a reset has none. */
 function markersOf(txn: WriteTransaction, key: string): Item[] {
   return txn.siblings(key).filter((item) => isTombstone(item) && item.value().length > 0)
 }
 
-/** The generation of the new key, and then those of the old one. */
+/** The destination's generation, followed by those of the source. */
 function generationsIn(marker: Item): string[] {
   const ids = toBinary(marker.value())
   return Array.from({ length: ids.length / GENERATION_BYTES }, (_, at) =>

@@ -1,6 +1,7 @@
 /**
- * Cells that were written again and read as before: a daemon has compacted them, or the TTL of their key has changed. Watchers
- * are not told of them. An item that is written again keeps its contents and its time, apart from the tick.
+ * Detects renewed cells: cells rewritten without a visible change, by compaction or by a TTL
+ * change. Watchers are not notified of them. A rewritten item keeps its contents and its timestamp,
+ * except for the logical tick.
  */
 import { toBinary } from '../../dots/bytes.ts'
 import type { Item } from '../../map/item.ts'
@@ -10,7 +11,7 @@ import { decimalOf } from '../counter/shards.ts'
 import { hasValue, readCell } from '../read/reading.ts'
 import type { CellValue } from '../read/reading.ts'
 
-/** What it needs of a `Change`. */
+/** The subset of `Change` that this module needs. */
 interface Changing {
   readonly cells: { readonly hasKinds: boolean }
   readonly wall: number
@@ -45,7 +46,7 @@ function isOfOneGeneration(items: readonly Item[]): boolean {
 function readsAlike(a: CellValue | undefined, b: CellValue | undefined): boolean {
   if (a === undefined || b === undefined) return a === b
   if (a.number !== b.number || a.registers.length !== b.registers.length) return false
-  // A score is not in `number`.
+  // `number` does not include the score of a sorted set member.
   if (decimalOf(a.counts) !== decimalOf(b.counts)) return false
   return a.registers.every((one, index) => isSame(one, b.registers[index]!))
 }

@@ -1,5 +1,5 @@
 /**
- * Writes items again: the same contents with a new dot.
+ * Renews items: rewrites the same contents under a new dot.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -17,10 +17,11 @@ const NO_BYTES = new Uint8Array(0)
 export const KNOWN_KINDS: ReadonlySet<number> = new Set([KIND_REGISTER, KIND_PART, KIND_RECORD])
 
 /**
- * The same contents with a new dot, but with their old time. With the current time they would hide concurrent writes.
+ * Rewrites an item under a new dot but with its old timestamp. With the current time it would win
+ * over concurrent writes.
  *
- * Two daemons may do this at the same moment, and then both copies are held. Here they become one again: if each of them were
- * written again by both daemons, their number would double each time.
+ * Two daemons may renew an item concurrently, which leaves two copies. This function merges such
+ * copies; otherwise their number would double with each concurrent renewal.
  */
 export function renew(
   txn: WriteTransaction,
@@ -33,10 +34,10 @@ export function renew(
   }: { expiry?: number; counts?: Counts; lifetime?: Lifetime },
 ): void {
   const held = txn.siblings(name)
-  // It has become one with a copy already.
+  // Already merged by the renewal of a copy.
   if (!held.includes(item)) return
   const copies = held.length === 1 ? held : copiesOf(txn, item, held)
-  // The latest of them, because they are in this order.
+  // Siblings are sorted latest first.
   const [latest = item] = copies
   const cell: NewItem = {
     kind: item.kind,
@@ -49,14 +50,17 @@ export function renew(
   txn.mutate(name, copies, { ...cell, ...(lifetime && { lifetime }) })
 }
 
-/** What a copy needs to stay in the generation of an item (E1). */
+/** The lifetime that keeps a copy in the same generation as `item` (E1). */
 export function lifetimeOf(txn: WriteTransaction, item: Item): Lifetime | undefined {
   const isImplied =
     item.generation === undefined && txn.rules.generationOf(item) === GENERATION_ZERO
   return isImplied ? undefined : { generation: generationOf(item), deadline: item.deadline() }
 }
 
-/** An item and its copies. One of an earlier generation is no copy, because it may go on elsewhere. */
+/**
+ * Returns an item and its identical copies. An item of an earlier generation is not a copy, because
+ * that generation may still be live on a peer.
+ */
 function copiesOf(txn: WriteTransaction, item: Item, held: readonly Item[]): Item[] {
   const { hidden } = keyTtlState(txn, keyOfCell(item.key), txn.wall)
   const { value, tallies = NO_BYTES } = item.content()
@@ -75,8 +79,9 @@ function copiesOf(txn: WriteTransaction, item: Item, held: readonly Item[]): Ite
 }
 
 /**
- * Writes items again with new dots. No peer has seen these, so no peer can have removed them (R13). An item that was
- * removed for another reason in the meantime stays removed. An item of an unknown kind cannot be written by this version.
+ * A command that renews items. No peer has seen the new dots, so none can report them as removed
+ * (R13). It skips items that were removed in the meantime, and items of a kind unknown to this
+ * release.
  */
 export function renewing(items: readonly Item[]): Command<void> {
   let at = 0

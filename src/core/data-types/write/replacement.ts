@@ -1,8 +1,9 @@
 /**
- * Puts a new set or sorted set in the place of what a key has, in several commits if need be.
+ * Replaces a key with a new set or sorted set, over several commits if necessary.
  *
- * The key may be the source of its own result. So no commit lacks a member that the key has before and after: the new members are
- * written first, and the rest is removed last (K17). They begin a generation, so no TTL of the old key applies to them (E1).
+ * The key may be an input of its own result. So new members are written first and old ones are
+ * removed last, and a member in both the old and the new value is present in every commit (K17).
+ * The new members start a generation, so the old TTL does not apply to them (E1).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -21,19 +22,25 @@ import { PAGE_PARTS, STEP_MUTATIONS_MAX, take } from './step-limit.ts'
 import { needRoomForMembers, withRoomToFinish } from './map-room.ts'
 import { needFormat2 } from './refusals.ts'
 
-/** Cells that one commit looks at. */
+/** Maximum cells scanned per commit. */
 const VISITED_MAX = 5_000
 
 /** The members of a new set or sorted set. */
 export interface NewCollection<T> {
-  /** Called once, before the first write. What it gives may be read in later commits, so it must not depend on the map. */
+  /**
+   * Called once, before the first write. The result may be iterated in later commits, so it must
+   * not depend on the map.
+   */
   read: (txn: WriteTransaction) => Iterable<T>
   tag: PartTag
   name: (part: T) => string
   value?: (part: T) => Uint8Array
 }
 
-/** A small collection replaces a small key in one commit. Returns its size, and whether the key existed before. */
+/**
+ * A command that replaces `key` with `collection`, in one commit if both are small. It returns the
+ * new size, and whether the key existed.
+ */
 export function replacing<T>(
   key: string,
   collection: NewCollection<T>,
@@ -85,7 +92,10 @@ class Replacement {
   readonly #isLarge: boolean
   readonly #mutationsMin: number
 
-  /** `names`: all members of the result, where memory is short. The others are then removed first. */
+  /**
+   * `names`: all members of the result, given when memory is low. The other members are then
+   * removed first.
+   */
   constructor(
     txn: WriteTransaction,
     { key, tag, size }: { key: string; tag: PartTag; size: number },
@@ -120,7 +130,10 @@ class Replacement {
     txn.rules.endReplacement(txn, this.#key)
   }
 
-  /** Removes what the key had at the start. What a peer has added since then stays: the result could not include it. */
+  /**
+   * A command that removes the items that the key had at the start. Later additions by peers stay,
+   * because the result could not include them.
+   */
   #removing(isSpared: (tag: PartTag, member: string) => boolean): Command<void> {
     let at = 0
     let after: string | undefined
@@ -138,7 +151,7 @@ class Replacement {
           after = name
         }
       }
-      // Last, because a string hides the rest.
+      // Remove the string last, because it hides collection cells.
       this.#removeOld(txn, key)
     }
   }
@@ -155,12 +168,12 @@ class Replacement {
   }
 }
 
-/** Whether a key with parts of this tag can be an input of a result with that one. */
+/** Whether a collection with `tag` can be an input of a STORE whose result has the tag `result`. */
 function isSource(tag: PartTag, result: PartTag): boolean {
   return tag === result || tag === 'm'
 }
 
-/** Selects the items that the key has now, also in later commits. */
+/** Returns a predicate for the items that the key has now. It stays valid in later commits. */
 function heldNow(txn: WriteTransaction, key: string): (item: Item) => boolean {
   const { committed } = txn
   const seen = committed.cellCounts.of(key) === undefined ? undefined : committed.context.snapshot()

@@ -1,11 +1,12 @@
 /**
- * How much one command may do in one commit, so that a large one does not block the daemon.
+ * Limits the work of one command in one commit, so that a large command does not block the daemon.
  *
- * A command that can be large calls `yieldIfFull` wherever it may be interrupted. Its mutations so far are then committed, and it is
- * called again for its next step. An atomic write never yields: it is refused if it is too large.
+ * A potentially large command calls `yieldIfFull` wherever it may be interrupted. Its mutations so
+ * far are then committed, and it is called again for the next step. An atomic write never yields:
+ * it is rejected if it is too large.
  *
- * A client's command yields only where an atomic write would be refused. So what is whole inside
- * MULTI is whole outside of it.
+ * A client's command yields only where an atomic write would be rejected. So a command that is
+ * atomic inside MULTI is also atomic outside it.
  */
 import type { Change } from '../../map/change.ts'
 import type { WriteLimits } from '../../map/refusal.ts'
@@ -18,8 +19,9 @@ import { RefusedWrite } from './refusals.ts'
 export const STEP_MUTATIONS_MAX = 1_000
 const STEP_BYTES_MAX = 4 * 1024 * 1024
 /**
- * The work of a short step: some 8 ms. The core has no clock, so work is counted in removals of a part. While V8 marks the heap, a
- * step takes several times as long. Shorter steps cost CPU time: a commit with its message takes as long as 200 removals.
+ * The work limit of a short step: about 8 ms. The core has no clock, so the unit of work is the
+ * removal of one part. During V8's heap marking a step takes several times as long. Shorter steps
+ * waste CPU time: a commit and its message cost as much as 200 removals.
  */
 const SHORT_STEP_WORK = 750
 const ATOMIC_MUTATIONS_MAX = 10_000
@@ -29,7 +31,10 @@ export const PAGE_PARTS = 256
 /** The result of a command that continues in the next commit. */
 export const UNFINISHED = Symbol('unfinished')
 
-/** Unwinds a command from a yield to `runStep`, so that the functions between them need not know of steps. */
+/**
+ * Unwinds the stack from a yield point to `runStep`, so that the functions in between need not know
+ * about steps.
+ */
 export class Yield extends Error {}
 
 /** Runs a command until it ends or yields. */
@@ -45,7 +50,7 @@ export function runStep<Txn, T>(command: (txn: Txn) => T, txn: Txn): T | typeof 
 export class StepLimit {
   /** Whether the write must fit in one commit. If it is too large for that, it is refused. */
   readonly isAtomic: boolean
-  /** A command with no more mutations than this is one commit, if memory allows. */
+  /** A command with at most this many mutations runs in one commit, if memory allows. */
   readonly wholeMax: number
   readonly #change: Change
   readonly #mutations: readonly Mutation[]
@@ -68,7 +73,7 @@ export class StepLimit {
     this.wholeMax = limits.wholeMutations ?? ATOMIC_MUTATIONS_MAX
   }
 
-  /** `nextBytes`: the size of the value that the command would write next. */
+  /** Whether the command should yield. `nextBytes` is the size of the next value to write. */
   isFull(nextBytes = 0): boolean {
     if (this.isAtomic) return false
     if (this.#isShort && this.#work >= SHORT_STEP_WORK) return true
@@ -82,21 +87,27 @@ export class StepLimit {
     if (this.isFull()) throw new Yield()
   }
 
-  /** For a command that has read much. It continues after a commit, even an empty one, so that other clients get their turn. */
+  /**
+   * Yields after a long scan. Forces a commit, even an empty one, so that other clients get their
+   * turn.
+   */
   yieldNow(): void {
     if (this.isAtomic) return
     this.#change.forceCommit()
     throw new Yield()
   }
 
-  /** For work of which no client sees a part: it is internal, or is rolled back if it yields. */
+  /**
+   * Allows an early yield, for work whose partial results no client sees: internal work, or work
+   * that is rolled back on a yield.
+   */
   allowSplit(): void {
     this.#maySplit = true
   }
 
   /**
-   * Announces that a command makes at least so many mutations in all. Returns whether that is too
-   * many for one commit. Its steps are then short, so that other clients wait less for each.
+   * Declares a lower bound on the command's total mutations. Returns whether that is too many for
+   * one commit. If so, steps are kept short, to limit the latency of other clients.
    */
   expect(mutations: number): boolean {
     if (mutations <= this.wholeMax) return false
@@ -109,19 +120,22 @@ export class StepLimit {
     this.#uncounted++
   }
 
-  /** Counts the latest mutation. The weights are measured. */
+  /**
+   * Counts the latest mutation, and rejects an atomic write over the limit. The work weights are
+   * measured.
+   */
   count({ name, item, gone }: Mutation): void {
     if (this.isAtomic && this.#mutations.length > ATOMIC_MUTATIONS_MAX + this.#uncounted) {
       const message = `a transaction, script or batch changes at most ${ATOMIC_MUTATIONS_MAX} strings, fields, members and elements: split it, or send a large delete or trim on its own`
       throw new RefusedWrite('WRITE_TOO_LARGE', message)
     }
     if (item !== undefined) this.#work += item.hasCounts ? 5 : 3
-    // A string with a TTL has a generation of its own, which ends with it.
+    // Deleting a string with a TTL costs more, because its generation is removed with it.
     else this.#work += gone[0]!.generation !== undefined && parseCell(name) === undefined ? 3 : 1
   }
 }
 
-/** The next page of what a large command reads. The rest can still be read. */
+/** Takes up to `count` values from an iterator without closing it. */
 export function take<T>(from: Iterator<T>, count: number): T[] {
   const taken: T[] = []
   while (taken.length < count) {

@@ -1,9 +1,10 @@
 /**
  * A write transaction: mutations that see each other, and change nothing until `apply`.
  *
- * A command reads the map through the transaction (`overlay.ts`), decides what a key becomes, and calls `mutate`. It sees everything
- * that was written before it, also what is not on disk yet. The transaction gives each mutation its dot and timestamp. `budget.ts`
- * limits its memory, and `step-limit.ts` its time.
+ * A command reads the map through the transaction (`overlay.ts`), computes the new state of a key,
+ * and calls `mutate`. It sees all earlier writes, including those not yet on disk. The transaction
+ * assigns each mutation its dot and timestamp. `budget.ts` limits its memory, and `step-limit.ts`
+ * its time.
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
@@ -30,15 +31,18 @@ import { checkLongName, checkValueSize, RefusedWrite } from './refusals.ts'
 import { StepLimit } from './step-limit.ts'
 import type { FormatRules } from './format-rules.ts'
 
-/** A command that yields (`step-limit.ts`) is called again in the next commit. So it keeps its progress outside of this function. */
+/**
+ * A write command. One that yields (`step-limit.ts`) is called again in the next commit, so it must
+ * keep its progress outside the call.
+ */
 export type Command<T> = (txn: WriteTransaction) => T
 
-/** A client's command, and what the queue of local writes must know of it. */
+/** A client's command, with the metadata that the queue of local writes needs. */
 export interface WriteRequest<T = unknown> {
   run: Command<T>
-  /** What its keys and values take while it waits. */
+  /** The memory of its keys and values while it is queued. */
   bytes: number
-  /** Whether it must fit in one commit. If it is too large for that, it is refused. */
+  /** Whether the write is atomic: it runs in one commit, or is rejected as too large. */
   isWhole: boolean
   /** Requests of one stream apply in their order, even if one takes several commits. */
   stream?: object | undefined
@@ -53,7 +57,7 @@ export interface TransactionHost {
   wall: number
   /** Whether the wall clock may be wrong. */
   clockInDoubt: boolean
-  /** The latest wall clock that is known. It differs from the current one if the clock was set back. */
+  /** The greatest known wall-clock time. It differs from `wall` if the clock was set back. */
   latestWall: number
   hash: Hash
   limits: WriteLimits
@@ -61,7 +65,7 @@ export interface TransactionHost {
   fixedPrefixes?: readonly string[]
   /** Whether the write must fit in one commit. */
   isWhole: boolean
-  /** On a reader, where a transaction or a script may only read (L6). */
+  /** Set on a read-only replica, where transactions and scripts may only read (L6). */
   isReadOnly?: boolean
 }
 
@@ -81,7 +85,7 @@ export interface NewItem {
   stampAfter?: Stamp
 }
 
-/** The dots of some mutations, and the items that these replaced. */
+/** The dots of some mutations, and the dots of the items that they superseded. */
 export interface Mutated {
   dots: Dot[]
   removed: Dot[]
@@ -96,15 +100,17 @@ export class WriteTransaction extends Overlay {
   readonly latestWall: number
   readonly limits: WriteLimits
   readonly fixedPrefixes: readonly string[] | undefined
-  /** How the store's format writes. */
+  /** The write rules of the store's format. */
   readonly rules: FormatRules<WriteTransaction>
   readonly budget: WriteBudget
   readonly step: StepLimit
-  /** Whether its deletes are those of garbage collection (E17). */
+  /** Whether this transaction's deletes are garbage collection (E17). */
   isCollecting = false
   /** If its deletes are tentative (E19): the wall-clock time at which their items had expired. */
   tentativeExpiry: number | undefined
-  /** What `putPart` has looked up for the latest part. It is valid while the next dot is still `next`. */
+  /**
+   * A cache of `putPart`'s lookups for the latest part. Valid while `nextCounter` equals `next`.
+   */
   latestPart: { key: string; kind: Collection; lifetime: Lifetime; next: number } | undefined
   readonly #host: TransactionHost
   /** The counter of the latest dot. */
@@ -129,7 +135,7 @@ export class WriteTransaction extends Overlay {
     this.#head = this.#headAtSavepoint = host.writer.head
   }
 
-  /** The part of the actor id that names this daemon. */
+  /** The actor id suffix that identifies this daemon. */
   get peer(): string {
     return peerOf(this.actor)
   }
@@ -144,12 +150,15 @@ export class WriteTransaction extends Overlay {
     return this.#head + 1
   }
 
-  /** The counter of this run's latest increment of a cell, if it is remembered. */
+  /** The counter of this run's latest increment of a cell, if it is still cached. */
   latestIncrementOf(name: string): number | undefined {
     return this.#increments?.get(name) ?? this.#host.writer.counted?.get(name)
   }
 
-  /** Replaces some items of a cell by a new one, which it returns. Without `contents`, it only removes them. */
+  /**
+   * Replaces the items `gone` of a cell with a new item, and returns it. Without `contents`, only
+   * removes them.
+   */
   mutate(name: string, gone: readonly Item[], contents?: NewItem): Item | undefined {
     if (isLongName(name) && !isRecordName(name)) checkLongName(this, name)
     const kept = this.siblings(name).filter((one) => !gone.includes(one))
@@ -159,7 +168,7 @@ export class WriteTransaction extends Overlay {
       this.#add({ name, dot: item, item, gone: gone.slice(0, SUPERSEDES_MAX), isIncrement })
       kept.push(item)
     }
-    // One delta supersedes only so many items. Deletes with dots of their own take the rest.
+    // One delta supersedes at most `SUPERSEDES_MAX` items. Extra deletes remove the rest.
     for (let at = item === undefined ? 0 : SUPERSEDES_MAX; at < gone.length; at += SUPERSEDES_MAX) {
       const dot = { actor: this.actor, counter: ++this.#head }
       const some = gone.slice(at, at + SUPERSEDES_MAX)
@@ -169,13 +178,19 @@ export class WriteTransaction extends Overlay {
     return item
   }
 
-  /** Keeps the mutations so far from `rollBack`. Refuses them instead if the map has no room for them. */
+  /**
+   * Sets the point to which `rollBack` returns. Rejects the write if the map has no room for the
+   * mutations so far.
+   */
   savepoint(): void {
     this.budget.savepoint()
     this.#headAtSavepoint = this.#head
   }
 
-  /** Undoes everything since the latest savepoint, or since the start. Nobody has seen those dots, so they are used again. */
+  /**
+   * Undoes everything since the latest savepoint, or since the start. The undone dots were never
+   * exposed, so they are reused.
+   */
   rollBack(): void {
     const kept = this.#headAtSavepoint - this.#host.writer.head
     const undone = this.mutations.slice(kept)
@@ -188,7 +203,10 @@ export class WriteTransaction extends Overlay {
     this.#increments = new Map(increments.map(({ name, dot }) => [name, dot.counter]))
   }
 
-  /** Adds the mutations to the commit, if the map has room for them. Returns the deltas to broadcast once it is durable. */
+  /**
+   * Adds the mutations to the commit, if the map has room for them. Returns the deltas to broadcast
+   * once the commit is durable.
+   */
   apply(): { deltas: Delta[]; removed: Dot[] } {
     const { change, writer } = this.#host
     if (this.mutations.length > 0) this.checkWritable()

@@ -1,8 +1,8 @@
 /**
- * RENAME and COPY: one key gets everything that another one has, in several commits if need be.
+ * RENAME and COPY: transfers the contents of one key to another, over several commits if necessary.
  *
- * Each part is read when its turn comes, and a move removes it in the same commit (K17). So nothing is lost that others write to the
- * old key between the commits: it stays there, or moves with the rest.
+ * Each part is read just before it is copied, and a move removes it in the same commit (K17). So a
+ * write to the source between commits is never lost: it either stays there or moves with the rest.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -74,13 +74,13 @@ function transferringParts(
 ): Command<void> {
   const { tag } = COLLECTIONS[kind]
   const until = expiryOf(start, from, start.wall)
-  // So it ends, however fast others add to the key.
+  // Fix the end now, so that the transfer terminates however fast others add to the key.
   const last = lastField(start, from, tag)
   const progress = {}
   let needsTtl = until !== 0
   let after: string | undefined
   return (txn) => {
-    // Pages grow, because each one looks at all that the transaction has changed.
+    // Double the page size, because each page scans all of the transaction's changes.
     for (let size = PAGE_PARTS; ; size *= 2) {
       const page = take(entriesInOrder(txn, from, tag, txn.wall, after), size)
       for (const { field, value } of page) {
@@ -91,7 +91,7 @@ function transferringParts(
         }
         const first = txn.mutations.length
         MODULES[kind].copy(txn, to, field, value)
-        // The later parts get the TTL that the key has by then.
+        // Set the TTL once: later parts inherit it from the key.
         if (needsTtl) setExpiry(txn, to, until, progress)
         needsTtl = false
         if (isMove) {
