@@ -1,5 +1,5 @@
 /**
- * Values from one format to the other.
+ * Converts values between format 1 and format 2.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -21,7 +21,10 @@ import { removeKeyTtl, generationsOf, writeTtlCell } from './expiry-writes.ts'
 import { isHiddenBy, keyTtlOf, keyTtlState } from './expiry.ts'
 import type { Format1Progress } from './progress.ts'
 
-/** No record can extend a TTL of format 1. So the first EXPIRE or PERSIST of such a key copies its values, once (E14). */
+/**
+ * An expiry record cannot extend a format 1 TTL. So the first EXPIRE or PERSIST of such a key
+ * rewrites its values in format 2, once (E14).
+ */
 export function convertTimed(
   txn: WriteTransaction,
   key: string,
@@ -56,10 +59,11 @@ export function convertTimed(
 }
 
 /**
- * Writes everything of format 2 again in format 1 (E13). No peer has seen it, so the new dots race with nothing. What has expired
- * is deleted. Clients must not write meanwhile.
+ * A command that rewrites all format 2 data in format 1 (E13), and deletes expired data. No peer
+ * has seen that data, so the new dots race with nothing. Clients must not write meanwhile.
  *
- * If format 1 cannot hold one of the keys, it changes nothing, and gives that key to `blocked`.
+ * If format 1 cannot represent some key, the command changes nothing and calls `blocked` with that
+ * key.
  */
 export function revertingToFormat1(blocked: (key: string) => void): Command<void> {
   let generations: Generation[] | undefined
@@ -70,7 +74,7 @@ export function revertingToFormat1(blocked: (key: string) => void): Command<void
     const obstacle = generations === undefined ? keyOfFormat2(txn.committed, txn.wall) : undefined
     if (obstacle !== undefined) return blocked(obstacle)
     generations ??= [...txn.committed.generations.all()]
-    // Format 1 cannot hold these, and no peer has seen what they cancel.
+    // Their names are too long for format 1, and no peer has seen the counts that they cancel.
     tombstones ??= longTombstones(txn.committed)
     for (; tombstones.length > 0; tombstones.pop()) {
       txn.step.yieldIfFull()
@@ -120,7 +124,10 @@ function longTombstones(replica: Replica): Item[] {
   return found
 }
 
-/** Whether format 1 could not hold the name of an item, or that of the cell that it would need for the TTL of a counter. */
+/**
+ * Whether the item's name is too long for format 1, or, for a counter with a TTL, the name of its
+ * TTL cell would be.
+ */
 function hasLongName(replica: Replica, item: Item): boolean {
   if (isRecordName(item.key) || isTombstone(item)) return false
   if (isLongName(item.key)) return true
@@ -128,7 +135,7 @@ function hasLongName(replica: Replica, item: Item): boolean {
   return (replica.generations.of(item)?.deadline ?? NEVER) !== NEVER
 }
 
-/** A key that format 1 cannot hold, and that has not expired. */
+/** Finds an unexpired key that format 1 cannot represent. */
 function keyOfFormat2(replica: Replica, wall: number): string | undefined {
   for (const item of replica.fromKey('')) {
     const isNewType = item.generation !== undefined && needsFormat2(item)

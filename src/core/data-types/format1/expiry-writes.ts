@@ -1,5 +1,6 @@
 /**
- * Begins and ends the TTL of a key (`expiry.ts`): writes the cell with its end, and deletes what an earlier generation has left.
+ * Writes and removes the format 1 TTL cell of a key (`expiry.ts`), and deletes the leftovers of
+ * earlier generations.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -25,14 +26,17 @@ import { renew } from '../write/renewing.ts'
 import { RETENTION_MS } from '../counter/shards.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 
-/** The expiry of a value that is written to a key. If the key has expired, this begins a new generation. */
+/**
+ * Returns the expiry for a new value of a key. If the key has expired, starts a new generation
+ * first.
+ */
 export function ttlForWrite(
   txn: WriteTransaction,
   key: string,
 ): { expiry: number; isNew: boolean } {
   const isNew = isOver(txn, key, txn.wall)
   if (isNew) beginGeneration(txn, key)
-  // Only the tombstone of an earlier generation is left.
+  // The TTL cell holds only the tombstone of an earlier generation.
   else if (hasTtlCell(txn, key) && keyTtlOf(txn, key) === undefined) {
     writeTtlCell(txn, key, { until: 0, goesOn: [], over: generationsOf(txn, key).over })
   }
@@ -40,8 +44,9 @@ export function ttlForWrite(
 }
 
 /**
- * What an expired key has left is hidden, and not removed: elsewhere, its TTL may have become longer (K9). Cells whose
- * writers did not know of the end get one. It is late: the cell with the longer TTL may arrive after them.
+ * Starts a new generation of an expired key. Its old cells are hidden, not removed, because a peer
+ * may have extended the TTL (K9). Cells written without knowledge of the TTL get an expiry. It is
+ * far in the future, because the extension may arrive after them.
  */
 function beginGeneration(txn: WriteTransaction, key: string): void {
   const { over } = generationsOf(txn, key)
@@ -66,8 +71,9 @@ function beginGeneration(txn: WriteTransaction, key: string): void {
 }
 
 /**
- * A key without a value has no end either. What is left is a tombstone, as long as another daemon may hold an earlier end, at
- * most some days: this would apply to the next key of that name.
+ * Removes the TTL of a key that has no value left. A tombstone stays for as long as a peer may hold
+ * an earlier TTL, at most some days, because that TTL would otherwise apply when the key is
+ * recreated.
  */
 export function removeKeyTtl(txn: WriteTransaction, key: string): void {
   if (keyTtlOf(txn, key) === undefined) return
@@ -81,7 +87,7 @@ export function removeKeyTtl(txn: WriteTransaction, key: string): void {
 
 /** Removes the TTL of a key that has lost its last value, field or member. */
 export function removeOrphanTtl(txn: WriteTransaction, key: string): void {
-  // What an expired key has left may be alive elsewhere (K9).
+  // The cells of an expired key may still be live on a peer that extended its TTL (K9).
   if (!hasTtlCell(txn, key) || isOver(txn, key, txn.wall)) return
   if (kindOf(txn, key, txn.wall) === undefined) removeKeyTtl(txn, key)
 }
@@ -98,15 +104,16 @@ export function generationsOf(txn: WriteTransaction, key: string): Generations {
 export function writeTtlCell(txn: WriteTransaction, key: string, end: KeyTtl, expiry = 0): void {
   const name = cellName(key, 't')
   const old = txn.siblings(name)
-  // Without an expiry, it still says how long its tombstone must stay.
+  // A cell without an expiry still records the latest one, which says how long its tombstone must
+  // stay.
   const last = expiry === 0 ? lastMoment(old) : 0
   const over = last > Math.max(0, ...end.over) ? [...end.over, last] : end.over
   txn.mutate(name, old, { value: encodeKeyTtl({ ...end, over }, expiry), expiry })
 }
 
 /**
- * Deletes what a key has left when its cells have expired, too: those whose writers did not know of its end. `all`: deletes
- * the others as well.
+ * Deletes the cells of an expired key that would not expire by themselves, because their writers
+ * did not know the TTL. With `all`, deletes the key's other format 1 cells too.
  */
 export function sweep(txn: WriteTransaction, key: string, all = false): void {
   const { goesOn, over } = generationsOf(txn, key)
@@ -124,8 +131,9 @@ export function sweep(txn: WriteTransaction, key: string, all = false): void {
 }
 
 /**
- * The cells of the generation that an end was made for have expired. If the end also says that longer generations are over, only this is
- * left of it, because elsewhere one of them may go on. What else the key has is deleted first.
+ * Handles the expiry of the TTL item `end`, and thus of its generation's cells. If the key has
+ * expired, its leftover cells are deleted first. If `end` also lists ended generations whose cells
+ * expire later, a tombstone keeps that list, because one of them may still be live on a peer.
  */
 export function retireTtlCell(txn: WriteTransaction, key: string, end: Item): void {
   if (isOver(txn, key, txn.wall)) sweep(txn, key)

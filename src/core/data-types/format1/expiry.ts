@@ -1,16 +1,19 @@
 /**
- * The TTL of a counter, hash or set in format 1: when the key expires, and which cells are of an earlier generation. It never
- * affects an item of format 2.
+ * The TTL of a counter, hash or set in format 1: when the key expires, and which cells belong to an
+ * earlier generation. It never affects a format 2 item.
  *
- * A key that has expired can be written again while its cells have not expired yet. Nobody may remove them then: in a partition,
- * another daemon may have made the TTL of the key longer, and the removal would reach it later. They are hidden instead.
+ * An expired key can be recreated before its old cells have expired. Those cells must not be
+ * removed: a partitioned daemon may have extended the TTL, and the removal would reach it later.
+ * They are hidden instead.
  *
- * For this, each generation has a name: the last four digits of the moment at which its cells expire. The cell with the end of the
- * key says which generations are over, as far as any of their cells may be left. If concurrent writes have left several of these
- * cells, a generation goes on if one of them says so, and the key expires with the one that ends last.
+ * To tell them apart, each generation has a *name*: the last four digits of its cells' expiry time.
+ * The key's TTL cell lists the ended generations that may still have cells. If concurrent writes
+ * left siblings in the TTL cell, a generation is live if any sibling says so, and the latest
+ * deadline wins.
  *
- * The value of such a cell is `until;goes on;over`: when the key expires, and two lists of moments at which cells of a generation
- * expire. Empty parts at the end are left out. Its own expiry is that of the cells, so it is in no list.
+ * The value of a TTL cell is `until;goes on;over`: the key's deadline, then the cell expiry times
+ * of the live generations and of the ended ones. Empty trailing parts are omitted. The TTL item's
+ * own expiry is that of the current cells, so neither list repeats it.
  */
 import type { Item } from '../../map/item.ts'
 import { cellName } from '../cells/cells.ts'
@@ -18,9 +21,15 @@ import type { MapView } from '../cells/map-view.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 
 const NAMES = 10_000
-/** How many earlier generations a key keeps. What several daemons know of them together must fit into the text of its TTL. */
+/**
+ * Maximum earlier generations per key. The merged lists of several daemons must fit in one TTL
+ * value.
+ */
 export const GENERATIONS_MAX = 64
-/** The longest text of a TTL. Peers may send anything: a longer or malformed text is a TTL that never ends. */
+/**
+ * Maximum length of a TTL value. Peers may send anything: a longer or malformed value means no
+ * expiry.
+ */
 const TEXT_BYTES_MAX = 4_096
 const TEXT = /^(\d{1,16})?(?:;([\d,]*))?(?:;([\d,]*))?$/
 const NONE: ReadonlySet<number> = new Set()
@@ -28,20 +37,24 @@ const WITHOUT_TTL = { isOver: false, hidden: NONE }
 /** The latest expiry that can be encoded, whatever name its generation gets. */
 export const EXPIRY_MAX = Number.MAX_SAFE_INTEGER - NAMES
 
-/** The latest moment at which cells of each generation expire, wall-clock milliseconds. */
+/** The latest cell expiry of each live and each ended generation, in wall-clock milliseconds. */
 export interface Generations {
   goesOn: readonly number[]
   over: readonly number[]
 }
 
 export interface KeyTtl extends Generations {
-  /** When the key expires, wall-clock milliseconds; 0 for never. Absent if no command has said so in this generation. */
+  /**
+   * The key's deadline in wall-clock milliseconds; 0 for never. Absent if no command has set it in
+   * this generation.
+   */
   until?: number
 }
 
 /**
- * When the key expires, and the cell that says so. Of several that did not know of each other, the latest: nobody's fields and
- * members may expire with somebody else's TTL. Absent if no command has set or removed the TTL of this key.
+ * Returns the key's deadline and the TTL item that sets it. Among concurrent TTLs the latest
+ * deadline wins, so that no daemon's fields or members expire early by another's TTL. Undefined if
+ * no command has set or removed the key's TTL.
  */
 export function keyTtlOf(view: MapView, key: string): { item: Item; until: number } | undefined {
   return view.hasKinds ? latestIn(view.siblings(cellName(key, 't'))) : undefined
@@ -59,7 +72,9 @@ function latestIn(ends: readonly Item[]): { item: Item; until: number } | undefi
   return latest
 }
 
-/** The moments at which one of the TTLs of a key ends, and so may hide a generation. */
+/**
+ * The deadlines of all concurrent TTLs of a key. At each of them a generation may become hidden.
+ */
 export function ttlEndsOf(view: MapView, key: string): number[] {
   const ends = view.hasKinds ? view.siblings(cellName(key, 't')) : []
   return ends.map((item) => decodeKeyTtl(item).until ?? 0)
@@ -75,7 +90,10 @@ interface TtlState {
   hidden: ReadonlySet<number>
 }
 
-/** Whether the TTL of its key hides an item of format 1. A tombstone stays: what it says is true in every generation. */
+/**
+ * Whether the key's TTL hides a format 1 item. Tombstones apply to all generations, so they are
+ * never hidden.
+ */
 export function isHiddenBy({ isOver: hasEnded, hidden }: TtlState, item: Item): boolean {
   return (hasEnded || isInGenerations(item, hidden)) && !isTombstone(item)
 }
@@ -90,7 +108,10 @@ export function keyTtlState(view: MapView, key: string, wallMs: number): TtlStat
   return { isOver: until !== 0 && until <= wallMs, hidden }
 }
 
-/** The generations of a key that may have cells that have not expired. One goes on while any of the ends says so. */
+/**
+ * The generations that may still have unexpired cells, given the key's TTL items. A generation is
+ * live while any of those items says so.
+ */
 export function generationsIn(ends: readonly Item[], wallMs: number): Generations {
   const goesOn: number[] = []
   const over: number[] = []
@@ -108,7 +129,10 @@ export function generationsIn(ends: readonly Item[], wallMs: number): Generation
   }
 }
 
-/** Until when another daemon may have one of these ends, or one that they replaced; 0 if there was none with an expiry. */
+/**
+ * The time until which a peer may hold one of these TTL items, or one that they replaced; 0 if none
+ * had an expiry.
+ */
 export function lastMoment(ends: readonly Item[]): number {
   const moments = ends.flatMap((item) => {
     const { goesOn, over } = decodeKeyTtl(item)
@@ -117,7 +141,10 @@ export function lastMoment(ends: readonly Item[]): number {
   return Math.max(0, ...moments)
 }
 
-/** Items of one cell, without those of earlier generations. A tombstone stays: what it says is true in every generation. */
+/**
+ * Filters out the items of hidden generations. Tombstones stay, because they apply to all
+ * generations.
+ */
 export function ofThisGeneration(
   items: readonly Item[],
   hidden: ReadonlySet<number>,
@@ -143,7 +170,10 @@ function nameOf(expiry: number): number {
   return expiry % NAMES
 }
 
-/** The first moment from this one on that has the name of the given generation, or of none of the others. */
+/**
+ * The first expiry time at or after `earliest` that has the same generation name as `keyTtl`.
+ * Without `keyTtl`, the first whose name is not used in `over`.
+ */
 export function momentFor(
   earliest: number,
   keyTtl: number | undefined,
@@ -163,7 +193,10 @@ function latestOfEach(expiries: readonly number[]): number[] {
   return [...latest.values()]
 }
 
-/** The value of a TTL cell. `expiry` is that of its item, with which the cells of the generation expire; 0 for never. */
+/**
+ * Encodes the value of a TTL cell. `expiry` is that of the TTL item and of its generation's cells;
+ * 0 for never.
+ */
 export function encodeKeyTtl({ until, goesOn, over }: KeyTtl, expiry: number): Uint8Array {
   const others = latestOfEach(goesOn).filter(
     (one) => expiry === 0 || nameOf(one) !== nameOf(expiry),

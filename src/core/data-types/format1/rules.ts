@@ -1,5 +1,5 @@
 /**
- * Format 1 behind the interface of `write/format-rules.ts`. `writing.ts` has the longer of its writes.
+ * The `FormatRules` (`write/format-rules.ts`) of format 1. The longer methods are in `writing.ts`.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -12,7 +12,7 @@ import { isOver } from './expiry.ts'
 import * as writing from './writing.ts'
 
 export const FORMAT_1: FormatRules<WriteTransaction> = {
-  // What an expired key has left may be alive elsewhere (K9).
+  // The cells of an expired key may still be live on a peer that extended its TTL (K9).
   removesExpired: false,
   mayCompact: (txn, key) => !isOver(txn, key, txn.wall),
 
@@ -44,8 +44,9 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
   setExpiry: writing.setExpiry,
 
   /**
-   * A new member takes the TTL of its key, so that must go first. The whole key can go with it if it is no set, and so no input,
-   * or if the write is atomic. The fleet may switch formats between two commits, so each step asks for its rules.
+   * A new member inherits its key's TTL, so the TTL is removed first. The whole key is removed
+   * instead if the write is atomic, or if the key is not a set and so cannot be an input. Each step
+   * uses `txn.rules`, because the fleet may switch formats between commits.
    */
   prepareReplacement(start, key) {
     if (start.step.isAtomic || kindOf(start, key, start.wall) !== 'set') {

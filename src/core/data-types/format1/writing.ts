@@ -1,7 +1,8 @@
 /**
- * Writes in format 1, which the releases up to 0.2.0 can read. The caller has checked the type of the key.
+ * Writes in format 1, which releases up to 0.2.0 can read. The caller has checked the key's type.
  *
- * EXPIRE writes values again under new dots here. So it can undo a concurrent delete, and costs as much as the values.
+ * In this format EXPIRE rewrites values under new dots. So it can undo a concurrent delete, and its
+ * cost grows with the size of the values.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -45,7 +46,7 @@ function visible(txn: WriteTransaction, name: string, items = itemsOf(txn, name)
   return items.filter((item) => isCurrent(txn, item))
 }
 
-/** The items that an increment adds to, and its expiry. */
+/** Returns the items that an increment adds to, and the expiry of the new item. */
 export function beginIncrement(
   txn: WriteTransaction,
   key: string,
@@ -56,7 +57,10 @@ export function beginIncrement(
   return { items, expiry: keyTtlOf(txn, key) === undefined ? expiryOfRegister(items) : expiry }
 }
 
-/** Puts a string in the place of some of the values that the key has as a string. It says how much had been counted (K1). Returns its dot. */
+/**
+ * Replaces `observed`, or all string values of the key, with a new string that also records the
+ * counter reset (K1). Returns its dot.
+ */
 export function replaceString(
   txn: WriteTransaction,
   key: string,
@@ -102,7 +106,7 @@ export function setField(
   return isNew
 }
 
-/** SADD of one member. It gets a new dot even if it is there already (K8). Returns whether it is new. */
+/** SADD of one member. An existing member gets a new dot too (K8). Returns whether it is new. */
 export function addMember(txn: WriteTransaction, key: string, name: string): boolean {
   const { expiry } = ttlForWrite(txn, key)
   const isNew = readCell(visible(txn, name), txn.wall) === undefined
@@ -110,7 +114,7 @@ export function addMember(txn: WriteTransaction, key: string, name: string): boo
   return isNew
 }
 
-/** HDEL or SREM of one field or member. Returns whether it was there. */
+/** HDEL or SREM of one field or member. Returns whether it existed. */
 export function removeCell(txn: WriteTransaction, key: string, name: string): boolean {
   if (isOver(txn, key, txn.wall)) return false
   const wasThere = readCell(visible(txn, name), txn.wall) !== undefined
@@ -121,10 +125,11 @@ export function removeCell(txn: WriteTransaction, key: string, name: string): bo
 }
 
 /**
- * DEL. Returns whether the key was there. The TTL of the key is removed last, because it may hide the rest. If the key has
- * very many cells, this continues in the next commit.
+ * DEL. Returns whether the key existed. The TTL cell is removed last, because it may hide other
+ * cells. A very large key takes several commits.
  *
- * A key that has expired is left alone. What it has left goes by itself, and may be alive elsewhere (K9).
+ * An expired key is left alone: its cells expire by themselves, and may still be live on a peer
+ * (K9).
  */
 export function removeKey(txn: WriteTransaction, key: string): boolean {
   if (isOver(txn, key, txn.wall)) return false
@@ -140,7 +145,7 @@ export function clearFields(txn: WriteTransaction, key: string): void {
   for (const tag of PART_TAGS) {
     for (const name of txn.cells(key, tag)) {
       const items = ofThisGeneration(txn.siblings(name), hidden)
-      // The tombstones that an earlier commit of this command has left stay as they are.
+      // Skip the tombstones that an earlier commit of this command wrote.
       if (items.every(isTombstone)) continue
       txn.step.yieldIfFull()
       clearCell(txn, name, items)
@@ -148,7 +153,7 @@ export function clearFields(txn: WriteTransaction, key: string): void {
   }
 }
 
-/** Removes items of a cell. If something was counted, a tombstone stays for a while and then expires. */
+/** Removes items of a cell. A counter leaves a tombstone, which expires later. */
 export function clearCell(
   txn: WriteTransaction,
   name: string,
@@ -164,9 +169,10 @@ export function clearCell(
 /**
  * EXPIRE, and PERSIST with `until` 0. Returns whether the key exists.
  *
- * The TTL of the key says when it expires. Its cells expire somewhat later by themselves, so that no mutation is needed. A
- * longer TTL writes only those cells again that would expire too early. PERSIST writes all of them again: at the same
- * time, an EXPIRE elsewhere may be setting an end for the cells that have none here (K10).
+ * The TTL cell holds the key's deadline. The other cells have their own, somewhat later expiry, so
+ * they are purged without a mutation. Extending the TTL rewrites only the cells that would expire
+ * too early. PERSIST rewrites all cells, because a concurrent EXPIRE on a peer may be giving an
+ * expiry to cells that have none here (K10).
  */
 export function setExpiry(
   txn: WriteTransaction,
@@ -174,7 +180,7 @@ export function setExpiry(
   until: number,
   progress: Format1Progress,
 ): boolean {
-  // If it has begun, the key was there, and may have reached its new end since.
+  // If an earlier step ran, the key existed, and may have reached its new deadline since.
   if (kindOf(txn, key, txn.wall) === undefined) return progress.expiry !== undefined
   if (isPlainString(txn, key)) {
     for (const item of visible(txn, key))
@@ -182,12 +188,13 @@ export function setExpiry(
     return true
   }
   const { goesOn, over } = generationsOf(txn, key)
-  // The end is there until the last cell has expired.
+  // The TTL cell must outlive every other cell.
   const later = Math.max(progress.expiry ?? cellExpiry(txn, until), ...goesOn)
   const expiry = until === 0 ? 0 : momentFor(later, progress.expiry ?? goesOn[0], over)
   progress.expiry = expiry
   const names = namesOf([...goesOn, expiry])
-  // A new generation leaves only cells alone that are known to be of an earlier one.
+  // Require a known generation name: the start of a new generation leaves only such cells
+  // untouched.
   const isRight = (held: number): boolean =>
     held >= until && held <= expiry && isExpiryOfGenerations(held, names)
   if (progress.isRenewed !== true) {
@@ -197,7 +204,8 @@ export function setExpiry(
       progress.generationsNamed = generations.size
     }
     const beforeYield = (): void => {
-      // The old end may pass before the next commit. If the daemon is killed, it renews the other cells after its start.
+      // Write the new TTL now, because the old deadline may pass before the next commit. After a
+      // crash, compaction renews the remaining cells.
       if (progress.generationsNamed === undefined) writeTtl()
     }
     renewCells(txn, key, progress, (held) => until !== 0 && isRight(held), beforeYield)
@@ -210,13 +218,16 @@ export function setExpiry(
     progress.isRenewed = true
     progress.cell = undefined
   }
-  // What others wrote to the key between the commits has the old end, unless there is another new one already.
+  // Cells that others wrote between the commits have the old expiry, so make a second pass, unless
+  // the TTL has been changed again.
   if (keyTtlOf(txn, key)?.until !== until) return true
   renewCells(txn, key, progress, (held) => (until === 0 ? held === 0 : isRight(held)))
   return true
 }
 
-/** Gives the cells of a key another expiry, except those whose expiry is right. */
+/**
+ * Rewrites the cells of a key with `progress.expiry`, except those whose expiry passes `isRight`.
+ */
 function renewCells(
   txn: WriteTransaction,
   key: string,
@@ -234,14 +245,17 @@ function renewCells(
       if (txn.step.isFull()) beforeYield?.()
       txn.step.yieldIfFull()
       renew(txn, name, item, { expiry })
-      // Elsewhere, this generation may be over, by an end that has not arrived here yet.
+      // A TTL that has not arrived here yet may have ended this generation on a peer.
       if (item.expiry !== 0 && generations.size < GENERATIONS_MAX) generations.add(item.expiry)
     }
     progress.cell = name
   }
 }
 
-/** Whether the key is a string that was never counted. Such a key has its expiry in its own items. */
+/**
+ * Whether the key is a string that was never incremented. Such a key keeps its expiry in its own
+ * items.
+ */
 function isPlainString(txn: WriteTransaction, key: string): boolean {
   if (hasTtlCell(txn, key) || !visible(txn, key).every(isPlainRegister)) return false
   return kindOf(txn, key, txn.wall) === 'string'
@@ -252,8 +266,9 @@ function isPlainRegister(item: Item): boolean {
 }
 
 /**
- * The expiry of a string without an end for the whole key: an increment takes that of the register that is shown. It does
- * not take that of other increments: they may have it from a TTL of the key that has not arrived here yet.
+ * The expiry that an increment inherits when no TTL cell gives the key a deadline: that of the
+ * winning register. Other increments are ignored, because their expiry may come from a TTL cell
+ * that has not arrived yet.
  */
 function expiryOfRegister(items: readonly Item[]): number {
   return items.find(({ kind }) => kind === KIND_REGISTER)?.expiry ?? 0
