@@ -1,4 +1,7 @@
-/** The one entrance to the data types for the daemon and the Redis commands. `api/data-types.ts` has their names. */
+/**
+ * The entry point to the data types for the daemon and the Redis commands. `api/data-types.ts`
+ * lists the types.
+ */
 export { cellName, cellPrefix, isCell, keyOfCell, parseCell } from './cells/cells.ts'
 export type { Cell } from './cells/cells.ts'
 export { DATABASE_COUNT, DATABASES, databaseOf, isOfDatabase, prefixOf } from './cells/databases.ts'

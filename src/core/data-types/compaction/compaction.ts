@@ -1,15 +1,17 @@
 /**
- * Compaction: items that must be written again without a request of a client.
+ * Compaction: background rewrites of items, which leave the visible value unchanged. There are
+ * three cases:
  *
- * The tombstone of a reset expires after some days. If a part of a counter lacks what the tombstone says, it would count again then
- * (K3). So the daemon that counted writes this part again soon, with the tombstone's content. Any other daemon does so when
- * half of the tombstone's time is over, because the first one may be gone. If in format 1 a field or member would expire before its key,
- * because another daemon has made the TTL of the key longer, its writer writes it again. And what was counted while the clock
- * was in doubt gets a time, so that it can become part of the past (K6).
+ * - The tombstone of a counter reset expires after some days. A counter part that has not absorbed
+ *   the reset would then count again (K3). So the part's owner soon rewrites it with the reset
+ *   included. The owner may be gone, so any other daemon does this once half of the tombstone's
+ *   retention has passed.
+ * - In format 1, a field or member would expire before its key if another daemon extended the key's
+ *   TTL. Its writer rewrites it with the later expiry.
+ * - Increments made while the clock was in doubt get a timestamp, so that their shards can be
+ *   folded into the past (K6).
  *
- * While the clock of this daemon is in doubt, it does not compact.
- *
- * The value is the same before and after.
+ * A daemon does not compact while its clock is in doubt.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -36,7 +38,10 @@ import type { Counts, Shards } from '../counter/shards.ts'
 import { tombstoneExpiry, isPartOf } from '../cells/cell-items.ts'
 import { renew } from '../write/renewing.ts'
 
-/** Writes items again that need it, if it is this daemon's turn. Returns whether some are left for later. */
+/**
+ * Rewrites the items of a cell that this daemon should compact now. Returns whether work remains
+ * for later.
+ */
 export function compactCell(txn: WriteTransaction, name: string): boolean {
   const key = keyOfCell(name)
   if (txn.clockInDoubt) return true
@@ -88,14 +93,14 @@ function renewPart(
   counts: Counts,
   expiry: number,
 ): void {
-  // If nothing is left of it, it is a tombstone itself. It expires, and nothing makes its TTL longer.
+  // A fully reset part is itself a tombstone, so its expiry is capped at that of a tombstone.
   const isSpent = !isCounted(mergeCounts([counts]))
   const end = tombstoneExpiry(txn, [item])
   const isTooLate = isSpent && (expiry === 0 || expiry > end)
   renew(txn, name, item, { expiry: isTooLate ? end : expiry, counts })
 }
 
-/** Whether a part lacks resets of shards that it counts. */
+/** Whether `minus` has resets for these peers that a part's `own` resets do not include. */
 function lacksResets(own: Shards, minus: Shards, peers: ReadonlySet<string>): boolean {
   for (const [id, { actor, at }] of minus) {
     if (peers.has(peerOf(actor)) && !hasShardAt(own, id, at)) return true
@@ -103,7 +108,10 @@ function lacksResets(own: Shards, minus: Shards, peers: ReadonlySet<string>): bo
   return false
 }
 
-/** Whether a tombstone that expires before the item has less than half of its time left. */
+/**
+ * Whether some item expires before the given one, and has less than half of the tombstone retention
+ * left.
+ */
 function isResetHalfExpired(
   { expiry: end }: Item,
   items: readonly Item[],

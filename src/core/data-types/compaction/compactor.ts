@@ -1,10 +1,10 @@
 /**
- * When a daemon compacts by itself (`compaction.ts`).
+ * Schedules background compaction (`compaction.ts`).
  *
- * What a tombstone says must be in the parts to which it applies before the tombstone expires, some days later. So everything that
- * has counts and expires is checked about every hour, and soon after a start. If another daemon has made the TTL of a key
- * longer, the key is checked soon, because its fields and members may expire within seconds. Each wait has a random part, so that not all
- * daemons write the same at one moment.
+ * Counter parts must absorb a reset before its tombstone expires, some days later. So all expiring
+ * items with counts are scanned about once an hour, and soon after startup. When another daemon
+ * extends a key's TTL, that key is checked soon, because its fields and members may expire within
+ * seconds. Scans are jittered, so that daemons do not all make the same writes at once.
  */
 import { cellName, isCell, keyOfCell, parseCell, sumByTag } from '../cells/cells.ts'
 import type { Command } from '../write/transaction.ts'
@@ -22,27 +22,30 @@ import type { Now } from '../../now.ts'
 import type { Random } from '../../settings.ts'
 
 const WALK_EVERY_MS = 60 * 60_000
-/** Items in one step of a check, and the pause after it. */
+/** Items per scan step, and the pause between steps. */
 const WALK_ITEMS = 2_000
 const WALK_PAUSE_MS = 20
 const TTL_WAIT_MS = 2_000
 const DATE_EVERY_MS = 60_000
-/** How many undated counters are remembered. One that is forgotten keeps a shard longer. */
+/**
+ * Maximum number of tracked counters that await a timestamp. An untracked one just keeps a shard
+ * for longer.
+ */
 const UNDATED_MAX = 65_536
 const UNDATED_BYTES_MAX = 2 * 1024 * 1024
 
 interface CompactorHost {
   replica: Replica
   random: Random
-  /** The part of an actor id that names this daemon. */
+  /** The actor id suffix that identifies this daemon. */
   peer: string
   submit(command: Command<unknown>): void
 }
 
-/** A key that is being checked. */
+/** The cursor of a TTL check in progress. */
 interface Checked {
   key: string
-  /** The cell that the check has reached. */
+  /** The last cell checked. */
   last: string | undefined
   /** Monotonic time of the next step. */
   at: number
@@ -50,15 +53,15 @@ interface Checked {
 
 export class Compactor {
   readonly #host: CompactorHost
-  /** Monotonic time of the next step of a check; undefined while the map has only plain strings. */
+  /** Monotonic time of the next scan step; undefined while the map has only plain strings. */
   #walkAt: number | undefined
-  /** The place that the check has reached. */
+  /** The cursor of the scan in progress. */
   #walked: Bound | undefined
-  /** Keys whose expiry was changed elsewhere, and when to check them, the first ones first. */
+  /** A FIFO queue of keys whose TTL a peer changed, with the time at which to check each. */
   readonly #ttlChecks = new Map<string, number>()
   #checked: Checked | undefined
   readonly #swept = new Set<string>()
-  /** Counters in which this daemon has counted before its clock was trusted; undefined once it is. */
+  /** Counters that this daemon incremented before its clock was trusted; undefined once it is. */
   #undated: Set<string> | undefined = new Set()
   #undatedBytes = 0
   #dateAt: number
@@ -66,7 +69,7 @@ export class Compactor {
   constructor(host: CompactorHost, { mono }: Now) {
     this.#host = host
     this.#dateAt = mono
-    // Just before the restart, the TTL of a key may have become longer.
+    // Scan soon: a key's TTL may have been extended just before the restart.
     if (host.replica.hasKinds) this.#walkAt = mono + this.#jittered(TTL_WAIT_MS)
   }
 
@@ -93,19 +96,22 @@ export class Compactor {
     }
   }
 
-  /** Schedules the check of a key. One that is waiting keeps its place, because the others wait behind it. */
+  /**
+   * Queues a TTL check. An already queued key keeps its due time, so that it does not delay the
+   * keys behind it.
+   */
   #checkSoon(key: string, mono: number): void {
     if (!this.#ttlChecks.has(key)) this.#ttlChecks.set(key, mono + TTL_WAIT_MS)
   }
 
-  /** Schedules the check of a key that has nothing but its TTL left, which must go, too. */
+  /** Queues a check if only the key's TTL cell is left, so that the orphan is removed. */
   #checkIfOnlyTtlIsLeft(key: string, mono: number): void {
     const counts = this.#host.replica.cellCounts.of(key)
     if (counts !== undefined && counts.t > 0 && sumByTag(counts) === 0) this.#checkSoon(key, mono)
   }
 
   run(now: Now): void {
-    // This is asked with every event.
+    // Fast path: this method runs on every event.
     if (now.mono < this.deadline()) return
     const names = this.#checkTtls(now)
     if (names.length > 0) this.#host.submit(compactingCells(names))
@@ -117,7 +123,7 @@ export class Compactor {
       now.mono + (this.#walked === undefined ? this.#jittered(WALK_EVERY_MS) : WALK_PAUSE_MS)
   }
 
-  /** Cells that may need compaction, among the next ones of keys whose expiry was changed elsewhere. */
+  /** Runs one step of the queued TTL checks, and returns the cells that may need compaction. */
   #checkTtls({ mono, wall }: Now): string[] {
     const names: string[] = []
     const view = viewOf(this.#host.replica)
@@ -140,7 +146,7 @@ export class Compactor {
     }
   }
 
-  /** Whether only the TTL of a key is left: daemons have removed the rest without knowing of each other. */
+  /** Whether only the key's TTL cell is left, because concurrent removals emptied the key. */
   #isEmpty(key: string, wall: number): boolean {
     const view = viewOf(this.#host.replica)
     return keyTtlOf(view, key)?.until === 0 && kindOf(view, key, wall) === undefined
@@ -163,7 +169,7 @@ export class Compactor {
     this.#undatedBytes += name.length
   }
 
-  /** What was counted in doubt gets a time as soon as the clock is trusted. */
+  /** Once the clock is trusted, timestamps the increments made while it was in doubt (K6). */
   #timestampUndated({ mono }: Now): void {
     if (this.#undated === undefined || this.#undated.size === 0 || mono < this.#dateAt) return
     this.#dateAt = mono + this.#jittered(DATE_EVERY_MS)
@@ -180,7 +186,7 @@ export class Compactor {
     return peerOf(actor) === this.#host.peer
   }
 
-  /** Cells that may need compaction, among the next items in the order of expiry. */
+  /** Runs one step of the scan in expiry order, and returns the cells that may need compaction. */
   #walk({ wall }: Now): string[] {
     const names = new Set<string>()
     let left = WALK_ITEMS
@@ -202,7 +208,10 @@ export class Compactor {
     return keyTtl !== undefined && (keyTtl.until === 0 || item.expiry < keyTtl.until)
   }
 
-  /** Whether the TTL of a key must stay for now, because it hides cells. It is replaced soon, or they are deleted. */
+  /**
+   * Whether an expired TTL cell must not be purged yet, because it hides other cells. If so,
+   * schedules a write that replaces it or deletes those cells.
+   */
   keeps(item: Item, { wall }: Now): boolean {
     const cell = isCell(item.key) ? parseCell(item.key) : undefined
     if (cell?.tag !== 't') return false
@@ -219,10 +228,10 @@ export class Compactor {
     return true
   }
 
-  /** Whether a key that has expired still has cells whose writers did not know of that. */
+  /** Whether an expired key still has cells written by daemons that did not know its TTL. */
   #hasLeftoverCells(key: string, wall: number): boolean {
     const view = viewOf(this.#host.replica)
-    // Another TTL, or another generation, may have taken its place.
+    // Another TTL or a new generation may have replaced the expired one.
     if (!isOver(view, key, wall)) return false
     const { goesOn, over } = generationsIn(view.siblings(cellName(key, 't')), wall)
     const names = namesOf([...goesOn, ...over])

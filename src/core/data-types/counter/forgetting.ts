@@ -1,5 +1,5 @@
 /**
- * Deletes tombstones before their time, and makes that safe (K18, K19).
+ * Evicts the tombstones of counter resets before they expire (K18), and keeps that safe (K19).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -22,15 +22,21 @@ import {
 } from './shards.ts'
 import type { Shard, Shards } from './shards.ts'
 
-/** Items that one commit looks at. */
+/** Maximum items scanned per commit. */
 const STEP_ITEMS = 2_000
 
-/** Whether an item is the tombstone of a reset. Those of expired counts are collected with their generation. */
+/**
+ * Whether an item is a reset tombstone outside any generation. Tombstones of expired counts are
+ * garbage collected with their generation instead.
+ */
 function isResetTombstone(item: Item): boolean {
   return item.hasCounts && item.generation === undefined && isTombstone(item)
 }
 
-/** Deletes the oldest tombstones, about `bytes` of them. `own`: only those that name no other daemon. Returns how many. */
+/**
+ * A command that deletes about `bytes` of the oldest tombstones, and returns their number. With
+ * `own`, it deletes only those that cover no other daemon's shards.
+ */
 export function forgettingResets(bytes: number, whose: 'own' | 'all'): Command<number> {
   let from = boundAt(1, 0)
   let left = bytes
@@ -52,7 +58,10 @@ export function forgettingResets(bytes: number, whose: 'own' | 'all'): Command<n
   }
 }
 
-/** Deletes a tombstone, after the parts have repeated it (K3). A part of which nothing is left goes, too. */
+/**
+ * Merges a tombstone into the counter's parts (K3), then deletes it. Parts that are fully reset are
+ * deleted too.
+ */
 function forget(txn: WriteTransaction, tombstone: Item): void {
   const name = tombstone.key
   const reset = countsOf(tombstone).minus
@@ -75,8 +84,8 @@ function missingShards(known: Shards, shards: Shards): [string, Shard][] {
 }
 
 /**
- * A peer can remove a tombstone before the stale part that it cancels. So the tombstone is written again in the same commit (K19).
- * Undefined if the change has uncovered no part.
+ * A peer's removal of a tombstone can arrive before that of the stale part that it cancels. Returns
+ * a command that rewrites such tombstones in the same commit (K19), or undefined if there are none.
  */
 export function keepingResets(change: Change): Command<void> | undefined {
   if (change.format === 1) return undefined
@@ -93,7 +102,7 @@ export function keepingResets(change: Change): Command<void> | undefined {
   }
 }
 
-/** The tombstones that a change removes from over parts that they cancel. */
+/** Yields the unexpired tombstones that a change removes while parts that they cancel remain. */
 export function* resetsRemovedEarly(change: Change): Generator<Item> {
   for (const item of change.removed) {
     if (!isResetTombstone(item) || item.expiry <= change.wall) continue

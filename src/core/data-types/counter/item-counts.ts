@@ -1,11 +1,11 @@
-/** What one item tells of a counter. The replica needs this, too, to count its keys. */
+/** Decodes the counter state of one item. The replica also uses this to count its keys. */
 import { KIND_PART } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { isCounted, NO_COUNTS, mergeCounts } from './shards.ts'
 import { decodeCounts } from './shard-codec.ts'
 import type { Counts } from './shards.ts'
 
-/** Decoding is slow, and a write asks about the same item many times in a row. */
+/** A one-entry cache: decoding is slow, and a write reads the same item many times in a row. */
 let latest: { item: Item; counts: Counts } | undefined
 
 export function countsOf(item: Item): Counts {
@@ -17,7 +17,7 @@ export function countsOf(item: Item): Counts {
   return latest.counts
 }
 
-/** Whether an item only describes what is gone: the rest of a reset, or of a part without any counts. */
+/** Whether an item is a tombstone: a counter part with no increments that survive its resets. */
 export function isTombstone(item: Item): boolean {
   return item.kind === KIND_PART && item.isTombstone(countsNothing)
 }

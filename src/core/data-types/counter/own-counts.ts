@@ -1,5 +1,5 @@
 /**
- * What this daemon has counted in a cell, with one more increment.
+ * Computes this daemon's counter state in a cell after an increment.
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
@@ -21,9 +21,10 @@ import { sumOfDecimals } from './decimals.ts'
 import { countsOf, isTombstone } from './item-counts.ts'
 
 /**
- * The items of a cell whose counts a new part of this daemon takes over. Its parts of other generations stay there: a TTL or a
- * reset that another daemon gives to such a generation must still reach them (E5). But a past includes all older shards of its
- * daemon (K6), so with a past they all come together.
+ * Selects the items of a cell whose counts are merged into this daemon's new part. Its parts in
+ * other generations are excluded, because a peer's TTL or reset for such a generation must still
+ * apply to them (E5). The exception is a past: it covers all older shards of its daemon (K6), so
+ * then all parts are merged.
  */
 export function itemsToMerge(txn: WriteTransaction, items: Item[], generation: string): Item[] {
   const isApart = (item: Item): boolean =>
@@ -35,7 +36,7 @@ export function itemsToMerge(txn: WriteTransaction, items: Item[], generation: s
 
 export type Increment = Pick<Shard, 'sum' | 'decimal'>
 
-/** The counts of this daemon with one more increment, and what was reset of them (K3). */
+/** Returns this daemon's shards with the increment applied, together with their resets (K3). */
 export function withIncrement(
   txn: WriteTransaction,
   name: string,
@@ -43,10 +44,11 @@ export function withIncrement(
   by: Increment,
 ): Counts {
   const { actor, peer, nextCounter, wall, clockInDoubt } = txn
-  // Not before the known past, because anything older counts as part of it (K6).
+  // Never earlier than the past's cutoff: older shards count as already folded into it (K6).
   const now = Math.max(wall, pastOf(counts.plus, peer)?.at ?? 0)
   const known = ownShard(txn, name, counts.plus)
-  // Once a shard has a time, it must not lose it.
+  // A shard that has a timestamp must not lose it, so it is not continued while the clock is in
+  // doubt.
   const isRecent =
     known?.ms === Infinity || (!clockInDoubt && now - (known?.ms ?? 0) < RETENTION_MS)
   const isOpen = known !== undefined && isRecent && isWithinBounds(known.sum + by.sum)
@@ -57,7 +59,7 @@ export function withIncrement(
     at: nextCounter,
     sum: isOpen ? known.sum + by.sum : by.sum,
     ...(decimal && { decimal }),
-    // Without a time, a shard never becomes part of the past.
+    // A shard without a timestamp is never folded into the past.
     ms: clockInDoubt ? Infinity : now,
   }
   const plus = new Map(shardsOfPeer(counts.plus, peer)).set(shardId(shard), shard)
@@ -66,8 +68,9 @@ export function withIncrement(
 }
 
 /**
- * The run continues its shard only if it still sees the total that it wrote last (K7). If it has forgotten which one that
- * was, the part that has the total shows it: a later increment would have replaced that part.
+ * Finds the shard that this run may continue: one that still has the total that the run wrote last
+ * (K7). If the writer's cache has evicted the cell, the part that wrote the total proves this,
+ * because a later increment would have replaced that part.
  */
 function ownShard(txn: WriteTransaction, name: string, plus: Shards): Shard | undefined {
   const { actor, peer } = txn

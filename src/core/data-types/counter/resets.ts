@@ -1,9 +1,10 @@
 /**
- * The tombstones that a put or a delete leaves of a counter (K1, E5).
+ * Writes the tombstones with which a put or a delete resets a counter (K1, E5).
  *
- * The tombstone of what was visible belongs to no generation. It must outlive the new value, and a counter that is reset every
- * second keeps one tombstone for each daemon that counted (K18), not one for each generation. The tombstone of what has expired matters only if that generation returns, so it
- * belongs to that generation and is collected with it.
+ * The tombstone of visible counts belongs to no generation. It must outlive the new value, and a
+ * counter that is reset every second then keeps one tombstone per incrementing daemon (K18), not
+ * one per generation. The tombstone of expired counts matters only if their generation is revived,
+ * so it belongs to that generation and is garbage collected with it.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -18,12 +19,16 @@ import type { Shard, Shards } from './shards.ts'
 import { countsOf, isTombstone } from './item-counts.ts'
 
 /**
- * A run begins a new shard whenever the key has expired. A tombstone keeps only its latest ones, or it would grow with every reset.
- * The resets of the earlier ones have long been repeated in the parts (K3).
+ * Maximum shards per run in a tombstone. A run starts a new shard whenever the key has expired, so
+ * without a limit the tombstone would grow with every reset. The parts have long since absorbed the
+ * resets of earlier shards (K3).
  */
 const RUN_SHARDS_MAX = 8
 
-/** Replaces the counts among some items of a cell by tombstones. Returns the other items, which the caller replaces or removes. */
+/**
+ * Replaces the counter parts among `items` with tombstones. Returns the other items, which the
+ * caller replaces or removes.
+ */
 export function leaveTombstones(
   txn: WriteTransaction,
   key: string,
@@ -50,21 +55,24 @@ export function leaveTombstones(
   return items.filter((item) => left.includes(item) && !isTombstone(item))
 }
 
-/** Writes one tombstone for each daemon whose counts are reset, so that each can delete its own early (K18). */
+/**
+ * Writes one tombstone per daemon whose counts are reset, so that each daemon can evict its own
+ * early (K18).
+ */
 function writeTombstones(txn: WriteTransaction, name: string, items: readonly Item[]): void {
   const { plus } = mergeCounts(items.map(countsOf))
   const peers = peersOf(mergeCounts(items.filter((item) => !isTombstone(item)).map(countsOf)))
   let left = items
   for (const peer of peers) {
     const own = left.filter((item) => isPartOf(item, peer))
-    // A reset counts as one change towards the limit of a transaction.
+    // All tombstones of one reset count as one mutation towards the transaction limit.
     if (left !== items) txn.step.allowOneMore()
     left = left.filter((item) => !own.includes(item))
     writeTombstone(txn, name, own, shardsOfPeer(plus, peer), undefined, items)
   }
 }
 
-/** Writes a tombstone in the place of the parts among `items`. It outlasts `dated`. */
+/** Replaces the counter parts among `items` with a tombstone that outlives the items in `dated`. */
 function writeTombstone(
   txn: WriteTransaction,
   name: string,

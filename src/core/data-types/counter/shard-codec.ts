@@ -1,4 +1,4 @@
-/** The counts of a cell as the bytes of an item. */
+/** Protobuf encoding of the counter shards in an item. */
 import { writer } from 'protons-runtime'
 import type { Writer } from 'protons-runtime'
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
@@ -11,12 +11,15 @@ import { PEER_BYTES } from '../../dots/dot.ts'
 import { shardId } from './shards.ts'
 import type { Counts, Shard, Shards } from './shards.ts'
 
-/** The most shards in one item. A fleet of 100 daemons, each restarted twenty times a week, has about 4,000. */
+/**
+ * Maximum shards per item. A fleet of 100 daemons, each restarted twenty times a week, has about
+ * 4,000.
+ */
 const SHARDS_MAX = 65_536
 /** Field numbers and wire types of `Tallies` and `Shard` in messages.proto. */
 const TAGS = { plus: 10, minus: 18, actor: 10, start: 16, at: 24, sum: 32, ms: 40, decimal: 50 }
 
-/** Encodes counts. `actor` is that of the item, and is left out of its shards. */
+/** `actor` is the item's actor. Shards of that actor omit it, to save space. */
 export function encodeCounts({ plus, minus }: Counts, actor: ActorId): Uint8Array<ArrayBuffer> {
   const wire = writer()
   for (const shard of plus.values()) writeShard(wire.uint32(TAGS.plus), shard, actor)
@@ -24,7 +27,7 @@ export function encodeCounts({ plus, minus }: Counts, actor: ActorId): Uint8Arra
   return wire.finish()
 }
 
-/** Encodes a shard by hand: the library of the generated code writes a bigint from 2^31 to 2^32 wrongly. */
+/** Encodes a shard by hand, because the protobuf runtime misencodes bigints from 2^31 to 2^32. */
 function writeShard(
   wire: Writer,
   { actor, start, at, sum, ms, decimal }: Shard,
@@ -44,7 +47,7 @@ function writeShard(
   wire.ldelim()
 }
 
-/** Decodes counts. Undefined if that fails: then this version does not know the item. */
+/** Undefined if decoding fails. This release then treats the item as unknown. */
 export function decodeCounts(bytes: Uint8Array, actor: ActorId): Counts | undefined {
   try {
     const limits = { plus: SHARDS_MAX, minus: SHARDS_MAX }
@@ -79,7 +82,7 @@ function fromWire(decoded: readonly WireShard[], itemActor: ActorId): Shards | u
   return shards
 }
 
-/** Signs in the form of sint64, in which small numbers need few bytes. */
+/** Zigzag encoding, as in protobuf's sint64: small magnitudes take few bytes. */
 function zigzag(sum: bigint): bigint {
   return sum < 0n ? -2n * sum - 1n : 2n * sum
 }

@@ -1,24 +1,30 @@
 /**
- * The counts of one cell, as a value that can be merged. In any order, in parts or twice, the result is the same.
+ * The state of a counter: a PN-counter CRDT with observed resets. Merging is commutative,
+ * associative and idempotent.
  *
- * A *shard* has the counts of one run of a daemon in the cell, without a pause of `RETENTION_MS`. Its name is the dot of its
- * first increment. `sum` is the running total at the run's mutation `at`. `plus` has the counts, `minus` those that resets
- * had seen, and the value is the difference. So an increment that no reset had seen counts, whatever happened at the same
- * time, and a reset removes exactly what it had seen.
+ * A *shard* holds the increments of one run of a daemon in one cell, until a pause of
+ * `RETENTION_MS`. Its id is the dot of its first increment, and `sum` is its running total as of
+ * the run's mutation `at`. `plus` holds the totals, `minus` the totals that resets had observed,
+ * and the value is the difference. So a reset cancels exactly the increments that it observed, and
+ * concurrent increments survive.
  *
- * The shards of a daemon that ended long ago are joined to its *past*. Every daemon that does this has the same result: the
- * past includes all shards with an `ms` before its own `at`, and if a past is known, such shards are left out.
+ * A daemon's old shards are folded into one summary shard, its *past*. Folding is deterministic: a
+ * past covers all shards whose `ms` is before its own `at`, and a merge discards the shards that a
+ * past covers.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { PEER_BYTES, peerOf } from '../../dots/dot.ts'
 import { negated, sumOfDecimals } from './decimals.ts'
 
-/** For how long a daemon may be partitioned, or how old a restored disk may be, while counters stay exact. */
+/** The longest partition, or the greatest age of a restored disk, for which counters stay exact. */
 export const RETENTION_MS = 7 * 24 * 60 * 60_000
-/** A shard that ended this long ago becomes part of the past. */
+/** A shard that has been idle this long is folded into the past. */
 const PAST_AFTER_MS = 2 * RETENTION_MS
-/** Shards of one daemon. With more it does not count, so that an item can still be read after a reset of those of several daemons. */
+/**
+ * Maximum shards per daemon and cell. Further increments are rejected, so that a reset of several
+ * daemons' shards still fits the decoder's limit.
+ */
 export const OWN_SHARDS_MAX = 4_096
 
 const SUM_MIN = -(2n ** 63n)
@@ -28,16 +34,24 @@ export interface Shard {
   readonly actor: string
   /** Counter of the shard's first increment; 0 for a past. */
   readonly start: number
-  /** Counter of the latest increment in `sum`. For a past: the moment up to which it includes shards, wall-clock milliseconds. */
+  /**
+   * Counter of the latest increment in `sum`. For a past: the cutoff time of the shards that it
+   * covers, in wall-clock milliseconds.
+   */
   readonly at: number
   readonly sum: bigint
-  /** The total of its float increments (`decimals.ts`), beside `sum`. Absent if it had none. */
+  /**
+   * The total of float increments (`decimals.ts`), separate from `sum`. Absent if there were none.
+   */
   readonly decimal?: string | undefined
-  /** When that was, wall-clock milliseconds, or later. Infinity until the clock is trusted, and for a past. */
+  /**
+   * The time of the latest increment or later, in wall-clock milliseconds. Infinity until the clock
+   * is trusted, and for a past.
+   */
   readonly ms: number
 }
 
-/** Shards by their names. */
+/** Shards by `shardId`. */
 export type Shards = ReadonlyMap<string, Shard>
 
 export interface Counts {
@@ -52,7 +66,7 @@ export function shardId({ actor, start }: Pick<Shard, 'actor' | 'start'>): strin
   return `${actor}${start}`
 }
 
-/** The name of a past is only the part of an actor id that names the daemon. */
+/** In a past, `actor` is only the suffix that identifies the daemon. */
 function isPast({ actor }: Shard): boolean {
   return actor.length === PEER_BYTES
 }
@@ -61,7 +75,7 @@ export function pastOf(shards: Shards, peer: string): Shard | undefined {
   return shards.get(shardId({ actor: peer, start: 0 }))
 }
 
-/** The latest total of each shard. */
+/** Keeps the latest version of each shard, and discards shards that a past covers. */
 export function mergeShards(...lists: readonly Shards[]): Shards {
   const filled = lists.filter(({ size }) => size > 0)
   if (filled.length <= 1) return filled[0] ?? NO_SHARDS
@@ -79,7 +93,7 @@ export function mergeShards(...lists: readonly Shards[]): Shards {
   return all
 }
 
-/** A total order. So if two copies of a shard differ, every daemon chooses the same one. */
+/** A total order, so that every daemon picks the same version of a shard. */
 function isLater(a: Shard, b: Shard): boolean {
   if (a.at !== b.at) return a.at > b.at
   if (a.decimal !== b.decimal) return (a.decimal ?? '') > (b.decimal ?? '')
@@ -93,8 +107,8 @@ export function sumOf(shards: Shards): bigint {
 }
 
 /**
- * What several items of one cell mean together. If a reset has seen a count, it was counted, even if no other item has it
- * any more.
+ * Merges the counts of several items of one cell. `minus` is also merged into `plus`: an increment
+ * that a reset observed did happen, even if no other item still has it.
  */
 export function mergeCounts(counts: readonly Counts[]): Counts {
   const minus = mergeShards(...counts.map((one) => one.minus))
@@ -105,31 +119,34 @@ export function valueOf({ plus, minus }: Counts): bigint {
   return sumOf(plus) - sumOf(minus)
 }
 
-/** What float increments add to `valueOf`. Undefined if no shard has had one since its last reset. */
+/**
+ * The float part of the value, to be added to `valueOf`. Undefined if no shard with float
+ * increments has changed since its last reset.
+ */
 export function decimalOf({ plus, minus }: Counts): string | undefined {
   const terms = []
   for (const [id, { decimal, at }] of plus) {
     if (decimal !== undefined && !hasShardAt(minus, id, at))
       terms.push(decimal, negated(minus.get(id)?.decimal))
   }
-  // A past includes shards that a reset knows by their own names.
+  // `minus` may still list shards that `plus` has folded into a past.
   for (const [id, { decimal }] of minus) if (!plus.has(id)) terms.push(negated(decimal))
   return sumOfDecimals(terms)
 }
 
-/** Whether there are counts that no reset has seen. Their sum may be 0. */
+/** Whether any increment has not been reset. The value may still be 0. */
 export function isCounted({ plus, minus }: Counts): boolean {
   for (const [id, { at }] of plus) if (!hasShardAt(minus, id, at)) return true
   return false
 }
 
-/** Whether a set of shards has this shard up to `at`, or later. */
+/** Whether `shards` has version `at` or later of the shard `id`. */
 export function hasShardAt(shards: Shards, id: string, at: number): boolean {
   const shard = shards.get(id)
   return shard !== undefined && shard.at >= at
 }
 
-/** Whether one set of shards includes everything of another. */
+/** Whether `whole` covers every shard of `part`, directly or through a past. */
 export function includes(whole: Shards, part: Shards): boolean {
   for (const [id, shard] of part) {
     if (hasShardAt(whole, id, shard.at)) continue
@@ -153,11 +170,12 @@ export function shardsOfPeer(shards: Shards, peer: string): Shards {
 }
 
 /**
- * What a daemon that trusts its clock writes of its own counts. Shards without a time get one, or they could never become part of the
- * past. The same shard gets the same time in `minus`: there it must end with the one in `plus`.
+ * Compacts a daemon's own shards. The caller must trust its clock. Shards without a timestamp get
+ * one, or they could never be folded into the past. A shard gets the same timestamp in `minus` as
+ * in `plus`, so that both age out together.
  */
 export function compactShards({ plus, minus }: Counts, peer: string, wallMs: number): Counts {
-  // Not before the known past, because anything older counts as part of it (K6).
+  // Never earlier than the past's cutoff: older shards count as already folded into it (K6).
   const now = Math.max(wallMs, pastOf(plus, peer)?.at ?? 0)
   const timed = mapShards(plus, (shard) => (hasNoTime(shard) ? { ...shard, ms: now } : shard))
   const timedMinus = mapShards(minus, (shard) =>
@@ -174,7 +192,7 @@ export function isCompacted(plus: Shards, wallMs: number): boolean {
   return true
 }
 
-/** Whether the shards of one daemon have a past, or are old enough for one. */
+/** Whether one daemon's shards include a past, or a shard old enough to be folded into one. */
 export function hasPast(shards: Shards, wallMs: number): boolean {
   return [...shards.values()].some((shard) => isPast(shard) || shard.ms < wallMs - PAST_AFTER_MS)
 }
@@ -187,7 +205,7 @@ function mapShards(shards: Shards, change: (shard: Shard) => Shard): Shards {
   return new Map(Array.from(shards, ([id, shard]) => [id, change(shard)]))
 }
 
-/** The shards of one daemon, with those that ended long ago joined into one if possible (K6). */
+/** Folds one daemon's old shards into its past, unless the sum would overflow (K6). */
 function withPast(shards: Shards, peer: string, wallMs: number): Shards {
   const before = wallMs - PAST_AFTER_MS
   const old = [...shards.values()].filter((shard) => isPast(shard) || shard.ms < before)
@@ -206,7 +224,10 @@ export function isWithinBounds(sum: bigint): boolean {
   return sum >= SUM_MIN && sum <= SUM_MAX
 }
 
-/** Concurrent increments can exceed the limits together. When the value returns into them, it is right again. */
+/**
+ * Clamps a value to 64 bits for reading. Concurrent increments can overflow together; the value is
+ * exact again once it is back in range.
+ */
 export function clamp(value: bigint): bigint {
   if (value > SUM_MAX) return SUM_MAX
   return value < SUM_MIN ? SUM_MIN : value

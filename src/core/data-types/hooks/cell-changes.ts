@@ -1,5 +1,6 @@
 /**
- * What the data types keep about one uncommitted change (`map/change.ts`), which reports each item that it adds or removes.
+ * The data types' bookkeeping for one uncommitted change (`map/change.ts`), which reports each item
+ * that it adds or removes.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -24,7 +25,7 @@ export class CellChanges {
     this.#replica = replica
   }
 
-  /** Whether anything in the map is more than a plain string, before or after the change. */
+  /** Whether the map has any data type other than plain strings, before or after the change. */
   get hasKinds(): boolean {
     return this.#addsKinds || this.#replica.hasKinds
   }
@@ -60,8 +61,8 @@ export class CellChanges {
   }
 
   /**
-   * Whether readers may notice that a committed item goes. They know what has expired up to `expiredUntil`, so the removal of that
-   * is silent (E12).
+   * Whether readers can observe the removal of a committed item. They were already notified of
+   * expiries up to `expiredUntil`, so removing such items is silent (E12).
    */
   isRemovalVisible(item: Item, expiredUntil: number): boolean {
     if (item.isFixed) return item.expiry > expiredUntil
@@ -69,12 +70,13 @@ export class CellChanges {
     const cell = parseCell(item.key)
     const isRecord = cell?.tag === 'e'
     const generation = isRecord ? generations.get(cell.key, cell.field) : generations.of(item)
-    // The removal of a record matters only to values, whose deadline can then be earlier.
+    // Removing an expiry record matters only if its generation has values, whose deadline may then
+    // move earlier.
     if (isRecord && !generation?.values) return false
     return (generation?.deadline ?? Infinity) > expiredUntil
   }
 
-  /** The replica has the change now. Updates the indexes that read whole keys. */
+  /** Updates the per-key indexes after the change was applied to the replica. */
   applied(removals: readonly Removal[], wall: number): void {
     completeIndexes(this.#replica, wall)
     for (const removal of removals) this.#replica.cellCounts.removedBy(removal, removal.key, wall)

@@ -1,5 +1,5 @@
 /**
- * The questions that replication asks about single items, and that only the data types can answer.
+ * Predicates on items that replication needs, but that depend on the data types.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -14,25 +14,27 @@ export function isPlainString(item: Item): boolean {
   return item.kind === KIND_REGISTER && !isOfKinds(item)
 }
 
-/** Whether no reader sees the item itself: it is an expiry record. */
+/** Whether the item is an expiry record, which readers never see. */
 export function isMetadata({ key }: Item): boolean {
   return isRecordName(key)
 }
 
 /**
- * Whether a full replica must still accept an item of a peer, which replaces `replaced`. Without its record, a generation would
- * expire at the wrong time (E11). A tombstone that replaces something is the delete of a counter.
+ * Whether a full replica must still accept a peer's item, which supersedes `replaced`. Expiry
+ * records are exempt, because without one a generation would expire at the wrong time (E11). So is
+ * a tombstone that supersedes something, because it deletes a counter.
  */
 export function isExemptFromMemoryLimit(item: Item, replaced: () => readonly Item[]): boolean {
   return item.kind === KIND_RECORD || (isTombstone(item) && replaced().length > 0)
 }
 
 /**
- * Whether the items that a peer shows of a cell have replaced one that it does not hold any more.
+ * Whether the local item `own`, which a peer no longer holds, is superseded by `shown`, the peer's
+ * items of that cell.
  *
- * A later value has replaced a register, as far as anybody can see: perhaps through others that are gone everywhere. An
- * increment replaces no register, and no increments of other daemons. Those are replaced only by an item that includes all
- * their counts.
+ * A register counts as superseded by any later value, possibly through intermediate values that no
+ * replica still holds. An increment supersedes neither a register nor other daemons' increments. A
+ * counter part is superseded only by items that include all its counts.
  */
 export function isReplaced(own: Item, shown: readonly Item[]): boolean {
   if (own.kind === KIND_PART) {

@@ -1,8 +1,8 @@
 /**
- * The secondary indexes of a replica: what the data types keep about its items, so that no command has to read them all.
+ * The secondary indexes of a replica, which spare the commands of the data types a full scan.
  *
- * The replica reports each item that it inserts or removes, and calls `settle` after the last one of a commit. Nothing here is
- * stored or sent.
+ * The replica reports each inserted or removed item, and calls `settle` at the end of a commit. The
+ * indexes are neither persisted nor replicated.
  */
 import { GenerationIndex } from '../../expiry/generation-index.ts'
 import { sizeOf } from '../../map/item.ts'
@@ -13,7 +13,7 @@ import { KeyCounts } from '../cells/key-counts.ts'
 import { Orders } from '../cells/orders.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 
-/** The primary index, which already has each change when it is reported. */
+/** The primary index. It is updated before each change is reported. */
 interface HeldItems {
   siblings(name: string): readonly Item[]
   findSiblings(name: string): readonly Item[]
@@ -29,15 +29,15 @@ export class ReplicaIndexes {
     (item) => this.generations.of(item),
   )
   readonly generations: GenerationIndex
-  /** The tombstones of resets, and their memory. */
+  /** The number and the total size of counter tombstones. */
   readonly tombstones = { items: 0, bytes: 0 }
   readonly #held: HeldItems
   readonly #tombstonesByName = new Map<string, number>()
-  /** Names with at least one held item that is no tombstone. */
+  /** Number of names with at least one held item that is not a tombstone. */
   #names = 0
-  /** Keys that have a string or a counter under their own name, and cells as well. */
+  /** Number of keys that have both a string or counter and collection cells. */
   #keysWithValueAndCells = 0
-  /** Items of counters and collections. */
+  /** Number of items that belong to counters and collections. */
   #itemsOfKinds = 0
 
   constructor(held: HeldItems) {
@@ -50,7 +50,7 @@ export class ReplicaIndexes {
     return this.generations.bytes + this.orders.bytes
   }
 
-  /** Whether any item is more than a plain string (`cells/cells.ts`). */
+  /** Whether any item belongs to a data type other than a plain string (`cells/cells.ts`). */
   get hasKinds(): boolean {
     return this.#itemsOfKinds > 0
   }
@@ -65,7 +65,7 @@ export class ReplicaIndexes {
     return this.#tombstonesByName.get(name) === this.#held.siblingCount(name)
   }
 
-  /** `others`: how many other items of its name were inserted before. */
+  /** `others`: the number of siblings inserted before this item. */
   insert(item: Item, others: number): void {
     const { keys } = this
     this.#countItem(item, 1)
@@ -73,7 +73,7 @@ export class ReplicaIndexes {
     this.#countKey(item, keys)
   }
 
-  /** `others`: how many items of its name stay. */
+  /** `others`: the number of siblings that remain. */
   remove(item: Item, others: number): void {
     const { keys } = this
     this.#countItem(item, -1)
@@ -81,7 +81,7 @@ export class ReplicaIndexes {
     this.#countKey(item, keys)
   }
 
-  /** A plain string has taken the place of another one, which was the only item of its key. */
+  /** Reports the overwrite of a plain string that had no siblings. */
   replace(old: Item, item: Item): void {
     this.#countItem(old, -1)
     this.#countItem(item, 1)
@@ -93,7 +93,10 @@ export class ReplicaIndexes {
     this.generations.settle()
   }
 
-  /** After the inserts of a load. The primary index had all items from the first one on, so `insert` has miscounted these keys. */
+  /**
+   * Recounts `#keysWithValueAndCells` after a bulk load. The primary index already held all items
+   * during the inserts, so `insert` miscounted.
+   */
   loaded(): void {
     this.#keysWithValueAndCells = 0
     for (const key of this.cellCounts.names())
@@ -143,7 +146,7 @@ export class ReplicaIndexes {
   #countKey(item: Item, keysBefore: number): void {
     const { key: name } = item
     this.keyCounts.count(item, this.keys - keysBefore)
-    // A plain string may have been all that was visible among the items of its key.
+    // Recompute the key's deadline: a plain string may have been its only visible item.
     if (this.keys === keysBefore) this.keyCounts.touched.add(keyOfCell(name))
     if (!isCell(name)) return
     const hasTombstones = this.#tombstonesByName.has(name)
@@ -151,12 +154,12 @@ export class ReplicaIndexes {
       this.cellCounts.setDoubtful(name, hasTombstones && !this.hasOnlyTombstones(name))
   }
 
-  /** Whether a key has an item under its own name that is no tombstone. */
+  /** Whether a key has a non-tombstone item under its own name. */
   #hasValue(key: string): boolean {
     return this.#held.siblings(key).length > this.#tombstonesOf(key)
   }
 
-  /** Even an empty Map would hash the name. */
+  /** Checks the size first, because even a lookup in an empty Map hashes the name. */
   #tombstonesOf(name: string): number {
     return this.#tombstonesByName.size === 0 ? 0 : (this.#tombstonesByName.get(name) ?? 0)
   }

@@ -1,4 +1,4 @@
-/** The module of each row of `api/data-types.ts`. */
+/** The registry of data type modules: one for each row of `api/data-types.ts`. */
 import type { Collection, KindMutation, OperationName } from '../../../api/data-types.ts'
 import { setExpiry } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'

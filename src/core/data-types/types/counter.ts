@@ -1,5 +1,6 @@
 /**
- * Counters: a PN-counter with resets (`counter/shards.ts`) on top of the string or the field that the cell has.
+ * Counters: a PN-counter with resets (`counter/shards.ts`), added to the cell's string or field
+ * value.
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
@@ -23,7 +24,7 @@ export const COUNTER_OPERATIONS: Operations<'incr' | 'incrfloat'> = {
   incr: (txn, key, { by = 1n }) => ({ value: String(increment(txn, key, by)) }),
 }
 
-/** Adds to a number in a string or in a field of a hash. Returns the sum as this daemon knows it. */
+/** INCRBY and HINCRBY. Returns the new value as this replica sees it. */
 export function increment(txn: WriteTransaction, key: string, by: bigint, field?: string): bigint {
   const exists = checkKind(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
   const name = field === undefined ? key : cellName(key, 'f', field)
@@ -42,7 +43,10 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
   return value
 }
 
-/** Adds a number in decimal or scientific notation. The sum is exact, and shown with at most 17 decimal places. */
+/**
+ * INCRBYFLOAT and HINCRBYFLOAT. `by` is in decimal or scientific notation. The sum is exact, and
+ * shown with at most 17 decimal places.
+ */
 export function incrementFloat(
   txn: WriteTransaction,
   key: string,
@@ -71,13 +75,14 @@ export function incrementFloat(
   return toBinary(bytesOf(readCellOf(txn, key, name, txn.wall)!))
 }
 
-/** Writes the shards of this daemon again, with one more increment. */
+/** Rewrites this daemon's shards with the increment applied. */
 export function addToCell(txn: WriteTransaction, target: Target, by: Increment): void {
   const { key, name } = target
   if (name === key) refuseIfFixedTtl(txn, key)
   const { items, gone, ttl } = txn.rules.beginIncrement(txn, target)
   const counts = withIncrement(txn, name, mergeCounts(items.map(countsOf)), by)
-  // A new key has no shards, so nothing was written before this refusal.
+  // No mutation precedes this rejection: `beginIncrement` writes only for a new key, which has no
+  // shards.
   if (counts.plus.size > OWN_SHARDS_MAX) throw tooManyStarts()
   txn.mutate(name, gone, { kind: KIND_PART, counts, isIncrement: true, ...ttl })
 }

@@ -44,7 +44,10 @@ export function setField(
   return txn.rules.addPart(txn, { key, name: cellName(key, 'f', field), exists }, 'hash', value)
 }
 
-/** As HSET, but the values that the field has stay as siblings: an import brings them back this way. Returns whether the field is new. */
+/**
+ * Like HSET, but keeps the field's current values as siblings, so that an import can restore them.
+ * Returns whether the field is new.
+ */
 function addToField(
   txn: WriteTransaction,
   key: string,
@@ -67,7 +70,7 @@ function addToField(
   return isNew
 }
 
-/** The timestamp whose successor is that of the item. */
+/** The timestamp one tick before the item's. */
 function stampBefore({ ms, tick }: Item): Stamp {
   return { ms, tick: tick - 1 }
 }

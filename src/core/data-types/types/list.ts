@@ -4,9 +4,10 @@
  *     position (8 bytes), actor (16), counter (8)
  *     position (8 bytes), time (8), folded actor (8), counter (7)     after an element whose position is far in the future
  *
- * A push to the right takes the time as its position, or one more than the last element has. A push to the left mirrors that below
- * zero. So concurrent pushes all stay, ordered by time, and the elements of one push stay together (K15). A pop or a trim removes what it
- * sees: two daemons can pop the same element (K16).
+ * The position of a right push is the current time, or the last element's position plus one if that
+ * is greater. A left push mirrors this below zero. So concurrent pushes all survive, ordered by
+ * time, and the elements of one push stay adjacent (K15). A pop or a trim removes the elements that
+ * it observes, so two daemons can pop the same element (K16).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -25,13 +26,22 @@ import type { CollectionModule, Operations, Outcome } from './module.ts'
 
 export type End = 'left' | 'right'
 
-/** Positions in one millisecond. With more pushes than that, they run ahead of the clock. */
+/** Positions per millisecond. At a higher push rate, positions run ahead of the clock. */
 const POSITIONS_PER_MS = 2n ** 16n
-/** The latest time in a position. It leaves half of the positions for pushes after a clock that was far ahead. */
+/**
+ * The greatest time in a position. Half of the range stays free for pushes that follow one from a
+ * clock far in the future.
+ */
 const MS_MAX = 2 ** 46
-/** An end that is further ahead of the clock comes from a wrong one. Up to here, pushes are ordered by their count for a moment. */
+/**
+ * An end position further ahead than this (10 s) is attributed to a wrong clock. Within it, pushes
+ * are briefly ordered by count instead of time.
+ */
 const AHEAD_MAX = 10_000n * POSITIONS_PER_MS
-/** The length of a name that has a time beside its position. The others have one byte more. */
+/**
+ * The length of an element name that has a time after its position. Other names are one byte
+ * longer.
+ */
 const TIMED_NAME_BYTES = 31
 const ZERO = 2n ** 63n
 const UINT64_MAX = 2n ** 64n - 1n
@@ -60,7 +70,7 @@ function removed(count: number): Outcome {
   return { foundNothing: count === 0, count }
 }
 
-/** The value of a part that `ranksOf` has given. Undefined if it was removed since. */
+/** The value of an element returned by `ranksOf`. Undefined if it has been removed since. */
 export function elementAt(
   view: MapView,
   key: string,
@@ -71,7 +81,7 @@ export function elementAt(
   return cell && bytesOf(cell)
 }
 
-/** LPUSH and RPUSH: each value goes to the end in its turn. Returns the length of the list. */
+/** LPUSH and RPUSH: pushes the values one after another. Returns the new length of the list. */
 export function pushElements(
   txn: WriteTransaction,
   key: string,
@@ -86,7 +96,7 @@ export function pushElements(
   const { start, isTimed } = startOfNames(txn, end, ranks && endOf(ranks, end)?.field)
   let lifetime = lifetimeToJoin(txn, key, exists)
   for (const [at, value] of values.entries()) {
-    // The first element of a new list has begun its generation.
+    // The first element of a new list started a generation, which the others join.
     if (at === 1 && !exists) lifetime = lifetimeToJoin(txn, key, true)
     const counter = end === 'right' ? BigInt(txn.nextCounter) : UINT64_MAX - BigInt(txn.nextCounter)
     const name = start + uint64(counter).slice(isTimed ? 1 : 0)
@@ -100,8 +110,9 @@ function endOf(ranks: Ranks, end: End): Ranked | undefined {
 }
 
 /**
- * What the names of one push share. One more than a position in the future would order all later pushes by their count, until the
- * clocks get there. So these pushes share one position, and are ordered by a time behind it.
+ * The name prefix shared by the elements of one push. If the end position is far in the future,
+ * incrementing it would order all later pushes by count until the clocks catch up. So those pushes
+ * share one position, and are ordered by a time that follows it in the name.
  */
 function startOfNames(
   { wall, actor }: WriteTransaction,
@@ -125,7 +136,7 @@ function startOfNames(
   return { start: place + folded, isTimed: true }
 }
 
-/** The end at which an element was added, by its name. */
+/** The end to which an element was pushed, derived from its name. */
 export function pushedTo(field: string): End {
   return uint64At(field, 0) < ZERO ? 'left' : 'right'
 }
@@ -152,7 +163,10 @@ export function popElement(txn: WriteTransaction, key: string, end: End): Uint8A
   return value
 }
 
-/** LTRIM: keeps the ranks from `start` to `stop`. It stores no limit. Returns how many it has removed. */
+/**
+ * LTRIM: keeps the ranks from `start` to `stop`. No length limit is stored. Returns the number
+ * removed.
+ */
 export function trimList(
   txn: WriteTransaction,
   key: string,
@@ -166,7 +180,10 @@ export function trimList(
   })
 }
 
-/** LREM: the first `count` elements with this value; the last ones if it is negative, all if it is 0. Returns how many. */
+/**
+ * LREM: removes the first `count` elements equal to `value`; the last ones if `count` is negative,
+ * all if it is 0. Returns the number removed.
+ */
 export function removeElements(
   txn: WriteTransaction,
   key: string,

@@ -1,17 +1,20 @@
-/** What the module of a data type provides. `all.ts` lists the modules. */
+/** The interface of a data type module. `all.ts` lists the modules. */
 import type { KindMutation, KindWritten, OperationName } from '../../../api/data-types.ts'
 import type { CellValue } from '../read/reading.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import type { Progress } from '../write/progress.ts'
 
 export interface Outcome extends KindWritten {
-  /** Whether a removal found nothing visible. It may still have removed what had expired. */
+  /** Whether a removal found nothing visible. It may still have removed expired items. */
   foundNothing?: boolean
-  /** What a pop has taken. */
+  /** The popped element. */
   element?: Uint8Array
 }
 
-/** The writes of a data type, by their names in `OPERATIONS`. `progress` is the same object when a write continues in the next commit. */
+/**
+ * The write handlers of a data type, by their names in `OPERATIONS`. A write that spans several
+ * commits gets the same `progress` object each time.
+ */
 export type Operations<Op extends OperationName> = {
   [One in Op]: (
     txn: WriteTransaction,
@@ -22,8 +25,11 @@ export type Operations<Op extends OperationName> = {
 }
 
 export interface CollectionModule {
-  /** Makes one value of the concurrent ones of a cell. Without it, a part has no value, unless it has siblings or ranks. */
+  /**
+   * Merges a cell's concurrent values into one. Without it, a part has no value, unless it has
+   * siblings or ranks.
+   */
   merged?(cell: CellValue): Uint8Array
-  /** Adds a part that was read from another key. */
+  /** Adds to `key` a field, member or element that was read from another key. */
   copy(txn: WriteTransaction, key: string, name: string, cell: CellValue): void
 }

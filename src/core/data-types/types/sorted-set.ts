@@ -1,8 +1,9 @@
 /**
- * Sorted sets: one cell for each member, with a score that is a register and a counter (`read/scores.ts`).
+ * Sorted sets: one cell per member, whose score is a register plus a counter (`read/scores.ts`).
  *
- * Of concurrent ZADDs the latest wins; with GT the greatest, with LT the least. Concurrent increments add up. A removal takes what it
- * has seen: a concurrent ZADD stays, and so does a concurrent increment, alone.
+ * Among concurrent ZADDs the latest wins; with GT the greatest, with LT the least. Concurrent
+ * increments add up. A removal affects only what it observed: a concurrent ZADD survives, and so
+ * does a concurrent increment, without the old score.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -68,7 +69,7 @@ export function setScore(
   return { before, after: score }
 }
 
-/** ZINCRBY. Returns the score as this daemon knows it. */
+/** ZINCRBY. Returns the new score as this replica sees it. */
 export function incrementScore(
   txn: WriteTransaction,
   key: string,

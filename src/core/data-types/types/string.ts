@@ -1,5 +1,6 @@
 /**
- * Strings: a multi-value register in the cell with the key's own name. Concurrent values stay as siblings.
+ * Strings: a multi-value register in the cell with the key's own name. Concurrent values stay as
+ * siblings.
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
@@ -10,12 +11,17 @@ import { checkValueSize } from '../write/refusals.ts'
 import type { Progress } from '../write/progress.ts'
 import { nameInDatabase } from '../cells/databases.ts'
 
-/** The TTL of a new string: a moment in wall-clock milliseconds, 0 for none, the one that the key has, or a fixed one. */
+/**
+ * The TTL of a new string: a deadline in wall-clock milliseconds, 0 for none, `keep` for the key's
+ * current TTL, or a fixed TTL.
+ */
 export type Until = number | 'keep' | { fixed: number }
 
 /**
- * SET: a register that replaces everything, also what has expired (E4). It is written first, and hides the rest of a large
- * collection. With a TTL it is written last: after a crash between the commits, that rest would show again when the string expires.
+ * SET: writes a register that replaces all of the key's items, including expired ones (E4). The
+ * string is written first, so that it hides a large collection while that is being deleted. A
+ * string with a TTL is written last: after a crash between commits, the remaining cells would
+ * reappear when it expires.
  */
 export function setString(
   txn: WriteTransaction,
@@ -31,11 +37,11 @@ export function setString(
     return
   }
   progress.written ??= replaceString(txn, key, value, until)
-  // In a map of plain strings there is nothing to look for.
+  // A map of only plain strings has no collection cells to remove.
   if (txn.hasKinds) txn.rules.removeAllParts(txn, key)
 }
 
-/** Puts a string in the place of the values that the key has as a string, or of some of them. Returns its dot. */
+/** Replaces `observed`, or all string values of the key, with a new string. Returns its dot. */
 export function replaceString(
   txn: WriteTransaction,
   key: string,
@@ -52,7 +58,7 @@ export function replaceString(
   return rules.putString(txn, key, value, until, observed)
 }
 
-/** Whether the settings make every TTL of a put of this key a fixed one. */
+/** Whether the key matches `expiry.fixedPrefixes`, which makes the TTL of every put fixed. */
 function hasFixedPrefix({ fixedPrefixes }: WriteTransaction, key: string): boolean {
   return fixedPrefixes?.some((prefix) => nameInDatabase(key).startsWith(prefix)) === true
 }
