@@ -180,10 +180,10 @@ export class Context extends ContextView {
     const before = this.get(actor)
     const gained = intervals.count(after) - intervals.count(before)
     if (gained === 0) return
-    this.#count(actor, before, after, gained)
-    this.#keep(actor, after)
+    this.#updateCounts(actor, before, after, gained)
+    this.#setOpen(actor, after)
     if (!this.#dirty.has(actor)) this.#dirty.set(actor, before)
-    if (this.#dirty.size > DIRTY_MAX) this.#settle()
+    if (this.#dirty.size > DIRTY_MAX) this.#updateHashes()
     if (this.#packable > Math.max(PACKABLE_MAX, this.packed.size * PACKABLE_PART)) this.#pack()
   }
 
@@ -204,13 +204,13 @@ export class Context extends ContextView {
 
   /** 16 bytes. Equal sets of dots have equal hashes. */
   hash(): Uint8Array<ArrayBuffer> {
-    this.#settle()
+    this.#updateHashes()
     return bytesOf(this.#total)
   }
 
   /** 8 bytes for each bucket: the first two lanes of its sum. */
   bucketHashes(): Uint8Array<ArrayBuffer> {
-    this.#settle()
+    this.#updateHashes()
     const lanes = this.#sums.filter((_, i) => i % LANES < BUCKET_HASH_BYTES / 4)
     return bytesOf(lanes)
   }
@@ -233,13 +233,13 @@ export class Context extends ContextView {
     return encoded
   }
 
-  #count(actor: ActorId, before: Intervals, after: Intervals, gained: number): void {
+  #updateCounts(actor: ActorId, before: Intervals, after: Intervals, gained: number): void {
     if (before.length === 0) this.actorCounts[bucketOf(actor)]!++
     this.dotCount += gained
     this.missingCount += intervals.head(after) - intervals.head(before) - gained
   }
 
-  #keep(actor: ActorId, after: Intervals): void {
+  #setOpen(actor: ActorId, after: Intervals): void {
     const bucket = (this.open[bucketOf(actor)] ??= new Map())
     const before = bucket.get(actor)
     if (before !== undefined && isPackable(before)) this.#packable--
@@ -265,7 +265,7 @@ export class Context extends ContextView {
   }
 
   /** Applies the pending hash updates of the dirty actors. */
-  #settle(): void {
+  #updateHashes(): void {
     for (const [actor, before] of this.#dirty) {
       this.#addToSums(actor, before, -1)
       this.#addToSums(actor, this.get(actor), 1)

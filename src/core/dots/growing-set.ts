@@ -14,36 +14,36 @@ import type { Intervals } from './intervals.ts'
 const RECENT_MAX = 1024
 
 export class GrowingSet {
-  #settled = intervals.EMPTY
+  #merged = intervals.EMPTY
   #recent = intervals.EMPTY
 
   /** `from` > `to` adds nothing. */
   addRange(from: number, to: number): void {
     this.#recent = intervals.addRange(this.#recent, from, to)
-    if (this.#recent.length > RECENT_MAX) this.#settle()
+    if (this.#recent.length > RECENT_MAX) this.#flush()
   }
 
   covers(n: number): boolean {
-    return intervals.covers(this.#recent, n) || intervals.covers(this.#settled, n)
+    return intervals.covers(this.#recent, n) || intervals.covers(this.#merged, n)
   }
 
   /** Greatest member; 0 if the set is empty. */
   get head(): number {
-    return Math.max(intervals.head(this.#recent), intervals.head(this.#settled))
+    return Math.max(intervals.head(this.#recent), intervals.head(this.#merged))
   }
 
   get all(): Intervals {
-    this.#settle()
-    return this.#settled
+    this.#flush()
+    return this.#merged
   }
 
   /** The members of `set` that this set lacks. */
   missingOf(set: Intervals): Intervals {
-    return intervals.subtract(intervals.subtract(set, this.#settled), this.#recent)
+    return intervals.subtract(intervals.subtract(set, this.#merged), this.#recent)
   }
 
-  #settle(): void {
-    this.#settled = intervals.union(this.#settled, this.#recent)
+  #flush(): void {
+    this.#merged = intervals.union(this.#merged, this.#recent)
     this.#recent = intervals.EMPTY
   }
 }

@@ -59,7 +59,7 @@ export class Change {
   /** Set inside `admitTogether` when the whole write or pull has passed the memory check. */
   #hasRoom = false
   /** Whether a held item was replaced by a conflicting item with the same dot (R14). */
-  #hasOtherContents = false
+  #hasDotConflict = false
   #seenAfter: ReadonlyMap<ActorId, Intervals> | undefined
   #renewed: ReadonlySet<string> | undefined
 
@@ -271,7 +271,7 @@ export class Change {
   /** Replaces a held item with a conflicting item that has the same dot (R14). */
   replace(own: Item, other: Item): void {
     invariant(own.actor === other.actor && own.counter === other.counter, 'R14', 'two dots')
-    this.#hasOtherContents = true
+    this.#hasDotConflict = true
     this.remove(own)
     this.#insert(other)
   }
@@ -325,7 +325,7 @@ export class Change {
     this.tentative.apply()
     const placed = new Set<Item>()
     for (const item of this.removed) {
-      const successor = this.#successorOf(item)
+      const successor = this.#findInPlaceSuccessor(item)
       if (successor === undefined) this.replica.remove(item)
       else {
         this.replica.replace(item, successor)
@@ -349,9 +349,9 @@ export class Change {
    * The plain string that can replace `removed` in place. Requires that the key has no other item
    * before or after this change.
    */
-  #successorOf(removed: Item): Item | undefined {
+  #findInPlaceSuccessor(removed: Item): Item | undefined {
     // After a dot conflict, an item of another key may still occupy the new item's dot.
-    if (this.#hasOtherContents) return undefined
+    if (this.#hasDotConflict) return undefined
     const added = this.#addedByKey.get(removed.key)
     if (added?.length !== 1 || !isPlainString(removed) || !this.replica.isAlone(removed))
       return undefined

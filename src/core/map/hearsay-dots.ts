@@ -23,11 +23,11 @@ const ACTORS_MAX = 4096
  * Size of the bitmap of evicted actors, indexed by the first 20 bits of an id, which are random.
  */
 const BITS = 2 ** 20
-const WHOLE: Intervals = [1, Number.MAX_SAFE_INTEGER]
+const ALL_COUNTERS: Intervals = [1, Number.MAX_SAFE_INTEGER]
 
 export class HearsayDots implements Iterable<[ActorId, Intervals]> {
   readonly #byActor = new Map<ActorId, Intervals>()
-  #oldest: Uint32Array | undefined
+  #evicted: Uint32Array | undefined
 
   get any(): boolean {
     return this.#byActor.size > 0
@@ -41,8 +41,9 @@ export class HearsayDots implements Iterable<[ActorId, Intervals]> {
     const set = this.#byActor.get(actor)
     if (set !== undefined) return set
     const bit = bitOf(actor)
-    const isOld = this.#oldest !== undefined && (this.#oldest[bit >>> 5]! & (1 << (bit & 31))) !== 0
-    return isOld ? WHOLE : intervals.EMPTY
+    const isOld =
+      this.#evicted !== undefined && (this.#evicted[bit >>> 5]! & (1 << (bit & 31))) !== 0
+    return isOld ? ALL_COUNTERS : intervals.EMPTY
   }
 
   /** Returns the intervals that an actor would have with `dots` added, without changing the set. */
@@ -58,8 +59,8 @@ export class HearsayDots implements Iterable<[ActorId, Intervals]> {
     const [oldest] = this.#byActor.keys()
     this.#byActor.delete(oldest!)
     const bit = bitOf(oldest!)
-    this.#oldest ??= new Uint32Array(BITS / 32)
-    this.#oldest[bit >>> 5]! |= 1 << (bit & 31)
+    this.#evicted ??= new Uint32Array(BITS / 32)
+    this.#evicted[bit >>> 5]! |= 1 << (bit & 31)
   }
 
   /** Actors that have their own intervals. */

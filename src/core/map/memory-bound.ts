@@ -49,7 +49,7 @@ interface Sized {
 const PULL_AGAIN_MS = 5 * 60_000
 /** The size limit of each auxiliary log, as a fraction of the map's capacity. */
 const LOG_SHARE = 1 / 16
-const NAMED_MAX = 5
+const LISTED_MEMBERS_MAX = 5
 /** Skipped items are retried when the limit grows by this factor. Measurement noise is smaller. */
 const RAISED_FACTOR = 1.25
 /** Minimum buffer size of a named map, so that ordinary messages fit however small the map is. */
@@ -140,7 +140,7 @@ export class MemoryBound {
       ? 'this map is nearly full, and this write would make it larger: delete keys, or give it more room'
       : 'the memory of this daemon is nearly full, and this write would make the map larger: delete keys, or restart the daemon with more memory'
     const message = `${cause} ("hearsay doctor" says how). Reads, deletes and other writes still work`
-    const absent = this.waitsFor().slice(0, NAMED_MAX).join(', ')
+    const absent = this.waitsFor().slice(0, LISTED_MEMBERS_MAX).join(', ')
     if (absent === '') return { code: 'MEMORY_FULL', message }
     const advice = `Expired keys cannot be freed without ${absent}: bring them back, run "hearsay remove NAME", or set expiry.evict to all`
     return { code: 'MEMORY_FULL', message: `${message}. ${advice}` }
@@ -159,7 +159,7 @@ export class MemoryBound {
   ): boolean {
     if (this.#fits(change, sizeOf(item), replaced) || isExemptFromMemoryLimit(item, replaced))
       return true
-    const growth = growthBy(sizeOf(item), replaceable)
+    const growth = netGrowth(sizeOf(item), replaceable)
     const needsRoom = growth > 0 && !isExemptFromMemoryLimit(item, replaceable)
     this.#skip(item, needsRoom ? growth : -Infinity, false)
     return false
@@ -191,7 +191,7 @@ export class MemoryBound {
   #fits(change: Sized, size: number, replaced: () => readonly Item[]): boolean {
     const { peers } = this.#bounds
     if (change.bytes + size <= peers) return true
-    const growth = growthBy(size, replaced)
+    const growth = netGrowth(size, replaced)
     return growth <= 0 || change.bytes + growth <= peers
   }
 
@@ -218,6 +218,6 @@ export class MemoryBound {
   }
 }
 
-function growthBy(size: number, replaced: () => readonly Item[]): number {
+function netGrowth(size: number, replaced: () => readonly Item[]): number {
   return replaced().reduce((bytes, own) => bytes - sizeOf(own), size)
 }

@@ -108,15 +108,15 @@ export class Purge {
     if (now.mono < this.#nextPurgeAt) return
     this.#nextPurgeAt = now.mono + this.#settings.purgeInterval
     if (clockInDoubt) return
-    if (this.#mayWait(now.mono)) return
+    if (this.#mayDefer(now.mono)) return
     this.#purgedAt = now.mono
     const wall = host.purgeTime(now)
-    const purgeable = this.#dueBefore(wall - this.#keptMs(this.#replica.hasFixed))
+    const purgeable = this.#listExpiredBefore(wall - this.#retentionMs(this.#replica.hasFixed))
     this.#purgeFrom = FIRST
     const last = purgeable.at(-1)
     if (last === undefined) return
     const next = { ...boundOf(last), counter: last.counter + 1 }
-    const isDue = ({ expiry, isFixed }: Item): boolean => expiry + this.#keptMs(isFixed) < wall
+    const isDue = ({ expiry, isFixed }: Item): boolean => expiry + this.#retentionMs(isFixed) < wall
     const due = purgeable.filter((item) => isDue(item) && !host.keeps(item))
     const isTentative = host.isTentative()
     host.submit({
@@ -136,7 +136,7 @@ export class Purge {
   }
 
   /** Purge less often while a map with leaves is under half full, to save commits (N5). */
-  #mayWait(mono: number): boolean {
+  #mayDefer(mono: number): boolean {
     const { bytes, memory } = this.#replica
     const everyMs = this.#everyMs()
     if (everyMs <= this.#settings.purgeInterval || this.#purgeFrom !== FIRST) return false
@@ -144,7 +144,7 @@ export class Purge {
   }
 
   /** How long an item is retained after its expiry. */
-  #keptMs(isFixed: boolean): number {
+  #retentionMs(isFixed: boolean): number {
     const { skew, grace } = this.#settings
     return skew + (isFixed ? Math.min(grace, FIXED_GRACE_MS) : grace)
   }
@@ -154,7 +154,7 @@ export class Purge {
     return compareBounds(this.#notifiedBefore, afterExpiry(now.wall)) > 0
   }
 
-  #dueBefore(wall: number): Item[] {
+  #listExpiredBefore(wall: number): Item[] {
     const due: Item[] = []
     for (const item of this.#replica.fromBound(this.#purgeFrom)) {
       if (item.expiry >= wall || due.length >= PURGED_MAX) break

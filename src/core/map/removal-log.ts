@@ -18,7 +18,7 @@ const REMOVAL_BYTES = 300
 /**
  * The fraction of a full log to evict at once, because each eviction shifts the remaining entries.
  */
-const FORGOTTEN_SHARE = 1 / 16
+const EVICTED_SHARE = 1 / 16
 
 export interface Removal extends Dot {
   /** The dot of the removed item. The inherited `actor` and `counter` are the dot of the delete. */
@@ -55,18 +55,18 @@ export class RemovalLog {
     this.#bytes += sizeOf(removal)
     const bytesMax = Math.max(0, this.#bytesMax())
     while (this.#arrivals.length > REMOVALS_MAX || this.#bytes > bytesMax) {
-      this.#forget(Math.ceil(this.#arrivals.length * FORGOTTEN_SHARE))
+      this.#evict(Math.ceil(this.#arrivals.length * EVICTED_SHARE))
     }
   }
 
   clear(): void {
-    this.#forget(this.#arrivals.length)
+    this.#evict(this.#arrivals.length)
   }
 
   /**
    * Evicts `count` entries. Each actor loses its lowest counters first, even if those arrived late.
    */
-  #forget(count: number): void {
+  #evict(count: number): void {
     const counts = new Map<ActorId, number>()
     for (const actor of this.#arrivals.splice(0, count)) {
       counts.set(actor, (counts.get(actor) ?? 0) + 1)

@@ -77,7 +77,7 @@ function compareOrder(a: Item, b: Item): number {
 }
 
 /** Returns a comparator of items against `bound` that allocates no `Bound` per item. */
-function itemAgainst(bound: Bound): (item: Item) => number {
+function comparatorFor(bound: Bound): (item: Item) => number {
   return (item) => {
     const space = item.expiry === 0 ? 0 : 1
     if (space !== bound.space) return space - bound.space
@@ -143,7 +143,7 @@ export class Replica {
   readonly #actors = new Map<ActorId, { id: ActorId; items: number }>()
   /** The envelopes of the held items. */
   readonly slabs = new Slabs(
-    (place) => this.#move(place),
+    (place) => this.#relocateEnvelope(place),
     () => this.memory.bufferBytes * SLAB_SHARE,
   )
   /** How large the map may become. */
@@ -302,20 +302,20 @@ export class Replica {
 
   /** Held items in reconciliation order (see `Bound`), starting at `bound`. */
   fromBound(bound: Bound): Iterable<Item> {
-    return this.#byOrder.from(itemAgainst(bound))
+    return this.#byOrder.from(comparatorFor(bound))
   }
 
   /** Count and fingerprint of the held items in [lower, upper). */
   sum(lower: Bound | undefined, upper: Bound | undefined): Sum {
     return this.#byOrder.sum(
-      lower === undefined ? undefined : itemAgainst(lower),
-      upper === undefined ? undefined : itemAgainst(upper),
+      lower === undefined ? undefined : comparatorFor(lower),
+      upper === undefined ? undefined : comparatorFor(upper),
     )
   }
 
   /** How many held items are before `bound`. */
   rank(bound: Bound): number {
-    return this.#byOrder.rank(itemAgainst(bound))
+    return this.#byOrder.rank(comparatorFor(bound))
   }
 
   atRank(rank: number): Item | undefined {
@@ -324,15 +324,15 @@ export class Replica {
 
   /** Bulk-loads an empty replica. `items` must be sorted by dot, and is emptied. */
   load(items: Item[], checkMemory?: MemoryCheck): void {
-    this.#buildOrders(items)
+    this.#buildIndexes(items)
     items.length = 0
     let count = 0
     let last: string | undefined
     const cursor = this.#byKey.from()
     for (let item = cursor.take(); item !== undefined; item = cursor.take()) {
-      this.#shareActor(item)
+      this.#internActor(item)
       if (!item.isIn(this.slabs)) item.moveTo(this.slabs)
-      this.#count(item, 1)
+      this.#updateCounts(item, 1)
       this.#index(item, item.key === last)
       last = item.key
       if (++count % LOAD_STEP_ITEMS > 0) continue
@@ -343,7 +343,7 @@ export class Replica {
     this.#indexes.loaded()
   }
 
-  #buildOrders(items: Item[]): void {
+  #buildIndexes(items: Item[]): void {
     this.#byDot = RangeIndex.fromSorted(items, BY_DOT)
     this.#byKey = RangeIndex.fromSorted(sortedByKey(items), BY_KEY)
     this.#byOrder = RangeIndex.fromSorted(items.sort(compareOrder), BY_ORDER)
@@ -351,9 +351,9 @@ export class Replica {
 
   /** Only for `Change`. */
   insert(item: Item): void {
-    this.#shareActor(item)
+    this.#internActor(item)
     item.moveTo(this.slabs)
-    this.#count(item, 1)
+    this.#updateCounts(item, 1)
     let hasSiblings = false
     this.#byKey.insert(item, ({ key }) => (hasSiblings ||= key === item.key))
     this.#index(item, hasSiblings)
@@ -368,17 +368,17 @@ export class Replica {
     this.#byKey.delete(item)
     this.#byDot.delete(item)
     this.#byOrder.delete(item)
-    this.#count(item, -1)
+    this.#updateCounts(item, -1)
     this.#unindex(item)
     this.#release(item)
   }
 
   /** Only for `Change`: overwrites a plain string that has no siblings. */
   replace(old: Item, item: Item): void {
-    this.#shareActor(item)
+    this.#internActor(item)
     item.moveTo(this.slabs)
-    this.#count(old, -1)
-    this.#count(item, 1)
+    this.#updateCounts(old, -1)
+    this.#updateCounts(item, 1)
     this.#byKey.replace(old, item)
     this.#byDot.delete(old)
     this.#byDot.insert(item)
@@ -396,7 +396,7 @@ export class Replica {
     if (this.hasFormat2) this.format = 2
   }
 
-  #count(item: Item, by: 1 | -1): void {
+  #updateCounts(item: Item, by: 1 | -1): void {
     this.#bytes += by * sizeOf(item)
     if (isOfFormat2(item)) this.#itemsOfFormat2 += by
     if (item.expiry !== 0) this.#expiringItems += by
@@ -422,13 +422,13 @@ export class Replica {
     if (actor !== undefined && --actor.items === 0) this.#actors.delete(item.actor)
   }
 
-  #move(place: Place): void {
+  #relocateEnvelope(place: Place): void {
     const { actor, counter } = readHead(place.slab.envelopeAt(place.at))
     const item = this.held(actor, counter)
     if (item?.isAt(place) === true) item.moveTo(this.slabs)
   }
 
-  #shareActor(item: Item): void {
+  #internActor(item: Item): void {
     const actor = this.#actors.get(item.actor)
     if (actor === undefined) this.#actors.set(item.actor, { id: item.actor, items: 1 })
     else {

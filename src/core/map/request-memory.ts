@@ -53,7 +53,7 @@ export class RequestMemory {
   fits(footprint: Footprint): boolean {
     const bytes = footprint.heap + footprint.external
     if (bytes <= SMALL_BYTES) return true
-    const fits = this.#isWithin(footprint, 1)
+    const fits = this.#fitsInShare(footprint, 1)
     if (fits) this.#peak = Math.max(this.#peak, this.#heldBytes + bytes)
     return fits
   }
@@ -83,7 +83,7 @@ export class RequestMemory {
    * Whether to apply backpressure: read no more requests from a client until it has its replies.
    */
   get isTight(): boolean {
-    return !this.#isWithin({ heap: 0, external: 0 }, WAITING_SHARE)
+    return !this.#fitsInShare({ heap: 0, external: 0 }, WAITING_SHARE)
   }
 
   hold({ heap, external }: Footprint): void {
@@ -108,7 +108,7 @@ export class RequestMemory {
     this.#commit = { heap: 0, external: 0 }
   }
 
-  #isWithin({ heap, external }: Footprint, share: number): boolean {
+  #fitsInShare({ heap, external }: Footprint, share: number): boolean {
     const spare = this.#spare()
     const onHeap = this.#held.heap + heap
     const all = onHeap + this.#held.external + external

@@ -106,7 +106,7 @@ export class SkippedItems {
    */
   release(room: number): void {
     let left = room
-    this.#keep((batch) => {
+    this.#retainBatches((batch) => {
       if (batch.roomNeeded > left) return true
       left -= batch.bytes
       return false
@@ -115,10 +115,10 @@ export class SkippedItems {
 
   /** Forgets the batches whose items have all arrived or were removed. */
   prune(context: ContextView): void {
-    if (!this.hasOverflowed) this.#keep((batch) => !batch.isCoveredBy(context))
+    if (!this.hasOverflowed) this.#retainBatches((batch) => !batch.isCoveredBy(context))
   }
 
-  #keep(stays: (batch: Batch) => boolean): void {
+  #retainBatches(stays: (batch: Batch) => boolean): void {
     const batches = this.#batches.filter(stays)
     if (batches.length === this.#batches.length && !this.hasOverflowed) return
     this.#batches = batches

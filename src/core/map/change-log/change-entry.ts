@@ -51,26 +51,26 @@ export function stateAfter(entry: string): string {
 
 export function encodeEntry(change: Changed, before: string, after: string): string {
   const { renewed } = change
-  const start = before + after + joined([[NO_ACTOR + toBinary(change.watermarks.logEntry)]])
-  const { added, gone } = changesOf(change)
+  const start = before + after + encodeSections([[NO_ACTOR + toBinary(change.watermarks.logEntry)]])
+  const { added, gone } = orderChanges(change)
   const renewalOf = (items: ReadonlySet<Item>): string[] =>
-    renewed?.size ? fieldsFor([...items].filter(({ key }) => renewed.has(key))) : []
+    renewed?.size ? encodeDotFields([...items].filter(({ key }) => renewed.has(key))) : []
   const places = [...gone.values()].filter((place) => place < added.length)
   const sections = [
-    fieldsFor(added),
+    encodeDotFields(added),
     [...gone.keys()],
     renewalOf(change.added),
     renewalOf(change.removed),
-    places.length === 0 ? [] : [places.map(lengthText).join('')],
+    places.length === 0 ? [] : [places.map(encodeLength).join('')],
   ]
   while (sections.at(-1)?.length === 0) sections.pop()
-  return start + joined(sections)
+  return start + encodeSections(sections)
 }
 
 /**
  * Returns the added items, and the deleted keys with their positions among them, in write order.
  */
-function changesOf(change: Changed): { added: CellMutation[]; gone: Map<string, number> } {
+function orderChanges(change: Changed): { added: CellMutation[]; gone: Map<string, number> } {
   const { renewed } = change
   const names = new Set<string>()
   // An expiry record is removed only after its values, so its removal is invisible to readers.
@@ -94,11 +94,11 @@ function changesOf(change: Changed): { added: CellMutation[]; gone: Map<string, 
 /** Number of added dots that precede the deleted key at `index`. `places` is section 5. */
 export function placeOf(places: string, index: number): number {
   const at = index * LENGTH_BYTES
-  return at < places.length ? lengthAt(places, at) : Infinity
+  return at < places.length ? decodeLength(places, at) : Infinity
 }
 
-function fieldsFor(items: readonly CellMutation[]): string[] {
-  const ranges = rangesIn(items)
+function encodeDotFields(items: readonly CellMutation[]): string[] {
+  const ranges = coalesceDots(items)
   // Fast path: nearly every commit has a single range.
   if (ranges.length === 1) {
     const { actor, from, to } = ranges[0]!
@@ -107,17 +107,17 @@ function fieldsFor(items: readonly CellMutation[]): string[] {
   return Array.from(gather(ranges), ([actor, dots]) => actor + toBinary(encodeIntervals(dots)))
 }
 
-function joined(all: readonly (readonly string[])[]): string {
+function encodeSections(all: readonly (readonly string[])[]): string {
   const parts: string[] = []
   for (const [index, fields] of all.entries()) {
     if (index > 0) parts.push(SECTION)
-    for (const field of fields) parts.push(lengthText(field.length), field)
+    for (const field of fields) parts.push(encodeLength(field.length), field)
   }
   return parts.join('')
 }
 
 /** Coalesces dots into ranges. A writer's dots are usually consecutive. */
-function rangesIn(added: readonly CellMutation[]): DotRange[] {
+function coalesceDots(added: readonly CellMutation[]): DotRange[] {
   const ranges: DotRange[] = []
   let last: DotRange | undefined
   for (const { actor, counter } of added) {
@@ -166,16 +166,16 @@ export function dotsOf(fields: readonly string[]): Dots {
 function* fieldsOf(entry: string): Generator<string> {
   let at = 2 * STATE_BYTES
   while (at < entry.length) {
-    const length = lengthAt(entry, at)
+    const length = decodeLength(entry, at)
     at += LENGTH_BYTES
     yield entry.slice(at, (at += length))
   }
 }
 
-function lengthAt(text: string, at: number): number {
+function decodeLength(text: string, at: number): number {
   return (text.charCodeAt(at) << 16) | (text.charCodeAt(at + 1) << 8) | text.charCodeAt(at + 2)
 }
 
-function lengthText(length: number): string {
+function encodeLength(length: number): string {
   return String.fromCharCode(length >>> 16, (length >>> 8) & 255, length & 255)
 }

@@ -64,9 +64,9 @@ interface HeldItems {
 export class ChangeLog {
   readonly #limits: typeof LIMITS
   readonly #bytesMax: () => number
-  /** Oldest first. Entries before the index `#forgotten` have been evicted. */
+  /** Oldest first. Entries before the index `#evicted` have been evicted. */
   #entries: string[] = []
-  #forgotten = 0
+  #evicted = 0
   #bytes = 0
   /** The renewals of all entries, the oldest first. */
   #renewals: Renewal[] = []
@@ -76,10 +76,10 @@ export class ChangeLog {
   /** The ring buffer slot of the next entry. */
   #slot = 0
   /** The entry of the batch in progress. */
-  #next: string | undefined
-  #nextRenews = false
+  #pending: string | undefined
+  #pendingHasRenewals = false
   /** Number of oldest entries that the batch in progress evicts. */
-  #surplus = 0
+  #pendingEvictions = 0
   readonly #loaded = new Map<string, { slot: number; entry: string }>()
 
   /** @param bytesMax returns the current size limit, which applies if it is below `limits.bytes` */
@@ -117,7 +117,7 @@ export class ChangeLog {
     this.#entries = entries.reverse()
     this.#renewals = this.#entries.flatMap(renewalsOf)
     this.#renewalIndex = undefined
-    this.#forgotten = 0
+    this.#evicted = 0
     this.#bytes = entries.reduce((sum, entry) => sum + entry.length, 0)
     this.#slot = latest === undefined ? 0 : this.#wrapSlot(latest.slot + 1)
     this.#state = state
@@ -125,38 +125,38 @@ export class ChangeLog {
 
   /** Adds the log entry for `change` to its batch. `state` is the state id after the batch. */
   write(batch: RawBatch, change: Changed, state: string): void {
-    this.#next = state === this.#state ? undefined : encodeEntry(change, this.#state, state)
-    if (this.#next === undefined) return
-    this.#nextRenews = (change.renewed?.size ?? 0) > 0
-    const count = this.#entries.length - this.#forgotten
-    this.#surplus = this.#surplusFor(this.#next)
-    for (let oldest = 0; oldest < this.#surplus; oldest++) {
+    this.#pending = state === this.#state ? undefined : encodeEntry(change, this.#state, state)
+    if (this.#pending === undefined) return
+    this.#pendingHasRenewals = (change.renewed?.size ?? 0) > 0
+    const count = this.#entries.length - this.#evicted
+    this.#pendingEvictions = this.#countEvictions(this.#pending)
+    for (let oldest = 0; oldest < this.#pendingEvictions; oldest++) {
       const slot = this.#wrapSlot(this.#slot - count + oldest)
       if (slot !== this.#slot) batch.deletes.push(recordKey(slot))
     }
-    batch.puts.push(recordOf(this.#slot, this.#next))
+    batch.puts.push(recordOf(this.#slot, this.#pending))
   }
 
   /** Appends the pending entry, once its batch is in the store. */
   committed(): void {
-    const entry = this.#next
+    const entry = this.#pending
     if (entry === undefined) return
-    for (let left = this.#surplus; left > 0; left--) this.#forget()
+    for (let left = this.#pendingEvictions; left > 0; left--) this.#evictOldest()
     this.#entries.push(entry)
-    if (this.#nextRenews) {
+    if (this.#pendingHasRenewals) {
       this.#renewals.push(...renewalsOf(entry))
       this.#renewalIndex = undefined
     }
     this.#bytes += entry.length
     this.#state = stateAfter(entry)
     this.#slot = this.#wrapSlot(this.#slot + 1)
-    this.#next = undefined
+    this.#pending = undefined
   }
 
   /** All entries as records, for rewriting a store. */
   *records(): Generator<RawRecord> {
     const { length } = this.#entries
-    for (let at = this.#forgotten; at < length; at++) {
+    for (let at = this.#evicted; at < length; at++) {
       yield recordOf(this.#wrapSlot(this.#slot - length + at), this.#entries[at]!)
     }
   }
@@ -175,8 +175,8 @@ export class ChangeLog {
     if (state === this.#state) return { keys, state }
     const entries = this.#entries
     let at = entries.length - 1
-    while (at >= this.#forgotten && !entries[at]!.startsWith(state)) at--
-    if (at < this.#forgotten || state.length !== STATE_BYTES) return undefined
+    while (at >= this.#evicted && !entries[at]!.startsWith(state)) at--
+    if (at < this.#evicted || state.length !== STATE_BYTES) return undefined
     const end = Math.min(entries.length, at + ENTRIES_PER_STEP)
     const reached = new Set<Renewal>()
     for (; at < end && keys.size < wanted; at++) {
@@ -190,21 +190,21 @@ export class ChangeLog {
    * without write ordering.
    */
   *supersededLatestFirst(): Generator<Uint8Array | undefined, undefined> {
-    for (let at = this.#entries.length - 1; at >= this.#forgotten; at--) {
+    for (let at = this.#entries.length - 1; at >= this.#evicted; at--) {
       yield supersededOf(this.#entries[at]!)
     }
   }
 
   /** Number of oldest entries to evict to make room for a new one. */
-  #surplusFor({ length }: string): number {
+  #countEvictions({ length }: string): number {
     const bytesMax = Math.min(this.#limits.bytes, this.#bytesMax())
     let bytes = this.#bytes + length
-    let at = this.#forgotten
+    let at = this.#evicted
     const first = this.#entries.length + 1 - this.#limits.entries
     while (at < this.#entries.length && (at < first || bytes > bytesMax)) {
       bytes -= this.#entries[at++]!.length
     }
-    return at - this.#forgotten
+    return at - this.#evicted
   }
 
   #wrapSlot(slot: number): number {
@@ -217,7 +217,7 @@ export class ChangeLog {
     const [added, gone = [], , , [places = ''] = []] = sectionsOf(entry)
     const dots = dotsOf(added!)
     let next = 0
-    for (const { key, place } of keysHeld(dots, held)) {
+    for (const { key, place } of resolveKeys(dots, held)) {
       while (placeOf(places, next) <= place) yield gone[next++]!
       yield key
     }
@@ -226,20 +226,20 @@ export class ChangeLog {
     // Follow renewals of these dots. This may also yield other cells renewed in the same commit.
     this.#renewalIndex ??= new RenewalIndex(this.#renewals)
     for (const { fresh } of this.#renewalIndex.from(dots, reached)) {
-      for (const { key } of keysHeld(fresh, held)) yield key
+      for (const { key } of resolveKeys(fresh, held)) yield key
     }
   }
 
-  #forget(): void {
-    if (this.#renewals[0]?.entry === this.#entries[this.#forgotten]) {
+  #evictOldest(): void {
+    if (this.#renewals[0]?.entry === this.#entries[this.#evicted]) {
       this.#renewals.shift()
       this.#renewalIndex = undefined
     }
-    this.#bytes -= this.#entries[this.#forgotten]!.length
-    this.#entries[this.#forgotten++] = ''
-    if (2 * this.#forgotten < this.#entries.length) return
-    this.#entries = this.#entries.slice(this.#forgotten)
-    this.#forgotten = 0
+    this.#bytes -= this.#entries[this.#evicted]!.length
+    this.#entries[this.#evicted++] = ''
+    if (2 * this.#evicted < this.#entries.length) return
+    this.#entries = this.#entries.slice(this.#evicted)
+    this.#evicted = 0
   }
 }
 
@@ -281,7 +281,7 @@ function slotOf(key: Uint8Array): number {
 }
 
 /** Resolves dots to the keys of held items. `place` is the dot's index within `dots`. */
-function* keysHeld(dots: Dots, held: HeldItems): Generator<{ key: string; place: number }> {
+function* resolveKeys(dots: Dots, held: HeldItems): Generator<{ key: string; place: number }> {
   let before = 0
   for (const [actor, intervals] of dots) {
     for (const { from, to } of rangesOf(intervals)) {

@@ -48,7 +48,7 @@ export class RenewalIndex {
   *from(dots: Dots, reached: Set<Renewal>): Generator<Renewal> {
     const known = [dots]
     for (const some of known) {
-      for (const renewal of this.#replacing(some)) {
+      for (const renewal of this.#findReplacing(some)) {
         if (reached.has(renewal)) continue
         reached.add(renewal)
         known.push(renewal.fresh)
@@ -57,7 +57,7 @@ export class RenewalIndex {
     }
   }
 
-  *#replacing(dots: Dots): Generator<Renewal> {
+  *#findReplacing(dots: Dots): Generator<Renewal> {
     for (const [actor, intervals] of dots) {
       const replaced = this.#byActor.get(actor)
       if (replaced === undefined) continue

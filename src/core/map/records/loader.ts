@@ -37,7 +37,7 @@ import type { MemoryCheck } from '../memory-bound.ts'
 /** Maximum number of faults to describe. Further ones are only counted. */
 const DAMAGE_NAMED_MAX = 16
 /** Memory per item of the replica's three sorted indexes, beyond the list of loaded items. */
-const ORDERS_BYTES = 20
+const INDEX_BYTES_PER_ITEM = 20
 
 export interface Loaded {
   replica: Replica
@@ -104,7 +104,7 @@ export class Loader {
   add(records: readonly RawRecord[]): void {
     for (const record of records) {
       this.#records++
-      if (!this.#addOne(record)) {
+      if (!this.#addRecord(record)) {
         this.damaged(`record ${toHex(toBinary(record.key.subarray(0, 32)))} cannot be read`)
       }
     }
@@ -125,7 +125,7 @@ export class Loader {
    * The caller may reuse the buffer afterwards.
    */
   addImage(block: Uint8Array): boolean {
-    return readImageBlock(block, (item) => this.#take(item))
+    return readImageBlock(block, (item) => this.#acceptItem(item))
   }
 
   /** Whether the added items match the count and checksum of the store's last commit. */
@@ -136,7 +136,7 @@ export class Loader {
 
   /** The memory that `finish` will take in its first step. */
   get bytesToCome(): number {
-    return this.#items.length * ORDERS_BYTES
+    return this.#items.length * INDEX_BYTES_PER_ITEM
   }
 
   /** Records a fault in the store. Loading continues with the readable records. */
@@ -243,7 +243,7 @@ export class Loader {
     }
   }
 
-  #addOne({ key, value }: RawRecord): boolean {
+  #addRecord({ key, value }: RawRecord): boolean {
     switch (key[0]) {
       case CONTEXT:
         return this.#addContext(key, value)
@@ -290,14 +290,19 @@ export class Loader {
 
   #addItem(key: Uint8Array, value: Uint8Array): boolean {
     const item = itemIn(value, this.#hash)
-    if (item === undefined || !hasHash(item, value) || !hasKey(item, key) || !this.#take(item)) {
+    if (
+      item === undefined ||
+      !hasHash(item, value) ||
+      !hasKey(item, key) ||
+      !this.#acceptItem(item)
+    ) {
       this.#unreadable++
       return false
     }
     return true
   }
 
-  #take(item: Item): boolean {
+  #acceptItem(item: Item): boolean {
     if (this.#repeats(item)) return false
     // Intern strings immediately: otherwise a million duplicates would stay live until the load
     // ends.

@@ -42,7 +42,7 @@ export class Rehash {
       const { key, value } = record
       if (key[0] === META) this.#meta = decodeMeta(value, this.#from)?.meta
       else if (isIdentity(record)) deletes.push(key)
-      else if (key[0] !== MAP) puts.push(key[0] === ITEM ? this.#item(record) : record)
+      else if (key[0] !== MAP) puts.push(key[0] === ITEM ? this.#rehashItem(record) : record)
     }
     this.#written.add(puts)
     return { puts, deletes }
@@ -62,7 +62,7 @@ export class Rehash {
     return { puts, deletes: [] }
   }
 
-  #item({ key, value }: RawRecord): RawRecord {
+  #rehashItem({ key, value }: RawRecord): RawRecord {
     const item = itemIn(value, this.#to)
     if (item === undefined) throw new Error(`item ${toHex(toBinary(key))} cannot be read`)
     return { key, value: itemValue(item) }
