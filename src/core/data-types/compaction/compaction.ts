@@ -54,21 +54,21 @@ export function compactCell(txn: WriteTransaction, name: string): boolean {
     if (isTombstone(item)) continue
     const counts = countsOf(item)
     const peers = peersOf({ plus: counts.plus, minus: new Map() })
-    const lags = lacksResets(counts.minus, minus, peers)
-    const isEarly =
+    const missesResets = lacksResets(counts.minus, minus, peers)
+    const expiresBeforeKey =
       keyTtl !== undefined &&
       item.expiry !== 0 &&
       (keyTtl.until === 0 || item.expiry < keyTtl.until)
     const isOwn = peers.size > 0 ? isPartOf(item, txn.peer) : peerOf(item.actor) === txn.peer
     const isOld = isOwn && !isCompacted(counts.plus, txn.wall)
-    const isTurn = isOwn
-      ? lags || isEarly || isOld
-      : lags && isResetHalfExpired(item, items, txn.wall)
-    if (!isTurn) {
-      waits ||= lags
+    const shouldRewrite = isOwn
+      ? missesResets || expiresBeforeKey || isOld
+      : missesResets && isResetHalfExpired(item, items, txn.wall)
+    if (!shouldRewrite) {
+      waits ||= missesResets
       continue
     }
-    const expiry = isEarly ? keyTtl.item.expiry : item.expiry
+    const expiry = expiresBeforeKey ? keyTtl.item.expiry : item.expiry
     if (peers.size === 0) {
       renew(txn, name, item, { expiry })
       continue
@@ -94,9 +94,9 @@ function renewPart(
   expiry: number,
 ): void {
   // A fully reset part is itself a tombstone, so its expiry is capped at that of a tombstone.
-  const isSpent = !isCounted(mergeCounts([counts]))
+  const isFullyReset = !isCounted(mergeCounts([counts]))
   const end = tombstoneExpiry(txn, [item])
-  const isTooLate = isSpent && (expiry === 0 || expiry > end)
+  const isTooLate = isFullyReset && (expiry === 0 || expiry > end)
   renew(txn, name, item, { expiry: isTooLate ? end : expiry, counts })
 }
 

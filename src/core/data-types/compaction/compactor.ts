@@ -21,10 +21,10 @@ import type { Bound, Replica } from '../../map/replica.ts'
 import type { Now } from '../../now.ts'
 import type { Random } from '../../settings.ts'
 
-const WALK_EVERY_MS = 60 * 60_000
+const SCAN_INTERVAL_MS = 60 * 60_000
 /** Items per scan step, and the pause between steps. */
-const WALK_ITEMS = 2_000
-const WALK_PAUSE_MS = 20
+const SCAN_ITEMS = 2_000
+const SCAN_PAUSE_MS = 20
 const TTL_WAIT_MS = 2_000
 const DATE_EVERY_MS = 60_000
 /**
@@ -43,7 +43,7 @@ interface CompactorHost {
 }
 
 /** The cursor of a TTL check in progress. */
-interface Checked {
+interface TtlCheck {
   key: string
   /** The last cell checked. */
   last: string | undefined
@@ -54,13 +54,13 @@ interface Checked {
 export class Compactor {
   readonly #host: CompactorHost
   /** Monotonic time of the next scan step; undefined while the map has only plain strings. */
-  #walkAt: number | undefined
+  #scanAt: number | undefined
   /** The cursor of the scan in progress. */
-  #walked: Bound | undefined
+  #scanCursor: Bound | undefined
   /** A FIFO queue of keys whose TTL a peer changed, with the time at which to check each. */
   readonly #ttlChecks = new Map<string, number>()
-  #checked: Checked | undefined
-  readonly #swept = new Set<string>()
+  #currentCheck: TtlCheck | undefined
+  readonly #pendingSweeps = new Set<string>()
   /** Counters that this daemon incremented before its clock was trusted; undefined once it is. */
   #undated: Set<string> | undefined = new Set()
   #undatedBytes = 0
@@ -70,18 +70,18 @@ export class Compactor {
     this.#host = host
     this.#dateAt = mono
     // Scan soon: a key's TTL may have been extended just before the restart.
-    if (host.replica.hasKinds) this.#walkAt = mono + this.#jittered(TTL_WAIT_MS)
+    if (host.replica.hasKinds) this.#scanAt = mono + this.#jittered(TTL_WAIT_MS)
   }
 
   deadline(): number {
     const [next = Infinity] = this.#ttlChecks.values()
     const dateAt = this.#undated === undefined || this.#undated.size === 0 ? Infinity : this.#dateAt
-    return Math.min(this.#walkAt ?? Infinity, this.#checked?.at ?? next, dateAt)
+    return Math.min(this.#scanAt ?? Infinity, this.#currentCheck?.at ?? next, dateAt)
   }
 
   committed(change: Change, { mono }: Now): void {
     if (!change.cells.hasKinds) return
-    this.#walkAt ??= mono + this.#jittered(WALK_EVERY_MS)
+    this.#scanAt ??= mono + this.#jittered(SCAN_INTERVAL_MS)
     for (const { key: name } of change.removed) {
       if (isCell(name)) this.#checkIfOnlyTtlIsLeft(keyOfCell(name), mono)
     }
@@ -92,7 +92,7 @@ export class Compactor {
         continue
       }
       const cell = isCell(name) ? parseCell(name) : undefined
-      if (cell?.tag === 't') this.#checkSoon(cell.key, mono)
+      if (cell?.tag === 't') this.#enqueueTtlCheck(cell.key, mono)
     }
   }
 
@@ -100,59 +100,60 @@ export class Compactor {
    * Queues a TTL check. An already queued key keeps its due time, so that it does not delay the
    * keys behind it.
    */
-  #checkSoon(key: string, mono: number): void {
+  #enqueueTtlCheck(key: string, mono: number): void {
     if (!this.#ttlChecks.has(key)) this.#ttlChecks.set(key, mono + TTL_WAIT_MS)
   }
 
   /** Queues a check if only the key's TTL cell is left, so that the orphan is removed. */
   #checkIfOnlyTtlIsLeft(key: string, mono: number): void {
     const counts = this.#host.replica.cellCounts.of(key)
-    if (counts !== undefined && counts.t > 0 && sumByTag(counts) === 0) this.#checkSoon(key, mono)
+    if (counts !== undefined && counts.t > 0 && sumByTag(counts) === 0)
+      this.#enqueueTtlCheck(key, mono)
   }
 
   run(now: Now): void {
     // Fast path: this method runs on every event.
     if (now.mono < this.deadline()) return
     const names = this.#checkTtls(now)
-    if (names.length > 0) this.#host.submit(compactingCells(names))
+    if (names.length > 0) this.#host.submit(makeCompactCommand(names))
     this.#timestampUndated(now)
-    if (this.#walkAt === undefined || now.mono < this.#walkAt) return
-    const others = this.#walk(now)
-    if (others.length > 0) this.#host.submit(compactingCells(others))
-    this.#walkAt =
-      now.mono + (this.#walked === undefined ? this.#jittered(WALK_EVERY_MS) : WALK_PAUSE_MS)
+    if (this.#scanAt === undefined || now.mono < this.#scanAt) return
+    const others = this.#scanStep(now)
+    if (others.length > 0) this.#host.submit(makeCompactCommand(others))
+    this.#scanAt =
+      now.mono + (this.#scanCursor === undefined ? this.#jittered(SCAN_INTERVAL_MS) : SCAN_PAUSE_MS)
   }
 
   /** Runs one step of the queued TTL checks, and returns the cells that may need compaction. */
   #checkTtls({ mono, wall }: Now): string[] {
     const names: string[] = []
     const view = viewOf(this.#host.replica)
-    let left = WALK_ITEMS
+    let left = SCAN_ITEMS
     for (;;) {
-      const checked = (this.#checked ??= this.#nextTtl(mono))
+      const checked = (this.#currentCheck ??= this.#dequeueTtlCheck(mono))
       if (checked === undefined || checked.at > mono) return names
       for (const name of cellsAfter(view, checked.key, checked.last)) {
         if (left-- === 0) {
-          checked.at = mono + WALK_PAUSE_MS
+          checked.at = mono + SCAN_PAUSE_MS
           return names
         }
         const items = view.siblings(name)
         if (items.some((item) => item.hasCounts || this.#isOwn(item))) names.push(name)
         checked.last = name
       }
-      this.#checked = undefined
+      this.#currentCheck = undefined
       const { key } = checked
-      if (this.#isEmpty(key, wall)) this.#host.submit((txn) => removeOrphanTtl(txn, key))
+      if (this.#hasOnlyTtl(key, wall)) this.#host.submit((txn) => removeOrphanTtl(txn, key))
     }
   }
 
   /** Whether only the key's TTL cell is left, because concurrent removals emptied the key. */
-  #isEmpty(key: string, wall: number): boolean {
+  #hasOnlyTtl(key: string, wall: number): boolean {
     const view = viewOf(this.#host.replica)
     return keyTtlOf(view, key)?.until === 0 && kindOf(view, key, wall) === undefined
   }
 
-  #nextTtl(mono: number): Checked | undefined {
+  #dequeueTtlCheck(mono: number): TtlCheck | undefined {
     for (const [key, at] of this.#ttlChecks) {
       if (at > mono) break
       this.#ttlChecks.delete(key)
@@ -176,7 +177,7 @@ export class Compactor {
     let compact: Command<void> | undefined
     this.#host.submit((txn) => {
       if (compact === undefined && (txn.clockInDoubt || this.#undated === undefined)) return
-      compact ??= compactingCells([...(this.#undated ?? [])])
+      compact ??= makeCompactCommand([...(this.#undated ?? [])])
       this.#undated = undefined
       compact(txn)
     })
@@ -187,17 +188,19 @@ export class Compactor {
   }
 
   /** Runs one step of the scan in expiry order, and returns the cells that may need compaction. */
-  #walk({ wall }: Now): string[] {
+  #scanStep({ wall }: Now): string[] {
     const names = new Set<string>()
-    let left = WALK_ITEMS
-    for (const item of this.#host.replica.fromBound(this.#walked ?? boundAt(1, Math.floor(wall)))) {
+    let left = SCAN_ITEMS
+    for (const item of this.#host.replica.fromBound(
+      this.#scanCursor ?? boundAt(1, Math.floor(wall)),
+    )) {
       if (left-- === 0) {
-        this.#walked = boundOf(item)
+        this.#scanCursor = boundOf(item)
         return [...names]
       }
       if (item.hasCounts || this.#expiresBeforeKey(item)) names.add(item.key)
     }
-    this.#walked = undefined
+    this.#scanCursor = undefined
     return [...names]
   }
 
@@ -218,11 +221,11 @@ export class Compactor {
     const { key } = cell
     if (generationsIn([item], wall).over.length === 0 && !this.#hasLeftoverCells(key, wall))
       return false
-    if (!this.#swept.has(key)) {
-      this.#swept.add(key)
+    if (!this.#pendingSweeps.has(key)) {
+      this.#pendingSweeps.add(key)
       this.#host.submit((txn) => {
         retireTtlCell(txn, key, item)
-        this.#swept.delete(key)
+        this.#pendingSweeps.delete(key)
       })
     }
     return true
@@ -251,7 +254,7 @@ export class Compactor {
   }
 }
 
-function compactingCells(names: readonly string[]): Command<void> {
+function makeCompactCommand(names: readonly string[]): Command<void> {
   let at = 0
   return (txn) => {
     for (; at < names.length; at++) {

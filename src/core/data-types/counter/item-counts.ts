@@ -19,9 +19,9 @@ export function countsOf(item: Item): Counts {
 
 /** Whether an item is a tombstone: a counter part with no increments that survive its resets. */
 export function isTombstone(item: Item): boolean {
-  return item.kind === KIND_PART && item.isTombstone(countsNothing)
+  return item.kind === KIND_PART && item.isTombstone(isFullyReset)
 }
 
-function countsNothing(item: Item): boolean {
+function isFullyReset(item: Item): boolean {
   return !isCounted(mergeCounts([countsOf(item)]))
 }

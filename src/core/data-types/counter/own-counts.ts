@@ -27,11 +27,11 @@ import { countsOf, isTombstone } from './item-counts.ts'
  * then all parts are merged.
  */
 export function itemsToMerge(txn: WriteTransaction, items: Item[], generation: string): Item[] {
-  const isApart = (item: Item): boolean =>
+  const isOfOtherGeneration = (item: Item): boolean =>
     txn.rules.generationOf(item) !== generation && isPartOf(item, txn.peer) && !isTombstone(item)
-  if (!items.some(isApart)) return items
+  if (!items.some(isOfOtherGeneration)) return items
   const own = shardsOfPeer(mergeCounts(items.map(countsOf)).plus, txn.peer)
-  return hasPast(own, txn.wall) ? items : items.filter((item) => !isApart(item))
+  return hasPast(own, txn.wall) ? items : items.filter((item) => !isOfOtherGeneration(item))
 }
 
 export type Increment = Pick<Shard, 'sum' | 'decimal'>
@@ -46,7 +46,7 @@ export function withIncrement(
   const { actor, peer, nextCounter, wall, clockInDoubt } = txn
   // Never earlier than the past's cutoff: older shards count as already folded into it (K6).
   const now = Math.max(wall, pastOf(counts.plus, peer)?.at ?? 0)
-  const known = ownShard(txn, name, counts.plus)
+  const known = findOpenShard(txn, name, counts.plus)
   // A shard that has a timestamp must not lose it, so it is not continued while the clock is in
   // doubt.
   const isRecent =
@@ -72,7 +72,7 @@ export function withIncrement(
  * (K7). If the writer's cache has evicted the cell, the part that wrote the total proves this,
  * because a later increment would have replaced that part.
  */
-function ownShard(txn: WriteTransaction, name: string, plus: Shards): Shard | undefined {
+function findOpenShard(txn: WriteTransaction, name: string, plus: Shards): Shard | undefined {
   const { actor, peer } = txn
   const at = txn.latestIncrementOf(name)
   for (const shard of plus.values()) {

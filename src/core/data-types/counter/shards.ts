@@ -177,17 +177,17 @@ export function shardsOfPeer(shards: Shards, peer: string): Shards {
 export function compactShards({ plus, minus }: Counts, peer: string, wallMs: number): Counts {
   // Never earlier than the past's cutoff: older shards count as already folded into it (K6).
   const now = Math.max(wallMs, pastOf(plus, peer)?.at ?? 0)
-  const timed = mapShards(plus, (shard) => (hasNoTime(shard) ? { ...shard, ms: now } : shard))
+  const timed = mapShards(plus, (shard) => (lacksTimestamp(shard) ? { ...shard, ms: now } : shard))
   const timedMinus = mapShards(minus, (shard) =>
-    hasNoTime(shard) ? { ...shard, ms: timed.get(shardId(shard))?.ms ?? Infinity } : shard,
+    lacksTimestamp(shard) ? { ...shard, ms: timed.get(shardId(shard))?.ms ?? Infinity } : shard,
   )
-  return { plus: withPast(timed, peer, now), minus: timedMinus }
+  return { plus: foldIntoPast(timed, peer, now), minus: timedMinus }
 }
 
 /** Whether `compactShards` would change nothing. */
 export function isCompacted(plus: Shards, wallMs: number): boolean {
   for (const shard of plus.values()) {
-    if (hasNoTime(shard) || shard.ms < wallMs - PAST_AFTER_MS) return false
+    if (lacksTimestamp(shard) || shard.ms < wallMs - PAST_AFTER_MS) return false
   }
   return true
 }
@@ -197,7 +197,7 @@ export function hasPast(shards: Shards, wallMs: number): boolean {
   return [...shards.values()].some((shard) => isPast(shard) || shard.ms < wallMs - PAST_AFTER_MS)
 }
 
-function hasNoTime(shard: Shard): boolean {
+function lacksTimestamp(shard: Shard): boolean {
   return shard.ms === Infinity && !isPast(shard)
 }
 
@@ -206,7 +206,7 @@ function mapShards(shards: Shards, change: (shard: Shard) => Shard): Shards {
 }
 
 /** Folds one daemon's old shards into its past, unless the sum would overflow (K6). */
-function withPast(shards: Shards, peer: string, wallMs: number): Shards {
+function foldIntoPast(shards: Shards, peer: string, wallMs: number): Shards {
   const before = wallMs - PAST_AFTER_MS
   const old = [...shards.values()].filter((shard) => isPast(shard) || shard.ms < before)
   if (old.every(isPast)) return shards

@@ -71,11 +71,11 @@ export function revertingToFormat1(blocked: (key: string) => void): Command<void
   let at = 0
   let last: string | undefined
   return (txn) => {
-    const obstacle = generations === undefined ? keyOfFormat2(txn.committed, txn.wall) : undefined
+    const obstacle = generations === undefined ? findFormat2Key(txn.committed, txn.wall) : undefined
     if (obstacle !== undefined) return blocked(obstacle)
     generations ??= [...txn.committed.generations.all()]
     // Their names are too long for format 1, and no peer has seen the counts that they cancel.
-    tombstones ??= longTombstones(txn.committed)
+    tombstones ??= findLongNamedTombstones(txn.committed)
     for (; tombstones.length > 0; tombstones.pop()) {
       txn.step.yieldIfFull()
       const item = tombstones.at(-1)!
@@ -88,7 +88,7 @@ export function revertingToFormat1(blocked: (key: string) => void): Command<void
       const isWanted = (item: Item): boolean =>
         generation.has(item) && (item.generation !== undefined || deadline !== NEVER)
       txn.step.yieldIfFull()
-      const isString = generation.cells === undefined && !txn.siblings(key).some(isCounting)
+      const isString = generation.cells === undefined && !txn.siblings(key).some(hasShards)
       if (
         last === undefined &&
         !isString &&
@@ -117,7 +117,7 @@ export function revertingToFormat1(blocked: (key: string) => void): Command<void
   }
 }
 
-function longTombstones(replica: Replica): Item[] {
+function findLongNamedTombstones(replica: Replica): Item[] {
   const found: Item[] = []
   for (const item of replica.fromKey(''))
     if (isLongName(item.key) && isTombstone(item)) found.push(item)
@@ -136,7 +136,7 @@ function hasLongName(replica: Replica, item: Item): boolean {
 }
 
 /** Finds an unexpired key that format 1 cannot represent. */
-function keyOfFormat2(replica: Replica, wall: number): string | undefined {
+function findFormat2Key(replica: Replica, wall: number): string | undefined {
   for (const item of replica.fromKey('')) {
     const isNewType = item.generation !== undefined && needsFormat2(item)
     if (!isNewType && !hasLongName(replica, item)) continue
@@ -153,7 +153,7 @@ function needsFormat2(item: Item): boolean {
   )
 }
 
-function isCounting({ hasCounts }: Item): boolean {
+function hasShards({ hasCounts }: Item): boolean {
   return hasCounts
 }
 

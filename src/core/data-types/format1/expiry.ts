@@ -57,10 +57,10 @@ export interface KeyTtl extends Generations {
  * no command has set or removed the key's TTL.
  */
 export function keyTtlOf(view: MapView, key: string): { item: Item; until: number } | undefined {
-  return view.hasKinds ? latestIn(view.siblings(cellName(key, 't'))) : undefined
+  return view.hasKinds ? findLatestTtl(view.siblings(cellName(key, 't'))) : undefined
 }
 
-function latestIn(ends: readonly Item[]): { item: Item; until: number } | undefined {
+function findLatestTtl(ends: readonly Item[]): { item: Item; until: number } | undefined {
   let latest: { item: Item; until: number } | undefined
   for (const item of ends) {
     const { until } = decodeKeyTtl(item)
@@ -102,7 +102,7 @@ export function keyTtlState(view: MapView, key: string, wallMs: number): TtlStat
   if (!view.hasKinds) return WITHOUT_TTL
   const ends = view.siblings(cellName(key, 't'))
   if (ends.length === 0) return WITHOUT_TTL
-  const { until = 0 } = latestIn(ends) ?? {}
+  const { until = 0 } = findLatestTtl(ends) ?? {}
   const { over } = generationsIn(ends, wallMs)
   const hidden = over.length === 0 ? NONE : namesOf(over)
   return { isOver: until !== 0 && until <= wallMs, hidden }
@@ -124,8 +124,8 @@ export function generationsIn(ends: readonly Item[], wallMs: number): Generation
   const isLeft = (expiry: number): boolean => expiry > wallMs
   const names = namesOf(goesOn)
   return {
-    goesOn: latestOfEach(goesOn.filter(isLeft)),
-    over: latestOfEach(over.filter((one) => isLeft(one) && !names.has(nameOf(one)))),
+    goesOn: latestPerGeneration(goesOn.filter(isLeft)),
+    over: latestPerGeneration(over.filter((one) => isLeft(one) && !names.has(nameOf(one)))),
   }
 }
 
@@ -187,7 +187,7 @@ export function momentFor(
   return earliest
 }
 
-function latestOfEach(expiries: readonly number[]): number[] {
+function latestPerGeneration(expiries: readonly number[]): number[] {
   const latest = new Map<number, number>()
   for (const one of expiries) latest.set(nameOf(one), Math.max(one, latest.get(nameOf(one)) ?? 0))
   return [...latest.values()]
@@ -198,11 +198,11 @@ function latestOfEach(expiries: readonly number[]): number[] {
  * 0 for never.
  */
 export function encodeKeyTtl({ until, goesOn, over }: KeyTtl, expiry: number): Uint8Array {
-  const others = latestOfEach(goesOn).filter(
+  const others = latestPerGeneration(goesOn).filter(
     (one) => expiry === 0 || nameOf(one) !== nameOf(expiry),
   )
   const end = until === undefined ? '' : Math.floor(until)
-  const text = [end, others.join(), latestOfEach(over).join()].join(';').replace(/;+$/, '')
+  const text = [end, others.join(), latestPerGeneration(over).join()].join(';').replace(/;+$/, '')
   return new TextEncoder().encode(text)
 }
 
@@ -210,13 +210,13 @@ function decodeKeyTtl(item: Item): KeyTtl {
   const value = item.value()
   const text = value.length > TEXT_BYTES_MAX ? null : TEXT.exec(String.fromCharCode(...value))
   const [, until, goesOn, over] = text ?? ['', '0']
-  const generations = { goesOn: numbersIn(goesOn), over: numbersIn(over) }
+  const generations = { goesOn: parseNumbers(goesOn), over: parseNumbers(over) }
   if (until === undefined) return generations
   if (item.expiry !== 0) generations.goesOn.push(item.expiry)
   return { ...generations, until: Number(until) }
 }
 
-function numbersIn(list = ''): number[] {
+function parseNumbers(list = ''): number[] {
   if (list === '') return []
   return list.split(',').map(Number).filter(Number.isSafeInteger)
 }

@@ -115,7 +115,7 @@ export class ReplicaIndexes {
 
   #addToName(item: Item, others: number): void {
     const { key: name } = item
-    const tombstones = this.#tombstonesOf(name)
+    const tombstones = this.#countTombstones(name)
     if (isTombstone(item)) {
       this.#tombstonesByName.set(name, tombstones + 1)
       this.cellCounts.removedBy(item, name, item.ms)
@@ -130,7 +130,7 @@ export class ReplicaIndexes {
 
   #removeFromName(item: Item, others: number): void {
     const { key: name } = item
-    const tombstones = this.#tombstonesOf(name)
+    const tombstones = this.#countTombstones(name)
     if (isTombstone(item)) {
       if (tombstones === 1) this.#tombstonesByName.delete(name)
       else this.#tombstonesByName.set(name, tombstones - 1)
@@ -156,11 +156,11 @@ export class ReplicaIndexes {
 
   /** Whether a key has a non-tombstone item under its own name. */
   #hasValue(key: string): boolean {
-    return this.#held.siblings(key).length > this.#tombstonesOf(key)
+    return this.#held.siblings(key).length > this.#countTombstones(key)
   }
 
   /** Checks the size first, because even a lookup in an empty Map hashes the name. */
-  #tombstonesOf(name: string): number {
+  #countTombstones(name: string): number {
     return this.#tombstonesByName.size === 0 ? 0 : (this.#tombstonesByName.get(name) ?? 0)
   }
 

@@ -83,11 +83,11 @@ export function addToCell(txn: WriteTransaction, target: Target, by: Increment):
   const counts = withIncrement(txn, name, mergeCounts(items.map(countsOf)), by)
   // No mutation precedes this rejection: `beginIncrement` writes only for a new key, which has no
   // shards.
-  if (counts.plus.size > OWN_SHARDS_MAX) throw tooManyStarts()
+  if (counts.plus.size > OWN_SHARDS_MAX) throw tooManyShardsError()
   txn.mutate(name, gone, { kind: KIND_PART, counts, isIncrement: true, ...ttl })
 }
 
-function tooManyStarts(): RefusedWrite {
+function tooManyShardsError(): RefusedWrite {
   const message = `this daemon has started ${OWN_SHARDS_MAX} times and counted here each time. It adds these counts up two weeks after its clock was compared: until then, use another key`
   return new RefusedWrite('VALUE_TOO_LARGE', message)
 }

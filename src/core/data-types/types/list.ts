@@ -93,7 +93,7 @@ export function pushElements(
   for (const value of values) checkValueSize(value, txn.limits)
   const ranks = exists ? ranksOf(txn, key, 'list', txn.wall) : undefined
   const before = ranks?.size ?? 0
-  const { start, isTimed } = startOfNames(txn, end, ranks && endOf(ranks, end)?.field)
+  const { start, isTimed } = makeNamePrefix(txn, end, ranks && endOf(ranks, end)?.field)
   let lifetime = lifetimeToJoin(txn, key, exists)
   for (const [at, value] of values.entries()) {
     // The first element of a new list started a generation, which the others join.
@@ -114,7 +114,7 @@ function endOf(ranks: Ranks, end: End): Ranked | undefined {
  * incrementing it would order all later pushes by count until the clocks catch up. So those pushes
  * share one position, and are ordered by a time that follows it in the name.
  */
-function startOfNames(
+function makeNamePrefix(
   { wall, actor }: WriteTransaction,
   end: End,
   last: string | undefined,

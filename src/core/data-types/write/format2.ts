@@ -201,8 +201,8 @@ function clearCells(txn: WriteTransaction, key: string): void {
     const isLarge = txn.step.expect(cleared === undefined ? heldParts(txn, key) : Infinity)
     for (const tag of PART_TAGS) {
       if (cleared?.startsWith(cellPrefix(key, tag)))
-        clearAfter(txn, { key, tag, after: cleared }, isLarge)
-      clearAfter(txn, { key, tag }, isLarge)
+        clearPartsAfter(txn, { key, tag, after: cleared }, isLarge)
+      clearPartsAfter(txn, { key, tag }, isLarge)
     }
     if (cleared !== undefined) cellCounts.stoppedClearing(key, undefined)
   }
@@ -210,7 +210,7 @@ function clearCells(txn: WriteTransaction, key: string): void {
 }
 
 /** Removes the parts with one tag, after the cell `after`. It may yield. */
-function clearAfter(
+function clearPartsAfter(
   txn: WriteTransaction,
   { key, tag, after }: { key: string; tag: PartTag; after?: string },
   isLarge: boolean,

@@ -65,10 +65,10 @@ export class Operations {
     let bytes = (all.length - 1) * MUTATION_OVERHEAD_BYTES
     for (const one of all) bytes += bytesOf(one)
     const keys = (): string[] => all.map(({ key }) => key)
-    return { run: (txn) => this.run(txn), bytes, isWhole: this.#isWhole, stream, keys }
+    return { run: (txn) => this.run(txn), bytes, isWhole: this.#isBatch, stream, keys }
   }
 
-  get #isWhole(): boolean {
+  get #isBatch(): boolean {
     return this.#all.length > 1
   }
 
@@ -78,8 +78,8 @@ export class Operations {
    */
   refusal(limits: WriteLimits): Refusal | undefined {
     for (let at = 0; at < this.#all.length; at++) {
-      const refusal = refuseBySize(this.#all[at]!, limits)
-      if (refusal !== undefined) return this.#numbered(refusal, at)
+      const refusal = validateOperation(this.#all[at]!, limits)
+      if (refusal !== undefined) return this.#withBatchPosition(refusal, at)
     }
     return undefined
   }
@@ -90,7 +90,7 @@ export class Operations {
       while (this.#done.length < this.#all.length) this.#runNext(txn)
     } catch (error) {
       if (!(error instanceof RefusedWrite)) throw error
-      const { code, message } = this.#numbered(error.refusal, this.#done.length)
+      const { code, message } = this.#withBatchPosition(error.refusal, this.#done.length)
       throw new RefusedWrite(code, message)
     }
   }
@@ -113,7 +113,7 @@ export class Operations {
       progress,
       held,
       outcome,
-      mutated: this.#isWhole ? mutatedBy(txn.mutations.slice(mark)) : undefined,
+      mutated: this.#isBatch ? collectDots(txn.mutations.slice(mark)) : undefined,
     })
     this.#progress = {}
   }
@@ -130,13 +130,13 @@ export class Operations {
     })
   }
 
-  #numbered(refusal: Refusal, at: number): Refusal {
-    if (!this.#isWhole) return refusal
+  #withBatchPosition(refusal: Refusal, at: number): Refusal {
+    if (!this.#isBatch) return refusal
     return { ...refusal, message: `write ${at + 1} of ${this.#all.length}: ${refusal.message}` }
   }
 }
 
-function mutatedBy(mutations: readonly Mutation[]): Mutated {
+function collectDots(mutations: readonly Mutation[]): Mutated {
   return {
     dots: mutations.map(({ dot }) => dotOf(dot)),
     removed: mutations.flatMap(({ gone }) => gone.map(dotOf)),
@@ -152,7 +152,7 @@ function bytesOf(operation: LocalOperation): number {
   return bytes
 }
 
-function refuseBySize(operation: LocalOperation, limits: WriteLimits): Refusal | undefined {
+function validateOperation(operation: LocalOperation, limits: WriteLimits): Refusal | undefined {
   const { key } = operation
   if (key.length === 0)
     return { code: 'EMPTY_KEY', message: 'the key is empty: give at least one byte' }

@@ -139,7 +139,7 @@ export class Overlay implements MapView {
     if (!isCell(name)) return
     this.#hasKinds = true
     this.#names.add(name)
-    this.#forgetEmpty(name)
+    this.#invalidateEmpty(name)
   }
 
   /**
@@ -159,7 +159,7 @@ export class Overlay implements MapView {
    * Invalidates the cache of empty collections: a change to a part or to the key's TTL can make a
    * collection visible.
    */
-  #forgetEmpty(name: string): void {
+  #invalidateEmpty(name: string): void {
     const { empty } = this
     for (const tag of PART_TAGS) {
       const prefix = empty[tag]

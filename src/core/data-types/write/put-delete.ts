@@ -47,10 +47,10 @@ export function putOrDelete(
   progress: Progress,
 ): void {
   const { op, key, value = NO_BYTES, observed } = mutation
-  if (observed !== undefined) writeObserved(txn, mutation, observed, progress)
-  else if (txn.siblings(key).some(isOfLaterVersion) && isOnlyString(txn, key)) {
-    const known = txn.siblings(key).filter((item) => !isOfLaterVersion(item))
-    writeObserved(txn, { ...mutation, anySiblings: true }, known, progress)
+  if (observed !== undefined) writeWithToken(txn, mutation, observed, progress)
+  else if (txn.siblings(key).some(isFromNewerRelease) && isOnlyString(txn, key)) {
+    const known = txn.siblings(key).filter((item) => !isFromNewerRelease(item))
+    writeWithToken(txn, { ...mutation, anySiblings: true }, known, progress)
   } else if (op === 'put') setString(txn, key, value, untilOf(mutation), progress)
   else {
     progress.foundNothing ??= txn.rules.removesExpired && kindOf(txn, key, txn.wall) === undefined
@@ -66,7 +66,7 @@ function untilOf({ expiry = 0, isFixed = false }: LocalMutation): Until {
  * Whether an item uses `field`, which is reserved for future releases to address part of a key.
  * Such an item is kept unless a token lists it.
  */
-function isOfLaterVersion({ field }: Item): boolean {
+function isFromNewerRelease({ field }: Item): boolean {
   return field !== ''
 }
 
@@ -74,7 +74,7 @@ function isOfLaterVersion({ field }: Item): boolean {
  * Replaces or deletes the strings that a version token lists. The new value inherits the counter's
  * reset tombstones (K1).
  */
-function writeObserved(
+function writeWithToken(
   txn: WriteTransaction,
   mutation: LocalMutation,
   observed: readonly Dot[],

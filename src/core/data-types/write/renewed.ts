@@ -31,7 +31,7 @@ export function renewedIn(change: Changing): ReadonlySet<string> {
     if (!replaced.delete(key)) continue
     const [before, after] = [change.replica.siblings(key), change.siblings(key)]
     if (hasValue(before, change.wall) !== hasValue(after, change.wall)) continue
-    const isAlike = readsAlike(readCell(before, change.wall), readCell(after, change.wall))
+    const isAlike = haveSameValue(readCell(before, change.wall), readCell(after, change.wall))
     if (isAlike && isOfOneGeneration([...before, ...after])) renewed.add(key)
   }
   return renewed
@@ -43,14 +43,14 @@ function isOfOneGeneration(items: readonly Item[]): boolean {
   return new Set(named.map(generationOf)).size <= 1
 }
 
-function readsAlike(a: CellValue | undefined, b: CellValue | undefined): boolean {
+function haveSameValue(a: CellValue | undefined, b: CellValue | undefined): boolean {
   if (a === undefined || b === undefined) return a === b
   if (a.number !== b.number || a.registers.length !== b.registers.length) return false
   // `number` does not include the score of a sorted set member.
   if (decimalOf(a.counts) !== decimalOf(b.counts)) return false
-  return a.registers.every((one, index) => isSame(one, b.registers[index]!))
+  return a.registers.every((one, index) => isSameRegister(one, b.registers[index]!))
 }
 
-function isSame(a: Item, b: Item): boolean {
+function isSameRegister(a: Item, b: Item): boolean {
   return a.ms === b.ms && toBinary(a.value()) === toBinary(b.value())
 }

@@ -85,7 +85,7 @@ class Replacement {
   readonly #tag: PartTag
   readonly #prepare: Command<unknown>
   readonly #makeRoom: Command<void> | undefined
-  readonly #removeRest = this.#removing(() => false)
+  readonly #removeRest = this.#makeRemoveCommand(() => false)
   #isOld: ((item: Item) => boolean) | undefined
   #lifetime = newLifetime(0)
   /** Whether it may yield between two mutations. A small replacement is atomic. */
@@ -106,14 +106,15 @@ class Replacement {
     this.#mutationsMin = Math.max(size, heldParts(txn, key))
     this.#isLarge = this.#mutationsMin > STEP_MUTATIONS_MAX
     this.#prepare = txn.rules.prepareReplacement(txn, key)
-    this.#makeRoom = names && this.#removing((of, name) => isSource(of, tag) && names.has(name))
+    this.#makeRoom =
+      names && this.#makeRemoveCommand((of, name) => isSource(of, tag) && names.has(name))
   }
 
   begin(txn: WriteTransaction): void {
     txn.step.expect(this.#mutationsMin)
     if (this.#isOld === undefined) {
       this.#prepare(txn)
-      this.#isOld = heldNow(txn, this.#key)
+      this.#isOld = snapshotItems(txn, this.#key)
     }
     this.#makeRoom?.(txn)
   }
@@ -134,7 +135,7 @@ class Replacement {
    * A command that removes the items that the key had at the start. Later additions by peers stay,
    * because the result could not include them.
    */
-  #removing(isSpared: (tag: PartTag, member: string) => boolean): Command<void> {
+  #makeRemoveCommand(isSpared: (tag: PartTag, member: string) => boolean): Command<void> {
     let at = 0
     let after: string | undefined
     return (txn) => {
@@ -174,7 +175,7 @@ function isSource(tag: PartTag, result: PartTag): boolean {
 }
 
 /** Returns a predicate for the items that the key has now. It stays valid in later commits. */
-function heldNow(txn: WriteTransaction, key: string): (item: Item) => boolean {
+function snapshotItems(txn: WriteTransaction, key: string): (item: Item) => boolean {
   const { committed } = txn
   const seen = committed.cellCounts.of(key) === undefined ? undefined : committed.context.snapshot()
   const changed = PART_TAGS.flatMap((tag) => txn.changed(key, tag)).flatMap((names) => [...names])

@@ -51,7 +51,7 @@ export function transferring(transfer: Transfer): Command<void> {
     if (transferParts === undefined) {
       const kind = kindOf(txn, from, txn.wall)
       if (!isCollection(kind)) return transferString(txn, transfer)
-      transferParts = transferringParts(txn, transfer, kind)
+      transferParts = makeTransferPartsCommand(txn, transfer, kind)
     }
     transferParts(txn)
     if (isMove) removeRenameMarkers(txn, from)
@@ -67,7 +67,7 @@ function transferString(txn: WriteTransaction, { from, to, isMove }: Transfer): 
   if (isMove) removeKey(txn, from)
 }
 
-function transferringParts(
+function makeTransferPartsCommand(
   start: WriteTransaction,
   { from, to, isMove }: Transfer,
   kind: Collection,
