@@ -1,45 +1,49 @@
 /**
- * A set of positive integers that grows in very many small steps. Adding to one list of intervals would copy all of it.
- * Here a step copies only the recent numbers, and occasionally these are joined with the rest.
+ * A set of positive integers optimized for many small inserts. Inserting into one immutable
+ * interval list would copy the whole list, so inserts go to a small buffer that is merged into the
+ * main list when it is full.
  */
 import type { ActorId } from './bytes.ts'
 import * as intervals from './intervals.ts'
 import type { Intervals } from './intervals.ts'
 
-/** Size of the list of recent numbers. Copying this many is faster than everything else that is done with a dot. */
+/**
+ * Capacity of the insert buffer. Copying this many numbers costs less than the rest of the work on
+ * a dot.
+ */
 const RECENT_MAX = 1024
 
 export class GrowingSet {
-  #settled = intervals.EMPTY
+  #merged = intervals.EMPTY
   #recent = intervals.EMPTY
 
   /** `from` > `to` adds nothing. */
   addRange(from: number, to: number): void {
     this.#recent = intervals.addRange(this.#recent, from, to)
-    if (this.#recent.length > RECENT_MAX) this.#settle()
+    if (this.#recent.length > RECENT_MAX) this.#flush()
   }
 
   covers(n: number): boolean {
-    return intervals.covers(this.#recent, n) || intervals.covers(this.#settled, n)
+    return intervals.covers(this.#recent, n) || intervals.covers(this.#merged, n)
   }
 
   /** Greatest member; 0 if the set is empty. */
   get head(): number {
-    return Math.max(intervals.head(this.#recent), intervals.head(this.#settled))
+    return Math.max(intervals.head(this.#recent), intervals.head(this.#merged))
   }
 
   get all(): Intervals {
-    this.#settle()
-    return this.#settled
+    this.#flush()
+    return this.#merged
   }
 
-  /** Members of `set` that are not in this one. */
+  /** The members of `set` that this set lacks. */
   missingOf(set: Intervals): Intervals {
-    return intervals.subtract(intervals.subtract(set, this.#settled), this.#recent)
+    return intervals.subtract(intervals.subtract(set, this.#merged), this.#recent)
   }
 
-  #settle(): void {
-    this.#settled = intervals.union(this.#settled, this.#recent)
+  #flush(): void {
+    this.#merged = intervals.union(this.#merged, this.#recent)
     this.#recent = intervals.EMPTY
   }
 }
@@ -72,7 +76,7 @@ export class GrowingDots implements Iterable<[ActorId, Intervals]> {
     return this.#sets.get(actor)?.head ?? 0
   }
 
-  /** The given counters of an actor, without those that are in here. */
+  /** The given counters of an actor that this set lacks. */
   missingOf(actor: ActorId, counters: Intervals): Intervals {
     return this.#sets.get(actor)?.missingOf(counters) ?? counters
   }

@@ -1,6 +1,7 @@
 /**
- * Cells that were written again and read as before: a daemon has compacted them, or the TTL of their key has changed. Watchers
- * are not told of them. An item that is written again keeps its contents and its time, apart from the tick.
+ * Detects renewed cells: cells rewritten without a visible change, by compaction or by a TTL
+ * change. Watchers are not notified of them. A rewritten item keeps its contents and its timestamp,
+ * except for the logical tick.
  */
 import { toBinary } from '../../dots/bytes.ts'
 import type { Item } from '../../map/item.ts'
@@ -10,7 +11,7 @@ import { decimalOf } from '../counter/shards.ts'
 import { hasValue, readCell } from '../read/reading.ts'
 import type { CellValue } from '../read/reading.ts'
 
-/** What it needs of a `Change`. */
+/** The subset of `Change` that this module needs. */
 interface Changing {
   readonly cells: { readonly hasKinds: boolean }
   readonly wall: number
@@ -30,7 +31,7 @@ export function renewedIn(change: Changing): ReadonlySet<string> {
     if (!replaced.delete(key)) continue
     const [before, after] = [change.replica.siblings(key), change.siblings(key)]
     if (hasValue(before, change.wall) !== hasValue(after, change.wall)) continue
-    const isAlike = readsAlike(readCell(before, change.wall), readCell(after, change.wall))
+    const isAlike = haveSameValue(readCell(before, change.wall), readCell(after, change.wall))
     if (isAlike && isOfOneGeneration([...before, ...after])) renewed.add(key)
   }
   return renewed
@@ -42,14 +43,14 @@ function isOfOneGeneration(items: readonly Item[]): boolean {
   return new Set(named.map(generationOf)).size <= 1
 }
 
-function readsAlike(a: CellValue | undefined, b: CellValue | undefined): boolean {
+function haveSameValue(a: CellValue | undefined, b: CellValue | undefined): boolean {
   if (a === undefined || b === undefined) return a === b
   if (a.number !== b.number || a.registers.length !== b.registers.length) return false
-  // A score is not in `number`.
+  // `number` does not include the score of a sorted set member.
   if (decimalOf(a.counts) !== decimalOf(b.counts)) return false
-  return a.registers.every((one, index) => isSame(one, b.registers[index]!))
+  return a.registers.every((one, index) => isSameRegister(one, b.registers[index]!))
 }
 
-function isSame(a: Item, b: Item): boolean {
+function isSameRegister(a: Item, b: Item): boolean {
   return a.ms === b.ms && toBinary(a.value()) === toBinary(b.value())
 }
