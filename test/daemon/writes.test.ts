@@ -137,6 +137,15 @@ describe('writes of clients', () => {
     }
   })
 
+  it('show the newest value of a field before the siblings that it has kept', async () => {
+    for (const text of ['a', 'b', 'c']) {
+      await write({ ...HSET, value: utf8(text), beside: true })
+      await time.pass(1_000)
+    }
+    const { siblings } = views.field(driver.map, 'k', 'f', Date.now())!
+    assert.equal(siblings.map((one) => Buffer.from(one.value).toString()).join(''), 'cba')
+  })
+
   it('give a key an expiry, and take it away', async () => {
     await write(HSET, { op: 'expire', key, expiresAt: NOW + 500.5 })
     assert.equal(entry()?.siblings[0]?.expiresAt, NOW + 500)

@@ -62,15 +62,19 @@ function addToField(
   }
   const isNew = setField(txn, key, field, value)
   for (const item of kept) {
-    const { expiry } = item
-    const again = { value: item.value(), expiry, counts: countsOf(item), after: stampBefore(item) }
     const lifetime = lifetimeOf(txn, item)
-    txn.mutate(name, [], { ...again, ...(lifetime && { lifetime }) })
+    txn.mutate(name, [], {
+      value: item.value(),
+      expiry: item.expiry,
+      counts: countsOf(item),
+      stampAfter: stampBefore(item),
+      ...(lifetime && { lifetime }),
+    })
   }
   return isNew
 }
 
-/** The timestamp one tick before the item's. */
+/** A copy that is stamped after this has the item's timestamp, so it loses to the new value. */
 function stampBefore({ ms, tick }: Item): Stamp {
   return { ms, tick: tick - 1 }
 }
