@@ -230,7 +230,7 @@ export class Loader {
 
   #checkSums(): void {
     if (this.#map === undefined) this.damaged('the record of the map is missing')
-    if (this.#meta === undefined) return this.damaged('the record of sums and count is missing')
+    if (this.#meta === undefined) return this.damaged('the metadata record is missing')
     const { sums } = this.#meta
     if (sums.count !== this.#intact) {
       this.damaged(`${this.#intact} items are intact, ${sums.count} were written`)

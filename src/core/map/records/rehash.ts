@@ -53,7 +53,7 @@ export class Rehash {
    * missing.
    */
   end(map: Uint8Array): RawBatch {
-    if (this.#meta === undefined) throw new Error('the record of sums and count cannot be read')
+    if (this.#meta === undefined) throw new Error('the metadata record cannot be read')
     const meta = { ...this.#meta, completeAsOf: 0 }
     const puts = [
       { key: Uint8Array.of(MAP), value: map },
