@@ -5,62 +5,65 @@
  */
 import type { Dot } from './map/item.ts'
 
-/** Whether this replica has everything that a peer has. */
+/** The result of proving that this replica has all changes of a peer. */
 export type ProofOutcome =
-  /** Yes. */
+  /** This replica has all of them. */
   | 'has-all'
   /** Some of the peer's dots are still missing. */
   | 'behind'
-  /** The peer says that it holds back removals (R13). */
+  /** The peer reports that it is holding back removals (R13). */
   | 'held-removals'
   /** A difference was found that one session could not repair. */
   | 'unsettled'
   | 'late'
   | 'link-lost'
 
-/** What one side has of the other: the values of `ProofOutcome`, and those that only a question can give. */
+/**
+ * The sync state of one side relative to the other: a `ProofOutcome`, or a state that only a
+ * convergence check reports.
+ */
 export type Standing =
   | ProofOutcome
   /** The peer has not answered yet. */
   | 'no-answer'
   | 'not-asked'
-  /** Its store lost records, and they are not all back yet (R8). */
+  /** This side's store lost records, and has not recovered all of them yet (R8). */
   | 'loss'
   | 'store-failed'
   | 'busy'
-  /** A reader differs from its member in a way that only a resync ends (L8). */
+  /** A reader has diverged from its member, and needs a resync (L8). */
   | 'diverged'
-  /** A reason from a later version. */
+  /** An unknown reason, sent by a newer release. */
   | 'other'
 
 export interface Side {
   standing: Standing
-  /** Changes of the other side that are missing; absent while unknown. */
+  /** The number of the other side's changes that this side lacks; absent while unknown. */
   lacking?: number
-  /** For how long the first of them has been missing, by the clock of the side that lacks it. */
+  /** How long the oldest of those changes has been missing, by this side's clock. */
   missingMs?: number
 }
 
 export interface PeerConvergence {
   peer: string
   name?: string
-  /** What this replica has of the peer. */
+  /** The state of this replica relative to the peer. */
   here: Side
-  /** What the peer has of this replica. */
+  /** The state of the peer relative to this replica. */
   there: Side
 }
 
 export interface Convergence {
   /**
-   * Whether every change that this daemon or one of `peers` acknowledged before `asOf` has reached all of them: each has
-   * the value or a later one, and none has a value that was removed.
+   * Whether every change that this daemon or one of `peers` acknowledged before `asOf` has reached
+   * all of them: each has the value or a later one, and none has a removed value.
    */
   converged: boolean
-  /** Wall clock of this daemon when the question was asked. */
+  /** This daemon's wall-clock time when the check began. */
   asOf: number
   durationMs: number
   peers: PeerConvergence[]
-  /** Why the answer is no although every peer says yes. */
+  /** Why `converged` is false although the proofs of all peers succeeded. */
   reason?: 'linked-meanwhile' | 'loss' | 'store-failed' | 'busy'
 }
 
@@ -77,14 +80,14 @@ export interface FleetConvergence {
   converged: boolean
   asOf: number
   durationMs: number
-  /** Daemons that the answer covers, this one included. */
+  /** The number of daemons that the result covers, including this one. */
   count: number
-  /** Their peer ids, as far as one answer can list them. All of them are listed if there are `count`. */
+  /** The peer ids of those daemons. Truncated to fit one response if shorter than `count`. */
   members: string[]
   laggards: Laggard[]
 }
 
-/** What a reader has of its member. */
+/** The sync state of a reader relative to its member. */
 export interface ReaderStanding extends Side {
   peer: string
   /** Empty while unknown. */
@@ -92,43 +95,53 @@ export interface ReaderStanding extends Side {
 }
 
 export interface ReaderConvergence {
-  /** Whether each reader that was linked at the question has all that this member had then. */
+  /**
+   * Whether every reader that was linked when the check began has all changes that this member had
+   * at that time.
+   */
   converged: boolean
   readers: ReaderStanding[]
 }
 
 export interface ResyncResult {
-  /** Only `resynced` has changed anything. `no-member`: none answered in time. `not-saved`: the disk has failed. */
+  /**
+   * Only `resynced` has changed the replica. `no-member`: no member responded in time. `not-saved`:
+   * a disk write failed.
+   */
   outcome: 'resynced' | 'not-needed' | 'no-member' | 'member-incomplete' | 'not-saved' | 'busy'
   itemsDropped: number
   itemsReceived: number
-  /** False if the pull goes on after the answer. */
+  /** False if the pull is still running when the result is returned. */
   isComplete: boolean
-  /** Where the shell has saved the dropped items. */
+  /** The file in which the shell saved the dropped items. */
   file?: string
 }
 
-/** A write that somebody waits for. */
+/** A write whose replication a client waits for. */
 export interface Target {
   dots: readonly Dot[]
-  /** What the write removed. */
+  /** The dots that the write removed. */
   gone: readonly Dot[]
 }
 
 export interface PeerFreshness {
   peer: string
-  /** This replica has everything that the peer had this long before the question. Absent if that was never shown on this link. */
+  /**
+   * Staleness bound: this replica has all changes that the peer had this long before the request.
+   * Absent if no proof has succeeded on this link.
+   */
   ageMs?: number
 }
 
 export interface DrainResult {
   /**
-   * `stored`: a running peer has everything. `exchanged`: all peers are stopping too, and have everything.
-   * `no-peer`, `timeout`: nobody has confirmed it.
+   * - `stored`: a running peer has all changes.
+   * - `exchanged`: all peers are stopping too, and have all changes.
+   * - `no-peer`, `timeout`: no peer has confirmed the changes.
    */
   outcome: 'stored' | 'exchanged' | 'no-peer' | 'timeout'
-  /** Those that have everything; after a timeout, those that were waited for. */
+  /** The peers that have all changes; after a timeout, the peers that were still awaited. */
   peers: string[]
-  /** At most this many changes are only here. */
+  /** An upper bound on the number of changes that only this replica has. */
   unconfirmed: number
 }

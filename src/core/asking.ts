@@ -1,7 +1,10 @@
-/** Queries from the shell. Each is an event with a request id, and one effect with the same id answers it. */
+/**
+ * Requests from the shell to the core. A request is an event with an id, and its response is one
+ * effect with the same id.
+ */
 import type { CoreEffect, CoreEvent } from './events.ts'
 
-/** The effect that answers each event. */
+/** Maps the event type of each request to the effect type of its response. */
 interface Answers {
   greet: 'greeted'
   repair: 'repaired'

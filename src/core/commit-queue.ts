@@ -2,17 +2,19 @@
 import type { Change } from './map/change.ts'
 import type { Work } from './work.ts'
 
-/** One commit takes at most this much, so that no batch blocks the event loop or the disk for long. */
+/** The limits of one batch, so that no commit blocks the event loop or the disk for long. */
 const BATCH_BYTES_MAX = 4 * 1024 * 1024
 const BATCH_WORKS_MAX = 4096
 
 export class CommitQueue {
   readonly #waiting: Work[] = []
   #current: { change: Change; works: Work[] } | undefined
-  /** Why the store has failed. Nobody knows then what is on the disk, so nothing more is accepted. */
+  /**
+   * The error of a failed commit. The state of the disk is then unknown, so new work is rejected.
+   */
   failure: string | undefined
 
-  /** Whether no work waits and no commit is in progress. */
+  /** Whether the queue is empty and no commit is in progress. */
   get idle(): boolean {
     return this.#current === undefined && this.#waiting.length === 0
   }
@@ -32,13 +34,16 @@ export class CommitQueue {
     else work.done(false)
   }
 
-  /** Queues work ahead of all that waits. */
+  /** Inserts work at the front of the queue. */
   submitFirst(works: readonly Work[]): void {
     if (this.failure === undefined) this.#waiting.unshift(...works)
     else for (const work of works) work.done(false)
   }
 
-  /** Runs as much queued work as fits on an empty change, and then the work that `last` returns. Returns whether the commit needs an fsync. */
+  /**
+   * Runs one batch of queued work on an empty change, followed by the work that `last` returns.
+   * Returns whether the commit needs an fsync.
+   */
   begin(change: Change, last: () => Work | undefined = () => undefined): boolean {
     const works = this.#takeBatch()
     for (const work of works) work.run(change)
@@ -58,7 +63,7 @@ export class CommitQueue {
     return this.#waiting.splice(0, count)
   }
 
-  /** Ends the commit in progress, and tells each of its works the result. */
+  /** Ends the commit in progress, and calls the `done` callback of each work in its batch. */
   end(committed: boolean): void {
     const works = this.#current?.works ?? []
     this.#current?.change.replica.memory.requests.commitEnded()

@@ -26,58 +26,81 @@ import type { MapRole } from '../api/maps.ts'
 export type CoreEvent =
   /** A timer that the shell set for `Engine.deadline` has fired. */
   | { type: 'tick' }
-  /** Puts and deletes as data, applied atomically; answered by `written`. */
+  /** A list of puts and deletes, applied atomically. Response: `written`. */
   | { type: 'write'; id: number; mutations: LocalMutation[]; stream?: object | undefined }
-  /** Any write of a client; answered by `commanded`. */
+  /** A client's write of any data type. Response: `commanded`. */
   | ({ type: 'command'; id: number } & WriteRequest)
-  /** A client reads. It is enough to report this every 100 ms. It only changes who is served first. */
+  /**
+   * A client has read. This only affects scheduling priority, so one event per 100 ms is enough.
+   */
   | { type: 'read' }
   | { type: 'committed' }
   | { type: 'commitFailed'; message: string }
-  /** `dialled`: by this side. `role`: what the peer is to this map; if absent, a member. */
+  /**
+   * `dialled`: this side opened the connection. `role`: the peer's role in this map; `member` if
+   * absent.
+   */
   | { type: 'linkUp'; peer: string; dialled?: boolean; role?: MapRole }
-  /** `silentMs`: it has ended because nothing came for this long. */
+  /** `silentMs`: if the link timed out, how long the peer had been silent. */
   | { type: 'linkDown'; peer: string; silentMs?: number }
-  /** A part of a large message from or to the peer has arrived. */
+  /** A fragment of a large message from or to the peer was delivered. */
   | { type: 'linkProgress'; peer: string }
-  /** Gossip for the peer was dropped because its link is behind. The link has room now. */
+  /** Gossip for the peer was dropped because its link was congested. The link has room again. */
   | { type: 'gossipSkipped'; peer: string }
   /** The failure detector suspects the link, or has stopped suspecting it. */
   | { type: 'linkSuspect'; peer: string; isSuspect: boolean }
   | { type: 'message'; peer: string; bytes: Uint8Array }
   | { type: 'gossip'; author: string; deltas: Delta[]; bytes: number }
-  /** Someone waits until a linked peer has said hello; answered by `greeted`. */
+  /** Waits until a linked peer has sent its hello. Response: `greeted`. */
   | { type: 'greet'; id: number; peer: string }
   | { type: 'repair'; id: number; peer: string }
-  /** An operator asks whether all linked peers have the same; answered by `convergence` within this time. */
+  /** Checks within the timeout whether all linked peers have converged. Response: `convergence`. */
   | { type: 'converged'; id: number; withinMs: number }
-  /** An operator asks whether all reachable daemons have converged, also those behind others; answered by `fleetConvergence`. */
+  /**
+   * Checks whether all reachable daemons have converged, including those without a direct link.
+   * Response: `fleetConvergence`.
+   */
   | { type: 'fleetConverged'; id: number; withinMs: number }
-  /** An operator asks whether the linked readers have all that is here; answered by `readerConvergence`. */
+  /** Checks whether the linked readers have all local changes. Response: `readerConvergence`. */
   | { type: 'readersConverged'; id: number; withinMs: number }
-  /** An operator makes this reader equal to its member (L8); answered by `resynced`. */
+  /** Resyncs this reader from its member (L8). Response: `resynced`. */
   | { type: 'resync'; id: number; withinMs: number }
-  /** The answer to `dropping`: where the items are on disk, or undefined if they could not be saved. */
+  /** The shell's response to `dropping`: the file with the items, or undefined if saving failed. */
   | { type: 'saved'; file: string | undefined }
-  /** A client waits until this many peers have a write of this replica; answered by `confirmed`. */
+  /** Waits until `peers` peers have a write of this replica. Response: `confirmed`. */
   | { type: 'confirm'; id: number; target: Target; peers: number; withinMs: number }
-  /** A client waits for a write of another replica; answered by `awaited`. */
+  /** Waits until a write of another replica has arrived here. Response: `awaited`. */
   | { type: 'await'; id: number; target: Target; withinMs: number }
-  /** A Pub/Sub message of `author` waits for its latest write; answered by `awaited`. */
+  /**
+   * Delays a Pub/Sub message until `dot`, its author's latest write, is applied. Response:
+   * `awaited`.
+   */
   | { type: 'follow'; id: number; author: string; dot: Dot }
-  /** A client wants to know how old the data here may be, and that it is not older; answered by `freshness`. */
+  /**
+   * Measures the staleness of this replica, and tries to bring it within `staleMs`. Response:
+   * `freshness`.
+   */
   | { type: 'fresh'; id: number; staleMs: number; withinMs: number }
-  /** The daemon stops, and takes no more writes; answered by `drained` when others have its data, or after this time. */
+  /**
+   * The daemon is stopping, and accepts no more writes. Response: `drained`, when peers have its
+   * data or at the timeout.
+   */
   | { type: 'drain'; id: number; withinMs: number; leaves: boolean }
   /** An operator's decision about removals that are held back (R13). */
   | { type: 'removals'; decision: 'approve' | 'refuse' }
-  /** Each address that was known at the start was dialled once, with any result; or the expected fleet has met. */
+  /**
+   * Peer discovery has finished: each address known at startup was dialled once, successfully or
+   * not; or the expected members of a new fleet have met.
+   */
   | { type: 'searched' }
-  /** This copy is the first of a named map, and so complete (N1); answered by `founded` when that is on disk. */
+  /**
+   * Marks this replica as the first, and so complete, copy of a named map (N1). Response:
+   * `founded`, once that is durable.
+   */
   | { type: 'found'; id: number }
-  /** Whether this daemon is the only member that remains. */
+  /** Reports whether this daemon is the only remaining member. */
   | { type: 'last'; isLast: boolean }
-  /** An operator will connect this daemon to another one now. */
+  /** An operator is about to connect this daemon to another one. */
   | { type: 'joining' }
 
 export type WriteOutcome =
@@ -87,40 +110,50 @@ export type WriteOutcome =
       refusal: Refusal | { code: 'OVERLOADED' | 'STORE_FAILED' | 'READ_ONLY'; message: string }
     }
 
-/** `dots` are those of its mutations, `removed` are the items that these replaced. */
+/** `dots`: the dots of the command's mutations. `removed`: the dots of the superseded items. */
 export type CommandOutcome =
   { ok: true; value: unknown; dots: Dot[]; removed: Dot[] } | Extract<WriteOutcome, { ok: false }>
 
 export type CoreEffect =
   /**
-   * The store must answer with `committed` or `commitFailed`. There is never a second commit before that. `format`: of the store
-   * after it. Without `sync` it may answer before the batch is on disk, if it writes it no later than the next one with `sync`.
+   * Writes a batch. The store must respond with `committed` or `commitFailed`; no other commit is
+   * emitted until then. `format` is the store's format after the batch. Without `sync`, the store
+   * may respond before the batch is durable, but must write it no later than the next batch with
+   * `sync`.
    */
   | { type: 'commit'; batch: RawBatch; sync: boolean; format: Format }
   | { type: 'send'; peer: string; lane: 'control' | 'bulk'; bytes: Uint8Array }
   | { type: 'publish'; bytes: Uint8Array }
   | { type: 'disconnect'; peer: string; reason: string; retryMs: number }
   | { type: 'written'; id: number; outcome: WriteOutcome }
-  /** Keys whose visible state may have changed. `position`: what watchers know when they know these. */
+  /**
+   * Keys whose visible state may have changed. `position`: the watch cursor after these changes.
+   */
   | { type: 'changed'; keys: Iterable<string>; position: WatchPosition }
   | { type: 'commanded'; id: number; outcome: CommandOutcome }
-  /** `isLinked`: the peer has said hello. Otherwise its link has ended. */
+  /** `isLinked`: true if the peer has sent its hello, false if its link has closed. */
   | { type: 'greeted'; id: number; isLinked: boolean }
   | { type: 'repaired'; id: number; peer: string; receipt: Receipt }
   | { type: 'convergence'; id: number; result: Convergence }
   | { type: 'fleetConvergence'; id: number; result: FleetConvergence }
   | { type: 'readerConvergence'; id: number; result: ReaderConvergence }
   | { type: 'resynced'; id: number; result: ResyncResult }
-  /** A resync will drop these items, and no other daemon may have them. It waits for the event `saved`. */
+  /**
+   * A resync is about to drop these items, which may be the last copies. It continues after the
+   * event `saved`.
+   */
   | { type: 'dropping'; items: readonly Item[] }
   /** The peers that have the write on disk. */
   | { type: 'confirmed'; id: number; peers: string[] }
-  /** How much of the write is still missing here. */
+  /** `missing`: how much of the write has not arrived here yet. */
   | { type: 'awaited'; id: number; missing: number }
   | { type: 'freshness'; id: number; peers: PeerFreshness[] }
   | { type: 'drained'; id: number; result: DrainResult }
   | { type: 'founded'; id: number; isComplete: boolean }
-  /** Of two contents of one dot (R14), the second is not held any more. It must be logged for operators. */
+  /**
+   * A dot conflict (R14): two items had the same dot, and `lost` was discarded. The shell must log
+   * it for operators.
+   */
   | { type: 'twin'; peer: string; kept: Item; lost: Item }
   /** This process must exit. */
   | { type: 'fatal'; code: 'DUPLICATE_IDENTITY'; message: string }

@@ -12,14 +12,14 @@ export class EngineHost {
   readonly #counters = new Map<string, number>()
   #effects: CoreEffect[] = []
   #now: Now
-  /** Present in a named map. */
+  /** Set only in a named map. */
   reportLimit: ReportLimit | undefined
 
   constructor(now: Now) {
     this.#now = now
   }
 
-  // These are arrow functions, because the parts receive them one by one.
+  // Arrow functions, so that they stay bound when they are passed to the parts separately.
 
   readonly now = (): Now => this.#now
   readonly emit = (effect: CoreEffect): void => {
@@ -35,7 +35,7 @@ export class EngineHost {
     this.#now = now
   }
 
-  /** Returns the effects since `setNow`. */
+  /** Returns the buffered effects, and clears the buffer. */
   takeEffects(): CoreEffect[] {
     const effects = this.#effects
     this.#effects = []

@@ -1,7 +1,7 @@
 /**
- * Assertions of the rules (docs/internals/protocol.md). They state what the code around them guarantees for every input. Input itself
- * is checked and refused, never asserted. If an assertion fails, the program has a bug, and must stop because data could
- * be lost.
+ * Assertions of the rules (docs/internals/protocol.md). An invariant holds for every input: bad
+ * input is validated and rejected, never asserted. A failed assertion is a bug, and the program
+ * must stop because it could lose data.
  */
 
 type Rule = 'R3' | 'R6' | 'R7' | 'R9' | 'R12' | 'R14' | 'L7'

@@ -1,5 +1,6 @@
 /**
- * How often a map does its regular work. A member may hold a thousand maps with a leaf each, so these do it less often (N5).
+ * The intervals of a map's periodic work. A member may hold a thousand maps with one leaf each, so
+ * maps with leaves use longer intervals (N5).
  *
  * Rules: docs/internals/maps.md#writers
  */
@@ -7,16 +8,19 @@ import type { EngineOptions } from './settings.ts'
 
 type Paced = Pick<EngineOptions, 'settings' | 'members'>
 
-/** With the default settings the factors give exactly the limits. A longer setting stays as it is. */
+/**
+ * The interval is multiplied by `factor`, up to `msMax`; the default settings give exactly `msMax`.
+ * A configured interval above `msMax` is not changed.
+ */
 const COMPARE = { factor: 12, msMax: 60_000 }
 const COLLECT = { factor: 20, msMax: 10 * 60_000 }
 
-/** The time between two comparisons with the same peer. */
+/** The interval between digest comparisons with the same peer. */
 export function compareEveryMs(options: Paced): number {
   return slowed(options, options.settings.repair.interval, COMPARE)
 }
 
-/** The time between two regular rounds of garbage collection. */
+/** The interval between periodic rounds of garbage collection. */
 export function collectEveryMs(options: Paced): number {
   return slowed(options, options.settings.expiry.purgeInterval, COLLECT)
 }

@@ -1,4 +1,4 @@
-/** The parts of an engine, connected with each other. */
+/** Constructs the parts of an engine, and wires them together. */
 import { toBinary } from './dots/bytes.ts'
 import { Broadcasts } from './gossip/broadcasts.ts'
 import type { EngineHost } from './host.ts'
@@ -38,7 +38,7 @@ export interface EngineParts {
   holdBack: HoldBack
   staging: Staging
   trust: Trust
-  /** Absent if a network key tells maps apart. */
+  /** Absent if there is a network key, which already identifies the map. */
   identity: MapIdentity | undefined
   writes: LocalWrites
   format: FormatSwitch
@@ -99,7 +99,8 @@ export function connectParts(
     waitsForMemory: (bytes) => links.collector.holdsWrite(bytes),
     broadcast: (deltas) => broadcasts.add(deltas),
   })
-  // Synced: peers rely on the format and the mark that this daemon has announced.
+  // This needs an fsync: peers rely on the format and the garbage collection high-water mark that
+  // this daemon has announced.
   const store = (): void => shared.submit(barrier(() => undefined))
   const format: FormatSwitch = new FormatSwitch(
     {

@@ -1,7 +1,7 @@
 /**
- * The links to peers: dispatches each event and message to the part that handles it. Those are the greeting, the sessions with
- * their schedule (`peers/`), the answers to peers that repair (`anti-entropy/answerer.ts`), the questions, the member list, and
- * garbage collection.
+ * The links to peers. Dispatches each link event and message to its handler: the hello handshake,
+ * the anti-entropy sessions and their schedule (`peers/`), the anti-entropy responder
+ * (`anti-entropy/answerer.ts`), convergence checks, the member list, or garbage collection.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -42,7 +42,10 @@ import type { Unsynced } from './unsynced.ts'
 import { decodeLink, encodeLink, isForAsker } from './wire/link.ts'
 import type { LinkBodies, LinkMessage, LinkType } from './wire/link.ts'
 
-/** Messages that need not wait for a sync (R18). They say nothing of the map, or only what is synced already. */
+/**
+ * Message types that need not wait for an fsync (R18), because they reveal no unsynced state of the
+ * map.
+ */
 const SENT_AT_ONCE: ReadonlySet<LinkType> = new Set([
   'hello',
   'refused',
@@ -52,7 +55,7 @@ const SENT_AT_ONCE: ReadonlySet<LinkType> = new Set([
   'coverAsk',
   'coverAnswer',
 ])
-/** Messages for one peer that wait for a sync. So many come only while the disk does not answer. */
+/** The limit of messages per peer that wait for an fsync. Only a stalled disk reaches it. */
 const UNSENT_MAX = 4096
 /** A replica counts as complete if a complete peer has confirmed it within this many repair intervals. */
 const CONFIRMED_INTERVALS = 3
@@ -60,14 +63,14 @@ const CONFIRMED_INTERVALS = 3
 export interface PeerLinksHost extends SessionsHost {
   recent: RecentDots
   unsynced: Unsynced
-  /** Absent if a network key tells maps apart. */
+  /** Absent if there is a network key, which already identifies the map. */
   identity: MapIdentity | undefined
   format: FormatSwitch
   collecting: Pick<CollectorHost, 'write' | 'release' | 'queuedBytes' | 'store'> & {
     history: RoundHistory
   }
   mayHaveWritten(): boolean
-  /** Whether nothing waits for the store. */
+  /** Whether the commit queue is idle. */
   isIdle(): boolean
 }
 
@@ -83,13 +86,13 @@ export class PeerLinks {
   readonly leafGuard: LeafGuard
   /** Absent if the shell keeps no member list. */
   readonly members: MemberGossip | undefined
-  /** The shortest time that any member wants between two comparisons. */
+  /** The shortest comparison interval that any linked member has requested in its hello. */
   #idleMs = 0
   readonly #host: PeerLinksHost
   readonly #schedule: Schedule
   readonly #neighbours = new NeighbourTracker(this.peers)
   readonly #catchUp: CatchUp
-  /** By link, the messages that wait until what they say is on disk (R18). */
+  /** By peer id, the outgoing messages that are buffered until the next fsync (R18). */
   readonly #unsent = new Map<string, CoreEffect[]>()
 
   constructor(host: PeerLinksHost) {
@@ -175,7 +178,10 @@ export class PeerLinks {
     })
   }
 
-  /** Whether anybody listens to gossip, and all of them may learn of removals (E19). */
+  /**
+   * Whether there is a peer or reader to gossip to, and no peer from which tentative removals must
+   * be withheld (E19).
+   */
   get mayGossip(): boolean {
     if (this.peers.size + this.readers.size === 0) return false
     if (this.#host.replica.tentative.entries.size === 0) return true
@@ -202,17 +208,17 @@ export class PeerLinks {
     this.greeting.sendHello(peer)
   }
 
-  /** The map has an identity now that some peers do not know yet. */
+  /** Sends the map's new identity to the peers that do not know it yet. */
   announceIdentity(): void {
     for (const peer of this.peers.values()) this.greeting.announceIdentity(peer)
   }
 
-  /** This daemon has switched to another format. */
+  /** Tells all peers that this daemon has switched to another format. */
   announceFormat(): void {
     for (const peer of this.peers.values()) this.greeting.announceFormat(peer)
   }
 
-  /** Ends everything that belongs to a link. `silentMs`: for how long nothing had come. */
+  /** Releases all state of a closed link. `silentMs`: how long the peer had been silent. */
   down(id: string, silentMs = 0): void {
     this.#unsent.delete(id)
     const peer = this.peers.get(id)
@@ -228,7 +234,7 @@ export class PeerLinks {
     this.#host.clock.peerGone(id)
   }
 
-  /** Restarts the timeouts for a peer. They measure the lack of progress, not how long one message takes. */
+  /** Restarts a peer's timeouts. They are idle timeouts, so a large message may take longer. */
   progress(id: string): void {
     const peer = this.peers.get(id)
     peer?.restartTimeouts(this.#host.now().mono)
@@ -296,14 +302,14 @@ export class PeerLinks {
     peer.answerer.handle(message)
   }
 
-  /** Sends the messages that have waited for a sync, if it has come. */
+  /** Flushes the buffered messages once no commit is unsynced. */
   sendIfSynced(): void {
     if (this.#host.unsynced.any || this.#unsent.size === 0) return
     for (const effects of this.#unsent.values()) effects.forEach((one) => this.#host.emit(one))
     this.#unsent.clear()
   }
 
-  /** Deltas arrived by gossip. A gap or an announcement may need a pull earlier than planned. */
+  /** Inspects deltas from gossip. A gap or an announced item may need an early pull. */
   gossip(author: string, deltas: readonly Delta[]): void {
     const writer = this.#host.writer()
     for (const [index, { dot, announcedBytes }] of deltas.entries()) {
@@ -317,7 +323,10 @@ export class PeerLinks {
     }
   }
 
-  /** A write waits for earlier ones. Asks its author if that is given and linked, otherwise any peer. */
+  /**
+   * Pulls the predecessors of a held-back write: from its author if that is given and linked,
+   * otherwise from any peer.
+   */
   pullMissing(author: string | undefined): void {
     this.#schedule.pullMissing(author)
   }
@@ -347,8 +356,8 @@ export class PeerLinks {
   }
 
   /**
-   * This process stalled, and messages that peers sent meanwhile are still unread. So restart every timeout that waits
-   * for a peer.
+   * Restarts every timeout that waits for a peer. Called after this process has stalled, when the
+   * messages that peers sent meanwhile are still unread.
    */
   restartTimeouts(): void {
     const { mono } = this.#host.now()
@@ -391,21 +400,23 @@ export class PeerLinks {
     const { clock, completeness, options, reader, replica } = this.#host
     const { asOf } = completeness
     if (asOf > 0 && replica.memory.leavesOut) return { state: 'complete-as-of', asOf }
-    // A hub of metered spokes hears from them only as often as they allow.
+    // If all linked members are metered, they confirm completeness only at their own interval.
     const confirmedMs = CONFIRMED_INTERVALS * Math.max(compareEveryMs(options), this.#idleMs)
-    // A writing leaf compares seldom, so the loss of its only link must count at once.
+    // A writing leaf compares rarely, so losing its only link must take effect at once.
     const isCutOff = options.role === 'writer' && this.peers.size === 0
     const isVoid = clock.hasSlept(now) || isCutOff || reader?.divergence.isDiverged === true
     return completeness.state(now.mono, isVoid ? -Infinity : confirmedMs)
   }
 
-  /** How many dots in gaps no linked peer has. */
+  /** The number of dots in gaps that no linked peer has. */
   dotsLost(): number {
     const reports = Array.from(this.peers.values(), ({ gapReport }) => gapReport)
     return countLostDots(this.#host.replica.context, reports)
   }
 
-  /** Whether no linked peer has, or may still report, dots that are missing here. */
+  /**
+   * Whether this replica has caught up: no linked peer has, or may yet report, dots that it lacks.
+   */
   hasAllOfPeers(): boolean {
     const { mono } = this.#host.now()
     const { context } = this.#host.replica
@@ -421,7 +432,10 @@ export class PeerLinks {
     return this.#catchUp.isUnderWay(this.#host.replica.context, this.#host.now().mono)
   }
 
-  /** Whether a key must not be emptied because of dots that are only dead by hearsay here (R5). */
+  /**
+   * Whether hearsay removals (known only from a peer's report) must not be passed on where they
+   * would empty a key, because the replacement values may not have arrived here yet (R5).
+   */
   keepsHearsay(): boolean {
     return this.#catchUp.mayLackSuccessors(this.#host.replica.context, this.#host.now().mono)
   }
@@ -493,7 +507,7 @@ export class PeerLinks {
     })
   }
 
-  /** What the answerers of peers and readers share. */
+  /** The dependencies that the responders for peers and for readers have in common. */
   #answering(): ReaderLinksHost['answering'] {
     return {
       replica: this.#host.replica,

@@ -1,11 +1,14 @@
-/** The bytes of about the last second, as a sum that decays exponentially. A window of this size is a second of the link. */
+/**
+ * An exponentially decaying sum of bytes, which approximates the last second. A flow control window
+ * of this size holds one second of the link's throughput.
+ */
 const DECAY_MS = 1_000
 
 export class RecentBytes {
   #bytes = 0
   #at = 0
 
-  /** Returns the sum at this monotonic time. */
+  /** Adds bytes at a monotonic time, and returns the new sum. */
   add(bytes: number, mono: number): number {
     this.#bytes = bytes + this.#bytes * Math.exp(Math.min(this.#at - mono, 0) / DECAY_MS)
     this.#at = mono

@@ -1,6 +1,6 @@
 /**
- * Limits what a named map logs, and what it writes to the file of conflicts, because a leaf can cause both at will (N4). The counters
- * still count every case.
+ * Rate-limits a named map's log lines and its entries in the conflicts file, because a leaf can
+ * trigger both at will (N4). The counters still count every occurrence.
  *
  * Rules: docs/internals/maps.md#writers
  */
@@ -9,14 +9,14 @@ import { sizeOf } from './map/item.ts'
 import type { MemoryBound } from './map/memory-bound.ts'
 
 const PERIOD_MS = 10 * 60_000
-/** Of each kind, so that one kind cannot hide another. */
+/** Log lines per period for each message, so that one message cannot crowd out another. */
 const LINES_MAX = 10
 
 export class ReportLimit {
   readonly #memory: MemoryBound
   readonly #lines = new Map<string, number>()
   #twinBytes = 0
-  /** Monotonic. */
+  /** Monotonic time. */
   #periodEndsAt = -Infinity
 
   constructor(memory: MemoryBound) {

@@ -13,25 +13,27 @@ export const ORDER_WAIT_MS = 10_000
 /** The settings of the core. Durations are milliseconds, sizes are bytes. `config/default.yaml` explains them. */
 export interface CoreSettings {
   repair: {
-    /** Time between two comparisons with the same peer. */
+    /** The interval between digest comparisons with the same peer. */
     interval: number
-    /** Each wait is longer or shorter by up to this fraction of `interval`. */
+    /** Each interval varies at random by up to this fraction. */
     jitter: number
-    /** Dots that are missing for less than this are left to gossip. */
+    /**
+     * Dots that have been missing for less than this are not pulled: gossip may still bring them.
+     */
     pullDelay: number
-    /** How long a gap may exist before this daemon asks for it. */
+    /** How long a gap may exist before this daemon pulls it. */
     gapDelay: number
     /** A session without progress for this time is aborted. */
     sessionTimeout: number
     /** Bytes of a pull that may be in flight to one peer at a time. */
     windowBytes: number
-    /** Sessions that are answered at a time. Further peers get "busy". */
+    /** The limit of concurrent sessions as responder. Further peers get "busy". */
     sessionsMax: number
-    /** How much all answered pulls together may send per second. */
+    /** The rate limit for all pull responses together. */
     bytesPerSecond: number
-    /** How many keys may be emptied within an hour by removals that nothing proves; a hundredth of all keys, if that is more. */
+    /** How many keys unproven removals may empty per hour; 1 % of all keys if that is more. */
     removalsMax: number
-    /** For how long further removals are held back. */
+    /** How long removals beyond `removalsMax` are held back. */
     removalHold: number
   }
   gossip: {
@@ -39,7 +41,7 @@ export interface CoreSettings {
     inlineBytes: number
   }
   order?: {
-    /** How long a write of a peer that is alive waits for the earlier ones. If absent, `ORDER_WAIT_MS`. */
+    /** How long a write from a live peer waits for its predecessors. Default: `ORDER_WAIT_MS`. */
     wait: number
   }
   /** Limits for local writes and for memory. The protocol limits what peers send. */
@@ -48,15 +50,21 @@ export interface CoreSettings {
     inboxBytes: number
   }
   expiry: {
-    /** How far the clocks of the fleet may normally differ. */
+    /** The tolerated clock skew within the fleet. */
     skew: number
-    /** Further time before an item with a TTL of format 1 is removed, or a generation if absent members hold up much garbage. */
+    /**
+     * The grace period before an expired item of format 1 is removed. It also applies to a
+     * generation if absent members block the collection of much garbage.
+     */
     grace: number
-    /** For how long after its deadline a quorum keeps a generation that absent members may have extended. If absent, `EXPIRY_HOLD_MS`. */
+    /**
+     * How long after its deadline a quorum keeps a generation whose TTL absent members may have
+     * extended. Default: `EXPIRY_HOLD_MS`.
+     */
     hold?: number
-    /** Whose expired keys a full daemon deletes without confirmations. If absent, `own`. */
+    /** Whose expired keys a full daemon evicts without confirmation. Default: `own`. */
     evict?: 'own' | 'all'
-    /** A put with a TTL gets a fixed one if its key begins with one of these. */
+    /** A put with a TTL gets a fixed TTL if its key has one of these prefixes. */
     fixedPrefixes?: readonly string[]
     purgeInterval: number
   }
@@ -66,10 +74,10 @@ export function orderWaitOf({ order }: CoreSettings): number {
   return order?.wait ?? ORDER_WAIT_MS
 }
 
-/** The only randomness of the core; seeded in tests. */
+/** The core's only source of randomness; seeded in tests. */
 export interface Random {
   bytes(count: number): Uint8Array
-  /** Evenly distributed in [0, 1). */
+  /** Uniformly distributed in [0, 1). */
   float(): number
 }
 
@@ -80,7 +88,7 @@ export interface EngineOptions {
   random: Random
   /** The map's id, 16 bytes. */
   map: Uint8Array
-  /** What this daemon is to the map. If absent, a member. */
+  /** This daemon's role in the map. Default: `member`. */
   role?: MapRole
   /** 8 bytes of the peer id's hash. */
   peerHash: Uint8Array
@@ -89,41 +97,61 @@ export interface EngineOptions {
   /** The id of this peer, as its peers know it. */
   peerId: string
   name: string
-  /** The start nonce of this process: at least 8 bytes that begin with the time. If absent, random bytes. */
+  /**
+   * The start nonce of this process: at least 8 bytes, beginning with the start time. Default:
+   * random bytes.
+   */
   nonce?: Uint8Array
   /** The version of hearsay that is announced to peers. */
   release?: string
   /** Whether bootstrap peers are configured or known from earlier runs. */
   hasPeers: boolean
-  /** Whether this daemon is the first of its fleet, by its settings. */
+  /** Whether this daemon is configured as the first of its fleet. */
   first: boolean
-  /** Whether the event `searched` will come. */
+  /** Whether the shell will send the event `searched` after peer discovery. */
   searches?: boolean
-  /** Whether there is no network key. Then an identity must tell this map from others (`map-identity.ts`). */
+  /**
+   * True if there is no network key. The map then needs an identity to distinguish it from other
+   * maps (`map-identity.ts`).
+   */
   keyless?: boolean
-  /** The member list to exchange with peers. After changing it, the shell gives the engine a `tick`. */
+  /** The member list to exchange with peers. After changing it, the shell sends a `tick`. */
   members?: MemberList
-  /** The latest format that it offers; 1 if absent. The switch needs `members`. */
+  /** The highest format that this daemon offers. Default: 1. Switching formats needs `members`. */
   formatMax?: Format
-  /** Whether format 2 is final, whatever members offer (L3). When this turns true, the shell gives the engine a `tick`. */
+  /**
+   * Whether format 2 is final, regardless of the formats that members offer (L3). When this becomes
+   * true, the shell sends a `tick`.
+   */
   isFormatFinal?: () => boolean
-  /** Whether it bootstraps a new fleet together with others. The event `searched` then says that they have met. */
+  /**
+   * Whether this daemon bootstraps a new fleet together with others. The event `searched` then
+   * means that they have met.
+   */
   expectsFleet?: boolean
-  /** Peers that connect beyond this number are refused. */
+  /** Inbound peers beyond this number are rejected. */
   peersMax?: number
-  /** Whether peers are asked to compare no more often than `repair.interval` of this daemon. */
+  /**
+   * Whether peers are asked to compare digests no more often than this daemon's `repair.interval`.
+   */
   metered?: boolean
-  /** When its store was last replaced by a backup, wall-clock milliseconds. */
+  /** When the store was last restored from a backup, in wall-clock milliseconds. */
   restoredAt?: number | undefined
 }
 
-/** The options for a named map. It is in format 2 from its birth, and only the event `found` makes its first copy complete (N1). */
+/**
+ * Returns the options for a named map. Such a map starts in format 2, and only the event `found`
+ * makes its first copy complete (N1).
+ */
 export function ofNamedMap<T extends Partial<EngineOptions>>(options: T): T {
   const founding = { hasPeers: true, first: false, searches: false, expectsFleet: false }
   return { ...options, ...founding, peersMax: Infinity, isFormatFinal: () => true }
 }
 
-/** The options as they hold for a reader: it is in format 2, has no member list, and is complete only by a member's word. */
+/**
+ * Returns the options for a reader. It uses format 2, has no member list, and becomes complete only
+ * when a member confirms it.
+ */
 export function ofReader(given: EngineOptions): EngineOptions {
   const options = ofNamedMap(given)
   delete options.members

@@ -1,4 +1,6 @@
-/** What a shell shows of the core: copies, so that nothing outside reads what the engine works with. */
+/**
+ * Status snapshots for the shell. They are copies, so no caller can see the engine's live state.
+ */
 import type { ActorId } from './dots/bytes.ts'
 import type { Context } from './dots/context.ts'
 import type { GarbageState } from './expiry/gc/collector.ts'
@@ -30,12 +32,20 @@ export interface CoreStatus {
     gaps: number
     /** Dots in gaps that no peer has. */
     dotsLost: number
-    /** Peers reported changes which are not here yet. After two minutes a change that no peer has is no longer counted. */
+    /**
+     * Whether peers have reported changes that have not arrived yet. A change that no peer has
+     * stops counting after two minutes.
+     */
     catchingUp: boolean
   }
-  /** `waitingWrites` counts the writes in the hold-back queue. `waitingBytes` is their memory and that of staged pulls. */
+  /**
+   * `waitingWrites`: the writes in the hold-back queue. `waitingBytes`: the memory of those writes
+   * and of staged pulls.
+   */
   order: OrderStatus & { waitingWrites: number; waitingBytes: number }
-  /** Wall clock when lost records were found that are not all back yet; 0 if there are none. */
+  /**
+   * The wall-clock time when a loss of records was detected; 0 if there is none left to recover.
+   */
   lossAt: number
   rolledBack: RolledBack | undefined
   /** Present on a reader that has diverged (L8). */
@@ -51,25 +61,25 @@ export interface PeerState {
   complete: boolean
   repairing: boolean
   lastDigest: { at: number; agreed: boolean } | undefined
-  /** How many dots it had at the last comparison, and by how many this was less than this replica had. */
+  /** The peer's dot count at the last comparison, and how far that was below this replica's. */
   dots: { seen: number; behind: number } | undefined
   /** Dots of the peer that are still missing here; absent while unknown. */
   dotsBehind: number | undefined
   clockOffsetMs: number | undefined
-  /** For how long the peer has not answered; absent if no answer is due. */
+  /** How long a request to the peer has been unanswered; absent if none is pending. */
   unansweredMs: number | undefined
   lastReceipt: Receipt | undefined
 }
 
-/** A linked reader, by its hello and its latest digest. */
+/** A linked reader, as described by its hello and its latest digest. */
 export interface ReaderState {
   peer: string
-  /** Empty before its hello. */
+  /** Empty until the reader's hello has arrived. */
   name: string
   release: string | undefined
-  /** Wall clock of that digest. */
+  /** The wall-clock time of the latest digest. */
   comparedAt: number | undefined
-  /** How many dots fewer it had then. */
+  /** How many dots the reader was behind at that time. */
   dotsBehind: number | undefined
   isDiverged: boolean
 }

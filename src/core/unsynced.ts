@@ -1,6 +1,7 @@
 /**
- * Commits that readers see already, and that are not on disk yet (R18). They hold only gossip, which is durable at its writer.
- * The next synced commit covers them. This asks for one when they are too old or too large, or when a message waits for them.
+ * Tracks commits that are visible to reads but not yet fsynced (R18). They contain only gossip,
+ * which is durable at its writer. The next synced commit makes them durable. One is requested when
+ * they exceed an age or size limit, or when an outgoing message waits for them.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -16,7 +17,7 @@ export class Unsynced {
   readonly #submit: (work: Work) => void
   #any = false
   #bytes = 0
-  /** Monotonic time when a sync is due. Infinite if none is needed, or one is on its way. */
+  /** Monotonic time when a sync is due. Infinity if none is needed, or one is already pending. */
   #syncAt = Infinity
   /** Whether the commit in progress is synced. */
   #isSyncing = false
@@ -34,7 +35,10 @@ export class Unsynced {
     return this.#syncAt
   }
 
-  /** Decides whether a commit is synced. Then it covers all before it, also if it changes nothing itself. */
+  /**
+   * Returns whether a commit must be fsynced. A synced commit makes all earlier ones durable, so it
+   * is written even if its own change is empty.
+   */
   begin(change: Change, needsSync: boolean, mono: number): boolean {
     const bytes = needsSync ? Infinity : this.#bytes + bytesOf(change)
     // Peers rely on the format that a daemon has announced.
@@ -51,12 +55,12 @@ export class Unsynced {
     return sync
   }
 
-  /** The store has answered the commit in progress. */
+  /** Called when the store has acknowledged the commit in progress. */
   committed(): void {
     if (this.#isSyncing) this.clear()
   }
 
-  /** Forgets them: they are on disk, or the store has failed and no sync will come. */
+  /** Resets the state: the commits are durable, or the store has failed and no sync will follow. */
   clear(): void {
     this.#any = false
     this.#bytes = 0
@@ -64,7 +68,7 @@ export class Unsynced {
     this.#isSyncing = false
   }
 
-  /** Asks for a synced commit, unless none is needed or one is on its way. */
+  /** Requests a synced commit, unless none is needed or one is already pending. */
   requestSync(): void {
     if (this.#syncAt === Infinity) return
     this.#syncAt = Infinity

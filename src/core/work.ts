@@ -1,21 +1,27 @@
-/** A step in the commit queue. */
+/** A unit of work in the commit queue. */
 import type { Change } from './map/change.ts'
 
-/** What a waiting mutation costs besides its key and value, so that very many tiny ones are limited, too. */
+/**
+ * The bytes charged per queued mutation in addition to its key and value, so that the queue limit
+ * also bounds many tiny mutations.
+ */
 export const MUTATION_OVERHEAD_BYTES = 512
 
 export interface Work {
-  /** Its size for the queue and the batch, bytes. */
+  /** The size that counts towards the queue and batch limits. */
   bytes: number
-  /** Whether it is done only when it is on disk, with all before it. Only gossip is shown earlier (R18). */
+  /**
+   * Whether `done` must wait until this work and all earlier work is durable. Only gossip becomes
+   * visible before the fsync (R18).
+   */
   needsSync: boolean
-  /** Adds its part to the change. It must not fail, so everything that can be wrong was checked before. */
+  /** Adds this work to the change. It must not fail: all validation happens beforehand. */
   run(change: Change): void
   /** Called when the batch is stored and applied, or has failed. */
   done(committed: boolean): void
 }
 
-/** A commit that does not change the map. When it is done, everything that this replica has now is on disk. */
+/** A sync barrier: an empty commit. When it completes, the replica's current state is durable. */
 export function barrier(done: (committed: boolean) => void): Work {
   return { bytes: 0, needsSync: true, run: (change) => change.forceCommit(), done }
 }

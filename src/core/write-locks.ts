@@ -1,10 +1,12 @@
 /**
- * Isolation for writes that take several commits, such as the RENAME of a large set.
+ * Isolation for writes that span several commits, such as the RENAME of a large set.
  *
- * Such a write locks its keys and its stream until it ends. Other writes of this daemon that name one of these wait, and so do the
- * later ones of their streams. So writes of one key apply one after the other, and those of one client in their order.
+ * Such a write locks its keys and its stream until it ends. Other local writes that need one of
+ * these locks wait, and so do the later writes of their streams. So writes to one key are
+ * serialized, and the writes of one client keep their order.
  *
- * A write takes all its locks at once, in the commit in which it found them free. So there is no deadlock.
+ * A write acquires all its locks at once, in the commit in which it found them free, so it cannot
+ * deadlock.
  */
 import { nameInDatabase } from './data-types/cells/databases.ts'
 import type { WriteRequest } from './data-types/write/transaction.ts'
@@ -20,7 +22,10 @@ export class WriteLocks<W extends WriteRequest> {
   readonly #byWrite = new Map<W, Holder<W>>()
   readonly #byLock = new Map<Lock, Holder<W>>()
 
-  /** Returns whether another write holds a lock that this one needs. It then waits, and `release` of the other returns it. */
+  /**
+   * Queues the write if another write holds a lock that it needs, and returns whether it did. The
+   * holder's `release` returns the queued writes.
+   */
   queueIfLocked(write: W): boolean {
     if (this.#byLock.size === 0 || this.#byWrite.has(write)) return false
     for (const lock of locksOf(write)) {
@@ -33,7 +38,10 @@ export class WriteLocks<W extends WriteRequest> {
     return false
   }
 
-  /** Locks the keys and the stream of a write that continues in the next commit. `queueIfLocked` has found them free. */
+  /**
+   * Locks the keys and the stream of a write that continues in the next commit. `queueIfLocked`
+   * must have found them free.
+   */
   acquire(write: W): void {
     if (this.#byWrite.has(write)) return
     const holder: Holder<W> = { locks: [], waiting: [] }
@@ -41,7 +49,7 @@ export class WriteLocks<W extends WriteRequest> {
     for (const lock of locksOf(write)) this.#grant(lock, holder)
   }
 
-  /** Frees the locks of a write. Returns the writes that have waited for them, in their order. */
+  /** Releases the locks of a write. Returns the writes that waited for them, in FIFO order. */
   release(write: W): readonly W[] | undefined {
     const holder = this.#byWrite.size === 0 ? undefined : this.#byWrite.get(write)
     if (holder === undefined) return undefined
@@ -56,7 +64,10 @@ export class WriteLocks<W extends WriteRequest> {
   }
 }
 
-/** The stream of a write, and then its keys. A name is locked in all databases, because a transaction or a script can select another one. */
+/**
+ * The locks that a write needs: its stream, then its keys. A key name is locked in all databases,
+ * because a transaction or a script can select another database.
+ */
 function* locksOf({ stream, keys }: WriteRequest): Generator<Lock> {
   if (stream !== undefined) yield stream
   for (const key of keys?.() ?? []) yield nameInDatabase(key)
