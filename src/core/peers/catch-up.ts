@@ -1,9 +1,11 @@
 /**
- * Whether this replica is catching up: a peer has reported dots that have not arrived here yet, or has not reported yet. If
- * a dot is dead here only because a peer said so, its replacement may be among the missing ones (R5). A peer that has left
- * in the meantime still had them. If they do not arrive for long, they are no longer waited for (R16). What was in flight
- * when the replica was last stopped is not stored. So after a start it could be anything, for as long as it would have been
- * waited for.
+ * Tracks whether this replica is catching up: a peer has reported dots that have not arrived yet,
+ * or has not reported yet.
+ *
+ * If a removal is hearsay (known only from a peer's report), the replacement value may be among the
+ * missing dots (R5). The dots of a peer that has since disconnected still count. The wait for a dot
+ * times out (R16). The missing dots are not persisted, so after a restart any dot may be missing,
+ * for the length of that timeout.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -11,16 +13,16 @@ import type { Context } from '../dots/context.ts'
 import { PERSISTENT_MS } from './peer.ts'
 import type { Peer } from './peer.ts'
 
-/** How many peers that left are remembered. After that the oldest are forgotten. */
+/** The limit of remembered disconnected peers. The oldest are evicted first. */
 const LEFT_MAX = 64
 
 export class CatchUp {
   readonly #peers: ReadonlyMap<string, Peer>
-  /** Monotonic time when this run began, if it began with dots that it knew only by hearsay; absent otherwise. */
+  /** Monotonic start time of this run, if the replica had hearsay removals at that time. */
   readonly #beganAt: number | undefined
   readonly #left = new Set<Peer>()
 
-  /** @param beganAt monotonic time of the start, if the run begins with dots that are dead by hearsay */
+  /** @param beganAt monotonic start time, if the replica starts with hearsay removals */
   constructor(peers: ReadonlyMap<string, Peer>, beganAt: number | undefined) {
     this.#peers = peers
     this.#beganAt = beganAt
@@ -28,14 +30,14 @@ export class CatchUp {
 
   left(peer: Peer, context: Context): void {
     if (!peer.hasMore(context)) return
-    // A leaf can come and go at will, and each of its reports takes memory (N4).
+    // Keep one entry per leaf: it can reconnect at will, and each report takes memory (N4).
     for (const one of this.#left) if (peer.isLeaf && one.id === peer.id) this.#left.delete(one)
     this.#left.add(peer)
     const [oldest] = this.#left
     if (this.#left.size > LEFT_MAX) this.#left.delete(oldest!)
   }
 
-  /** Whether the replacement of a dot that is dead by hearsay may be missing here. */
+  /** Whether the value that replaced a hearsay removal may still be missing here. */
   mayLackSuccessors(context: Context, mono: number): boolean {
     const hasJustBegun = this.#beganAt !== undefined && mono - this.#beganAt <= PERSISTENT_MS
     return hasJustBegun || this.isUnderWay(context, mono)

@@ -1,7 +1,8 @@
 /**
- * Gaps: dots that are missing below the greatest one seen of their actor. Gossip changes the order, so a gap is given a
- * moment to close. Then one peer after the other is asked, with backoff. If every linked peer has the same gap, the
- * dot is lost, not late: only the disk of its writer had it.
+ * Gaps: missing dots below the highest counter seen of their actor. Gossip reorders messages, so a
+ * gap gets a short time to close by itself. Then peers are asked one at a time, with exponential
+ * backoff. If every linked peer has the same gap, the dot is lost rather than late: only its
+ * writer's disk had it.
  */
 import type { ActorId } from '../dots/bytes.ts'
 import { intervalsIn } from '../dots/context.ts'
@@ -19,13 +20,15 @@ export function gapsOf(context: Context): ContextPart {
   return gaps
 }
 
-/** What a session has shown: the gaps here at its start, and the missing dots that the peer offered. */
+/**
+ * The result of a session: the local gaps at its start, and the missing dots that the peer offered.
+ */
 export interface GapReport {
   gaps: ContextPart
   offered: ContextPart
 }
 
-/** How many dots in gaps every linked peer was asked for, and lacks too. */
+/** Counts the dots in gaps that were requested from every linked peer, and that none has. */
 export function countLostDots(
   context: Context,
   reports: readonly (GapReport | undefined)[],
@@ -80,7 +83,7 @@ export class GapTracker {
     if (count === this.#count) return
     if (count > this.#count) {
       this.#tries = 0
-      // New gaps do not delay this.
+      // A new gap never postpones a request that is already scheduled.
       this.#askAt = Math.min(this.#askAt, mono + this.#delay)
     }
     this.#count = count

@@ -1,4 +1,4 @@
-/** The hello handshake on a link: who the two daemons are, and why they may have to refuse each other. */
+/** The hello handshake on a link: identifies the two daemons, and rejects incompatible peers. */
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { CoreEffect } from '../events.ts'
 import { IDENTITY_BYTES } from '../self/map-identity.ts'
@@ -12,32 +12,34 @@ import type { EngineOptions } from '../settings.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 import type { Hello } from '../wire/messages.ts'
 
-/** For how long a refused peer is not dialled again. */
+/** The delay before a rejected peer is dialled again. */
 export const REFUSED_RETRY_MS = 60_000
 
-/** If a peer has not said hello by then, it never will. */
+/** A peer that sends no hello within this time is disconnected. */
 export const HELLO_TIMEOUT_MS = 15_000
 
-/** Characters of a peer's refusal that are logged. */
+/** A peer's rejection message is truncated to this many characters for the log. */
 const REASON_MAX = 1024
 
-/** The longest `repair.interval`. */
+/** Caps the interval that a peer may request, at the maximum of `repair.interval`. */
 const IDLE_MS_MAX = 3_600_000
 
 export interface Objection {
   code: 'WRONG_CLUSTER' | 'UNKNOWN_VERSION' | 'DUPLICATE_IDENTITY' | 'OTHER_MAP' | 'BUSY'
-  /** A text that is right on both sides. */
+  /** Both sides show this text, so it must be correct from either point of view. */
   message: string
 }
 
 export interface GreetingHost {
   emit(effect: CoreEffect): void
   count(name: string, by: number): void
-  /** The versions of the link protocol are the formats (`self/format.ts`). */
+  /**
+   * The formats that this daemon offers. They are also the protocol versions (`self/format.ts`).
+   */
   offer(): FormatOffer
-  /** Notes the formats that a peer offers. Returns false if the link must wait for a downgrade. */
+  /** Records the formats that a peer offers. Returns false if this daemon must downgrade first. */
   met(theirs: FormatOffer): boolean
-  /** How many linked peers have said hello. */
+  /** The number of linked peers whose hello has arrived. */
   greeted(): number
   send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
   disconnect(peer: Peer, reason: string, retryMs?: number): void
@@ -51,7 +53,7 @@ export class Greeting {
   readonly #nonce: Uint8Array
   readonly #nonces = new Nonces()
 
-  /** @param identity absent if a network key tells maps apart */
+  /** @param identity absent if there is a network key, which already identifies the map */
   constructor(options: EngineOptions, identity: MapIdentity | undefined, host: GreetingHost) {
     this.#options = options
     this.#identity = identity
@@ -81,33 +83,38 @@ export class Greeting {
     }
   }
 
-  /** Says hello again if the peer does not know the identity of this map. Version 0.1.0 would take that for a new greeting. */
+  /**
+   * Resends the hello if the peer does not know this map's identity. Not for version 0.1.0, which
+   * would treat it as a new handshake.
+   */
   announceIdentity(peer: Peer): void {
     const isNews = this.#identity?.durable !== peer.sentIdentity
     if (isNews && peer.hello?.release !== undefined) this.sendHello(peer)
   }
 
-  /** Tells a peer that this daemon has switched to another format, or refuses it if it cannot follow. */
+  /** Tells a peer that this daemon has switched formats, or rejects a peer without that format. */
   announceFormat(peer: Peer): void {
-    // A second hello only ends the link with a daemon that cannot follow.
+    // A daemon without the new format would only close the link on a second hello.
     const { formatMax: versionMax, hello } = peer
     const objection = hello && this.#wrongVersion({ versionMin: 1, versionMax, name: hello.name })
     if (objection === undefined) this.sendHello(peer)
     else this.#refuse(peer, objection)
   }
 
-  /** Answers a `greet` request when the peer has said hello. */
+  /** Responds to a `greet` request once the peer's hello has arrived. */
   awaitHello(peer: Peer | undefined, id: number): void {
     if (peer !== undefined && peer.hello === undefined) peer.greetedFor.push(id)
     else this.#host.emit({ type: 'greeted', id, isLinked: peer !== undefined })
   }
 
-  /** Answers the `greet` requests of a peer that has said hello, or whose link has ended. */
+  /**
+   * Responds to the pending `greet` requests for a peer, after its hello or the loss of its link.
+   */
   answerWaiters(peer: Peer, isLinked: boolean): void {
     for (const id of peer.greetedFor.splice(0)) this.#host.emit({ type: 'greeted', id, isLinked })
   }
 
-  /** Checks and records a hello. Returns true if it is the peer's first, and was accepted. */
+  /** Validates and records a hello. Returns true if it is the peer's first, and was accepted. */
   onHello(peer: Peer, hello: Hello): boolean {
     const objection = this.#objection(peer, hello)
     if (objection !== undefined) {
@@ -170,7 +177,10 @@ export class Greeting {
     return { code: 'UNKNOWN_VERSION', message }
   }
 
-  /** Refuses a peer beyond `peersMax`. The transport does not, so that both sides can name the limit. */
+  /**
+   * Rejects an inbound peer beyond `peersMax`. This is done here instead of in the transport, so
+   * that both sides can report the limit.
+   */
   #connectionLimit(peer: Peer, hello: Hello): Objection | undefined {
     const { name, peersMax = Infinity } = this.#options
     if (peer.dialled || peer.hello !== undefined || this.#host.greeted() < peersMax)
@@ -186,7 +196,7 @@ export class Greeting {
   }
 }
 
-/** The refusal for the later one of two processes with the same peer id. */
+/** The rejection for the younger of two processes with the same peer id. */
 export function duplicateIdentity(peer: string): Objection {
   const message = `two processes run with the peer id ${peer}, on copies of one data directory. This is the one that was started later: give it a data directory of its own`
   return { code: 'DUPLICATE_IDENTITY', message }

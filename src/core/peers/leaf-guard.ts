@@ -1,8 +1,9 @@
 /**
- * What a member checks before it handles a message of a writing leaf (N4).
+ * The limits that a member enforces on the messages of a writing leaf (N4).
  *
- * Members trust each other to keep to their windows and to report only real dots. A leaf may do neither. A context never shrinks,
- * so the most that a message could add to it is estimated before the message is decoded any further.
+ * Members trust each other to respect flow control and to report only real dots. A leaf may do
+ * neither. A causal context never shrinks, so the worst-case growth from a message is estimated
+ * before the message is decoded any further.
  *
  * Rules: docs/internals/maps.md#writers
  */
@@ -20,7 +21,9 @@ import type { LinkMessage, LinkType } from '../wire/link.ts'
 import type { Work } from '../work.ts'
 import type { Peer } from './peer.ts'
 
-/** The largest of the other messages names 4,096 members. */
+/**
+ * The size limit for messages other than anti-entropy. The largest valid one lists 4,096 members.
+ */
 const CONTROL_BYTES_MAX = 256 * 1024
 const OF_ANTI_ENTROPY: ReadonlySet<LinkType> = new Set<LinkType>([
   'pullRequest',
@@ -31,13 +34,13 @@ const OF_ANTI_ENTROPY: ReadonlySet<LinkType> = new Set<LinkType>([
   'resolve',
   'resolved',
 ])
-/** Several times what a chunk or an answer to `resolve` has. */
+/** The limit of keys in a `chunk` or `resolved` message; several times the normal number. */
 const KEYS_MAX = 4096
-/** What a message takes in memory besides its bytes. */
+/** The memory overhead of a message in addition to its encoded size. */
 const MESSAGE_OVERHEAD_BYTES = 256
 /** Twice the default of `repair.windowBytes`. */
 const WINDOW_BYTES = 2 * 1024 * 1024
-/** A range is three numbers of at least one byte each. */
+/** An encoded range is three numbers of at least one byte each. */
 const RANGE_BYTES_MIN = 3
 
 export interface LeafGuardHost {
@@ -46,22 +49,25 @@ export interface LeafGuardHost {
   emit(effect: CoreEffect): void
   count(name: string, by: number): void
   submit(work: Work): void
-  /** Whether nothing waits for the store. */
+  /** Whether the commit queue is idle. */
   isIdle(): boolean
 }
 
 export class LeafGuard {
   readonly #host: LeafGuardHost
-  /** By peer id, the memory of its messages whose work may wait for a commit. It outlives the link. */
+  /**
+   * By peer id, the memory of the leaf's messages that may still wait for a commit. It outlives the
+   * link.
+   */
   readonly #waiting = new Map<string, number>()
-  /** What each session has received, and the most that this adds to the context. */
+  /** Per session, the bytes received and the worst-case growth of the causal context. */
   readonly #sessions = new WeakMap<object, { bytes: number; growth: number }>()
 
   constructor(host: LeafGuardHost) {
     this.#host = host
   }
 
-  /** Why the link must end, without a look into the message. */
+  /** Checks the size limits before decoding. Returns the reason to close the link, if any. */
   objection(leaf: Peer, bytes: number): string | undefined {
     const largest = Math.min(this.#host.replica.memory.bufferBytes, ENVELOPE_BYTES_MAX)
     if (bytes > largest + WINDOW_BYTES) return 'a message that is larger than its map'
@@ -69,7 +75,7 @@ export class LeafGuard {
     return waiting > largest + WINDOW_BYTES ? 'more messages than the disk can store' : undefined
   }
 
-  /** Calls `handle` unless the message exceeds a limit. Returns false if no leaf may send such a message. */
+  /** Calls `handle` unless the message exceeds a limit. Returns false for a protocol violation. */
   pass(leaf: Peer, message: LinkMessage, bytes: number, handle: () => void): boolean {
     if (bytes > CONTROL_BYTES_MAX && !OF_ANTI_ENTROPY.has(message.type)) return false
     if (keysIn(message) > KEYS_MAX) return false
@@ -80,7 +86,10 @@ export class LeafGuard {
     return true
   }
 
-  /** The most that a gossip payload adds to the context. Undefined if there is no room for that. */
+  /**
+   * The worst-case growth of the causal context from a gossip payload, in bytes. Undefined if the
+   * context has no room for it.
+   */
   growthByGossip(author: string, deltas: readonly Delta[]): number | undefined {
     const { context } = this.#host.replica
     const dots = deltas.flatMap(({ dot, supersedes }) => [dot, ...supersedes])
@@ -91,7 +100,10 @@ export class LeafGuard {
     return undefined
   }
 
-  /** A session remembers keys, and stages chunks. So it ends when it has brought more than the map can hold. */
+  /**
+   * Aborts a session that has received more than the map can hold, because a session buffers keys
+   * and chunks in memory. Returns false if it did.
+   */
   #fitsSession(leaf: Peer, message: LinkMessage, cost: { bytes: number; growth: number }): boolean {
     const { session } = leaf
     if (session === undefined || !isForAsker(message) || message.body.session !== session.id)
@@ -115,13 +127,13 @@ export class LeafGuard {
     return false
   }
 
-  /** Each item names its own actor, which may be a new one. */
+  /** The worst-case growth of the causal context from a message. Each item may add a new actor. */
   #growthBy({ type, body }: LinkMessage): number {
     if (type !== 'chunk' && type !== 'resolved') return 0
     let items = type === 'chunk' ? keysOf(body) - body.keys.length : 0
     for (const key of body.keys) items += key.items.length
     const ranges = type === 'chunk' ? body.ranges.length / RANGE_BYTES_MIN : 0
-    // A dot that is held there, and whose item is not sent, splits its range.
+    // A dot whose item the leaf holds but does not send splits its range in two.
     const splits = body.keys.reduce((sum, { held }) => sum + (held?.length ?? 0) / 2, 0)
     const intervals = items + ranges + splits
     const actors = OPEN_ACTOR_BYTES * items + this.#bytesOfNew(body.actors.map(toBinary))

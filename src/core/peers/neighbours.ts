@@ -1,21 +1,23 @@
 /**
- * Which daemons are linked with each other, as reported by this daemon's neighbours.
+ * Tracks the links of this daemon's neighbours, to avoid redundant forwarding of gossip.
  *
- * The author of a payload sends it to all of its own neighbours. So a receiver need not forward it to a neighbour that is
- * also the author's. In a fleet where all are linked, each payload then crosses each link once, not once for each pair of
- * neighbours. If the information is outdated and a payload is missed, anti-entropy fetches it.
+ * The author of a payload sends it to all of its own neighbours, so a receiver need not forward it
+ * to a neighbour that it shares with the author. In a full mesh each payload then crosses each link
+ * once, not once per pair of neighbours. If a stale report causes a payload to be missed,
+ * anti-entropy fetches it.
  *
- * A suspect link is not reported. So the other neighbours forward around it before it is known to be dead.
+ * A suspect link is not reported, so the other neighbours route around it before it is declared
+ * dead.
  *
- * Leaves are left out: they forward nothing, and their member passes every payload to them (N2).
+ * Leaves are excluded: they forward nothing, and their member sends them every payload (N2).
  */
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { Peer } from './peer.ts'
 
 export const NONCE_BYTES = 8
-/** Links change in bursts. One message reports a whole burst. */
+/** Debounces announcements, because links change in bursts. */
 const ANNOUNCE_DELAY_MS = 200
-/** Neighbours in one message: more than any daemon has. */
+/** The limit of neighbours in one message; more than any daemon has. */
 const NEIGHBOURS_MAX = 4096
 
 export class NeighbourTracker {
@@ -31,7 +33,9 @@ export class NeighbourTracker {
     this.announceAt = Math.min(this.announceAt, mono + ANNOUNCE_DELAY_MS)
   }
 
-  /** The announcement of the links as they are now. No further one is due until `changed`. */
+  /**
+   * Builds the announcement of the current links, and clears the timer until the next `changed`.
+   */
   take(): { nonces: Uint8Array<ArrayBuffer> } {
     this.announceAt = Infinity
     const nonces = [...this.#peers.values()]
@@ -40,7 +44,7 @@ export class NeighbourTracker {
     return { nonces: fromBinary(nonces) }
   }
 
-  /** Takes the announcement of a peer. False if it is malformed. */
+  /** Records a peer's announcement. Returns false if it is malformed. */
   reported(peer: Peer, nonces: Uint8Array): boolean {
     if (peer.isLeaf) return true
     if (nonces.length % NONCE_BYTES !== 0 || nonces.length > NEIGHBOURS_MAX * NONCE_BYTES) {

@@ -1,16 +1,19 @@
 /**
- * Two processes with the same peer id (on a copied data directory) are told apart by their nonces. Each process generates
- * one at its start.
+ * Detects two processes with the same peer id (from a copied data directory) by the nonce that each
+ * generates at startup.
  *
- * A daemon that restarts has a new nonce, and never uses an old one again. So if an old nonce is seen again after another
- * one, both processes ran at the same time, and one of them must exit. All peers must choose the same one, in whatever order
- * they meet them, and so must the transport, which compares the same nonces. Otherwise both would exit. So it is the one
- * with the greater nonce. A nonce begins with the time of the start (`net/admission/start-nonce.ts`), so this is the process that was
- * started later.
+ * A restarted daemon has a new nonce, and never reuses an old one. So if an old nonce reappears
+ * after a newer one, both processes ran concurrently, and one must exit. All peers must choose the
+ * same one, in whatever order they meet them, and so must the transport, which compares the same
+ * nonces. Otherwise both would exit. The process with the greater nonce exits. A nonce begins with
+ * the start time (`net/admission/start-nonce.ts`), so that is the younger process.
  */
 import { toBinary } from '../dots/bytes.ts'
 
-/** How many peers and nonces are remembered. A fleet is far smaller. The oldest are forgotten first. */
+/**
+ * Limits on the remembered peers, and nonces per peer. The oldest are evicted first. Real fleets
+ * are far smaller.
+ */
 const PEERS_MAX = 4096
 const NONCES_MAX = 16
 
@@ -24,9 +27,9 @@ export class Nonces {
   readonly #byPeer = new Map<string, Known>()
 
   /**
-   * Whether the process that says hello with this nonce may stay.
-   * @param isOrdered false for version 0.1.0, whose nonces are only random: of its processes, the one that was seen later
-   * must exit
+   * Records the nonce of a hello, and returns whether its process is admitted.
+   * @param isOrdered false for version 0.1.0, whose nonces are purely random. Then the process that
+   * was seen later must exit.
    */
   admit(peer: string, bytes: Uint8Array, isOrdered: boolean): boolean {
     const nonce = toBinary(bytes)

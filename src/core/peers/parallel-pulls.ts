@@ -1,9 +1,11 @@
 /**
- * Which pulls may run side by side. A slow link must hold up no other peer, and no item should cross it twice (R17).
+ * Decides which pulls may run concurrently. A slow link must not block other peers, and no item
+ * should cross it twice (R17).
  *
- * As an asker, a replica begins a second pull only when the first has lasted for a moment. It asks for the opening alone. That
- * shows whether the two pulls overlap, and how long a round trip takes. As an answerer on a slow link, it sends the same dots to one
- * peer at a time, if the others can get them from that one.
+ * An initiator starts a second pull only when the first has run for a while, and starts it as a
+ * probe: it requests only the opening message. That shows whether the two pulls overlap, and
+ * measures the round-trip time. A responder on a slow link sends the same dots to one peer at a
+ * time, if the other peers can get them from that one.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -12,17 +14,22 @@ import { overlap, YOUNG_MS } from '../anti-entropy/pull/transfer.ts'
 import type { Transfer } from '../anti-entropy/pull/transfer.ts'
 import type { Peer } from './peer.ts'
 
-/** A slow link that carries a pull has a queue of about a second. So a quicker round trip went another way. */
+/**
+ * A pull over a slow link queues about a second of data, so a faster round trip took another path.
+ */
 const FAST_ROUND_TRIP_MS = 250
 
-/** `probe`: ask for the opening alone, and then call `mayContinue`. */
+/** `probe`: request only the opening message, and then call `mayContinue`. */
 export type PullStart = 'now' | 'probe' | 'later'
 
 function othersOf(peer: Peer, peers: Iterable<Peer>): PullStep[] {
   return [...peers].flatMap((other) => (other === peer ? [] : (other.session?.pull ?? [])))
 }
 
-/** `isUrgent`: somebody waits for a proof, and getting a few dots twice costs less than waiting. */
+/**
+ * Decides when a pull from `peer` may start. `isUrgent`: a proof is pending, and receiving a few
+ * dots twice costs less than waiting.
+ */
 export function pullStart(
   peer: Peer,
   peers: Iterable<Peer>,
@@ -31,13 +38,13 @@ export function pullStart(
 ): PullStart {
   const others = othersOf(peer, peers)
   if (others.length === 0) return 'now'
-  // An older release sends its chunks unasked.
+  // An older release cannot be probed: it sends its chunks without waiting for a request.
   const mayProbe = peer.isOrdered
   if (isUrgent) return mayProbe && others.some((pull) => pull.isSlow(mono)) ? 'probe' : 'now'
   return mayProbe && others.every(({ since }) => mono - since >= YOUNG_MS) ? 'probe' : 'later'
 }
 
-/** After the opening of a probe. One fast pull may overtake slow ones. */
+/** Whether a probe may continue after its opening message. One fast pull may overtake slow ones. */
 export function mayContinue(peer: Peer, peers: Iterable<Peer>, mono: number): boolean {
   const pull = peer.session?.pull
   if (pull === undefined) return false
@@ -48,7 +55,10 @@ export function mayContinue(peer: Peer, peers: Iterable<Peer>, mono: number): bo
   return isFast && same.every((other) => other.isSlow(mono) && !other.overtakes)
 }
 
-/** Whether an earlier transfer takes some of the same dots to a peer from which this one can get them. */
+/**
+ * Whether an earlier transfer is sending some of the same dots to a neighbour of `peer`, from which
+ * `peer` can pull them.
+ */
 export function isSentToNeighbour(peer: Peer, peers: Iterable<Peer>, transfer: Transfer): boolean {
   return [...peers].some((other) => {
     const earlier = other === peer ? undefined : other.answerer.transfer

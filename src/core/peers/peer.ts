@@ -1,5 +1,5 @@
 /**
- * What the core knows about a linked peer, and when to compare with it again.
+ * The state of one linked peer, including when to compare digests with it next.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -19,38 +19,42 @@ import type * as messages from '../wire/messages.ts'
 import type { GapReport } from './gaps.ts'
 import { Standstill } from './standstill.ts'
 
-/** Someone waits for the answer whether this replica has everything that a peer has. */
+/** A pending request to prove that this replica has all changes of a peer. */
 export interface ProofRequest {
-  /** Monotonic time when the wait ends. */
+  /** The deadline, in monotonic time. */
   by: number
-  /** Removals need not be proved. That saves the range step, which takes long during writes. */
+  /** Skips the proof of removals, and with it range reconciliation, which is slow during writes. */
   itemsOnly: boolean
   done(outcome: ProofOutcome): void
 }
 
-/** If a difference lasts this long, it is searched for, whatever else is in progress. */
+/** A difference that lasts this long triggers range reconciliation, even while writes continue. */
 export const PERSISTENT_MS = 2 * 60_000
-/** Shorter pulls may be retries of what never arrives, so they extend no wait (R16). */
+/**
+ * Only a pull longer than this extends the wait for missing dots. Shorter pulls may be retries for
+ * dots that never arrive (R16).
+ */
 const LONG_PULL_MS = 2_000
-/** How often the range step with one peer may run. */
+/** The minimum interval between range reconciliations with one peer. */
 const RANGES_EVERY_MS = 3_000
-/** How often the range step may run while it finds only removals that are held back already. */
+/** The same interval while reconciliation finds only removals that are already held back. */
 const RANGES_EVERY_WHEN_HELD_BACK_MS = 60_000
 /**
- * How soon the next comparison follows one that differed, or one with a peer that is not complete yet. By then the changes
- * in flight have arrived, or were lost and are no longer left to gossip. The time doubles while differences persist, up to
- * the usual interval. So continuous writes cost no more comparisons than silence.
+ * The delay until the next comparison if the digests differed, or the peer is not complete yet. By
+ * then the changes in flight have arrived, or were lost and are old enough to be pulled. The delay
+ * doubles while the difference persists, up to the regular interval, so continuous writes cause no
+ * more comparisons than an idle map.
  */
 const PROVISIONAL_RETRY_MS = 1_000
 
 export interface Hello {
   name: string
   nonce: string
-  /** The version of hearsay that it runs; absent for 0.1.0. */
+  /** The peer's version of hearsay; absent for 0.1.0. */
   release: string | undefined
 }
 
-/** What is kept from a greeting. */
+/** Extracts the fields of a hello message that are retained, and bounds their length. */
 export function helloOf({ name, nonce, release }: messages.Hello): Hello {
   return {
     name: name.slice(0, 256),
@@ -69,88 +73,121 @@ export interface PeerTimes {
 export class Peer {
   readonly id: string
   readonly answerer: Answerer
-  /** Whether this side dialled. */
+  /** Whether this side opened the connection. */
   dialled = false
-  /** It is a writing leaf, so it speaks only for itself, and is not trusted (N4). */
+  /** Whether the peer is a writing leaf. A leaf is untrusted, and speaks only for itself (N4). */
   isLeaf = false
   hello: Hello | undefined
   /** Ids of the `greet` requests that wait for the hello. */
   greetedFor: number[] = []
   /** The identity of this map that was last sent to the peer. */
   sentIdentity: string | undefined
-  /** Monotonic time when it must have said hello. */
+  /** The deadline for the peer's hello, in monotonic time. */
   helloBy: number
   readonly #linkedAt: number
-  /** Nonces of the peers with which this peer says that it is linked. */
+  /** The nonces of the daemons that this peer reports as its neighbours. */
   neighbours: ReadonlySet<string> = new Set()
-  /** By its hello: whether it keeps a member list, and the shortest time between two comparisons that find nothing. */
+  /**
+   * From the hello: whether the peer keeps a member list, and the minimum interval that it requests
+   * between comparisons that find no difference.
+   */
   hasMemberList = false
   idleMs = 0
-  /** By its hello: whether it keeps the order of writes. */
+  /** From the hello: whether the peer preserves the order of writes. */
   isOrdered = false
-  /** By its hello: whether it omits the items that a pull names as skipped (R19). */
+  /**
+   * From the hello: whether the peer omits the items that a pull request lists as skipped (R19).
+   */
   omitsSkipped = false
   readonly standstill = new Standstill()
-  /** The latest format that it offers; 0 before its hello. */
+  /** The highest format that the peer offers; 0 before its hello. */
   formatMax = 0
   /** Whether the failure detector suspects the link. */
   isSuspect = false
-  /** Absent unless it has said that it stops. */
+  /** Set once the peer has announced that it is stopping. */
   stopping: 'draining' | 'drained' | undefined
-  /** It has said that it stops for good. */
+  /** Whether the peer has announced that it is leaving the fleet permanently. */
   leaves = false
   session: RepairSession | undefined
   /** Ids of `repair` commands that wait for the running session, or for the next one. */
   waiting: number[] = []
-  /** Proofs for the next session, and those for the running one. */
+  /** The proof requests that wait for the next session, and those of the running session. */
   proofs: ProofRequest[] = []
   proving: ProofRequest[] = []
-  /** Monotonic time when the latest session began that showed that this replica had everything the peer had then. */
+  /**
+   * The monotonic start time of the latest session that proved that this replica had all of the
+   * peer's changes.
+   */
   provenAt: number | undefined
-  /** The first pull on a link leaves nothing to gossip. */
+  /**
+   * Whether the next pull includes recent dots, which are normally left to gossip. The first pull
+   * on a link does.
+   */
   includeRecent = true
-  /** During a session something was found that needs another one directly after it. */
+  /** Whether another session must start as soon as the running one ends. */
   askAgain = false
   /** Monotonic time of the next comparison. */
   nextDigestAt: number
-  /** Monotonic time when the peer was asked something, if it has sent nothing since. */
+  /**
+   * Monotonic time of the oldest request since the peer's last message; absent if there is none.
+   */
   unansweredSince: number | undefined
   failures = 0
-  /** The peer had something for this replica during a pull from another peer. */
+  /** Whether a pull from this peer was postponed because of a pull from another peer. */
   postponed = false
-  /** Its latest session brought only removals that were held back already (R13). Every range step will bring them again. */
+  /**
+   * Whether the latest session found only removals that were already held back (R13). Every range
+   * reconciliation will find them again.
+   */
   onlyHeldBack = false
-  /** This replica is a reader, and differs from the peer in a way that no session repairs (L8). */
+  /**
+   * Whether this replica is a reader that differs from the peer beyond what a session can repair
+   * (L8).
+   */
   isDiverging = false
   lastDigest: { at: number; agreed: boolean } | undefined
-  /** How many dots it had at the last comparison, and by how many this was less than this replica had. */
+  /** The peer's dot count at the last comparison, and how far that was below this replica's. */
   dots: { seen: number; behind: number } | undefined
   lastReceipt: Receipt | undefined
   clockOffset: number | undefined
   complete = false
-  /** By its latest digest. */
+  /** The age of the peer's completeness, from its latest digest. */
   age: Digest['age']
   /** From the latest pull that covered all actors. */
   gapReport: GapReport | undefined
-  /** When its latest watermarks were requested, in monotonic time, and whether they were verified. */
+  /**
+   * When the peer's latest watermarks were requested (monotonic), and whether they were verified.
+   */
   watermarks: { askedAt: number; isVerified: boolean } | undefined
-  /** What this replica lacked of the peer's context when the peer last sent it; absent before the first comparison. */
+  /**
+   * The dots of the peer's last reported causal context that this replica lacked at that time;
+   * absent before the first comparison.
+   */
   #missing: ReadonlyMap<ActorId, Intervals> | undefined
   #missingAt = 0
-  /** The oldest such report of which something is still missing. It dates the lag. */
+  /** The oldest such report that still has missing dots. Its time is the start of the lag. */
   #firstMissing: { missing: ReadonlyMap<ActorId, Intervals>; at: number } | undefined
-  /** The peer last sent only a part of its context. A session with several pulls gets one part after the other. */
+  /**
+   * Whether the peer's last report covered only part of its causal context. A session with several
+   * pulls receives the parts one by one.
+   */
   #sentPartialContext = false
-  /** Monotonic time of the first comparison that showed different contexts, if the peer has not sent its context since. */
+  /**
+   * Monotonic time of the first comparison with different contexts since the peer last sent its
+   * causal context.
+   */
   #unreportedSince: number | undefined
   /** Monotonic time of the latest progress of a long pull. */
   #deliveredAt = -Infinity
   #hasGivenAll = false
-  /** How many comparisons in a row are expected to change soon. */
+  /**
+   * The number of consecutive comparisons that differed, or found the peer not up to date. It sets
+   * the backoff.
+   */
   #provisional = 0
   #settledDiffers = 0
   #differsSince: number | undefined
-  /** By how many dots it was behind this replica when the range step was last planned. */
+  /** How many dots the peer was behind this replica when range reconciliation was last planned. */
   #behind = Infinity
   #rangesAt = -Infinity
 
@@ -162,7 +199,9 @@ export class Peer {
     this.#linkedAt = times.linkedAt
   }
 
-  /** Notes the result of a comparison, and returns what must be done. `fill` is that of the sizes. */
+  /**
+   * Records the result of a digest comparison, and plans the session. `fill`: see `RepairSizes`.
+   */
   compared(theirs: Digest, comparison: Comparison, now: Now, fill: number): Plan {
     const { contextsEqual, fingerprintsEqual, settledEqual } = comparison
     const agreed = contextsEqual && fingerprintsEqual
@@ -196,7 +235,10 @@ export class Peer {
     return { pull: !contextsEqual, ranges: isDeferred ? 'none' : ranges }
   }
 
-  /** Whether the peer is filling its map, so that the range step waits. It waits once, and once more for every `fill` dots that the peer lacked. */
+  /**
+   * Whether the peer is catching up in bulk, so that range reconciliation is deferred. It is
+   * deferred once, and once more for every `fill` dots that the peer lacked.
+   */
   #isFilling(behind: number, fill: number): boolean {
     const before = this.#behind
     this.#behind = behind
@@ -212,24 +254,27 @@ export class Peer {
     return contextsEqual || isPersistent ? 'all' : 'settled'
   }
 
-  /** Whether the two differ in a way that no session repairs. */
+  /** Whether the two replicas differ in a way that no session can repair. */
   get #differsForGood(): boolean {
     return this.isDiverging || this.standstill.phase !== 'none'
   }
 
-  /** Whether the last range step was long enough ago. */
+  /** Whether the minimum interval since the last range reconciliation has passed. */
   maySearch(mono: number): boolean {
     const every =
       this.onlyHeldBack || this.#differsForGood ? RANGES_EVERY_WHEN_HELD_BACK_MS : RANGES_EVERY_MS
     return mono - this.#rangesAt >= every
   }
 
-  /** The range step begins. A session that was postponed before it did not use up a turn. */
+  /**
+   * Records the start of range reconciliation. A session that is postponed before this point does
+   * not count towards the rate limit.
+   */
   rangesBegin(mono: number): void {
     this.#rangesAt = mono
   }
 
-  /** Records what this replica lacks of the peer's context, or of its first parts. */
+  /** Records the dots that this replica lacks of the peer's causal context, or of a part of it. */
   noteMissing(
     missing: ReadonlyMap<ActorId, Intervals>,
     context: Context,
@@ -245,25 +290,26 @@ export class Peer {
     this.#unreportedSince = undefined
   }
 
-  /** Assigns the waiting proofs to the session that begins now. Returns whether there are any. */
+  /** Assigns the pending proof requests to the new session. Returns whether there are any. */
   takeProofs(): boolean {
     this.proving.push(...this.proofs.splice(0))
     return this.proving.length > 0
   }
 
-  /** Every timeout for this peer starts again now. */
   restartTimeouts(mono: number): void {
     if (this.session !== undefined) this.session.progressAt = mono
     this.answerer.restartTimeouts()
     if (this.unansweredSince !== undefined) this.unansweredSince = mono
   }
 
-  /** Dots that the peer had when it last reported, and that have not arrived since in any way; undefined while unknown. */
+  /**
+   * The number of dots in the peer's last report that are still missing; undefined while unknown.
+   */
   dotsBehind(context: Context): number | undefined {
     return this.#missing && stillMissing(this.#missing, context)
   }
 
-  /** Monotonic time since which one of those dots is known to be missing; undefined if none is. */
+  /** Monotonic time since which a reported dot has been missing; undefined if none is missing. */
   behindSince(context: Context): number | undefined {
     if ((this.dotsBehind(context) ?? 0) === 0) return undefined
     const first = this.#firstMissing
@@ -272,15 +318,15 @@ export class Peer {
   }
 
   /**
-   * Whether the peer has dots that are still in flight to this replica, or may have some, because it has not reported yet. If a dot
-   * does not arrive for long, it is no longer waited for (R16).
+   * Whether the peer has dots that are still in flight to this replica, or may have some because it
+   * has not reported yet. The wait for a dot times out after `PERSISTENT_MS` (R16).
    */
   isAhead(context: Context, mono: number): boolean {
     const since = this.#aheadSince(context)
     return since !== undefined && mono - Math.max(since, this.#deliveredAt) <= PERSISTENT_MS
   }
 
-  /** Something has arrived from the peer. If a long pull is under way, its dots are still in flight. */
+  /** Records data from the peer. During a long pull, this extends the wait for the missing dots. */
   noteProgress(mono: number): void {
     if (mono - (this.session?.pull?.since ?? mono) > LONG_PULL_MS) this.#deliveredAt = mono
   }
@@ -288,30 +334,35 @@ export class Peer {
   #aheadSince(context: Context): number | undefined {
     if (this.#missing === undefined) return this.#linkedAt
     const partialContextAt = this.#sentPartialContext ? this.#missingAt : undefined
-    // Most pulls are postponed while another peer is pulled from. This peer reports what it has when its turn comes.
+    // Most pulls are postponed during a pull from another peer, so this peer may report late.
     return this.behindSince(context) ?? partialContextAt ?? this.#unreportedSince
   }
 
-  /** Whether everything that the peer had at some comparison on this link has arrived. */
+  /**
+   * Whether this replica has received all dots that the peer had at some comparison on this link.
+   */
   hasGivenAll(context: Context): boolean {
     return (this.#hasGivenAll ||= !this.#sentPartialContext && this.dotsBehind(context) === 0)
   }
 
-  /** Whether it reported something that has not arrived, or reported only a part, or has not reported yet. */
+  /**
+   * Whether the peer may have more dots: reported dots are still missing, or its report is partial
+   * or pending.
+   */
   hasMore(context: Context): boolean {
     const isUnreported = this.#sentPartialContext || this.#unreportedSince !== undefined
     return isUnreported || (this.dotsBehind(context) ?? 0) > 0
   }
 
-  /** The next comparisons follow each other quickly again, however long the two have differed. */
+  /** Resets the backoff between comparisons, however long the replicas have differed. */
   expectChange(): void {
     this.#provisional = 0
   }
 
-  /** How long to wait for the next comparison if the usual time between two is `interval`. */
+  /** The delay until the next comparison, given the regular `interval`. */
   nextIn(interval: number): number {
     if (this.#differsForGood) return interval
-    // One difference that did not go away proves nothing yet. The second starts the range step.
+    // One persistent difference proves nothing yet. The second starts range reconciliation.
     if (this.#settledDiffers > 0) return Math.min(PROVISIONAL_RETRY_MS, interval)
     if (this.#provisional === 0) return interval
     return Math.min(PROVISIONAL_RETRY_MS * 2 ** (this.#provisional - 1), interval)

@@ -1,10 +1,10 @@
 /**
- * Proofs that this replica has everything that a peer has: who waits for one, and the results of the sessions with the
- * peer.
+ * Proofs that this replica has all changes of a peer: queues the requests, and resolves them from
+ * the results of sessions.
  *
- * A proof is a session that began after it was asked for (`anti-entropy/session.ts`). All who ask during a session share the next
- * one. If a session never compared anything, because the peer was busy or did not answer, another one follows. Nobody waits
- * longer than the time that they gave.
+ * A proof is an anti-entropy session that began after the request (`anti-entropy/session.ts`). All
+ * requests made during one session share the next. A session that compared nothing, because the
+ * peer was busy or did not respond, is retried. Each request has its own deadline.
  */
 import type { ProofOutcome } from '../answers.ts'
 import type { Peer, ProofRequest } from './peer.ts'
@@ -17,7 +17,7 @@ export interface ProofsHost {
   replica: Replica
   peers: ReadonlyMap<string, Peer>
   now(): Now
-  /** Begins a session for the proofs that wait for a peer, at once or after the running one. */
+  /** Starts a session for the peer's pending proofs, at once or after the running session. */
   compare(peer: Peer): void
 }
 
@@ -28,7 +28,7 @@ export class Proofs {
     this.#host = host
   }
 
-  /** @param by monotonic time when the wait ends */
+  /** @param by the deadline, in monotonic time */
   want(peer: Peer, by: number, done: ProofRequest['done'], { itemsOnly = false } = {}): void {
     peer.proofs.push({ by, done, itemsOnly })
     this.#host.compare(peer)

@@ -1,7 +1,11 @@
 /**
- * The anti-entropy schedule. This replica is compared with each of its peers at once on a new link (the peer with the lower id
- * asks, and the other one answers and also uses the digest that it received); every `repair.interval` with jitter; soon after a gap
- * shows; and soon after a comparison that differed, so that `status` is soon right again. One exchange serves both sides.
+ * The anti-entropy schedule. One digest exchange serves both sides. This replica compares digests
+ * with each peer:
+ * - at once on a new link. The peer with the lower id initiates, and the responder reuses the
+ *   digest that it received;
+ * - every `repair.interval`, with jitter;
+ * - soon after a gap appears;
+ * - soon after a comparison that differed, so that `status` is quickly up to date again.
  */
 import type { Context } from '../dots/context.ts'
 import type { Receipt } from '../anti-entropy/receipt.ts'
@@ -11,14 +15,14 @@ import { GapTracker } from './gaps.ts'
 import type { Peer } from './peer.ts'
 import { compareEveryMs } from '../pace.ts'
 
-/** On a new link, the other side asks first. If it does not, this side asks after this time. */
+/** On a new link, how long this side waits for the other to initiate before it does so itself. */
 const SECOND_ASK_MS = 1_000
 const RETRY_BASE_MS = 500
 const RETRY_MAX_MS = 30_000
 /**
- * How many linked peers are compared within one repair interval. With more peers, each is compared less often. Any of them
- * can report a change that gossip lost. So the traffic of a daemon in a healthy fleet does not grow with the number of its
- * links.
+ * How many peers are compared per repair interval. With more peers, each is compared less often;
+ * any of them can reveal a change that gossip lost. So in a healthy fleet a daemon's traffic does
+ * not grow with its number of links.
  */
 const PEERS_PER_INTERVAL = 4
 
@@ -46,24 +50,27 @@ export class Schedule {
     return this.#now().mono + (asksFirst ? 0 : SECOND_ASK_MS)
   }
 
-  /** Monotonic time when the next gap is due. */
+  /** Monotonic time when the next request for a gap is due. */
   deadline(): number {
     return this.#gaps.deadline(this.#now().mono)
   }
 
-  /** A peer that must be asked at once for what is missing in a gap. */
+  /** Picks a peer from which to pull the gaps, if a request is due. */
   peerForGap(): Peer | undefined {
     const { mono } = this.#now()
     if (!this.#gaps.due(mono)) return undefined
     const peer = this.#randomIdlePeer()
     this.#gaps.asked(mono)
-    // This replica already has a later change of the same actor. So the missing one is older than that, and must not be
-    // left to gossip.
+    // This replica already has a later change of the same actor, so the missing one is older, and
+    // must not be left to gossip.
     if (peer !== undefined) peer.includeRecent = true
     return peer
   }
 
-  /** A write waits for earlier ones. They are pulled from its author if that is given and linked, otherwise from any peer. */
+  /**
+   * Pulls the predecessors of a held-back write: from its author if that is given and linked,
+   * otherwise from any peer.
+   */
   pullMissing(author: string | undefined): void {
     const peer =
       (author === undefined ? undefined : this.#peers.get(author)) ?? this.#randomIdlePeer()
@@ -72,7 +79,7 @@ export class Schedule {
     this.#compareSoon(peer)
   }
 
-  /** Gossip for a peer was dropped. A digest makes it pull. */
+  /** Schedules a digest for a peer whose gossip was dropped, so that the peer pulls. */
   gossipSkipped(peer: Peer): void {
     peer.answerer.hasSkippedGossip = true
     peer.expectChange()
@@ -86,7 +93,7 @@ export class Schedule {
     return idle[Math.floor(this.#options.random.float() * idle.length)]
   }
 
-  /** A session with the peer has ended. */
+  /** Schedules the next comparison after a session with the peer has ended. */
   ended(peer: Peer, receipt: Receipt): void {
     const { mono } = this.#now()
     peer.nextDigestAt = mono + this.#waitAfter(peer, receipt)
@@ -106,7 +113,8 @@ export class Schedule {
       return wait * (0.5 + random.float())
     }
     peer.failures = 0
-    // Only members confirm a member's completeness, so leaves must not make their comparisons rare.
+    // Count members and leaves separately. Only members confirm a member's completeness, so many
+    // leaves must not slow down the comparisons with members.
     const alike = [...this.#peers.values()].filter(({ isLeaf }) => isLeaf === peer.isLeaf)
     const stretch = Math.max(1, alike.length / PEERS_PER_INTERVAL)
     return (
@@ -116,9 +124,9 @@ export class Schedule {
   }
 
   /**
-   * A difference with another peer was found during a pull. If that pull brought something or was interrupted, there is
-   * more to fetch, perhaps from the other peer. If it had nothing to bring, gossip will probably bring the difference, and
-   * the others are compared at their usual time.
+   * Resumes with one peer whose pull was postponed during another pull. Called if that other pull
+   * received changes or was interrupted, because there may be more to fetch. After an empty pull,
+   * gossip will probably deliver the difference, and postponed peers keep their regular schedule.
    */
   pullFromNext(): void {
     for (const peer of this.#peers.values()) {
@@ -128,7 +136,10 @@ export class Schedule {
     }
   }
 
-  /** An item was announced: it is pulled from the author if that is linked, otherwise from the next peer that has it. */
+  /**
+   * Pulls an item that gossip only announced: from its author if linked, otherwise from the first
+   * peer that has it.
+   */
   pullAnnounced(author: string): void {
     const peer = this.#peers.get(author)
     for (const one of peer === undefined ? this.#peers.values() : [peer]) {
@@ -137,7 +148,10 @@ export class Schedule {
     }
   }
 
-  /** The neighbours of the peer that sent a large item learn of it there. The others must learn of it from this daemon. */
+  /**
+   * After a large item was pulled from `source`, sends a digest to the peers that are not linked to
+   * `source`. Its neighbours learn of the item directly.
+   */
   announceLargeItems(source: Peer): void {
     for (const peer of this.#peers.values()) {
       const linked = peer.hello !== undefined && source.neighbours.has(peer.hello.nonce)

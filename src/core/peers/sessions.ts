@@ -1,5 +1,5 @@
 /**
- * The anti-entropy sessions with linked peers, at most one with each: how they begin, and what follows from them.
+ * Starts anti-entropy sessions with linked peers, at most one per peer, and handles their results.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -35,7 +35,7 @@ import type { Proofs } from './proofs.ts'
 import type { Schedule } from './schedule.ts'
 import { TentativeReview } from './tentative-review.ts'
 
-/** For this long after a stall, a message may be one that has waited in a buffer. */
+/** For this long after a stall, an incoming message may be stale from waiting in a buffer. */
 const BUFFERED_MS = 1_000
 
 export interface SessionsHost {
@@ -54,7 +54,7 @@ export interface SessionsHost {
   lossAt(): number
   emit(effect: CoreEffect): void
   submit(work: Work): void
-  /** Whether the store must be opened again before anything can be written. */
+  /** Whether a commit has failed, so that the store must be reopened before the next write. */
   storeFailed(): boolean
   count(name: string, by: number): void
   retireActor(reason: string): void
@@ -76,7 +76,9 @@ export class Sessions {
   readonly #parts: Parts
   #nextSession = 1
   #stalledAt = -Infinity
-  /** By peer id, for how long its atomic pulls that broke off had made progress. It outlives the link (O8). */
+  /**
+   * By peer id, the time spent on atomic pulls that were then aborted. It outlives the link (O8).
+   */
   readonly #wastedMs = new Map<string, number>()
 
   constructor(host: SessionsHost, parts: Parts) {
@@ -86,7 +88,7 @@ export class Sessions {
     this.tentative = new TentativeReview({ ...host, onRevoked: () => this.#restartAll() })
   }
 
-  /** The context has shrunk, so what sessions have reported and confirmed no longer holds. */
+  /** Restarts all sessions after the causal context has shrunk, which invalidates their results. */
   #restartAll(): void {
     const now = this.#host.now()
     this.#host.completeness.timeMoved(now.wall)
@@ -96,7 +98,9 @@ export class Sessions {
     }
   }
 
-  /** Starts the session of a `repair` command, which is answered when it ends. */
+  /**
+   * Starts a session for a `repair` command. The command gets its response when the session ends.
+   */
   repair(id: string, command: number): void {
     const peer = this.#parts.peers.get(id)
     if (peer?.hello === undefined) {
@@ -115,7 +119,7 @@ export class Sessions {
     this.#startAsking(peer, false)
   }
 
-  /** A commit has removed items. If the map is below its limit again, it pulls what it has skipped. */
+  /** Called after a commit has removed items. Pulls the skipped items if the map has room again. */
   pullIfRoom(): void {
     const { memory, bytes, context } = this.#host.replica
     if (memory.room(bytes) === 0 || !memory.hasRoomForSkipped(bytes)) return
@@ -123,24 +127,27 @@ export class Sessions {
     this.#parts.schedule.pullMissing(peer?.id)
   }
 
-  /** Does for equal contexts what a pull would do, so that a map with room does not stay full. */
+  /**
+   * Updates the list of skipped dots as a pull would. Equal contexts cause no pull, so a map that
+   * has room again would otherwise stay marked as full.
+   */
   #pruneSkipped(): void {
     const { memory, bytes, context } = this.#host.replica
     memory.releaseSkipped(bytes)
     memory.skipped.prune(context)
   }
 
-  /** This process or its machine has not run for a while. */
+  /** Records that this process or its machine was paused. */
   noteStall(): void {
     this.#stalledAt = this.#host.now().mono
   }
 
-  /** The digest of this replica for an asker's clock. Without `peer`, the asker is a reader. */
+  /** Builds this replica's digest as of the initiator's clock. `peer` is absent for a reader. */
   digest(clock: number, peer?: Peer): Digest {
     return makeDigest(this.#host.replica, this.#ownState(peer), clock, this.#host.now().wall)
   }
 
-  /** Answers the peer's digest with this replica's. Returns false if it is malformed. */
+  /** Responds to a peer's digest with this replica's. Returns false if the request is malformed. */
   answer(peer: Peer, wire: LinkBodies['digestAsk']): boolean {
     const theirs = decodeDigest(wire)
     if (theirs === undefined) return false
@@ -148,7 +155,7 @@ export class Sessions {
     this.tentative.noteClock(peer, theirs.clock)
     const mine = this.digest(theirs.clock, peer)
     this.#parts.send(peer, 'digestAnswer', encodeDigest(mine, wire.session))
-    // The exchange serves this side as well, unless it has a session of its own in progress.
+    // Reuse the two digests for a session in the other direction, unless one is already running.
     if (peer.session === undefined) {
       const session = this.#createSession(peer, { isManual: false, prove: false })
       session.isOutdated = now.mono < this.#stalledAt + BUFFERED_MS
@@ -157,7 +164,7 @@ export class Sessions {
       (peer.session.pull?.isSlow(now.mono) === true || this.#host.reader !== undefined) &&
       theirs.dots > (peer.dots?.seen ?? 0)
     ) {
-      // The pull was opened before these dots, and gossip for a slow link may be dropped.
+      // These dots are newer than the running pull, and gossip on a slow link may be dropped.
       peer.askAgain = true
     }
     return true
@@ -182,7 +189,10 @@ export class Sessions {
     return session
   }
 
-  /** What a digest says of this daemon. Its head is that of the context: counters above it were given to writes that are not durable yet (R6). */
+  /**
+   * This daemon's own fields of a digest. The head comes from the causal context, because higher
+   * counters belong to writes that are not durable yet (R6).
+   */
   #ownState(peer: Peer | undefined): Self {
     const complete = this.#host.complete()
     const actor = this.#host.writer()?.actor
@@ -256,13 +266,16 @@ export class Sessions {
       rangesBegin: () => peer.rangesBegin(this.#host.now().mono),
       itemsRefused: (count) => this.#host.count('itemsRefused', count),
       ...trust.inPeer(peer.id),
-      // A reader has no second peer to ask (R15). A false range harms only itself, and shows as divergence.
+      // A reader has no second peer to confirm a far range (R15). A false range harms only the
+      // reader, and is detected as divergence.
       ...(reader !== undefined && !this.#host.complete() && { believed: (range) => range }),
       onFinished: (receipt) => this.#onFinished(peer, receipt),
     }
   }
 
-  /** Draws the conclusions from the digests of a session, and returns its plan. */
+  /**
+   * Updates the peer's and this replica's state from a digest comparison, and plans the session.
+   */
   #compared(peer: Peer, theirs: Digest, comparison: Comparison, began: Now): Plan {
     const { replica, completeness, trust, options, reader } = this.#host
     const { contextsEqual, fingerprintsEqual } = comparison
@@ -288,20 +301,24 @@ export class Sessions {
   }
 
   /**
-   * As of when this replica is complete if it has all that the peer reports in a session. After the
-   * first sync, the word of a leaf counts for nothing, like that of a member from which a reader differs (L8).
+   * The time as of which this replica is complete once it has all dots that the peer reports in
+   * this session; undefined if the peer cannot confirm completeness. After the initial sync, a leaf
+   * cannot, and neither can a member from which this reader may have diverged (L8).
    */
   #vouchedMoment({ complete, isLeaf, age, session }: Peer, began: Now): Moment | undefined {
     const isSuspected = this.#host.reader?.divergence.isSuspected === true
     if (!complete || ((isLeaf || isSuspected) && this.#host.complete())) return undefined
-    // A full replica knows of items that this peer may lack too.
+    // A full replica has skipped items, which this peer may lack too.
     if (this.#host.replica.memory.leavesOut && this.#host.complete()) return undefined
     const wall = Math.max(1, Math.min(began.wall, this.#host.now().wall) - (age?.ms ?? 0))
     const isRecent = !isLeaf && age?.isStale !== true && session?.isOutdated !== true
     return isRecent ? { wall, mono: began.mono } : { wall }
   }
 
-  /** Logs an error if a peer has writes of this daemon that its store lacks. After a loss found at the start (R8) that is known already. */
+  /**
+   * Logs an error if a peer has writes of this daemon that the local store lacks. Skipped after a
+   * loss detected at startup (R8), which is already reported.
+   */
   #noteRollback(peer: Peer, lacked: ContextPart): void {
     if (this.#host.lossAt() > 0 || this.#host.reader !== undefined) return
     const { wall } = this.#host.now()
@@ -349,8 +366,8 @@ export class Sessions {
     if (session?.receivedChanges === true || wasInterrupted) schedule.pullFromNext()
     proofs.finished(peer, session, receipt)
     if (peer.waiting.length === 0) return this.#proveNext(peer, receipt)
-    // Someone asked for a repair while only a comparison was running. They get a session of their own, if the link still
-    // exists.
+    // A `repair` command arrived during an automatic session. It gets a session of its own, if the
+    // link is still up.
     if (session?.isManual !== true && peers.get(peer.id) === peer)
       return this.#startAsking(peer, true)
     for (const id of peer.waiting.splice(0)) {
@@ -360,8 +377,8 @@ export class Sessions {
   }
 
   /**
-   * A proof needs a session that began after it was asked for. If one was running already, another follows. An unanswered
-   * one is repeated later.
+   * Starts another session if proofs were requested during the last one: a proof needs a session
+   * that began after the request. A session that got no response is retried later.
    */
   #proveNext(peer: Peer, receipt: Receipt): void {
     const answered = receipt.outcome === 'equal' || receipt.outcome === 'repaired'
@@ -371,7 +388,10 @@ export class Sessions {
     }
   }
 
-  /** For how long a pull may stage its chunks. A first sync stages none: it has no order to keep, and shows its progress instead. */
+  /**
+   * How long a pull may stage its chunks. The initial sync stages none: it has no write order to
+   * preserve, and makes its progress visible instead.
+   */
   #stagingMs({ id }: Peer): number {
     if (!this.#host.complete()) return -1
     return orderWaitOf(this.#host.options.settings) - (this.#wastedMs.get(id) ?? 0)
@@ -391,7 +411,10 @@ export class Sessions {
     this.#host.count('repairKeysByRangeStep', receipt.keysByRangeStep)
   }
 
-  /** Comparisons that found nothing to do are not kept: they come every few seconds, and would hide the last repair. */
+  /**
+   * Stores and logs the result of a session that repaired something or failed. Other sessions run
+   * every few seconds, and would overwrite the last repair.
+   */
   #keepReceipt(peer: Peer, receipt: Receipt): void {
     if (receipt.outcome !== 'repaired' && receipt.outcome !== 'failed') return
     peer.lastReceipt = receipt

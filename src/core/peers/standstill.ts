@@ -1,27 +1,28 @@
 /**
- * A full replica and its peer differ for as long as it is full. Once a pull and a search have found
- * nothing to repair, the two only compare digests until one of them changes (R19).
+ * A replica at its memory limit differs from its peer for as long as it is full. Once a pull and a
+ * range reconciliation ("search") have found nothing to repair, the two only compare digests until
+ * one of them changes (R19).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Digest } from '../anti-entropy/digest.ts'
 import type { Replica } from '../map/replica.ts'
 
-/** The backoff after a search that has left something open. */
+/** The backoff after an inconclusive search. */
 const RETRY_MS_MIN = 60_000
 const RETRY_MS_MAX = 60 * 60_000
 
 /**
- * - `none`: no side is full, or this one has room again.
+ * - `none`: neither side is full, or this side has room again.
  * - `moving`: a side has changed since the last comparison.
- * - `due`: none has, and a search must show that no removal is missing.
- * - `reached`: a search has shown that.
+ * - `due`: neither side has changed, and a search must verify that no removal is missing.
+ * - `reached`: a search has verified that.
  */
 export type StandstillPhase = 'none' | 'moving' | 'due' | 'reached'
 
 export class Standstill {
   phase: StandstillPhase = 'none'
-  /** Names the two replicas at the last comparison, without what changes by expiry alone. */
+  /** A signature of both replicas at the last comparison. Expiry alone does not change it. */
   #states: string | undefined
   #searchAt = -Infinity
   #retryMs = RETRY_MS_MIN
@@ -41,7 +42,7 @@ export class Standstill {
     this.#retryMs = RETRY_MS_MIN
   }
 
-  /** The search after the last comparison has changed nothing. */
+  /** Records that the search after the last comparison changed nothing. */
   searched(isConclusive: boolean, mono: number): void {
     this.#searchAt = isConclusive ? Infinity : mono + this.#retryMs
     this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX)

@@ -1,9 +1,9 @@
 /**
  * Checks tentative removals (`map/tentative-log.ts`) against the clocks of peers (E19).
  *
- * If the items have expired by a peer's clock too, their removal is final. Otherwise it is revoked:
- * the dots leave the context, so this replica calls none of them removed, and pulls the items again.
- * Until one of the two holds for a peer, that peer learns of no removal.
+ * If the items have also expired by a peer's clock, their removal is final. Otherwise it is
+ * revoked: the dots leave the causal context, so this replica no longer reports them as removed,
+ * and pulls the items again. Until that is decided, all removals are withheld from the peer.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -25,18 +25,21 @@ interface ReviewHost {
   now(): Now
   submit(work: Work): void
   emit(effect: CoreEffect): void
-  /** Dots have left the context. */
+  /** Called after revoked dots have left the causal context. */
   onRevoked(): void
 }
 
-/** `close`: revoked dots are back, or no member has them, so that they are dead after all. */
+/**
+ * `close` ends a revocation: the dots were pulled again, or no member has them, and they count as
+ * removed after all.
+ */
 type Verdict = 'keep' | 'drop' | 'revoke' | 'close'
 
 export class TentativeReview {
   readonly #host: ReviewHost
-  /** Each peer's wall clock minus the monotonic time here, which does not jump. */
+  /** Each peer's wall clock as an offset from the local monotonic clock, which does not jump. */
   readonly #clocks = new WeakMap<Peer, number>()
-  /** The peers whose context has been equal to this one since the latest revocation. */
+  /** The peers whose causal context has equalled the local one since the latest revocation. */
   readonly #exhausted = new Set<string>()
   #isCommitting = false
 
@@ -48,18 +51,18 @@ export class TentativeReview {
     return [...this.#host.replica.tentative.entries.values()]
   }
 
-  /** Whether a peer must not learn of removals now, by anti-entropy or by gossip. */
+  /** Whether removals must be withheld from a peer for now, in both anti-entropy and gossip. */
   withholdsFrom(peer: Peer): boolean {
     return this.#entries.some((entry) => this.#verdictByClock(entry, peer) === 'revoke')
   }
 
-  /** The digest of a peer has arrived. */
+  /** Records the clock from a peer's digest, and checks the tentative removals against it. */
   noteClock(peer: Peer, clock: number): void {
     this.#clocks.set(peer, clock - this.#host.now().mono)
     this.#review(peer, (entry) => this.#verdictByClock(entry, peer))
   }
 
-  /** A peer has the same context, so it has nothing more to send back. */
+  /** Records that a peer has the same causal context, and so no more revoked items to send back. */
   noteEqualContext(peer: Peer): void {
     if (!this.#entries.some(({ isRevoked }) => isRevoked)) return
     const { options, replica } = this.#host
@@ -78,7 +81,7 @@ export class TentativeReview {
     return expiredBy <= clock + this.#host.options.settings.expiry.skew ? 'drop' : 'revoke'
   }
 
-  /** One commit at a time: the next digest repeats a review that is skipped. */
+  /** Commits the verdicts, one commit at a time. A skipped review is retried at the next digest. */
   #review(peer: Peer, verdictOn: (entry: TentativeEntry) => Verdict): void {
     if (this.#isCommitting || this.#entries.every((entry) => verdictOn(entry) === 'keep')) return
     this.#isCommitting = true
@@ -107,7 +110,7 @@ export class TentativeReview {
   }
 }
 
-/** Returns how many removals it has revoked. */
+/** Returns the number of revoked removals. */
 function applyVerdicts(change: Change, verdictOn: (entry: TentativeEntry) => Verdict): number {
   const { entries } = change.tentative
   let revoked = 0
@@ -129,7 +132,7 @@ function applyVerdicts(change: Change, verdictOn: (entry: TentativeEntry) => Ver
 function markDead(change: Change, dots: ContextPart): void {
   for (const [actor, set] of dots)
     for (const { from, to } of intervals.rangesOf(set)) change.markSeen(actor, from, to)
-  // The watermarks have stopped at these gaps. A proof sets them anew (O9).
+  // The watermarks stopped at these gaps, so a proof must re-establish them (O9).
   const { context, watermarks } = change.replica
   if (!watermarks.isKept || !context.includes(dots)) change.watermarks.markUnverified()
 }
