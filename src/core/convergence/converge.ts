@@ -1,21 +1,23 @@
 /**
- * "Has the fleet converged?", asked to one daemon, about itself and its linked peers.
+ * The convergence check between one daemon and its linked peers.
  *
- * During continuous writes no two digests are ever equal. So the answer is about a moment T, when the question was asked.
- * Yes means: every mutation that one of these daemons acknowledged before T has reached all of them (each has its item or a
- * later one), and none of them has an item that was removed at one of them before T.
+ * Under continuous writes no two digests are ever equal, so the check refers to the time T of the
+ * request. Success means: every mutation that one of these daemons acknowledged before T has
+ * reached all of them (each has its item or a later one), and none of them has an item that one of
+ * them had removed before T.
  *
- * 1. *Gather.* For each peer, this replica proves that it has everything that the peer has, in a session that began after T
- * (`anti-entropy/session.ts`). After that it has everything that any of them had at T, removals as well. A synced commit makes
- * this durable.
- * 2. *Spread.* Only then each peer is asked (`convergeAsk`) to prove the same about this replica, in a session that begins
- * after the question. It answers when its own proof is durable: yes, or the reason why not.
+ * 1. *Gather.* This replica proves that it has all changes of each peer, in a session that began
+ *    after T (`anti-entropy/session.ts`). It then has every change that any of them had at T,
+ *    including removals. A synced commit makes that durable.
+ * 2. *Spread.* Only then is each peer asked (`convergeAsk`) to prove that it has all changes of
+ *    this replica, in a session that begins after that request. The peer confirms once its proof is
+ *    durable, or responds with the reason for the failure.
  *
- * The answer is yes if all say yes, if no link was lost or opened meanwhile, and if no store has an unrepaired loss. In any
- * doubt the answer is no. The question will soon be asked again: a wrong no costs a second, a wrong yes costs trust. A peer
- * of an earlier version ignores the question, which counts as no.
+ * The check succeeds if all peers confirm, no link was lost or opened meanwhile, and no store has
+ * an unrepaired loss. Any doubt fails it: the caller soon retries a false negative, but acts on a
+ * false positive. A peer of an older version ignores the request, which counts as a failure.
  *
- * Limits: questions of operators and of each peer at a time, and the time that each may take.
+ * Limits: concurrent requests from operators and from each peer, and the timeout of each.
  */
 import type { Convergence, PeerConvergence, Side, Standing } from '../answers.ts'
 import type { CoreEffect } from '../events.ts'
@@ -27,15 +29,20 @@ import type { LinkBodies, LinkType } from '../wire/link.ts'
 import { barrier } from '../work.ts'
 import type { Work } from '../work.ts'
 
-/** Questions of operators at a time. Many are cheap, because questions of the same moment share their sessions. */
+/** The limit of concurrent operator requests. They are cheap, because they share sessions. */
 export const QUERIES_MAX = 64
-/** Questions of one peer that may wait for a session. For more, this daemon replies that it is busy. */
+/** The limit of pending proofs per peer. Further requests from the peer get `busy`. */
 const PROOFS_MAX = 64
-/** Nobody waits longer for one answer. */
+/** The maximum timeout of a check. */
 export const WITHIN_MS_MAX = 60_000
-/** Share of the allowed time. After it gathering has failed, and the peers are asked in order to know which are behind. */
+/**
+ * The fraction of the timeout for gathering. If gathering times out, the peers are still asked, to
+ * learn which of them are behind.
+ */
 const GATHER_PART = 0.5
-/** A peer's share of the time that is left after gathering. The rest is for the way back. */
+/**
+ * A peer's timeout, as a fraction of the time left after gathering. The rest is for its response.
+ */
 export const ANSWER_PART = 0.8
 
 const STANDINGS: ReadonlySet<string> = new Set<Standing>([
@@ -56,9 +63,12 @@ export interface ConvergeHost {
   peers: ReadonlyMap<string, Peer>
   proofs: Proofs
   now(): Now
-  /** Whether records were lost that are not all back yet. */
+  /** Whether the store has lost records that are not all recovered yet. */
   hasLoss(): boolean
-  /** On a reader, whether it also equals the member of which it has all (L8). Undefined on other daemons. */
+  /**
+   * On a reader, whether it also equals its member, beyond having all its changes (L8). Undefined
+   * on other daemons.
+   */
   standingOfReader(): Standing | undefined
   emit(effect: CoreEffect): void
   submit(work: Work): void
@@ -75,7 +85,7 @@ interface Query {
   id: number
   asOf: number
   startedAt: number
-  /** Monotonic times when gathering must be done, and when everything must be. */
+  /** The monotonic deadlines of the gather phase and of the whole check. */
   gatherBy: number
   by: number
   rows: Row[]
@@ -91,7 +101,7 @@ export class Converge {
     this.#host = host
   }
 
-  // The question.
+  // The initiator's side.
 
   ask(id: number, withinMs: number): void {
     const { mono, wall } = this.#host.now()
@@ -137,7 +147,7 @@ export class Converge {
     if (row.peer.hello === undefined) return
     const standing = this.#host.standingOfReader()
     if (standing !== undefined) {
-      // A member takes nothing from a reader, so it is not asked.
+      // A member never pulls from a reader, so it is not asked.
       row.there = { standing }
       return
     }
@@ -203,7 +213,7 @@ export class Converge {
     }
   }
 
-  // The answer to a peer.
+  // The responder's side.
 
   onAsk(peer: Peer, { id, withinMs }: LinkBodies['convergeAsk']): void {
     if (peer.proofs.length >= PROOFS_MAX) return this.#reply(peer, id, 'busy')
@@ -223,7 +233,7 @@ export class Converge {
     this.#host.send(peer, 'convergeAnswer', { id, proven, why, missingMs, ...rest })
   }
 
-  /** The result of a proof, unless something else is wrong with this replica. */
+  /** Overrides the result of a proof if this replica has diverged or lost records. */
   #qualified(standing: Standing): Standing {
     const ofReader = this.#host.standingOfReader()
     if (ofReader === 'diverged') return ofReader
@@ -257,13 +267,13 @@ export class Converge {
     }
   }
 
-  /** Calls back when everything that this replica has now would survive a power loss. */
+  /** Calls `done` when the replica's current state is durable. */
   #afterSyncedCommit(done: (committed: boolean) => void): void {
     this.#host.submit(barrier(done))
   }
 }
 
-/** Numbers in messages have 32 bits, and each peer is asked with a number of its own. */
+/** A 32-bit request id for the wire, distinct for each peer of a query. */
 function wireId(query: number, index: number): number {
   return (query * 65_537 + index) >>> 0
 }

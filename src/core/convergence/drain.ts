@@ -1,18 +1,22 @@
 /**
- * Drain: before a daemon stops, another one must have stored what only this one has. Its disk may go with it.
+ * Drain: before a daemon stops, another daemon must have stored the changes that only this one has,
+ * because its disk may be discarded.
  *
- * The daemon says `stopping`, and asks its running peers to prove that they have everything (`convergeAsk`, which every
- * release answers). If all its peers are stopping too, it asks each of them instead.
+ * The daemon sends `stopping`, and asks its running peers to prove that they have all its changes
+ * (`convergeAsk`, which every release supports). If all its peers are stopping too, it asks each of
+ * those instead.
  *
- * One yes keeps the data. But it may come from the spoke that wrote it, which is partitioned once its hub has stopped. So
- * the daemon also waits for running peers that are no neighbours of one that said yes, while their links work. It does not wait
- * for a leaf, which moves on to another member.
+ * One confirmation preserves the data. But it may come from the spoke that wrote the data, which is
+ * partitioned once its hub has stopped. So the daemon also waits for each running peer that is not
+ * a neighbour of a confirming peer, as long as its link works. It does not wait for a leaf, which
+ * fails over to another member.
  *
- * A peer says `stopping` on the same lane as its answers. So a yes either comes after that message and does not count as one
- * of a running peer, or comes before it, and then the peer's own drain covers this daemon's writes.
+ * A peer sends `stopping` on the same lane as its responses, so they are ordered. A confirmation
+ * after `stopping` does not count as that of a running peer. If the confirmation comes first, the
+ * peer's own drain covers this daemon's writes.
  *
- * A daemon stays until its stopping peers have drained, because it may be their only way to a running one. What they
- * bring meanwhile is forwarded.
+ * A daemon stays up until its stopping peers have drained, because it may be their only path to a
+ * running daemon. It forwards the changes that they send meanwhile.
  */
 import type { DrainResult, Side } from '../answers.ts'
 import type { Peer } from '../peers/peer.ts'
@@ -20,13 +24,19 @@ import type { LinkBodies } from '../wire/link.ts'
 import { sideOf } from './converge.ts'
 import type { ConvergeHost } from './converge.ts'
 
-/** The wait before a peer that lacks something is asked again. */
+/** The retry delay for a peer that has not confirmed. */
 const ASK_AGAIN_MS = 250
-/** A peer that had everything at the last comparison need not answer. It gets this long to say that it stops, too. */
+/**
+ * A peer that was in sync at the last comparison counts as confirmed without a response, after this
+ * delay. The delay lets it announce that it is stopping too.
+ */
 const SILENT_PEER_MS = 500
-/** Share of the remaining time that a peer gets. Its no must arrive before the limit, to say how much it lacks. */
+/**
+ * A peer's timeout, as a fraction of the remaining time. A negative response must arrive before the
+ * deadline, because it says how many changes the peer lacks.
+ */
 const ANSWER_TIME_SHARE = 0.9
-/** The ids of questions count down from here, and those of `converge.ts` count up from 0. */
+/** Request ids count down from here, to avoid those of `converge.ts`, which count up from 0. */
 const FIRST_ID = 0xffff_ffff
 
 export interface DrainHost extends ConvergeHost {
@@ -36,22 +46,27 @@ export interface DrainHost extends ConvergeHost {
 
 interface Ask {
   id: number
-  /** How many dots this replica had when it asked. */
+  /** This replica's dot count when the request was sent. */
   dots: number
-  /** Monotonic time of the next question; infinite while one is open, and after a yes. */
+  /** Monotonic time of the next retry; Infinity while a request is pending, or once confirmed. */
   againAt: number
   answer: Side | undefined
 }
 
 interface Run {
   id: number
-  /** This daemon leaves the fleet. Only an answer shows that a peer has heard that. */
+  /**
+   * Whether this daemon leaves the fleet. Then only a response shows that a peer has learnt that.
+   */
   leaves: boolean
-  /** Monotonic times: from when a silent peer that agreed counts as a yes, and when the drain ends. */
+  /**
+   * Monotonic times: when a silent peer that was in sync starts to count as confirmed, and the
+   * deadline of the drain.
+   */
   silentAt: number
   by: number
   asks: Map<Peer, Ask>
-  /** Who has confirmed, and how many dots this replica had then. */
+  /** The peers that have confirmed, and this replica's dot count at that time. */
   stored: { outcome: 'stored' | 'exchanged'; peers: string[]; dots: number } | undefined
   /** Whether this daemon has announced that it has drained. */
   isDrained: boolean
@@ -60,9 +75,9 @@ interface Run {
 export class Drain {
   readonly #host: DrainHost
   #run: Run | undefined
-  /** Dots that a member was seen to have in this run. */
+  /** The highest dot count at which a peer that stays in the fleet was in sync in this run. */
   #sharedDots = 0
-  /** This replica began empty, and every peer that it has had still runs and is linked. */
+  /** Whether this replica started empty, and all its peers so far are still running and linked. */
   #hasAllSources: boolean
   #nextId = FIRST_ID
 
@@ -71,7 +86,7 @@ export class Drain {
     this.#hasAllSources = host.replica.context.dots === 0
   }
 
-  /** The shell accepts no more writes, and has had the answers to all earlier ones. */
+  /** Starts the drain. The shell must accept no more writes, and all earlier ones must be done. */
   begin(id: number, withinMs: number, leaves: boolean): void {
     const { mono } = this.#host.now()
     this.#run = {
@@ -87,7 +102,7 @@ export class Drain {
     this.advance()
   }
 
-  /** A peer has just said hello. */
+  /** Called when a peer's hello has arrived. */
   linked(peer: Peer): void {
     this.#announce(peer)
     this.advance()
@@ -107,7 +122,7 @@ export class Drain {
     peer.stopping = drained ? 'drained' : 'draining'
     const run = this.#run
     if (run !== undefined && isNews && this.#running().length > 0) {
-      // The peer may rely on this daemon for what it has brought since the last question.
+      // The peer may rely on this daemon to pass on its changes. Discard older confirmations.
       const { dots } = this.#host.replica.context
       for (const [other, ask] of run.asks) if (ask.dots !== dots) run.asks.delete(other)
       if (run.stored?.dots !== dots) run.stored = undefined
@@ -154,14 +169,17 @@ export class Drain {
     return [...this.#host.peers.values()].filter(({ stopping }) => stopping === undefined)
   }
 
-  /** The peers that should get the data. */
+  /** The peers to drain to: the running ones, or all if none is running. */
   #receivers(): Peer[] {
     const running = this.#running()
     const peers = running.length > 0 ? running : [...this.#host.peers.values()]
     return peers.filter(({ hello }) => hello !== undefined)
   }
 
-  /** Whether this replica is still copying the map, and has only what its peers have. A proof would take as long as the copy. */
+  /**
+   * Whether this replica is still in its initial sync, and has only data that its peers have too. A
+   * proof would then take as long as the sync.
+   */
   #isPartialCopy(): boolean {
     return this.#hasAllSources && this.#host.isNew()
   }
@@ -230,7 +248,7 @@ export class Drain {
   }
 }
 
-/** How many dots both had at their last comparison, if they agreed. */
+/** The dot count at the last comparison if the digests were equal, otherwise 0. */
 function agreedDots({ lastDigest, dots }: Peer): number {
   return lastDigest?.agreed === true ? (dots?.seen ?? 0) : 0
 }

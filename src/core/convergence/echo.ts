@@ -1,29 +1,35 @@
 /**
- * The echo algorithm (Chang, Segall): a question floods the links, and the answers fold back along a spanning tree.
+ * The echo algorithm (Chang, Segall): a request floods the links, and the responses are aggregated
+ * back along a spanning tree.
  *
- * A daemon that gets a question for the first time is the child of the peer that sent it, its parent, and asks its other peers.
- * If it is asked again, it says at once that it is no child. When all its peers have reported, it reports to its parent.
+ * A daemon that receives a request for the first time becomes a child of the sender, and forwards
+ * the request to its other peers. To a duplicate it responds at once that it is not a child. When
+ * all its peers have reported, it reports to its parent.
  *
- * An `Echo` is one daemon's part in one such pass. It ends exactly once, also if peers fail. Its users bring the messages, and
- * remember which questions they have had: `fleet-converge.ts` and `expiry/gc/round.ts`.
+ * An `Echo` is one daemon's state in one such pass. It finishes exactly once, even if peers fail.
+ * Its callers, `fleet-converge.ts` and `expiry/gc/round.ts`, send and receive the messages, and
+ * detect duplicate requests.
  */
 import type { Peer } from '../peers/peer.ts'
 
-/** The random id of a question. */
+/** The length of a random request id. */
 export const ECHO_ID_BYTES = 8
-/** Questions that each user remembers, also after their end. */
+/** How many requests each caller remembers, including finished ones. */
 export const ECHOES_MAX = 64
 
 export interface EchoSteps {
-  /** Sends the question down to a peer. */
+  /** Sends the request to a peer. */
   ask(peer: Peer): void
-  /** A peer that was asked will not report. */
+  /** Called for a peer that has timed out or disconnected without reporting. */
   abandon?(peer: Peer, why: 'no-answer' | 'link-lost'): void
-  /** Every peer has reported or was abandoned, and every report is folded. */
+  /** Called when every peer has reported or was abandoned, and every report is folded. */
   finish(): void
 }
 
-/** Adds a report to the result. It may first pull from the child, and must call `done` by a deadline of its own. */
+/**
+ * Folds a report into the result. It may first pull from the child, and must enforce its own
+ * deadline for calling `done`.
+ */
 type Fold = (done: () => void) => void
 
 export class Echo {
@@ -53,7 +59,10 @@ export class Echo {
     this.#advance()
   }
 
-  /** A report counts only once, and only from a peer that is awaited. Without `fold`, the peer is no child. */
+  /**
+   * Handles a report; ignores duplicates and peers that are not awaited. `fold` is omitted if the
+   * peer is not a child.
+   */
   onReport(peer: Peer, fold: Fold = (done) => done()): void {
     if (!this.#awaited.delete(peer)) return
     this.#folding++

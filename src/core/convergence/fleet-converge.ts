@@ -1,17 +1,22 @@
 /**
- * "Has the whole fleet converged?", also daemons that are no neighbours of the one that is asked. It is the question of
- * `converge.ts`, in two passes of the echo algorithm (`echo.ts`):
+ * The fleet-wide convergence check: the check of `converge.ts`, extended to daemons without a
+ * direct link. It takes two passes of the echo algorithm (`echo.ts`):
  *
- * 1. *Gather*, over all links. A daemon proves that it has everything that each of its children has, makes that durable, and
- *    reports `gathered`. So in the end the root has everything that any daemon had when the question arrived.
- * 2. *Spread*, over the tree of the first pass. Each child proves that it has everything that its parent has, and only then asks
- *    its own children. It reports `done`, with the members and the laggards at and below it.
+ * 1. *Gather*, over all links. Each daemon proves that it has all changes of its children, makes
+ *    them durable, and reports `gathered`. In the end the root has every change that any daemon had
+ *    when the request reached it.
+ * 2. *Spread*, over the spanning tree of the first pass. Each child proves that it has all changes
+ *    of its parent, and only then asks its own children. It reports `done`, with the members and
+ *    the laggards of its subtree.
  *
- * Any doubt makes a daemon a laggard, and then the answer is no: a peer that did not report, a proof that failed, a link
- * that was lost, a peer that was linked meanwhile, a store with a loss. Messages: `tourAsk` and `tourSpread` down,
- * `tourReport` up. Their field `tour` is the id of the question.
+ * Any doubt marks a daemon as a laggard, and fails the check: a missing report, a failed proof, a
+ * link that was lost or opened meanwhile, or a store that has lost records.
  *
- * Limits: questions at a time, names in one report, and the time. Each level gets a part of its parent's time.
+ * Messages: `tourAsk` and `tourSpread` go down the tree, `tourReport` goes up. Their field `tour`
+ * is the request id.
+ *
+ * Limits: concurrent requests, names per report, and a timeout. Each level of the tree gets a
+ * fraction of its parent's timeout.
  */
 import type { FleetConvergence, Laggard, Standing } from '../answers.ts'
 import { fromBinary, toBinary } from '../dots/bytes.ts'
@@ -25,11 +30,14 @@ import { barrier } from '../work.ts'
 const NAMED_MAX = 1024
 const LAGGARDS_MAX = 128
 const TEXT_MAX = 256
-/** Gathering takes as long as spreading, and a level needs some of its parent's time for itself. */
+/**
+ * Fractions of the timeout. Gathering takes as long as spreading, and each level reserves some time
+ * for itself.
+ */
 const GATHER_PART = 0.5
 const LEVEL_PART = 0.85
 
-/** `already`: the sender has another parent. */
+/** The kinds of report. `already`: the sender has another parent. */
 const STEP = { already: 1, gathered: 2, done: 3 } as const
 
 export interface FleetConvergeHost extends ConvergeHost {
@@ -39,11 +47,11 @@ export interface FleetConvergeHost extends ConvergeHost {
 
 interface Question {
   id: string
-  /** The peer that asked first; absent at the root. */
+  /** The peer from which the request arrived first; absent at the root. */
   parent: Peer | undefined
   /** Only at the root. */
   client: { id: number; asOf: number; startedAt: number } | undefined
-  /** Monotonic times when gathering must be done, and when everything must be. */
+  /** The monotonic deadlines of the gather pass and of the whole check. */
   gatherBy: number
   by: number
   /** The two passes, once they have begun. */
@@ -51,11 +59,11 @@ interface Question {
   spread?: Echo
   /** The parent has sent `tourSpread`. */
   isSpreadAsked: boolean
-  /** The peers when the question arrived. */
+  /** The peers that were linked when the request arrived. */
   linked: Set<Peer>
-  /** Children that have gathered, and wait for the second pass. */
+  /** Children that have reported `gathered`, and wait for the second pass. */
   children: Set<Peer>
-  /** The result, for this daemon and those below it. */
+  /** The result for this daemon's subtree. */
   count: number
   members: string[]
   laggards: Laggard[]
@@ -63,7 +71,10 @@ interface Question {
 
 export class FleetConverge {
   readonly #host: FleetConvergeHost
-  /** Except at the root, a question stays until its time is over, so that a late copy does not begin it again. */
+  /**
+   * By request id. Except at the root, an entry stays until its deadline, so that a late duplicate
+   * does not restart the check.
+   */
   readonly #questions = new Map<string, Question>()
 
   constructor(host: FleetConvergeHost) {
@@ -88,7 +99,7 @@ export class FleetConverge {
     if (wire.tour.length !== ECHO_ID_BYTES) return false
     const id = toBinary(wire.tour)
     if (this.#questions.has(id)) this.#report(peer, id, STEP.already)
-    // Without room there is no report, which the parent takes for a no.
+    // At the limit the request is dropped. The parent counts a missing report as a failure.
     else if (this.#makeRoom()) {
       const withinMs = Math.min(wire.withinMs, WITHIN_MS_MAX)
       const gatherMs = Math.min(wire.gatherMs, withinMs)
@@ -157,7 +168,10 @@ export class FleetConverge {
 
   // The two passes.
 
-  /** Fresh reads may ask many times a second. The oldest question that is answered is evicted. */
+  /**
+   * Evicts the oldest finished request if the table is full, since reads with a staleness bound may
+   * start many checks per second. Returns whether there is room.
+   */
   #makeRoom(): boolean {
     if (this.#questions.size < ECHOES_MAX) return true
     const answered = [...this.#questions.values()].find(({ spread }) => spread?.isFinished)
@@ -188,7 +202,7 @@ export class FleetConverge {
     const times = { gatherMs: this.#msForChild(gatherBy), withinMs: this.#msForChild(by) }
     this.#questions.set(id, question)
     question.gather = new Echo(gatherBy, {
-      // A peer that has not said hello is awaited all the same, and so becomes a laggard.
+      // A peer without a hello is not asked, but still awaited, so it becomes a laggard.
       ask: (peer) => {
         if (peer.hello !== undefined)
           this.#host.send(peer, 'tourAsk', { tour: fromBinary(id), ...times })
@@ -235,7 +249,7 @@ export class FleetConverge {
     this.#host.emit({ type: 'fleetConvergence', id: client.id, result })
   }
 
-  /** Proves that this replica has everything that the peer has. Otherwise this daemon is a laggard. */
+  /** Proves that this replica has all changes of the peer. On failure this daemon is a laggard. */
   #prove(question: Question, peer: Peer, by: number, done: () => void): void {
     this.#host.proofs.want(peer, by, (outcome) => {
       if (outcome !== 'has-all') this.#addLaggard(question, this.#selfBehind(peer, outcome))
@@ -243,7 +257,7 @@ export class FleetConverge {
     })
   }
 
-  /** Calls `next` after a synced commit, unless the question has ended by then. */
+  /** Calls `next` after a synced commit, unless the check has ended by then. */
   #afterSyncedCommit(question: Question, next: () => void): void {
     const done = (committed: boolean): void => {
       if (!committed) this.#addLaggard(question, { ...this.#host.self, why: 'store-failed' })
@@ -264,7 +278,7 @@ export class FleetConverge {
     })
   }
 
-  /** A child's share of the time until `by`. The rest is for the way back. */
+  /** The timeout for a child: a fraction of the time until `by`. The rest is for its response. */
   #msForChild(by: number): number {
     return Math.ceil(Math.max(by - this.#host.now().mono, 0) * LEVEL_PART)
   }
@@ -290,12 +304,12 @@ export class FleetConverge {
   }
 
   #addLaggard({ laggards }: Question, laggard: Laggard): void {
-    // All neighbours of a silent daemon name it.
+    // Deduplicate: every neighbour of an unresponsive daemon reports it.
     const isKnown = laggards.some(({ peer, why }) => peer === laggard.peer && why === laggard.why)
     if (!isKnown && laggards.length < LAGGARDS_MAX) laggards.push(laggard)
   }
 
-  /** This daemon as a laggard, with how much of the peer's data it lacks. */
+  /** Describes this daemon as a laggard, with its lag behind the peer. */
   #selfBehind(peer: Peer, why: Standing): Laggard {
     const { context } = this.#host.replica
     const lacking = peer.dotsBehind(context)

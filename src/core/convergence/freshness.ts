@@ -1,8 +1,10 @@
 /**
- * Bounded staleness: how old the data of this replica may be. For each linked peer, this is the latest moment at which this
- * replica is known to have had everything that the peer had. A comparison without a difference shows it for the moment when it
- * began, and so does a proof. If that is too long ago, the peers are asked now. Ages are counted back from the question. So an
- * age of 0 means: everything that was there when the question was asked.
+ * Bounded staleness. For each linked peer, this replica knows the latest time at which it had all
+ * of that peer's changes. Equal digests, or a proof, establish that for the start time of the
+ * session. If that time is too old, a new proof is requested.
+ *
+ * Ages are measured back from the client's request. So an age of 0 means that the replica has every
+ * change that the peer had when the request was made.
  */
 import type { PeerFreshness } from '../answers.ts'
 import type { CoreEffect } from '../events.ts'
@@ -10,7 +12,7 @@ import type { Peer } from '../peers/peer.ts'
 import type { Proofs } from '../peers/proofs.ts'
 import type { Now } from '../now.ts'
 
-/** Clients that wait at a time. Further ones are answered at once with what is known. */
+/** The limit of waiting clients. Further clients get the known ages at once. */
 const WAITS_MAX = 4096
 
 export interface FreshnessHost {
@@ -32,7 +34,7 @@ export class Freshness {
     this.#host = host
   }
 
-  /** The machine was asleep, or its clock was set: nobody knows now how long ago anything was shown. */
+  /** Invalidates all proofs after a suspend or a clock step, because their age is now unknown. */
   timeMoved(): void {
     for (const peer of this.#host.peers.values()) {
       peer.provenAt = undefined
@@ -40,7 +42,10 @@ export class Freshness {
     }
   }
 
-  /** Answers after `withinMs` at the latest, and at once if every peer is known to be at most `staleMs` ahead. */
+  /**
+   * Responds at once if the staleness relative to every peer is at most `staleMs`. Otherwise
+   * requests new proofs, and responds within `withinMs`.
+   */
   ask(id: number, staleMs: number, withinMs: number): void {
     const { mono } = this.#host.now()
     const stale = this.#stale(staleMs, mono)

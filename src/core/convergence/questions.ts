@@ -1,6 +1,6 @@
 /**
- * Questions of clients and peers besides the map itself: which daemons have which changes (`converge`, `fleet-converge`,
- * `write-confirmations`, `freshness`, `drain`).
+ * Dispatches events and messages to the parts that track which daemons have which changes:
+ * `converge`, `fleet-converge`, `write-confirmations`, `freshness` and `drain`.
  */
 import { Converge } from './converge.ts'
 import { Drain } from './drain.ts'
@@ -34,7 +34,7 @@ export class Questions {
     this.drain = new Drain(withProofs)
   }
 
-  /** `unknown`: not one of these messages. */
+  /** Dispatches a message. Returns `unknown` if its type belongs to none of these parts. */
   message(peer: Peer, message: LinkMessage): 'done' | 'malformed' | 'unknown' {
     if (message.type === 'convergeAsk') this.converge.onAsk(peer, message.body)
     else if (message.type === 'convergeAnswer') {
@@ -52,7 +52,7 @@ export class Questions {
     return 'done'
   }
 
-  /** A peer has just said hello. */
+  /** Called when a peer's hello has arrived. */
   linked(peer: Peer): void {
     this.confirmations.linked(peer)
     this.drain.linked(peer)
@@ -75,7 +75,7 @@ export class Questions {
 
   deadline(): number {
     const { proofs, converge, fleet, confirmations, drain } = this
-    // Without a list: this runs after every event.
+    // No array and loop here: this runs after every event.
     return Math.min(
       proofs.deadline(),
       converge.deadline(),

@@ -1,17 +1,19 @@
 /**
  * Write acknowledgements from peers, and read-your-writes across daemons.
  *
- * - *Confirm*: a client wants N peers to have a write of this daemon. Each linked peer is asked (`coverAsk`), also one that
- *   is linked later. It answers (`coverAnswer`) when a synced commit of its own has the write. No answer means no.
- *   If the neighbours are too few or too slow, they *relay* the question: each passes it on when it has the write, and
- *   passes the answers back.
- * - *Await*: a client wants to read here what it wrote to another daemon.
+ * - *Confirm*: a client waits until N peers have a write of this daemon. Each linked peer is asked
+ *   (`coverAsk`), including peers that link later. A peer responds (`coverAnswer`) once it has the
+ *   write in a synced commit; there is no negative response. If the neighbours are too few or too
+ *   slow, they *relay* the request: each forwards it once it has the write, and forwards the
+ *   responses back.
+ * - *Await*: a client waits until this daemon has a write that it made on another daemon.
  *
- * A write has reached a daemon when it is applied there with all earlier writes of its daemon (O10), and the items that it
- * removed are gone. The last condition is all that a daemon can check while it keeps no order. If gossip does not bring the write within a moment, it is
- * fetched.
+ * A daemon has a write when it has applied that write and all earlier ones of the same writer
+ * (O10), and no longer holds the items that the write removed. While a daemon does not preserve
+ * order, it can check only the last condition. A write that gossip does not deliver quickly is
+ * pulled.
  *
- * Limits: waits at a time, waits for one peer, dots in one, and the time that each may take.
+ * Limits: concurrent waits, waits per peer, dots per request, and the timeout of each.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -27,20 +29,26 @@ import type { LinkBodies, LinkType } from '../wire/link.ts'
 import { barrier } from '../work.ts'
 import type { Work } from '../work.ts'
 
-/** Clients that wait at a time, and questions of one peer. After that a client is refused, and a peer gets no answer. */
+/**
+ * The limits of waiting clients, and of pending requests per peer. Beyond them a client's request
+ * fails at once, and a peer's is dropped.
+ */
 export const WAITS_MAX = 4096
 const ASKS_MAX = 4096
-/** Dots in one question. A write has one, and removes at most as many as its key has siblings. */
+/** The limit of dots per request. A write has one dot, and removes at most its key's siblings. */
 export const AWAITED_DOTS_MAX = 1024
 const WITHIN_MS_MAX = 10 * 60_000
-/** Gossip takes milliseconds. If a write has not come by then, it was lost, or its writer is no neighbour. */
+/**
+ * When a missing write is pulled. Gossip takes milliseconds, so by then the write was lost, or its
+ * writer is not a neighbour.
+ */
 const FETCH_AFTER_MS = 250
-/** A write that is still missing is fetched again; the backoff doubles up to the usual interval of repair. */
+/** The cap of the exponential backoff for further pulls: the usual anti-entropy interval. */
 const FETCH_AGAIN_MAX_MS = 5_000
-/** If the neighbours have not confirmed by then, daemons further away are asked, too. */
+/** If the neighbours have not confirmed within this time, they relay the request. */
 const RELAY_AFTER_MS = 1_000
 const RELAY_BYTES = 8
-/** Relayed questions that are remembered, so that each is passed on once. */
+/** How many relay ids are remembered, so that each request is forwarded only once. */
 const RELAYS_KEPT = 16_384
 const PEER_ID_LENGTH_MAX = 128
 const QUESTION_BYTES = 256
@@ -59,27 +67,27 @@ export interface WriteConfirmationsHost {
 }
 
 interface Confirmation {
-  /** The id of the client's question. Below 0 for a question that is relayed for a peer. */
+  /** The id of the client's request; negative for a request that is relayed for a peer. */
   id: number
   target: Target
   wanted: number
   by: number
   on: Set<string>
-  /** Names the question in the whole fleet; absent while only neighbours are asked. */
+  /** The fleet-wide id of a relayed request; absent while only neighbours are asked. */
   relay: string | undefined
   /** Monotonic time when relaying begins. */
   relayAt: number
-  /** The peer that gets the answers, and its number for them; absent for a client. */
+  /** The peer to which responses are forwarded, and its request id; absent for a client. */
   parent: { peer: Peer; id: number } | undefined
 }
 
-/** Waits until the target is here, for a client or for a peer. */
+/** A client's or a peer's wait for the target write to arrive here. */
 interface Wait {
   target: Target
   by: number
   fetchAt: number
   fetches: number
-  /** The peer that asked; it has the write itself. Absent for a client. */
+  /** The requesting peer, which has the write. Absent for a client. */
   peer: Peer | undefined
   done(covered: boolean): void
 }
@@ -116,7 +124,10 @@ export class WriteConfirmations {
     else this.#askAll(one)
   }
 
-  /** A relayed question stays until its time is over if too few daemons are behind this one. The oldest is evicted. */
+  /**
+   * Evicts the oldest relayed request if the table is full. Such a request stays until its deadline
+   * if too few daemons are reachable through this one. Returns whether there is room.
+   */
   #makeRoom(): boolean {
     if (this.#confirmations.size < WAITS_MAX) return true
     for (const { id, parent } of this.#confirmations.values()) {
@@ -132,7 +143,7 @@ export class WriteConfirmations {
     this.#askAll(one)
   }
 
-  /** False if this daemon has had the question before. */
+  /** Records a relay id. Returns false for a duplicate. */
   #rememberRelay(relay: string): boolean {
     if (this.#relayed.has(relay)) return false
     this.#relayed.add(relay)
@@ -173,7 +184,7 @@ export class WriteConfirmations {
     this.#host.send(peer, 'coverAsk', { id: id >>> 0, withinMs, actors, dots, gone, ...onward })
   }
 
-  /** A peer has just said hello. */
+  /** Sends the pending requests to a peer whose hello has just arrived. */
   linked(peer: Peer): void {
     for (const one of this.#confirmations.values()) if (!one.on.has(peer.id)) this.#ask(one, peer)
   }
@@ -211,7 +222,7 @@ export class WriteConfirmations {
     return true
   }
 
-  /** The memory of the questions that wait for a peer, or were relayed for it (N4). */
+  /** The memory used by a peer's pending and relayed requests (N4). */
   #bytesFor(peer: Peer): number {
     let bytes = 0
     for (const wait of this.#waits) if (wait.peer === peer) bytes += bytesOf(wait.target)
@@ -221,7 +232,10 @@ export class WriteConfirmations {
     return bytes
   }
 
-  /** Passes a question on, once the write is here: the peers that are asked fetch it from this daemon. */
+  /**
+   * Forwards a request. The write must be here already, because the next peers pull it from this
+   * daemon.
+   */
   #relay(from: Peer, wire: LinkBodies['coverAsk'], target: Target, by: number): void {
     if (wire.relay?.length !== RELAY_BYTES) return
     const relay = toBinary(wire.relay)
@@ -286,7 +300,7 @@ export class WriteConfirmations {
     for (const wait of over) wait.done(covered)
   }
 
-  /** Fetches the write from the peer that asked. For a client, from any peer that may have it. */
+  /** Pulls the write from the requesting peer, or for a client from any peer that may have it. */
   #fetch(wait: Wait, mono: number): void {
     wait.fetchAt = mono + Math.min(FETCH_AFTER_MS * 2 ** ++wait.fetches, FETCH_AGAIN_MAX_MS)
     for (const peer of wait.peer === undefined ? this.#host.peers.values() : [wait.peer]) {
@@ -299,7 +313,9 @@ export class WriteConfirmations {
     return this.#missing(target) === 0
   }
 
-  /** Dots that are not applied, and removed items that are still here. */
+  /**
+   * Counts the target's dots that are not applied yet, and its removed items that are still held.
+   */
   #missing({ dots, gone }: Target): number {
     const { replica } = this.#host
     const uncovered = dots.filter((dot) => !replica.watermarks.covers(dot))
@@ -312,7 +328,7 @@ export class WriteConfirmations {
   }
 }
 
-/** Whether `from` cannot ask the peer itself. */
+/** Whether `from` has no link of its own to `peer`. */
 function isOutOfReach(peer: Peer, from: Peer): boolean {
   return peer !== from && peer.hello !== undefined && !from.neighbours.has(peer.hello.nonce)
 }
