@@ -1,20 +1,24 @@
 /**
- * Counts the values of other daemons that had expired when they arrived, by writer. No reader ever
- * sees them, so nothing else shows that a slow clock or a long outage has cost a device its data.
+ * Counts, per writer, the remote values that had already expired on arrival. No client ever sees
+ * them, so nothing else reveals that a device loses data to a slow clock or a long outage.
  */
 import { isTombstone } from '../data-types/counter/item-counts.ts'
 import { isMetadata } from '../data-types/hooks/item-rules.ts'
 import type { Change } from '../map/change.ts'
 import { NEVER } from '../map/item.ts'
 
-/** The least recent writer is evicted. The counter `itemsArrivedExpired` has the total. */
+/**
+ * Beyond this, the least recent writer is evicted. The counter `itemsArrivedExpired` has the total.
+ */
 const WRITERS_MAX = 64
 
 export interface ExpiredArrival {
-  /** The writer's peer hash, with which each of its actors ends. A binary string. */
+  /**
+   * The writer's peer hash as a binary string. It is the suffix of each of the writer's actor ids.
+   */
   peerHash: string
   count: number
-  /** Wall clock of the latest arrival. */
+  /** The wall-clock time of the latest arrival. */
   at: number
 }
 

@@ -1,5 +1,5 @@
 /**
- * Which items a TTL hides (E3), in a map that may have uncommitted writes.
+ * Decides which items have expired (E3), in a view that may include uncommitted writes.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -15,7 +15,10 @@ import {
 } from './generation.ts'
 import type { MapView } from '../data-types/cells/map-view.ts'
 
-/** When a generation expires. `written`: the deadline of values that may not be committed yet. */
+/**
+ * The deadline of a generation. `written` returns the fallback: the deadline stored in values that
+ * may not be committed yet.
+ */
 function deadlineOf(view: MapView, key: string, id: string, written: () => number): number {
   const past = view.pastDeadlines?.(key)
   if (past !== undefined) return past.get(id) ?? written()
@@ -27,7 +30,7 @@ function deadlineOf(view: MapView, key: string, id: string, written: () => numbe
   return known === undefined || known.values + known.records === 0 ? written() : known.deadline
 }
 
-/** When a value of the key is hidden, wall-clock milliseconds. */
+/** When an item of the key expires, in wall-clock milliseconds. */
 export function deadlineOfItem(view: MapView, key: string, item: Item): number {
   if (item.generation !== undefined) {
     return deadlineOf(view, key, generationOf(item), () => item.deadline())
@@ -41,7 +44,10 @@ export function deadlineOfItem(view: MapView, key: string, item: Item): number {
   )
 }
 
-/** Selects the items of a key that its TTL does not hide. It ignores an item's own `expiry`. */
+/**
+ * Returns a filter for the items that the key's TTL has not expired. It ignores an item's own
+ * `expiry`.
+ */
 export function unexpired(view: MapView, key: string, wallMs: number): (item: Item) => boolean {
   const old = keyTtlState(view, key, wallMs)
   const mayHaveRecords = view.format > 1 && view.hasKinds
@@ -59,7 +65,7 @@ export function unexpired(view: MapView, key: string, wallMs: number): (item: It
   }
 }
 
-/** The items of one cell of a key that its TTL does not hide. */
+/** The items in one cell of a key that the key's TTL has not expired. */
 export function unexpiredIn(
   view: MapView,
   key: string,
@@ -67,7 +73,7 @@ export function unexpiredIn(
   wallMs: number,
 ): readonly Item[] {
   const items = view.siblings(name)
-  // Most reads are of a map of plain strings.
+  // Fast path: most reads are on a map of plain strings.
   if (items.length === 0 || (!view.hasKinds && items.every(isPlain))) {
     return items
   }

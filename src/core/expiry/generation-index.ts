@@ -1,8 +1,8 @@
 /**
- * The generations of a replica (`generation.ts`), by key and by deadline. So no command, watcher or collector reads the members
- * of a key to learn when it expires (E3).
+ * An index of a replica's generations (`generation.ts`), by key and by deadline. With it, commands,
+ * watchers and garbage collection find the deadline of a key without scanning its members (E3).
  *
- * A plain string without a TTL has no entry until something else joins its generation.
+ * A plain string without a TTL has no entry until another item joins its generation.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -23,11 +23,11 @@ import {
 } from './generation.ts'
 import { GenerationTable } from './generation-table.ts'
 
-/** What an entry takes in memory, about. */
+/** The approximate memory of one entry. */
 const ENTRY_BYTES = 200
-/** What a collection takes besides: its counts here and in `CellCounter`. */
+/** The additional memory of a collection: its counts here and in `CellCounter`. */
 const CELLS_BYTES = 400
-/** The index adds up sizes in 32 bits, so it counts them in this unit. */
+/** The index sums sizes in 32 bits, so it counts them in units of this many bytes. */
 const SIZE_UNIT = 64
 
 interface HeldItems {
@@ -35,14 +35,17 @@ interface HeldItems {
   fromKey(name: string): Iterable<Item>
 }
 
-/** The fields and members of a generation. */
+/** Aggregates over the fields and members of a generation. */
 class Cells extends CellCounts {
-  /** The items that expire with the generation: their number, their memory, their latest deadline, and how many have that deadline. */
+  /**
+   * For the items that expire with the generation: their number, their memory, their latest
+   * deadline, and how many have that deadline.
+   */
   items = 0
   bytes = 0
   latest = 0
   atLatest = 0
-  /** The greatest timestamp that these items have had, milliseconds. */
+  /** The highest timestamp that any of these items has had, in milliseconds. */
   writtenAt = 0
 }
 
@@ -51,7 +54,7 @@ export class Generation {
   readonly id: string
   /** Wall-clock milliseconds. */
   deadline = NEVER
-  /** How many items it has besides its records. */
+  /** The number of items, excluding expiry records. */
   values = 0
   records = 0
   /** Memory of its items and of this entry. */
@@ -65,12 +68,12 @@ export class Generation {
     this.id = id
   }
 
-  /** The name of the cell with its expiry records. */
+  /** The name of the cell that holds the expiry records. */
   get name(): string {
     return recordName(this.key, this.id)
   }
 
-  /** Its deadline, as `KeyCounts` reads it. */
+  /** An alias of `deadline` for `KeyCounts`. */
   get expiry(): number {
     return this.deadline
   }
@@ -79,7 +82,7 @@ export class Generation {
     return followsGeneration(item) && generationOf(item) === this.id
   }
 
-  // What the index by deadline adds up.
+  // The values that `#byDeadline` sums over a range: items, and size.
 
   get lane0(): number {
     return this.values + this.records
@@ -104,11 +107,11 @@ export interface Garbage {
 }
 
 export class GenerationIndex {
-  /** Grows with each commit that changes a generation. */
+  /** Incremented by each commit that changes a generation. */
   version = 0
   readonly #held: HeldItems
   readonly #table = new GenerationTable<Generation>()
-  /** How many have fields or members. */
+  /** The number of generations with fields or members. */
   #collections = 0
   /** The generations with values and a deadline. */
   readonly #byDeadline = new RangeIndex<Generation>({
@@ -116,15 +119,18 @@ export class GenerationIndex {
       a.deadline - b.deadline || compareText(a.key, b.key) || compareText(a.id, b.id),
     lanes: true,
   })
-  /** The generations with only records, and their size. */
+  /** The generations that have only expiry records, and their total size. */
   readonly #empty = new Set<Generation>()
   readonly #emptySize: Garbage = { items: 0, bytes: 0 }
-  /** The generations that have changed since `settle`. Until the next one they are in neither `#byDeadline` nor `#empty`. */
+  /**
+   * The dirty generations, changed since the last `settle`. Until the next `settle` they are in
+   * neither `#byDeadline` nor `#empty`.
+   */
   readonly #changed = new Set<Generation>()
 
   readonly #onChange: (generation: Generation) => void
 
-  /** @param onChange is called while a changed generation still has its old deadline */
+  /** @param onChange called for each changed generation, before its deadline is updated */
   constructor(held: HeldItems, onChange: (generation: Generation) => void) {
     this.#onChange = onChange
     this.#held = held
@@ -134,7 +140,7 @@ export class GenerationIndex {
     return this.#table.size * ENTRY_BYTES + this.#collections * CELLS_BYTES
   }
 
-  /** Whether anything is garbage, or will be. */
+  /** Whether any generation is garbage, or has a deadline. */
   get expires(): boolean {
     return this.#byDeadline.size > 0 || this.#empty.size > 0
   }
@@ -147,11 +153,11 @@ export class GenerationIndex {
     return this.#table.get(key, id)
   }
 
-  /** The generation that decides when a value expires, if it has an entry. */
+  /** The generation that determines an item's deadline, if it has an entry. */
   of(item: Item): Generation | undefined {
     if (this.#table.size === 0 || !followsGeneration(item)) return undefined
     const key = keyOfCell(item.key)
-    // The id of a plain string takes time to make, and few of them have an entry.
+    // Building the generation id of a plain string is slow, and few of them have an entry.
     if (item.generation === undefined && !this.#table.has(key)) return undefined
     return this.#table.get(key, generationOf(item))
   }
@@ -160,18 +166,18 @@ export class GenerationIndex {
     return this.#table.withCells(key)
   }
 
-  /** The greatest timestamp of its items, milliseconds. */
+  /** The highest timestamp among a generation's items, in milliseconds. */
   writtenAt(generation: Generation): number {
     const items = [...this.#stringsOf(generation), ...this.#recordsOf(generation)]
     return items.reduce((latest, { ms }) => Math.max(latest, ms), generation.cells?.writtenAt ?? 0)
   }
 
-  /** The generations with values and a deadline after this moment, the earliest first. */
+  /** The generations with values whose deadline is after `wall`, earliest first. */
   endingAfter(wall: number): Cursor<Generation> {
     return this.#byDeadline.from(({ deadline }) => deadline - wall, { inclusive: false })
   }
 
-  /** Generations that have expired, the earliest first; then those that have only records. */
+  /** Yields the expired generations, earliest first, and then those with only expiry records. */
   *allGarbage(wall: number): Generator<Generation, undefined> {
     for (const generation of this.endingAfter(-Infinity)) {
       if (generation.deadline > wall) break
@@ -188,7 +194,7 @@ export class GenerationIndex {
     return { items: items + lanes[0], bytes: bytes + lanes[1] * SIZE_UNIT }
   }
 
-  /** An item is held from now on (1), or not any more (-1). Call `settle` before the next read. */
+  /** Counts an added (1) or removed (-1) item. Call `settle` before the next read. */
   count(item: Item, by: 1 | -1): void {
     const cell = parseCell(item.key)
     if (cell === undefined) return this.#countString(item)
@@ -199,7 +205,9 @@ export class GenerationIndex {
     else this.#countCell(generation, item, tag, by)
   }
 
-  /** A key has few items under its own name, so `settle` counts them. */
+  /**
+   * Only marks the generation as dirty. A key has few string siblings, so `settle` recounts them.
+   */
   #countString(item: Item): void {
     const generation =
       item.generation === undefined
@@ -247,7 +255,7 @@ export class GenerationIndex {
     this.#emptySize.bytes += by * bytes
   }
 
-  /** Brings the deadlines up to date after a commit. */
+  /** Recomputes the sizes and deadlines of the dirty generations after a commit. */
   settle(): void {
     if (this.#changed.size === 0) return
     this.version++
@@ -293,7 +301,10 @@ export class GenerationIndex {
     else generation.deadline = Math.max(latestDeadline(strings), this.#latestOfCells(generation))
   }
 
-  /** Reads the cells only if there is no record, and all that had the latest deadline are gone. That is rare. */
+  /**
+   * The latest deadline among a generation's cells. It scans them only in a rare case: there is no
+   * expiry record, and all cells with the cached latest deadline were removed.
+   */
   #latestOfCells(generation: Generation): number {
     const { cells, key } = generation
     if (cells === undefined || cells.items === 0) return 0
@@ -311,7 +322,7 @@ export class GenerationIndex {
   }
 }
 
-/** All items of a generation share one string. */
+/** Interns the generation id, so that all items of a generation share one string. */
 function share({ id }: Generation, item: Item): void {
   if (item.generation !== undefined) item.generation = id
 }

@@ -1,8 +1,8 @@
 /**
- * Finds generations by their key and id.
+ * Looks up generations by key and id.
  *
- * Nearly every key has one generation, which then needs nothing but its place in one Map. A key that expires and is created again
- * while a member is away may have thousands, so no lookup reads all of them.
+ * Nearly every key has one generation, which costs only one Map entry. A key that repeatedly
+ * expires and is recreated while a member is away may have thousands, so no lookup scans them.
  */
 interface Entry {
   readonly key: string
@@ -63,7 +63,7 @@ export class GenerationTable<T extends Entry> {
     }
   }
 
-  /** Call it when a generation has got its first cell, or lost its last. */
+  /** Must be called when a generation gains its first cell or loses its last. */
   cellsChanged(entry: T): void {
     const found = this.#byKey.get(entry.key)
     if (!(found instanceof Several)) return

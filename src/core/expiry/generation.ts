@@ -1,12 +1,14 @@
 /**
- * A generation is a key from its creation until it is replaced, deleted or expires. A TTL belongs to a generation, so it can
- * never expire a later key of the same name (E1). Its id is the dot of the write that created it.
+ * A generation is one lifetime of a key: from its creation until it is replaced, deleted or
+ * expires. A TTL belongs to a generation, so it can never expire a later key of the same name (E1).
+ * The id of a generation is the dot of the write that created it.
  *
- * Each value names its generation, and the deadline that its writer knew. EXPIRE and PERSIST write an expiry record, which
- * overrides these deadlines (E2, E3).
+ * Each value stores its generation and the deadline that its writer knew. EXPIRE and PERSIST write
+ * an expiry record, which overrides these deadlines (E2, E3).
  *
- * Items of format 1 name no generation (E14). A plain string without a TTL is its own; format 2 writes such strings in the same
- * way. All others are in generation zero.
+ * Items of format 1 store no generation (E14). A plain string without a TTL is its own generation,
+ * and format 2 encodes such strings in the same way. All other items of format 1 are in generation
+ * zero.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -27,7 +29,10 @@ export function generationOf(item: Item): string {
   return isOwn ? idOf(item) : GENERATION_ZERO
 }
 
-/** Whether an item's generation decides when it expires. Other items have a TTL of format 1, or are tombstones of resets. */
+/**
+ * Whether an item expires with its generation. Other items have a TTL of format 1, or are
+ * tombstones of counter resets.
+ */
 export function followsGeneration({ generation, expiry }: Item): boolean {
   return generation !== undefined || expiry === 0
 }
@@ -50,10 +55,13 @@ export function creatorOf(generation: string): Dot {
   return { actor: generation.slice(0, ACTOR_BYTES), counter }
 }
 
-/** The latest result of `recordName`. A large write asks for it with every cell, and the same string is hashed only once. */
+/**
+ * Caches the last result of `recordName`. A large write calls it for every cell, and a reused
+ * string is hashed only once.
+ */
 let record = { key: '', generation: '', name: cellName('', 'e') }
 
-/** The cell with the expiry records of a generation. */
+/** The name of the cell that holds a generation's expiry records. */
 export function recordName(key: string, generation: string): string {
   if (record.key !== key || record.generation !== generation) {
     record = { key, generation, name: cellName(key, 'e', generation) }
@@ -66,7 +74,7 @@ export function latestDeadline(items: readonly Item[]): number {
   return items.reduce((latest, item) => Math.max(latest, item.deadline()), 0)
 }
 
-/** Counts the items of one generation in the fields and members of a key, so that nobody has to read them. */
+/** Item counts for the fields and members of one generation, which avoid a scan. */
 export class CellCounts {
   /** Items of format 2, without tombstones. */
   readonly byTag = zeroByTag()
@@ -101,9 +109,9 @@ export class CellCounts {
   }
 }
 
-/** What uncommitted writes have changed of the counts of a generation. */
+/** The change that uncommitted writes make to the counts of a generation. */
 export class CountChange extends CellCounts {
-  /** The latest deadline among the items that they added. */
+  /** The latest deadline among the added items. */
   deadline = 0
 }
 
@@ -125,7 +133,8 @@ export class CountChanges {
     let change = changes.get(generation)
     if (change === undefined) changes.set(generation, (change = new CountChange()))
     change.count(item, cell.tag, by)
-    // A key that is created and deleted again and again has a new generation each time.
+    // Drop empty entries: a key that is repeatedly created and deleted gets a new generation each
+    // time.
     if (change.isEmpty) changes.delete(generation)
     if (by > 0 && followsGeneration(item)) {
       change.deadline = Math.max(change.deadline, item.deadline())

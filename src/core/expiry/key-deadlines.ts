@@ -1,4 +1,7 @@
-/** When keys expire, so that watchers are notified at that moment: the deadlines of generations, and the TTLs of format 1. */
+/**
+ * Tracks when keys expire, so that watchers are notified on time. Covers the deadlines of
+ * generations and the TTLs of format 1.
+ */
 import type { Change } from '../map/change.ts'
 import { RangeIndex } from '../map/range-index.ts'
 import type { Cursor } from '../map/range-index.ts'
@@ -8,7 +11,7 @@ import { isCell, parseCell } from '../data-types/cells/cells.ts'
 import { keyTtlOf } from '../data-types/format1/expiry.ts'
 import { viewOf } from '../data-types/cells/map-view.ts'
 
-/** How many keys are reported in one step. */
+/** The number of expired keys that are reported in one batch. */
 const KEYS_PER_STEP = 10_000
 
 const NONE: ReadonlySet<string> = new Set()
@@ -21,12 +24,15 @@ interface End {
 
 export class KeyDeadlines {
   readonly #replica: Replica
-  /** Every key that has a `t` cell with a TTL, also an expired one, until its cells are deleted. */
+  /**
+   * The format 1 deadline of every key with a TTL in its `t` cell. An expired key stays until its
+   * cells are deleted.
+   */
   readonly #ends = new Map<string, End>()
   readonly #inOrder = new RangeIndex<End>({
     compare: (a, b) => a.deadline - b.deadline || (a.key === b.key ? 0 : a.key < b.key ? -1 : 1),
   })
-  /** Watchers have been notified of all keys that expire up to this moment, and of no later ones. Wall-clock milliseconds. */
+  /** Watchers have been notified of exactly the expirations up to this wall-clock time, in ms. */
   #notifiedUntil: number
 
   constructor(replica: Replica, { wall }: Now) {
@@ -61,10 +67,10 @@ export class KeyDeadlines {
     }
   }
 
-  /** Keys to notify watchers of since the last call, a limited number at a time. */
+  /** Returns the next batch of keys that have expired since the last call. */
   takeExpired({ wall }: Now): ReadonlySet<string> {
     const now = Math.floor(wall)
-    // This runs with every event, and many happen in one millisecond.
+    // Fast path: this runs on every event, often many times per millisecond.
     if (this.#ends.size === 0 && !this.#replica.generations.expires) this.#notifiedUntil = now
     if (now === this.#notifiedUntil) return NONE
     const { keys, until } = this.between(this.#notifiedUntil, now)
@@ -73,8 +79,10 @@ export class KeyDeadlines {
   }
 
   /**
-   * Keys that expired after `notified` and up to `until`. If the clock was set back from `notified` to `until`: keys that are visible
-   * again. `until` of the answer says how far it goes. Keys that expire in the same millisecond stay together.
+   * Returns the keys that expired in (`notified`, `until`]. If the clock was set back from
+   * `notified` to `until`, returns the keys that are visible again. The result may be a partial
+   * batch, which ends at the returned `until`. Keys with the same deadline are never split across
+   * batches.
    */
   between(notified: number, until: number): { keys: Set<string>; until: number } {
     const keys = new Set<string>()
@@ -104,7 +112,9 @@ export class KeyDeadlines {
   }
 }
 
-/** Adds the keys with a deadline between two moments. Returns up to which moment these are all. */
+/**
+ * Adds the keys with a deadline between two times. Returns the time up to which none was left out.
+ */
 function gather(ends: Iterable<End>, keys: Set<string>, notified: number, until: number): number {
   let last = notified
   let count = 0

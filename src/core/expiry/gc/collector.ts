@@ -1,8 +1,11 @@
 /**
- * Garbage collection: when a round runs (`round.ts`), who must take part, and what follows from it (`verdict.ts`).
+ * Garbage collection of expired keys: schedules rounds (`round.ts`), determines who must take part,
+ * and deletes what a round allows (`verdict.ts`).
  *
- * Expired values are hidden at once, so none of this changes what clients read. Any member can collect. The one that did so last
- * goes first, and the others wait longer. It remembers who took part (`confirmations.ts`), so members can do that in turn.
+ * Expired values are hidden at once, so none of this changes what clients read. Any member can be
+ * the collector. The last collector starts the next round, because the others back off longer. It
+ * remembers each member's confirmation (`confirmations.ts`), so members can confirm in different
+ * rounds.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -31,22 +34,27 @@ import type { RoundsHost } from './round.ts'
 import { fenceOf, GARBAGE_SHARE, verdictOn, withFairClocks, garbageOf } from './verdict.ts'
 import type { Attendance, Candidate } from './verdict.ts'
 
-/** The shortest pause between two rounds, with peers and without. */
+/** The minimum pause between two rounds, with and without peers. */
 const PAUSE_MS = 1_000
 const PAUSE_ALONE_MS = 50
-/** A map this near to its limit counts as full. */
+/** A map counts as full at this fraction of its capacity. */
 const FULL_SHARE = 0.95
-/** A key with this many items under its own name, or expired members, slows its commands down. */
+/**
+ * A key is hot, and slows its commands down, with this many expired siblings or generations, or
+ * with this many expired members.
+ */
 const HOT_KEY_ITEMS = 8
 const HOT_KEY_CELLS = 1_000
-/** The id of the fence around a daemon without links, which needs no round. */
+/**
+ * The round id of the fence around a daemon without links, which sets its fence without a round.
+ */
 const NO_ROUND = '\0'.repeat(ECHO_ID_BYTES)
 
 export interface CollectorHost
   extends EvictorHost, Pick<RoundsHost, 'peers' | 'proofs' | 'submit' | 'send'> {
   /** The latest dot of this run's actor. */
   lastDot(): Dot | undefined
-  /** Asks for a commit, which stores the history. */
+  /** Requests a commit, which persists the `RoundHistory`. */
   store(): void
 }
 
@@ -66,30 +74,36 @@ export class Collector {
   readonly #confirmations = new Confirmations()
   readonly #members: MemberWatcher | undefined
   #isRunning = false
-  /** Another daemon has begun a round during this one. */
+  /** Whether another daemon has begun a round during this daemon's round. */
   #overlapsOtherRound = false
-  /** When the next regular round is considered; undefined while nothing expires. All these times are monotonic. */
+  /**
+   * When the next periodic round is considered; undefined while nothing expires. This and the
+   * following times are monotonic.
+   */
   #nextRoundAt: number | undefined
   /** No early round begins before this. */
   #pauseUntil = -Infinity
-  /** Before this, an early round begins only for writes that wait. */
+  /** Before this time, an early round begins only if writes are waiting for memory. */
   #earlyRoundAt = -Infinity
   #wantsEarlyRound = false
-  /** When the round for a member that has returned begins, and when the latest such round began. */
+  /** When the next round for a returned member is due, and when the last such round began. */
   #returnRoundAt = Infinity
   #lastReturnRoundAt = -Infinity
-  /** The garbage that the latest round left, the revision of the member list that it saw, and the members that it missed. */
+  /**
+   * From the last round: the garbage that it left, the revision of the member list, and the absent
+   * members.
+   */
   #leftBytes = 0
   #revision = -1
   #absent: ReadonlySet<string> = new Set()
-  /** The latest own dot when the clock last jumped. */
+  /** The count of clock jumps, and this daemon's latest dot at the last jump. */
   #lastClockJump: { jumps: number; last: Dot | undefined } = { jumps: 0, last: undefined }
 
   constructor(host: CollectorHost, history: RoundHistory) {
     const { options, replica } = host
     this.#host = host
     this.history = history
-    // The backup may lack an extension that this daemon made afterwards (E17).
+    // A restored backup may lack a TTL extension that this daemon made later (E17).
     history.forcedAt = Math.max(history.forcedAt, options.restoredAt ?? 0)
     replica.memory.waitsFor = () =>
       this.state(host.now().wall).waitsFor.map(({ peer, name }) => name || peer)
@@ -124,7 +138,10 @@ export class Collector {
     return { ...generations.garbage(wall), waitsFor }
   }
 
-  /** Whether a removal by this clock alone needs the later review of a peer (E19). */
+  /**
+   * Whether removals based on the local clock are tentative until a peer's clock confirms them
+   * (E19).
+   */
   get isTentative(): boolean {
     const { clock, options } = this.#host
     if (clock.isConfirmed || options.role === 'reader') return false
@@ -137,7 +154,7 @@ export class Collector {
     this.#fence.linked(id)
   }
 
-  /** A peer has said hello. */
+  /** Called when a peer's hello has arrived. */
   linked(peer: Peer): void {
     this.#setHadFleet(true)
     this.#mark.sendTo(peer)
@@ -151,7 +168,7 @@ export class Collector {
     this.#rounds.linkLost(peer)
   }
 
-  /** `unknown`: not one of these messages. */
+  /** Dispatches a message. Returns `unknown` if its type does not belong to garbage collection. */
   message(peer: Peer, { type, body }: LinkMessage): 'done' | 'malformed' | 'unknown' {
     if (type === 'roundAsk') return this.#rounds.onAsk(peer, body) ? 'done' : 'malformed'
     if (type === 'roundReport') this.#rounds.onReport(peer, body)
@@ -172,14 +189,17 @@ export class Collector {
     if (this.#host.replica.format > 1) this.#host.store()
   }
 
-  // When a round runs.
+  // Scheduling.
 
-  /** Before a change is applied. */
+  /** Called before a change is applied. */
   committing(change: Change): void {
     this.#lostExtensions.check(change, this.#mark.ms)
   }
 
-  /** After a change is applied. Garbage that grows fast, or slows a key down, does not wait for the interval. */
+  /**
+   * Called after a change is applied. Requests an early round if garbage grows fast, or makes a key
+   * hot.
+   */
   committed(change: Change): void {
     const { replica } = this.#host
     const { generations, memory } = replica
@@ -244,7 +264,7 @@ export class Collector {
       this.#lastClockJump = { jumps: clock.jumps, last: this.#host.lastDot() }
     this.#followMembers()
     this.#evictor.tombstones.advance()
-    // A daemon that is still syncing begins no round whose end would evict.
+    // A daemon in its initial sync runs no rounds, so it must evict without one.
     if (mono >= this.#evictor.deadline() || !this.#host.isComplete()) this.#evictWithoutRound()
     if (this.#isRunning) return
     const interval = collectEveryMs(options)
@@ -254,7 +274,7 @@ export class Collector {
       this.#wantsEarlyRound = false
       return this.#evictWithoutRound()
     }
-    // The first keys with a TTL need a fence soon, if members are absent.
+    // If members are absent, the first keys with a TTL need a fence soon.
     this.#nextRoundAt ??=
       mono +
       (this.#isAnybodyAway() ? Math.min(interval, PAUSE_MS) : interval) *
@@ -267,7 +287,7 @@ export class Collector {
     }
     this.#wantsEarlyRound = false
     this.#nextRoundAt = mono + interval
-    // A change of the members needs a new fence before there is garbage.
+    // A membership change needs a new fence, even before there is garbage.
     const isDue =
       garbageOf(replica, wall).next().done !== true || this.#revision !== options.members?.revision
     if (isDue && options.members !== undefined && this.#host.isComplete()) this.#begin(!isScheduled)
@@ -280,15 +300,17 @@ export class Collector {
     const { replica, options, peers } = this.#host
     const { mono, wall } = this.#host.now()
     if (changes.hasLost) this.#confirmations.memberGone()
-    // A leaf learns again after each start who is gone. Its members have raised the mark.
+    // Skip this on a leaf: it relearns who is gone after each restart, and its members have already
+    // raised the mark.
     if (changes.hasForgotten && replica.format > 1 && options.role !== 'writer') {
-      // A writer with a fast clock may have dated a value after now.
+      // A writer with a fast clock may have given a value a future timestamp.
       const held = replica.rank(boundAt(1, 0))
       this.#mark.raise(Math.max(wall, held === 0 ? 0 : replica.atRank(held - 1)!.ms))
     }
     if (changes.returned.length === 0 || options.metered === true) return
     if (replica.generations.garbage(wall).items === 0) return
-    // Whoever collects now may go offline with its confirmations. So each daemon that others come to gets its own (E6).
+    // The current collector may go offline with its confirmations. So each neighbour of a returned
+    // member, and each daemon with inbound links, runs a round of its own (E6).
     const isVisited =
       changes.returned.some((peer) => peers.has(peer)) ||
       [...peers.values()].some(({ dialled }) => !dialled)
@@ -304,7 +326,7 @@ export class Collector {
     return this.#host.options.members?.expected().some(({ isReachable }) => !isReachable) === true
   }
 
-  /** Frees memory without a round: none is due, or writes have waited long enough for one. */
+  /** Frees memory without a round, because none is due or the waiting writes have timed out. */
   #evictWithoutRound(): void {
     if (this.#evictor.isWaiting) this.#evictor.finish(this.#evictionScope())
     else if (this.#host.replica.memory.leavesOut) this.#evictor.evictForPeers(this.#evictionScope())
@@ -312,12 +334,12 @@ export class Collector {
 
   #evictionScope(): EvictionScope {
     const { clock, peers, options } = this.#host
-    // Peers that have another time are a better guess than this clock.
+    // Evict nothing if the linked peers disagree with the local clock: they are more likely right.
     if (peers.size > 0 && !clock.isConfirmed) return 'none'
     return this.#memberIds().size === 1 ? 'all' : (options.settings.expiry.evict ?? 'own')
   }
 
-  /** Another daemon collects. This one takes over if that stops. */
+  /** Backs off because another daemon is collecting. This one takes over if those rounds stop. */
   #deferToOtherCollector(): void {
     const { options, replica } = this.#host
     const { mono, wall } = this.#host.now()
@@ -331,14 +353,16 @@ export class Collector {
     this.#absent = new Set()
   }
 
-  /** Daemons on metered links are not asked more often than they compare. */
+  /**
+   * The minimum interval between rounds: metered links are used no more often than they compare.
+   */
   #idleMs(peers: Iterable<Peer> = this.#host.peers.values()): number {
     const { metered, settings } = this.#host.options
     const ofPeers = Array.from(peers, ({ idleMs }) => idleMs)
     return Math.max(metered === true ? settings.repair.interval : 0, ...ofPeers)
   }
 
-  // A round.
+  // Running a round.
 
   #self(): Participant {
     const { options, replica } = this.#host
@@ -395,7 +419,7 @@ export class Collector {
     })
   }
 
-  /** Notes the confirmations of a round that began at `version`. */
+  /** Records the confirmations of a round that began at `version` of the generation index. */
   #recordConfirmations(
     present: readonly Participant[],
     version: number,
@@ -404,7 +428,7 @@ export class Collector {
     const ids = this.#memberIds()
     const hash = this.#hashOf(ids)
     for (const { peer, clock, members } of present) {
-      // A fast clock may be corrected later, and show the key again (E16).
+      // Use the earlier clock: a fast one may be corrected later, and show the key again (E16).
       const earlier = Math.min(clock, present[0]!.clock)
       this.#confirmations.add(peer, { version, clock: earlier, isExact: sameBytes(members, hash) })
     }
@@ -419,7 +443,10 @@ export class Collector {
     }
   }
 
-  /** A daemon that expects nobody is not the whole fleet if it is a restored backup, or if the others only fell silent. */
+  /**
+   * Whether a daemon that expects no other member may still not be the whole fleet: it is a
+   * restored backup, or the others became unreachable without leaving.
+   */
   #hasLostFleet(): boolean {
     const { members, hasPeers } = this.#host.options
     const others = [...members!.entries()].filter((entry) => entry !== members!.self)
@@ -431,12 +458,12 @@ export class Collector {
     return false
   }
 
-  /** Garbage that has not changed since the round began. */
+  /** The garbage that has not changed since the round began. */
   #candidates(version: number, present: readonly Participant[], isEveryone: boolean): Candidate[] {
     const { replica, clock } = this.#host
     const now = this.#host.now()
 
-    // Nobody can compare the clock. But TTLs that were set since it last jumped have really elapsed.
+    // No peer can confirm the clock, but TTLs set since its last jump have really elapsed.
     const doubts =
       present.length === 1 && clock.state(now).doubt && !(isEveryone && present[0]!.isFull)
     return [...garbageOf(replica, now.wall)].filter(
@@ -460,17 +487,17 @@ export class Collector {
     this.#host.count('itemsCollected', deleted)
     this.#isRunning = false
     this.#leftBytes = replica.generations.garbage(wall).bytes
-    // Collectors that stay in step replace each other's fence in every round.
+    // Add jitter: collectors in lockstep would replace each other's fence in every round.
     const delay = this.#overlapsOtherRound ? options.random.float() : 0
     this.#overlapsOtherRound = false
     this.#nextRoundAt = mono + Math.max(collectEveryMs(options), idleMs) * (1 + delay)
-    // What one round could not free, the next cannot either.
+    // Back off after a round that freed nothing: an immediate retry would free nothing either.
     const pauseMs = peers.size === 0 ? PAUSE_ALONE_MS : PAUSE_MS
     this.#pauseUntil = mono + pauseMs
     this.#earlyRoundAt =
       mono +
       (deleted === 0 && this.#leftBytes > 0 ? Math.max(purgeInterval, 2 * PAUSE_MS) : pauseMs)
-    // What a round of all members has left, the next one frees.
+    // After a round with all members, evict no generations: the next round frees the rest.
     if (this.#evictor.isWaiting || peers.size > 0)
       this.#evictor.finish(this.#evictionScope(), { deleted, mayEvictGenerations: !isEveryone })
   }

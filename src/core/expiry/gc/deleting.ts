@@ -1,5 +1,5 @@
 /**
- * The writes of garbage collection.
+ * The write commands of garbage collection.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -14,15 +14,17 @@ import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
 
 /**
- * Deletes the values of generations, or their records if they had no values. Records go one round later than values, so they
- * hide the values until these are gone everywhere. Returns how many items it has deleted.
+ * Returns a command that deletes the values of generations, or their expiry records if no values
+ * are left. Records are deleted one round after the values, so that they hide the values until
+ * those are gone everywhere. The command returns the number of deleted items.
  *
- * `version`: that of the generation index when the round began. A generation that has changed since waits for the next round.
+ * `version` is the version of the generation index when the round began. A generation that has
+ * changed since then is left for the next round.
  */
 export function deleting(generations: readonly Generation[], version: number): Command<number> {
   let at = 0
   let count = 0
-  /** The progress in a generation that takes several commits. */
+  /** The resume point within a generation whose deletion spans several commits. */
   let begun: { last: string; deadline: number } | undefined
   return (txn) => {
     txn.isCollecting = true
@@ -50,7 +52,7 @@ export function deleting(generations: readonly Generation[], version: number): C
   }
 }
 
-/** Deletes those of the items that are still held. Returns how many. */
+/** Returns a command that deletes those of the items that are still held, and counts them. */
 export function deletingItems(items: readonly Item[]): Command<number> {
   let at = 0
   let count = 0
@@ -64,13 +66,19 @@ export function deletingItems(items: readonly Item[]): Command<number> {
   }
 }
 
-/** One dot for each item: a member that was away may then apply as many removals as it has missed (E10). */
+/**
+ * Uses one dot per item, because a returning member accepts as many removals as it has missed
+ * mutations (E10).
+ */
 function remove(txn: WriteTransaction, name: string, items: readonly Item[]): number {
   for (const item of items) txn.mutate(name, [item])
   return items.length
 }
 
-/** Writes again the records and tombstones that a commit removes too early (E9, K19). Undefined if there are none. */
+/**
+ * Returns a command that rewrites the expiry records and tombstones that a change removes while
+ * they are still needed (E9, K19). Undefined if there are none.
+ */
 export function rewritingEarlyRemovals(change: Change): Command<void> | undefined {
   if (!change.cells.hasKinds) return undefined
   const commands = [keepingRecords(change), keepingResets(change)].filter(
@@ -83,8 +91,9 @@ export function rewritingEarlyRemovals(change: Change): Command<void> | undefine
 }
 
 /**
- * Repair can remove the last record of a generation before its values. They would be back, with the TTL that their writers
- * knew. So the record is written again in the same commit (E9). Undefined if the change has removed no last record.
+ * Anti-entropy can remove the last expiry record of a generation before its values. The values
+ * would then reappear with their original TTL, so the returned command rewrites the record in the
+ * same commit (E9). Undefined if the change removes no such record.
  */
 function keepingRecords(change: Change): Command<void> | undefined {
   const lost = new Map<string, Item[]>()
@@ -100,7 +109,7 @@ function keepingRecords(change: Change): Command<void> | undefined {
   }
 }
 
-/** The last records of generations with values that a change removes. */
+/** Yields the removed expiry records that leave a generation with values but no record. */
 export function* recordsRemovedEarly(change: Change): Generator<Item> {
   for (const item of change.removed) {
     const { key: name } = item

@@ -1,6 +1,7 @@
 /**
- * Frees memory on a full daemon (E11). Local writes wait for a round. If that frees too little, this daemon evicts. It also
- * evicts while it skips values of peers, so that a hub without writes of its own does not stay full.
+ * Frees memory on a full daemon (E11). Local writes wait for a round of garbage collection. If that
+ * frees too little, the daemon evicts expired keys without confirmation. It also evicts while it is
+ * skipping values from peers, so that a hub without local writes does not stay full.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -23,22 +24,25 @@ import { FREED_SHARE, garbageOf } from './verdict.ts'
 
 /** How long writes wait for a round. */
 const WRITES_WAIT_MS = 5_000
-/** After an attempt that has freed nothing, writes are refused at once for `expiry.purgeInterval`, and at least for this long. */
+/**
+ * After an attempt that freed nothing, writes are rejected without waiting for
+ * `expiry.purgeInterval`, but at least for this long.
+ */
 const BACKOFF_MS_MIN = 2_000
-/** Members that one line of the log names. */
+/** The limit of members that one log line lists. */
 const NAMED_MAX = 20
 
 export interface EvictorHost extends TombstoneLimitHost {
   options: EngineOptions
   clock: ClockMonitor
-  /** Writes that waited for memory may resume. */
+  /** Resumes the writes that waited for memory. */
   release(): void
   /** The size of the local writes that wait. */
   queuedBytes(): number
 }
 
 interface Host extends EvictorHost {
-  /** Whether a removal by this clock is tentative (E19). */
+  /** Whether removals based on the local clock are tentative (E19). */
   isTentative(): boolean
 }
 
@@ -49,9 +53,9 @@ export class Evictor {
   readonly #host: Host
   readonly #mark: HighWaterMark
   readonly tombstones: TombstoneLimit
-  /** Monotonic time until which the writes wait; undefined if none does. */
+  /** The monotonic deadline of the writes that wait for memory; undefined if there are none. */
   #waitsUntil: number | undefined
-  /** Monotonic time before which writes are refused without waiting. */
+  /** Monotonic time until which writes are rejected without waiting. */
   #backoffUntil = -Infinity
   /** Monotonic time before which `evictForPeers` does not try again. */
   #retryForPeersAt = -Infinity
@@ -71,7 +75,10 @@ export class Evictor {
     return this.#isEvicting ? Infinity : (this.#waitsUntil ?? Infinity)
   }
 
-  /** Whether a write of this size should wait, because it would be refused and there may be garbage to free. */
+  /**
+   * Whether a write of this size should wait, because it does not fit and there may be garbage to
+   * free.
+   */
   holds(bytes: number): boolean {
     const { replica } = this.#host
     const { mono, wall } = this.#host.now()
@@ -84,13 +91,13 @@ export class Evictor {
     return true
   }
 
-  /** Evicts if values of peers are skipped, and no round is due whose end would do so. */
+  /** Evicts to make room for skipped values from peers, when no round is due that would do so. */
   evictForPeers(scope: EvictionScope): void {
     if (this.#host.now().mono < this.#retryForPeersAt) return
     this.finish(scope, { deleted: 0, mayEvictGenerations: false })
   }
 
-  /** The wait for a round is over. Evicts if that is still needed, and lets the writes go on. */
+  /** Ends the wait for a round: evicts if memory is still short, and then resumes the writes. */
   finish(
     scope: EvictionScope,
     { deleted, mayEvictGenerations } = { deleted: 0, mayEvictGenerations: true },
@@ -113,13 +120,18 @@ export class Evictor {
     next(deleted)
   }
 
-  /** Whether the writes that wait would be refused; without any, whether values of peers are skipped. */
+  /**
+   * Whether the waiting writes do not fit or, if none waits, values from peers are being skipped.
+   */
   #needsMemory(): boolean {
     if (this.isWaiting) return this.#lacksRoom(this.#host.queuedBytes())
     return this.#host.replica.memory.leavesOut && this.#excess() > 0
   }
 
-  /** A request of many small parts takes more memory than its size says. The latest refusal shows how much. */
+  /**
+   * Whether a request does not fit. A request of many small parts needs more memory than its size,
+   * so the need of the last rejected write serves as an estimate.
+   */
   #lacksRoom(requestBytes: number): boolean {
     const { bytes, memory } = this.#host.replica
     const reserve = Math.min(memory.refusedBytes, (FREED_SHARE / 2) * memory.capacity)
@@ -136,7 +148,10 @@ export class Evictor {
     return scope === 'own' ? toBinary(this.#host.options.peerHash) : undefined
   }
 
-  /** If the clock is trusted, strings whose fixed TTL is over are only deleted a little early, so nothing is logged. */
+  /**
+   * Evicts strings whose fixed TTL has expired. With a trusted clock that only deletes them
+   * slightly early, so nothing is logged.
+   */
   #evictFixed(scope: EvictionScope, done: (count: number) => void): void {
     const now = this.#host.now()
     const { doubt } = this.#host.clock.state(now)
@@ -180,7 +195,9 @@ export class Evictor {
     }, done)
   }
 
-  /** The last resort: the tombstones of all daemons, if there are enough of them to help (K18). */
+  /**
+   * The last resort: deletes the tombstones of all daemons, if they are large enough to help (K18).
+   */
   #evictResets(_scope: EvictionScope, done: (count: number) => void): void {
     const { tombstones, memory } = this.#host.replica
     if (tombstones.bytes < FREED_SHARE * memory.capacity) return done(0)
@@ -210,8 +227,8 @@ export class Evictor {
 }
 
 /**
- * Garbage that takes about `bytes`, or all of it. What was written last goes first: absent members are least likely to know it.
- * `creator`: only what this daemon has created.
+ * Selects about `bytes` of garbage, or all of it. The most recently written goes first, because
+ * absent members are least likely to know it. `creator` restricts it to one daemon's generations.
  */
 function generationsToEvict(
   replica: Replica,
@@ -229,7 +246,10 @@ function generationsToEvict(
   return garbage.slice(0, count)
 }
 
-/** Strings whose fixed TTL is over, about `bytes` of them. Nobody can have extended them, so the oldest go first (E18). */
+/**
+ * Selects about `bytes` of strings whose fixed TTL has expired. A fixed TTL cannot be extended, so
+ * the oldest go first (E18).
+ */
 function fixedToEvict(
   replica: Replica,
   wall: number,

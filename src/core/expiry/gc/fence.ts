@@ -1,8 +1,9 @@
 /**
- * What this daemon has created that absent members cannot know (E7).
+ * Tracks which of this daemon's generations the absent members cannot know (E7).
  *
- * A round sets a fence around its participants. It holds while none of them is linked with anybody else. A generation that one of
- * them has created since can have reached no other member, so its collection waits for nobody else.
+ * A round sets a fence around its participants. The fence is intact while none of them has a link
+ * to a daemon outside it. A generation created inside an intact fence cannot have reached another
+ * member, so collecting it needs no confirmation from outside.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -16,12 +17,12 @@ const NONE = new Uint8Array(0)
 export class Fence {
   #round: string
   #members: ReadonlySet<string>
-  /** The latest own dot when the fence was set. */
+  /** This daemon's latest dot when the fence was set. */
   #last: Dot | undefined
   #holds = true
-  /** Monotonic time of the latest link with each peer; Infinity while it lasts. */
+  /** Monotonic time when each peer was last linked; Infinity while it is linked. */
   readonly #linkedAt = new Map<string, number>()
-  /** The latest time of the links that `#linkedAt` has evicted. */
+  /** The latest time among the entries that were evicted from `#linkedAt`. */
   #othersAt = -Infinity
 
   /** A daemon starts with a fence around itself. */
@@ -46,7 +47,10 @@ export class Fence {
     }
   }
 
-  /** `since`: when the round reached this daemon. That was before any participant set this fence. */
+  /**
+   * Sets a new fence. `since` is when the round reached this daemon, which was before any
+   * participant set this fence.
+   */
   set(round: string, members: readonly string[], since: number, last: Dot | undefined): void {
     this.#round = round
     this.#members = new Set(members)
@@ -56,7 +60,10 @@ export class Fence {
     this.#holds = this.#othersAt < since && ![...this.#linkedAt].some(isOutside)
   }
 
-  /** `actor`: that of this daemon now. If it is another one than when the fence was set, all its dots are later. */
+  /**
+   * The fence fields of this daemon's report. `actor` is its current actor; if that has changed
+   * since the fence was set, all its dots count as created inside the fence.
+   */
   report(actor: string | undefined): Pick<Participant, 'fence' | 'fenceSize' | 'actor' | 'head'> {
     if (!this.#holds) return { fence: NONE, fenceSize: 0, actor: NONE, head: 0 }
     return {

@@ -1,8 +1,10 @@
 /**
- * The price of collecting without a member: a TTL that the collector did not know to be extended expires anyway. A daemon that
- * knows the extension counts and logs these keys (E17).
+ * Detects lost TTL extensions. If garbage is collected without some member, a key whose TTL that
+ * member has extended is deleted anyway. A daemon that knows the extension counts and logs such
+ * keys (E17).
  *
- * Anti-entropy does not say why a value is gone. So a key that a client deleted elsewhere can be among them.
+ * Anti-entropy does not say why a value was removed, so a key that a client deleted elsewhere can
+ * be a false positive.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -13,9 +15,9 @@ import { isReplaced } from '../../data-types/hooks/item-rules.ts'
 import type { Change } from '../../map/change.ts'
 import { isTombstone } from '../../data-types/counter/item-counts.ts'
 
-/** Keys that one line of the log names. */
+/** The limit of keys that one log line lists. */
 const NAMED_MAX = 20
-/** Generations that are remembered, so that one whose removal takes several commits counts once. */
+/** How many generations are remembered, so that a removal over several commits counts once. */
 const REMEMBERED_MAX = 1_024
 
 export interface LostExtensionsHost {
@@ -42,7 +44,7 @@ export class LostExtensions {
       const generation = change.replica.generations.of(item)
       if (generation === undefined || generation.records === 0) continue
       if (generation.deadline <= change.wall || this.#counted.has(generation.name)) continue
-      // A tombstone that was here before is of a concurrent reset, and has not replaced the item.
+      // An existing tombstone belongs to a concurrent reset, so it has not replaced the item.
       const successors = change
         .siblings(item.key)
         .filter((one) => !isTombstone(one) || change.added.has(one))

@@ -1,7 +1,9 @@
 /**
- * The high-water mark: values up to this timestamp may have been deleted without the confirmation of some member (E17).
+ * The high-water mark: values up to this timestamp may have been deleted without the confirmation
+ * of some member (E17).
  *
- * It merges by maximum. It is sent at once and after each hello, so on a link it comes before the removals that it explains.
+ * The mark merges by maximum. It is sent whenever it rises and after each hello, so on every link
+ * it precedes the removals that it explains.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -13,7 +15,7 @@ import type { RoundsHost } from './round.ts'
 
 interface MarkHost extends Pick<RoundsHost, 'peers' | 'send'> {
   replica: Replica
-  /** Asks for a commit, which stores the history. */
+  /** Requests a commit, which persists the `RoundHistory`. */
   store(): void
 }
 
@@ -36,7 +38,10 @@ export class HighWaterMark {
     this.merge(Math.min(Math.max(this.ms + 1, Math.floor(ms)), Number.MAX_SAFE_INTEGER))
   }
 
-  /** Call it before generations are deleted without the confirmation of some member. */
+  /**
+   * Raises the mark to the latest timestamp of these generations. Must be called before they are
+   * deleted without the confirmation of some member.
+   */
   raiseOver(generations: readonly Generation[]): void {
     let latest = -1
     const index = this.#host.replica.generations

@@ -1,13 +1,15 @@
 /** The changes of the member list that matter to garbage collection. */
 import type { MemberList } from '../../members/member-list.ts'
 
-/** `leaving`: it runs, and has said that it leaves. `gone`: it is not expected any more. */
+/** `leaving`: still running, but has announced that it leaves. `gone`: no longer expected. */
 type State = 'reachable' | 'leaving' | 'away' | 'gone'
 
 export interface MemberChanges {
-  /** A member is not expected any more. */
+  /** Whether a member is no longer expected. */
   hasLost: boolean
-  /** A member has gone without a goodbye, so it may return with writes that nobody has. */
+  /**
+   * Whether a member is gone without having left, so that it may return with unreplicated writes.
+   */
   hasForgotten: boolean
   returned: string[]
 }

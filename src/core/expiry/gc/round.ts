@@ -1,12 +1,13 @@
 /**
- * A round of garbage collection asks the fleet before anything is deleted (E6). It is one pass of the echo algorithm
- * (`convergence/echo.ts`):
+ * A round of garbage collection consults the fleet before anything is deleted (E6). It is one pass
+ * of the echo algorithm (`convergence/echo.ts`):
  *
- * 1. Downwards, each daemon gets everything that its parent has, removals too. So it cannot extend a TTL that the collector knows to be replaced.
- * 2. Upwards, each reads its clock, and then its parent gets everything that it has. So the collector knows every extension that a
- *    participant made before that time.
+ * 1. Down the tree, each daemon pulls all changes of its parent, including removals. So it cannot
+ *    extend a TTL that the collector knows to be superseded.
+ * 2. Up the tree, each daemon reads its clock, and then its parent pulls all its changes. So the
+ *    collector knows every TTL extension that a participant made before that time.
  *
- * A failure only makes a daemon absent, together with those behind it.
+ * A failure only marks a daemon and its subtree as absent.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -24,10 +25,12 @@ import type { Work } from '../../work.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 
 const ROUND_MS = 30_000
-/** Parts of a daemon's time: until its children must have reported, and what they are given. */
+/** Fractions of a daemon's timeout: the deadline for its children's reports, and their timeout. */
 const REPORTS_PART = 0.85
 const CHILD_PART = 0.8
-/** A collector pauses for twice as long. */
+/**
+ * The minimum interval between rounds that a leaf starts. A regular collector waits twice as long.
+ */
 const LEAF_PAUSE_MS = 500
 
 export interface RoundsHost {
@@ -36,13 +39,15 @@ export interface RoundsHost {
   now(): Now
   submit(work: Work): void
   send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
-  /** What this daemon reports of itself now. */
+  /** This daemon's current report. */
   self(): Participant
-  /** Whether values of peers are skipped for lack of memory. */
+  /** Whether this replica is skipping values from peers for lack of memory. */
   leavesOut(): boolean
-  /** How rarely the link with a peer is to be used, milliseconds; 0 unless it is metered. */
+  /**
+   * The minimum interval between uses of a peer's link, in milliseconds; 0 unless it is metered.
+   */
   idleMs(peer: Peer): number
-  /** A round of another daemon has arrived. */
+  /** Called when another daemon's round reaches this one. */
   onOtherRound(): void
   /** The collector has set a fence in a round that reached this daemon at the monotonic time `since`. */
   onFence(round: string, members: readonly string[], since: number): void
@@ -52,13 +57,15 @@ interface Round {
   id: string
   /** Absent at the collector. */
   parent: Peer | undefined
-  /** The round leaves out metered links that were asked within their interval. */
+  /** Whether the round skips metered links that were used within their interval. */
   sparesMetered: boolean
-  /** Monotonic times: of its arrival, of its end, and when the children must have reported. */
+  /**
+   * Monotonic times: the round's arrival, its deadline, and the deadline for children's reports.
+   */
   startedAt: number
   by: number
   reportsBy: number
-  /** Absent until this daemon has all that its parent has. */
+  /** Absent until this daemon has pulled all changes of its parent. */
   echo?: Echo
   /** The children that take part. */
   children: Peer[]
@@ -69,7 +76,7 @@ interface Round {
 export class Rounds {
   readonly #host: RoundsHost
   readonly #rounds = new Map<string, Round>()
-  /** The echoes that have not finished, also of rounds that `#rounds` has evicted. */
+  /** The unfinished echoes, including those of rounds that were evicted from `#rounds`. */
   readonly #running = new Set<Echo>()
   /** When a round last used each link, monotonic. */
   readonly #usedAt = new WeakMap<Peer, number>()
@@ -80,7 +87,10 @@ export class Rounds {
     this.#host = host
   }
 
-  /** `finish` gets the participants, this daemon first; none if the store has failed. */
+  /**
+   * Starts a round as collector. `finish` receives the participants, this daemon first; or none if
+   * the store has failed.
+   */
   begin(id: string, sparesMetered: boolean, finish: Round['finish']): void {
     this.#ask(this.#add({ id, parent: undefined, sparesMetered, finish }, ROUND_MS))
   }
@@ -106,7 +116,10 @@ export class Rounds {
     return true
   }
 
-  /** Each round takes memory on every holder of the map until its time is over (N4). */
+  /**
+   * Rate-limits the rounds of a leaf. Each round takes memory on every replica of the map until it
+   * times out (N4).
+   */
   #mayBegin(leaf: Peer): boolean {
     const { mono } = this.#host.now()
     if (mono < (this.#begunAt.get(leaf) ?? -Infinity) + LEAF_PAUSE_MS) return false
@@ -119,7 +132,7 @@ export class Rounds {
     const participants = peer.isLeaf ? ownReport(peer, wire.participants) : wire.participants
     if (participants.length === 0) return round?.echo?.onReport(peer)
     round?.echo?.onReport(peer, (done) => {
-      // Removals do not matter on the way up: a record that the collector still has only delays.
+      // Removals need no proof on the way up: a stale record at the collector only delays deletion.
       this.#getItems(peer, round.by, { itemsOnly: true }, (hasItems) => {
         if (hasItems) {
           round.children.push(peer)
@@ -164,7 +177,10 @@ export class Rounds {
     this.#host.proofs.want(peer, by, (outcome) => done(this.#hasItems(outcome)), what)
   }
 
-  /** A full daemon lacks values, but takes every record (E11). */
+  /**
+   * Whether a proof suffices for a round. A full daemon skips values, but accepts every expiry
+   * record (E11).
+   */
   #hasItems(outcome: ProofOutcome): boolean {
     if (outcome === 'behind') return this.#host.leavesOut()
     return outcome !== 'late' && outcome !== 'link-lost'
@@ -211,7 +227,10 @@ export class Rounds {
     )
   }
 
-  /** The barrier comes after the clock is read, so a write that had begun by then is committed. */
+  /**
+   * Reports the participants. The sync barrier follows the clock reading, so every write that had
+   * begun by then is committed.
+   */
   #finish(round: Round): void {
     const participants = [this.#host.self(), ...round.participants.splice(0)]
     this.#host.submit(barrier((committed) => round.finish(committed ? participants : [])))
@@ -222,7 +241,10 @@ export class Rounds {
   }
 }
 
-/** A leaf confirms only for itself, and delays the next round no longer than its hello allows (N4). */
+/**
+ * Sanitizes a leaf's report: a leaf confirms only for itself, and may delay the next round no
+ * longer than the interval in its hello (N4).
+ */
 function ownReport(leaf: Peer, [own]: readonly Participant[]): Participant[] {
   if (own?.peer !== leaf.id) return []
   const isSmall = [own.members, own.fence, own.actor].every(({ length }) => length <= ACTOR_BYTES)

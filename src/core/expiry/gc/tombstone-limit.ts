@@ -1,5 +1,6 @@
 /**
- * When tombstones of resets are deleted before their seven days are over (K18).
+ * Limits the memory of the tombstones of counter resets, by deleting them before their seven days
+ * of retention are over (K18).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -9,10 +10,13 @@ import type { CoreEffect } from '../../events.ts'
 import type { Replica } from '../../map/replica.ts'
 import type { Now } from '../../now.ts'
 
-/** Shares of the room for the map: above which a daemon deletes its own tombstones, and how much at a time. */
+/**
+ * Fractions of the map's capacity: the threshold above which a daemon deletes its own tombstones,
+ * and the batch size.
+ */
 const TOMBSTONE_SHARE = 0.1
 const STEP_SHARE = 0.01
-/** Under a steady load of resets, the log says so only this often. */
+/** Rate-limits the warning under a steady load of resets. */
 const LOG_EVERY_MS = 60 * 60_000
 
 export interface TombstoneLimitHost {
@@ -21,14 +25,16 @@ export interface TombstoneLimitHost {
   emit(effect: CoreEffect): void
   count(name: string, by: number): void
   isComplete(): boolean
-  /** `done` gets undefined if the command was refused. */
+  /** `done` receives undefined if the command was rejected. */
   write(command: Command<number>, done: (count: number | undefined) => void): void
 }
 
 export class TombstoneLimit {
   readonly #host: TombstoneLimitHost
   #isRunning = false
-  /** What the latest attempt could not delete. The next one waits for more. */
+  /**
+   * The bytes that the last attempt could not delete. The next attempt waits until there are more.
+   */
   #leftBytes = 0
   #loggedAt = { own: -Infinity, all: -Infinity }
 
@@ -36,7 +42,7 @@ export class TombstoneLimit {
     this.#host = host
   }
 
-  /** Runs after every event, and deletes own tombstones above their share. */
+  /** Runs after every event. Deletes this daemon's own tombstones if the threshold is exceeded. */
   advance(): void {
     const { tombstones, memory } = this.#host.replica
     const [limit, step] = [TOMBSTONE_SHARE * memory.capacity, STEP_SHARE * memory.capacity]
@@ -50,11 +56,12 @@ export class TombstoneLimit {
     })
   }
 
-  /** `done` gets how many were deleted. */
+  /** Deletes about `bytes` of tombstones. `done` receives the number deleted. */
   forget(bytes: number, whose: 'own' | 'all', done: (count: number) => void): void {
     const { replica } = this.#host
-    // A daemon that is still syncing may lack the parts that must repeat them. But a full one
-    // would never get these, and peers that hold them write the tombstone again (K19).
+    // A daemon in its initial sync may lack the counter parts that must repeat the resets. But a
+    // full daemon would never receive those parts, and peers that hold them rewrite the tombstone
+    // (K19).
     const mayForget = this.#host.isComplete() || replica.memory.leavesOut
     if (replica.format === 1 || replica.tombstones.items === 0 || !mayForget) return done(0)
     this.#host.write(forgettingResets(bytes, whose), (count = 0) => {

@@ -13,33 +13,41 @@ import { creatorOf } from '../generation.ts'
 import { covers } from './confirmations.ts'
 import type { Confirmation } from './confirmations.ts'
 
-/** If garbage that waits for absent members takes this share of what a map may take, it waits only briefly. */
+/**
+ * Garbage that waits for absent members is held only briefly once it exceeds this fraction of the
+ * map's capacity.
+ */
 export const GARBAGE_SHARE = 0.1
-/** The share of its capacity that a full daemon needs freed. */
+/** The fraction of its capacity that a full daemon tries to free. */
 export const FREED_SHARE = 0.05
 
-/** How often a record may be deleted whose values may be missing only here. */
+/**
+ * The minimum age for deleting an expiry record whose values may be missing only on this replica.
+ */
 const ORPHAN_RETRY_MS = 10 * 60_000
 
 export interface Candidate {
   generation: Generation
-  /** Since when it is garbage, wall-clock milliseconds: its deadline, or the time of its last record if it has no values. */
+  /**
+   * When the generation became garbage, in wall-clock milliseconds: its deadline, or the timestamp
+   * of its last expiry record if it has no values.
+   */
   since: number
 }
 
 export interface Attendance {
   /** The participants of this round, without those whose clocks are far behind. */
   present: readonly Participant[]
-  /** The latest confirmation of each member that has any, also from earlier rounds. */
+  /** The latest confirmation of each member that has one, including those of earlier rounds. */
   confirmations: readonly Confirmation[]
-  /** How many members are expected, with this daemon. Infinity if it has lost sight of its fleet. */
+  /** The number of expected members, including this daemon. Infinity if it has lost its fleet. */
   members: number
 }
 
 /**
- * The garbage of a replica. If it lacks items, a record without values may belong to those, and
- * their holders write it again at once (E9). So such a record waits, unless its deadline has passed
- * since it was written.
+ * Yields the garbage of a replica. If the replica lacks items, an expiry record without values may
+ * belong to them, and the peers that hold them would rewrite it at once (E9). So such a record
+ * waits for `ORPHAN_RETRY_MS`, unless its deadline has passed since it was written.
  */
 export function* garbageOf(replica: Replica, wall: number): Generator<Candidate> {
   const lacksItems = replica.memory.leavesOut || replica.context.gapCount > 0
@@ -51,7 +59,10 @@ export function* garbageOf(replica: Replica, wall: number): Generator<Candidate>
   }
 }
 
-/** Leaves out participants whose clocks are far behind the median: they would delay the collection by as much. */
+/**
+ * Drops participants whose clocks are far behind the median, because they would delay collection by
+ * as much.
+ */
 export function withFairClocks(
   participants: readonly Participant[],
   skewMs: number,
@@ -62,7 +73,10 @@ export function withFairClocks(
   return distinct.filter(({ clock }) => clock >= median - skewMs)
 }
 
-/** The last dot before the fence for each actor; undefined unless all participants of one fence are here, and it holds (E7). */
+/**
+ * Each actor's last counter before the fence. Undefined unless the fence is intact and all its
+ * members are present (E7).
+ */
 export function fenceOf(present: readonly Participant[]): Map<string, number> | undefined {
   const rounds = new Set(present.map(({ fence }) => toBinary(fence)))
   if (rounds.size !== 1 || present.some(({ fenceSize }) => fenceSize !== present.length))
@@ -70,7 +84,10 @@ export function fenceOf(present: readonly Participant[]): Map<string, number> | 
   return new Map(present.map(({ actor, head }) => [toBinary(actor), head]))
 }
 
-/** `forced` are deleted although an absent member may have extended them. */
+/**
+ * Selects the generations to delete. `forced` ones are deleted although an absent member may have
+ * extended their TTL.
+ */
 export function verdictOn(
   candidates: readonly Candidate[],
   { present, confirmations, members }: Attendance,
