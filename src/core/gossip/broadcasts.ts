@@ -29,7 +29,7 @@ export interface BroadcastsHost {
 }
 
 export class Broadcasts {
-  /** Dots that pulls leave out, because gossip is still delivering them. */
+  /** Dots that pulls omit, because gossip is probably still delivering them. */
   readonly recent: RecentDots
   readonly #host: BroadcastsHost
   readonly #outbox: Outbox
@@ -90,8 +90,8 @@ export class Broadcasts {
 }
 
 /**
- * A delta that is left to gossip stays together with what it replaces: that must not be dead anywhere before its successor
- * is there (R5).
+ * The dots of the deltas, and the dots that they supersede. Pulls must omit both together, because
+ * no replica may see a removal before its replacement (R5).
  */
 function dotsOf(deltas: readonly Delta[]): Dot[] {
   // The deltas' own dots come first: they are consecutive, and so form one interval.

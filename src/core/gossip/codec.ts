@@ -1,10 +1,11 @@
 /**
- * Gossip payloads: deltas of one or more mutations.
+ * Encodes and decodes gossip payloads, each with the deltas of one or more mutations.
  *
- * The context of a delta is exactly its own dot and the dots that it replaces, never a version vector (R1). If a receiver
- * took more dots for seen, it would drop values that it has only not received yet.
+ * The causal context of a delta is exactly its own dot and the dots that it supersedes, never a
+ * version vector (R1). A receiver that marked more dots as seen would treat values that it has not
+ * received yet as removed.
  *
- * An item above the inline limit is not sent, only announced, and receivers pull it.
+ * An item above the inline limit is only announced, and receivers pull it.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -18,7 +19,7 @@ import { Gossip } from '../wire/messages.ts'
 import type { Delta as WireDelta } from '../wire/messages.ts'
 import { isCounter } from '../dots/dot.ts'
 
-/** The most deltas in one payload. */
+/** The limit of deltas per payload. */
 const DELTAS_MAX = 4096
 
 /** Packs deltas, in their order, into as few payloads of at most `bytesMax` as possible. */
@@ -76,7 +77,10 @@ function toWire(delta: Delta, inlineBytesMax: number, table: ActorTable): WireDe
   return wire
 }
 
-/** Decodes a payload. If any part is malformed it returns undefined, and the whole payload is refused and not forwarded (R16). */
+/**
+ * Decodes a payload. Returns undefined if any part is malformed; the whole payload is then rejected
+ * and not forwarded (R16).
+ */
 export function decodeGossip(bytes: Uint8Array, hash: Hash): Delta[] | undefined {
   let gossip: Gossip
   try {
@@ -96,7 +100,10 @@ export function decodeGossip(bytes: Uint8Array, hash: Hash): Delta[] | undefined
   return deltas
 }
 
-/** Sets the write that a delta belongs to, and the dot that it follows. Returns false if either is malformed. */
+/**
+ * Decodes the counter range of the delta's write, and the dot that the write follows. Returns false
+ * if either is malformed.
+ */
 function decodeWriteSpan(delta: Delta, wire: WireDelta, actors: readonly ActorId[]): boolean {
   const { counter } = delta.dot
   delta.write = { first: counter - wire.earlier, last: counter + wire.later }

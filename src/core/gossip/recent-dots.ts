@@ -1,6 +1,7 @@
 /**
- * Dots that arrived a moment ago by a local write or by gossip. Peers that lack them will probably get them by gossip, so a
- * pull leaves them out. Without this, every comparison during writes would send the newest writes twice.
+ * Dots that have just arrived by a local write or by gossip. Peers that lack them will probably get
+ * them by gossip, so pulls omit them. Otherwise every comparison during writes would send the
+ * newest writes twice.
  */
 import type { ActorId } from '../dots/bytes.ts'
 import type { Intervals } from '../dots/intervals.ts'
@@ -8,7 +9,9 @@ import type { Dot } from '../map/item.ts'
 import { gather } from '../dots/codec.ts'
 import type { DotRange } from '../dots/codec.ts'
 
-/** Above this number the oldest are forgotten. Then a pull sends a few dots twice, which is harmless. */
+/**
+ * Beyond this, the oldest runs of dots are evicted. A pull then resends a few, which is harmless.
+ */
 const RUNS_MAX = 16_384
 
 interface Run extends DotRange {
@@ -25,7 +28,7 @@ export class RecentDots {
   }
 
   add(dots: readonly Dot[], mono: number): void {
-    // Without a pull nothing else drops them.
+    // Prune here too, because otherwise only a pull would.
     if ((this.#runs[0]?.at ?? mono) < mono - 2 * this.#forMs) this.#drop(mono)
     for (const { actor, counter } of dots) {
       const last = this.#runs.at(-1)
