@@ -1,8 +1,9 @@
 /**
- * Keeps the member lists of linked daemons equal.
+ * Replicates the member list between linked daemons.
  *
- * On a new link both send a digest of their list, and answer with their records of the buckets that differ. After that only
- * changed records travel: each is passed on to every peer that has not sent it. Links lose nothing, so nothing is repeated.
+ * On a new link both sides send a digest of their list, and respond with their records in the
+ * buckets that differ. After that only changed records are sent: each is forwarded to every peer
+ * that has not sent it. Links are reliable, so nothing is retransmitted.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -13,13 +14,13 @@ import type { LinkBodies, LinkType } from '../wire/link.ts'
 import type { About, MemberEntry, MemberList } from './member-list.ts'
 import { decodeRecord, isNewer } from './record.ts'
 
-/** Links change in bursts. One message reports a whole burst. */
+/** Debounces updates, because links change in bursts. */
 const SEND_AFTER_MS = 200
 const BUCKETS = 64
 const BUCKET_HASH_BYTES = 4
-/** A message ends with the record that exceeds this. */
+/** A soft limit: a message ends with the record that exceeds it. */
 const MESSAGE_BYTES = 32 * 1024
-/** The record of a leaf has a name and one link. */
+/** The size limit for a leaf's record, which holds only a name and one link. */
 const LEAF_RECORD_BYTES_MAX = 1024
 const EXPIRE_EVERY_MS = 60_000
 
@@ -27,15 +28,18 @@ export interface MemberGossipHost {
   peers: ReadonlyMap<string, Peer>
   hash: Hash
   now(): Now
-  /** Whether this daemon has never had the whole map. */
+  /** Whether this daemon has never completed its initial sync. */
   isNew(): boolean
   send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
 }
 
 interface Exchange {
-  /** Whether its answer to the digest has arrived. Until then its links here may be those of an earlier run. */
+  /**
+   * Whether the peer's response to the digest has arrived. Until then, the links in the local copy
+   * of its record may be from an earlier run.
+   */
   isSynced: boolean
-  /** Members whose records it must be sent. */
+  /** The members whose records must be sent to the peer. */
   unsent: Set<string>
 }
 
@@ -51,11 +55,11 @@ export class MemberGossip {
   constructor(list: MemberList, host: MemberGossipHost) {
     this.#list = list
     this.#host = host
-    // The links of an earlier engine have ended.
+    // The list outlives an engine, but the links of the previous engine have closed.
     list.isUnsettled = true
   }
 
-  /** A peer has just said hello. */
+  /** Starts the exchange with a peer whose hello has just arrived. */
   linked(peer: Peer): void {
     this.#list.linked(peer.id)
     if (!peer.hasMemberList) return
@@ -63,7 +67,7 @@ export class MemberGossip {
     this.#host.send(peer, 'memberDigest', { buckets: this.#digest() })
   }
 
-  /** The link with a peer has ended, after `silentMs` in which nothing had arrived. */
+  /** Called when a peer's link has closed. `silentMs`: how long the peer had been silent. */
   linkLost(peer: Peer, silentMs: number): void {
     if (peer.hello === undefined) return
     const now = this.#host.now()
@@ -75,7 +79,7 @@ export class MemberGossip {
     )
   }
 
-  /** Answers with the records of the buckets that differ. False if the digest is malformed. */
+  /** Responds with the records in the buckets that differ. Returns false for a malformed digest. */
   onDigest(peer: Peer, { buckets }: LinkBodies['memberDigest']): boolean {
     if (buckets.length !== BUCKETS * BUCKET_HASH_BYTES) return false
     const differing = new Set<number>()
@@ -87,7 +91,7 @@ export class MemberGossip {
     return true
   }
 
-  /** Merges the records of a peer. One that cannot be read is skipped (R16). */
+  /** Merges the records from a peer. Malformed records are skipped (R16). */
   onUpdates(peer: Peer, { updates, endsSync }: LinkBodies['memberUpdates']): void {
     const exchange = this.#exchanges.get(peer)
     if (exchange === undefined) return
@@ -104,7 +108,7 @@ export class MemberGossip {
       if (kept === undefined) continue
       if (!isNewer(kept, record)) known.push(record.peer)
       else if (this.#list.hasHolders && record.version === 0) {
-        // The peer has only just learned of this holder, and has skipped its record before.
+        // Resend: the peer has only just learnt of this holder, and ignored its record earlier.
         exchange.unsent.add(record.peer)
         this.#list.isUnsettled = true
       }
@@ -116,7 +120,7 @@ export class MemberGossip {
     this.#list.isUnsettled = true
   }
 
-  /** Whether the lists of all linked peers have arrived, and show in this one. */
+  /** Whether the lists of all linked peers have been merged, and reachability is up to date. */
   get isSettled(): boolean {
     return (
       !this.#list.isUnsettled && [...this.#exchanges.values()].every(({ isSynced }) => isSynced)
@@ -139,7 +143,7 @@ export class MemberGossip {
     const now = this.#host.now()
     const isNew = this.#host.isNew()
     if (this.#list.self.record.isNew !== isNew) this.#list.describe({ isNew })
-    // No shell polls the list of a named map.
+    // The shell calls `expire` only for `default`, so the list of a named map is expired here.
     if (this.#list.hasHolders && now.mono >= this.#expiredAt + EXPIRE_EVERY_MS) {
       this.#expiredAt = now.mono
       this.#list.expire(now)
@@ -175,7 +179,7 @@ export class MemberGossip {
     let updates: LinkBodies['memberUpdates']['updates'] = []
     let bytes = 0
     const { self } = this.#list
-    // Its member would take no other record.
+    // A leaf sends only its own record, because its member would ignore any other.
     for (const entry of self.isLeaf === true ? entries.filter((one) => one === self) : entries) {
       if (bytes >= MESSAGE_BYTES) {
         this.#host.send(peer, 'memberUpdates', { updates, endsSync: false })

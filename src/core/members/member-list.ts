@@ -1,30 +1,35 @@
 /**
- * The member list: a record of each member (`record.ts`), and which members can be reached from here.
+ * The member list: one record per member (`record.ts`), and which members are reachable from here.
  *
- * There are no heartbeats. Each record names neighbours of its member, as in link-state routing, and a member is reachable
- * if such links lead to it. So a daemon behind a failed hub, or in the other half of a partition, is unreachable without any
- * message about it.
+ * There are no heartbeats. As in link-state routing, each record lists neighbours of its member,
+ * and a member is reachable if these links form a path to it. So a daemon behind a failed hub, or
+ * on the other side of a partition, becomes unreachable without any message about it.
  *
- * A daemon names a neighbour only if the named links do not lead there yet, and takes it out when the link ends. So
- * every real link has a path of named links, and every named link is real. Most links of a large fleet come and go
- * without any change of a record.
+ * A daemon advertises a link only if the advertised links do not reach that neighbour yet, and
+ * withdraws it when the link closes. So every real link is covered by a path of advertised links,
+ * and every advertised link is real. In a large fleet most links come and go without changing a
+ * record.
  *
- * A member that is unreachable for `forgetAfterMs` is no longer expected. If the shell keeps it, it stays in the list as
- * *overdue*. Otherwise it leaves the list, and is only noted as *silent*: silence is no proof that it is gone.
+ * A member that is unreachable for `forgetAfterMs` is no longer expected. If the shell's `keeps`
+ * callback says so, it stays in the list as *overdue*. Otherwise it is removed, but remembered as
+ * *silent*, because silence does not prove that it is gone.
  *
- * The list of a named map has exactly its *holders*, whom the roster names (N3). So it needs no file: a holder is expected before its
- * record has arrived. No path leads through a leaf.
+ * The list of a named map contains exactly its *holders*: the members and writing leaves that the
+ * roster names (N3). It need not be persisted, because a holder is expected even before its record
+ * arrives. No path leads through a leaf.
  *
- * The list outlives an engine, and its shell stores it. `member-gossip.ts` exchanges it with peers.
+ * The list outlives an engine, and the shell persists it. `member-gossip.ts` replicates it.
  */
 import type { Hash } from '../map/item.ts'
 import type { Now } from '../now.ts'
 import { blankFields, decodeRecord, isNewer, makeRecord, MEMBERS_MAX, shortId } from './record.ts'
 import type { MemberFields, MemberRecord } from './record.ts'
 
-/** Other members detect the failure of a daemon within this time of the first one. */
+/** All members detect a daemon's failure within this time after the first one does. */
 const NOTICED_WITHIN_MS = 60_000
-/** Silent members that are noted, the latest ones. One is enough to show that there is a fleet. */
+/**
+ * How many of the latest silent members are remembered. One suffices to show that a fleet exists.
+ */
 export const SILENT_MAX = 100
 
 /** A member of the fleet, or a leaf that may write the map. */
@@ -32,29 +37,32 @@ export interface Holder {
   peer: string
   name: string
   isLeaf: boolean
-  /** By the list of the map `default`. */
+  /** Whether the member list of the map `default` marks it as gone. */
   isGone: boolean
 }
 
 export interface MemberEntry {
   record: MemberRecord
   shortId: string
-  /** It is a writing leaf of a named map. */
+  /** Whether the member is a writing leaf of a named map. */
   isLeaf?: boolean
   isReachable: boolean
-  /** An operator has forgotten it on this daemon. */
+  /** Whether an operator has forgotten the member on this daemon. */
   isForgotten: boolean
-  /** It has been unreachable for longer than `forgetAfterMs`, and is listed only because of `keeps`. */
+  /** Whether the member is unreachable for over `forgetAfterMs`, and listed only due to `keeps`. */
   isOverdue: boolean
-  /** Wall clock. `lastSeen` is not kept up while it is reachable. */
+  /** Wall-clock times. `lastSeen` is not updated while the member is reachable. */
   firstSeen: number
   lastSeen: number
-  /** Monotonic: `lastSeen` without the time in which this daemon was off; and since when it is unreachable. */
+  /**
+   * Monotonic times. `seenAt` is `lastSeen` without this daemon's downtime. `unreachableAt` is when
+   * the member became unreachable.
+   */
   seenAt: number
   unreachableAt: number
 }
 
-/** `record` is absent in lists of releases that had none. */
+/** A persisted entry. `record` is absent in lists written by releases without member records. */
 export interface StoredMember extends About {
   peer: string
   record?: Uint8Array | undefined
@@ -71,7 +79,10 @@ export interface About {
   release?: string | undefined
 }
 
-/** How long the sender of a record has known the member, and has not seen it. No two clocks need to agree on that. */
+/**
+ * How long the sender of a record has known the member, and how long it has not seen it. These are
+ * durations, so clocks need not be synchronized.
+ */
 export interface Ages {
   knownMs: number
   silentMs: number
@@ -89,16 +100,22 @@ export interface MemberListOptions {
   hash: Hash
   /** An unreachable member is no longer expected after this time. */
   forgetAfterMs: number
-  /** Whether a member stays in the list after `forgetAfterMs`. `isDismissed`: it is gone, or an operator has forgotten it. */
+  /**
+   * Whether a member stays in the list after `forgetAfterMs`. `isDismissed`: the member is gone, or
+   * an operator has forgotten it.
+   */
   keeps?: (peer: string, isDismissed: boolean) => boolean
 }
 
 export type SilentMember = Pick<MemberEntry, 'record' | 'firstSeen' | 'lastSeen'>
 
 interface Entry extends MemberEntry {
-  /** When its link with this daemon was last heard, if that has ended; monotonic. */
+  /**
+   * Set if the member's link to this daemon has closed: when it closed, and when the member was
+   * last heard. Monotonic times.
+   */
   lost?: { at: number; heardAt: number }
-  /** Monotonic. */
+  /** Monotonic time. */
   forgottenAt?: number
   /** See `Holder.isGone`. */
   isGoneElsewhere?: boolean
@@ -108,19 +125,19 @@ export class MemberList {
   readonly #options: MemberListOptions
   readonly #entries = new Map<string, Entry>()
   readonly #self: Entry
-  /** The oldest first. They are not sent to peers. */
+  /** The silent members, oldest first. They are not sent to peers. */
   readonly #silent = new Map<string, SilentMember>()
-  /** Members with a record that peers have not been sent yet. */
+  /** Members whose record has changed since the last `takeChanged`. */
   readonly #changed = new Set<string>()
-  /** Members with which neighbours without a member list say that they are linked. */
+  /** The members that legacy neighbours (releases without a member list) report as linked. */
   #legacyReported: ReadonlyMap<string, About> = new Map()
-  /** Whether `setHolders` decides who is listed, and whether there are leaves among them. */
+  /** Whether `setHolders` determines the entries, and whether any of them is a leaf. */
   hasHolders = false
   hasLeaves = false
   #expectsMembers = { revision: -1, answer: false }
-  /** Whether `settle` has something to do. */
+  /** A dirty flag: `settle` must recompute reachability. */
   isUnsettled = true
-  /** Counts the changes that are worth storing. */
+  /** Incremented by each change that is worth persisting. */
   revision = 0
 
   constructor(options: MemberListOptions, stored: readonly StoredMember[], now: Now) {
@@ -131,7 +148,8 @@ export class MemberList {
       if (isSilent) this.#noteSilent({ record: this.#recordOf(one), firstSeen, lastSeen })
     }
     const others = stored.filter(({ peer, isSilent }) => peer !== self.peer && isSilent !== true)
-    // Times count from the latest entry, so a machine that was off for a month still knows its fleet.
+    // Measure silence from the most recently seen entry, so that a machine that was off for a month
+    // does not expire its whole fleet.
     const latest = others.reduce((max, { lastSeen }) => Math.max(max, lastSeen), 0)
     for (const one of others.slice(-MEMBERS_MAX + 1)) {
       const entry = this.#add(this.#recordOf(one), now)
@@ -145,13 +163,15 @@ export class MemberList {
       })
     }
     const before = stored.find(({ peer }) => peer === self.peer)
-    // Above the versions of earlier runs, also of those that were not stored. If the clock is wrong, it refutes them.
+    // Start above the versions of earlier runs, including those that were not persisted. If the
+    // clock is wrong, this daemon refutes those records when it sees them.
     const version = Math.max(Math.floor(now.wall), before ? this.#recordOf(before).version + 1 : 1)
     const offers = { isOrdered: true, holdsMaps: true }
     const fields = { ...blankFields(self.peer), ...self, ...offers, version, isProxy: false }
     this.#self = this.#add(makeRecord(fields, hash), now)
     this.#self.isReachable = true
-    // A daemon that was in a fleet before it kept its own record is not younger than those that it remembers.
+    // A daemon that joined before it stored its own record is at least as old as the members that
+    // it remembers.
     this.#self.firstSeen =
       before?.firstSeen ?? Math.min(now.wall, ...others.map((one) => one.firstSeen))
     this.#changed.clear()
@@ -183,7 +203,7 @@ export class MemberList {
     return this.#expectsMembers.answer
   }
 
-  /** The number of members, with this daemon and with those that are gone. Overdue members do not count. */
+  /** The number of members, including this daemon and gone members, but not overdue ones. */
   get size(): number {
     return this.#notOverdue().length
   }
@@ -197,7 +217,7 @@ export class MemberList {
     return [...this.#entries.values()].filter(({ isOverdue }) => !isOverdue)
   }
 
-  /** Members that have left the list only because of their silence. */
+  /** Members that were removed from the list only because they were unreachable for too long. */
   silent(): SilentMember[] {
     return [...this.#silent.values()]
   }
@@ -206,7 +226,7 @@ export class MemberList {
     return this.#entries.get(peer)
   }
 
-  /** Every member, with this daemon. */
+  /** Every member, including this daemon. */
   entries(): Iterable<Readonly<MemberEntry>> {
     return this.#entries.values()
   }
@@ -218,19 +238,20 @@ export class MemberList {
   }
 
   agesOf({ isReachable, firstSeen, lastSeen, seenAt }: MemberEntry, now: Now): Ages {
-    // With the time in which this daemon was off: it must not bring back members that the fleet has removed since.
+    // Include this daemon's downtime, so that it does not resurrect members that the fleet has
+    // removed meanwhile.
     const silentMs = isReachable ? 0 : Math.max(now.mono - seenAt, now.wall - lastSeen)
     return { knownMs: Math.ceil(Math.max(0, now.wall - firstSeen)), silentMs: Math.ceil(silentMs) }
   }
 
-  // Changes that this daemon makes.
+  // Local changes.
 
-  /** Changes the record of this daemon. `isGone` says that it leaves the fleet. */
+  /** Updates this daemon's own record. `isGone` announces that it leaves the fleet. */
   describe(fields: Partial<Pick<MemberFields, 'secrets' | 'isNew' | 'isGone' | 'format'>>): void {
     this.#rewrite(this.#self, fields)
   }
 
-  /** Lists exactly these and this daemon from now on. */
+  /** Replaces the membership with exactly these holders and this daemon. */
   setHolders(holders: readonly Holder[], now: Now): void {
     this.hasHolders = true
     this.hasLeaves = holders.some(({ isLeaf }) => isLeaf)
@@ -250,7 +271,10 @@ export class MemberList {
     this.#retireGoneHolders(now)
   }
 
-  /** A holder that is reachable would refute it. The version is above those that peers may have of it. */
+  /**
+   * Marks holders that are gone in `default` as gone here, unless they are reachable and would
+   * refute it. The new version exceeds any that peers may have.
+   */
   #retireGoneHolders({ wall }: Now): void {
     for (const entry of this.#entries.values()) {
       const { isGoneElsewhere = false, isReachable, record } = entry
@@ -260,19 +284,22 @@ export class MemberList {
     }
   }
 
-  /** Says for the whole fleet that a member is gone. If it is running, it refutes that. */
+  /** Declares a member gone for the whole fleet. If the member is running, it refutes that. */
   retire(peer: string, now: Now, replacedBy?: string): void {
     const entry = this.#entries.get(peer) ?? this.#addUnlisted(peer, now)
     if (entry === undefined || entry === this.#self) return
     this.#rewrite(entry, { isGone: true, replacedBy, links: [], leaves: [] })
   }
 
-  /** Hides an unreachable member on this daemon until it returns. Removed, it would come back with the next list of a peer. */
+  /**
+   * Hides an unreachable member on this daemon until it returns. Deleting the entry would not work:
+   * the next exchange with a peer would restore it.
+   */
   forget(peer: string, now: Now): void {
     let entry = this.#entries.get(peer)
     if (entry === undefined && (this.#silent.has(peer) || this.#keeps(peer, true))) {
       entry = this.#addUnlisted(peer, now)
-      // Peers must not take it for a member that was just seen.
+      // Backdate the entry, so that peers do not treat the member as recently seen.
       if (entry !== undefined) this.#setLastSeen(entry, this.#options.forgetAfterMs + 1, now)
     }
     if (entry === undefined) return
@@ -281,7 +308,7 @@ export class MemberList {
     this.revision++
   }
 
-  // What this daemon learns from its links and its peers.
+  // Updates from links and peers.
 
   merge(record: MemberRecord, { knownMs, silentMs }: Ages, now: Now): void {
     const entry = this.#entries.get(record.peer)
@@ -296,7 +323,7 @@ export class MemberList {
     else {
       const isFirst = this.hasHolders && entry.record.version === 0
       this.#setRecord(entry, record)
-      // Members that are online in turn never reach each other, and still are not silent.
+      // Adopt a peer's later sighting: members that are never online together are still active.
       const isLater = !entry.isReachable && !record.isGone && now.mono - silentMs > entry.seenAt
       if (isLater || (isFirst && !entry.isReachable)) this.#setLastSeen(entry, silentMs, now)
     }
@@ -309,7 +336,7 @@ export class MemberList {
     this.revision++
   }
 
-  /** Nothing has come from a neighbour since the monotonic time `heardAt`, and its link has ended. */
+  /** Records that a neighbour's link has closed. `heardAt`: when it was last heard (monotonic). */
   linkLost(peer: string, heardAt: number, now: Now): void {
     const entry = this.#entries.get(peer)
     if (entry !== undefined) entry.lost = { at: now.mono, heardAt }
@@ -325,7 +352,7 @@ export class MemberList {
     this.isUnsettled = true
   }
 
-  /** Takes the members that are running according to neighbours without a member list. */
+  /** Records the members that legacy neighbours report as running. */
   reportLegacy(members: ReadonlyMap<string, About>): void {
     const before = this.#legacyReported
     this.#legacyReported = members
@@ -338,7 +365,7 @@ export class MemberList {
   /** Stops expecting the members that have been unreachable for too long, and returns them. */
   expire({ mono }: Now): string[] {
     for (const entry of this.#entries.values()) {
-      // The member was running when it was forgotten, so its next absence must show.
+      // The member was still running when it was forgotten, so its next absence must be visible.
       const hasStayed = entry.isReachable && mono - (entry.forgottenAt ?? 0) > NOTICED_WITHIN_MS
       if (hasStayed) entry.isForgotten = false
     }
@@ -358,7 +385,7 @@ export class MemberList {
     return this.hasHolders || this.#options.keeps?.(peer, dismissed) === true
   }
 
-  /** Brings the links of its own record up to date, and finds out who is reachable. */
+  /** Updates the links in this daemon's own record, and recomputes which members are reachable. */
   settle({ synced, legacy }: Neighbours, now: Now): void {
     this.#writeProxies(legacy, now)
     const byShortId = new Map([...this.#entries.values()].map((entry) => [entry.shortId, entry]))
@@ -389,7 +416,10 @@ export class MemberList {
     this.isUnsettled = false
   }
 
-  /** Writes the records of members that keep no list. A neighbour knows name and release first-hand. A report only fills in what is missing. */
+  /**
+   * Writes proxy records for legacy members, which keep no list. The name and release of a direct
+   * neighbour are authoritative; a second-hand report only fills in missing ones.
+   */
   #writeProxies(legacy: Neighbours['legacy'], now: Now): void {
     for (const [peer, { name = '', release }] of legacy) {
       const entry = this.#entries.get(peer) ?? this.#addProxy(peer, { name, release }, now)
@@ -418,7 +448,10 @@ export class MemberList {
     entry.unreachableAt = now.mono
   }
 
-  /** Writes a new version of a record. Nothing happens if no field changes, unless a higher version must be refuted. */
+  /**
+   * Writes a new version of a record, if a field changes or the version `refuted` must be
+   * superseded.
+   */
   #rewrite(entry: Entry, fields: Partial<MemberFields>, refuted?: number): void {
     const { record } = entry
     const next = { ...record, ...fields, version: record.version }
@@ -450,7 +483,10 @@ export class MemberList {
     return this.#add(makeRecord({ ...blankFields(peer), name, release }, this.#options.hash), now)
   }
 
-  /** Adds a member that is not in the list. It gets its last record if that is known, so that a change of it has a higher version than those of peers. */
+  /**
+   * Adds a member that is not in the list. A silent member gets its last record back, so that the
+   * next update has a higher version than the peers' copies.
+   */
   #addUnlisted(peer: string, now: Now): Entry | undefined {
     const record = this.#silent.get(peer)?.record
     if (record === undefined) return this.#addProxy(peer, {}, now)
@@ -476,7 +512,10 @@ export class MemberList {
     return entry
   }
 
-  /** Evicts an unreachable member from a full list: one that is gone, or else the one that has been silent for longest. */
+  /**
+   * Evicts an unreachable member if the list is full: a gone one, or else the longest silent one.
+   * Returns whether there is room.
+   */
   #makeRoom(): boolean {
     if (this.hasHolders) return false
     if (this.#entries.size < MEMBERS_MAX) return true
@@ -507,7 +546,10 @@ export function isDismissed({ record, isReachable, isForgotten }: MemberEntry): 
   return !isReachable && (record.isGone || isForgotten)
 }
 
-/** The neighbours that a record must name: those that it named and still has, and each other one to which no named link leads. */
+/**
+ * The neighbours that a record must advertise: those already advertised that are still linked, and
+ * each other one that no advertised path reaches.
+ */
 function neighboursToName(
   before: readonly string[],
   real: ReadonlySet<string>,

@@ -1,22 +1,27 @@
 /**
- * What the fleet knows of one member. The member writes its own record. Of two, the higher version wins.
+ * A member record: the replicated state of one member. Each member writes its own record, and the
+ * higher version wins.
  *
- * Others write it only to say that the member is gone, or because its release keeps no member list. A member that sees
- * such a record of itself refutes it with a higher version, as in SWIM.
+ * Other members write a record only to mark its member as gone, or as a proxy for a release without
+ * a member list. A member that sees such a record about itself refutes it with a higher version, as
+ * in SWIM.
  *
- * A record travels as the bytes that its writer made, so fields of later releases pass through.
+ * A record is forwarded as the bytes that its writer encoded, so fields of later releases survive.
  */
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { Hash } from '../map/item.ts'
 import { MemberRecord as Wire } from '../wire/messages.ts'
 
 export const MEMBERS_MAX = 4096
-/** Records name other members by so many bytes of the hash of their peer id. */
+/** Records refer to other members by this many bytes of the hash of their peer id. */
 export const SHORT_ID_BYTES = 8
 const RECORD_BYTES_MAX = 2 * MEMBERS_MAX * SHORT_ID_BYTES
 const TEXT_MAX = 256
 const SECRETS_MAX = 16
-/** A higher version is refused, so that a refutation can always count on. Versions begin at the wall clock in milliseconds. */
+/**
+ * Higher versions are rejected, so that a refutation can always increment the version. Versions
+ * start at the wall-clock time in milliseconds.
+ */
 const VERSION_MAX = 2 ** 52
 
 export interface MemberFields {
@@ -28,22 +33,25 @@ export interface MemberFields {
   release: string | undefined
   /** Written by another member, for a release without a member list. */
   isProxy: boolean
-  /** It has left, was forgotten by the fleet, or was replaced. */
+  /** The member has left, was forgotten by the fleet, or was replaced. */
   isGone: boolean
   replacedBy: string | undefined
-  /** It has never had the whole map. */
+  /** The member has never completed its initial sync. */
   isNew: boolean
-  /** It keeps the order of writes (`order/`). */
+  /** The member preserves the order of writes (`order/`). */
   isOrdered: boolean
-  /** It can hold named maps and serve leaves (L3). */
+  /** The member can hold named maps and serve leaves (L3). */
   holdsMaps: boolean
-  /** The latest format that it offers (`self/format.ts`). */
+  /** The highest format that the member offers (`self/format.ts`). */
   format: number
-  /** Public labels of the admission secrets that it accepts. */
+  /** Public labels of the admission secrets that the member accepts. */
   secrets: readonly string[]
-  /** Short ids of neighbours with which it exchanges records. */
+  /** Short ids of the neighbours with which the member exchanges records. */
   links: readonly string[]
-  /** Short ids of members that it knows to be running, but whose records do not arrive this way. */
+  /**
+   * Short ids of members that this member knows to be running, but that send it no records. They
+   * end a path in the link graph, and are unrelated to the leaf role.
+   */
   leaves: readonly string[]
 }
 
@@ -93,7 +101,7 @@ export function makeRecord(fields: MemberFields, hash: Hash): MemberRecord {
   return { ...fields, bytes, hash: toBinary(hash(bytes)) }
 }
 
-/** Undefined if the record is malformed or breaks a bound. */
+/** Returns undefined if the record is malformed or exceeds a limit. */
 export function decodeRecord(bytes: Uint8Array, hash: Hash): MemberRecord | undefined {
   if (bytes.length > RECORD_BYTES_MAX) return undefined
   let wire: Wire
