@@ -1,11 +1,14 @@
 /**
- * The hold-back queue: a write that came by gossip waits until it is whole, and until what it follows is applied (O1 to O3).
+ * The hold-back queue: a write from gossip waits until all its deltas have arrived, and its
+ * predecessors are applied (O1 to O3).
  *
- * The queue is volatile and no part of the context, so whatever it drops comes by pull. A write that waits is a gap, and starts
- * one. Pub/Sub messages wait here as well, for the last write before them (O10).
+ * The queue is volatile and not part of the causal context, so any write that it drops is pulled
+ * later. A waiting write indicates a gap, and triggers a pull. Pub/Sub messages also wait here, for
+ * the last write before them (O10).
  *
- * A write *passes*, out of order, if its actor is out of order already, or if it has waited for `order.wait` and its writer is still
- * heard (O8). It stays in the queue then, so that `applied` can advance over it when the writes before it have arrived.
+ * A write *passes*, that is, is applied out of order, if its actor is already out of order, or if
+ * it has waited for `order.wait` and its writer is still alive (O8). It then stays in the queue, so
+ * that `applied` can advance over it once its predecessors have arrived.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -25,15 +28,15 @@ import type { Staging } from './staging.ts'
 import { isInOrder } from './watermarks.ts'
 import type { WriteSpan } from './watermarks.ts'
 
-/** The queue may take this share of the memory for staging. Pulls need the rest to end its waits. */
+/** The queue's share of the staging memory. The rest is for the pulls that fill its gaps. */
 const STAGING_SHARE = 1 / 4
-/** What waits is dropped when its writer has been silent for this long. */
+/** A writer's queue is dropped when the writer has been silent for this long. */
 const SILENT_MS_MAX = 2 * 60_000
-/** A writer counts as alive for this share of `order.wait` after it was heard. */
+/** A writer counts as alive for this fraction of `order.wait` after its last message. */
 const ALIVE_SHARE = 1 / 5
 const PULL_RETRY_MS_MAX = 60_000
 const SUPERSEDED_DOT_BYTES = 48
-/** A queue without any write. */
+/** The memory of an empty queue. */
 const QUEUE_BYTES = 1024
 
 export interface HoldBackHost {
@@ -43,7 +46,7 @@ export interface HoldBackHost {
   now(): Now
   /** Starts a pull from the author, or from any other peer. */
   pull(author: string | undefined): void
-  /** This many more mutations are seen without their effect (R13). */
+  /** Counts mutations that were seen without their effect. They raise the removal limit (R13). */
   countUnexplainedMutations(mutations: number): void
   submit(work: Work): void
   emit(effect: CoreEffect): void
@@ -52,7 +55,7 @@ export interface HoldBackHost {
 
 interface HeldWrite {
   span: WriteSpan
-  /** The deltas by their counter. An announced item is never among them: it comes by pull. */
+  /** The deltas by counter. A delta with an announced item is never stored: its write is pulled. */
   deltas: Map<number, Delta>
   bytes: number
 }
@@ -62,19 +65,19 @@ interface Queue {
   author: string
   /** The writes by the counter of their first delta, in the order of arrival. */
   writes: Map<number, HeldWrite>
-  /** Whole writes that readers do not see yet, with the time since which they wait. */
+  /** Complete writes that are not visible yet, and since when each has been waiting. */
   hidden: Map<HeldWrite, number>
-  /** Pub/Sub messages, by the id of their question. */
+  /** Pub/Sub messages by request id. */
   messages: Map<number, { counter: number; since: number }>
-  /** The greatest counter that is known to exist. The queue ends when it is applied. */
+  /** The highest counter that is known to exist. The queue is closed when that is applied. */
   highestKnown: number
-  /** `applied` of the actor when the queue was last released. */
+  /** The actor's `applied` watermark at the last `release`. */
   applied: number
   bytes: number
   heardAt: number
-  /** When the writer first came back after a silence of `order.wait`. It has that long again to deliver. */
+  /** When the writer first returned from a silence of `order.wait`. The wait restarts then. */
   returnedAt?: number
-  /** The writer was heard after something had waited for too long. */
+  /** Whether an entry has timed out while the writer is alive, so that the entries may pass. */
   isOverdue: boolean
   pullAt: number
   pulls: number
@@ -89,14 +92,17 @@ export class HoldBack {
     this.#host = host
   }
 
-  /** Whole writes that readers do not see yet. */
+  /** The number of complete writes that are not visible yet. */
   get waitingWrites(): number {
     let count = 0
     for (const { hidden } of this.#queues.values()) count += hidden.size
     return count
   }
 
-  /** Applies each write of a payload that is whole and next in its order. Holds back the others, until `release` applies them. */
+  /**
+   * Applies each write of a payload that is complete and next in order. The others are held back
+   * until `release` applies them.
+   */
   receive(change: Change, author: string, deltas: readonly Delta[]): void {
     const { watermarks } = change
     for (const delta of deltas) {
@@ -117,9 +123,12 @@ export class HoldBack {
     return counter <= change.watermarks.of(actor).applied
   }
 
-  /** Holds back a Pub/Sub message until a dot of its author is visible. The effect `awaited` says whether it may be delivered. */
+  /**
+   * Holds back a Pub/Sub message until `dot` is visible. The effect `awaited` reports whether the
+   * message may be delivered.
+   */
   holdMessage(id: number, author: string, dot: Dot): void {
-    // The message goes through the commit queue, so that it stays behind the gossip that came before it.
+    // Go through the commit queue, so that the message cannot overtake earlier gossip.
     this.#host.submit({
       bytes: 0,
       needsSync: false,
@@ -148,7 +157,7 @@ export class HoldBack {
     const bytes = MUTATION_OVERHEAD_BYTES + SUPERSEDED_DOT_BYTES * supersedes.length
     this.#addBytes(queue, write, bytes + (item?.envelopeBytes ?? 0))
     if (isWhole(write)) queue.hidden.set(write, this.#host.now().mono)
-    // A large write takes many payloads, and is no gap while they come.
+    // A large write spans many payloads. Do not pull it while they are still arriving.
     if (span.first === queue.applied + 1) this.#restartPullTimer(queue)
   }
 
@@ -171,9 +180,12 @@ export class HoldBack {
     queue.pulls = 0
   }
 
-  /** Runs after the queued work of each commit: applies the held writes that are now next in their order, or overdue. */
+  /**
+   * Runs after the queued work of each commit. Applies the held writes that are now next in order,
+   * or overdue.
+   */
   release(change: Change): void {
-    // A write can wait for one of another actor.
+    // Repeat until nothing changes, because a write can wait for a write of another actor.
     for (let hasMoved = this.#queues.size > 0; hasMoved;) {
       hasMoved = false
       for (const [actor, queue] of this.#queues) {
@@ -219,7 +231,10 @@ export class HoldBack {
     return writes.length > 0
   }
 
-  /** Merges a write into the change. One that does not fit in memory is merged in part, and leaves its actor out of order. */
+  /**
+   * Merges a write into the change. A write that does not fit in memory is merged partially, which
+   * leaves its actor out of order.
+   */
   #apply(change: Change, span: WriteSpan, deltas: readonly Delta[], isInTurn: boolean): void {
     const { watermarks } = change
     const { dot, follows } = deltas[0]!
@@ -234,7 +249,10 @@ export class HoldBack {
     if (mutations !== 0) this.#host.countUnexplainedMutations(mutations)
   }
 
-  /** The oldest writes of the largest queue go first, so that one writer cannot push out the others. */
+  /**
+   * Enforces the memory limit. Evicts the oldest writes of the largest queue first, so that one
+   * writer cannot crowd out the others.
+   */
   #evict(): void {
     const bytesMax = STAGING_SHARE * this.#host.staging.bytesMax
     if (this.#bytes <= bytesMax) return
@@ -283,7 +301,7 @@ export class HoldBack {
     for (const id of queue.messages.keys()) this.#host.emit({ type: 'awaited', id, missing: 1 })
   }
 
-  /** Notes that something has come from a peer. Only the writes of a peer that is alive may pass out of order. */
+  /** Records that a peer is alive. Only the writes of a live peer may pass out of order. */
   notePeerAlive(peer: string): void {
     const { mono } = this.#host.now()
     for (const queue of this.#queues.values()) {
@@ -294,7 +312,10 @@ export class HoldBack {
     }
   }
 
-  /** When the oldest of what waits may pass. Infinite while its writer is silent: it may have died with what is missing. */
+  /**
+   * When the oldest waiting entry may pass. Infinity while its writer is silent: the writer may
+   * have died with the only copy of the missing writes.
+   */
   #overdueAt({ hidden, messages, heardAt, returnedAt = -Infinity, isOverdue }: Queue): number {
     const waitMs = orderWaitOf(this.#host.settings)
     const [write = Infinity] = hidden.values()
@@ -327,7 +348,10 @@ export class HoldBack {
     return deadline
   }
 
-  /** Pulls the missing writes, with backoff. Their author has them, but its link may be bad, so it takes turns with the other peers. */
+  /**
+   * Pulls the missing writes, with exponential backoff. Their author has them, but its link may be
+   * bad, so attempts alternate between the author and other peers.
+   */
   #requestPull(queue: Queue, mono: number): void {
     this.#host.pull(queue.pulls % 2 === 0 ? queue.author : undefined)
     const { gapDelay } = this.#host.settings.repair
@@ -354,7 +378,9 @@ function deltasOf({ span, deltas }: HeldWrite): Delta[] {
   return Array.from({ length: deltas.size }, (_, at) => deltas.get(span.first + at)!)
 }
 
-/** Whether a write comes directly after what is applied of its actor, and waits for no other actor. */
+/**
+ * Whether a write directly follows its actor's `applied` watermark, and waits for no other actor.
+ */
 function isNext({ watermarks }: Change, { first }: WriteSpan, deltas: readonly Delta[]): boolean {
   const { dot, follows } = deltas[0]!
   if (watermarks.of(dot.actor).applied !== first - 1) return false

@@ -1,5 +1,6 @@
 /**
- * When this replica keeps order at all, when it stops waiting for writes that nobody has, and what it says about both.
+ * Decides whether this replica enforces the order of writes, and when it gives up on lost writes.
+ * Reports both in the status and the log.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -25,9 +26,11 @@ export interface Member {
 
 export interface OrderStatus {
   state: OrderVerdict
-  /** `off`: those that keep no order. `catching-up`: the known writers that are out of order. */
+  /**
+   * `off`: the members without ordering. `catching-up`: the known writers that are out of order.
+   */
   members: Member[]
-  /** Whether the writes of all other daemons are in order. */
+  /** Whether only `members` are affected: the writes of all other daemons are in order. */
   isPartial: boolean
   /** For how long the state has not been `kept`. */
   forMs: number
@@ -50,9 +53,12 @@ export class OrderKeeper {
   #olderMembers: Member[] = []
   /** The revision of the member list when `#olderMembers` was computed; -1 if the links have changed since. */
   #revision = -1
-  /** For each actor that is out of order, the monotonic time since which no peer has offered more of it. */
+  /**
+   * For each out-of-order actor, the monotonic time since which no peer has offered more of its
+   * writes.
+   */
   readonly #stuckSince = new Map<ActorId, number>()
-  /** Monotonic time since which order is not kept. */
+  /** Monotonic time when order was lost. */
   #lostAt: number | undefined
   #isCommitting = false
 
@@ -60,7 +66,10 @@ export class OrderKeeper {
     this.#host = host
   }
 
-  /** A reader sees one member, which may be behind. So it presumes no order and writes nothing off, but follows that member. */
+  /**
+   * A reader sees only one member, which may be behind. So a reader never presumes order or writes
+   * off lost writes; it follows its member.
+   */
   get #isReader(): boolean {
     return this.#host.options.role === 'reader'
   }
@@ -70,8 +79,9 @@ export class OrderKeeper {
   }
 
   /**
-   * A peer has sent its watermarks. It has more of the `offered` actors than this replica. The report
-   * is dated by the start of its session, so one that offers an actor never counts against it.
+   * Records a peer's watermarks. `offered`: the actors of which the peer has more writes than this
+   * replica. The report is dated at the start of its session, so a report that offers an actor
+   * never counts as evidence that its writes are lost.
    */
   noteWatermarks(peer: Peer, isVerified: boolean, offered: Iterable<ActorId>): void {
     const { mono } = this.#host.now()
@@ -80,8 +90,9 @@ export class OrderKeeper {
   }
 
   /**
-   * Whether a proof against a peer verifies this replica. If no linked peer is verified, the order of what a complete one has is
-   * presumed. Otherwise no fleet could begin to keep order after an upgrade.
+   * Whether a proof against this peer verifies the replica. If no linked peer is verified, the
+   * state of a complete peer is presumed to be in order. Otherwise no fleet could start ordering
+   * after an upgrade.
    */
   mayVerify(peer: Peer): boolean {
     if (this.#host.replica.watermarks.isOff || !peer.complete) return false
@@ -98,7 +109,7 @@ export class OrderKeeper {
     this.#host.emit({ type: 'log', level: 'info', message, fields: { code: 'ORDER_PRESUMED' } })
   }
 
-  /** Updates the verdict, and starts the commit that it calls for. Called after every event. */
+  /** Updates the order state, and submits a commit if it needs one. Called after every event. */
   advance(): void {
     const { watermarks } = this.#host.replica
     this.#findOlderMembers()
@@ -124,7 +135,7 @@ export class OrderKeeper {
     for (const { isReachable, record } of options.members?.entries() ?? []) {
       if (isReachable && !record.isOrdered) older.set(record.peer, record.name)
     }
-    // A hello is newer than a record.
+    // A peer's hello is more recent than its member record.
     for (const { id, hello, isOrdered } of peers.values()) {
       if (isOrdered) older.delete(id)
       else if (hello !== undefined) older.set(id, hello.name)
@@ -147,8 +158,9 @@ export class OrderKeeper {
   }
 
   /**
-   * Writes are lost if every linked peer was asked after the last offer and lacks them, and their
-   * writer is among those peers or gone (O9). Time alone proves nothing: a pull can take hours.
+   * Gives up on lost writes. Writes are lost if every linked peer was asked after the last offer
+   * and lacks them, and their writer is one of those peers or gone (O9). A timeout alone proves
+   * nothing, because a pull can take hours.
    */
   #writeOffLost(): void {
     if (this.#isReader) return
@@ -180,7 +192,10 @@ export class OrderKeeper {
     this.#host.emit({ type: 'log', level: 'error', message, fields })
   }
 
-  /** Submits one commit at a time, because the state that calls for it lasts until it is stored. After a failure the engine is replaced. */
+  /**
+   * Submits one commit at a time, because the condition that triggers it persists until the commit
+   * is stored. After a failed commit the engine is replaced.
+   */
   #commit(run: (change: Change) => void): void {
     this.#isCommitting = true
     const done = (committed: boolean): void => void (this.#isCommitting = !committed)

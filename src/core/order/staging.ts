@@ -1,16 +1,19 @@
-/** The memory of changes that have arrived and wait for their turn: writes in the hold-back queue, and chunks of atomic pulls. */
+/**
+ * Memory accounting for changes that have arrived but cannot be applied yet: writes in the
+ * hold-back queue, and chunks of atomic pulls.
+ */
 import type { MemoryBound } from '../map/memory-bound.ts'
 import { ATOMIC } from '../anti-entropy/sizes.ts'
 import type { RepairSizes } from '../anti-entropy/sizes.ts'
 
-/** Limits of staging, as multiples of the largest atomic pull: for a daemon with little memory, and for any daemon. */
+/** The lower and upper bounds of the staging limit, as multiples of the largest atomic pull. */
 const SHARE_MIN = 1 / 8
 const SHARE_MAX = 2
 
 export class Staging {
   readonly #memory: MemoryBound
   readonly #pullBytesMax: number
-  /** The estimated memory of all that is staged. */
+  /** The estimated memory of all staged changes. */
   bytes = 0
 
   constructor(memory: MemoryBound, { atomic = ATOMIC }: RepairSizes) {
@@ -18,7 +21,7 @@ export class Staging {
     this.#memory = memory
   }
 
-  /** Staging may take as much memory as a log beside the map, so a small daemon stages less. */
+  /** The staging limit. It follows `MemoryBound.logBytes`, so a small daemon stages less. */
   get bytesMax(): number {
     const least = Math.max(this.#memory.logBytes, SHARE_MIN * this.#pullBytesMax)
     return Math.min(least, SHARE_MAX * this.#pullBytesMax, this.#memory.bufferBytes)

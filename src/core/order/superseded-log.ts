@@ -1,9 +1,12 @@
 /**
- * The log of superseded dots: for each commit, the mutations that it applied in order, and the dots that these superseded.
+ * The log of superseded dots: for each commit, the mutations that it applied in order, and the dots
+ * that they superseded.
  *
- * A pull brings items and dead dots, but does not say which of the asker's items the missing mutations removed. This log does, so
- * the removals of a pull are committed with its items (O5). Its entries are a field of those of the change log, and so share their
- * bounds and their storage. Purges and the results of a search never enter it, so it proves each removal that it names (R13).
+ * A pull transfers items and dead dots, but does not say which of the initiator's items the missing
+ * mutations removed. This log does, so a pull's removals can be committed together with its items
+ * (O5). Each entry is a field of a change log entry, and shares its limits and storage. Purges and
+ * the results of range reconciliation are never logged, so the log is proof of every removal in it
+ * (R13).
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -16,7 +19,7 @@ import type { Range } from '../dots/intervals.ts'
 import type { Replica } from '../map/replica.ts'
 import { Superseded } from '../wire/messages.ts'
 
-/** The most intervals in one answer. They take a few hundred kilobytes. */
+/** The limit of intervals in one response: a few hundred kilobytes. */
 const INTERVALS_MAX = 65_536
 
 export function encodeLogEntry(by: ContextPart, dots: ContextPart): Uint8Array {
@@ -34,8 +37,8 @@ function decodeLogEntry(bytes: Uint8Array): { by: ContextPart; dots: ContextPart
 }
 
 /**
- * The dots that some applied mutations have superseded, and perhaps those of other applied ones. Undefined if the log does not
- * have all of these mutations.
+ * The dots that the given applied mutations superseded, possibly with those of other applied
+ * mutations. Undefined if the log does not cover all of the given mutations.
  */
 export function supersededBy(
   replica: Replica,
@@ -51,7 +54,7 @@ export function supersededBy(
     for (const [actor, logged] of entry.by) {
       const range = missing.get(actor)
       if (range === undefined) continue
-      // `applied` has advanced without the log since this entry.
+      // Since this entry, `applied` has advanced over mutations that were not logged.
       if (intervals.head(logged) < range.to) return undefined
       isNeeded = true
       if (logged[0]! <= range.from) missing.delete(actor)
@@ -67,7 +70,10 @@ export function supersededBy(
   return isDead(replica, superseded) ? superseded : undefined
 }
 
-/** The list bypasses R13, so a damaged entry must not remove anything: the items have to agree with the log. */
+/**
+ * Whether all these dots are seen and none is held. The log bypasses the removal guard (R13), so
+ * this check keeps a corrupt entry from removing live items.
+ */
 function isDead(replica: Replica, dots: ContextPart): boolean {
   const isSeen = [...dots].every(
     ([actor, set]) => intervals.subtract(set, replica.context.get(actor)).length === 0,

@@ -1,8 +1,10 @@
 /**
- * What one commit does to the watermarks. Like its `Change`, it is a view in which later steps see the earlier ones.
+ * The pending changes of one commit to the watermarks. Like its `Change`, it is an overlay in which
+ * later steps see the earlier ones.
  *
- * A dot that enters the context raises `exposed` by itself. So whatever does not call `applyWrite` or `advance` takes its actors
- * out of order, and cannot break the guarantee in silence (O6).
+ * Every dot that enters the causal context raises `exposed` implicitly. So code that does not call
+ * `applyWrite` or `advance` marks its actors as out of order, and cannot silently break the
+ * guarantee (O6).
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -34,12 +36,12 @@ export class WatermarkChange {
   readonly #commit: Commit
   /** Marks that this commit has changed. Their `exposed` may be below the head of the context. */
   readonly #marks = new Map<ActorId, Mark>()
-  /** The entry of the log: mutations, and what they superseded (O5). */
+  /** This commit's entry in the log of superseded dots: mutations, and what they removed (O5). */
   readonly #logged = new Map<ActorId, Intervals>()
   readonly #superseded: DotRange[] = []
   #isVerified: boolean
   #lastRun: ActorId | undefined
-  /** Whether a mark was changed in a way that the context does not show. */
+  /** Whether a mark has changed in a way that cannot be derived from the causal context. */
   #isRecorded = false
   #after: OrderState | undefined
 
@@ -54,7 +56,7 @@ export class WatermarkChange {
     return this.#isVerified
   }
 
-  /** The verdict on the replica with the part of this commit that is made so far. */
+  /** The replica's order state, including this commit's changes so far. */
   get verdict(): OrderVerdict {
     if (this.#before.isOff) return 'off'
     const actors = [...this.#before.outOfOrder, ...this.#marks.keys(), ...this.#commit.seenActors()]
@@ -62,7 +64,7 @@ export class WatermarkChange {
     return isKept ? 'kept' : 'catching-up'
   }
 
-  /** The last dot of this daemon so far. */
+  /** This daemon's last dot, including this commit's changes so far. */
   get lastDot(): Dot | undefined {
     return lastDotOf(this.#lastRun, (actor) => this.#commit.head(actor))
   }
@@ -74,13 +76,19 @@ export class WatermarkChange {
     return { applied, exposed: Math.max(exposed, head) }
   }
 
-  /** Whether what depends on a dot need not wait for it: it is applied, or its actor is out of order already. */
+  /**
+   * Whether a dependency on this dot is satisfied: the dot is applied, or its actor is already out
+   * of order.
+   */
   needsNoWait({ actor, counter }: Dot): boolean {
     const mark = this.of(actor)
     return !this.#isVerified || counter <= mark.applied || !isInOrder(mark)
   }
 
-  /** Applies a write of this daemon. It is logged even while the replica is unverified, because its writer always knows it. */
+  /**
+   * Applies a local write. It is logged even while the replica is unverified, because a writer
+   * always knows the full effect of its own write.
+   */
   applyOwnWrite(span: WriteSpan, deltas: readonly Mutation[]): void {
     this.#lastRun = deltas[0]!.dot.actor
     this.applyWrite(span, deltas)
@@ -96,7 +104,10 @@ export class WatermarkChange {
     this.advance(actor, last)
   }
 
-  /** A pull has applied the mutations of some actors up to these counters. They superseded at most `superseded`. */
+  /**
+   * Records that a pull has applied each actor's mutations up to the given counter. `superseded`
+   * includes all dots that they superseded.
+   */
   applyPull(
     applied: ReadonlyMap<ActorId, number>,
     superseded: Iterable<[ActorId, Intervals]>,
@@ -110,7 +121,10 @@ export class WatermarkChange {
     }
   }
 
-  /** Raises `applied`. Unless the mutations are logged too, the log does not reach back beyond here. */
+  /**
+   * Raises `applied`. Unless the mutations are also logged, the log of superseded dots is usable
+   * only from here on.
+   */
   advance(actor: ActorId, applied: number): void {
     const mark = this.of(actor)
     if (!this.#isVerified || applied <= mark.applied) return
@@ -134,7 +148,10 @@ export class WatermarkChange {
     this.#isVerified = false
   }
 
-  /** Makes the replica verified. `marks` must have every actor that is not applied up to its head, and every other daemon's that this commit adds to. */
+  /**
+   * Marks the replica as verified. `marks` must include every actor that is not applied up to its
+   * head, and every remote actor to which this commit adds dots.
+   */
   verify(marks: Marks): void {
     this.#isVerified = true
     for (const actor of [...this.#before.state.marks.keys(), ...this.#logged.keys()]) {
@@ -151,7 +168,7 @@ export class WatermarkChange {
     this.#logged.set(actor, [before?.[1] === from - 1 ? before[0]! : from, to])
   }
 
-  // The members below are for a commit to which nothing more is added.
+  // The members below may be used only after the last change to the commit.
 
   /** The actors whose `exposed` may have risen. */
   *touched(): Generator<ActorId> {
@@ -177,7 +194,7 @@ export class WatermarkChange {
     })
   }
 
-  /** Whether the record in the store must be written again. */
+  /** Whether the stored record must be rewritten. */
   get needsRecord(): boolean {
     const [before, after] = [this.#before.state, this.after]
     if (this.#isRecorded || !this.#before.isStored) return true
@@ -198,7 +215,8 @@ export class WatermarkChange {
       else marks.set(actor, mark)
     }
     if (marks === undefined) return this.#before.state.marks
-    // Marks of writes that were written off go first. Losing one only repeats its alarm.
+    // First evict the marks of actors whose lost writes were written off. That only repeats an
+    // alarm.
     for (const [actor, mark] of marks) {
       if (marks.size > MARKS_MAX && isInOrder(mark)) marks.delete(actor)
     }

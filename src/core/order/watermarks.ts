@@ -1,14 +1,16 @@
 /**
- * Watermarks: how far this replica shows the writes of each actor whole and in order.
+ * Watermarks: up to which counter this replica has applied each actor's writes atomically and in
+ * order.
  *
  * - `applied`: every mutation up to here has had its full effect, and a write ends here.
  * - `exposed`: the effect of some mutation up to here may be visible.
  *
- * An actor is *in order* if `applied` is at least `exposed`. Nearly always both are its greatest counter in the context. Only
- * the other actors have a mark, in memory, in the store and on the wire.
+ * An actor is *in order* if `applied` is at least `exposed`. Nearly always both equal its highest
+ * counter in the causal context. Only the other actors have an explicit *mark* in memory, in the
+ * store and on the wire.
  *
- * A replica that cannot name the marks of all its actors is *unverified*. It has no marks, and does not claim order until it has
- * proved that it has all that a peer has (O9).
+ * A replica that does not know the watermarks of all its actors is *unverified*. It has no marks,
+ * and makes no ordering guarantee until it has proved that it has all changes of a peer (O9).
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -43,7 +45,10 @@ export type OrderVerdict = 'kept' | 'catching-up' | 'off'
 export interface OrderState {
   marks: Marks
   isVerified: boolean
-  /** Its store has lost records, and it has not been verified since. It has forgotten even what its own writes removed (R8). */
+  /**
+   * Whether the store has lost records since the last verification. The replica then does not even
+   * know what its own writes removed (R8).
+   */
   isDamaged: boolean
   /** The actor of this daemon's latest write, in this run or an earlier one. */
   lastRun: ActorId | undefined
@@ -53,9 +58,9 @@ export class Watermarks {
   readonly #context: ContextView
   #state: OrderState = { marks: NO_MARKS, isVerified: false, isDamaged: false, lastRun: undefined }
   #outOfOrder: ActorId[] = []
-  /** Whether the store has this state. */
+  /** Whether the current state is persisted. */
   isStored = false
-  /** A reachable member runs a release that keeps no order (O11). */
+  /** Whether ordering is off, because a reachable member runs a release without it (O11). */
   isOff = false
 
   constructor(context: ContextView) {
@@ -71,7 +76,7 @@ export class Watermarks {
     return this.#outOfOrder
   }
 
-  /** Whether the replica shows only whole writes, and of each daemon a prefix. */
+  /** Whether the replica shows only complete writes, and a prefix of each daemon's writes. */
   get isKept(): boolean {
     return !this.isOff && this.#state.isVerified && this.#outOfOrder.length === 0
   }
@@ -84,7 +89,10 @@ export class Watermarks {
     return markOf(this.#state.marks, actor, intervals.head(this.#context.get(actor)))
   }
 
-  /** Whether the write of a dot and all earlier ones of its daemon are applied. While order is off, only that write. */
+  /**
+   * Whether the write with this dot, and all earlier writes of its daemon, are applied. While
+   * ordering is off, only that write is checked.
+   */
   covers({ actor, counter }: Dot): boolean {
     const { isVerified, lastRun = '' } = this.#state
     if (!isVerified && !this.isOff && peerOf(actor) !== peerOf(lastRun)) return false
@@ -104,7 +112,10 @@ export class Watermarks {
     for (const [actor, mark] of state.marks) if (!isInOrder(mark)) this.#outOfOrder.push(actor)
   }
 
-  /** Takes the record of the store, after the context. One that cannot be read leaves the replica unverified. */
+  /**
+   * Loads the stored record; the causal context must be loaded first. A malformed record leaves the
+   * replica unverified.
+   */
   load(bytes: Uint8Array): void {
     let record: OrderRecord
     try {
@@ -114,7 +125,7 @@ export class Watermarks {
     }
     const stored = decodeMarks(record.marks)
     if (stored === undefined) return
-    // The record is not written again for what the context shows.
+    // The record is not rewritten when only the context's head rises, so `exposed` may be stale.
     for (const [actor, mark] of stored) {
       mark.exposed = Math.max(mark.exposed, intervals.head(this.#context.get(actor)))
     }
@@ -145,12 +156,12 @@ export function isInOrder({ applied, exposed }: Mark): boolean {
   return applied >= exposed
 }
 
-/** The mark of an actor whose greatest counter in the context is `head`. */
+/** The watermarks of an actor whose highest counter in the causal context is `head`. */
 export function markOf(marks: Marks, actor: ActorId, head: number): Mark {
   return marks.get(actor) ?? { applied: head, exposed: head }
 }
 
-/** The marks of a replica whose order is presumed: all is applied, up to the first gap of each actor. */
+/** The marks of a replica that presumes order: each actor counts as applied up to its first gap. */
 export function presumedMarks(context: ContextView): Marks {
   const marks = new Map<ActorId, Mark>()
   for (const [actor, seen] of context) {
