@@ -1,9 +1,10 @@
 /**
- * Whether a reader has diverged (L8): it has dots that its member lacks, or the member holds items that the reader will never take.
- * Between peers the other side pulls, and so ends both. Nobody pulls from a reader.
+ * Detects that a reader has diverged (L8): it has dots that its member lacks, or the member holds
+ * items that the reader will never accept. Between peers, a pull in the other direction repairs
+ * both cases, but no daemon pulls from a reader.
  *
- * Changes in flight look the same for a moment, and so does a member that is behind. So a difference counts by how long the same
- * dots have shown it, and only against a complete member.
+ * Changes in flight, or a lagging member, look the same for a while. So a difference counts only by
+ * how long the same dots have differed, and only against a complete member.
  *
  * Rules: docs/internals/maps.md#readers
  */
@@ -16,39 +17,42 @@ import * as intervals from '../dots/intervals.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Now } from '../now.ts'
 
-/** No change is in flight for this long. From then on the member no longer confirms that the reader is complete. */
+/**
+ * Longer than any change is in flight. Once a difference is this old, the member no longer confirms
+ * that the reader is complete.
+ */
 const SUSPECT_MS = 5_000
 export const DIVERGED_MS = 10 * 60_000
-/** The most that the time between two sessions counts: the reader may have been offline. */
+/** Caps how much the time between two sessions counts, since the reader may have been offline. */
 const SESSION_GAP_MS_MAX = 2 * 60_000
 const NOTHING: ContextPart = new Map()
 
 export interface DivergenceState {
-  /** Wall clock when it was first seen. */
+  /** The wall-clock time when the divergence was first seen. */
   since: number
   /** Changes that only the reader has. */
   changesAhead: number
-  /** At least this many items of the member are missing. */
+  /** A lower bound on the number of the member's items that the reader lacks. */
   itemsMissing: number
 }
 
-/** One kind of difference. */
+/** Tracks one kind of difference, and how long it has lasted. */
 class Difference {
-  /** What the latest session found. */
+  /** The differing dots that the latest session found. */
   latest = NOTHING
   /** The dots that have differed since `#since`. */
   #lasting = NOTHING
   #since: Now = { wall: 0, mono: 0 }
-  /** Up to the latest session that found them. */
+  /** How long they have differed, up to the latest session that found them. */
   lastedMs = 0
-  /** The part of that time which no lag of the member explains. */
+  /** The part of `lastedMs` that a lag of the member cannot explain. */
   unexplainedMs = 0
 
   get since(): number {
     return this.#lasting.size === 0 ? Infinity : this.#since.wall
   }
 
-  /** `isWhole`: the session has found all that differs. */
+  /** Records the differing dots from a session. `isWhole`: the session found all of them. */
   note(found: ContextPart, now: Now, mayLag: boolean, isWhole = true): void {
     const still = common(this.#lasting, found)
     if (found.size > 0 || isWhole) this.latest = found
@@ -68,11 +72,14 @@ class Difference {
 export class Divergence {
   /** Dots that the member lacks. */
   readonly ahead = new Difference()
-  /** Dots of the member's items that are dead here, or have another content (R14). */
+  /** Dots of the member's items that are removed here, or have different content here (R14). */
   readonly unmatched = new Difference()
   readonly #host: { now(): Now; emit(effect: CoreEffect): void }
   #wasDiverged = false
-  /** By its latest digest, the member is partitioned or full, so it may lack what others have. */
+  /**
+   * Whether the member's latest digest says that it is partitioned or full, so that it may lack
+   * changes that others have.
+   */
   #mayLag = false
 
   constructor(host: { now(): Now; emit(effect: CoreEffect): void }) {
@@ -87,13 +94,13 @@ export class Divergence {
     return Math.max(this.ahead.unexplainedMs, this.unmatched.unexplainedMs) >= DIVERGED_MS
   }
 
-  /** What is left of a proof that this reader has all that its member has. */
+  /** The standing that a successful proof against the member earns, given the known differences. */
   get standing(): 'has-all' | 'unsettled' | 'diverged' {
     if (this.isDiverged) return 'diverged'
     return this.isSuspected || this.unmatched.latest.size > 0 ? 'unsettled' : 'has-all'
   }
 
-  /** Undefined unless it has diverged. */
+  /** Undefined unless the reader has diverged. */
   state(): DivergenceState | undefined {
     if (!this.isDiverged) return undefined
     return {

@@ -1,9 +1,10 @@
 /**
- * A member's changes can remove an expiry record before its values, or the tombstone of a reset before a part that it cancels. A
- * peer writes such an item again (E9, K19). A reader makes no dots, so it keeps the item itself while that is needed (L7).
+ * A member's changes can remove an expiry record before its values, or the tombstone of a counter
+ * reset before a part that it cancels. A peer rewrites such an item (E9, K19). A reader creates no
+ * dots, so it retains the item for as long as it is needed (L7).
  *
- * Kept items are in `replica.kept`, which digests and removals leave out. After a restart they are ordinary items, until
- * anti-entropy removes them once more.
+ * Retained items are in `replica.kept`, and are excluded from digests and removals. After a restart
+ * they are ordinary items until anti-entropy removes them again.
  *
  * Rules: docs/internals/maps.md#readers
  */
@@ -20,7 +21,7 @@ export class EarlyRemovals {
   readonly #submit: (work: Work) => void
   /** The kept items by the key of their cell. */
   readonly #byKey = new Map<string, Item[]>()
-  /** Kept items that the commit in the making removes for good. */
+  /** Kept items that the commit being built removes permanently. */
   #released = new Set<Item>()
 
   constructor({ kept }: Replica, submit: (work: Work) => void) {
@@ -28,7 +29,10 @@ export class EarlyRemovals {
     this.#submit = submit
   }
 
-  /** Takes back the early removals of a change, and removes the kept items that it makes needless. Call it last. */
+  /**
+   * Undoes the premature removals of a change, and removes the kept items that are no longer
+   * needed. Must be the last step of the change.
+   */
   keep(change: Change): void {
     const released = this.#released
     if (released.size > 0) this.#released = new Set()
@@ -37,7 +41,7 @@ export class EarlyRemovals {
       for (const item of this.#byKey.get(keyOfCell(name)) ?? []) change.remove(item)
     }
     for (const item of [...recordsRemovedEarly(change), ...resetsRemovedEarly(change)]) {
-      // An item whose dot has another content now cannot stay beside it (R14).
+      // Do not restore an item that has lost a dot conflict (R14).
       if (released.has(item) || change.held(item.actor, item.counter) !== undefined) continue
       change.restore(item)
       if (this.#kept.has(item)) continue
@@ -47,7 +51,10 @@ export class EarlyRemovals {
     }
   }
 
-  /** The expiry records that a change removes from over their values, which may show again. Call it before `apply`. */
+  /**
+   * The names of the expiry records that a change removes while their values remain, so that the
+   * values may become visible again. Must be called before `apply`.
+   */
   uncovering(change: Change): string[] {
     return change.cells.hasKinds ? Array.from(recordsRemovedEarly(change), ({ key }) => key) : []
   }
@@ -63,7 +70,10 @@ export class EarlyRemovals {
     }
   }
 
-  /** The member has the same as this reader without the kept items. So it shows their values without them too. */
+  /**
+   * Removes all kept items. Called when the digests are equal, which shows that the member serves
+   * the same values without them.
+   */
   release(): void {
     if (this.#kept.size === 0) return
     const items = [...this.#kept]

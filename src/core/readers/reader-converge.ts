@@ -1,5 +1,6 @@
 /**
- * "Have the linked readers all that this member has?" It is the spread of `converge.ts` alone: a reader has nothing to gather.
+ * Checks whether the linked readers have all changes of this member. This is only the spread phase
+ * of `converge.ts`, because there is nothing to gather from a reader.
  *
  * Rules: docs/internals/maps.md#readers
  */
@@ -18,10 +19,10 @@ interface ReaderConvergeHost {
 
 interface Query {
   id: number
-  /** Monotonic time when the wait ends. */
+  /** The deadline, in monotonic time. */
   by: number
   rows: ReaderStanding[]
-  /** The rows without an answer, by peer id. */
+  /** The rows that still wait for a response, by peer id. */
   open: Map<string, ReaderStanding>
 }
 

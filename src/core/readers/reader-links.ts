@@ -1,9 +1,10 @@
 /**
- * The readers that are linked to a member (L5). A reader is no peer: it gets a hello, and answers to its anti-entropy. Nothing that
- * it sends reaches any other part of the engine.
+ * A member's links to its readers (L5). A reader is not a peer: it only gets a hello, and responses
+ * to its anti-entropy requests. Nothing that it sends reaches any other part of the engine.
  *
- * A reader has one request at a time. After each it must pause, the longer the more it has cost, and a request that comes sooner
- * waits for its turn. Its pulls are served after those of peers. An idle reader is in none of the sets that events walk through.
+ * A reader has one request at a time, and is rate-limited: each request is followed by a pause that
+ * grows with its cost, and an earlier request waits until the pause ends. Its pulls are served
+ * after those of peers. An idle reader is in none of the sets that are iterated on each event.
  *
  * Rules: docs/internals/maps.md#readers
  */
@@ -23,9 +24,12 @@ import { decodeLink } from '../wire/link.ts'
 import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
 import { ReaderConverge } from './reader-converge.ts'
 
-/** The largest request is a context with a gap after each of some million items. */
+/** The largest valid request is a causal context with a gap after each of a few million items. */
 const MESSAGE_BYTES_MAX = 8 * 1024 * 1024
-/** The pause after each kind of request, and the bytes of request and answer that make it a millisecond longer. */
+/**
+ * The base pause after each request type. Every `BYTES_PER_PAUSE_MS` bytes of request and response
+ * add a millisecond.
+ */
 const PAUSE_MS: Partial<Record<LinkType, number>> = {
   digestAsk: 2,
   pullRequest: 50,
@@ -33,10 +37,16 @@ const PAUSE_MS: Partial<Record<LinkType, number>> = {
   resolve: 5,
 }
 const BYTES_PER_PAUSE_MS = 4096
-/** Pulls at a time, without those that wait for a slow link. One more ends a pull that has had its turn. */
+/**
+ * The limit of concurrent pulls, excluding those that wait for a slow link. A further pull preempts
+ * one that has run for `TURN_MS`.
+ */
 const PULLS_MAX = 64
 const TURN_MS = 10_000
-/** Removals that all sessions together may remember (`removed-since.ts`), and that each may in any case. */
+/**
+ * The limit of removals that all sessions together may track (`removed-since.ts`), and each
+ * session's guaranteed share.
+ */
 const REMOVALS_MAX = 2 ** 20
 const REMOVALS_EACH_MIN = 4096
 /** How often timeouts are checked, while there are any. */
@@ -46,11 +56,11 @@ export interface ReaderLinksHost {
   map: Uint8Array
   now(): Now
   hello(): LinkBodies['hello']
-  /** The digest of this replica for an asker's clock. */
+  /** Builds this replica's digest as of the initiator's clock. */
   digest(clock: number): Digest
-  /** What all answerers of this replica share. */
+  /** The dependencies that all responders of this replica have in common. */
   answering: Omit<AnswererHost, 'send' | 'mayPull' | 'isSentToNeighbour' | 'violation'>
-  /** Whether nothing of the map may be sent, because its format is provisional. */
+  /** Whether the format is provisional, so that no data may be sent. */
   isProvisional(): boolean
   send<T extends LinkType>(peer: { id: string }, type: T, body: LinkBodies[T]): number
   emit(effect: CoreEffect): void
@@ -65,7 +75,7 @@ interface Reader {
   helloBy: number
   /** The end of the pause after its latest request. */
   mayAskAt: number
-  /** When it began to pull without a break, and how many removals its session has noted. */
+  /** When the reader's current pull began, and how many removals its session has tracked. */
   pullsSince: number
   removals: number
   compared: { at: number; dotsBehind: number; isDiverged: boolean } | undefined
@@ -76,12 +86,12 @@ export class ReaderLinks {
   readonly #host: ReaderLinksHost
   readonly #all = new Map<string, Reader>()
   readonly #ungreeted = new Set<Reader>()
-  /** Those whose answerer keeps something for a session. */
+  /** The readers whose responder holds session state. */
   readonly #inSession = new Set<Reader>()
-  /** Requests that wait for the end of a pause, the oldest first. */
+  /** Requests that wait for their reader's pause to end, oldest first. */
   readonly #waiting = new Map<Reader, { message: LinkMessage; bytes: number }>()
   #sweepAt = Infinity
-  /** Bytes of the answer that is being made. */
+  /** The size of the response that is being built. */
   #answerBytes = 0
 
   constructor(host: ReaderLinksHost) {
@@ -104,7 +114,7 @@ export class ReaderLinks {
     }))
   }
 
-  /** The answerers that may have a chunk to send. */
+  /** The responders that may have a chunk to send. */
   *answerers(): Generator<Answerer> {
     for (const { answerer } of this.#inSession) yield answerer
   }
@@ -147,7 +157,7 @@ export class ReaderLinks {
     this.converge.linkLost(id)
   }
 
-  /** Handles an event if it belongs to the link of a reader, and returns whether it does. */
+  /** Handles an event if it belongs to a reader's link. Returns whether it did. */
   take(event: CoreEvent): boolean {
     const reader = this.#all.size > 0 && 'peer' in event ? this.#all.get(event.peer) : undefined
     if (reader === undefined) return false
@@ -159,7 +169,10 @@ export class ReaderLinks {
     return true
   }
 
-  /** A session that would have to remember too much ends. The reader keeps what it has, and asks for the rest. */
+  /**
+   * Passes a commit to the open sessions, and aborts those that would track too many removals.
+   * Their readers keep what they have received, and request the rest.
+   */
   committed(change: Change): void {
     if (this.#inSession.size === 0) return
     const removalsMax = Math.max(REMOVALS_EACH_MIN, REMOVALS_MAX / this.#inSession.size)
@@ -174,7 +187,7 @@ export class ReaderLinks {
     const { mono } = this.#host.now()
     if (mono >= this.#sweepAt) this.#sweep(mono)
     this.converge.tick()
-    // One in each tick, so that clients and peers come in between.
+    // Serve one request per tick, so that readers cannot starve clients and peers.
     for (const [reader, { message, bytes }] of this.#waiting) {
       if (mono >= reader.mayAskAt) return this.#answer(reader, message, bytes)
     }
@@ -186,7 +199,7 @@ export class ReaderLinks {
     return deadline
   }
 
-  /** This process has stalled, so readers must not be blamed. */
+  /** Restarts the timeouts after this process has stalled, which is not the readers' fault. */
   restartTimeouts(): void {
     const { mono } = this.#host.now()
     for (const reader of this.#ungreeted) reader.helloBy = mono + HELLO_TIMEOUT_MS
@@ -207,13 +220,13 @@ export class ReaderLinks {
     if (type === 'credit' || (type === 'sessionEnd' && body.fromAsker)) {
       return reader.answerer.handle(message)
     }
-    // All else is what peers tell each other.
+    // Ignore all other message types: they are only for peers.
     if (PAUSE_MS[type] === undefined) return
     if (this.#host.now().mono >= reader.mayAskAt) this.#answer(reader, message, bytes.length)
     else this.#waiting.set(reader, { message, bytes: bytes.length })
   }
 
-  /** The reader checks the versions: this side only answers, in whatever format it has. */
+  /** Only the reader checks the versions. The member responds in whatever format it has. */
   #onHello(reader: Reader, hello: LinkBodies['hello']): void {
     if (!sameBytes(hello.map, this.#host.map)) return this.#violation(reader, 'another map')
     reader.hello = helloOf({ ...hello, nonce: new Uint8Array(0) })
@@ -247,7 +260,7 @@ export class ReaderLinks {
   #onSessionRequest(reader: Reader, message: LinkMessage): void {
     const { answerer } = reader
     const { session } = answerer
-    // Its first chunk is sent during the request, so the scheduler must see it.
+    // Register the session first: the scheduler sends its first chunk during `handle`.
     this.#inSession.add(reader)
     answerer.handle(message)
     if (answerer.session !== session) reader.removals = 0
@@ -255,7 +268,7 @@ export class ReaderLinks {
     else this.#sweepSoon()
   }
 
-  /** A digest makes the reader pull. */
+  /** Sends a digest to a reader whose gossip was dropped, so that the reader pulls. */
   #onGossipSkipped(reader: Reader): void {
     reader.answerer.hasSkippedGossip = true
     if (reader.hello === undefined) return
@@ -264,7 +277,10 @@ export class ReaderLinks {
 
   // Limits.
 
-  /** Whether a reader may begin to pull. So that first copies do not keep all others waiting, it may end the oldest pull. */
+  /**
+   * Whether a reader may start a pull. At the limit it may preempt the oldest pull, so that initial
+   * syncs do not starve other readers.
+   */
   #makeRoomFor(reader: Reader): boolean {
     const { mono } = this.#host.now()
     reader.pullsSince = mono

@@ -1,10 +1,12 @@
 /**
- * The cure of a reader that has diverged (L8).
+ * Resync: repairs a reader that has diverged (L8).
  *
- * 1. A proof against the member finds what differs now. The member must be complete.
- * 2. The shell saves the items that the member lacks: a former writer may hold the only copies (L9).
- * 3. One commit drops them, and makes the context exactly the dots of the rest, as after a loss of records (R8).
- * 4. Another proof pulls what is missing. If it is interrupted, later sessions go on.
+ * 1. A proof against the member finds the current differences. The member must be complete.
+ * 2. The shell saves the items that the member lacks, because a former writer may hold the only
+ *    copies (L9).
+ * 3. One commit drops those items, and resets the causal context to exactly the dots of the
+ *    remaining items, as after a loss of records (R8).
+ * 4. A second proof pulls the missing items. If it is interrupted, later sessions continue.
  *
  * Rules: docs/internals/maps.md#readers
  */
@@ -33,7 +35,7 @@ export interface ResyncHost {
 
 interface Run {
   id: number
-  /** Monotonic time when the waits for the member end. */
+  /** The deadline for the sessions with the member, in monotonic time. */
   by: number
   /** The items that the shell is saving. */
   saving: Item[] | undefined
@@ -62,7 +64,7 @@ export class Resync {
     })
   }
 
-  /** The shell has answered the effect `dropping`. Without a file, it has failed. */
+  /** Handles the shell's response to the effect `dropping`. No file means that saving failed. */
   saved(file: string | undefined): void {
     const run = this.#run
     if (run?.saving === undefined) return
@@ -77,7 +79,7 @@ export class Resync {
     if (this.#run !== undefined) this.#run.itemsReceived += added.size
   }
 
-  /** `done` gets the member, if a whole session with it has run in time. */
+  /** Runs a proof. `done` receives the member, or undefined if no session completed in time. */
   #prove({ by }: Run, done: (member: Peer | undefined) => void): void {
     const [member] = this.#host.peers.values()
     if (member === undefined) return done(undefined)
@@ -121,7 +123,9 @@ export class Resync {
     })
   }
 
-  /** What a session has learned with the old context must not count for the new one. */
+  /**
+   * Aborts running sessions: results based on the old causal context are invalid for the new one.
+   */
   #startOver(): void {
     for (const peer of this.#host.peers.values()) peer.session?.fail('resync', this.#host.now())
   }
