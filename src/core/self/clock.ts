@@ -1,24 +1,26 @@
 /**
- * Whether the wall clock of this daemon can be trusted enough to purge expired items (R12).
+ * Decides whether this daemon's wall clock can be trusted enough to purge expired items (R12).
  *
- * Hiding an expired item is harmless: a wrong clock hides it only here, and only until the clock is right. Purging is not:
- * what is purged here is dead for every peer that asks. So nothing is purged while the clock is in doubt, and every run
- * begins with doubt.
+ * Hiding an expired item is harmless: a wrong clock hides it only locally, and only until the clock
+ * is corrected. Purging is not: a purged item counts as removed for every peer that pulls. So
+ * nothing is purged while the clock is in doubt.
  *
- * Doubt begins at the start; when the wall clock moves against the monotonic clock by more than the allowed skew; and when
- * the wall clock is earlier than the latest commit in the store.
+ * The clock is in doubt at every startup; when the wall clock drifts from the monotonic clock by
+ * more than the allowed skew; and when the wall clock is earlier than the latest commit in the
+ * store.
  *
- * Doubt ends by the same rules in a fleet of any size:
- * - with peers: at least one linked peer has reported its clock since the doubt began, and more than half of all that did,
- *   and this daemon, agree within the allowed skew. If the two daemons of a fleet of two disagree, neither purges until
- *   they agree.
- * - alone (no peer linked, and none configured or left): the clock has run steadily for `STEADY_MS`.
- * - partitioned from configured peers: it does not end. Expired items stay hidden, and wait.
+ * The doubt ends by the same rules in a fleet of any size:
+ * - With peers: at least one linked peer has reported an agreeing clock since the doubt began, and
+ *   a majority of the reporting peers and this daemon agrees within the allowed skew. If the two
+ *   daemons of a fleet of two disagree, neither purges until they agree.
+ * - Alone (no peer linked, and none configured or remaining): the clock has run without a jump for
+ *   `STEADY_MS`.
+ * - Partitioned from configured peers: never. Expired items stay hidden, but are not purged.
  *
- * The end of a doubt lasts: if peers agreed and then left, this is no reason for a new one.
+ * A confirmed clock stays confirmed when the agreeing peers disconnect.
  *
- * This file also notices sleep. Monotonic time stops while a machine sleeps, so everything measured in it would seem
- * as fresh after eight hours as before. Wall-clock time keeps running.
+ * This module also detects a suspend. Monotonic time stops while a machine sleeps, so every age
+ * measured with it would seem unchanged after eight hours. Wall-clock time keeps running.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -26,7 +28,10 @@ import type { Now } from '../now.ts'
 
 /** Longer than NTP needs to notice and correct a clock that was wrong after booting. */
 const STEADY_MS = 10 * 60_000
-/** If between two events the wall clock moved this much more than the monotonic clock, the machine slept or its clock was set. */
+/**
+ * If the wall clock advances this much more than the monotonic clock between two events, the
+ * machine was suspended or its clock was stepped.
+ */
 const SLEEP_MS_MIN = 1_000
 
 export interface ClockState {
@@ -38,18 +43,21 @@ export class ClockMonitor {
   readonly #skew: number
   readonly #hasPeersConfigured: boolean
   readonly #offsets = new Map<string, number>()
-  /** Wall time minus monotonic time, at the start or when it last changed by more than is allowed. */
+  /** Wall time minus monotonic time, at startup or after the last jump. */
   #base: number
-  /** Peers agreed with this clock at the last comparison, and nothing has shown since that it is wrong. */
+  /** Whether peers agreed with this clock at the last comparison, and it has not jumped since. */
   #agreed = false
-  /** The slowest clock of a leaf since peers last agreed, minus monotonic time. It outlives the link. */
+  /**
+   * The slowest leaf clock since peers last agreed, as an offset from monotonic time. It outlives
+   * the link.
+   */
   #slowestLeaf = Infinity
   #doubtSince: number
   #cause: string
-  /** There is a sign that the clock is wrong. It is not only that it has not been compared yet. */
+  /** Whether there is evidence that the clock is wrong, as opposed to merely unconfirmed. */
   #isContradicted: boolean
   #latest: Now
-  /** No other member remains, so there is no clock to compare with. */
+  /** Whether this is the only remaining member, so that there is no clock to compare with. */
   isLast = false
   /** How often the clock has jumped by more than the allowed skew in this run. */
   jumps = 0
@@ -67,8 +75,8 @@ export class ClockMonitor {
   }
 
   /**
-   * Called with every event. If the clock jumps or runs too fast, wall and monotonic time move apart. Returns true if what
-   * was fresh at the last event may be old now.
+   * Called with every event. Detects a jump or drift of the wall clock against monotonic time.
+   * Returns true after a jump or a suspend, when ages measured in monotonic time are unreliable.
    */
   observe(now: Now): boolean {
     const hasSlept = this.hasSlept(now)
@@ -80,7 +88,7 @@ export class ClockMonitor {
     this.#doubtSince = now.mono
     this.#cause = `the clock moved by ${Math.round(drift / 1000)} s against elapsed time`
     this.#agreed = false
-    // Without a peer to compare with, it was sleep, or the clock is right now.
+    // Without peers, assume that this was a suspend or a correction of the clock.
     this.#isContradicted = this.#hasPeersConfigured || this.#offsets.size > 0
     this.#offsets.clear()
     return true
@@ -92,7 +100,7 @@ export class ClockMonitor {
     return now.wall - wall - (now.mono - mono) >= SLEEP_MS_MIN
   }
 
-  /** A peer's clock minus this one, milliseconds, as its digest reported. */
+  /** Records a peer's clock offset from its digest: its clock minus this one, in milliseconds. */
   peerClock(peer: string, offset: number): void {
     this.#offsets.set(peer, offset)
     const known = this.#offsets.size
@@ -108,7 +116,10 @@ export class ClockMonitor {
     this.#isContradicted = true
   }
 
-  /** Devices often have wrong clocks. A leaf can end a member's doubt, but never cause one (N4). */
+  /**
+   * Records a leaf's clock offset. Devices often have wrong clocks, so a leaf can confirm a
+   * member's clock, but never put it in doubt (N4).
+   */
   leafClock(peer: string, offset: number): void {
     if (Math.abs(offset) <= this.#skew) return this.peerClock(peer, offset)
     this.peerGone(peer)
@@ -116,7 +127,10 @@ export class ClockMonitor {
     this.#slowestLeaf = Math.min(this.#slowestLeaf, wall + offset - mono)
   }
 
-  /** The time by which items are purged. A slower leaf would revoke an unconfirmed purge (E19). */
+  /**
+   * The time to use for purging. Until the clock is confirmed, this is no later than the slowest
+   * leaf's clock, because that leaf would revoke the purge (E19).
+   */
   purgeTime({ wall, mono }: Now): number {
     return this.#agreed ? wall : Math.min(wall, mono + this.#slowestLeaf)
   }
@@ -126,15 +140,15 @@ export class ClockMonitor {
   }
 
   /**
-   * The sign that the clock is wrong, for a user who has just written a value with an expiry. That the clock was not
-   * compared yet is no sign: this is so after every start.
+   * The evidence that the clock is wrong, if any, as a warning for a user who has just written a
+   * value with an expiry. An unconfirmed clock is no evidence: that is normal after every start.
    */
   objection(now: Now): string | undefined {
     const { doubt, reason } = this.state(now)
     return doubt && this.#isContradicted ? reason : undefined
   }
 
-  /** Whether peers have confirmed this clock. A daemon that is alone trusts it without that. */
+  /** Whether peers have confirmed this clock. A lone daemon may trust it without confirmation. */
   get isConfirmed(): boolean {
     return this.#agreed
   }

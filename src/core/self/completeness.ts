@@ -1,19 +1,21 @@
 /**
- * Whether this replica may say "absent".
+ * Tracks whether this replica is *complete*: whether a missing key is really absent, rather than
+ * not yet synced.
  *
- * A replica is complete as of a moment in two cases. In a pull from a complete peer, the peer fixed its context at that
- * moment, and this replica's own context now covers it. Or the contexts of the two were found equal at that moment. The
- * latest such moment is stored: after a restart, and during a partition, a replica is complete as of then.
+ * A replica is complete as of time T if its causal context covers the snapshot that a complete peer
+ * took for a pull at T, or if the two contexts were equal at T. The latest such time is persisted.
+ * After a restart, and during a partition, the replica is complete only as of that time.
  *
- * A leaf is never more complete than its member, and cannot confirm a member that has synced before.
- * Otherwise a partitioned hub and its leaf would confirm each other for ever.
+ * A leaf is never more complete than its member, and cannot confirm a member that has finished its
+ * initial sync. Otherwise a partitioned hub and its leaf would confirm each other forever.
  *
- * In a new fleet no daemon is complete, so one *claims* to be: the one that knows no peer, or that is told to be the first.
- * If the disk of that daemon is replaced, it does so again, and is wrong. So it makes the claim only after it has tried
- * each known address once. It withdraws the claim when a peer has something that is missing here, until that has arrived.
- * The claim ends when a complete peer confirms it.
+ * In a new fleet no daemon is complete, so one, the founder, *claims* to be: the one that knows no
+ * peer, or is configured as the first. If its disk is replaced, it would claim so again, wrongly.
+ * So it makes the claim only after it has tried each known address once, and withdraws the claim
+ * while a peer has changes that it lacks. The claim ends when a complete peer confirms it.
  *
- * Identical daemons have no first one. Each of them may claim when all have met (`daemon/members/formation.ts`), and only once.
+ * Identically configured daemons have no first one. Each of them may make the claim once, when all
+ * have met (`daemon/members/formation.ts`).
  */
 import type { ActorId } from '../dots/bytes.ts'
 import type { Context } from '../dots/context.ts'
@@ -23,13 +25,14 @@ import type { Now } from '../now.ts'
 import type { EngineOptions } from '../settings.ts'
 
 /**
- * How far an answer about the map can be trusted. `absent` is not `deleted`: while `syncing`, a missing key may still
- * arrive. With `complete-as-of`, everything that the fleet knew at `asOf` is here, but later changes may be missing.
+ * How far a read can be trusted. While `syncing`, a missing key may still arrive, so absent does
+ * not mean deleted. With `complete-as-of`, the replica has everything that the fleet knew at
+ * `asOf`, but may lack later changes.
  */
 export type Completeness =
   { state: 'complete' } | { state: 'complete-as-of'; asOf: number } | { state: 'syncing' }
 
-/** The moment for which a peer vouches. Without `mono` it is no recent one. */
+/** The time as of which a peer confirms completeness. `mono` is absent if that is not recent. */
 export interface Moment {
   wall: number
   mono?: number
@@ -41,11 +44,13 @@ interface Target {
 }
 
 export class CompletenessTracker {
-  /** As of when the replica is complete, wall-clock milliseconds; 0 for never. */
+  /**
+   * The time as of which the replica is complete, in wall-clock milliseconds; 0 if it never was.
+   */
   asOf: number
-  /** Alone by configuration: complete for as long as there never was a peer. */
+  /** Whether the daemon is configured without peers. It is then complete until it sees a peer. */
   #alone: boolean
-  /** No other member remains, so there is nobody to confirm it. */
+  /** Whether this is the only remaining member, so that no peer can confirm it. */
   isLast = false
   /** Monotonic time of the latest confirmation in this run. */
   #confirmedAt: number | undefined
@@ -53,9 +58,12 @@ export class CompletenessTracker {
   #target: Target | undefined
   #claim: 'none' | 'waits' | 'holds' | 'withdrawn'
 
-  /** Whether each known address was tried once. */
+  /** Whether each known address has been dialled once. */
   #isSearched: boolean
-  /** A founder that knows of other members, or has lagged behind one, cannot vouch for the present. */
+  /**
+   * Backdates the claim of a founder that knows of other members, or has lagged behind one, and so
+   * cannot vouch for the present.
+   */
   #claimsAsOf: Moment | undefined
 
   constructor(
@@ -72,7 +80,7 @@ export class CompletenessTracker {
     const knowsMembers = options.members?.hasOthers === true
     this.#alone = begins && !knowsMembers
     if (claims && knowsMembers && !expectsFleet) {
-      // Without a confirmation on disk, it vouches only for the time before the fleet had a member.
+      // Without a stored confirmation, claim only the time before the fleet's first member.
       const firstSeen = Array.from(options.members?.entries() ?? [], (entry) => entry.firstSeen)
       this.#claimsAsOf = {
         wall: completeAsOf || Math.max(1, Math.floor(Math.min(wall, ...firstSeen))),
@@ -88,7 +96,10 @@ export class CompletenessTracker {
     this.#isSearched = true
   }
 
-  /** Whether this replica may claim to be complete. After a withdrawal it needs all of some peer, or to be the last member. */
+  /**
+   * Whether this replica may claim to be complete. After a withdrawal it must have all changes of
+   * some peer, or be the last member.
+   */
   mayAssumeComplete(hasAllOfSomePeer: () => boolean): boolean {
     if (!this.#isSearched) return false
     return (
@@ -102,7 +113,7 @@ export class CompletenessTracker {
     this.#claim = 'holds'
   }
 
-  /** Call it when a peer has something that is missing here. */
+  /** Withdraws the claim, because a peer has changes that this replica lacks. */
   withdrawClaim(wall: number): void {
     if (this.#claim === 'none') return
     this.#claimsAsOf ??= { wall }
@@ -110,12 +121,15 @@ export class CompletenessTracker {
     this.asOf = 0
   }
 
-  /** A complete peer has nothing more, so what it writes later withdraws no claim. */
+  /**
+   * Makes the claim final once this replica has all changes of a complete peer, so that the peer's
+   * later writes do not withdraw it.
+   */
   settleClaim(): void {
     if (this.#claim === 'holds') this.#claim = 'none'
   }
 
-  /** The context has forgotten dots, so nothing that was confirmed or offered holds any more. */
+  /** Resets the state after dots have left the causal context, which voids all confirmations. */
   startOver(): void {
     this.asOf = 0
     this.#confirmedAt = this.#offered = this.#target = undefined
@@ -144,8 +158,8 @@ export class CompletenessTracker {
   }
 
   /**
-   * The machine was asleep, or its clock was set. The last confirmation is not from now, and must not be from a time in the
-   * future.
+   * Called after a suspend or a clock step. The last confirmation is no longer recent, and its time
+   * must not lie in the future.
    */
   timeMoved(wall: number): void {
     this.#confirmedAt = undefined
@@ -161,24 +175,30 @@ export class CompletenessTracker {
     this.#claim = 'none'
   }
 
-  /** The member of this leaf is not complete as of now. */
+  /** Called on a leaf whose member is not up to date itself. */
   markStale(): void {
     this.#confirmedAt = undefined
   }
 
-  /** A pull from `peer` began: these are the dots of its fixed context that this replica lacks. */
+  /**
+   * Records the start of a pull from `peer`. `missing`: the dots of the peer's context snapshot
+   * that this replica lacks.
+   */
   offer(peer: string, asOf: Moment, missing: Map<ActorId, Intervals>): void {
     this.#offered = { peer, asOf, missing }
   }
 
-  /** The pull ended, and the peer is complete. When this replica covers what it offered, it is complete, too. */
+  /**
+   * Records that the pull from a complete peer has ended. This replica becomes complete once it has
+   * all the offered dots.
+   */
   accept(peer: string): void {
     if (this.#offered?.peer !== peer) return
     this.#target = this.#offered
     this.#offered = undefined
   }
 
-  /** True when the context has come to cover the target. */
+  /** Confirms completeness if the causal context now covers the target. Returns whether it did. */
   check(context: Context): boolean {
     const target = this.#target
     if (target === undefined) return false

@@ -1,13 +1,15 @@
 /**
- * Which format this daemon writes, and the switch of a fleet to the next one (E13).
+ * Decides which data format this daemon writes, and when a fleet switches to the next one (E13).
  *
- * Each member offers a format in its member record. A complete daemon switches when all members have offered, absent ones too.
- * Others follow a peer that has switched. From then on the fleet refuses daemons that cannot read the format.
+ * Each member offers a format in its member record. A complete daemon switches when all members,
+ * including absent ones, have offered the format. The others follow any peer that has switched.
+ * From then on the fleet rejects daemons that cannot read the format.
  *
- * A daemon that knows no other member switches at once, but only provisionally: it may be the seed of an old fleet, with a new
- * disk. If its first peer has not switched, it writes its values again in the old format before it sends any.
+ * A daemon that knows no other member switches at once, but only provisionally: it may be the seed
+ * node of an old fleet, with a new disk. If its first peer has not switched, it rewrites its values
+ * in the old format before it sends any.
  *
- * Leaves and named maps need format 2, so with them there is nothing to decide (L3).
+ * Leaves and named maps require format 2, so with them the format is final (L3).
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -23,7 +25,10 @@ import type { Peer } from '../peers/peer.ts'
 import type { EngineOptions } from '../settings.ts'
 import type { Hello } from '../wire/messages.ts'
 
-/** After a start with old data, members have this many repair intervals to show up. Release 0.1.0 stored no member list. */
+/**
+ * After a start with old data, the switch waits this many repair intervals for members to connect,
+ * because release 0.1.0 stored no member list.
+ */
 const SETTLE_INTERVALS = 3
 
 export type FormatOffer = Pick<Hello, 'versionMin' | 'versionMax' | 'isNew' | 'isProvisional'>
@@ -42,28 +47,28 @@ export interface FormatHost {
   emit(effect: CoreEffect): void
   peers(): Iterable<Peer>
   isComplete(): boolean
-  /** Whether nothing waits for the store. */
+  /** Whether the commit queue is idle. */
   isIdle(): boolean
   /** Whether the member lists of all linked peers have arrived. */
   knowsMembers(): boolean
-  /** Asks for a commit, which stores the format. */
+  /** Requests a commit, which persists the format. */
   store(): void
-  /** Announces the format to the peers, and disconnects those that cannot follow. */
+  /** Announces the format to the peers, and disconnects those that do not support it. */
   switched(): void
-  /** Runs a command while clients do not write. */
+  /** Runs a command while client writes are blocked. */
   exclusively(command: Command<void>, done: () => void): void
 }
 
 export class FormatSwitch {
   readonly #host: FormatHost
-  /** Whether a peer may have seen something of the active format. Format 1 always counts as shared. */
+  /** Whether a peer may have seen data in the active format. Format 1 always counts as shared. */
   #isShared: boolean
   #isReverting = false
   /** The key that blocked the last downgrade to format 1. */
   #blockingKey: string | undefined
-  /** This daemon has met a fleet that has not switched, so it is not alone. */
+  /** Whether this daemon has met a fleet that has not switched, and so is not alone. */
   #hasMetFormat1 = false
-  /** Monotonic time before which this daemon does not decide for a fleet. */
+  /** Monotonic time before which this daemon does not initiate the switch of a fleet. */
   readonly #settledAt: number
   #held = { revision: -1, by: [] as MemberEntry[] }
 
@@ -90,12 +95,12 @@ export class FormatSwitch {
     return !isFinal && !this.#isReverting && this.#host.options.isFormatFinal?.() === true
   }
 
-  /** A setting cannot take a fleet back. */
+  /** The highest format to offer. Once format 2 is shared, no setting can downgrade it. */
   get #offered(): Format {
     return this.#isShared && this.#active === 2 ? 2 : (this.#host.options.formatMax ?? 1)
   }
 
-  /** Nothing may be sent while this is true. */
+  /** Whether the format may still be reverted. No data may be sent meanwhile. */
   get isProvisional(): boolean {
     return !this.#isShared
   }
@@ -109,7 +114,7 @@ export class FormatSwitch {
     }
   }
 
-  /** The fields about formats in a hello. */
+  /** The format fields of a hello. */
   offer(): FormatOffer {
     const isNew = this.#offered === 2 && !this.#host.isComplete() && this.#heldBy().length === 0
     return {
@@ -120,7 +125,10 @@ export class FormatSwitch {
     }
   }
 
-  /** A peer has said hello, and has a version in common. False if the link must wait until this daemon has gone back. */
+  /**
+   * Handles the offer of a peer that has a version in common. Returns false if this daemon must
+   * revert to format 1 before it can use the link.
+   */
   met(theirs: FormatOffer): boolean {
     if (this.#isShared) {
       if (theirs.versionMin >= 2 && this.#active === 1) this.#switch('a peer has switched')
@@ -152,7 +160,7 @@ export class FormatSwitch {
     }
   }
 
-  /** A commit has brought an item of format 2 before the hello of its writer. */
+  /** Switches because a commit contains an item of format 2 that overtook its writer's hello. */
   follow(): void {
     this.#switch('a peer has switched')
   }
@@ -214,13 +222,13 @@ export class FormatSwitch {
       this.#isReverting = false
       this.#isShared = true
       replica.format = 1
-      // It may have names that format 1 refuses, and no peer has what was deleted.
+      // The removal log may hold keys that format 1 rejects, and no peer has the deleted items.
       replica.removals.clear()
       this.#host.store()
       const message = 'went back to format 1, which no peer had left'
       this.#host.emit({ type: 'log', level: 'info', message, fields: {} })
     }
-    // With nothing to write again, the first link need not wait.
+    // With nothing to rewrite, revert at once, so that the first link need not wait.
     if (!replica.hasFormat2 && this.#host.isIdle()) done()
     else
       this.#host.exclusively(
@@ -229,7 +237,10 @@ export class FormatSwitch {
       )
   }
 
-  /** The daemon tries again with the next hello of an old peer, and follows one that has switched. */
+  /**
+   * Cancels a downgrade that `key` blocks. The daemon retries at the next hello of an old peer, and
+   * follows any peer that has switched.
+   */
   #cancelRevert(key: string): void {
     this.#isReverting = false
     if (key === this.#blockingKey) return

@@ -1,9 +1,10 @@
 /**
- * The state after records of the store were lost (R8).
+ * Tracks recovery after the store has lost records (R8).
  *
- * The replica then has the intact items, and only their dots as its context. So it calls nothing "removed", and is not
- * complete. This state lasts until each connected peer has sent everything that it had at the first comparison. If no peer
- * is configured, it ends at once. What no peer ever had is lost: `dotsLost` and the log report it.
+ * The replica then holds the intact items, and its causal context has only their dots. So it
+ * reports nothing as removed, and is not complete. Recovery ends when each connected peer has sent
+ * everything that it had at the first comparison, or at once if no peer is configured. Changes that
+ * no peer ever had are lost; `dotsLost` and the log report them.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -11,7 +12,7 @@ import type { Context } from '../dots/context.ts'
 import type { Replica } from '../map/replica.ts'
 
 interface SourcePeer {
-  /** Whether everything that the peer had at some comparison has arrived. */
+  /** Whether this replica has received all dots that the peer had at some comparison. */
   hasGivenAll(context: Context): boolean
 }
 
@@ -19,7 +20,7 @@ export class LossTracker {
   readonly #replica: Replica
   readonly #peers: ReadonlyMap<string, SourcePeer>
   readonly #hasPeers: () => boolean
-  /** Wall clock, milliseconds, when the loss was found; 0 if there is none to repair. */
+  /** When the loss was detected, in wall-clock milliseconds; 0 if there is none to repair. */
   #since: number
 
   constructor(
@@ -36,7 +37,7 @@ export class LossTracker {
     return this.#since
   }
 
-  /** True at the moment when the state ends. */
+  /** Ends recovery if the loss is repaired. Returns true only on that transition. */
   endIfRepaired(): boolean {
     if (this.#since === 0 || !this.#isRepaired()) return false
     this.#since = 0

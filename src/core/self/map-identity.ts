@@ -1,23 +1,28 @@
 /**
- * Which map this is, if there is no network key.
+ * Identifies a map that has no network key.
  *
- * With keys, the maps of two fleets have different ids. Without a key all maps have the same id, and two unrelated ones may
- * meet on one port of a machine. So such a map has an identity of 16 bytes, and a peer with another one is refused.
+ * With keys, the maps of two fleets have different ids. Without a key all maps have the same id,
+ * and two unrelated maps may meet on one port of a machine. So such a map has a 16-byte identity,
+ * and a peer with a different identity is rejected.
  *
- * - A daemon that knows no peer generates its identity at its first start (`encodeBirth`), before any other can connect.
- * - A daemon that knows peers has none, and takes that of the first peer that has one, whatever was written before.
- * - If neither side of a link has one, the side that was dialled makes it.
+ * - A daemon that knows no peer generates its identity at its first start (`encodeBirth`), before
+ *   any other daemon can connect.
+ * - A daemon that knows peers starts without an identity, and adopts that of the first peer that
+ *   has one, regardless of earlier writes.
+ * - If neither side of a link has an identity, the side that accepted the connection generates it.
  *
- * When several daemons start together, they may make several identities in the last way before all have met. This also
- * happens if the first daemon of a fleet is started last. They would refuse each other forever. Therefore an identity that
- * was made on a link begins with the time. During its first minutes it is replaced by a settled one if they meet, and of
- * two new ones the older one stays. After that it never changes. An identity that was generated at a first start is settled at
- * once: its first bytes are not a time of these minutes.
+ * The last case can produce several identities before all daemons have met: when they start
+ * together, or the first daemon of a fleet starts last. They would then reject each other forever.
+ * So an identity generated on a link begins with a timestamp, and is *settling* for its first
+ * minutes: it yields to a settled identity, and to an older settling one. After that it never
+ * changes. An identity generated at a first start is settled at once, because its first bytes are
+ * not a recent timestamp.
  *
- * The identity is sent to peers only when it is on disk. Otherwise a daemon could crash, forget what it sent, and take
- * another one. The identity is also in the first batch after it was taken, so that nothing of a map is on disk without it.
+ * An identity is sent to peers only once it is durable. Otherwise a daemon could crash, forget the
+ * identity that it sent, and adopt another. It is also part of the first batch after its adoption,
+ * so no data is on disk without it.
  *
- * Daemons of version 0.1.0 neither send nor keep one, and are accepted.
+ * Daemons of version 0.1.0 neither send nor store an identity, and are accepted.
  */
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { Now } from '../now.ts'
@@ -31,9 +36,9 @@ const SETTLING_MS = 10 * 60_000
 export interface MapIdentityHost {
   random: Random
   now(): Now
-  /** Puts `current` into the store, and calls back when it is on disk. */
+  /** Persists `current`, and calls `done` when it is durable. */
   store(done: () => void): void
-  /** There is a new identity to announce. */
+  /** Called when there is a new identity to announce. */
   changed(): void
 }
 
@@ -49,17 +54,17 @@ export class MapIdentity {
     this.#host = host
   }
 
-  /** What the next batch writes to the store. */
+  /** The identity that the next batch writes to the store. */
   get current(): string | undefined {
     return this.#current
   }
 
-  /** What may be sent to peers. */
+  /** The identity that is on disk, and so may be sent to peers. */
   get durable(): string | undefined {
     return this.#durable
   }
 
-  /** A peer named its map, or none. False if that is another map than this one. */
+  /** Handles the identity in a peer's hello, if any. Returns false if it is that of another map. */
   met(theirs: string | undefined, wasDialled: boolean): boolean {
     const { wall } = this.#host.now()
     const ours = this.#current
@@ -73,7 +78,9 @@ export class MapIdentity {
     return true
   }
 
-  /** For a map that was always empty, and that its operator will connect to another one now. */
+  /**
+   * Discards the identity of a map that was always empty, before an operator joins it to another.
+   */
   discard(): void {
     this.#current = undefined
     this.#durable = undefined
@@ -104,7 +111,10 @@ function isSettling(identity: string, wall: number): boolean {
   return Math.abs(wall - time) < SETTLING_MS
 }
 
-/** Binary strings compare in byte order, and the time is first, so the older one is smaller. */
+/**
+ * Whether identity `one` is replaced by `to`. The timestamp comes first and binary strings compare
+ * bytewise, so the older identity is the smaller.
+ */
 function yieldsTo(one: string, to: string, wall: number): boolean {
   return isSettling(one, wall) && (!isSettling(to, wall) || to < one)
 }

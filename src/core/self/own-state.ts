@@ -1,6 +1,6 @@
 /**
- * What a replica stores about itself with its map: the time of the latest commit, as of when it is complete, whether records
- * were lost, the identity of the map, and its format.
+ * The metadata that a replica persists with its map: the time of the latest commit, the time as of
+ * which it is complete, whether records were lost, the map's identity, and its format.
  */
 import type { Change } from '../map/change.ts'
 import type { RawBatch } from '../map/records/raw-batch.ts'
@@ -16,9 +16,9 @@ import type { CompletenessTracker } from './completeness.ts'
 import type { LossTracker } from './loss.ts'
 import type { MapIdentity } from './map-identity.ts'
 
-/** After a restart a replica is complete as of a moment that is at most this long before its last one. */
+/** How far the persisted completeness time may lag behind the one in memory. */
 const COMPLETENESS_KEPT_MS = 60_000
-/** A member may hold a thousand such maps (N5). */
+/** The same for a map with leaves. It is longer because a member may hold a thousand (N5). */
 const KEPT_WITH_LEAVES_MS = 10 * 60_000
 
 interface OwnStateHost {
@@ -28,7 +28,7 @@ interface OwnStateHost {
   completeness: CompletenessTracker
   loss: LossTracker
   identity: MapIdentity | undefined
-  /** What format 2 stores. */
+  /** The metadata fields that only format 2 stores. */
   format2(): NonNullable<Meta['format2']>
   now(): Now
   submit(work: Work): void
@@ -44,16 +44,16 @@ export class OwnState {
     this.#host = host
   }
 
-  /** What the latest batch wrote, or the next one will write. */
+  /** The metadata that the latest batch wrote, or that the next one will write. */
   get meta(): Meta {
     return { ...this.#meta }
   }
 
-  /** The records of a commit: the change, and the state of this replica after it. */
+  /** Encodes the batch of a commit: the change, and the replica's metadata after it. */
   batchOf(change: Change): RawBatch {
     const { options, replica, clock, completeness } = this.#host
     const now = this.#host.now()
-    // A trusted clock corrects what an earlier, wrong clock has left.
+    // A trusted clock may lower the stored time, which corrects an earlier, wrong clock.
     const latest = clock.state(now).doubt ? this.#meta.clock : 0
     this.#meta.clock = Math.max(latest, Math.floor(now.wall))
     this.#meta.completeAsOf = Math.floor(completeness.asOf)
@@ -75,7 +75,10 @@ export class OwnState {
     if (after !== undefined) this.#meta.identity = after
   }
 
-  /** Every batch stores this state. If no batch comes for long, this asks for one. */
+  /**
+   * Requests a commit if the persisted metadata is stale. Every batch stores the metadata, so this
+   * is needed only while no other commit comes.
+   */
   commitIfStale(): void {
     this.#endLoss()
     const { completeness, options } = this.#host
@@ -95,7 +98,7 @@ export class OwnState {
     this.requestCommit()
   }
 
-  /** Queues a commit that stores only this state. */
+  /** Queues a commit that stores only the metadata. */
   requestCommit(): void {
     this.#host.submit({
       bytes: 0,

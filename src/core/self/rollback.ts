@@ -1,8 +1,9 @@
 /**
- * Detects a rolled-back store: the disk was reverted, or a backup or a copy replaced it. The store is intact, so
- * nothing inside shows it. But no mutation is sent before it is durable here (R6). So if a peer has a mutation of an
- * earlier run of this daemon that is missing here, this store had it once. Peers send back what they have. What no peer had
- * received is lost, so operators must be warned.
+ * Detects a rolled-back store: the disk was reverted, or the store was replaced by a backup or a
+ * copy. Such a store is intact, so no local check can detect it. But no mutation is sent before it
+ * is durable here (R6). So if a peer has a mutation from an earlier run of this daemon that is
+ * missing here, the store has lost it. Peers send back what they have, but changes that no peer had
+ * received are lost, so operators must be warned.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -12,9 +13,9 @@ import * as intervals from '../dots/intervals.ts'
 import type { ContextPart } from '../dots/context.ts'
 
 export interface RolledBack {
-  /** Wall clock, milliseconds. */
+  /** When the rollback was detected, in wall-clock milliseconds. */
   at: number
-  /** How many own mutations were missing when it was noticed. */
+  /** How many of this daemon's mutations were missing at that time. */
   dots: number
 }
 
@@ -30,7 +31,10 @@ export class RollbackDetector {
     return this.#found
   }
 
-  /** Checks what a peer has and this replica lacks. True the first time that this shows an old copy. */
+  /**
+   * Checks the dots that a peer has and this replica lacks. Returns true the first time that they
+   * reveal a rollback.
+   */
   detect(lacked: ContextPart, writing: ActorId | undefined, wall: number): boolean {
     if (this.#found !== undefined) return false
     let dots = 0
