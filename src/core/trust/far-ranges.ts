@@ -1,12 +1,15 @@
 /**
- * Doubt about dots that no daemon is known to have made (R15).
+ * Guards against reports of dots that their actor may never have written (R15).
  *
- * A range of dead dots comes without contents. If one flipped bit made a peer report dots far beyond those that their actor
- * has written, a daemon that believed it would take the actor's next writes for removed. So a range that goes *far* beyond
- * every known head of its actor is left out. It is believed when another peer reports as much, or when some time has
- * passed; then with an alarm. It is left out as a whole: if the report is false, the actor will write in that range, and
- * what it wrote in the meantime is not dead. An item is never delayed, because its contents prove its dot. If a second peer
- * got the range from the first, it believed it only after another witness, or after the same time and alarm.
+ * A range of dead dots has no contents to validate. If a flipped bit made a peer report dots far
+ * beyond its actor's real counter, a daemon that accepted them would treat the actor's next writes
+ * as removed. So a range that reaches *far* beyond every known head of its actor is ignored. It is
+ * accepted when a second peer reports as much, or after a timeout, with an alarm.
+ *
+ * The range is ignored as a whole: if the report is false, the actor will write into that range,
+ * and those writes are not dead. Items are never delayed, because an item proves its own dot. A
+ * second peer that got the range from the first has itself accepted it only with another witness,
+ * or after the same timeout and alarm.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -14,13 +17,16 @@ import type { ActorId } from '../dots/bytes.ts'
 import type { Context } from '../dots/context.ts'
 import type { DotRange } from '../dots/codec.ts'
 
-/** An actor rarely makes this many mutations in a row that leave nothing behind. A flip of a high bit is not rare. */
+/**
+ * The threshold for "far". An actor rarely makes this many consecutive mutations that leave no
+ * item, whereas a flipped high bit is not rare.
+ */
 export const FAR_DOTS = 2 ** 20
-/** How long a far range waits for a witness: long enough to ask every peer. */
+/** How long a far range waits for a second witness: long enough to ask every peer. */
 export const FAR_HOLD_MS = 10 * 60_000
 /**
- * Actors with reported heads that have not been seen yet. Above this number the oldest are forgotten, and their ranges only
- * wait longer.
+ * The limit of actors whose reported head is remembered. The oldest are evicted first, which only
+ * delays their ranges.
  */
 const HEADS_MAX = 4096
 const CLAIMS_MAX = 1024
@@ -36,7 +42,7 @@ interface Claim {
 export interface Belief {
   /** The part of the range to accept; absent if none. */
   range: DotRange | undefined
-  /** The range is accepted only because of the time that has passed. */
+  /** Whether the range is accepted only because its timeout has expired. */
   overdue: boolean
 }
 
@@ -44,7 +50,10 @@ export class FarRanges {
   readonly #heads = new Map<ActorId, number>()
   readonly #claims = new Map<ActorId, Claim>()
 
-  /** The daemon of the actor, or a mutation that came with its contents, has shown a counter. */
+  /**
+   * Records a trustworthy counter of an actor: one reported by the actor's own daemon, or by a
+   * mutation that arrived with its contents.
+   */
   observeHead(actor: ActorId, head: number): void {
     const before = this.#heads.get(actor) ?? 0
     if (before >= head) return
@@ -53,7 +62,7 @@ export class FarRanges {
     forgetOldest(this.#heads, HEADS_MAX)
   }
 
-  /** Actors of which a peer reports more than is believed. */
+  /** Counts the actors for which a peer has reported a far range that is not accepted yet. */
   doubted(context: Context): number {
     let actors = 0
     for (const [actor, { to }] of this.#claims) if (!context.covers(actor, to)) actors++
@@ -61,8 +70,9 @@ export class FarRanges {
   }
 
   /**
-   * How much of a range to believe.
-   * @param seen the greatest counter that this replica has of the actor, including what came with the range
+   * Decides whether to accept a range.
+   * @param seen this replica's highest counter of the actor, including the items that came with the
+   * range
    */
   judge(range: DotRange, seen: number, peer: string, mono: number): Belief {
     const { actor, to } = range

@@ -1,17 +1,18 @@
 /**
- * What an operator's decision on removals that are held back does to the map (R13).
+ * Applies the held-back removals that an operator has approved (R13).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { HeldBackKey } from './removal-guard.ts'
 import type { Work } from '../work.ts'
 
-/** Keys that are decided in one step. */
+/** The number of keys per batch. */
 const STEP_KEYS_MAX = 256
 
 /**
- * Removes the items that were held back; their dots stay seen. Step by step: one commit for all would delay everything else,
- * and a queue of all could be as large as the map.
+ * Removes the held-back items; their dots stay in the causal context. Submits one batch at a time:
+ * a single commit would delay all other work, and queueing every batch could take as much memory as
+ * the map.
  */
 export function applyRemovals(keys: readonly HeldBackKey[], submit: (work: Work) => void): void {
   if (keys.length === 0) return

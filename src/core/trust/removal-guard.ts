@@ -1,35 +1,41 @@
 /**
- * The guard against a peer that lost records without knowing it (R13).
+ * Guards against mass deletion by a peer that has lost records without noticing (R13).
  *
- * If a peer has a dot in its context but no item for it, it says "removed". A single damaged replica that says so about
- * everything would empty the fleet. So removals that nothing except a context shows are counted: the keys that would lose
- * items, within a sliding hour and for all peers together. Two kinds are not counted: removals that a peer's removal log
- * proves, and a value if the peer shows a later one of the same key. A daemon that was away finds very many of those, and
- * so does one that hears of only one value of a key in two.
+ * A peer that has a dot in its causal context but no item for it reports the item as removed. One
+ * damaged replica that did so for every item would empty the fleet. So removals with no evidence
+ * but a context are rate-limited: the keys that would lose items are counted over a sliding hour,
+ * for all peers together. Two kinds are exempt: removals that the peer's removal log proves, and
+ * values for which the peer has a later value of the same key. A daemon that was offline sees very
+ * many of those, and so does one that receives only every second value of a key.
  *
- * A pull or a delta may also report a mutation without its effect. Each of these may have removed something, by itself or
- * because it replaced it. So the limit is higher by the number of such mutations that the replica has missed in the
- * hour, or in a catch-up that has not ended, also before a restart. A peer that lost records reports none.
+ * A pull or a delta may also report a mutation without its effect: an *unexplained* mutation. Each
+ * may have deleted or overwritten an item. So the limit rises by the number of unexplained
+ * mutations in the last hour, or in an unfinished catch-up, even across a restart. A peer that has
+ * lost records reports none.
  *
- * Above the limit the items are *held back*. They stay until
+ * Above the limit, removals are *held back*. The items stay until
  * - two peers vouch for their removal, or
- * - an operator approves, or
- * - they have been held back for `removalHold`. Then they are removed, with an alarm. Otherwise the replicas could never
- *   agree.
+ * - an operator approves it, or
+ * - `removalHold` has passed. They are then removed, with an alarm, because otherwise the replicas
+ *   could never converge.
  *
- * A peer vouches for what it knows by itself: it had the item and saw the mutation that removed it, or had proof of it, or
- * had two such peers. A peer that lacked an item, or removed it within the limit, has only heard of the removal from
- * another one. That one may be damaged, so the peer says "by hearsay" (`hearsay-dots.ts`), and is no witness. By induction over
- * the time when each replica came to vouch for a dot: a replica that vouches is the damaged one itself, or knows a mutation
- * that removed the item, or had two vouchers, of whom at most one is damaged. So if one replica is damaged, no two peers
- * vouch for a removal that never happened. A real removal has as vouchers its writer and every daemon that its delta
- * reached, also after restarts, because hearsay is stored. If only one of them is left, the removal waits for an operator
- * or for its time.
+ * A peer vouches only for first-hand knowledge: it held the item and saw the mutation that removed
+ * it, or had proof of the removal, or had two vouchers. A peer that never held the item, or removed
+ * it within the limit, has learnt of the removal from another peer, which may be damaged. It marks
+ * the removal as hearsay (`hearsay-dots.ts`), and does not count as a witness.
  *
- * A removal that is held back is not applied, and the peer does not forget it: the two still differ, so the next comparison
- * brings it again, and the guard decides again. If very many keys differ, a comparison names only some of them, and that
- * with another peer would name others. So every other peer is asked once about these items by name. To refuse, an
- * operator lets the items be written again, with new dots that no daemon has removed.
+ * Safety, by induction over the time at which each replica began to vouch for a dot: a voucher is
+ * the damaged replica itself, or knows a mutation that removed the item, or had two vouchers, at
+ * most one of them damaged. So with one damaged replica, no two peers vouch for a removal that
+ * never happened. The vouchers of a real removal are its writer and every daemon that received its
+ * delta, also after restarts, because hearsay is persisted. If only one of them is left, the
+ * removal waits for an operator or for the timeout.
+ *
+ * A held-back removal is not lost: the two replicas still differ, so the next comparison reports it
+ * again, and the guard decides again. If very many keys differ, a comparison covers only some of
+ * them, and a comparison with another peer would cover others. So every other peer is asked once
+ * about exactly the held-back keys. If an operator refuses the removals, the items are rewritten
+ * under new dots, which no daemon has removed.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -39,15 +45,20 @@ import type { Replica } from '../map/replica.ts'
 
 const MINUTE_MS = 60_000
 const WINDOW_MINUTES = 60
-/** Share of all keys that may be emptied in an hour, if it is more than the configured number. */
+/** The fraction of all keys that may be emptied per hour, if that exceeds `removalsMax`. */
 const KEYS_PART = 0.01
-/** Items that are remembered as held back, some 200 bytes each. Further ones stay as well, and are decided when there is room. */
+/**
+ * The limit of tracked held-back items, at about 200 bytes each. Further items are not removed
+ * either, and are decided when there is room.
+ */
 const HELD_BACK_MAX = 65_536
-/** For how long an approval is valid, so that removals that come again in the next comparisons are applied, too. */
+/**
+ * How long an approval stays valid, so that it also covers the removals of the next comparisons.
+ */
 const APPROVAL_MS = 60 * MINUTE_MS
 
 export interface RemovalGuardSettings {
-  /** How many keys may be emptied in an hour, if that is more than a hundredth of all. */
+  /** How many keys may be emptied per hour; 1 % of all keys if that is more. */
   removalsMax: number
   /** Milliseconds. */
   removalHold: number
@@ -55,32 +66,35 @@ export interface RemovalGuardSettings {
 
 export interface HeldBackKey {
   key: string
-  /** The first peer that said that they are removed. */
+  /** The first peer that reported the removal. */
   peer: string
   /** Monotonic milliseconds. */
   since: number
   items: readonly Item[]
 }
 
-/** A peer says that these items of one key are removed, and shows no proof. */
+/** A peer's unproven report that these items of one key are removed. */
 export interface Claim {
   peer: string
   items: readonly Item[]
-  /** Whether the peer knows that by itself. */
+  /** Whether the peer knows of the item's removal first-hand. */
   vouched(item: Item): boolean
 }
 
 interface HeldBackItem {
-  /** Ascending: in the order in which the items came to be held back. */
+  /** A sequence number, in the order in which items were held back. */
   number: number
-  /** The first peer that said that it is removed, and when (monotonic). */
+  /** The first peer that reported the removal, and when (monotonic). */
   peer: string
   since: number
-  /** The first peer that vouched for it. */
+  /** The first peer that vouched for the removal. */
   voucher: string | undefined
 }
 
-/** `confirmed`: two peers or an operator say so. `fits`: the limit allows it on the word of any peer. */
+/**
+ * - `confirmed`: two peers vouch for the removal, or an operator has approved it.
+ * - `fits`: the removal is within the limit, so one peer's report suffices.
+ */
 export type Verdict = 'confirmed' | 'fits' | 'overdue' | 'hold'
 
 export class RemovalGuard {
@@ -89,14 +103,16 @@ export class RemovalGuard {
   readonly #heldBack = new Map<Item, HeldBackItem>()
   /** The items of `#heldBack` by key. The key that has been held back for longest is first. */
   readonly #byKey = new Map<string, Item[]>()
-  /** Keys that were emptied, as a ring buffer of minutes. */
+  /** The number of emptied keys, in a ring buffer with one slot per minute. */
   readonly #emptied = new Int32Array(WINDOW_MINUTES)
-  /** Mutations that were reported without their effect, by minute. */
+  /** The number of unexplained mutations, in the same slots. */
   readonly #unexplained = new Int32Array(WINDOW_MINUTES)
   #minute = 0
   #index = 0
   #numbers = 0
-  /** The greatest number about which a peer was asked by name. */
+  /**
+   * By peer id, the highest sequence number of the held-back items that the peer was asked about.
+   */
   readonly #askedUpTo = new Map<string, number>()
   #approvedUntil = -Infinity
 
@@ -106,7 +122,7 @@ export class RemovalGuard {
     this.countUnexplainedMutations(unappliedDeadDots(replica), mono)
   }
 
-  /** Keys with items that are held back, the longest held back first, at most this many. */
+  /** Up to `most` keys with held-back items, oldest first. */
   heldBack(most = Infinity): HeldBackKey[] {
     const keys: HeldBackKey[] = []
     for (const [key, items] of this.#byKey) {
@@ -117,23 +133,23 @@ export class RemovalGuard {
     return keys
   }
 
-  /** Keys with items that are held back. */
+  /** The number of keys with held-back items. */
   get keys(): number {
     return this.#byKey.size
   }
 
-  /** Items that are held back. */
+  /** The number of held-back items. */
   get size(): number {
     return this.#heldBack.size
   }
 
-  /** These items were removed, for any reason. */
+  /** Stops tracking items that were removed, for whatever reason. */
   removed(items: Iterable<Item>): void {
     if (this.#heldBack.size === 0) return
     for (const item of items) this.#drop(item)
   }
 
-  /** A peer holds the same items as this replica, so it no longer claims their removal. */
+  /** Withdraws the claims of a peer that now holds the same items as this replica. */
   withdraw(peer: string): void {
     for (const [item, claim] of this.#heldBack) if (claim.peer === peer) this.#drop(item)
   }
@@ -150,7 +166,10 @@ export class RemovalGuard {
     else this.#byKey.set(item.key, rest)
   }
 
-  /** This many mutations were reported without their effect. Negative when the effect of some has arrived after all. */
+  /**
+   * Counts mutations that were reported without their effect. `mutations` is negative if the effect
+   * of some has arrived after all.
+   */
   countUnexplainedMutations(mutations: number, mono: number): void {
     this.#unexplained[this.#slot(mono)]! += mutations
   }
@@ -159,7 +178,10 @@ export class RemovalGuard {
     this.#unexplained.fill(0)
   }
 
-  /** Keys with items that are held back, for which this peer did not vouch, and about which it was not asked. From now on they count as asked. */
+  /**
+   * Returns the held-back keys that this peer has neither vouched for nor been asked about, and
+   * marks them as asked.
+   */
   toAsk(peer: string): Set<string> {
     const keys = new Set<string>()
     if (this.#heldBack.size === 0) {
@@ -203,13 +225,13 @@ export class RemovalGuard {
     return mono - known.since >= this.#settings.removalHold ? 'overdue' : 'hold'
   }
 
-  /** The items may be removed, and peers are believed for the next hour. Returns the items. */
+  /** Approves the held-back removals, and all further ones for the next hour. Returns the items. */
   approve(mono: number): HeldBackKey[] {
     this.#approvedUntil = mono + APPROVAL_MS
     return this.#take()
   }
 
-  /** Returns the items, so that they can be written again. */
+  /** Refuses the held-back removals. Returns the items, so that they can be rewritten. */
   refuse(): HeldBackKey[] {
     this.#approvedUntil = -Infinity
     return this.#take()
@@ -222,7 +244,7 @@ export class RemovalGuard {
     return keys
   }
 
-  /** Counts one more key if the limit allows it. */
+  /** Counts one more emptied key if the limit allows it. Returns whether it did. */
   #fits(mono: number): boolean {
     const slot = this.#slot(mono)
     const emptied = sum(this.#emptied)
@@ -233,7 +255,10 @@ export class RemovalGuard {
     return true
   }
 
-  /** The index of this minute. The window stands still during a catch-up, whose removals come last. */
+  /**
+   * Advances the sliding window, and returns the current slot. The window is frozen during a
+   * catch-up, because the removals of a catch-up arrive last.
+   */
   #slot(mono: number): number {
     const minute = Math.floor(mono / MINUTE_MS)
     const isCatchingUp = this.#replica.watermarks.outOfOrder.length > 0
@@ -247,7 +272,7 @@ export class RemovalGuard {
   }
 }
 
-/** The mutations that an earlier run has seen without their effect, by the stored watermarks. */
+/** Counts the unexplained mutations of an earlier run, from the stored watermarks. */
 function unappliedDeadDots(replica: Replica): number {
   let dots = 0
   for (const actor of replica.watermarks.outOfOrder) {

@@ -1,6 +1,7 @@
 /**
- * What is not believed because a single peer says so: large removals (R13), dots far beyond those that are known of their
- * actor (R15), and which content a dot has if there are two (R14). Every doubt is counted and reported.
+ * The checks on reports that come from a single peer: mass removals (R13), dots far beyond their
+ * actor's known head (R15), and two different contents for one dot (R14). Every case is counted and
+ * logged.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -15,7 +16,7 @@ import type { Now } from '../now.ts'
 import type { CoreSettings } from '../settings.ts'
 import type { DotRange } from '../dots/codec.ts'
 
-/** A doubt that lasts is reported again after this time, not at every comparison. */
+/** Rate-limits the log, so that a lasting problem is not reported at every comparison. */
 const REPORT_AGAIN_MS = 10 * 60_000
 
 export interface TrustHost {
@@ -28,24 +29,27 @@ export interface TrustHost {
 }
 
 export interface Doubts {
-  /** Keys whose removal is held back. */
+  /** The number of keys whose removal is held back. */
   removals: number
-  /** Actors of which a peer reports more than is believed. */
+  /** The number of actors for which a peer has reported a far range that is not accepted yet. */
   actors: number
 }
 
-/** The questions of a session about what its peer says. */
+/** The checks that an anti-entropy session applies to its peer's reports. */
 export interface TrustInPeer {
   mayGo(items: readonly Item[], vouched: (item: Item) => boolean): 'hold' | 'heard' | 'confirmed'
-  /** How much of a range to believe, given the greatest counter that is known here of its actor (R15). */
+  /** The part of a range to accept, given the actor's highest locally known counter (R15). */
   believed(range: DotRange, seen: number): DotRange | undefined
-  /** Of two contents of one dot, the first is kept from now on, and the second is dropped. */
+  /** Reports a dot conflict: of two items with the same dot, `kept` stays and `lost` is dropped. */
   dotConflict(kept: Item, lost: Item): void
-  /** This many mutations are dead there and were missing here, and the peer did not report their effect. */
+  /** Counts mutations that were missing here and are dead at the peer, with no reported effect. */
   countUnexplainedMutations(mutations: number): void
-  /** Keys whose removal is held back, reported by other peers, about which this one was not asked yet (R13). */
+  /**
+   * The keys with held-back removals from other peers that this peer has not been asked about yet
+   * (R13).
+   */
   keysToAsk(): Iterable<string>
-  /** Items whose removal is held back, whoever reported it. */
+  /** The number of items whose removal is held back, from all peers. */
   itemsHeldBack(): number
 }
 
@@ -68,12 +72,12 @@ export class Trust {
     }
   }
 
-  /** Keys whose removal is held back, the longest held first, at most this many. */
+  /** Up to `most` keys whose removal is held back, oldest first. */
   heldBack(most: number): HeldBackKey[] {
     return this.#guard.heldBack(most)
   }
 
-  /** A commit has removed these items. */
+  /** Called with the items that a commit has removed. */
   removed(items: Iterable<Item>): void {
     this.#guard.removed(items)
     if (!this.#countsFirstSync || this.#host.replica.watermarks.outOfOrder.length > 0) return
@@ -81,12 +85,12 @@ export class Trust {
     this.#guard.forgetUnexplainedMutations()
   }
 
-  /** A peer holds the same items as this replica. */
+  /** Called when a peer holds the same items as this replica. */
   agreed(peer: string): void {
     this.#guard.withdraw(peer)
   }
 
-  /** A dot that came with its contents, or that its writer itself has shown. */
+  /** Records a trustworthy dot: one that arrived with its contents, or from its own writer. */
   observeHead({ actor, counter }: Dot): void {
     this.#farRanges.observeHead(actor, counter)
   }
@@ -126,7 +130,10 @@ export class Trust {
     return 'hold'
   }
 
-  /** Raises the limit of removals. A first sync misses the whole past, so its share ends when it is in order. */
+  /**
+   * Raises the removal limit. An initial sync has missed the entire history, so its allowance ends
+   * as soon as the replica is in order.
+   */
   countUnexplainedMutations(mutations: number): void {
     if (!this.#host.wasComplete()) {
       if (!this.#host.replica.watermarks.state.isVerified) return
@@ -163,12 +170,12 @@ export class Trust {
     ])
   }
 
-  /** An operator approves what is held back. Returns the keys with the items that will be removed. */
+  /** Approves the held-back removals for an operator. Returns the items to remove, by key. */
   approve(): HeldBackKey[] {
     return this.#guard.approve(this.#host.now().mono)
   }
 
-  /** An operator refuses. Returns the keys with the items that must be written again. */
+  /** Refuses the held-back removals for an operator. Returns the items to rewrite, by key. */
   refuse(): HeldBackKey[] {
     return this.#guard.refuse()
   }
