@@ -17,14 +17,14 @@ const COLLECT = { factor: 20, msMax: 10 * 60_000 }
 
 /** The interval between digest comparisons with the same peer. */
 export function compareEveryMs(options: Paced): number {
-  return slowed(options, options.settings.repair.interval, COMPARE)
+  return scaleInterval(options, options.settings.repair.interval, COMPARE)
 }
 
 /** The interval between periodic rounds of garbage collection. */
 export function collectEveryMs(options: Paced): number {
-  return slowed(options, options.settings.expiry.purgeInterval, COLLECT)
+  return scaleInterval(options, options.settings.expiry.purgeInterval, COLLECT)
 }
 
-function slowed({ members }: Paced, ms: number, { factor, msMax }: typeof COMPARE): number {
+function scaleInterval({ members }: Paced, ms: number, { factor, msMax }: typeof COMPARE): number {
   return members?.hasLeaves === true ? Math.max(ms, Math.min(factor * ms, msMax)) : ms
 }

@@ -96,7 +96,7 @@ export function connectParts(
     committedAt: () => own.meta.clock,
     storeFailed: () => commits.failure,
     submitFirst: (works) => commits.submitFirst(works),
-    waitsForMemory: (bytes) => links.collector.holdsWrite(bytes),
+    waitsForMemory: (bytes) => links.collector.mustWaitForMemory(bytes),
     broadcast: (deltas) => broadcasts.add(deltas),
   })
   // This needs an fsync: peers rely on the format and the garbage collection high-water mark that
@@ -113,7 +113,7 @@ export function connectParts(
       isIdle: () => commits.idle,
       knowsMembers: () => links.members?.isSettled === true,
       switched: () => links.announceFormat(),
-      exclusively: (command, done) => writes.runExclusively(command, done),
+      runExclusively: (command, done) => writes.runExclusively(command, done),
     },
     meta,
   )

@@ -136,10 +136,10 @@ export class PeerLinks {
       count: (name, by) => host.count(name, by),
       offer: () => host.format.offer(),
       met: (theirs) => host.format.met(theirs),
-      greeted: () => this.#greeted().length,
+      greeted: () => this.#greetedPeers().length,
       send,
       disconnect: (peer, reason, retryMs) => this.#disconnect(peer, reason, retryMs),
-      violation: (peer, what) => this.#violation(peer, what),
+      violation: (peer, what) => this.#closeForViolation(peer, what),
     })
     const isNew = (): boolean => !host.complete()
     const { peers } = this
@@ -171,7 +171,7 @@ export class PeerLinks {
       ...host,
       map: options.map,
       send,
-      answering: this.#answering(),
+      answering: this.#answererDependencies(),
       hello: () => this.greeting.hello(),
       digest: (clock) => this.sessions.digest(clock),
       isProvisional: () => host.format.isProvisional,
@@ -196,7 +196,7 @@ export class PeerLinks {
     if (role === 'reader') return this.readers.up(id)
     this.readers.down(id)
     const { mono } = this.#host.now()
-    const peer = new Peer(id, this.#answererFor(id), {
+    const peer = new Peer(id, this.#createAnswerer(id), {
       linkedAt: mono,
       nextDigestAt: this.#schedule.firstAt(id),
       helloBy: mono + HELLO_TIMEOUT_MS,
@@ -230,7 +230,7 @@ export class PeerLinks {
     this.members?.linkLost(peer, silentMs)
     this.questions.linkLost(peer)
     this.collector.linkLost(peer)
-    this.#peersChanged()
+    this.#onPeersChanged()
     this.#host.clock.peerGone(id)
   }
 
@@ -262,36 +262,39 @@ export class PeerLinks {
     if (peer === undefined) return
     peer.unansweredSince = undefined
     const objection = peer.isLeaf ? this.leafGuard.objection(peer, bytes.length) : undefined
-    if (objection !== undefined) return this.#violation(peer, objection)
+    if (objection !== undefined) return this.#closeForViolation(peer, objection)
     const message = decodeLink(bytes)
-    if (message === 'malformed') return this.#violation(peer, 'a message that cannot be decoded')
+    if (message === 'malformed')
+      return this.#closeForViolation(peer, 'a message that cannot be decoded')
     if (message === 'unknown') return this.#host.count('messagesUnknown', 1)
     if (!peer.isLeaf) return this.#handle(peer, message, bytes)
     const handle = (): void => this.#handle(peer, message, bytes)
     if (!this.leafGuard.pass(peer, message, bytes.length, handle))
-      this.#violation(peer, `an oversized ${message.type}`)
+      this.#closeForViolation(peer, `an oversized ${message.type}`)
   }
 
   #handle(peer: Peer, message: LinkMessage, bytes: Uint8Array): void {
     if (message.type === 'hello') return this.#onHello(peer, message.body)
     if (message.type === 'refused') return this.greeting.onRefused(peer, message.body)
-    if (peer.hello === undefined) return this.#violation(peer, `${message.type} before hello`)
+    if (peer.hello === undefined)
+      return this.#closeForViolation(peer, `${message.type} before hello`)
     if (message.type === 'neighbours') {
       if (this.#neighbours.reported(peer, message.body.nonces)) return
-      return this.#violation(peer, 'malformed neighbours')
+      return this.#closeForViolation(peer, 'malformed neighbours')
     }
     if (message.type === 'memberUpdates') return this.members?.onUpdates(peer, message.body)
     if (message.type === 'memberDigest') {
       if (this.members?.onDigest(peer, message.body) !== false) return
-      return this.#violation(peer, 'a malformed digest of members')
+      return this.#closeForViolation(peer, 'a malformed digest of members')
     }
     let question = this.questions.message(peer, message)
     if (question === 'unknown') question = this.collector.message(peer, message)
-    if (question === 'malformed') return this.#violation(peer, `a malformed ${message.type}`)
+    if (question === 'malformed')
+      return this.#closeForViolation(peer, `a malformed ${message.type}`)
     if (question === 'done') return
     if (message.type === 'digestAsk') {
       if (this.sessions.answer(peer, message.body)) return
-      return this.#violation(peer, 'a malformed digest')
+      return this.#closeForViolation(peer, 'a malformed digest')
     }
     if (isForAsker(message)) {
       const { session } = message.body
@@ -303,7 +306,7 @@ export class PeerLinks {
   }
 
   /** Flushes the buffered messages once no commit is unsynced. */
-  sendIfSynced(): void {
+  flushIfSynced(): void {
     if (this.#host.unsynced.any || this.#unsent.size === 0) return
     for (const effects of this.#unsent.values()) effects.forEach((one) => this.#host.emit(one))
     this.#unsent.clear()
@@ -336,7 +339,7 @@ export class PeerLinks {
     const { sessionTimeout } = this.#host.options.settings.repair
     for (const peer of this.peers.values()) {
       if (peer.hello === undefined) {
-        if (now.mono >= peer.helloBy) this.#violation(peer, 'no hello')
+        if (now.mono >= peer.helloBy) this.#closeForViolation(peer, 'no hello')
         continue
       }
       if (now.mono >= peer.answerer.expiresAt) peer.answerer.expire()
@@ -350,7 +353,7 @@ export class PeerLinks {
     this.readers.tick()
     if (now.mono >= this.pulls.dueAt()) this.pulls.serve(now.mono)
     this.questions.tick()
-    const peer = this.#schedule.peerForGap()
+    const peer = this.#schedule.pickPeerForGap()
     if (peer !== undefined) this.sessions.compare(peer)
     if (now.mono >= this.#neighbours.announceAt) this.#announceNeighbours()
   }
@@ -404,8 +407,8 @@ export class PeerLinks {
     const confirmedMs = CONFIRMED_INTERVALS * Math.max(compareEveryMs(options), this.#idleMs)
     // A writing leaf compares rarely, so losing its only link must take effect at once.
     const isCutOff = options.role === 'writer' && this.peers.size === 0
-    const isVoid = clock.hasSlept(now) || isCutOff || reader?.divergence.isDiverged === true
-    return completeness.state(now.mono, isVoid ? -Infinity : confirmedMs)
+    const isInvalidated = clock.hasSlept(now) || isCutOff || reader?.divergence.isDiverged === true
+    return completeness.state(now.mono, isInvalidated ? -Infinity : confirmedMs)
   }
 
   /** The number of dots in gaps that no linked peer has. */
@@ -417,13 +420,13 @@ export class PeerLinks {
   /**
    * Whether this replica has caught up: no linked peer has, or may yet report, dots that it lacks.
    */
-  hasAllOfPeers(): boolean {
+  isCaughtUpWithAllPeers(): boolean {
     const { mono } = this.#host.now()
     const { context } = this.#host.replica
     return [...this.peers.values()].every((peer) => !peer.isAhead(context, mono))
   }
 
-  hasAllOfSomePeer(): boolean {
+  isCaughtUpWithAnyPeer(): boolean {
     return [...this.peers.values()].some((peer) => peer.hasGivenAll(this.#host.replica.context))
   }
 
@@ -446,7 +449,7 @@ export class PeerLinks {
     this.members?.linked(peer)
     this.questions.linked(peer)
     this.collector.linked(peer)
-    this.#peersChanged()
+    this.#onPeersChanged()
     const now = this.#host.now()
     const isDue = now.mono >= peer.nextDigestAt || peer.proofs.length > 0
     if (isDue && peer.session === undefined) this.sessions.compare(peer)
@@ -456,24 +459,25 @@ export class PeerLinks {
     return (this.#host.options.role ?? 'member') !== 'member'
   }
 
-  #greeted(): Peer[] {
+  #greetedPeers(): Peer[] {
     return [...this.peers.values()].filter(({ hello }) => hello !== undefined)
   }
 
-  #peersChanged(): void {
+  #onPeersChanged(): void {
     this.order.peersChanged()
     this.#neighbours.changed(this.#host.now().mono)
-    const wanted = this.#greeted().flatMap(({ isLeaf, idleMs }) => (isLeaf ? [] : [idleMs]))
+    const wanted = this.#greetedPeers().flatMap(({ isLeaf, idleMs }) => (isLeaf ? [] : [idleMs]))
     this.#idleMs = wanted.length === 0 ? 0 : Math.min(...wanted)
   }
 
   #announceNeighbours(): void {
     const message = this.#neighbours.take()
     if (this.#isLeaf) return
-    for (const peer of this.#greeted()) if (!peer.isLeaf) this.#send(peer, 'neighbours', message)
+    for (const peer of this.#greetedPeers())
+      if (!peer.isLeaf) this.#send(peer, 'neighbours', message)
   }
 
-  #violation(peer: Peer, what: string): void {
+  #closeForViolation(peer: Peer, what: string): void {
     this.#host.count('protocolViolations', 1)
     this.#disconnect(peer, `PROTOCOL_VIOLATION: ${what}`)
   }
@@ -483,10 +487,10 @@ export class PeerLinks {
     this.#host.emit({ type: 'disconnect', peer: peer.id, reason, retryMs })
   }
 
-  #answererFor(id: string): Answerer {
+  #createAnswerer(id: string): Answerer {
     const peerOf = (): Peer | undefined => this.peers.get(id)
     return new Answerer({
-      ...this.#answering(),
+      ...this.#answererDependencies(),
       send: (type, body) => {
         const peer = peerOf()
         return peer === undefined ? 0 : this.#send(peer, type, body)
@@ -502,13 +506,13 @@ export class PeerLinks {
       },
       violation: (what) => {
         const peer = peerOf()
-        if (peer !== undefined) this.#violation(peer, `a malformed ${what}`)
+        if (peer !== undefined) this.#closeForViolation(peer, `a malformed ${what}`)
       },
     })
   }
 
   /** The dependencies that the responders for peers and for readers have in common. */
-  #answering(): ReaderLinksHost['answering'] {
+  #answererDependencies(): ReaderLinksHost['answering'] {
     return {
       replica: this.#host.replica,
       peerHash: toBinary(this.#host.options.peerHash),

@@ -152,7 +152,7 @@ export function ofNamedMap<T extends Partial<EngineOptions>>(options: T): T {
  * Returns the options for a reader. It uses format 2, has no member list, and becomes complete only
  * when a member confirms it.
  */
-export function ofReader(given: EngineOptions): EngineOptions {
+export function readerOptions(given: EngineOptions): EngineOptions {
   const options = ofNamedMap(given)
   delete options.members
   return options

@@ -39,7 +39,7 @@ export const WITHIN_MS_MAX = 60_000
  * The fraction of the timeout for gathering. If gathering times out, the peers are still asked, to
  * learn which of them are behind.
  */
-const GATHER_PART = 0.5
+const GATHER_FRACTION = 0.5
 /**
  * A peer's timeout, as a fraction of the time left after gathering. The rest is for its response.
  */
@@ -110,19 +110,19 @@ export class Converge {
       id,
       asOf: wall,
       startedAt: mono,
-      gatherBy: mono + within * GATHER_PART,
+      gatherBy: mono + within * GATHER_FRACTION,
       by: mono + within,
       rows: [],
       spreading: false,
       storeFailed: false,
     }
-    if (this.#queries.size >= QUERIES_MAX) return this.#answer(query, 'busy')
+    if (this.#queries.size >= QUERIES_MAX) return this.#emitResult(query, 'busy')
     this.#queries.set(id, query)
     for (const peer of this.#host.peers.values()) {
       const row: Row = { peer, here: undefined, there: undefined }
       query.rows.push(row)
       this.#host.proofs.want(peer, query.gatherBy, (outcome) => {
-        row.here = this.#side(peer, outcome)
+        row.here = this.#describeSide(peer, outcome)
         if (outcome === 'link-lost') row.there = { standing: 'link-lost' }
         this.#advance(query)
       })
@@ -171,13 +171,13 @@ export class Converge {
   }
 
   #end(query: Query): void {
-    if (this.#queries.delete(query.id)) this.#answer(query)
+    if (this.#queries.delete(query.id)) this.#emitResult(query)
   }
 
-  #answer(query: Query, refusal?: 'busy'): void {
+  #emitResult(query: Query, refusal?: 'busy'): void {
     const { mono } = this.#host.now()
     const peers = query.rows.map((row) => this.#resultFor(row))
-    const reason = refusal ?? this.#reasonForNo(query)
+    const reason = refusal ?? this.#failureReason(query)
     const all = peers.every(
       ({ here, there }) => here.standing === 'has-all' && there.standing === 'has-all',
     )
@@ -191,7 +191,7 @@ export class Converge {
     this.#host.emit({ type: 'convergence', id: query.id, result })
   }
 
-  #reasonForNo(query: Query): Convergence['reason'] {
+  #failureReason(query: Query): Convergence['reason'] {
     if (query.storeFailed) return 'store-failed'
     if (this.#host.hasLoss()) return 'loss'
     const { peers } = this.#host
@@ -208,7 +208,7 @@ export class Converge {
     return {
       peer: peer.id,
       ...(name === undefined ? {} : { name }),
-      here: lost ? { standing: 'link-lost' } : (here ?? this.#side(peer, 'late')),
+      here: lost ? { standing: 'link-lost' } : (here ?? this.#describeSide(peer, 'late')),
       there: lost ? { standing: 'link-lost' } : (there ?? unasked),
     }
   }
@@ -228,17 +228,21 @@ export class Converge {
 
   #reply(peer: Peer, id: number, standing: Standing): void {
     if (this.#host.peers.get(peer.id) !== peer) return
-    const { standing: why, missingMs = 0, ...rest } = this.#side(peer, this.#qualified(standing))
+    const {
+      standing: why,
+      missingMs = 0,
+      ...rest
+    } = this.#describeSide(peer, this.#overrideStanding(standing))
     const proven = why === 'has-all'
     this.#host.send(peer, 'convergeAnswer', { id, proven, why, missingMs, ...rest })
   }
 
   /** Overrides the result of a proof if this replica has diverged or lost records. */
-  #qualified(standing: Standing): Standing {
-    const ofReader = this.#host.standingOfReader()
-    if (ofReader === 'diverged') return ofReader
+  #overrideStanding(standing: Standing): Standing {
+    const readerStanding = this.#host.standingOfReader()
+    if (readerStanding === 'diverged') return readerStanding
     if (standing !== 'has-all') return standing
-    return this.#host.hasLoss() ? 'loss' : (ofReader ?? standing)
+    return this.#host.hasLoss() ? 'loss' : (readerStanding ?? standing)
   }
 
   tick(): void {
@@ -252,7 +256,7 @@ export class Converge {
     return deadline
   }
 
-  #side(peer: Peer, standing: Standing): Side {
+  #describeSide(peer: Peer, standing: Standing): Side {
     if (standing === 'has-all') return { standing, lacking: 0 }
     const { mono } = this.#host.now()
     const { context } = this.#host.replica

@@ -25,7 +25,7 @@ import { sideOf } from './converge.ts'
 import type { ConvergeHost } from './converge.ts'
 
 /** The retry delay for a peer that has not confirmed. */
-const ASK_AGAIN_MS = 250
+const RETRY_MS = 250
 /**
  * A peer that was in sync at the last comparison counts as confirmed without a response, after this
  * delay. The delay lets it announce that it is stopping too.
@@ -49,7 +49,7 @@ interface Ask {
   /** This replica's dot count when the request was sent. */
   dots: number
   /** Monotonic time of the next retry; Infinity while a request is pending, or once confirmed. */
-  againAt: number
+  retryAt: number
   answer: Side | undefined
 }
 
@@ -98,13 +98,13 @@ export class Drain {
       stored: undefined,
       isDrained: false,
     }
-    for (const peer of this.#host.peers.values()) this.#announce(peer)
+    for (const peer of this.#host.peers.values()) this.#sendStopping(peer)
     this.advance()
   }
 
   /** Called when a peer's hello has arrived. */
   linked(peer: Peer): void {
-    this.#announce(peer)
+    this.#sendStopping(peer)
     this.advance()
   }
 
@@ -121,7 +121,7 @@ export class Drain {
     const isNews = drained && peer.stopping !== 'drained'
     peer.stopping = drained ? 'drained' : 'draining'
     const run = this.#run
-    if (run !== undefined && isNews && this.#running().length > 0) {
+    if (run !== undefined && isNews && this.#runningPeers().length > 0) {
       // The peer may rely on this daemon to pass on its changes. Discard older confirmations.
       const { dots } = this.#host.replica.context
       for (const [other, ask] of run.asks) if (ask.dots !== dots) run.asks.delete(other)
@@ -134,7 +134,7 @@ export class Drain {
     const ask = this.#run?.asks.get(peer)
     if (ask?.id !== wire.id) return
     ask.answer = sideOf(wire)
-    if (!wire.proven) ask.againAt = this.#host.now().mono + ASK_AGAIN_MS
+    if (!wire.proven) ask.retryAt = this.#host.now().mono + RETRY_MS
     this.advance()
   }
 
@@ -142,7 +142,7 @@ export class Drain {
     const run = this.#run
     if (run === undefined) return Infinity
     const asks = run.stored === undefined ? this.#receivers().map((peer) => run.asks.get(peer)) : []
-    return Math.min(run.by, run.silentAt, ...asks.map((ask) => ask?.againAt ?? Infinity))
+    return Math.min(run.by, run.silentAt, ...asks.map((ask) => ask?.retryAt ?? Infinity))
   }
 
   advance(): void {
@@ -150,28 +150,28 @@ export class Drain {
     if (run === undefined) return
     const { mono } = this.#host.now()
     if (mono >= run.silentAt) run.silentAt = Infinity
-    run.stored ??= this.#stored(run, mono >= run.by)
+    run.stored ??= this.#checkStored(run, mono >= run.by)
     const peers = [...this.#host.peers.values()]
     const isDone = run.stored !== undefined
     if (isDone && !run.isDrained) {
       run.isDrained = true
-      for (const peer of peers) this.#announce(peer)
+      for (const peer of peers) this.#sendStopping(peer)
     }
     const isNeeded = peers.some(({ stopping }) => stopping === 'draining')
     if (peers.length === 0 || mono >= run.by || (isDone && !isNeeded)) return this.#end(run)
     if (isDone) return
     for (const peer of this.#receivers()) {
-      if (mono >= (run.asks.get(peer)?.againAt ?? mono)) this.#ask(run, peer)
+      if (mono >= (run.asks.get(peer)?.retryAt ?? mono)) this.#ask(run, peer)
     }
   }
 
-  #running(): Peer[] {
+  #runningPeers(): Peer[] {
     return [...this.#host.peers.values()].filter(({ stopping }) => stopping === undefined)
   }
 
   /** The peers to drain to: the running ones, or all if none is running. */
   #receivers(): Peer[] {
-    const running = this.#running()
+    const running = this.#runningPeers()
     const peers = running.length > 0 ? running : [...this.#host.peers.values()]
     return peers.filter(({ hello }) => hello !== undefined)
   }
@@ -184,7 +184,7 @@ export class Drain {
     return this.#hasAllSources && this.#host.isNew()
   }
 
-  #stored(run: Run, isLate: boolean): Run['stored'] {
+  #checkStored(run: Run, isLate: boolean): Run['stored'] {
     const { dots } = this.#host.replica.context
     const isCopy = this.#isPartialCopy()
     const hasAll = (peer: Peer): boolean => {
@@ -192,7 +192,7 @@ export class Drain {
       if (answer !== undefined && (isCopy || answer.standing === 'has-all')) return true
       return !run.leaves && run.silentAt === Infinity && (isCopy || agreedDots(peer) === dots)
     }
-    const running = this.#running()
+    const running = this.#runningPeers()
     const holders = running.filter(hasAll)
     const [one] = holders
     if (one !== undefined) {
@@ -213,13 +213,13 @@ export class Drain {
   #ask(run: Run, peer: Peer): void {
     const id = this.#nextId--
     const { dots } = this.#host.replica.context
-    run.asks.set(peer, { id, dots, againAt: Infinity, answer: run.asks.get(peer)?.answer })
+    run.asks.set(peer, { id, dots, retryAt: Infinity, answer: run.asks.get(peer)?.answer })
     const leftMs = this.#isPartialCopy() ? 0 : run.by - this.#host.now().mono
     const withinMs = Math.ceil(leftMs * ANSWER_TIME_SHARE)
     this.#host.send(peer, 'convergeAsk', { id, withinMs })
   }
 
-  #announce(peer: Peer): void {
+  #sendStopping(peer: Peer): void {
     if (this.#run === undefined || peer.hello === undefined) return
     this.#host.send(peer, 'stopping', { drained: this.#run.isDrained, leaves: this.#run.leaves })
   }
@@ -230,10 +230,10 @@ export class Drain {
 
   #end(run: Run): void {
     this.#run = undefined
-    this.#host.emit({ type: 'drained', id: run.id, result: this.#result(run) })
+    this.#host.emit({ type: 'drained', id: run.id, result: this.#buildResult(run) })
   }
 
-  #result({ stored, asks }: Run): DrainResult {
+  #buildResult({ stored, asks }: Run): DrainResult {
     const { dots } = this.#host.replica.context
     if (stored !== undefined)
       return { outcome: stored.outcome, peers: stored.peers, unconfirmed: 0 }

@@ -27,15 +27,15 @@ import type { Peer } from '../peers/peer.ts'
 import type { LinkBodies } from '../wire/link.ts'
 import { barrier } from '../work.ts'
 
-const NAMED_MAX = 1024
+const LISTED_MEMBERS_MAX = 1024
 const LAGGARDS_MAX = 128
 const TEXT_MAX = 256
 /**
  * Fractions of the timeout. Gathering takes as long as spreading, and each level reserves some time
  * for itself.
  */
-const GATHER_PART = 0.5
-const LEVEL_PART = 0.85
+const GATHER_FRACTION = 0.5
+const LEVEL_FRACTION = 0.85
 
 /** The kinds of report. `already`: the sender has another parent. */
 const STEP = { already: 1, gathered: 2, done: 3 } as const
@@ -86,7 +86,11 @@ export class FleetConverge {
     const id = toBinary(this.#host.randomBytes(ECHO_ID_BYTES))
     const client = { id: clientId, asOf: wall, startedAt: mono }
     const within = Math.min(Math.max(withinMs, 0), WITHIN_MS_MAX)
-    const question = this.#create({ id, parent: undefined, client }, within * GATHER_PART, within)
+    const question = this.#create(
+      { id, parent: undefined, client },
+      within * GATHER_FRACTION,
+      within,
+    )
     if (this.#makeRoom()) return this.#gather(question)
     this.#addLaggard(question, { ...this.#host.self, why: 'busy' })
     this.#end(question)
@@ -133,7 +137,7 @@ export class FleetConverge {
     question.isSpreadAsked = true
     const { mono } = this.#host.now()
     question.by = Math.min(question.by, mono + wire.withinMs)
-    this.#prove(question, peer, mono + (question.by - mono) * LEVEL_PART, () =>
+    this.#prove(question, peer, mono + (question.by - mono) * LEVEL_FRACTION, () =>
       this.#afterSyncedCommit(question, () => this.#spread(question)),
     )
   }
@@ -199,7 +203,7 @@ export class FleetConverge {
 
   #gather(question: Question): void {
     const { id, parent, gatherBy, by } = question
-    const times = { gatherMs: this.#msForChild(gatherBy), withinMs: this.#msForChild(by) }
+    const times = { gatherMs: this.#childTimeoutMs(gatherBy), withinMs: this.#childTimeoutMs(by) }
     this.#questions.set(id, question)
     question.gather = new Echo(gatherBy, {
       // A peer without a hello is not asked, but still awaited, so it becomes a laggard.
@@ -219,7 +223,7 @@ export class FleetConverge {
 
   #spread(question: Question): void {
     const { id, by, children } = question
-    const withinMs = this.#msForChild(by)
+    const withinMs = this.#childTimeoutMs(by)
     question.children = new Set()
     question.spread = new Echo(by, {
       ask: (peer) => this.#host.send(peer, 'tourSpread', { tour: fromBinary(id), withinMs }),
@@ -252,7 +256,7 @@ export class FleetConverge {
   /** Proves that this replica has all changes of the peer. On failure this daemon is a laggard. */
   #prove(question: Question, peer: Peer, by: number, done: () => void): void {
     this.#host.proofs.want(peer, by, (outcome) => {
-      if (outcome !== 'has-all') this.#addLaggard(question, this.#selfBehind(peer, outcome))
+      if (outcome !== 'has-all') this.#addLaggard(question, this.#selfAsLaggard(peer, outcome))
       done()
     })
   }
@@ -279,8 +283,8 @@ export class FleetConverge {
   }
 
   /** The timeout for a child: a fraction of the time until `by`. The rest is for its response. */
-  #msForChild(by: number): number {
-    return Math.ceil(Math.max(by - this.#host.now().mono, 0) * LEVEL_PART)
+  #childTimeoutMs(by: number): number {
+    return Math.ceil(Math.max(by - this.#host.now().mono, 0) * LEVEL_FRACTION)
   }
 
   // The result.
@@ -288,7 +292,7 @@ export class FleetConverge {
   #addResult(question: Question, wire: LinkBodies['tourReport']): void {
     question.count += Math.max(wire.count, 1)
     const members = wire.members.filter((member) => member.length <= TEXT_MAX)
-    question.members.push(...members.slice(0, NAMED_MAX - question.members.length))
+    question.members.push(...members.slice(0, LISTED_MEMBERS_MAX - question.members.length))
     for (const { peer, name, why, lacking, missingMs } of wire.laggards) {
       this.#addLaggard(question, {
         peer: peer.slice(0, TEXT_MAX),
@@ -310,7 +314,7 @@ export class FleetConverge {
   }
 
   /** Describes this daemon as a laggard, with its lag behind the peer. */
-  #selfBehind(peer: Peer, why: Standing): Laggard {
+  #selfAsLaggard(peer: Peer, why: Standing): Laggard {
     const { context } = this.#host.replica
     const lacking = peer.dotsBehind(context)
     const since = peer.behindSince(context)

@@ -35,7 +35,7 @@ export class Freshness {
   }
 
   /** Invalidates all proofs after a suspend or a clock step, because their age is now unknown. */
-  timeMoved(): void {
+  invalidateProofs(): void {
     for (const peer of this.#host.peers.values()) {
       peer.provenAt = undefined
       if (peer.session !== undefined) peer.session.isOutdated = true
@@ -48,7 +48,7 @@ export class Freshness {
    */
   ask(id: number, staleMs: number, withinMs: number): void {
     const { mono } = this.#host.now()
-    const stale = this.#stale(staleMs, mono)
+    const stale = this.#stalePeers(staleMs, mono)
     if (stale.length === 0 || this.#waiting >= WAITS_MAX) return this.#answer(id, mono)
     const question: Question = { open: stale.length }
     this.#waiting++
@@ -62,7 +62,7 @@ export class Freshness {
     }
   }
 
-  #stale(staleMs: number, mono: number): Peer[] {
+  #stalePeers(staleMs: number, mono: number): Peer[] {
     return [...this.#host.peers.values()].filter(
       ({ provenAt }) => provenAt === undefined || mono - provenAt > staleMs,
     )

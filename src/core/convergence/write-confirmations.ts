@@ -44,7 +44,7 @@ const WITHIN_MS_MAX = 10 * 60_000
  */
 const FETCH_AFTER_MS = 250
 /** The cap of the exponential backoff for further pulls: the usual anti-entropy interval. */
-const FETCH_AGAIN_MAX_MS = 5_000
+const FETCH_RETRY_MAX_MS = 5_000
 /** If the neighbours have not confirmed within this time, they relay the request. */
 const RELAY_AFTER_MS = 1_000
 const RELAY_BYTES = 8
@@ -106,7 +106,7 @@ export class WriteConfirmations {
   // Clients.
 
   confirm(id: number, target: Target, wanted: number, withinMs: number): void {
-    const by = this.#until(withinMs)
+    const by = this.#deadlineAfter(withinMs)
     const relayAt = this.#host.now().mono + RELAY_AFTER_MS
     const one = {
       id,
@@ -118,7 +118,7 @@ export class WriteConfirmations {
       relayAt,
       parent: undefined,
     }
-    if (wanted <= 0 || !this.#makeRoom() || tooMany(target)) return this.#finish(one)
+    if (wanted <= 0 || !this.#makeRoom() || exceedsDotLimit(target)) return this.#finish(one)
     this.#confirmations.set(id, one)
     if (wanted > this.#host.peers.size) this.#startRelay(one)
     else this.#askAll(one)
@@ -159,10 +159,10 @@ export class WriteConfirmations {
   await(id: number, target: Target, withinMs: number): void {
     const waits = this.#waits.filter(({ peer }) => peer === undefined).length
     const done = (covered: boolean): void => {
-      const missing = covered ? 0 : Math.max(this.#missing(target), 1)
+      const missing = covered ? 0 : Math.max(this.#countMissing(target), 1)
       this.#host.emit({ type: 'awaited', id, missing })
     }
-    if (this.#isHere(target)) return done(true)
+    if (this.#hasArrived(target)) return done(true)
     if (waits >= WAITS_MAX) return done(false)
     this.#wait(target, withinMs, undefined, done)
   }
@@ -173,8 +173,7 @@ export class WriteConfirmations {
   }
 
   #ask({ id, target, by, relay, wanted, parent }: Confirmation, peer: Peer): void {
-    if (peer.hello === undefined || (parent !== undefined && !isOutOfReach(peer, parent.peer)))
-      return
+    if (peer.hello === undefined || (parent !== undefined && !needsRelay(peer, parent.peer))) return
     const table = new ActorTable()
     const withinMs = Math.ceil(Math.max(by - this.#host.now().mono, 0))
     const dots = table.dots(target.dots)
@@ -207,23 +206,23 @@ export class WriteConfirmations {
     const actors = decodeActors(wire.actors)
     const dots = actors && decodeDots(wire.dots, actors)
     const gone = actors && decodeDots(wire.gone, actors)
-    if (dots === undefined || gone === undefined || tooMany({ dots, gone })) return false
+    if (dots === undefined || gone === undefined || exceedsDotLimit({ dots, gone })) return false
     if (this.#waits.filter((wait) => wait.peer === peer).length >= ASKS_MAX) return true
-    if (peer.isLeaf && this.#bytesFor(peer) > this.#host.replica.memory.bufferBytes) return true
+    if (peer.isLeaf && this.#pendingBytes(peer) > this.#host.replica.memory.bufferBytes) return true
     const target = { dots, gone }
-    const by = this.#until(wire.withinMs)
+    const by = this.#deadlineAfter(wire.withinMs)
     const answer = (covered: boolean): void => {
       if (!covered) return
       this.#answerWhenDurable(peer, wire.id)
       this.#relay(peer, wire, target, by)
     }
-    if (this.#isHere(target)) answer(true)
+    if (this.#hasArrived(target)) answer(true)
     else this.#wait(target, wire.withinMs, peer, answer)
     return true
   }
 
   /** The memory used by a peer's pending and relayed requests (N4). */
-  #bytesFor(peer: Peer): number {
+  #pendingBytes(peer: Peer): number {
     let bytes = 0
     for (const wait of this.#waits) if (wait.peer === peer) bytes += bytesOf(wait.target)
     for (const { parent, target } of this.#confirmations.values()) {
@@ -239,7 +238,7 @@ export class WriteConfirmations {
   #relay(from: Peer, wire: LinkBodies['coverAsk'], target: Target, by: number): void {
     if (wire.relay?.length !== RELAY_BYTES) return
     const relay = toBinary(wire.relay)
-    const hasOthers = [...this.#host.peers.values()].some((peer) => isOutOfReach(peer, from))
+    const hasOthers = [...this.#host.peers.values()].some((peer) => needsRelay(peer, from))
     if (!hasOthers || !this.#rememberRelay(relay) || !this.#makeRoom()) return
     const id = -1 - (this.#relays++ % 2 ** 31)
     const parent = { peer: from, id: wire.id }
@@ -261,12 +260,12 @@ export class WriteConfirmations {
 
   #wait(target: Target, withinMs: number, peer: Peer | undefined, done: Wait['done']): void {
     const fetchAt = this.#host.now().mono + FETCH_AFTER_MS
-    this.#waits.push({ target, by: this.#until(withinMs), fetchAt, fetches: 0, peer, done })
+    this.#waits.push({ target, by: this.#deadlineAfter(withinMs), fetchAt, fetches: 0, peer, done })
   }
 
   /** Ends the waits that a commit has satisfied. */
   committed(): void {
-    if (this.#waits.length > 0) this.#settle((wait) => this.#isHere(wait.target), true)
+    if (this.#waits.length > 0) this.#settle((wait) => this.#hasArrived(wait.target), true)
   }
 
   linkLost(peer: Peer): void {
@@ -302,34 +301,34 @@ export class WriteConfirmations {
 
   /** Pulls the write from the requesting peer, or for a client from any peer that may have it. */
   #fetch(wait: Wait, mono: number): void {
-    wait.fetchAt = mono + Math.min(FETCH_AFTER_MS * 2 ** ++wait.fetches, FETCH_AGAIN_MAX_MS)
+    wait.fetchAt = mono + Math.min(FETCH_AFTER_MS * 2 ** ++wait.fetches, FETCH_RETRY_MAX_MS)
     for (const peer of wait.peer === undefined ? this.#host.peers.values() : [wait.peer]) {
       if (peer.proofs.length > 0 || peer.proving.length > 0) continue
       this.#host.proofs.want(peer, wait.by, () => undefined)
     }
   }
 
-  #isHere(target: Target): boolean {
-    return this.#missing(target) === 0
+  #hasArrived(target: Target): boolean {
+    return this.#countMissing(target) === 0
   }
 
   /**
    * Counts the target's dots that are not applied yet, and its removed items that are still held.
    */
-  #missing({ dots, gone }: Target): number {
+  #countMissing({ dots, gone }: Target): number {
     const { replica } = this.#host
     const uncovered = dots.filter((dot) => !replica.watermarks.covers(dot))
     const held = gone.filter((dot) => replica.held(dot.actor, dot.counter) !== undefined)
     return uncovered.length + held.length
   }
 
-  #until(withinMs: number): number {
+  #deadlineAfter(withinMs: number): number {
     return this.#host.now().mono + Math.min(Math.max(withinMs, 0), WITHIN_MS_MAX)
   }
 }
 
 /** Whether `from` has no link of its own to `peer`. */
-function isOutOfReach(peer: Peer, from: Peer): boolean {
+function needsRelay(peer: Peer, from: Peer): boolean {
   return peer !== from && peer.hello !== undefined && !from.neighbours.has(peer.hello.nonce)
 }
 
@@ -337,6 +336,6 @@ function bytesOf({ dots, gone }: Target): number {
   return QUESTION_BYTES + DOT_BYTES * (dots.length + gone.length)
 }
 
-function tooMany({ dots, gone }: Target): boolean {
+function exceedsDotLimit({ dots, gone }: Target): boolean {
   return dots.length + gone.length > AWAITED_DOTS_MAX
 }

@@ -246,11 +246,11 @@ export class GenerationIndex {
   #markChanged(generation: Generation): void {
     if (this.#changed.has(generation)) return
     this.#changed.add(generation)
-    if (this.#empty.delete(generation)) this.#addUpEmpty(generation, -1)
+    if (this.#empty.delete(generation)) this.#updateEmptySize(generation, -1)
     else if (generation.deadline !== NEVER) this.#byDeadline.delete(generation)
   }
 
-  #addUpEmpty({ records, bytes }: Generation, by: 1 | -1): void {
+  #updateEmptySize({ records, bytes }: Generation, by: 1 | -1): void {
     this.#emptySize.items += by * records
     this.#emptySize.bytes += by * bytes
   }
@@ -262,13 +262,13 @@ export class GenerationIndex {
     for (const generation of this.#changed) {
       if (generation.cells?.isEmpty === true) this.#dropCells(generation)
       this.#onChange(generation)
-      this.#measure(generation)
+      this.#recompute(generation)
       const { values, records, deadline, cells } = generation
       if (values > 0) {
         if (deadline !== NEVER) this.#byDeadline.insert(generation)
       } else if (records > 0) {
         this.#empty.add(generation)
-        this.#addUpEmpty(generation, 1)
+        this.#updateEmptySize(generation, 1)
       } else if (cells === undefined) this.#table.delete(generation)
     }
     this.#changed.clear()
@@ -288,7 +288,7 @@ export class GenerationIndex {
     return generation.records === 0 ? [] : this.#held.findSiblings(generation.name)
   }
 
-  #measure(generation: Generation): void {
+  #recompute(generation: Generation): void {
     const { cells } = generation
     const strings = this.#stringsOf(generation)
     const records = this.#recordsOf(generation)
@@ -298,14 +298,15 @@ export class GenerationIndex {
     for (const item of [...strings, ...records]) generation.bytes += sizeOf(item)
     if (records.length > 0) generation.deadline = latestDeadline(records)
     else if (generation.values === 0) generation.deadline = NEVER
-    else generation.deadline = Math.max(latestDeadline(strings), this.#latestOfCells(generation))
+    else
+      generation.deadline = Math.max(latestDeadline(strings), this.#latestCellDeadline(generation))
   }
 
   /**
    * The latest deadline among a generation's cells. It scans them only in a rare case: there is no
    * expiry record, and all cells with the cached latest deadline were removed.
    */
-  #latestOfCells(generation: Generation): number {
+  #latestCellDeadline(generation: Generation): number {
     const { cells, key } = generation
     if (cells === undefined || cells.items === 0) return 0
     if (cells.atLatest > 0) return cells.latest

@@ -13,12 +13,12 @@ interface Entry {
 const NONE: readonly never[] = []
 
 /** The generations of a key that has more than one, by id. */
-class Several<T> extends Map<string, T> {
+class GenerationsById<T> extends Map<string, T> {
   withCells: readonly T[] = NONE
 }
 
 export class GenerationTable<T extends Entry> {
-  readonly #byKey = new Map<string, T | Several<T>>()
+  readonly #byKey = new Map<string, T | GenerationsById<T>>()
   #size = 0
 
   get size(): number {
@@ -27,7 +27,7 @@ export class GenerationTable<T extends Entry> {
 
   *all(): Generator<T, undefined> {
     for (const found of this.#byKey.values()) {
-      if (found instanceof Several) yield* found.values()
+      if (found instanceof GenerationsById) yield* found.values()
       else yield found
     }
     return undefined
@@ -39,14 +39,14 @@ export class GenerationTable<T extends Entry> {
 
   get(key: string, id: string): T | undefined {
     const found = this.#byKey.get(key)
-    if (found instanceof Several) return found.get(id)
+    if (found instanceof GenerationsById) return found.get(id)
     return found?.id === id ? found : undefined
   }
 
   /** The generations of a key that have fields or members. */
   withCells(key: string): readonly T[] {
     const found = this.#byKey.get(key)
-    if (found instanceof Several) return found.withCells
+    if (found instanceof GenerationsById) return found.withCells
     return found?.cells === undefined ? NONE : [found]
   }
 
@@ -55,9 +55,9 @@ export class GenerationTable<T extends Entry> {
     this.#size++
     const found = this.#byKey.get(entry.key)
     if (found === undefined) this.#byKey.set(entry.key, entry)
-    else if (found instanceof Several) found.set(entry.id, entry)
+    else if (found instanceof GenerationsById) found.set(entry.id, entry)
     else {
-      const several = new Several<T>().set(found.id, found).set(entry.id, entry)
+      const several = new GenerationsById<T>().set(found.id, found).set(entry.id, entry)
       several.withCells = this.withCells(entry.key)
       this.#byKey.set(entry.key, several)
     }
@@ -66,7 +66,7 @@ export class GenerationTable<T extends Entry> {
   /** Must be called when a generation gains its first cell or loses its last. */
   cellsChanged(entry: T): void {
     const found = this.#byKey.get(entry.key)
-    if (!(found instanceof Several)) return
+    if (!(found instanceof GenerationsById)) return
     const others = found.withCells.filter((one) => one !== entry)
     found.withCells = entry.cells === undefined ? others : [...others, entry]
   }
@@ -75,7 +75,7 @@ export class GenerationTable<T extends Entry> {
   delete({ key, id }: T): void {
     this.#size--
     const found = this.#byKey.get(key)
-    if (!(found instanceof Several)) return void this.#byKey.delete(key)
+    if (!(found instanceof GenerationsById)) return void this.#byKey.delete(key)
     found.delete(id)
     if (found.size === 1) for (const last of found.values()) this.#byKey.set(key, last)
   }

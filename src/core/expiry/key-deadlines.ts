@@ -48,7 +48,7 @@ export class KeyDeadlines {
   /** Monotonic time when the next key expires. */
   deadline({ wall, mono }: Now): number {
     if (Math.floor(wall) < this.#notifiedUntil) return mono
-    const old = this.#ends.size === 0 ? undefined : this.#after(this.#notifiedUntil).take()
+    const old = this.#ends.size === 0 ? undefined : this.#expiringAfter(this.#notifiedUntil).take()
     const { generations } = this.#replica
     const next = generations.expires
       ? generations.endingAfter(this.#notifiedUntil).take()
@@ -87,14 +87,14 @@ export class KeyDeadlines {
   between(notified: number, until: number): { keys: Set<string>; until: number } {
     const keys = new Set<string>()
     const from = Math.min(notified, until)
-    const reached = gather(this.#after(from), keys, notified, until)
+    const reached = gather(this.#expiringAfter(from), keys, notified, until)
     return {
       keys,
       until: gather(this.#replica.generations.endingAfter(from), keys, notified, reached),
     }
   }
 
-  #after(moment: number): Cursor<End> {
+  #expiringAfter(moment: number): Cursor<End> {
     return this.#inOrder.from(({ deadline }) => deadline - moment, { inclusive: false })
   }
 

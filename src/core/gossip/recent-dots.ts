@@ -19,17 +19,17 @@ interface Run extends DotRange {
 }
 
 export class RecentDots {
-  readonly #forMs: number
+  readonly #windowMs: number
   #runs: Run[] = []
 
   /** `forMs`: for how long a dot is recent, milliseconds. */
   constructor(forMs: number) {
-    this.#forMs = forMs
+    this.#windowMs = forMs
   }
 
   add(dots: readonly Dot[], mono: number): void {
     // Prune here too, because otherwise only a pull would.
-    if ((this.#runs[0]?.at ?? mono) < mono - 2 * this.#forMs) this.#drop(mono)
+    if ((this.#runs[0]?.at ?? mono) < mono - 2 * this.#windowMs) this.#prune(mono)
     for (const { actor, counter } of dots) {
       const last = this.#runs.at(-1)
       if (last?.actor === actor && last.to + 1 === counter && last.at === mono) last.to = counter
@@ -39,12 +39,12 @@ export class RecentDots {
   }
 
   at(mono: number): Map<ActorId, Intervals> {
-    this.#drop(mono)
+    this.#prune(mono)
     return gather(this.#runs)
   }
 
-  #drop(mono: number): void {
-    const oldest = mono - this.#forMs
+  #prune(mono: number): void {
+    const oldest = mono - this.#windowMs
     const firstRecent = this.#runs.findIndex((run) => run.at > oldest)
     if (firstRecent === -1) this.#runs = []
     else this.#runs.splice(0, firstRecent)

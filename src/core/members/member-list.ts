@@ -248,7 +248,7 @@ export class MemberList {
 
   /** Updates this daemon's own record. `isGone` announces that it leaves the fleet. */
   describe(fields: Partial<Pick<MemberFields, 'secrets' | 'isNew' | 'isGone' | 'format'>>): void {
-    this.#rewrite(this.#self, fields)
+    this.#updateRecord(this.#self, fields)
   }
 
   /** Replaces the membership with exactly these holders and this daemon. */
@@ -280,7 +280,7 @@ export class MemberList {
       const { isGoneElsewhere = false, isReachable, record } = entry
       if (!isGoneElsewhere || isReachable || record.isGone) continue
       const fields = { isGone: true, links: [], leaves: [] }
-      this.#rewrite(entry, fields, Math.max(record.version, Math.floor(wall)))
+      this.#updateRecord(entry, fields, Math.max(record.version, Math.floor(wall)))
     }
   }
 
@@ -288,7 +288,7 @@ export class MemberList {
   retire(peer: string, now: Now, replacedBy?: string): void {
     const entry = this.#entries.get(peer) ?? this.#addUnlisted(peer, now)
     if (entry === undefined || entry === this.#self) return
-    this.#rewrite(entry, { isGone: true, replacedBy, links: [], leaves: [] })
+    this.#updateRecord(entry, { isGone: true, replacedBy, links: [], leaves: [] })
   }
 
   /**
@@ -319,7 +319,7 @@ export class MemberList {
       added.firstSeen = now.wall - knownMs
       this.#setLastSeen(added, silentMs, now)
     } else if (!isNewer(record, entry.record)) return
-    else if (entry === this.#self) this.#rewrite(entry, {}, record.version)
+    else if (entry === this.#self) this.#updateRecord(entry, {}, record.version)
     else {
       const isFirst = this.hasHolders && entry.record.version === 0
       this.#setRecord(entry, record)
@@ -387,7 +387,7 @@ export class MemberList {
 
   /** Updates the links in this daemon's own record, and recomputes which members are reachable. */
   settle({ synced, legacy }: Neighbours, now: Now): void {
-    this.#writeProxies(legacy, now)
+    this.#writeProxyRecords(legacy, now)
     const byShortId = new Map([...this.#entries.values()].map((entry) => [entry.shortId, entry]))
     const idsOf = (peers: Iterable<string>): Set<string> =>
       new Set([...peers].flatMap((peer) => this.#entries.get(peer)?.shortId ?? []))
@@ -405,11 +405,11 @@ export class MemberList {
       }
     }
     const own = this.#self.record
-    const links = neighboursToName(own.links, idsOf(synced), walk, (id) => reached.has(id))
+    const links = neighboursToAdvertise(own.links, idsOf(synced), walk, (id) => reached.has(id))
     const isPresent = (id: string): boolean => reached.has(id) || seen.has(id)
     const heard = idsOf([...legacy.keys(), ...this.#legacyReported.keys()])
-    const leaves = neighboursToName(own.leaves, heard, (id) => seen.add(id), isPresent)
-    this.#rewrite(this.#self, { links, leaves })
+    const leaves = neighboursToAdvertise(own.leaves, heard, (id) => seen.add(id), isPresent)
+    this.#updateRecord(this.#self, { links, leaves })
     for (const entry of this.#entries.values())
       this.#setReachable(entry, isPresent(entry.shortId), now)
     this.#retireGoneHolders(now)
@@ -420,15 +420,15 @@ export class MemberList {
    * Writes proxy records for legacy members, which keep no list. The name and release of a direct
    * neighbour are authoritative; a second-hand report only fills in missing ones.
    */
-  #writeProxies(legacy: Neighbours['legacy'], now: Now): void {
+  #writeProxyRecords(legacy: Neighbours['legacy'], now: Now): void {
     for (const [peer, { name = '', release }] of legacy) {
       const entry = this.#entries.get(peer) ?? this.#addProxy(peer, { name, release }, now)
-      if (entry !== undefined) this.#rewrite(entry, { ...blankFields(peer), name, release })
+      if (entry !== undefined) this.#updateRecord(entry, { ...blankFields(peer), name, release })
     }
     for (const [peer, { name, release }] of this.#legacyReported) {
       const entry = this.#entries.get(peer) ?? this.#addProxy(peer, { name, release }, now)
       if (entry?.record.isProxy !== true || entry.record.name !== '' || name === undefined) continue
-      this.#rewrite(entry, { name, release })
+      this.#updateRecord(entry, { name, release })
     }
   }
 
@@ -452,7 +452,7 @@ export class MemberList {
    * Writes a new version of a record, if a field changes or the version `refuted` must be
    * superseded.
    */
-  #rewrite(entry: Entry, fields: Partial<MemberFields>, refuted?: number): void {
+  #updateRecord(entry: Entry, fields: Partial<MemberFields>, refuted?: number): void {
     const { record } = entry
     const next = { ...record, ...fields, version: record.version }
     const { hash } = this.#options
@@ -550,7 +550,7 @@ export function isDismissed({ record, isReachable, isForgotten }: MemberEntry): 
  * The neighbours that a record must advertise: those already advertised that are still linked, and
  * each other one that no advertised path reaches.
  */
-function neighboursToName(
+function neighboursToAdvertise(
   before: readonly string[],
   real: ReadonlySet<string>,
   follow: (id: string) => void,

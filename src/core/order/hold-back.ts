@@ -113,7 +113,7 @@ export class HoldBack {
         continue
       }
       const isAlone = span.first === span.last && delta.announcedBytes === 0
-      if (isAlone && isNext(change, span, [delta])) this.#apply(change, span, [delta], true)
+      if (isAlone && isNextInOrder(change, span, [delta])) this.#apply(change, span, [delta], true)
       else this.#hold(change, author, delta, span)
     }
     this.notePeerAlive(author)
@@ -133,7 +133,7 @@ export class HoldBack {
       bytes: 0,
       needsSync: false,
       run: (change) => {
-        const queue = this.#queueOf(change, author, dot)
+        const queue = this.#getOrCreateQueue(change, author, dot)
         queue.messages.set(id, { counter: dot.counter, since: this.#host.now().mono })
         this.notePeerAlive(author)
       },
@@ -147,7 +147,7 @@ export class HoldBack {
     const { dot, item, supersedes } = delta
     const isFull = this.#queues.size * QUEUE_BYTES > STAGING_SHARE * this.#host.staging.bytesMax
     if (isFull && !this.#queues.has(dot.actor)) return this.#host.count('gossipDropped', 1)
-    const queue = this.#queueOf(change, author, { actor: dot.actor, counter: span.last })
+    const queue = this.#getOrCreateQueue(change, author, { actor: dot.actor, counter: span.last })
     if (delta.announcedBytes > 0) return
     const write = queue.writes.get(span.first) ?? { span, deltas: new Map(), bytes: 0 }
     // Two processes that write under one actor (R14) can disagree about where a write ends.
@@ -156,12 +156,12 @@ export class HoldBack {
     write.deltas.set(dot.counter, delta)
     const bytes = MUTATION_OVERHEAD_BYTES + SUPERSEDED_DOT_BYTES * supersedes.length
     this.#addBytes(queue, write, bytes + (item?.envelopeBytes ?? 0))
-    if (isWhole(write)) queue.hidden.set(write, this.#host.now().mono)
+    if (hasAllDeltas(write)) queue.hidden.set(write, this.#host.now().mono)
     // A large write spans many payloads. Do not pull it while they are still arriving.
     if (span.first === queue.applied + 1) this.#restartPullTimer(queue)
   }
 
-  #queueOf(change: Change, author: string, { actor, counter }: Dot): Queue {
+  #getOrCreateQueue(change: Change, author: string, { actor, counter }: Dot): Queue {
     let queue = this.#queues.get(actor)
     if (queue === undefined) {
       const { applied } = change.watermarks.of(actor)
@@ -206,8 +206,9 @@ export class HoldBack {
     let hasMoved = false
     for (let next = applied + 1; ;) {
       const write = queue.writes.get(next)
-      const deltas = write !== undefined && isWhole(write) ? deltasOf(write) : undefined
-      if (write === undefined || deltas === undefined || !isNext(change, write.span, deltas)) break
+      const deltas = write !== undefined && hasAllDeltas(write) ? deltasOf(write) : undefined
+      if (write === undefined || deltas === undefined || !isNextInOrder(change, write.span, deltas))
+        break
       this.#apply(change, write.span, deltas, true)
       this.#drop(queue, write)
       next = write.span.last + 1
@@ -370,7 +371,7 @@ export class HoldBack {
   }
 }
 
-function isWhole({ span, deltas }: HeldWrite): boolean {
+function hasAllDeltas({ span, deltas }: HeldWrite): boolean {
   return deltas.size === span.last - span.first + 1
 }
 
@@ -381,10 +382,15 @@ function deltasOf({ span, deltas }: HeldWrite): Delta[] {
 /**
  * Whether a write directly follows its actor's `applied` watermark, and waits for no other actor.
  */
-function isNext({ watermarks }: Change, { first }: WriteSpan, deltas: readonly Delta[]): boolean {
+function isNextInOrder(
+  { watermarks }: Change,
+  { first }: WriteSpan,
+  deltas: readonly Delta[],
+): boolean {
   const { dot, follows } = deltas[0]!
   if (watermarks.of(dot.actor).applied !== first - 1) return false
-  if (follows !== undefined && !watermarks.needsNoWait(follows)) return false
-  const isReady = (gone: Dot): boolean => gone.actor === dot.actor || watermarks.needsNoWait(gone)
+  if (follows !== undefined && !watermarks.isDependencyMet(follows)) return false
+  const isReady = (gone: Dot): boolean =>
+    gone.actor === dot.actor || watermarks.isDependencyMet(gone)
   return deltas.every(({ supersedes }) => supersedes.every(isReady))
 }

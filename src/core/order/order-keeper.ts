@@ -114,7 +114,7 @@ export class OrderKeeper {
     const { watermarks } = this.#host.replica
     this.#findOlderMembers()
     if (watermarks.isKept && this.#lostAt === undefined) return
-    this.#noteState()
+    this.#trackOutOfOrder()
     if (this.#isCommitting) return
     const { isVerified } = watermarks.state
     if (watermarks.isOff) {
@@ -144,7 +144,7 @@ export class OrderKeeper {
     replica.watermarks.isOff = older.size > 0
   }
 
-  #noteState(): void {
+  #trackOutOfOrder(): void {
     const { isKept, isOff, outOfOrder } = this.#host.replica.watermarks
     const { mono } = this.#host.now()
     if (!isKept && !isOff && this.#lostAt === undefined) this.#host.count('orderLost', 1)
@@ -178,7 +178,8 @@ export class OrderKeeper {
   #mayReturn(actor: ActorId): boolean {
     const expected = this.#host.options.members?.expected() ?? []
     return expected.some(
-      ({ record: { peer } }) => !this.#host.peers.has(peer) && this.#hashOf(peer) === peerOf(actor),
+      ({ record: { peer } }) =>
+        !this.#host.peers.has(peer) && this.#peerHashOf(peer) === peerOf(actor),
     )
   }
 
@@ -202,7 +203,7 @@ export class OrderKeeper {
     this.#host.submit({ bytes: 0, needsSync: true, run, done })
   }
 
-  #hashOf(peer: string): string | undefined {
+  #peerHashOf(peer: string): string | undefined {
     const hash = this.#host.options.peerHashOf?.(peer)
     return hash && toBinary(hash)
   }
@@ -214,7 +215,7 @@ export class OrderKeeper {
     const writers = new Set<string | undefined>(outOfOrder.map(peerOf))
     const known = writers.size === 0 ? [] : [...this.#namesByPeer()]
     const members = known
-      .filter(([peer]) => writers.has(this.#hashOf(peer)))
+      .filter(([peer]) => writers.has(this.#peerHashOf(peer)))
       .map(([peer, name]) => ({ peer, name }))
     return {
       state,

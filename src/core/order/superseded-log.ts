@@ -67,14 +67,14 @@ export function supersededBy(
   }
   if (missing.size > 0) return undefined
   const superseded = gather(found)
-  return isDead(replica, superseded) ? superseded : undefined
+  return areAllRemoved(replica, superseded) ? superseded : undefined
 }
 
 /**
  * Whether all these dots are seen and none is held. The log bypasses the removal guard (R13), so
  * this check keeps a corrupt entry from removing live items.
  */
-function isDead(replica: Replica, dots: ContextPart): boolean {
+function areAllRemoved(replica: Replica, dots: ContextPart): boolean {
   const isSeen = [...dots].every(
     ([actor, set]) => intervals.subtract(set, replica.context.get(actor)).length === 0,
   )

@@ -80,7 +80,7 @@ export class WatermarkChange {
    * Whether a dependency on this dot is satisfied: the dot is applied, or its actor is already out
    * of order.
    */
-  needsNoWait({ actor, counter }: Dot): boolean {
+  isDependencyMet({ actor, counter }: Dot): boolean {
     const mark = this.of(actor)
     return !this.#isVerified || counter <= mark.applied || !isInOrder(mark)
   }

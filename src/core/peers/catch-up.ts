@@ -14,13 +14,13 @@ import { PERSISTENT_MS } from './peer.ts'
 import type { Peer } from './peer.ts'
 
 /** The limit of remembered disconnected peers. The oldest are evicted first. */
-const LEFT_MAX = 64
+const DISCONNECTED_MAX = 64
 
 export class CatchUp {
   readonly #peers: ReadonlyMap<string, Peer>
   /** Monotonic start time of this run, if the replica had hearsay removals at that time. */
   readonly #beganAt: number | undefined
-  readonly #left = new Set<Peer>()
+  readonly #disconnected = new Set<Peer>()
 
   /** @param beganAt monotonic start time, if the replica starts with hearsay removals */
   constructor(peers: ReadonlyMap<string, Peer>, beganAt: number | undefined) {
@@ -31,10 +31,11 @@ export class CatchUp {
   left(peer: Peer, context: Context): void {
     if (!peer.hasMore(context)) return
     // Keep one entry per leaf: it can reconnect at will, and each report takes memory (N4).
-    for (const one of this.#left) if (peer.isLeaf && one.id === peer.id) this.#left.delete(one)
-    this.#left.add(peer)
-    const [oldest] = this.#left
-    if (this.#left.size > LEFT_MAX) this.#left.delete(oldest!)
+    for (const one of this.#disconnected)
+      if (peer.isLeaf && one.id === peer.id) this.#disconnected.delete(one)
+    this.#disconnected.add(peer)
+    const [oldest] = this.#disconnected
+    if (this.#disconnected.size > DISCONNECTED_MAX) this.#disconnected.delete(oldest!)
   }
 
   /** Whether the value that replaced a hearsay removal may still be missing here. */
@@ -45,9 +46,9 @@ export class CatchUp {
 
   /** @param mono monotonic milliseconds */
   isUnderWay(context: Context, mono: number): boolean {
-    for (const peer of this.#left) {
+    for (const peer of this.#disconnected) {
       if (peer.isAhead(context, mono)) return true
-      this.#left.delete(peer)
+      this.#disconnected.delete(peer)
     }
     return [...this.#peers.values()].some((peer) => peer.isAhead(context, mono))
   }

@@ -10,7 +10,7 @@ import type { Context, ContextPart } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 
-const ASK_AGAIN_MAX_MS = 60_000
+const RETRY_MAX_MS = 60_000
 
 export function gapsOf(context: Context): ContextPart {
   const gaps = new Map<ActorId, Intervals>()
@@ -75,7 +75,7 @@ export class GapTracker {
 
   asked(mono: number): void {
     this.#tries++
-    this.#askAt = mono + Math.min(this.#delay * 2 ** this.#tries, ASK_AGAIN_MAX_MS)
+    this.#askAt = mono + Math.min(this.#delay * 2 ** this.#tries, RETRY_MAX_MS)
   }
 
   #check(mono: number): void {

@@ -96,14 +96,14 @@ export class Greeting {
   announceFormat(peer: Peer): void {
     // A daemon without the new format would only close the link on a second hello.
     const { formatMax: versionMax, hello } = peer
-    const objection = hello && this.#wrongVersion({ versionMin: 1, versionMax, name: hello.name })
+    const objection = hello && this.#checkVersion({ versionMin: 1, versionMax, name: hello.name })
     if (objection === undefined) this.sendHello(peer)
-    else this.#refuse(peer, objection)
+    else this.#reject(peer, objection)
   }
 
   /** Responds to a `greet` request once the peer's hello has arrived. */
   awaitHello(peer: Peer | undefined, id: number): void {
-    if (peer !== undefined && peer.hello === undefined) peer.greetedFor.push(id)
+    if (peer !== undefined && peer.hello === undefined) peer.greetRequests.push(id)
     else this.#host.emit({ type: 'greeted', id, isLinked: peer !== undefined })
   }
 
@@ -111,15 +111,16 @@ export class Greeting {
    * Responds to the pending `greet` requests for a peer, after its hello or the loss of its link.
    */
   answerWaiters(peer: Peer, isLinked: boolean): void {
-    for (const id of peer.greetedFor.splice(0)) this.#host.emit({ type: 'greeted', id, isLinked })
+    for (const id of peer.greetRequests.splice(0))
+      this.#host.emit({ type: 'greeted', id, isLinked })
   }
 
   /** Validates and records a hello. Returns true if it is the peer's first, and was accepted. */
   onHello(peer: Peer, hello: Hello): boolean {
-    const objection = this.#objection(peer, hello)
+    const objection = this.#validateHello(peer, hello)
     if (objection !== undefined) {
       if (objection === 'malformed') this.#host.violation(peer, 'a malformed hello')
-      else this.#refuse(peer, objection)
+      else this.#reject(peer, objection)
       return false
     }
     const isFirst = peer.hello === undefined
@@ -138,7 +139,7 @@ export class Greeting {
     return isFirst
   }
 
-  #refuse(peer: Peer, { code, message }: Objection): void {
+  #reject(peer: Peer, { code, message }: Objection): void {
     this.#host.count('peersRefused', 1)
     this.#host.send(peer, 'refused', { code, message, retryMs: REFUSED_RETRY_MS })
     this.#host.disconnect(peer, `${code}: ${message}`)
@@ -153,23 +154,23 @@ export class Greeting {
     this.#host.disconnect(peer, message)
   }
 
-  #objection(peer: Peer, hello: Hello): Objection | 'malformed' | undefined {
+  #validateHello(peer: Peer, hello: Hello): Objection | 'malformed' | undefined {
     const { map, name } = this.#options
     const sameMap = hello.map.length === map.length && hello.map.every((byte, i) => byte === map[i])
     if (!sameMap) return { code: 'WRONG_CLUSTER', message: 'this map belongs to another fleet' }
-    const wrongVersion = this.#wrongVersion(hello)
+    const wrongVersion = this.#checkVersion(hello)
     if (wrongVersion !== undefined) return wrongVersion
     if (hello.nonce.length !== NONCE_BYTES) return 'malformed'
     if ((hello.identity?.length ?? IDENTITY_BYTES) !== IDENTITY_BYTES) return 'malformed'
     if (!this.#nonces.admit(peer.id, hello.nonce, hello.release !== undefined)) {
       return duplicateIdentity(peer.id)
     }
-    if (this.#isSameMap(peer, hello)) return this.#connectionLimit(peer, hello)
+    if (this.#isSameMap(peer, hello)) return this.#checkConnectionLimit(peer, hello)
     const message = `${nameOf(name)} and ${nameOf(hello.name)} have different maps, and no network key that tells them apart. Give one of the two daemons another port. To join them, start one of them with an empty data directory and --bootstrap`
     return { code: 'OTHER_MAP', message }
   }
 
-  #wrongVersion(theirs: Pick<Hello, 'versionMin' | 'versionMax' | 'name'>): Objection | undefined {
+  #checkVersion(theirs: Pick<Hello, 'versionMin' | 'versionMax' | 'name'>): Objection | undefined {
     const own = { ...this.#host.offer(), name: this.#options.name }
     const [older, newer] = own.versionMax < theirs.versionMin ? [own, theirs] : [theirs, own]
     if (older.versionMax >= newer.versionMin) return undefined
@@ -181,7 +182,7 @@ export class Greeting {
    * Rejects an inbound peer beyond `peersMax`. This is done here instead of in the transport, so
    * that both sides can report the limit.
    */
-  #connectionLimit(peer: Peer, hello: Hello): Objection | undefined {
+  #checkConnectionLimit(peer: Peer, hello: Hello): Objection | undefined {
     const { name, peersMax = Infinity } = this.#options
     if (peer.dialled || peer.hello !== undefined || this.#host.greeted() < peersMax)
       return undefined

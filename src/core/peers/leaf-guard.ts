@@ -25,7 +25,7 @@ import type { Peer } from './peer.ts'
  * The size limit for messages other than anti-entropy. The largest valid one lists 4,096 members.
  */
 const CONTROL_BYTES_MAX = 256 * 1024
-const OF_ANTI_ENTROPY: ReadonlySet<LinkType> = new Set<LinkType>([
+const ANTI_ENTROPY_TYPES: ReadonlySet<LinkType> = new Set<LinkType>([
   'pullRequest',
   'pullOpen',
   'chunk',
@@ -77,12 +77,12 @@ export class LeafGuard {
 
   /** Calls `handle` unless the message exceeds a limit. Returns false for a protocol violation. */
   pass(leaf: Peer, message: LinkMessage, bytes: number, handle: () => void): boolean {
-    if (bytes > CONTROL_BYTES_MAX && !OF_ANTI_ENTROPY.has(message.type)) return false
-    if (keysIn(message) > KEYS_MAX) return false
-    const cost = { bytes: bytes + MESSAGE_OVERHEAD_BYTES, growth: this.#growthBy(message) }
+    if (bytes > CONTROL_BYTES_MAX && !ANTI_ENTROPY_TYPES.has(message.type)) return false
+    if (countKeys(message) > KEYS_MAX) return false
+    const cost = { bytes: bytes + MESSAGE_OVERHEAD_BYTES, growth: this.#estimateGrowth(message) }
     if (!this.#fitsSession(leaf, message, cost)) return true
     handle()
-    if (!this.#host.isIdle()) this.#holdUntilCommitted(leaf.id, cost.bytes + cost.growth)
+    if (!this.#host.isIdle()) this.#chargeUntilCommitted(leaf.id, cost.bytes + cost.growth)
     return true
   }
 
@@ -90,11 +90,12 @@ export class LeafGuard {
    * The worst-case growth of the causal context from a gossip payload, in bytes. Undefined if the
    * context has no room for it.
    */
-  growthByGossip(author: string, deltas: readonly Delta[]): number | undefined {
+  estimateGossipGrowth(author: string, deltas: readonly Delta[]): number | undefined {
     const { context } = this.#host.replica
     const dots = deltas.flatMap(({ dot, supersedes }) => [dot, ...supersedes])
     const unseen = dots.filter(({ actor, counter }) => !context.covers(actor, counter))
-    const growth = INTERVAL_BYTES * unseen.length + this.#bytesOfNew(unseen.map((dot) => dot.actor))
+    const growth =
+      INTERVAL_BYTES * unseen.length + this.#bytesOfNewActors(unseen.map((dot) => dot.actor))
     if (this.#hasRoom(author, growth)) return growth
     this.#host.count('gossipDropped', deltas.length)
     return undefined
@@ -128,7 +129,7 @@ export class LeafGuard {
   }
 
   /** The worst-case growth of the causal context from a message. Each item may add a new actor. */
-  #growthBy({ type, body }: LinkMessage): number {
+  #estimateGrowth({ type, body }: LinkMessage): number {
     if (type !== 'chunk' && type !== 'resolved') return 0
     let items = type === 'chunk' ? keysOf(body) - body.keys.length : 0
     for (const key of body.keys) items += key.items.length
@@ -136,17 +137,17 @@ export class LeafGuard {
     // A dot whose item the leaf holds but does not send splits its range in two.
     const splits = body.keys.reduce((sum, { held }) => sum + (held?.length ?? 0) / 2, 0)
     const intervals = items + ranges + splits
-    const actors = OPEN_ACTOR_BYTES * items + this.#bytesOfNew(body.actors.map(toBinary))
+    const actors = OPEN_ACTOR_BYTES * items + this.#bytesOfNewActors(body.actors.map(toBinary))
     return Math.ceil(INTERVAL_BYTES * intervals + actors)
   }
 
-  #bytesOfNew(actors: readonly ActorId[]): number {
+  #bytesOfNewActors(actors: readonly ActorId[]): number {
     const { context } = this.#host.replica
     const unknown = [...new Set(actors)].filter((actor) => context.get(actor).length === 0)
     return OPEN_ACTOR_BYTES * unknown.length
   }
 
-  #holdUntilCommitted(leaf: string, bytes: number): void {
+  #chargeUntilCommitted(leaf: string, bytes: number): void {
     const add = (by: number): void => {
       const waiting = (this.#waiting.get(leaf) ?? 0) + by
       if (waiting > 0) this.#waiting.set(leaf, waiting)
@@ -157,7 +158,7 @@ export class LeafGuard {
   }
 }
 
-function keysIn({ type, body }: LinkMessage): number {
+function countKeys({ type, body }: LinkMessage): number {
   if (type === 'chunk') return keysOf(body)
   return type === 'resolved' ? body.keys.length : 0
 }

@@ -33,7 +33,7 @@ export class Nonces {
    */
   admit(peer: string, bytes: Uint8Array, isOrdered: boolean): boolean {
     const nonce = toBinary(bytes)
-    const known = this.#knownOf(peer)
+    const known = this.#getOrCreate(peer)
     const at = known.seen.indexOf(nonce)
     if (at === -1) {
       known.seen.push(nonce)
@@ -46,7 +46,7 @@ export class Nonces {
     return !known.refused.has(nonce)
   }
 
-  #knownOf(peer: string): Known {
+  #getOrCreate(peer: string): Known {
     const known = this.#byPeer.get(peer) ?? { seen: [], refused: new Set() }
     this.#byPeer.delete(peer)
     this.#byPeer.set(peer, known)

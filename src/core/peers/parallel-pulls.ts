@@ -22,7 +22,7 @@ const FAST_ROUND_TRIP_MS = 250
 /** `probe`: request only the opening message, and then call `mayContinue`. */
 export type PullStart = 'now' | 'probe' | 'later'
 
-function othersOf(peer: Peer, peers: Iterable<Peer>): PullStep[] {
+function otherPulls(peer: Peer, peers: Iterable<Peer>): PullStep[] {
   return [...peers].flatMap((other) => (other === peer ? [] : (other.session?.pull ?? [])))
 }
 
@@ -36,7 +36,7 @@ export function pullStart(
   isUrgent: boolean,
   mono: number,
 ): PullStart {
-  const others = othersOf(peer, peers)
+  const others = otherPulls(peer, peers)
   if (others.length === 0) return 'now'
   // An older release cannot be probed: it sends its chunks without waiting for a request.
   const mayProbe = peer.isOrdered
@@ -48,7 +48,7 @@ export function pullStart(
 export function mayContinue(peer: Peer, peers: Iterable<Peer>, mono: number): boolean {
   const pull = peer.session?.pull
   if (pull === undefined) return false
-  const same = othersOf(peer, peers).filter((other) => overlap(pull.missing, other.missing))
+  const same = otherPulls(peer, peers).filter((other) => overlap(pull.missing, other.missing))
   if (same.length === 0) return true
   pull.overtakes = true
   const isFast = mono - pull.since < FAST_ROUND_TRIP_MS

@@ -79,7 +79,7 @@ export class Peer {
   isLeaf = false
   hello: Hello | undefined
   /** Ids of the `greet` requests that wait for the hello. */
-  greetedFor: number[] = []
+  greetRequests: number[] = []
   /** The identity of this map that was last sent to the peer. */
   sentIdentity: string | undefined
   /** The deadline for the peer's hello, in monotonic time. */
@@ -184,7 +184,7 @@ export class Peer {
    * The number of consecutive comparisons that differed, or found the peer not up to date. It sets
    * the backoff.
    */
-  #provisional = 0
+  #backoffAttempts = 0
   #settledDiffers = 0
   #differsSince: number | undefined
   /** How many dots the peer was behind this replica when range reconciliation was last planned. */
@@ -209,7 +209,7 @@ export class Peer {
     this.dots = { seen: theirs.dots, behind: comparison.behind }
     this.age = theirs.age
     const isCurrent = theirs.complete && (this.isLeaf || theirs.age?.isStale !== true)
-    this.#provisional = agreed && isCurrent ? 0 : this.#provisional + 1
+    this.#backoffAttempts = agreed && isCurrent ? 0 : this.#backoffAttempts + 1
     this.complete = theirs.complete
     this.clockOffset = theirs.clock - now.wall
     if (contextsEqual) {
@@ -230,7 +230,7 @@ export class Peer {
       this.#settledDiffers = contextsEqual || !settledEqual ? this.#settledDiffers + 1 : 0
     }
     const ranges = this.#planRanges(contextsEqual, now)
-    const isDeferred = ranges !== 'none' && this.#isFilling(comparison.behind, fill)
+    const isDeferred = ranges !== 'none' && this.#isBulkSyncing(comparison.behind, fill)
     if (isDeferred) this.#rangesAt = now.mono
     return { pull: !contextsEqual, ranges: isDeferred ? 'none' : ranges }
   }
@@ -239,7 +239,7 @@ export class Peer {
    * Whether the peer is catching up in bulk, so that range reconciliation is deferred. It is
    * deferred once, and once more for every `fill` dots that the peer lacked.
    */
-  #isFilling(behind: number, fill: number): boolean {
+  #isBulkSyncing(behind: number, fill: number): boolean {
     const before = this.#behind
     this.#behind = behind
     return behind >= fill && before - behind >= fill
@@ -255,14 +255,14 @@ export class Peer {
   }
 
   /** Whether the two replicas differ in a way that no session can repair. */
-  get #differsForGood(): boolean {
+  get #isUnrepairable(): boolean {
     return this.isDiverging || this.standstill.phase !== 'none'
   }
 
   /** Whether the minimum interval since the last range reconciliation has passed. */
   maySearch(mono: number): boolean {
     const every =
-      this.onlyHeldBack || this.#differsForGood ? RANGES_EVERY_WHEN_HELD_BACK_MS : RANGES_EVERY_MS
+      this.onlyHeldBack || this.#isUnrepairable ? RANGES_EVERY_WHEN_HELD_BACK_MS : RANGES_EVERY_MS
     return mono - this.#rangesAt >= every
   }
 
@@ -281,7 +281,7 @@ export class Peer {
     { mono, isPart = false }: { mono: number; isPart?: boolean },
   ): void {
     const first = this.#firstMissing
-    if (first === undefined || stillMissing(first.missing, context) === 0) {
+    if (first === undefined || countMissing(first.missing, context) === 0) {
       this.#firstMissing = { missing, at: mono }
     }
     this.#missing = missing
@@ -306,14 +306,14 @@ export class Peer {
    * The number of dots in the peer's last report that are still missing; undefined while unknown.
    */
   dotsBehind(context: Context): number | undefined {
-    return this.#missing && stillMissing(this.#missing, context)
+    return this.#missing && countMissing(this.#missing, context)
   }
 
   /** Monotonic time since which a reported dot has been missing; undefined if none is missing. */
   behindSince(context: Context): number | undefined {
     if ((this.dotsBehind(context) ?? 0) === 0) return undefined
     const first = this.#firstMissing
-    const lasts = first !== undefined && stillMissing(first.missing, context) > 0
+    const lasts = first !== undefined && countMissing(first.missing, context) > 0
     return lasts ? first.at : this.#missingAt
   }
 
@@ -356,20 +356,20 @@ export class Peer {
 
   /** Resets the backoff between comparisons, however long the replicas have differed. */
   expectChange(): void {
-    this.#provisional = 0
+    this.#backoffAttempts = 0
   }
 
   /** The delay until the next comparison, given the regular `interval`. */
   nextIn(interval: number): number {
-    if (this.#differsForGood) return interval
+    if (this.#isUnrepairable) return interval
     // One persistent difference proves nothing yet. The second starts range reconciliation.
     if (this.#settledDiffers > 0) return Math.min(PROVISIONAL_RETRY_MS, interval)
-    if (this.#provisional === 0) return interval
-    return Math.min(PROVISIONAL_RETRY_MS * 2 ** (this.#provisional - 1), interval)
+    if (this.#backoffAttempts === 0) return interval
+    return Math.min(PROVISIONAL_RETRY_MS * 2 ** (this.#backoffAttempts - 1), interval)
   }
 }
 
-function stillMissing(missing: ReadonlyMap<ActorId, Intervals>, context: Context): number {
+function countMissing(missing: ReadonlyMap<ActorId, Intervals>, context: Context): number {
   let dots = 0
   for (const [actor, set] of missing) {
     dots += intervals.count(intervals.subtract(set, context.get(actor)))

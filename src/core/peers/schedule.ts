@@ -56,7 +56,7 @@ export class Schedule {
   }
 
   /** Picks a peer from which to pull the gaps, if a request is due. */
-  peerForGap(): Peer | undefined {
+  pickPeerForGap(): Peer | undefined {
     const { mono } = this.#now()
     if (!this.#gaps.due(mono)) return undefined
     const peer = this.#randomIdlePeer()
@@ -96,7 +96,7 @@ export class Schedule {
   /** Schedules the next comparison after a session with the peer has ended. */
   ended(peer: Peer, receipt: Receipt): void {
     const { mono } = this.#now()
-    peer.nextDigestAt = mono + this.#waitAfter(peer, receipt)
+    peer.nextDigestAt = mono + this.#delayAfter(peer, receipt)
     if (receipt.outcome === 'equal' || receipt.outcome === 'repaired') peer.includeRecent = false
     if (!peer.askAgain) return
     peer.askAgain = false
@@ -104,7 +104,7 @@ export class Schedule {
     peer.nextDigestAt = mono
   }
 
-  #waitAfter(peer: Peer, receipt: Receipt): number {
+  #delayAfter(peer: Peer, receipt: Receipt): number {
     const { settings, random } = this.#options
     const { jitter } = settings.repair
     const interval = compareEveryMs(this.#options)
@@ -128,7 +128,7 @@ export class Schedule {
    * received changes or was interrupted, because there may be more to fetch. After an empty pull,
    * gossip will probably deliver the difference, and postponed peers keep their regular schedule.
    */
-  pullFromNext(): void {
+  resumePostponedPull(): void {
     for (const peer of this.#peers.values()) {
       if (!peer.postponed) continue
       peer.postponed = false

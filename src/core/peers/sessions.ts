@@ -79,7 +79,7 @@ export class Sessions {
   /**
    * By peer id, the time spent on atomic pulls that were then aborted. It outlives the link (O8).
    */
-  readonly #wastedMs = new Map<string, number>()
+  readonly #abortedMs = new Map<string, number>()
 
   constructor(host: SessionsHost, parts: Parts) {
     this.#host = host
@@ -91,7 +91,7 @@ export class Sessions {
   /** Restarts all sessions after the causal context has shrunk, which invalidates their results. */
   #restartAll(): void {
     const now = this.#host.now()
-    this.#host.completeness.timeMoved(now.wall)
+    this.#host.completeness.invalidateConfirmation(now.wall)
     for (const peer of this.#parts.peers.values()) {
       peer.session?.fail('the removal of expired values was revoked', now)
       this.#parts.schedule.pullMissing(peer.id)
@@ -112,15 +112,15 @@ export class Sessions {
       return this.#host.emit({ type: 'repaired', id: command, peer: id, receipt })
     }
     peer.waiting.push(command)
-    if (peer.session === undefined) this.#startAsking(peer, true)
+    if (peer.session === undefined) this.#initiate(peer, true)
   }
 
   compare(peer: Peer): void {
-    this.#startAsking(peer, false)
+    this.#initiate(peer, false)
   }
 
   /** Called after a commit has removed items. Pulls the skipped items if the map has room again. */
-  pullIfRoom(): void {
+  pullSkippedIfRoom(): void {
     const { memory, bytes, context } = this.#host.replica
     if (memory.room(bytes) === 0 || !memory.hasRoomForSkipped(bytes)) return
     const peer = [...this.#parts.peers.values()].find((one) => one.hasMore(context))
@@ -144,7 +144,7 @@ export class Sessions {
 
   /** Builds this replica's digest as of the initiator's clock. `peer` is absent for a reader. */
   digest(clock: number, peer?: Peer): Digest {
-    return makeDigest(this.#host.replica, this.#ownState(peer), clock, this.#host.now().wall)
+    return makeDigest(this.#host.replica, this.#ownDigestFields(peer), clock, this.#host.now().wall)
   }
 
   /** Responds to a peer's digest with this replica's. Returns false if the request is malformed. */
@@ -170,7 +170,7 @@ export class Sessions {
     return true
   }
 
-  #startAsking(peer: Peer, isManual: boolean): void {
+  #initiate(peer: Peer, isManual: boolean): void {
     peer.unansweredSince ??= this.#host.now().mono
     const prove = !isManual && peer.takeProofs()
     const itemsOnly = prove && peer.proving.every((one) => one.itemsOnly)
@@ -184,7 +184,7 @@ export class Sessions {
     const { inlineBytes } = this.#host.options.settings.gossip
     const { includeRecent } = peer
     const options = { id: this.#nextSession++, includeRecent, ...mode, inlineBytes }
-    const session = new RepairSession(this.#sessionHost(peer), options, this.#host.now())
+    const session = new RepairSession(this.#createSessionHost(peer), options, this.#host.now())
     peer.session = session
     return session
   }
@@ -193,7 +193,7 @@ export class Sessions {
    * This daemon's own fields of a digest. The head comes from the causal context, because higher
    * counters belong to writes that are not durable yet (R6).
    */
-  #ownState(peer: Peer | undefined): Self {
+  #ownDigestFields(peer: Peer | undefined): Self {
     const complete = this.#host.complete()
     const actor = this.#host.writer()?.actor
     const head = actor === undefined ? 0 : intervals.head(this.#host.replica.context.get(actor))
@@ -213,7 +213,7 @@ export class Sessions {
     }
   }
 
-  #sessionHost(peer: Peer): SessionHost {
+  #createSessionHost(peer: Peer): SessionHost {
     const { replica, completeness, trust, options, reader } = this.#host
     const { peers, order, send } = this.#parts
     const began = this.#host.now()
@@ -228,11 +228,11 @@ export class Sessions {
       get reader() {
         return peer.complete ? reader?.divergence : undefined
       },
-      self: () => this.#ownState(peer),
+      self: () => this.#ownDigestFields(peer),
       mono: () => this.#host.now().mono,
       send: (type, body) => send(peer, type, body),
       submit: (work) => this.#host.submit(work),
-      compared: (theirs, comparison) => this.#compared(peer, theirs, comparison, began),
+      compared: (theirs, comparison) => this.#onCompared(peer, theirs, comparison, began),
       pullStart: (isUrgent) => {
         const { mono } = this.#host.now()
         const start = pullStart(peer, peers.values(), isUrgent, mono)
@@ -244,19 +244,19 @@ export class Sessions {
       },
       mayContinue: () => mayContinue(peer, peers.values(), this.#host.now().mono),
       onOpened: (part, wholeContext) => {
-        this.#noteRollback(peer, replica.tentative.withoutRevoked(part))
+        this.#detectRollback(peer, replica.tentative.withoutRevoked(part))
         if (part.size > 0) completeness.withdrawClaim(began.wall)
         const { mono } = this.#host.now()
         peer.noteMissing(part, replica.context, { mono, isPart: !wholeContext })
         if (wholeContext) peer.gapReport = { gaps, offered: part }
-        const asOf = this.#vouchedMoment(peer, began)
+        const asOf = this.#confirmedAsOf(peer, began)
         if (wholeContext && asOf !== undefined) completeness.offer(peer.id, asOf, part)
       },
       onPulled: (complete) => {
         peer.includeRecent = false
         replica.memory.skipped.prune(replica.context)
-        this.#wastedMs.delete(peer.id)
-        if (complete && this.#vouchedMoment(peer, began) !== undefined) completeness.accept(peer.id)
+        this.#abortedMs.delete(peer.id)
+        if (complete && this.#confirmedAsOf(peer, began) !== undefined) completeness.accept(peer.id)
         completeness.check(replica.context)
       },
       onWatermarks: (isVerified, offered) => order.noteWatermarks(peer, isVerified, offered),
@@ -265,7 +265,7 @@ export class Sessions {
       maySearch: () => peer.maySearch(this.#host.now().mono),
       rangesBegin: () => peer.rangesBegin(this.#host.now().mono),
       itemsRefused: (count) => this.#host.count('itemsRefused', count),
-      ...trust.inPeer(peer.id),
+      ...trust.forPeer(peer.id),
       // A reader has no second peer to confirm a far range (R15). A false range harms only the
       // reader, and is detected as divergence.
       ...(reader !== undefined && !this.#host.complete() && { believed: (range) => range }),
@@ -276,7 +276,7 @@ export class Sessions {
   /**
    * Updates the peer's and this replica's state from a digest comparison, and plans the session.
    */
-  #compared(peer: Peer, theirs: Digest, comparison: Comparison, began: Now): Plan {
+  #onCompared(peer: Peer, theirs: Digest, comparison: Comparison, began: Now): Plan {
     const { replica, completeness, trust, options, reader } = this.#host
     const { contextsEqual, fingerprintsEqual } = comparison
     const now = this.#host.now()
@@ -289,15 +289,15 @@ export class Sessions {
       if (fingerprintsEqual) reader?.earlyRemovals.release()
     }
     peer.standstill.compared(theirs, replica, now.mono)
-    const isAtRest = peer.standstill.phase === 'reached' && !contextsEqual
-    const hasAll = contextsEqual || (isAtRest && !peer.hasMore(replica.context))
+    const isAtStandstill = peer.standstill.phase === 'reached' && !contextsEqual
+    const hasAll = contextsEqual || (isAtStandstill && !peer.hasMore(replica.context))
     const plan = peer.compared(theirs, comparison, now, options.sizes.fill)
-    const asOf = hasAll ? this.#vouchedMoment(peer, began) : undefined
+    const asOf = hasAll ? this.#confirmedAsOf(peer, began) : undefined
     if (asOf !== undefined) completeness.confirm(asOf)
     else if (hasAll && theirs.complete) completeness.settleClaim()
     if (!peer.isLeaf && theirs.age?.isStale === true) completeness.markStale()
     if (theirs.dots > 0 && replica.context.dots === 0) completeness.withdrawClaim(began.wall)
-    return { ...plan, isFutile: isAtRest && !hasAll }
+    return { ...plan, isFutile: isAtStandstill && !hasAll }
   }
 
   /**
@@ -305,7 +305,7 @@ export class Sessions {
    * this session; undefined if the peer cannot confirm completeness. After the initial sync, a leaf
    * cannot, and neither can a member from which this reader may have diverged (L8).
    */
-  #vouchedMoment({ complete, isLeaf, age, session }: Peer, began: Now): Moment | undefined {
+  #confirmedAsOf({ complete, isLeaf, age, session }: Peer, began: Now): Moment | undefined {
     const isSuspected = this.#host.reader?.divergence.isSuspected === true
     if (!complete || ((isLeaf || isSuspected) && this.#host.complete())) return undefined
     // A full replica has skipped items, which this peer may lack too.
@@ -319,7 +319,7 @@ export class Sessions {
    * Logs an error if a peer has writes of this daemon that the local store lacks. Skipped after a
    * loss detected at startup (R8), which is already reported.
    */
-  #noteRollback(peer: Peer, lacked: ContextPart): void {
+  #detectRollback(peer: Peer, lacked: ContextPart): void {
     if (this.#host.lossAt() > 0 || this.#host.reader !== undefined) return
     const { wall } = this.#host.now()
     if (!this.rollback.detect(lacked, this.#host.writer()?.actor, wall)) return
@@ -354,22 +354,21 @@ export class Sessions {
     if (session?.emptySearch !== undefined)
       peer.standstill.searched(session.emptySearch.isConclusive, this.#host.now().mono)
     peer.session = undefined
-    this.#addWasted(peer.id, session?.dropStaged() ?? 0)
+    this.#addAbortedTime(peer.id, session?.dropStaged() ?? 0)
     this.#countSession(receipt)
-    this.#keepReceipt(peer, receipt)
+    this.#recordResult(peer, receipt)
     schedule.ended(peer, receipt)
     peer.postponed = receipt.outcome === 'postponed'
     if (session?.receivedChanges === true) {
       for (const other of peers.values()) other.session?.endIfOvertaken(this.#host.now())
     }
     const wasInterrupted = session?.pull !== undefined && !peer.postponed
-    if (session?.receivedChanges === true || wasInterrupted) schedule.pullFromNext()
+    if (session?.receivedChanges === true || wasInterrupted) schedule.resumePostponedPull()
     proofs.finished(peer, session, receipt)
     if (peer.waiting.length === 0) return this.#proveNext(peer, receipt)
     // A `repair` command arrived during an automatic session. It gets a session of its own, if the
     // link is still up.
-    if (session?.isManual !== true && peers.get(peer.id) === peer)
-      return this.#startAsking(peer, true)
+    if (session?.isManual !== true && peers.get(peer.id) === peer) return this.#initiate(peer, true)
     for (const id of peer.waiting.splice(0)) {
       this.#host.emit({ type: 'repaired', id, peer: peer.id, receipt })
     }
@@ -384,7 +383,7 @@ export class Sessions {
     const answered = receipt.outcome === 'equal' || receipt.outcome === 'repaired'
     const linked = this.#parts.peers.get(peer.id) === peer
     if (answered && linked && peer.proofs.length > 0 && peer.session === undefined) {
-      this.#startAsking(peer, false)
+      this.#initiate(peer, false)
     }
   }
 
@@ -394,13 +393,13 @@ export class Sessions {
    */
   #stagingMs({ id }: Peer): number {
     if (!this.#host.complete()) return -1
-    return orderWaitOf(this.#host.options.settings) - (this.#wastedMs.get(id) ?? 0)
+    return orderWaitOf(this.#host.options.settings) - (this.#abortedMs.get(id) ?? 0)
   }
 
-  #addWasted(peer: string, ms: number): void {
+  #addAbortedTime(peer: string, ms: number): void {
     if (ms === 0) return
-    if (this.#wastedMs.size >= MEMBERS_MAX) this.#wastedMs.clear()
-    this.#wastedMs.set(peer, (this.#wastedMs.get(peer) ?? 0) + ms)
+    if (this.#abortedMs.size >= MEMBERS_MAX) this.#abortedMs.clear()
+    this.#abortedMs.set(peer, (this.#abortedMs.get(peer) ?? 0) + ms)
   }
 
   #countSession(receipt: Receipt): void {
@@ -415,7 +414,7 @@ export class Sessions {
    * Stores and logs the result of a session that repaired something or failed. Other sessions run
    * every few seconds, and would overwrite the last repair.
    */
-  #keepReceipt(peer: Peer, receipt: Receipt): void {
+  #recordResult(peer: Peer, receipt: Receipt): void {
     if (receipt.outcome !== 'repaired' && receipt.outcome !== 'failed') return
     peer.lastReceipt = receipt
     const level = receipt.outcome === 'repaired' ? 'info' : 'debug'

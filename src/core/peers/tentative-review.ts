@@ -40,7 +40,7 @@ export class TentativeReview {
   /** Each peer's wall clock as an offset from the local monotonic clock, which does not jump. */
   readonly #clocks = new WeakMap<Peer, number>()
   /** The peers whose causal context has equalled the local one since the latest revocation. */
-  readonly #exhausted = new Set<string>()
+  readonly #peersInSync = new Set<string>()
   #isCommitting = false
 
   constructor(host: ReviewHost) {
@@ -66,9 +66,9 @@ export class TentativeReview {
   noteEqualContext(peer: Peer): void {
     if (!this.#entries.some(({ isRevoked }) => isRevoked)) return
     const { options, replica } = this.#host
-    this.#exhausted.add(peer.id).add(options.peerId)
+    this.#peersInSync.add(peer.id).add(options.peerId)
     const expected = options.members?.expected() ?? []
-    const isLast = expected.every(({ record }) => this.#exhausted.has(record.peer))
+    const isLast = expected.every(({ record }) => this.#peersInSync.has(record.peer))
     this.#review(peer, (entry) => {
       if (!entry.isRevoked) return 'keep'
       return isLast || replica.context.includes(dotsIn(entry)) ? 'close' : 'keep'
@@ -98,7 +98,7 @@ export class TentativeReview {
   }
 
   #onRevoked(peer: Peer, count: number): void {
-    this.#exhausted.clear()
+    this.#peersInSync.clear()
     this.#host.emit({
       type: 'log',
       level: 'warn',

@@ -54,7 +54,7 @@ class Difference {
 
   /** Records the differing dots from a session. `isWhole`: the session found all of them. */
   note(found: ContextPart, now: Now, mayLag: boolean, isWhole = true): void {
-    const still = common(this.#lasting, found)
+    const still = intersect(this.#lasting, found)
     if (found.size > 0 || isWhole) this.latest = found
     if (still.size > 0) {
       if (isWhole) this.#lasting = still
@@ -105,8 +105,8 @@ export class Divergence {
     if (!this.isDiverged) return undefined
     return {
       since: Math.floor(Math.min(this.ahead.since, this.unmatched.since)),
-      changesAhead: countOf(this.ahead.latest),
-      itemsMissing: countOf(this.unmatched.latest),
+      changesAhead: countDots(this.ahead.latest),
+      itemsMissing: countDots(this.unmatched.latest),
     }
   }
 
@@ -118,12 +118,12 @@ export class Divergence {
 
   pulled(ahead: ContextPart): void {
     this.ahead.note(ahead, this.#host.now(), this.#mayLag)
-    this.#report()
+    this.#logIfDiverged()
   }
 
   searched(unmatched: readonly Dot[], isWhole: boolean): void {
     this.unmatched.note(gather(unmatched.map(rangeOf)), this.#host.now(), this.#mayLag, isWhole)
-    this.#report()
+    this.#logIfDiverged()
   }
 
   clear(): void {
@@ -131,7 +131,7 @@ export class Divergence {
     this.searched([], true)
   }
 
-  #report(): void {
+  #logIfDiverged(): void {
     if (this.isDiverged === this.#wasDiverged) return
     this.#wasDiverged = this.isDiverged
     if (!this.isDiverged) return
@@ -145,7 +145,7 @@ export class Divergence {
   }
 }
 
-function common(a: ContextPart, b: ContextPart): ContextPart {
+function intersect(a: ContextPart, b: ContextPart): ContextPart {
   const both = Array.from(
     a,
     ([actor, dots]) => [actor, intervals.intersect(dots, intervalsIn(b, actor))] as const,
@@ -153,6 +153,6 @@ function common(a: ContextPart, b: ContextPart): ContextPart {
   return new Map(both.filter(([, dots]) => dots.length > 0))
 }
 
-function countOf(part: ContextPart): number {
+function countDots(part: ContextPart): number {
   return [...part.values()].reduce((sum, dots) => sum + intervals.count(dots), 0)
 }

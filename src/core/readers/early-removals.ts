@@ -55,7 +55,7 @@ export class EarlyRemovals {
    * The names of the expiry records that a change removes while their values remain, so that the
    * values may become visible again. Must be called before `apply`.
    */
-  uncovering(change: Change): string[] {
+  recordsUncoveringValues(change: Change): string[] {
     return change.cells.hasKinds ? Array.from(recordsRemovedEarly(change), ({ key }) => key) : []
   }
 

@@ -85,7 +85,7 @@ export class ReaderLinks {
   readonly converge: ReaderConverge
   readonly #host: ReaderLinksHost
   readonly #all = new Map<string, Reader>()
-  readonly #ungreeted = new Set<Reader>()
+  readonly #awaitingHello = new Set<Reader>()
   /** The readers whose responder holds session state. */
   readonly #inSession = new Set<Reader>()
   /** Requests that wait for their reader's pause to end, oldest first. */
@@ -132,7 +132,7 @@ export class ReaderLinks {
         send: (type, body) => this.#send(reader, type, body),
         mayPull: () => this.#makeRoomFor(reader),
         isSentToNeighbour: () => false,
-        violation: (what) => this.#violation(reader, `a malformed ${what}`),
+        violation: (what) => this.#closeForViolation(reader, `a malformed ${what}`),
       }),
       hello: undefined,
       helloBy: mono + HELLO_TIMEOUT_MS,
@@ -142,8 +142,8 @@ export class ReaderLinks {
       compared: undefined,
     }
     this.#all.set(id, reader)
-    this.#ungreeted.add(reader)
-    this.#sweepSoon()
+    this.#awaitingHello.add(reader)
+    this.#scheduleTimeoutCheck()
     this.#send(reader, 'hello', this.#host.hello())
   }
 
@@ -151,7 +151,7 @@ export class ReaderLinks {
     const reader = this.#all.get(id)
     if (reader === undefined) return
     this.#all.delete(id)
-    this.#ungreeted.delete(reader)
+    this.#awaitingHello.delete(reader)
     this.#inSession.delete(reader)
     this.#waiting.delete(reader)
     this.converge.linkLost(id)
@@ -185,7 +185,7 @@ export class ReaderLinks {
 
   tick(): void {
     const { mono } = this.#host.now()
-    if (mono >= this.#sweepAt) this.#sweep(mono)
+    if (mono >= this.#sweepAt) this.#checkTimeouts(mono)
     this.converge.tick()
     // Serve one request per tick, so that readers cannot starve clients and peers.
     for (const [reader, { message, bytes }] of this.#waiting) {
@@ -202,7 +202,7 @@ export class ReaderLinks {
   /** Restarts the timeouts after this process has stalled, which is not the readers' fault. */
   restartTimeouts(): void {
     const { mono } = this.#host.now()
-    for (const reader of this.#ungreeted) reader.helloBy = mono + HELLO_TIMEOUT_MS
+    for (const reader of this.#awaitingHello) reader.helloBy = mono + HELLO_TIMEOUT_MS
     for (const { answerer } of this.#inSession) answerer.restartTimeouts()
   }
 
@@ -210,12 +210,13 @@ export class ReaderLinks {
 
   #onMessage(reader: Reader, bytes: Uint8Array): void {
     const message = bytes.length > MESSAGE_BYTES_MAX ? 'malformed' : decodeLink(bytes)
-    if (message === 'malformed') return this.#violation(reader, 'a message that cannot be decoded')
+    if (message === 'malformed')
+      return this.#closeForViolation(reader, 'a message that cannot be decoded')
     if (message === 'unknown') return this.#host.count('messagesUnknown', 1)
     const { type, body } = message
     if (type === 'hello') return this.#onHello(reader, body)
     if (type === 'refused') return this.#disconnect(reader, `it refuses: ${body.code.slice(0, 64)}`)
-    if (reader.hello === undefined) return this.#violation(reader, `${type} before hello`)
+    if (reader.hello === undefined) return this.#closeForViolation(reader, `${type} before hello`)
     if (type === 'convergeAnswer') return this.converge.onAnswer(reader.id, body)
     if (type === 'credit' || (type === 'sessionEnd' && body.fromAsker)) {
       return reader.answerer.handle(message)
@@ -228,9 +229,9 @@ export class ReaderLinks {
 
   /** Only the reader checks the versions. The member responds in whatever format it has. */
   #onHello(reader: Reader, hello: LinkBodies['hello']): void {
-    if (!sameBytes(hello.map, this.#host.map)) return this.#violation(reader, 'another map')
+    if (!sameBytes(hello.map, this.#host.map)) return this.#closeForViolation(reader, 'another map')
     reader.hello = helloOf({ ...hello, nonce: new Uint8Array(0) })
-    this.#ungreeted.delete(reader)
+    this.#awaitingHello.delete(reader)
   }
 
   #answer(reader: Reader, message: LinkMessage, bytes: number): void {
@@ -247,7 +248,7 @@ export class ReaderLinks {
 
   #onDigest(reader: Reader, wire: LinkBodies['digestAsk']): void {
     const theirs = decodeDigest(wire)
-    if (theirs === undefined) return this.#violation(reader, 'a malformed digest')
+    if (theirs === undefined) return this.#closeForViolation(reader, 'a malformed digest')
     const mine = this.#host.digest(theirs.clock)
     reader.compared = {
       at: this.#host.now().wall,
@@ -265,7 +266,7 @@ export class ReaderLinks {
     answerer.handle(message)
     if (answerer.session !== session) reader.removals = 0
     if (answerer.session === undefined) this.#inSession.delete(reader)
-    else this.#sweepSoon()
+    else this.#scheduleTimeoutCheck()
   }
 
   /** Sends a digest to a reader whose gossip was dropped, so that the reader pulls. */
@@ -297,16 +298,16 @@ export class ReaderLinks {
     this.#inSession.delete(reader)
   }
 
-  #sweepSoon(): void {
+  #scheduleTimeoutCheck(): void {
     this.#sweepAt = Math.min(this.#sweepAt, this.#host.now().mono + SWEEP_MS)
   }
 
-  #sweep(mono: number): void {
-    for (const reader of this.#ungreeted) {
-      if (mono >= reader.helloBy) this.#violation(reader, 'no hello')
+  #checkTimeouts(mono: number): void {
+    for (const reader of this.#awaitingHello) {
+      if (mono >= reader.helloBy) this.#closeForViolation(reader, 'no hello')
     }
     for (const reader of this.#inSession) if (reader.answerer.isSilent) this.#endSession(reader)
-    this.#sweepAt = this.#ungreeted.size + this.#inSession.size > 0 ? mono + SWEEP_MS : Infinity
+    this.#sweepAt = this.#awaitingHello.size + this.#inSession.size > 0 ? mono + SWEEP_MS : Infinity
   }
 
   #send<T extends LinkType>(reader: Reader, type: T, body: LinkBodies[T]): number {
@@ -316,7 +317,7 @@ export class ReaderLinks {
     return bytes
   }
 
-  #violation(reader: Reader, what: string): void {
+  #closeForViolation(reader: Reader, what: string): void {
     this.#host.count('protocolViolations', 1)
     this.#disconnect(reader, `PROTOCOL_VIOLATION: ${what}`)
   }

@@ -101,7 +101,7 @@ export class Resync {
   }
 
   #drop(run: Run, items: readonly Item[]): void {
-    this.#startOver()
+    this.#abortSessions()
     this.#host.submit({
       bytes: 0,
       needsSync: true,
@@ -110,13 +110,13 @@ export class Resync {
         for (const item of held) change.remove(item)
         run.itemsDropped = held.length
         change.forgetDeadDots()
-        this.#host.completeness.startOver()
+        this.#host.completeness.reset()
       },
       done: (committed) => {
         if (!committed) return this.#end(run, 'not-saved')
         run.itemsReceived = 0
-        this.#startOver()
-        this.#host.completeness.startOver()
+        this.#abortSessions()
+        this.#host.completeness.reset()
         this.#host.divergence.clear()
         this.#prove(run, () => this.#end(run, 'resynced'))
       },
@@ -126,7 +126,7 @@ export class Resync {
   /**
    * Aborts running sessions: results based on the old causal context are invalid for the new one.
    */
-  #startOver(): void {
+  #abortSessions(): void {
     for (const peer of this.#host.peers.values()) peer.session?.fail('resync', this.#host.now())
   }
 

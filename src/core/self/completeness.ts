@@ -100,11 +100,11 @@ export class CompletenessTracker {
    * Whether this replica may claim to be complete. After a withdrawal it must have all changes of
    * some peer, or be the last member.
    */
-  mayAssumeComplete(hasAllOfSomePeer: () => boolean): boolean {
+  mayAssumeComplete(isCaughtUpWithAnyPeer: () => boolean): boolean {
     if (!this.#isSearched) return false
     return (
       this.#claim === 'waits' ||
-      (this.#claim === 'withdrawn' && (this.isLast || hasAllOfSomePeer()))
+      (this.#claim === 'withdrawn' && (this.isLast || isCaughtUpWithAnyPeer()))
     )
   }
 
@@ -130,7 +130,7 @@ export class CompletenessTracker {
   }
 
   /** Resets the state after dots have left the causal context, which voids all confirmations. */
-  startOver(): void {
+  reset(): void {
     this.asOf = 0
     this.#confirmedAt = this.#offered = this.#target = undefined
   }
@@ -161,7 +161,7 @@ export class CompletenessTracker {
    * Called after a suspend or a clock step. The last confirmation is no longer recent, and its time
    * must not lie in the future.
    */
-  timeMoved(wall: number): void {
+  invalidateConfirmation(wall: number): void {
     this.#confirmedAt = undefined
     this.asOf = Math.min(this.asOf, wall)
     for (const one of [this.#offered, this.#target]) {

@@ -56,7 +56,7 @@ export interface FormatHost {
   /** Announces the format to the peers, and disconnects those that do not support it. */
   switched(): void
   /** Runs a command while client writes are blocked. */
-  exclusively(command: Command<void>, done: () => void): void
+  runExclusively(command: Command<void>, done: () => void): void
 }
 
 export class FormatSwitch {
@@ -82,7 +82,7 @@ export class FormatSwitch {
     const waitMs =
       replica.context.dots === 0 ? 0 : SETTLE_INTERVALS * options.settings.repair.interval
     this.#settledAt = host.now().mono + waitMs
-    this.#offer()
+    this.#advertiseFormat()
     replica.whyFormat1 = () => this.#whyFormat1()
   }
 
@@ -154,7 +154,7 @@ export class FormatSwitch {
     if (members === undefined || this.#heldBy().length > 0) return
     const peers = [...this.#host.peers()]
     if (peers.length === 0) {
-      if (!members.hasOthers && !this.#hasMetFormat1) this.#switchAlone()
+      if (!members.hasOthers && !this.#hasMetFormat1) this.#switchProvisionally()
     } else if (this.#host.now().mono >= this.#settledAt && this.#host.knowsMembers()) {
       if (peers.every(({ formatMax }) => formatMax >= 2)) this.#switch('all members can read it')
     }
@@ -183,11 +183,11 @@ export class FormatSwitch {
     return `these members are too old for it, or have upgrade.format: 1: ${names.join(', ')}`
   }
 
-  #offer(): void {
+  #advertiseFormat(): void {
     this.#host.options.members?.describe({ format: this.#offered })
   }
 
-  #switchAlone(): void {
+  #switchProvisionally(): void {
     this.#host.replica.format = 2
     this.#isShared = false
     this.#host.store()
@@ -196,7 +196,7 @@ export class FormatSwitch {
   #makeFinal(): void {
     this.#host.replica.format = 2
     this.#isShared = true
-    this.#offer()
+    this.#advertiseFormat()
     this.#host.store()
   }
 
@@ -231,7 +231,7 @@ export class FormatSwitch {
     // With nothing to rewrite, revert at once, so that the first link need not wait.
     if (!replica.hasFormat2 && this.#host.isIdle()) done()
     else
-      this.#host.exclusively(
+      this.#host.runExclusively(
         revertingToFormat1((key) => (blockingKey = key)),
         done,
       )

@@ -69,7 +69,7 @@ export class MapIdentity {
     const { wall } = this.#host.now()
     const ours = this.#current
     if (theirs === undefined) {
-      if (ours === undefined && wasDialled) this.#adopt(madeAt(wall, this.#host.random))
+      if (ours === undefined && wasDialled) this.#adopt(generateIdentity(wall, this.#host.random))
       return true
     }
     if (ours === theirs) return true
@@ -96,7 +96,7 @@ export class MapIdentity {
   }
 }
 
-function madeAt(wall: number, random: Random): string {
+function generateIdentity(wall: number, random: Random): string {
   const bytes = random.bytes(IDENTITY_BYTES).slice()
   const time = Math.floor(wall)
   for (let i = 0; i < TIME_BYTES; i++) {

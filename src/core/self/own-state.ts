@@ -17,9 +17,9 @@ import type { LossTracker } from './loss.ts'
 import type { MapIdentity } from './map-identity.ts'
 
 /** How far the persisted completeness time may lag behind the one in memory. */
-const COMPLETENESS_KEPT_MS = 60_000
+const PERSIST_INTERVAL_MS = 60_000
 /** The same for a map with leaves. It is longer because a member may hold a thousand (N5). */
-const KEPT_WITH_LEAVES_MS = 10 * 60_000
+const PERSIST_INTERVAL_WITH_LEAVES_MS = 10 * 60_000
 
 interface OwnStateHost {
   options: EngineOptions
@@ -82,10 +82,11 @@ export class OwnState {
   commitIfStale(): void {
     this.#endLoss()
     const { completeness, options } = this.#host
-    const keptMs = options.members?.hasLeaves === true ? KEPT_WITH_LEAVES_MS : COMPLETENESS_KEPT_MS
+    const intervalMs =
+      options.members?.hasLeaves === true ? PERSIST_INTERVAL_WITH_LEAVES_MS : PERSIST_INTERVAL_MS
     const behind = completeness.asOf - this.#meta.completeAsOf
-    const isTakenBack = completeness.asOf === 0 && this.#meta.completeAsOf > 0
-    if (!isTakenBack && behind < (this.#meta.completeAsOf === 0 ? 1 : keptMs)) return
+    const isWithdrawn = completeness.asOf === 0 && this.#meta.completeAsOf > 0
+    if (!isWithdrawn && behind < (this.#meta.completeAsOf === 0 ? 1 : intervalMs)) return
     this.#meta.completeAsOf = Math.floor(completeness.asOf)
     this.requestCommit()
   }

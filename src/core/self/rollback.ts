@@ -20,11 +20,11 @@ export interface RolledBack {
 }
 
 export class RollbackDetector {
-  readonly #ownHalf: string
+  readonly #peerHash: string
   #found: RolledBack | undefined
 
   constructor(peerHash: Uint8Array) {
-    this.#ownHalf = toBinary(peerHash)
+    this.#peerHash = toBinary(peerHash)
   }
 
   get found(): RolledBack | undefined {
@@ -39,7 +39,7 @@ export class RollbackDetector {
     if (this.#found !== undefined) return false
     let dots = 0
     for (const [actor, seen] of lacked) {
-      if (actor.endsWith(this.#ownHalf) && actor !== writing) dots += intervals.count(seen)
+      if (actor.endsWith(this.#peerHash) && actor !== writing) dots += intervals.count(seen)
     }
     if (dots > 0) this.#found = { at: wall, dots }
     return dots > 0

@@ -59,7 +59,7 @@ export class FarRanges {
     if (before >= head) return
     this.#heads.delete(actor)
     this.#heads.set(actor, head)
-    forgetOldest(this.#heads, HEADS_MAX)
+    evictOldest(this.#heads, HEADS_MAX)
   }
 
   /** Counts the actors for which a peer has reported a far range that is not accepted yet. */
@@ -81,7 +81,7 @@ export class FarRanges {
     const claim = this.#claims.get(actor)
     if (claim === undefined || to > claim.to + FAR_DOTS) {
       this.#claims.set(actor, { peer, since: mono, to })
-      forgetOldest(this.#claims, CLAIMS_MAX)
+      evictOldest(this.#claims, CLAIMS_MAX)
     } else if (claim.peer !== peer) return { range, overdue: false }
     else if (mono - claim.since >= FAR_HOLD_MS) return { range, overdue: true }
     else claim.to = Math.max(claim.to, to)
@@ -89,7 +89,7 @@ export class FarRanges {
   }
 }
 
-function forgetOldest<V>(map: Map<ActorId, V>, max: number): void {
+function evictOldest<V>(map: Map<ActorId, V>, max: number): void {
   for (const oldest of map.keys()) {
     if (map.size <= max) return
     map.delete(oldest)

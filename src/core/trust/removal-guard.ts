@@ -46,7 +46,7 @@ import type { Replica } from '../map/replica.ts'
 const MINUTE_MS = 60_000
 const WINDOW_MINUTES = 60
 /** The fraction of all keys that may be emptied per hour, if that exceeds `removalsMax`. */
-const KEYS_PART = 0.01
+const KEYS_FRACTION = 0.01
 /**
  * The limit of tracked held-back items, at about 200 bytes each. Further items are not removed
  * either, and are decided when there is room.
@@ -171,7 +171,7 @@ export class RemovalGuard {
    * of some has arrived after all.
    */
   countUnexplainedMutations(mutations: number, mono: number): void {
-    this.#unexplained[this.#slot(mono)]! += mutations
+    this.#unexplained[this.#advanceWindow(mono)]! += mutations
   }
 
   forgetUnexplainedMutations(): void {
@@ -201,7 +201,7 @@ export class RemovalGuard {
     const { items } = claim
     const verdicts = items.map((item) => this.#judgeOne(claim, item, mono))
     const isHeldBack = verdicts.includes('hold')
-    if (isHeldBack && mono >= this.#approvedUntil && !this.#fits(mono)) return 'hold'
+    if (isHeldBack && mono >= this.#approvedUntil && !this.#tryCountRemoval(mono)) return 'hold'
     for (const item of items) this.#drop(item)
     if (mono < this.#approvedUntil) return 'confirmed'
     if (isHeldBack) return 'fits'
@@ -228,16 +228,16 @@ export class RemovalGuard {
   /** Approves the held-back removals, and all further ones for the next hour. Returns the items. */
   approve(mono: number): HeldBackKey[] {
     this.#approvedUntil = mono + APPROVAL_MS
-    return this.#take()
+    return this.#takeAll()
   }
 
   /** Refuses the held-back removals. Returns the items, so that they can be rewritten. */
   refuse(): HeldBackKey[] {
     this.#approvedUntil = -Infinity
-    return this.#take()
+    return this.#takeAll()
   }
 
-  #take(): HeldBackKey[] {
+  #takeAll(): HeldBackKey[] {
     const keys = this.heldBack()
     this.#heldBack.clear()
     this.#byKey.clear()
@@ -245,10 +245,10 @@ export class RemovalGuard {
   }
 
   /** Counts one more emptied key if the limit allows it. Returns whether it did. */
-  #fits(mono: number): boolean {
-    const slot = this.#slot(mono)
+  #tryCountRemoval(mono: number): boolean {
+    const slot = this.#advanceWindow(mono)
     const emptied = sum(this.#emptied)
-    const part = Math.floor((this.#replica.keys + emptied) * KEYS_PART)
+    const part = Math.floor((this.#replica.keys + emptied) * KEYS_FRACTION)
     const most = Math.max(this.#settings.removalsMax, part) + Math.max(0, sum(this.#unexplained))
     if (emptied >= most) return false
     this.#emptied[slot]!++
@@ -259,7 +259,7 @@ export class RemovalGuard {
    * Advances the sliding window, and returns the current slot. The window is frozen during a
    * catch-up, because the removals of a catch-up arrive last.
    */
-  #slot(mono: number): number {
+  #advanceWindow(mono: number): number {
     const minute = Math.floor(mono / MINUTE_MS)
     const isCatchingUp = this.#replica.watermarks.outOfOrder.length > 0
     const passed = isCatchingUp ? 0 : Math.min(minute - this.#minute, WINDOW_MINUTES)

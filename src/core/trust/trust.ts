@@ -95,18 +95,18 @@ export class Trust {
     this.#farRanges.observeHead(actor, counter)
   }
 
-  inPeer(peer: string): TrustInPeer {
+  forPeer(peer: string): TrustInPeer {
     return {
-      mayGo: (items, vouched) => this.#mayGo({ peer, items, vouched }),
-      believed: (range, seen) => this.#believed(peer, range, seen),
-      dotConflict: (kept, lost) => this.#dotConflict(peer, kept, lost),
+      mayGo: (items, vouched) => this.#judgeRemoval({ peer, items, vouched }),
+      believed: (range, seen) => this.#judgeRange(peer, range, seen),
+      dotConflict: (kept, lost) => this.#reportDotConflict(peer, kept, lost),
       countUnexplainedMutations: (mutations) => this.countUnexplainedMutations(mutations),
       keysToAsk: () => this.#guard.toAsk(peer),
       itemsHeldBack: () => this.#guard.size,
     }
   }
 
-  #mayGo(claim: Claim): 'hold' | 'heard' | 'confirmed' {
+  #judgeRemoval(claim: Claim): 'hold' | 'heard' | 'confirmed' {
     const { peer } = claim
     const verdict = this.#guard.judge(claim, this.#host.now().mono)
     if (verdict === 'confirmed') return 'confirmed'
@@ -116,14 +116,14 @@ export class Trust {
     }
     if (verdict === 'overdue') {
       this.#count('removalsOverdue', 1)
-      this.#report('error', 'REMOVALS_APPLIED', { peer }, [
+      this.#logRateLimited('error', 'REMOVALS_APPLIED', { peer }, [
         'large deletions were held back for repair.removalHold, and are applied now:',
         'nobody refused them, and no second peer confirmed them independently',
       ])
       return 'heard'
     }
     this.#count('removalsHeldBack', 1)
-    this.#report('error', 'REMOVALS_HELD', { peer }, [
+    this.#logRateLimited('error', 'REMOVALS_HELD', { peer }, [
       'a peer says that very many keys were deleted, but nothing proves it. They are kept until a second peer confirms it',
       'independently, or until you decide: "hearsay removals"',
     ])
@@ -142,29 +142,29 @@ export class Trust {
     this.#guard.countUnexplainedMutations(mutations, this.#host.now().mono)
   }
 
-  #believed(peer: string, range: DotRange, seen: number): DotRange | undefined {
+  #judgeRange(peer: string, range: DotRange, seen: number): DotRange | undefined {
     const belief = this.#farRanges.judge(range, seen, peer, this.#host.now().mono)
     const actor = toHex(range.actor)
     if (belief.overdue) {
       this.#count('rangesOverdue', 1)
-      this.#report('error', 'RANGE_BELIEVED', { peer, actor, to: range.to }, [
+      this.#logRateLimited('error', 'RANGE_BELIEVED', { peer, actor, to: range.to }, [
         'a peer reports far more changes of a writer than all others. No second peer confirmed it in time, and it is',
         'accepted now. If it is false, new changes of this writer are ignored here: then restart the daemon of the writer',
       ])
     } else if (belief.range !== range) {
       this.#count('rangesDoubted', 1)
-      this.#report('warn', 'RANGE_DOUBTED', { peer, actor, to: range.to }, [
+      this.#logRateLimited('warn', 'RANGE_DOUBTED', { peer, actor, to: range.to }, [
         'a peer reports far more changes of a writer than all others. They are ignored until a second peer reports them, too',
       ])
     }
     return belief.range
   }
 
-  #dotConflict(peer: string, kept: Item, lost: Item): void {
+  #reportDotConflict(peer: string, kept: Item, lost: Item): void {
     this.#count('dotConflicts', 1)
     const dot = `${toHex(kept.actor)}:${kept.counter}`
     this.#host.emit({ type: 'twin', peer, kept, lost })
-    this.#report('error', 'DOT_CONFLICT', { peer, dot }, [
+    this.#logRateLimited('error', 'DOT_CONFLICT', { peer, dot }, [
       'a change has two different contents: a data directory was copied, or replaced by an older copy. One content is',
       'kept everywhere; the other one is in conflicts.jsonl',
     ])
@@ -184,7 +184,7 @@ export class Trust {
     this.#host.count(name, by)
   }
 
-  #report(
+  #logRateLimited(
     level: 'warn' | 'error',
     code: string,
     fields: Record<string, unknown>,

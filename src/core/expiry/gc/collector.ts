@@ -31,7 +31,7 @@ import { HighWaterMark } from './mark.ts'
 import { MemberWatcher } from './member-changes.ts'
 import { Rounds } from './round.ts'
 import type { RoundsHost } from './round.ts'
-import { fenceOf, GARBAGE_SHARE, verdictOn, withFairClocks, garbageOf } from './verdict.ts'
+import { fenceOf, GARBAGE_SHARE, selectDeletable, withoutSlowClocks, garbageOf } from './verdict.ts'
 import type { Attendance, Candidate } from './verdict.ts'
 
 /** The minimum pause between two rounds, with and without peers. */
@@ -109,12 +109,12 @@ export class Collector {
       this.state(host.now().wall).waitsFor.map(({ peer, name }) => name || peer)
     this.#fence = new Fence(options.peerId, NO_ROUND)
     this.#lostExtensions = new LostExtensions(host)
-    this.#mark = new HighWaterMark({ ...host, store: () => this.#store() }, history)
+    this.#mark = new HighWaterMark({ ...host, store: () => this.#storeHistory() }, history)
     this.#evictor = new Evictor({ ...host, isTentative: () => this.isTentative }, this.#mark)
     this.#members = options.members && new MemberWatcher(options.members)
     this.#rounds = new Rounds({
       ...host,
-      self: () => this.#self(),
+      self: () => this.#ownReport(),
       leavesOut: () => replica.memory.leavesOutOnlyValues,
       idleMs: (peer) => this.#idleMs([peer]),
       onOtherRound: () => this.#deferToOtherCollector(),
@@ -182,17 +182,17 @@ export class Collector {
   #setHadFleet(hadFleet: boolean): void {
     if (this.history.hadFleet === hadFleet) return
     this.history.hadFleet = hadFleet
-    this.#store()
+    this.#storeHistory()
   }
 
-  #store(): void {
+  #storeHistory(): void {
     if (this.#host.replica.format > 1) this.#host.store()
   }
 
   // Scheduling.
 
   /** Called before a change is applied. */
-  committing(change: Change): void {
+  beforeApply(change: Change): void {
     this.#lostExtensions.check(change, this.#mark.ms)
   }
 
@@ -231,7 +231,7 @@ export class Collector {
   }
 
   /** Whether a write of this size should wait for memory (E11). */
-  holdsWrite(bytes: number): boolean {
+  mustWaitForMemory(bytes: number): boolean {
     const waits = this.#evictor.holds(bytes)
     this.#wantsEarlyRound ||= waits
     return waits
@@ -262,7 +262,7 @@ export class Collector {
     this.#rounds.tick()
     if (clock.jumps !== this.#lastClockJump.jumps)
       this.#lastClockJump = { jumps: clock.jumps, last: this.#host.lastDot() }
-    this.#followMembers()
+    this.#handleMemberChanges()
     this.#evictor.tombstones.advance()
     // A daemon in its initial sync runs no rounds, so it must evict without one.
     if (mono >= this.#evictor.deadline() || !this.#host.isComplete()) this.#evictWithoutRound()
@@ -290,16 +290,17 @@ export class Collector {
     // A membership change needs a new fence, even before there is garbage.
     const isDue =
       garbageOf(replica, wall).next().done !== true || this.#revision !== options.members?.revision
-    if (isDue && options.members !== undefined && this.#host.isComplete()) this.#begin(!isScheduled)
+    if (isDue && options.members !== undefined && this.#host.isComplete())
+      this.#beginRound(!isScheduled)
     else this.#evictWithoutRound()
   }
 
-  #followMembers(): void {
+  #handleMemberChanges(): void {
     const changes = this.#members?.changes()
     if (changes === undefined) return
     const { replica, options, peers } = this.#host
     const { mono, wall } = this.#host.now()
-    if (changes.hasLost) this.#confirmations.memberGone()
+    if (changes.hasLost) this.#confirmations.onMemberGone()
     // Skip this on a leaf: it relearns who is gone after each restart, and its members have already
     // raised the mark.
     if (changes.hasForgotten && replica.format > 1 && options.role !== 'writer') {
@@ -364,7 +365,7 @@ export class Collector {
 
   // Running a round.
 
-  #self(): Participant {
+  #ownReport(): Participant {
     const { options, replica } = this.#host
     const { capacity, leavesOut } = replica.memory
     const isFull = leavesOut || this.#evictor.isWaiting || replica.bytes >= FULL_SHARE * capacity
@@ -391,7 +392,7 @@ export class Collector {
     return Uint8Array.from(this.#host.options.hash(new TextEncoder().encode(text)).subarray(0, 8))
   }
 
-  #begin(sparesMetered: boolean): void {
+  #beginRound(sparesMetered: boolean): void {
     const { replica, options, clock } = this.#host
     const id = toBinary(options.random.bytes(ECHO_ID_BYTES))
     const { version } = replica.generations
@@ -399,10 +400,10 @@ export class Collector {
     this.#isRunning = true
     this.#revision = options.members?.revision ?? -1
     this.#rounds.begin(id, sparesMetered, (participants) => {
-      const present = withFairClocks(participants, options.settings.expiry.skew)
+      const present = withoutSlowClocks(participants, options.settings.expiry.skew)
       const idleMs = Math.max(0, ...participants.map((one) => one.idleMs))
       if (present[0]?.peer !== options.peerId || clock.jumps !== jumps)
-        return this.#end(0, idleMs, false)
+        return this.#endRound(0, idleMs, false)
       const { attendance, isEveryone } = this.#recordConfirmations(present, version)
       if (!isEveryone && fenceOf(present) === undefined)
         this.#rounds.fence(
@@ -410,11 +411,11 @@ export class Collector {
           present.map(({ peer }) => peer),
         )
       const candidates = this.#candidates(version, present, isEveryone)
-      const { safe, forced } = verdictOn(candidates, attendance, options.settings.expiry)
-      if (safe.length + forced.length === 0) return this.#end(0, idleMs, isEveryone)
+      const { safe, forced } = selectDeletable(candidates, attendance, options.settings.expiry)
+      if (safe.length + forced.length === 0) return this.#endRound(0, idleMs, isEveryone)
       this.#mark.raiseOver(forced)
       this.#host.write(deleting([...safe, ...forced], version), (count) =>
-        this.#end(count ?? 0, idleMs, isEveryone),
+        this.#endRound(count ?? 0, idleMs, isEveryone),
       )
     })
   }
@@ -424,7 +425,7 @@ export class Collector {
     present: readonly Participant[],
     version: number,
   ): { attendance: Attendance; isEveryone: boolean } {
-    this.#followMembers()
+    this.#handleMemberChanges()
     const ids = this.#memberIds()
     const hash = this.#hashOf(ids)
     for (const { peer, clock, members } of present) {
@@ -468,18 +469,18 @@ export class Collector {
       present.length === 1 && clock.state(now).doubt && !(isEveryone && present[0]!.isFull)
     return [...garbageOf(replica, now.wall)].filter(
       ({ generation: { id, values, changedAt } }) =>
-        changedAt <= version && (values === 0 || !doubts || this.#isSinceJump(creatorOf(id))),
+        changedAt <= version && (values === 0 || !doubts || this.#isAfterClockJump(creatorOf(id))),
     )
   }
 
-  #isSinceJump({ actor, counter }: Dot): boolean {
+  #isAfterClockJump({ actor, counter }: Dot): boolean {
     const { last } = this.#lastClockJump
     return (
       actor === this.#host.lastDot()?.actor && (actor !== last?.actor || counter > last.counter)
     )
   }
 
-  #end(deleted: number, idleMs: number, isEveryone: boolean): void {
+  #endRound(deleted: number, idleMs: number, isEveryone: boolean): void {
     const { options, replica, peers } = this.#host
     const { mono, wall } = this.#host.now()
     const { purgeInterval } = options.settings.expiry

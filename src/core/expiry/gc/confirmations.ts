@@ -53,7 +53,7 @@ export class Confirmations {
    * Marks all confirmations as inexact: a departing member may have handed a TTL extension to a
    * member that had already confirmed.
    */
-  memberGone(): void {
+  onMemberGone(): void {
     for (const confirmation of this.#latest.values()) confirmation.isExact = false
   }
 }

@@ -81,7 +81,7 @@ function remove(txn: WriteTransaction, name: string, items: readonly Item[]): nu
  */
 export function rewritingEarlyRemovals(change: Change): Command<void> | undefined {
   if (!change.cells.hasKinds) return undefined
-  const commands = [keepingRecords(change), keepingResets(change)].filter(
+  const commands = [rewritingRecords(change), keepingResets(change)].filter(
     (one) => one !== undefined,
   )
   if (commands.length === 0) return undefined
@@ -95,7 +95,7 @@ export function rewritingEarlyRemovals(change: Change): Command<void> | undefine
  * would then reappear with their original TTL, so the returned command rewrites the record in the
  * same commit (E9). Undefined if the change removes no such record.
  */
-function keepingRecords(change: Change): Command<void> | undefined {
+function rewritingRecords(change: Change): Command<void> | undefined {
   const lost = new Map<string, Item[]>()
   for (const item of recordsRemovedEarly(change)) {
     lost.set(item.key, [...(lost.get(item.key) ?? []), item])

@@ -103,19 +103,19 @@ export class Evictor {
     { deleted, mayEvictGenerations } = { deleted: 0, mayEvictGenerations: true },
   ): void {
     if (this.#isEvicting) return
-    if (!this.#needsMemory()) return this.#release(false)
+    if (!this.#needsMemory()) return this.#resumeWrites(false)
     this.#isEvicting = true
     const stages = scope === 'none' ? [] : [this.#evictFixed.bind(this)]
     if (mayEvictGenerations) stages.push(this.#evictGenerations.bind(this))
     stages.push(
-      (_, done) => this.tombstones.forget(this.#excess(), 'own', done),
+      (_, done) => this.tombstones.forget(this.#bytesToFree(), 'own', done),
       this.#evictResets.bind(this),
     )
     const next = (count: number): void => {
       const stage = this.#needsMemory() ? stages.shift() : undefined
       if (stage !== undefined) return stage(scope, (more) => next(count + more))
       this.#isEvicting = false
-      this.#release(count === 0)
+      this.#resumeWrites(count === 0)
     }
     next(deleted)
   }
@@ -125,7 +125,7 @@ export class Evictor {
    */
   #needsMemory(): boolean {
     if (this.isWaiting) return this.#lacksRoom(this.#host.queuedBytes())
-    return this.#host.replica.memory.leavesOut && this.#excess() > 0
+    return this.#host.replica.memory.leavesOut && this.#bytesToFree() > 0
   }
 
   /**
@@ -139,7 +139,7 @@ export class Evictor {
   }
 
   /** Bytes to free. */
-  #excess(): number {
+  #bytesToFree(): number {
     const { bytes, memory } = this.#host.replica
     return bytes + this.#host.queuedBytes() - (1 - FREED_SHARE) * memory.capacity
   }
@@ -156,10 +156,10 @@ export class Evictor {
     const now = this.#host.now()
     const { doubt } = this.#host.clock.state(now)
     const creator = doubt ? this.#creatorFor(scope) : undefined
-    const items = fixedToEvict(this.#host.replica, now.wall, this.#excess(), creator)
+    const items = fixedToEvict(this.#host.replica, now.wall, this.#bytesToFree(), creator)
     if (items.length === 0) return done(0)
     this.#evict(deletingItems(items), items.at(-1)!.expiry, (count = 0) => {
-      if (doubt && count > 0) this.#report(count, [])
+      if (doubt && count > 0) this.#logEviction(count, [])
       done(count)
     })
   }
@@ -170,7 +170,7 @@ export class Evictor {
     const evicted = generationsToEvict(
       replica,
       this.#host.now().wall,
-      this.#excess(),
+      this.#bytesToFree(),
       this.#creatorFor(scope),
     )
     if (evicted.length === 0) return done(0)
@@ -181,7 +181,7 @@ export class Evictor {
     // A generation without values is garbage before its deadline.
     const expiredBy = Math.min(latest, this.#host.now().wall)
     this.#evict(deleting(evicted, replica.generations.version), expiredBy, (count = 0) => {
-      if (keys > 0 && count > 0) this.#report(keys, absent)
+      if (keys > 0 && count > 0) this.#logEviction(keys, absent)
       done(count)
     })
   }
@@ -201,10 +201,10 @@ export class Evictor {
   #evictResets(_scope: EvictionScope, done: (count: number) => void): void {
     const { tombstones, memory } = this.#host.replica
     if (tombstones.bytes < FREED_SHARE * memory.capacity) return done(0)
-    this.tombstones.forget(this.#excess(), 'all', done)
+    this.tombstones.forget(this.#bytesToFree(), 'all', done)
   }
 
-  #report(count: number, absent: readonly string[]): void {
+  #logEviction(count: number, absent: readonly string[]): void {
     this.#host.count('expiredEvicted', count)
     this.#host.emit({
       type: 'log',
@@ -215,7 +215,7 @@ export class Evictor {
     })
   }
 
-  #release(hasFreedNothing: boolean): void {
+  #resumeWrites(hasFreedNothing: boolean): void {
     const { purgeInterval } = this.#host.options.settings.expiry
     const retryAt = this.#host.now().mono + Math.max(purgeInterval, BACKOFF_MS_MIN)
     if (hasFreedNothing && this.#needsMemory()) this.#retryForPeersAt = retryAt

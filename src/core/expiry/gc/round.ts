@@ -26,8 +26,8 @@ import { ACTOR_BYTES } from '../../dots/dot.ts'
 
 const ROUND_MS = 30_000
 /** Fractions of a daemon's timeout: the deadline for its children's reports, and their timeout. */
-const REPORTS_PART = 0.85
-const CHILD_PART = 0.8
+const REPORTS_FRACTION = 0.85
+const CHILD_FRACTION = 0.8
 /**
  * The minimum interval between rounds that a leaf starts. A regular collector waits twice as long.
  */
@@ -92,7 +92,7 @@ export class Rounds {
    * the store has failed.
    */
   begin(id: string, sparesMetered: boolean, finish: Round['finish']): void {
-    this.#ask(this.#add({ id, parent: undefined, sparesMetered, finish }, ROUND_MS))
+    this.#askChildren(this.#add({ id, parent: undefined, sparesMetered, finish }, ROUND_MS))
   }
 
   /** False if the message is malformed. */
@@ -101,7 +101,7 @@ export class Rounds {
     const id = toBinary(wire.round)
     const report = (participants: Participant[]): void =>
       this.#send(peer, 'roundReport', { round: fromBinary(id), participants })
-    if (this.#rounds.has(id) || (peer.isLeaf && !this.#mayBegin(peer))) {
+    if (this.#rounds.has(id) || (peer.isLeaf && !this.#admitLeafRound(peer))) {
       report([])
       return true
     }
@@ -110,7 +110,7 @@ export class Rounds {
     this.#usedAt.set(peer, round.startedAt)
     this.#host.onOtherRound()
     this.#getItems(peer, round.reportsBy, { itemsOnly: false }, (hasItems) => {
-      if (hasItems) this.#ask(round)
+      if (hasItems) this.#askChildren(round)
       else report([])
     })
     return true
@@ -120,7 +120,7 @@ export class Rounds {
    * Rate-limits the rounds of a leaf. Each round takes memory on every replica of the map until it
    * times out (N4).
    */
-  #mayBegin(leaf: Peer): boolean {
+  #admitLeafRound(leaf: Peer): boolean {
     const { mono } = this.#host.now()
     if (mono < (this.#begunAt.get(leaf) ?? -Infinity) + LEAF_PAUSE_MS) return false
     this.#begunAt.set(leaf, mono)
@@ -129,7 +129,9 @@ export class Rounds {
 
   onReport(peer: Peer, wire: LinkBodies['roundReport']): void {
     const round = this.#rounds.get(toBinary(wire.round))
-    const participants = peer.isLeaf ? ownReport(peer, wire.participants) : wire.participants
+    const participants = peer.isLeaf
+      ? sanitizeLeafReport(peer, wire.participants)
+      : wire.participants
     if (participants.length === 0) return round?.echo?.onReport(peer)
     round?.echo?.onReport(peer, (done) => {
       // Removals need no proof on the way up: a stale record at the collector only delays deletion.
@@ -192,7 +194,7 @@ export class Rounds {
       ...fields,
       startedAt: mono,
       by: mono + withinMs,
-      reportsBy: mono + withinMs * REPORTS_PART,
+      reportsBy: mono + withinMs * REPORTS_FRACTION,
       children: [],
       participants: [],
     }
@@ -202,11 +204,11 @@ export class Rounds {
     return round
   }
 
-  #ask(round: Round): void {
+  #askChildren(round: Round): void {
     const { mono } = this.#host.now()
     const { id, sparesMetered } = round
-    const withinMs = Math.max(0, Math.floor((round.by - mono) * CHILD_PART))
-    const isResting = (peer: Peer): boolean =>
+    const withinMs = Math.max(0, Math.floor((round.by - mono) * CHILD_FRACTION))
+    const isThrottled = (peer: Peer): boolean =>
       sparesMetered && mono < (this.#usedAt.get(peer) ?? -Infinity) + this.#host.idleMs(peer)
     const echo: Echo = new Echo(round.reportsBy, {
       ask: (peer) => {
@@ -223,7 +225,9 @@ export class Rounds {
     this.#running.add(echo)
     const peers = [...this.#host.peers.values()]
     echo.start(
-      peers.filter((peer) => peer !== round.parent && peer.hello !== undefined && !isResting(peer)),
+      peers.filter(
+        (peer) => peer !== round.parent && peer.hello !== undefined && !isThrottled(peer),
+      ),
     )
   }
 
@@ -245,7 +249,7 @@ export class Rounds {
  * Sanitizes a leaf's report: a leaf confirms only for itself, and may delay the next round no
  * longer than the interval in its hello (N4).
  */
-function ownReport(leaf: Peer, [own]: readonly Participant[]): Participant[] {
+function sanitizeLeafReport(leaf: Peer, [own]: readonly Participant[]): Participant[] {
   if (own?.peer !== leaf.id) return []
   const isSmall = [own.members, own.fence, own.actor].every(({ length }) => length <= ACTOR_BYTES)
   return isSmall ? [{ ...own, idleMs: Math.min(own.idleMs, leaf.idleMs) }] : []

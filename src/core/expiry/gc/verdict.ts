@@ -63,7 +63,7 @@ export function* garbageOf(replica: Replica, wall: number): Generator<Candidate>
  * Drops participants whose clocks are far behind the median, because they would delay collection by
  * as much.
  */
-export function withFairClocks(
+export function withoutSlowClocks(
   participants: readonly Participant[],
   skewMs: number,
 ): Participant[] {
@@ -88,7 +88,7 @@ export function fenceOf(present: readonly Participant[]): Map<string, number> | 
  * Selects the generations to delete. `forced` ones are deleted although an absent member may have
  * extended their TTL.
  */
-export function verdictOn(
+export function selectDeletable(
   candidates: readonly Candidate[],
   { present, confirmations, members }: Attendance,
   { skew, grace, hold = EXPIRY_HOLD_MS }: CoreSettings['expiry'],
