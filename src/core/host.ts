@@ -1,4 +1,4 @@
-/** What the engine provides to its parts: the time, a sink for effects, counters, and the commit queue. */
+/** The services that the engine gives its parts: time, effect sink, counters and commit queue. */
 import { CommitQueue } from './commit-queue.ts'
 import type { CoreEffect } from './events.ts'
 import type { Now } from './now.ts'

@@ -57,7 +57,10 @@ const SENT_AT_ONCE: ReadonlySet<LinkType> = new Set([
 ])
 /** The limit of messages per peer that wait for an fsync. Only a stalled disk reaches it. */
 const UNSENT_MAX = 4096
-/** A replica counts as complete if a complete peer has confirmed it within this many repair intervals. */
+/**
+ * A replica counts as complete if a complete peer has confirmed it within this many repair
+ * intervals.
+ */
 const CONFIRMED_INTERVALS = 3
 
 export interface PeerLinksHost extends SessionsHost {

@@ -10,7 +10,10 @@ export const EXPIRY_HOLD_MS = 24 * 60 * 60_000
 /** The default of `order.wait`. */
 export const ORDER_WAIT_MS = 10_000
 
-/** The settings of the core. Durations are milliseconds, sizes are bytes. `config/default.yaml` explains them. */
+/**
+ * The settings of the core. Durations are milliseconds, sizes are bytes. `config/default.yaml`
+ * explains them.
+ */
 export interface CoreSettings {
   repair: {
     /** The interval between digest comparisons with the same peer. */
@@ -92,7 +95,10 @@ export interface EngineOptions {
   role?: MapRole
   /** 8 bytes of the peer id's hash. */
   peerHash: Uint8Array
-  /** Computes `peerHash` for any peer. Without it, the status cannot name the writers that are out of order. */
+  /**
+   * Computes `peerHash` for any peer. Without it, the status cannot name the writers that are out
+   * of order.
+   */
   peerHashOf?: (peer: string) => Uint8Array
   /** The id of this peer, as its peers know it. */
   peerId: string

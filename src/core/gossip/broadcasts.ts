@@ -65,7 +65,10 @@ export class Broadcasts {
     return this.#outbox.flush(this.#host.now().mono)
   }
 
-  /** Queues received deltas for the next commit. Above `limits.inboxBytes` they are dropped, and come by pull. */
+  /**
+   * Queues received deltas for the next commit. Above `limits.inboxBytes` they are dropped, and
+   * anti-entropy fetches them later.
+   */
   receive(author: string, deltas: readonly Delta[], payloadBytes: number): void {
     const bytes = payloadBytes + deltas.length * MUTATION_OVERHEAD_BYTES
     const inboxBytes = Math.min(this.#host.settings.limits.inboxBytes, this.#host.bufferBytes())

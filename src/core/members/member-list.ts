@@ -541,7 +541,9 @@ export class MemberList {
   }
 }
 
-/** Whether the member has left, was replaced, or was forgotten by an operator, and has not returned. */
+/**
+ * Whether the member has left, was replaced, or was forgotten by an operator, and has not returned.
+ */
 export function isDismissed({ record, isReachable, isForgotten }: MemberEntry): boolean {
   return !isReachable && (record.isGone || isForgotten)
 }

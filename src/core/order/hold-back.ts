@@ -280,7 +280,10 @@ export class HoldBack {
     this.#addBytes(queue, write, -write.bytes)
   }
 
-  /** Delivers the messages whose writes are now visible, and closes finished queues. Called after each commit, also an empty one. */
+  /**
+   * Delivers the messages whose writes are now visible, and closes finished queues. Called after
+   * each commit, also an empty one.
+   */
   committed(): void {
     const { watermarks } = this.#host.replica
     for (const [actor, queue] of this.#queues) {

@@ -51,7 +51,10 @@ export interface OrderKeeperHost {
 export class OrderKeeper {
   readonly #host: OrderKeeperHost
   #olderMembers: Member[] = []
-  /** The revision of the member list when `#olderMembers` was computed; -1 if the links have changed since. */
+  /**
+   * The revision of the member list when `#olderMembers` was computed; -1 if the links have changed
+   * since.
+   */
   #revision = -1
   /**
    * For each out-of-order actor, the monotonic time since which no peer has offered more of its

@@ -94,7 +94,9 @@ export class WatermarkChange {
     this.applyWrite(span, deltas)
   }
 
-  /** Logs the next write of an actor, which has had its full effect, and advances `applied` over it. */
+  /**
+   * Logs the next write of an actor, which has had its full effect, and advances `applied` over it.
+   */
   applyWrite({ first, last }: WriteSpan, deltas: readonly Mutation[]): void {
     const { actor } = deltas[0]!.dot
     for (const { supersedes } of deltas) {

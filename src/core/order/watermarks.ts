@@ -36,7 +36,10 @@ export interface Mark {
 
 export type Marks = ReadonlyMap<ActorId, Mark>
 
-/** Each pull carries all marks, about 24 bytes each. A replica that would need more becomes unverified. */
+/**
+ * Each pull carries all marks, about 24 bytes each. A replica that would need more becomes
+ * unverified.
+ */
 export const MARKS_MAX = 256
 export const NO_MARKS: Marks = new Map()
 
@@ -134,7 +137,10 @@ export class Watermarks {
     this.set({ marks: stored, isVerified, isDamaged, lastRun })
   }
 
-  /** Starts a run. `isCurrent`: the latest commit was made by a release that keeps the record up to date. */
+  /**
+   * Starts a run. `isCurrent`: the latest commit was made by a release that keeps the record up to
+   * date.
+   */
   begin(isCurrent: boolean): void {
     const isEmpty = this.#context.dots === 0
     if (isEmpty || !isCurrent) this.set({ ...this.#state, marks: NO_MARKS, isVerified: isEmpty })

@@ -158,8 +158,8 @@ export class CompletenessTracker {
   }
 
   /**
-   * Called after a suspend or a clock step. The last confirmation is no longer recent, and its time
-   * must not lie in the future.
+   * Called after a suspend, a clock step or a revocation of removals. The last confirmation no
+   * longer counts as recent, and its time must not lie in the future.
    */
   invalidateConfirmation(wall: number): void {
     this.#confirmedAt = undefined

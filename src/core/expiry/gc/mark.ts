@@ -33,7 +33,10 @@ export class HighWaterMark {
     return this.#history.forcedAt
   }
 
-  /** Raises the mark by at least 1, because daemons of 0.3.0 look for lost extensions only when it rises. */
+  /**
+   * Raises the mark by at least 1, because daemons of 0.3.0 look for lost extensions only when it
+   * rises.
+   */
   raise(ms: number): void {
     this.merge(Math.min(Math.max(this.ms + 1, Math.floor(ms)), Number.MAX_SAFE_INTEGER))
   }

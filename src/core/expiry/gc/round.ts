@@ -49,7 +49,7 @@ export interface RoundsHost {
   idleMs(peer: Peer): number
   /** Called when another daemon's round reaches this one. */
   onOtherRound(): void
-  /** The collector has set a fence in a round that reached this daemon at the monotonic time `since`. */
+  /** Called when the collector sets a fence. `since`: when its round arrived here (monotonic). */
   onFence(round: string, members: readonly string[], since: number): void
 }
 
@@ -146,7 +146,10 @@ export class Rounds {
     })
   }
 
-  /** Sets a fence around the participants of a round, and passes it down the tree. `from` is absent at the collector. */
+  /**
+   * Sets a fence around the participants of a round, and passes it down the tree. `from` is absent
+   * at the collector.
+   */
   fence(id: string, members: string[], from?: Peer): void {
     const round = this.#rounds.get(id)
     if (round === undefined || round.parent !== from) return
