@@ -1,4 +1,4 @@
-/** What the engine provides to its parts: the time, a sink for effects, counters, and the commit queue. */
+/** The services that the engine gives its parts: time, effect sink, counters and commit queue. */
 import { CommitQueue } from './commit-queue.ts'
 import type { CoreEffect } from './events.ts'
 import type { Now } from './now.ts'
@@ -12,14 +12,14 @@ export class EngineHost {
   readonly #counters = new Map<string, number>()
   #effects: CoreEffect[] = []
   #now: Now
-  /** Present in a named map. */
+  /** Set only in a named map. */
   reportLimit: ReportLimit | undefined
 
   constructor(now: Now) {
     this.#now = now
   }
 
-  // These are arrow functions, because the parts receive them one by one.
+  // Arrow functions, so that they stay bound when they are passed to the parts separately.
 
   readonly now = (): Now => this.#now
   readonly emit = (effect: CoreEffect): void => {
@@ -35,7 +35,7 @@ export class EngineHost {
     this.#now = now
   }
 
-  /** Returns the effects since `setNow`. */
+  /** Returns the buffered effects, and clears the buffer. */
   takeEffects(): CoreEffect[] {
     const effects = this.#effects
     this.#effects = []

@@ -1,7 +1,7 @@
 /**
- * The links to peers: dispatches each event and message to the part that handles it. Those are the greeting, the sessions with
- * their schedule (`peers/`), the answers to peers that repair (`anti-entropy/answerer.ts`), the questions, the member list, and
- * garbage collection.
+ * The links to peers. Dispatches each link event and message to its handler: the hello handshake,
+ * the anti-entropy sessions and their schedule (`peers/`), the anti-entropy responder
+ * (`anti-entropy/answerer.ts`), convergence checks, the member list, or garbage collection.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -42,7 +42,10 @@ import type { Unsynced } from './unsynced.ts'
 import { decodeLink, encodeLink, isForAsker } from './wire/link.ts'
 import type { LinkBodies, LinkMessage, LinkType } from './wire/link.ts'
 
-/** Messages that need not wait for a sync (R18). They say nothing of the map, or only what is synced already. */
+/**
+ * Message types that need not wait for an fsync (R18), because they reveal no unsynced state of the
+ * map.
+ */
 const SENT_AT_ONCE: ReadonlySet<LinkType> = new Set([
   'hello',
   'refused',
@@ -52,22 +55,25 @@ const SENT_AT_ONCE: ReadonlySet<LinkType> = new Set([
   'coverAsk',
   'coverAnswer',
 ])
-/** Messages for one peer that wait for a sync. So many come only while the disk does not answer. */
+/** The limit of messages per peer that wait for an fsync. Only a stalled disk reaches it. */
 const UNSENT_MAX = 4096
-/** A replica counts as complete if a complete peer has confirmed it within this many repair intervals. */
+/**
+ * A replica counts as complete if a complete peer has confirmed it within this many repair
+ * intervals.
+ */
 const CONFIRMED_INTERVALS = 3
 
 export interface PeerLinksHost extends SessionsHost {
   recent: RecentDots
   unsynced: Unsynced
-  /** Absent if a network key tells maps apart. */
+  /** Absent if there is a network key, which already identifies the map. */
   identity: MapIdentity | undefined
   format: FormatSwitch
   collecting: Pick<CollectorHost, 'write' | 'release' | 'queuedBytes' | 'store'> & {
     history: RoundHistory
   }
   mayHaveWritten(): boolean
-  /** Whether nothing waits for the store. */
+  /** Whether the commit queue is idle. */
   isIdle(): boolean
 }
 
@@ -83,13 +89,13 @@ export class PeerLinks {
   readonly leafGuard: LeafGuard
   /** Absent if the shell keeps no member list. */
   readonly members: MemberGossip | undefined
-  /** The shortest time that any member wants between two comparisons. */
+  /** The shortest comparison interval that any linked member has requested in its hello. */
   #idleMs = 0
   readonly #host: PeerLinksHost
   readonly #schedule: Schedule
   readonly #neighbours = new NeighbourTracker(this.peers)
   readonly #catchUp: CatchUp
-  /** By link, the messages that wait until what they say is on disk (R18). */
+  /** By peer id, the outgoing messages that are buffered until the next fsync (R18). */
   readonly #unsent = new Map<string, CoreEffect[]>()
 
   constructor(host: PeerLinksHost) {
@@ -133,10 +139,10 @@ export class PeerLinks {
       count: (name, by) => host.count(name, by),
       offer: () => host.format.offer(),
       met: (theirs) => host.format.met(theirs),
-      greeted: () => this.#greeted().length,
+      greeted: () => this.#greetedPeers().length,
       send,
       disconnect: (peer, reason, retryMs) => this.#disconnect(peer, reason, retryMs),
-      violation: (peer, what) => this.#violation(peer, what),
+      violation: (peer, what) => this.#closeForViolation(peer, what),
     })
     const isNew = (): boolean => !host.complete()
     const { peers } = this
@@ -168,14 +174,17 @@ export class PeerLinks {
       ...host,
       map: options.map,
       send,
-      answering: this.#answering(),
+      answering: this.#answererDependencies(),
       hello: () => this.greeting.hello(),
       digest: (clock) => this.sessions.digest(clock),
       isProvisional: () => host.format.isProvisional,
     })
   }
 
-  /** Whether anybody listens to gossip, and all of them may learn of removals (E19). */
+  /**
+   * Whether there is a peer or reader to gossip to, and no peer from which tentative removals must
+   * be withheld (E19).
+   */
   get mayGossip(): boolean {
     if (this.peers.size + this.readers.size === 0) return false
     if (this.#host.replica.tentative.entries.size === 0) return true
@@ -190,7 +199,7 @@ export class PeerLinks {
     if (role === 'reader') return this.readers.up(id)
     this.readers.down(id)
     const { mono } = this.#host.now()
-    const peer = new Peer(id, this.#answererFor(id), {
+    const peer = new Peer(id, this.#createAnswerer(id), {
       linkedAt: mono,
       nextDigestAt: this.#schedule.firstAt(id),
       helloBy: mono + HELLO_TIMEOUT_MS,
@@ -202,17 +211,17 @@ export class PeerLinks {
     this.greeting.sendHello(peer)
   }
 
-  /** The map has an identity now that some peers do not know yet. */
+  /** Sends the map's new identity to the peers that do not know it yet. */
   announceIdentity(): void {
     for (const peer of this.peers.values()) this.greeting.announceIdentity(peer)
   }
 
-  /** This daemon has switched to another format. */
+  /** Tells all peers that this daemon has switched to another format. */
   announceFormat(): void {
     for (const peer of this.peers.values()) this.greeting.announceFormat(peer)
   }
 
-  /** Ends everything that belongs to a link. `silentMs`: for how long nothing had come. */
+  /** Releases all state of a closed link. `silentMs`: how long the peer had been silent. */
   down(id: string, silentMs = 0): void {
     this.#unsent.delete(id)
     const peer = this.peers.get(id)
@@ -224,11 +233,11 @@ export class PeerLinks {
     this.members?.linkLost(peer, silentMs)
     this.questions.linkLost(peer)
     this.collector.linkLost(peer)
-    this.#peersChanged()
+    this.#onPeersChanged()
     this.#host.clock.peerGone(id)
   }
 
-  /** Restarts the timeouts for a peer. They measure the lack of progress, not how long one message takes. */
+  /** Restarts a peer's timeouts. They are idle timeouts, so a large message may take longer. */
   progress(id: string): void {
     const peer = this.peers.get(id)
     peer?.restartTimeouts(this.#host.now().mono)
@@ -256,36 +265,39 @@ export class PeerLinks {
     if (peer === undefined) return
     peer.unansweredSince = undefined
     const objection = peer.isLeaf ? this.leafGuard.objection(peer, bytes.length) : undefined
-    if (objection !== undefined) return this.#violation(peer, objection)
+    if (objection !== undefined) return this.#closeForViolation(peer, objection)
     const message = decodeLink(bytes)
-    if (message === 'malformed') return this.#violation(peer, 'a message that cannot be decoded')
+    if (message === 'malformed')
+      return this.#closeForViolation(peer, 'a message that cannot be decoded')
     if (message === 'unknown') return this.#host.count('messagesUnknown', 1)
     if (!peer.isLeaf) return this.#handle(peer, message, bytes)
     const handle = (): void => this.#handle(peer, message, bytes)
     if (!this.leafGuard.pass(peer, message, bytes.length, handle))
-      this.#violation(peer, `an oversized ${message.type}`)
+      this.#closeForViolation(peer, `an oversized ${message.type}`)
   }
 
   #handle(peer: Peer, message: LinkMessage, bytes: Uint8Array): void {
     if (message.type === 'hello') return this.#onHello(peer, message.body)
     if (message.type === 'refused') return this.greeting.onRefused(peer, message.body)
-    if (peer.hello === undefined) return this.#violation(peer, `${message.type} before hello`)
+    if (peer.hello === undefined)
+      return this.#closeForViolation(peer, `${message.type} before hello`)
     if (message.type === 'neighbours') {
       if (this.#neighbours.reported(peer, message.body.nonces)) return
-      return this.#violation(peer, 'malformed neighbours')
+      return this.#closeForViolation(peer, 'malformed neighbours')
     }
     if (message.type === 'memberUpdates') return this.members?.onUpdates(peer, message.body)
     if (message.type === 'memberDigest') {
       if (this.members?.onDigest(peer, message.body) !== false) return
-      return this.#violation(peer, 'a malformed digest of members')
+      return this.#closeForViolation(peer, 'a malformed digest of members')
     }
     let question = this.questions.message(peer, message)
     if (question === 'unknown') question = this.collector.message(peer, message)
-    if (question === 'malformed') return this.#violation(peer, `a malformed ${message.type}`)
+    if (question === 'malformed')
+      return this.#closeForViolation(peer, `a malformed ${message.type}`)
     if (question === 'done') return
     if (message.type === 'digestAsk') {
       if (this.sessions.answer(peer, message.body)) return
-      return this.#violation(peer, 'a malformed digest')
+      return this.#closeForViolation(peer, 'a malformed digest')
     }
     if (isForAsker(message)) {
       const { session } = message.body
@@ -296,14 +308,14 @@ export class PeerLinks {
     peer.answerer.handle(message)
   }
 
-  /** Sends the messages that have waited for a sync, if it has come. */
-  sendIfSynced(): void {
+  /** Flushes the buffered messages once no commit is unsynced. */
+  flushIfSynced(): void {
     if (this.#host.unsynced.any || this.#unsent.size === 0) return
     for (const effects of this.#unsent.values()) effects.forEach((one) => this.#host.emit(one))
     this.#unsent.clear()
   }
 
-  /** Deltas arrived by gossip. A gap or an announcement may need a pull earlier than planned. */
+  /** Inspects deltas from gossip. A gap or an announced item may need an early pull. */
   gossip(author: string, deltas: readonly Delta[]): void {
     const writer = this.#host.writer()
     for (const [index, { dot, announcedBytes }] of deltas.entries()) {
@@ -317,7 +329,10 @@ export class PeerLinks {
     }
   }
 
-  /** A write waits for earlier ones. Asks its author if that is given and linked, otherwise any peer. */
+  /**
+   * Pulls the predecessors of a held-back write: from its author if that is given and linked,
+   * otherwise from any peer.
+   */
   pullMissing(author: string | undefined): void {
     this.#schedule.pullMissing(author)
   }
@@ -327,7 +342,7 @@ export class PeerLinks {
     const { sessionTimeout } = this.#host.options.settings.repair
     for (const peer of this.peers.values()) {
       if (peer.hello === undefined) {
-        if (now.mono >= peer.helloBy) this.#violation(peer, 'no hello')
+        if (now.mono >= peer.helloBy) this.#closeForViolation(peer, 'no hello')
         continue
       }
       if (now.mono >= peer.answerer.expiresAt) peer.answerer.expire()
@@ -341,14 +356,14 @@ export class PeerLinks {
     this.readers.tick()
     if (now.mono >= this.pulls.dueAt()) this.pulls.serve(now.mono)
     this.questions.tick()
-    const peer = this.#schedule.peerForGap()
+    const peer = this.#schedule.pickPeerForGap()
     if (peer !== undefined) this.sessions.compare(peer)
     if (now.mono >= this.#neighbours.announceAt) this.#announceNeighbours()
   }
 
   /**
-   * This process stalled, and messages that peers sent meanwhile are still unread. So restart every timeout that waits
-   * for a peer.
+   * Restarts every timeout that waits for a peer. Called after this process has stalled, when the
+   * messages that peers sent meanwhile are still unread.
    */
   restartTimeouts(): void {
     const { mono } = this.#host.now()
@@ -391,28 +406,30 @@ export class PeerLinks {
     const { clock, completeness, options, reader, replica } = this.#host
     const { asOf } = completeness
     if (asOf > 0 && replica.memory.leavesOut) return { state: 'complete-as-of', asOf }
-    // A hub of metered spokes hears from them only as often as they allow.
+    // If all linked members are metered, they confirm completeness only at their own interval.
     const confirmedMs = CONFIRMED_INTERVALS * Math.max(compareEveryMs(options), this.#idleMs)
-    // A writing leaf compares seldom, so the loss of its only link must count at once.
+    // A writing leaf compares rarely, so losing its only link must take effect at once.
     const isCutOff = options.role === 'writer' && this.peers.size === 0
-    const isVoid = clock.hasSlept(now) || isCutOff || reader?.divergence.isDiverged === true
-    return completeness.state(now.mono, isVoid ? -Infinity : confirmedMs)
+    const isInvalidated = clock.hasSlept(now) || isCutOff || reader?.divergence.isDiverged === true
+    return completeness.state(now.mono, isInvalidated ? -Infinity : confirmedMs)
   }
 
-  /** How many dots in gaps no linked peer has. */
+  /** The number of dots in gaps that no linked peer has. */
   dotsLost(): number {
     const reports = Array.from(this.peers.values(), ({ gapReport }) => gapReport)
     return countLostDots(this.#host.replica.context, reports)
   }
 
-  /** Whether no linked peer has, or may still report, dots that are missing here. */
-  hasAllOfPeers(): boolean {
+  /**
+   * Whether this replica has caught up: no linked peer has, or may yet report, dots that it lacks.
+   */
+  isCaughtUpWithAllPeers(): boolean {
     const { mono } = this.#host.now()
     const { context } = this.#host.replica
     return [...this.peers.values()].every((peer) => !peer.isAhead(context, mono))
   }
 
-  hasAllOfSomePeer(): boolean {
+  isCaughtUpWithAnyPeer(): boolean {
     return [...this.peers.values()].some((peer) => peer.hasGivenAll(this.#host.replica.context))
   }
 
@@ -421,7 +438,10 @@ export class PeerLinks {
     return this.#catchUp.isUnderWay(this.#host.replica.context, this.#host.now().mono)
   }
 
-  /** Whether a key must not be emptied because of dots that are only dead by hearsay here (R5). */
+  /**
+   * Whether hearsay removals (known only from a peer's report) must not be passed on where they
+   * would empty a key, because the replacement values may not have arrived here yet (R5).
+   */
   keepsHearsay(): boolean {
     return this.#catchUp.mayLackSuccessors(this.#host.replica.context, this.#host.now().mono)
   }
@@ -432,7 +452,7 @@ export class PeerLinks {
     this.members?.linked(peer)
     this.questions.linked(peer)
     this.collector.linked(peer)
-    this.#peersChanged()
+    this.#onPeersChanged()
     const now = this.#host.now()
     const isDue = now.mono >= peer.nextDigestAt || peer.proofs.length > 0
     if (isDue && peer.session === undefined) this.sessions.compare(peer)
@@ -442,24 +462,25 @@ export class PeerLinks {
     return (this.#host.options.role ?? 'member') !== 'member'
   }
 
-  #greeted(): Peer[] {
+  #greetedPeers(): Peer[] {
     return [...this.peers.values()].filter(({ hello }) => hello !== undefined)
   }
 
-  #peersChanged(): void {
+  #onPeersChanged(): void {
     this.order.peersChanged()
     this.#neighbours.changed(this.#host.now().mono)
-    const wanted = this.#greeted().flatMap(({ isLeaf, idleMs }) => (isLeaf ? [] : [idleMs]))
+    const wanted = this.#greetedPeers().flatMap(({ isLeaf, idleMs }) => (isLeaf ? [] : [idleMs]))
     this.#idleMs = wanted.length === 0 ? 0 : Math.min(...wanted)
   }
 
   #announceNeighbours(): void {
     const message = this.#neighbours.take()
     if (this.#isLeaf) return
-    for (const peer of this.#greeted()) if (!peer.isLeaf) this.#send(peer, 'neighbours', message)
+    for (const peer of this.#greetedPeers())
+      if (!peer.isLeaf) this.#send(peer, 'neighbours', message)
   }
 
-  #violation(peer: Peer, what: string): void {
+  #closeForViolation(peer: Peer, what: string): void {
     this.#host.count('protocolViolations', 1)
     this.#disconnect(peer, `PROTOCOL_VIOLATION: ${what}`)
   }
@@ -469,10 +490,10 @@ export class PeerLinks {
     this.#host.emit({ type: 'disconnect', peer: peer.id, reason, retryMs })
   }
 
-  #answererFor(id: string): Answerer {
+  #createAnswerer(id: string): Answerer {
     const peerOf = (): Peer | undefined => this.peers.get(id)
     return new Answerer({
-      ...this.#answering(),
+      ...this.#answererDependencies(),
       send: (type, body) => {
         const peer = peerOf()
         return peer === undefined ? 0 : this.#send(peer, type, body)
@@ -488,13 +509,13 @@ export class PeerLinks {
       },
       violation: (what) => {
         const peer = peerOf()
-        if (peer !== undefined) this.#violation(peer, `a malformed ${what}`)
+        if (peer !== undefined) this.#closeForViolation(peer, `a malformed ${what}`)
       },
     })
   }
 
-  /** What the answerers of peers and readers share. */
-  #answering(): ReaderLinksHost['answering'] {
+  /** The dependencies that the responders for peers and for readers have in common. */
+  #answererDependencies(): ReaderLinksHost['answering'] {
     return {
       replica: this.#host.replica,
       peerHash: toBinary(this.#host.options.peerHash),

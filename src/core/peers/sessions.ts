@@ -1,5 +1,5 @@
 /**
- * The anti-entropy sessions with linked peers, at most one with each: how they begin, and what follows from them.
+ * Starts anti-entropy sessions with linked peers, at most one per peer, and handles their results.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -35,7 +35,7 @@ import type { Proofs } from './proofs.ts'
 import type { Schedule } from './schedule.ts'
 import { TentativeReview } from './tentative-review.ts'
 
-/** For this long after a stall, a message may be one that has waited in a buffer. */
+/** For this long after a stall, an incoming message may be stale from waiting in a buffer. */
 const BUFFERED_MS = 1_000
 
 export interface SessionsHost {
@@ -54,7 +54,7 @@ export interface SessionsHost {
   lossAt(): number
   emit(effect: CoreEffect): void
   submit(work: Work): void
-  /** Whether the store must be opened again before anything can be written. */
+  /** Whether a commit has failed, so that the store must be reopened before the next write. */
   storeFailed(): boolean
   count(name: string, by: number): void
   retireActor(reason: string): void
@@ -76,8 +76,10 @@ export class Sessions {
   readonly #parts: Parts
   #nextSession = 1
   #stalledAt = -Infinity
-  /** By peer id, for how long its atomic pulls that broke off had made progress. It outlives the link (O8). */
-  readonly #wastedMs = new Map<string, number>()
+  /**
+   * By peer id, the time spent on atomic pulls that were then aborted. It outlives the link (O8).
+   */
+  readonly #abortedMs = new Map<string, number>()
 
   constructor(host: SessionsHost, parts: Parts) {
     this.#host = host
@@ -86,17 +88,19 @@ export class Sessions {
     this.tentative = new TentativeReview({ ...host, onRevoked: () => this.#restartAll() })
   }
 
-  /** The context has shrunk, so what sessions have reported and confirmed no longer holds. */
+  /** Restarts all sessions after the causal context has shrunk, which invalidates their results. */
   #restartAll(): void {
     const now = this.#host.now()
-    this.#host.completeness.timeMoved(now.wall)
+    this.#host.completeness.invalidateConfirmation(now.wall)
     for (const peer of this.#parts.peers.values()) {
       peer.session?.fail('the removal of expired values was revoked', now)
       this.#parts.schedule.pullMissing(peer.id)
     }
   }
 
-  /** Starts the session of a `repair` command, which is answered when it ends. */
+  /**
+   * Starts a session for a `repair` command. The command gets its response when the session ends.
+   */
   repair(id: string, command: number): void {
     const peer = this.#parts.peers.get(id)
     if (peer?.hello === undefined) {
@@ -108,39 +112,42 @@ export class Sessions {
       return this.#host.emit({ type: 'repaired', id: command, peer: id, receipt })
     }
     peer.waiting.push(command)
-    if (peer.session === undefined) this.#startAsking(peer, true)
+    if (peer.session === undefined) this.#initiate(peer, true)
   }
 
   compare(peer: Peer): void {
-    this.#startAsking(peer, false)
+    this.#initiate(peer, false)
   }
 
-  /** A commit has removed items. If the map is below its limit again, it pulls what it has skipped. */
-  pullIfRoom(): void {
+  /** Called after a commit has removed items. Pulls the skipped items if the map has room again. */
+  pullSkippedIfRoom(): void {
     const { memory, bytes, context } = this.#host.replica
     if (memory.room(bytes) === 0 || !memory.hasRoomForSkipped(bytes)) return
     const peer = [...this.#parts.peers.values()].find((one) => one.hasMore(context))
     this.#parts.schedule.pullMissing(peer?.id)
   }
 
-  /** Does for equal contexts what a pull would do, so that a map with room does not stay full. */
+  /**
+   * Updates the list of skipped dots as a pull would. Equal contexts cause no pull, so a map that
+   * has room again would otherwise stay marked as full.
+   */
   #pruneSkipped(): void {
     const { memory, bytes, context } = this.#host.replica
     memory.releaseSkipped(bytes)
     memory.skipped.prune(context)
   }
 
-  /** This process or its machine has not run for a while. */
+  /** Records that this process or its machine was paused. */
   noteStall(): void {
     this.#stalledAt = this.#host.now().mono
   }
 
-  /** The digest of this replica for an asker's clock. Without `peer`, the asker is a reader. */
+  /** Builds this replica's digest as of the initiator's clock. `peer` is absent for a reader. */
   digest(clock: number, peer?: Peer): Digest {
-    return makeDigest(this.#host.replica, this.#ownState(peer), clock, this.#host.now().wall)
+    return makeDigest(this.#host.replica, this.#ownDigestFields(peer), clock, this.#host.now().wall)
   }
 
-  /** Answers the peer's digest with this replica's. Returns false if it is malformed. */
+  /** Responds to a peer's digest with this replica's. Returns false if the request is malformed. */
   answer(peer: Peer, wire: LinkBodies['digestAsk']): boolean {
     const theirs = decodeDigest(wire)
     if (theirs === undefined) return false
@@ -148,7 +155,7 @@ export class Sessions {
     this.tentative.noteClock(peer, theirs.clock)
     const mine = this.digest(theirs.clock, peer)
     this.#parts.send(peer, 'digestAnswer', encodeDigest(mine, wire.session))
-    // The exchange serves this side as well, unless it has a session of its own in progress.
+    // Reuse the two digests for a session in the other direction, unless one is already running.
     if (peer.session === undefined) {
       const session = this.#createSession(peer, { isManual: false, prove: false })
       session.isOutdated = now.mono < this.#stalledAt + BUFFERED_MS
@@ -157,13 +164,13 @@ export class Sessions {
       (peer.session.pull?.isSlow(now.mono) === true || this.#host.reader !== undefined) &&
       theirs.dots > (peer.dots?.seen ?? 0)
     ) {
-      // The pull was opened before these dots, and gossip for a slow link may be dropped.
+      // These dots are newer than the running pull, and gossip on a slow link may be dropped.
       peer.askAgain = true
     }
     return true
   }
 
-  #startAsking(peer: Peer, isManual: boolean): void {
+  #initiate(peer: Peer, isManual: boolean): void {
     peer.unansweredSince ??= this.#host.now().mono
     const prove = !isManual && peer.takeProofs()
     const itemsOnly = prove && peer.proving.every((one) => one.itemsOnly)
@@ -177,13 +184,16 @@ export class Sessions {
     const { inlineBytes } = this.#host.options.settings.gossip
     const { includeRecent } = peer
     const options = { id: this.#nextSession++, includeRecent, ...mode, inlineBytes }
-    const session = new RepairSession(this.#sessionHost(peer), options, this.#host.now())
+    const session = new RepairSession(this.#createSessionHost(peer), options, this.#host.now())
     peer.session = session
     return session
   }
 
-  /** What a digest says of this daemon. Its head is that of the context: counters above it were given to writes that are not durable yet (R6). */
-  #ownState(peer: Peer | undefined): Self {
+  /**
+   * This daemon's own fields of a digest. The head comes from the causal context, because higher
+   * counters belong to writes that are not durable yet (R6).
+   */
+  #ownDigestFields(peer: Peer | undefined): Self {
     const complete = this.#host.complete()
     const actor = this.#host.writer()?.actor
     const head = actor === undefined ? 0 : intervals.head(this.#host.replica.context.get(actor))
@@ -203,7 +213,7 @@ export class Sessions {
     }
   }
 
-  #sessionHost(peer: Peer): SessionHost {
+  #createSessionHost(peer: Peer): SessionHost {
     const { replica, completeness, trust, options, reader } = this.#host
     const { peers, order, send } = this.#parts
     const began = this.#host.now()
@@ -218,11 +228,11 @@ export class Sessions {
       get reader() {
         return peer.complete ? reader?.divergence : undefined
       },
-      self: () => this.#ownState(peer),
+      self: () => this.#ownDigestFields(peer),
       mono: () => this.#host.now().mono,
       send: (type, body) => send(peer, type, body),
       submit: (work) => this.#host.submit(work),
-      compared: (theirs, comparison) => this.#compared(peer, theirs, comparison, began),
+      compared: (theirs, comparison) => this.#onCompared(peer, theirs, comparison, began),
       pullStart: (isUrgent) => {
         const { mono } = this.#host.now()
         const start = pullStart(peer, peers.values(), isUrgent, mono)
@@ -234,19 +244,19 @@ export class Sessions {
       },
       mayContinue: () => mayContinue(peer, peers.values(), this.#host.now().mono),
       onOpened: (part, wholeContext) => {
-        this.#noteRollback(peer, replica.tentative.withoutRevoked(part))
+        this.#detectRollback(peer, replica.tentative.withoutRevoked(part))
         if (part.size > 0) completeness.withdrawClaim(began.wall)
         const { mono } = this.#host.now()
         peer.noteMissing(part, replica.context, { mono, isPart: !wholeContext })
         if (wholeContext) peer.gapReport = { gaps, offered: part }
-        const asOf = this.#vouchedMoment(peer, began)
+        const asOf = this.#confirmedAsOf(peer, began)
         if (wholeContext && asOf !== undefined) completeness.offer(peer.id, asOf, part)
       },
       onPulled: (complete) => {
         peer.includeRecent = false
         replica.memory.skipped.prune(replica.context)
-        this.#wastedMs.delete(peer.id)
-        if (complete && this.#vouchedMoment(peer, began) !== undefined) completeness.accept(peer.id)
+        this.#abortedMs.delete(peer.id)
+        if (complete && this.#confirmedAsOf(peer, began) !== undefined) completeness.accept(peer.id)
         completeness.check(replica.context)
       },
       onWatermarks: (isVerified, offered) => order.noteWatermarks(peer, isVerified, offered),
@@ -255,15 +265,18 @@ export class Sessions {
       maySearch: () => peer.maySearch(this.#host.now().mono),
       rangesBegin: () => peer.rangesBegin(this.#host.now().mono),
       itemsRefused: (count) => this.#host.count('itemsRefused', count),
-      ...trust.inPeer(peer.id),
-      // A reader has no second peer to ask (R15). A false range harms only itself, and shows as divergence.
+      ...trust.forPeer(peer.id),
+      // A reader has no second peer to confirm a far range (R15). A false range harms only the
+      // reader, and is detected as divergence.
       ...(reader !== undefined && !this.#host.complete() && { believed: (range) => range }),
       onFinished: (receipt) => this.#onFinished(peer, receipt),
     }
   }
 
-  /** Draws the conclusions from the digests of a session, and returns its plan. */
-  #compared(peer: Peer, theirs: Digest, comparison: Comparison, began: Now): Plan {
+  /**
+   * Updates the peer's and this replica's state from a digest comparison, and plans the session.
+   */
+  #onCompared(peer: Peer, theirs: Digest, comparison: Comparison, began: Now): Plan {
     const { replica, completeness, trust, options, reader } = this.#host
     const { contextsEqual, fingerprintsEqual } = comparison
     const now = this.#host.now()
@@ -276,33 +289,37 @@ export class Sessions {
       if (fingerprintsEqual) reader?.earlyRemovals.release()
     }
     peer.standstill.compared(theirs, replica, now.mono)
-    const isAtRest = peer.standstill.phase === 'reached' && !contextsEqual
-    const hasAll = contextsEqual || (isAtRest && !peer.hasMore(replica.context))
+    const isAtStandstill = peer.standstill.phase === 'reached' && !contextsEqual
+    const hasAll = contextsEqual || (isAtStandstill && !peer.hasMore(replica.context))
     const plan = peer.compared(theirs, comparison, now, options.sizes.fill)
-    const asOf = hasAll ? this.#vouchedMoment(peer, began) : undefined
+    const asOf = hasAll ? this.#confirmedAsOf(peer, began) : undefined
     if (asOf !== undefined) completeness.confirm(asOf)
     else if (hasAll && theirs.complete) completeness.settleClaim()
     if (!peer.isLeaf && theirs.age?.isStale === true) completeness.markStale()
     if (theirs.dots > 0 && replica.context.dots === 0) completeness.withdrawClaim(began.wall)
-    return { ...plan, isFutile: isAtRest && !hasAll }
+    return { ...plan, isFutile: isAtStandstill && !hasAll }
   }
 
   /**
-   * As of when this replica is complete if it has all that the peer reports in a session. After the
-   * first sync, the word of a leaf counts for nothing, like that of a member from which a reader differs (L8).
+   * The time as of which this replica is complete once it has all dots that the peer reports in
+   * this session; undefined if the peer cannot confirm completeness. After the initial sync, a leaf
+   * cannot, and neither can a member from which this reader may have diverged (L8).
    */
-  #vouchedMoment({ complete, isLeaf, age, session }: Peer, began: Now): Moment | undefined {
+  #confirmedAsOf({ complete, isLeaf, age, session }: Peer, began: Now): Moment | undefined {
     const isSuspected = this.#host.reader?.divergence.isSuspected === true
     if (!complete || ((isLeaf || isSuspected) && this.#host.complete())) return undefined
-    // A full replica knows of items that this peer may lack too.
+    // A full replica has skipped items, which this peer may lack too.
     if (this.#host.replica.memory.leavesOut && this.#host.complete()) return undefined
     const wall = Math.max(1, Math.min(began.wall, this.#host.now().wall) - (age?.ms ?? 0))
     const isRecent = !isLeaf && age?.isStale !== true && session?.isOutdated !== true
     return isRecent ? { wall, mono: began.mono } : { wall }
   }
 
-  /** Logs an error if a peer has writes of this daemon that its store lacks. After a loss found at the start (R8) that is known already. */
-  #noteRollback(peer: Peer, lacked: ContextPart): void {
+  /**
+   * Logs an error if a peer has writes of this daemon that the local store lacks. Skipped after a
+   * loss detected at startup (R8), which is already reported.
+   */
+  #detectRollback(peer: Peer, lacked: ContextPart): void {
     if (this.#host.lossAt() > 0 || this.#host.reader !== undefined) return
     const { wall } = this.#host.now()
     if (!this.rollback.detect(lacked, this.#host.writer()?.actor, wall)) return
@@ -337,22 +354,21 @@ export class Sessions {
     if (session?.emptySearch !== undefined)
       peer.standstill.searched(session.emptySearch.isConclusive, this.#host.now().mono)
     peer.session = undefined
-    this.#addWasted(peer.id, session?.dropStaged() ?? 0)
+    this.#addAbortedTime(peer.id, session?.dropStaged() ?? 0)
     this.#countSession(receipt)
-    this.#keepReceipt(peer, receipt)
+    this.#recordResult(peer, receipt)
     schedule.ended(peer, receipt)
     peer.postponed = receipt.outcome === 'postponed'
     if (session?.receivedChanges === true) {
       for (const other of peers.values()) other.session?.endIfOvertaken(this.#host.now())
     }
     const wasInterrupted = session?.pull !== undefined && !peer.postponed
-    if (session?.receivedChanges === true || wasInterrupted) schedule.pullFromNext()
+    if (session?.receivedChanges === true || wasInterrupted) schedule.resumePostponedPull()
     proofs.finished(peer, session, receipt)
     if (peer.waiting.length === 0) return this.#proveNext(peer, receipt)
-    // Someone asked for a repair while only a comparison was running. They get a session of their own, if the link still
-    // exists.
-    if (session?.isManual !== true && peers.get(peer.id) === peer)
-      return this.#startAsking(peer, true)
+    // A `repair` command arrived during an automatic session. It gets a session of its own, if the
+    // link is still up.
+    if (session?.isManual !== true && peers.get(peer.id) === peer) return this.#initiate(peer, true)
     for (const id of peer.waiting.splice(0)) {
       this.#host.emit({ type: 'repaired', id, peer: peer.id, receipt })
     }
@@ -360,27 +376,30 @@ export class Sessions {
   }
 
   /**
-   * A proof needs a session that began after it was asked for. If one was running already, another follows. An unanswered
-   * one is repeated later.
+   * Starts another session if proofs were requested during the last one: a proof needs a session
+   * that began after the request. A session that got no response is retried later.
    */
   #proveNext(peer: Peer, receipt: Receipt): void {
     const answered = receipt.outcome === 'equal' || receipt.outcome === 'repaired'
     const linked = this.#parts.peers.get(peer.id) === peer
     if (answered && linked && peer.proofs.length > 0 && peer.session === undefined) {
-      this.#startAsking(peer, false)
+      this.#initiate(peer, false)
     }
   }
 
-  /** For how long a pull may stage its chunks. A first sync stages none: it has no order to keep, and shows its progress instead. */
+  /**
+   * How long a pull may stage its chunks. The initial sync stages none: it has no write order to
+   * preserve, and makes its progress visible instead.
+   */
   #stagingMs({ id }: Peer): number {
     if (!this.#host.complete()) return -1
-    return orderWaitOf(this.#host.options.settings) - (this.#wastedMs.get(id) ?? 0)
+    return orderWaitOf(this.#host.options.settings) - (this.#abortedMs.get(id) ?? 0)
   }
 
-  #addWasted(peer: string, ms: number): void {
+  #addAbortedTime(peer: string, ms: number): void {
     if (ms === 0) return
-    if (this.#wastedMs.size >= MEMBERS_MAX) this.#wastedMs.clear()
-    this.#wastedMs.set(peer, (this.#wastedMs.get(peer) ?? 0) + ms)
+    if (this.#abortedMs.size >= MEMBERS_MAX) this.#abortedMs.clear()
+    this.#abortedMs.set(peer, (this.#abortedMs.get(peer) ?? 0) + ms)
   }
 
   #countSession(receipt: Receipt): void {
@@ -391,8 +410,11 @@ export class Sessions {
     this.#host.count('repairKeysByRangeStep', receipt.keysByRangeStep)
   }
 
-  /** Comparisons that found nothing to do are not kept: they come every few seconds, and would hide the last repair. */
-  #keepReceipt(peer: Peer, receipt: Receipt): void {
+  /**
+   * Stores and logs the result of a session that repaired something or failed. Other sessions run
+   * every few seconds, and would overwrite the last repair.
+   */
+  #recordResult(peer: Peer, receipt: Receipt): void {
     if (receipt.outcome !== 'repaired' && receipt.outcome !== 'failed') return
     peer.lastReceipt = receipt
     const level = receipt.outcome === 'repaired' ? 'info' : 'debug'
