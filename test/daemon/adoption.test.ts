@@ -67,7 +67,7 @@ describe('a store without a network key', () => {
     }
   }
 
-  it('is taken into the fleet of a key if it is empty, and cannot leave it again', async () => {
+  it('is adopted by a keyed fleet if it is empty, and is then bound to that key', async () => {
     const before = await run(local)
     assert.equal(before.meta.identity?.length, 16)
     assert.equal((await run(local)).meta.identity, before.meta.identity)
@@ -78,7 +78,7 @@ describe('a store without a network key', () => {
     await assert.rejects(run(clusterOf(newNetworkKey())), { code: 'STORE_OF_OTHER_CLUSTER' })
   })
 
-  it('is taken together with its knowledge of deletes', async () => {
+  it('keeps the causal context of its deletes when it is adopted', async () => {
     const key = binary('key')
     const put: LocalMutation = { op: 'put', key, value: new Uint8Array(1) }
     const before = await run(local, [put, { op: 'delete', key }])
@@ -96,7 +96,7 @@ describe('a store without a network key', () => {
     }
   }
 
-  it('is taken with its values on request, once, and the old one is kept', async () => {
+  it('is adopted with its values on request, only once, and the old store is kept', async () => {
     const value = Buffer.from('value')
     const before = await run(local, [{ op: 'put', key: binary('key'), value }])
     const log = new CollectedLog()
@@ -117,7 +117,7 @@ describe('a store without a network key', () => {
     assert.equal((await run(local)).replica.size, 1)
   })
 
-  it('is not taken if it is damaged, and stays as it was', async () => {
+  it('is not adopted if it is damaged, and stays unchanged', async () => {
     await run(local, [{ op: 'put', key: binary('key'), value: new Uint8Array(200) }])
     const data = await openDataDirectory(directory)
     for await (const records of data.store.load(assert.fail)) {
@@ -132,7 +132,7 @@ describe('a store without a network key', () => {
     assert.ok((await run(local)).meta.lossAt > 0, 'the damage is gone')
   })
 
-  it('is not taken without --adopt if it is not empty', async () => {
+  it('is not adopted without --adopt if it is not empty', async () => {
     await run(local, [{ op: 'put', key: binary('key'), value: new Uint8Array(1) }])
     await assert.rejects(run(keyed), { code: 'STORE_OF_OTHER_CLUSTER', message: /--adopt/ })
     assert.equal((await run(local)).replica.size, 1)

@@ -1,4 +1,7 @@
-/** Which peers may connect. A change counts when it is on the disk, and no damage to the file lets a removed peer in. */
+/**
+ * The allow list of peers: changes are durable when acknowledged, and a corrupt file never admits a
+ * removed peer.
+ */
 import assert from 'node:assert/strict'
 import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -23,7 +26,7 @@ describe('an allow list', () => {
 
   const allowed = (list: AllowList): string[] => [A, B, C].filter((peer) => list.allows(peer))
 
-  it('is on the disk when a change is acknowledged', async () => {
+  it('persists a change before acknowledging it', async () => {
     const list = await AllowList.open(file, [])
     await list.change({ add: [A] }, nobody)
     assert.deepEqual(allowed(await AllowList.open(file, [])), [A])
@@ -42,7 +45,7 @@ describe('an allow list', () => {
     assert.deepEqual(allowed(list), [B])
   })
 
-  it('has all changes that were made at the same time', async () => {
+  it('applies all concurrent changes', async () => {
     const list = await AllowList.open(file, [A])
     const changes = [{ add: [B] }, { remove: [A] }, { add: [C] }]
     await Promise.all(changes.map((change) => list.change(change, nobody)))
@@ -50,7 +53,7 @@ describe('an allow list', () => {
       assert.deepEqual(allowed(one), [B, C])
   })
 
-  it('begins only with a change that disconnects nobody, or by force', async () => {
+  it('is enabled only by a change that disconnects no peer, or by force', async () => {
     const list = await AllowList.open(file, undefined)
     const linked = (): string[] => [A, B]
     assert.deepEqual([list.inForce, allowed(list)], [false, [A, B, C]])
@@ -70,7 +73,7 @@ describe('an allow list', () => {
     assert.deepEqual(allowed(await AllowList.open(file, undefined)), [A])
   })
 
-  it('has the peers of the configuration, with the changes that were made by commands', async () => {
+  it('merges the configured peers with the changes made by commands', async () => {
     const list = await AllowList.open(file, [A, B])
     await list.change({ add: [C], remove: [B] }, nobody)
     const view = {
@@ -107,7 +110,7 @@ describe('an allow list', () => {
     })
   })
 
-  it('takes no peer id that is none', async () => {
+  it('rejects an invalid peer id', async () => {
     const list = await AllowList.open(file, [])
     for (const change of [{ add: ['edge-1'] }, { remove: ['edge-1'] }]) {
       const refusal = { code: 'BAD_ARGUMENT', message: /"edge-1" is not a peer id/ }
@@ -115,7 +118,7 @@ describe('an allow list', () => {
     }
   })
 
-  it('is refused with the reason if it is damaged, because removed peers could connect again', async () => {
+  it('fails to open a corrupt file and names the cause, so that removed peers stay out', async () => {
     await (await AllowList.open(file, [A, B])).change({ remove: [B] }, nobody)
     const text = await readFile(file, 'utf8')
     const damages: [string, RegExp][] = [

@@ -71,7 +71,7 @@ describe('append', () => {
   after(() => fleet.end())
 
   describe('in the CLI', () => {
-    it('takes CRLF, empty lines, any bytes, lines across chunks, and a last line without an end', async () => {
+    it('accepts CRLF, empty lines, binary data, lines across chunks, and an unterminated last line', async () => {
       const binary = Buffer.from([0xff, 0, 0xc3, 10])
       printed(await type('append out/', 'a\r', '\n\nb\rc\r\r\n', binary, 'la', 'st'))
       assert.deepEqual(await valuesIn(control), ['a', '', 'b\rc\r', '\xff\0\xc3', 'last'])
@@ -79,7 +79,7 @@ describe('append', () => {
       assert.deepEqual(await valuesIn(fleet.client('hub')), [])
     })
 
-    it('stores one value under a key with its time, and a TTL', async () => {
+    it('stores one value under a timestamped key, with a TTL', async () => {
       const before = Date.now()
       const { out } = await type('append out/ two\nlines --ttl 1h --fixed --json')
       const [{ key, value }] = (await appended(control)) as [{ key: string; value: string }]
@@ -91,7 +91,7 @@ describe('append', () => {
       assert.ok(before <= setAt && setAt <= Date.now())
     })
 
-    it('skips a line that no value or no map can hold, names it, and exits with 1', async () => {
+    it('skips and reports a line that exceeds the value or map size limit, and exits with 1', async () => {
       const overlong = Array.from({ length: VALUE_BYTES_MAX / MIB + 1 }, () => 'x'.repeat(MIB))
       const shown = await type('append out/', 'a\n', ...overlong, `\nb\n${'y'.repeat(MIB)}\nc\n`)
       assert.equal(shown.code, 1)
@@ -116,7 +116,7 @@ describe('append', () => {
   })
 
   describe('in a full map', () => {
-    it('waits for a consumer and says so', async () => {
+    it('blocks until a consumer frees space, and reports the wait', async () => {
       const lines = numbered(1_500, 1_000)
       const typed = type('append out/', lines.join('\n'))
       // The command's own stream: it is restored when the command ends.
@@ -139,7 +139,7 @@ describe('append', () => {
       assert.deepEqual(consumed, lines)
     })
 
-    it('fails on request, and says how many lines are stored', async () => {
+    it('fails with --when-full fail, and reports how many lines were stored', async () => {
       const lines = numbered(1_500, 1_000)
       const { code, err } = await type('append out/ --when-full fail', lines.join('\n'))
       const stored = await valuesIn(control)
@@ -174,7 +174,7 @@ describe('append', () => {
       assert.equal(dropped + (await valuesIn(control)).length, 3_000)
     })
 
-    it('drops enough for the receipt too', async () => {
+    it('drops enough keys to fit the deduplication receipt too', async () => {
       await client.append('out/', ['a', 'b', 'c', 'd', 'e'])
       await fillUp()
       const { dropped } = await client.append('out/', 'f', { whenFull: 'drop-oldest' })
@@ -182,7 +182,7 @@ describe('append', () => {
       assert.deepEqual(await valuesIn(control), ['a', 'b', 'c', 'd', 'e', 'f'].slice(dropped))
     })
 
-    it('drops nothing and waits if that would not make room for the receipt', async () => {
+    it('drops nothing and waits if dropping would not fit the deduplication receipt', async () => {
       await client.append('out/', 'a')
       await fillUp()
       const stop = new AbortController()
@@ -198,7 +198,7 @@ describe('append', () => {
   })
 
   describe('in the Node client', () => {
-    it('stores values with line ends and any bytes as they are', async () => {
+    it('stores values with newlines and binary data unchanged', async () => {
       const answer = await client.append('out/', ['a\nb', 'c\r', '', Uint8Array.of(0xff)])
       assert.equal(answer.stored, 4)
       assert.deepEqual(await valuesIn(control), ['a\nb', 'c\r', '', '\xff'])
@@ -234,11 +234,11 @@ describe('append', () => {
     })
   })
 
-  describe('receipts', () => {
+  describe('deduplication receipts', () => {
     const send = (producer: string, sequence: number, value = 'v') =>
       control.append(utf8('out/'), [utf8(value)], { producer, sequence })
 
-    it('answer a retry, also a concurrent one, and reject an earlier batch', async () => {
+    it('make a retry idempotent, even a concurrent one, and reject an earlier batch', async () => {
       const [first, retry] = await Promise.all([send('p', 1, 'a'), send('p', 1, 'a')])
       assert.deepEqual(retry, first)
       await send('p', 2, 'b')
@@ -246,14 +246,14 @@ describe('append', () => {
       assert.deepEqual(await valuesIn(control), ['a', 'b'])
     })
 
-    it('of killed producers do not pile up, and the newest stay', async () => {
+    it('are capped at 128, and the newest are kept', async () => {
       for (let n = 0; n < 150; n++) await send(`p${n}`, 1)
       assert.equal(await receiptsIn(control), 128)
       await send('p22', 1)
       assert.equal((await valuesIn(control)).length, 150)
     })
 
-    it('are deleted after an hour, except the newest 16, and other keys there stay', async () => {
+    it('expire after an hour, except the newest 16 and other keys under their prefix', async () => {
       await client.put('.append/by-hand', 'stays')
       for (let n = 0; n < 30; n++) await send(`p${n}`, 1)
       const stale = staleReceipts(hub.map(name), Date.now() + 3_600_001)
@@ -296,7 +296,7 @@ describe('append', () => {
   })
 
   describe('--stdin of the commands for data types', () => {
-    it('puts all input in the place of the dash', async () => {
+    it('substitutes the whole input for the dash', async () => {
       for (const line of ['lpush l -', 'rpush l a -', 'hset h f -', 'sadd s -', 'zadd z 1 -'])
         printed(await type(`${line} --stdin`, 'x\n', 'y'))
       assert.deepEqual(await client.lrange('l'), ['x\ny', 'a', 'x\ny'])
@@ -325,7 +325,7 @@ describe('append', () => {
 describe('append, with a daemon of 0.4.0', () => {
   const daemon = useCannedDaemon()
 
-  it('names the version, also with --map', async () => {
+  it("fails with an error that names the daemon's version, also with --map", async () => {
     for (const [flags, path] of [
       ['', '/v1/append'],
       [' --map own', '/v1/maps/own/append'],

@@ -1,11 +1,11 @@
-/** Which limit follows from the files of control groups. */
+/** How the memory limit is read from the cgroup files. */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { cgroupLimit } from '../../src/daemon/memory/cgroup-limit.ts'
 
-describe('the memory limit of control groups', () => {
+describe('the cgroup memory limit', () => {
   let root: string
   beforeEach(() => (root = mkdtempSync(path.join(tmpdir(), 'hearsay-cgroup-'))))
   afterEach(() => rmSync(root, { recursive: true }))
@@ -17,14 +17,34 @@ describe('the memory limit of control groups', () => {
 
   const V1 = 'cache 1\nhierarchical_memory_limit 500\nhierarchical_memsw_limit 100'
   const cases: [title: string, groups: string, files: Record<string, string>, limit: number][] = [
-    ['of a parent', '0::/a/b', { 'a/memory.max': '500', 'a/b/memory.max': 'max' }, 500],
-    ['the smallest of all', '0::/a/b', { 'a/memory.max': '500', 'a/b/memory.max': '400' }, 400],
-    ['memory.high too', '0::/a/b', { 'a/memory.high': '300', 'a/b/memory.max': '400' }, 300],
-    ['of a container', '0::/', { 'memory.max': '500' }, 500],
-    ['of version 1', '5:cpu:/\n4:memory:/a\n0::/', { 'memory/a/memory.stat': V1 }, 500],
-    ['of version 1 in a container', '4:memory:/docker/a', { 'memory/memory.stat': V1 }, 500],
-    ['not that of a sibling', '0::/a', { 'a/memory.max': 'max', 'b/memory.max': '1' }, Infinity],
-    ['not that of a namespace that was left', '0::/../a', { 'memory.max': '1' }, Infinity],
+    ['inherited from a parent', '0::/a/b', { 'a/memory.max': '500', 'a/b/memory.max': 'max' }, 500],
+    [
+      'the smallest in the hierarchy',
+      '0::/a/b',
+      { 'a/memory.max': '500', 'a/b/memory.max': '400' },
+      400,
+    ],
+    [
+      'also read from memory.high',
+      '0::/a/b',
+      { 'a/memory.high': '300', 'a/b/memory.max': '400' },
+      300,
+    ],
+    ['read from the root cgroup in a container', '0::/', { 'memory.max': '500' }, 500],
+    ['read from cgroup v1', '5:cpu:/\n4:memory:/a\n0::/', { 'memory/a/memory.stat': V1 }, 500],
+    ['read from cgroup v1 in a container', '4:memory:/docker/a', { 'memory/memory.stat': V1 }, 500],
+    [
+      'not read from a sibling cgroup',
+      '0::/a',
+      { 'a/memory.max': 'max', 'b/memory.max': '1' },
+      Infinity,
+    ],
+    [
+      'not read from a namespace that the process has left',
+      '0::/../a',
+      { 'memory.max': '1' },
+      Infinity,
+    ],
   ]
   for (const [title, groups, files, limit] of cases) {
     it(`is ${title}`, () => {
@@ -34,5 +54,5 @@ describe('the memory limit of control groups', () => {
     })
   }
 
-  it('is none on a system without them', () => assert.equal(cgroupLimit(root), Infinity))
+  it('is unlimited on a system without cgroups', () => assert.equal(cgroupLimit(root), Infinity))
 })

@@ -16,7 +16,7 @@ function item(value: string, expiry = 0): Item {
   return makeRegister({ ...at, key: binary('ké'), value: Buffer.from(value) }, hash)
 }
 
-describe('the file of conflicts', () => {
+describe('the conflict log', () => {
   let directory: string
   let log: CollectedLog
   beforeEach(async () => {
@@ -25,7 +25,7 @@ describe('the file of conflicts', () => {
   })
   afterEach(() => rm(directory, { recursive: true }))
 
-  it('has everything about the content that was lost, and the one that was kept', async () => {
+  it('records both the losing and the winning value', async () => {
     const file = new ConflictFile(directory, log.logger)
     const before = new Date().toISOString()
     file.add('peer', item('kept'), item('lost', 9))
@@ -51,7 +51,7 @@ describe('the file of conflicts', () => {
     assert.equal(log.text(), '')
   })
 
-  it('is kept aside when it is full, and grows no further', async () => {
+  it('is rotated when it is full', async () => {
     const full = path.join(directory, 'conflicts.jsonl')
     await writeFile(full, '')
     await truncate(full, 16 * 1024 * 1024)
@@ -62,7 +62,7 @@ describe('the file of conflicts', () => {
     assert.ok((await stat(full)).size < 1024)
   })
 
-  it('has a line in the log for each conflict that cannot be written', async () => {
+  it('logs an error for a conflict that cannot be written', async () => {
     const file = new ConflictFile(path.join(directory, 'gone'), log.logger)
     file.add('peer', item('kept'), item('lost'))
     await file.flushed()

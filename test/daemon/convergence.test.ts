@@ -1,4 +1,4 @@
-/** What `converged` answers about the daemons that were not asked. */
+/** How the response of `converged` reports the daemons that were not queried. */
 import assert from 'node:assert/strict'
 import type { Convergence, FleetConvergence } from '../../src/core/answers.ts'
 import { convergedFleetView, convergedView } from '../../src/daemon/data/convergence.ts'
@@ -12,11 +12,11 @@ const known = (peer: string, linked: boolean): KnownPeer => ({
 })
 const HAS_ALL = { standing: 'has-all', missing: 0 } as const
 
-describe('the answer about convergence', () => {
+describe('the convergence response', () => {
   const peer = { peer: 'b', here: HAS_ALL, there: HAS_ALL } as unknown as Convergence['peers'][0]
   const alone: Convergence = { converged: true, asOf: 5.5, durationMs: 7, peers: [] }
 
-  it('has what the core found, and names known daemons that are not connected', () => {
+  it("contains the engine's result, and lists known daemons that are not connected", () => {
     const found = { ...alone, peers: [peer] }
     const expected = { converged: true, asOf: 5, durationMs: 7, peers: [peer] }
     assert.deepEqual(convergedView(found, [known('b', true), known('c', false)], true), {
@@ -32,7 +32,7 @@ describe('the answer about convergence', () => {
     })
   })
 
-  it('is no for a daemon that is alone, unless it knows of no other', () => {
+  it('is "not converged" for an isolated daemon, unless no other daemon is known or expected', () => {
     const { converged, reason } = convergedView(alone, [], false)
     assert.deepEqual([converged, reason], [true, undefined])
     const views = [convergedView(alone, [], true), convergedView(alone, [known('b', false)], false)]
@@ -40,7 +40,7 @@ describe('the answer about convergence', () => {
   })
 })
 
-describe('the answer about the convergence of a fleet', () => {
+describe('the fleet-wide convergence response', () => {
   const alone: FleetConvergence = {
     converged: true,
     asOf: 5.5,
@@ -51,7 +51,7 @@ describe('the answer about the convergence of a fleet', () => {
   }
   const fleet = ['a', 'b', 'c', 'd'].map((name) => known(name, false))
 
-  it('has what the core found, and names known daemons that were not reached', () => {
+  it("contains the engine's result, and lists known daemons that were not reached", () => {
     const late = [{ peer: 'c', why: 'late', missing: 3 }] as unknown as FleetConvergence['laggards']
     const found = { ...alone, converged: false, count: 2, members: ['a', 'b'], laggards: late }
     assert.deepEqual(convergedFleetView(found, fleet, true), {
@@ -61,12 +61,12 @@ describe('the answer about the convergence of a fleet', () => {
     })
   })
 
-  it('names nobody as not reached if not all that were reached are listed', () => {
+  it('lists no unreached daemons if the list of reached ones is truncated', () => {
     const found = { ...alone, count: 3, members: ['a', 'b'] }
     assert.deepEqual(convergedFleetView(found, fleet, true).unreached, [])
   })
 
-  it('is no for a daemon that is alone, unless it knows of no other', () => {
+  it('is "not converged" for an isolated daemon, unless no other daemon is known or expected', () => {
     const { converged, reason } = convergedFleetView(alone, [], false)
     assert.deepEqual([converged, reason], [true, undefined])
     const views = [convergedFleetView(alone, [], true), convergedFleetView(alone, fleet, false)]

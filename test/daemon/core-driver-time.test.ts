@@ -1,4 +1,4 @@
-/** What a driver does as time passes, and what it waits for. Its store is in memory. */
+/** The timers, retries and shutdown of the engine's driver, on an in-memory store. */
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import { readFileSync } from 'node:fs'
@@ -20,7 +20,7 @@ import { writeTo } from '../support/writes.ts'
 const put = (driver: CoreDriver, key: string, expiry = 0) =>
   writeTo(driver, [{ op: 'put', key, expiry }])
 
-describe('a driver over time', () => {
+describe('the engine driver, with a fake clock', () => {
   const drivers = new Drivers()
   afterEach(() => {
     mock.reset()
@@ -28,7 +28,7 @@ describe('a driver over time', () => {
   })
   const time = useStoppedTime()
 
-  it('tells of a key at the moment when it expires, also after a restart', async () => {
+  it('emits a change at the moment when a key expires, also after a restart', async () => {
     const data = new MemoryData()
     const told: [string, number][] = []
     const changed = (keys: Iterable<string>) => void told.push([[...keys].join(), Date.now() - NOW])
@@ -49,7 +49,7 @@ describe('a driver over time', () => {
   })
 
   for (const enabled of [true, false]) {
-    it(`${enabled ? 'publishes' : 'without gossip does not publish'} the changes that still wait when it stops`, async () => {
+    it(`${enabled ? 'publishes' : 'without gossip does not publish'} the queued changes on shutdown`, async () => {
       const transport = liveNetwork().transport('a')
       let published = ''
       transport.publish = (bytes) => void (published += Buffer.from(bytes).toString())
@@ -66,7 +66,7 @@ describe('a driver over time', () => {
     })
   }
 
-  it('has written the loser of a conflict when it has stopped', async () => {
+  it('flushes the conflict log on shutdown', async () => {
     const { path: directory } = await drivers.dataDirectory()
     const driver = await drivers.open({
       data: Object.assign(new MemoryData(), { path: directory }),
@@ -80,7 +80,7 @@ describe('a driver over time', () => {
     assert.match(readFileSync(path.join(directory, 'conflicts.jsonl'), 'utf8'), /"key":"k"/)
   })
 
-  it('stops when all writes are committed, begins no other, and leaves no timer', async () => {
+  it('commits pending writes on shutdown, rejects new ones, and leaves no timer', async () => {
     const data = new MemoryData()
     const driver = await drivers.open({ data })
     await put(driver, 'a', NOW + 900)
@@ -106,7 +106,7 @@ describe('a driver over time', () => {
     await Promise.all([assert.rejects(put(driver, 'a'), { code: 'STORE_FAILED' }), driver.stop()])
   })
 
-  it('writes a damaged store again only once, and does not stop in the middle', async () => {
+  it('rewrites a damaged store only once, and finishes the rewrite before it stops', async () => {
     const data = new MemoryData()
     const driver = await drivers.open({ data })
     const rewritten = Promise.all([
@@ -118,7 +118,7 @@ describe('a driver over time', () => {
     assert.deepEqual(await rewritten, [true, false])
   })
 
-  it('doubles the pause before each attempt to open a failed store, up to 30 seconds', async () => {
+  it('retries opening a failed store with exponential backoff, up to 30 seconds', async () => {
     const data = await dataWith(['a', 'b'])
     data.lose(ITEM)
     const log = new CollectedLog()
@@ -143,7 +143,7 @@ describe('a driver over time', () => {
     assert.equal(time.timers(), 0, 'a timer is left')
   })
 
-  it('says "nearly full" after a write that was refused for memory, and after no other', async () => {
+  it('reports "nearly full" after a write fails with MEMORY_FULL, but not after other errors', async () => {
     mock.method(processMemory, 'heapUsed', () => 0)
     mock.method(processMemory, 'heapLimit', () => 10_000)
     mock.method(processMemory, 'collect', () => undefined)

@@ -11,7 +11,7 @@ import { binary } from '../support/fleet.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { writeTo } from '../support/writes.ts'
 
-describe('the driver of the core', () => {
+describe('the engine driver', () => {
   const log = new CollectedLog()
   const drivers = new Drivers(log.logger)
 
@@ -28,7 +28,7 @@ describe('the driver of the core', () => {
     return driver
   }
 
-  it('answers the writer before it gives the payload to gossip', async () => {
+  it('acknowledges a write before gossiping it', async () => {
     const order: string[] = []
     const driver = await start(() => order.push('published'))
     const write = writeTo(driver, [{ op: 'put', key: binary('key') }])
@@ -37,7 +37,7 @@ describe('the driver of the core', () => {
     assert.deepEqual(order, ['answered', 'published'])
   })
 
-  it('commits what clients write at once together, also if it is stopped right after', async () => {
+  it('batches concurrent writes into one commit, and commits pending ones on shutdown', async () => {
     const transport = liveNetwork().transport('a')
     const driver = await drivers.start('a', transport, await drivers.dataDirectory())
     const write = (i: number): Promise<unknown> =>
@@ -56,7 +56,7 @@ describe('the driver of the core', () => {
     assert.equal(driver.map.keys, 12)
   })
 
-  it('refuses a command that fails with its own error, and does the others of the same turn', async () => {
+  it('rejects a throwing command with its error, and runs the other commands of the batch', async () => {
     const transport = liveNetwork().transport('a')
     const driver = await drivers.start('a', transport, await drivers.dataDirectory())
     const mistake = new TypeError('a mistake')
@@ -74,7 +74,7 @@ describe('the driver of the core', () => {
     assert.equal(driver.map.keys, 4)
   })
 
-  it('disconnects a peer that breaks the protocol, for as long as the core says', async () => {
+  it('disconnects a peer that violates the protocol, with a retry delay', async () => {
     const network = liveNetwork()
     const transport = network.transport('a')
     const driver = await drivers.start('a', transport, await drivers.dataDirectory())
@@ -88,7 +88,7 @@ describe('the driver of the core', () => {
     assert.deepEqual([line['peer'], line['reason']], ['b', reason])
   })
 
-  it('publishes the rest when it is stopped', async () => {
+  it('flushes queued gossip on shutdown', async () => {
     let published = 0
     const driver = await start(() => published++)
     await writeTo(driver, [{ op: 'put', key: binary('key') }])
@@ -97,7 +97,7 @@ describe('the driver of the core', () => {
     assert.equal(published, 1)
   })
 
-  it('refuses what comes while it stops, and afterwards', async () => {
+  it('rejects requests during and after shutdown', async () => {
     const driver = await start(() => undefined)
     const requests = () => [
       writeTo(driver, [{ op: 'put', key: binary('key') }]),
@@ -113,7 +113,7 @@ describe('the driver of the core', () => {
     }
   })
 
-  it('tells the core that clients read, but not at every read', async () => {
+  it('notifies the engine of client reads, with throttling', async () => {
     const driver = await start(() => undefined)
     const told: string[] = []
     const handle = driver.handle.bind(driver)

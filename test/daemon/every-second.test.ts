@@ -1,12 +1,12 @@
-/** One timer wakes all parts that look around. */
+/** All callbacks that run every second share one timer. */
 import assert from 'node:assert/strict'
 import { everySecond } from '../../src/daemon/every-second.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 
-describe('what looks around every second', () => {
+describe('everySecond', () => {
   const time = useStoppedTime()
 
-  it('does so until it ends, whatever others do', () => {
+  it('calls each callback until it is cancelled, on one shared timer', () => {
     const looks: string[] = []
     const [endA, endB] = [everySecond(() => looks.push('a')), everySecond(() => looks.push('b'))]
     const timers = [time.timers()]

@@ -32,7 +32,7 @@ describe('a running daemon', () => {
   const start = (name: string, settings: Partial<DaemonConfig> = {}): Promise<Daemon> =>
     daemons.start(name, { networkKey: file, ...settings }, { log: log.logger })
 
-  it('reads its network key again, and has no secret in its log', async () => {
+  it('reloads its network key, and logs no secret', async () => {
     const { membership } = await start('a')
     const [old] = membership.networkKey().labels
     const secrets = [...readKeyFile(file).secrets]
@@ -53,7 +53,7 @@ describe('a running daemon', () => {
     }
   })
 
-  it('keeps its secrets if the file is of another fleet, or if it has none', async () => {
+  it('rejects a key reload if the file is of another fleet, or if it runs without a key', async () => {
     const { membership } = await start('a')
     const { labels } = membership.networkKey()
     const own = readKeyFile(file)
@@ -69,7 +69,7 @@ describe('a running daemon', () => {
     assert.throws(() => local.membership.reloadNetworkKey(), refusal)
   })
 
-  it('has each change of the allow list in its log, with the peers that were disconnected', async () => {
+  it('logs each change of the allow list, with the peers that were disconnected', async () => {
     const a = await start('a')
     const b = await start('b', { bootstrap: (await a.status()).addresses })
     await until('the two are connected', () => a.peers().length === 1 && b.peers().length === 1)
@@ -131,7 +131,7 @@ describe('the membership of a daemon with one link', () => {
     rmSync(directory, { recursive: true })
   })
 
-  it('says how many changes the peer lacks, from the first comparison on', () => {
+  it('reports how many changes the peer lacks, once digests have been compared', () => {
     const b = { peer: 'b', name: 'b', release: '0.2.0', addresses: [address], state: 'linked' }
     assert.deepEqual(membership.members()[0], b)
     // It has 7 changes. 2 of them are not among the 10 here.
@@ -147,7 +147,7 @@ describe('the membership of a daemon with one link', () => {
     assert.deepEqual(membership.members()[0], { ...b, behind: 0 })
   })
 
-  it('says who is linked, and which secrets they accept', () => {
+  it('reports which peers are connected, and which key secrets they accept', () => {
     assert.deepEqual(membership.known(), [
       { peer: 'b', addresses: [], lastSeen: 7, linked: true },
       { peer: 'c', addresses: [], lastSeen: 7, linked: false },
@@ -159,7 +159,7 @@ describe('the membership of a daemon with one link', () => {
     })
   })
 
-  it('forgets a peer that only the address book has, but no unknown peer and not itself', () => {
+  it('forgets a peer that is only in the address book, but not an unknown peer or itself', () => {
     membership.forget('c')
     assert.throws(() => membership.forget('d'), { code: 'UNKNOWN_PEER' })
     assert.throws(() => membership.forget('me', { fleet: true }), /hearsay leave/)

@@ -1,14 +1,14 @@
-/** What an operator is told when a new connection ends before the greeting. */
+/** The error that an operator sees when a new connection closes before the handshake. */
 import assert from 'node:assert/strict'
 import { greet } from '../../src/daemon/members/greet.ts'
 import type { Failure } from '../../src/net/dial/dial-failures.ts'
 import { Drivers } from '../support/driver.ts'
 
-describe('a greeting that fails', () => {
+describe('a failed handshake', () => {
   const drivers = new Drivers()
   afterEach(() => drivers.end())
 
-  it('names the reason of the refusal, and no older failure to connect', async () => {
+  it('reports the reason of the rejection, and ignores an older dial failure', async () => {
     const driver = await drivers.open()
     const failures = (): Failure[] => [
       { peer: 'b', kind: 'refused', reason: 'another map', at: 0, mono: 0 },

@@ -1,4 +1,4 @@
-/** What a daemon notices about itself: pauses and their cause, and how long peers have been in their state. */
+/** Self-monitoring of a daemon: event loop stalls and their cause, and the lag of its peers. */
 import assert from 'node:assert/strict'
 import files from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
@@ -44,7 +44,7 @@ describe('the health of a daemon', () => {
     ['busy', 500, /it was busy/],
     ['not-scheduled', 499, /got no CPU time/],
   ] as const) {
-    it(`has a stall as "${cause}" if the process ran for ${cpuTimeMs} of its 1,000 ms`, () => {
+    it(`classifies a stall as "${cause}" if the process ran for ${cpuTimeMs} of its 1,000 ms`, () => {
       // Earlier work does not count.
       stall(0, 300)
       stall(1_000, cpuTimeMs)
@@ -69,7 +69,7 @@ describe('the health of a daemon', () => {
     assert.equal(log.text(), '')
   })
 
-  it('has a stall as recent for ten minutes, and counts it forever', () => {
+  it('reports a stall as recent for ten minutes, and keeps it in the counters', () => {
     stall(1_500)
     stall(2_000)
     loop.stop()
@@ -85,7 +85,7 @@ describe('the health of a daemon', () => {
     assert.deepEqual(health.counters(), { eventLoopStalls: 2, eventLoopStalledSeconds: 3.5 })
   })
 
-  it('says for how long the daemon has run, the map has been quiet and a peer has been linked', () => {
+  it('reports the uptime, the time since the last change, and the age of a connection', () => {
     time.tick(100)
     health.withTimes([peer])
     time.tick(20)
@@ -94,7 +94,7 @@ describe('the health of a daemon', () => {
     assert.deepEqual({ upMs, quietMs }, { upMs: 120, quietMs: 20 })
   })
 
-  it('has the sizes of the disk, and the latest ones if it does not answer for a second', async () => {
+  it('reports disk usage, and falls back to cached values after a timeout of one second', async () => {
     mock.method(files, 'statfs', () => Promise.resolve({ bavail: 3, bsize: 512 }))
     syncBuiltinESMExports()
     loop.stop()
@@ -112,11 +112,11 @@ describe('the health of a daemon', () => {
   })
 })
 
-describe('the watch over peers', () => {
+describe('the peer monitor', () => {
   const at = (changes: Partial<PeerStatus>): PeerStatus => ({ ...peer, ...changes })
   const behind = (dotsBehind: number) => at({ dotsBehind, lastDigest: { at: 0, agreed: false } })
 
-  it('reports for how long changes have been missing, and for how long they have not become fewer', () => {
+  it('reports how long changes have been missing, and how long there has been no progress', () => {
     const watch = new PeerMonitor()
     const observe = (one: PeerStatus, mono: number) => {
       watch.observe([one], 1, mono)
@@ -143,7 +143,7 @@ describe('the watch over peers', () => {
     assert.deepEqual(observe(at({}), 9_000), {})
   })
 
-  it('takes any arrival for progress, although the peer writes faster', () => {
+  it('counts any received change as progress, even if the backlog grows', () => {
     const watch = new PeerMonitor()
     for (const [second, dots] of [10, 500, 400].entries())
       watch.observe([behind(dots)], 1, second * 1_000)
@@ -170,7 +170,7 @@ describe('the watch over peers', () => {
     assert.deepEqual(lagOf(compared(130, 100, 0), 130), [undefined, undefined])
   })
 
-  it('never overstates that age, and takes changes in flight for no lag, after hours of writes', () => {
+  it('never overstates the lag, and ignores changes in flight, after hours of writes', () => {
     const watch = new PeerMonitor()
     const end = 20_000
     for (let second = 0; second < end; second++) watch.observe([], second, second * 1_000)
@@ -188,7 +188,7 @@ describe('the watch over peers', () => {
     ['receiver', behind(5)],
     ['sender', { ...compared(0, 1, 5), unansweredMs: 22_000 }],
   ] as const) {
-    it(`counts the connections in a row that stall, at the ${end}`, () => {
+    it(`counts consecutive stalled connections, at the ${end}`, () => {
       const watch = new PeerMonitor()
       const stalls = (connectedAt: number, one: PeerStatus) => {
         for (const mono of [0, 22_000])
@@ -204,7 +204,7 @@ describe('the watch over peers', () => {
     })
   }
 
-  it('begins again with a new link, and forgets peers that left', () => {
+  it('resets its timers on a new connection, and forgets peers that left', () => {
     const watch = new PeerMonitor()
     watch.observe([behind(1)], 1, 0)
     const again = { ...behind(1), connectedAt: peer.connectedAt + 1 }
@@ -224,15 +224,15 @@ describe('the watch over peers', () => {
   })
 })
 
-describe('the reason why a daemon cannot do its work', () => {
-  it('is a store that failed or does not answer, but not a slow one', () => {
+describe('the health check of the store', () => {
+  it('reports a failed or hung store, but not a slow one', () => {
     assert.equal(storeProblem({}), undefined)
     assert.equal(storeProblem({ commitMs: 9_999 }), undefined)
     assert.equal(storeProblem({ failing: 'no space' }), 'the store has failed: no space')
     assert.match(storeProblem({ commitMs: 10_000 }) ?? '', /not finished a write for 10 seconds/)
   })
 
-  it('knows the free space on a disk', async () => {
+  it('reads the free space of a disk', async () => {
     assert.ok((await freeBytes('.')) > 0)
   })
 })

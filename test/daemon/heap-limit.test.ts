@@ -18,7 +18,7 @@ function limits(flags: string[], NODE_OPTIONS = ''): [computed: number, byDefaul
   return JSON.parse(said) as [number, number]
 }
 
-describe('the limit of the old generation', () => {
+describe("the heap limit of V8's old generation", () => {
   for (const flags of [[], ['--max-semi-space-size=100']]) {
     it(`is the default of Node with the options [${flags.join(' ')}]`, () => {
       const [computed, byDefault] = limits(flags)
@@ -26,7 +26,7 @@ describe('the limit of the old generation', () => {
     })
   }
 
-  it('is that of NODE_OPTIONS, unless the command line has another', () => {
+  it('comes from NODE_OPTIONS, unless the command line overrides it', () => {
     assert.equal(limits([], '--no-warnings --max_old_space_size=48')[0], 48)
     assert.equal(limits(['--max-old-space-size=64'], '--max-old-space-size=48')[0], 64)
   })

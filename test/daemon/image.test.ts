@@ -1,4 +1,7 @@
-/** A clean stop leaves an image of a large map. The next start uses it only if it has the items of the store. */
+/**
+ * A clean shutdown writes an image (a snapshot file) of a large map. The next start loads it only
+ * if it matches the store.
+ */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -13,7 +16,7 @@ import { EmbeddedDaemons } from '../support/embedded.ts'
 const REFUSED = /image of the map cannot be used/
 const key = (name: string): Buffer => Buffer.from(name)
 
-describe('the image of a map', () => {
+describe('the shutdown image (snapshot file) of a map', () => {
   const daemons = new EmbeddedDaemons()
   const image = (): string => daemons.path('copy', 'image')
   /** Outside of the slabs, and larger than a block of the image. */
@@ -52,7 +55,7 @@ describe('the image of a map', () => {
   afterEach(() => daemons.stop())
   after(() => daemons.end())
 
-  it('gives the whole map although the store has lost an item, and is removed at the start', async () => {
+  it('restores the whole map although the store has lost an item, and is deleted at startup', async () => {
     const store = await openLevelStore(daemons.path('copy', 'store'))
     for await (const [first] of store.load(assert.fail, { from: Uint8Array.of(ITEM) })) {
       await store.commit({ puts: [], deletes: [first!.key] }, { sync: true })
@@ -79,14 +82,14 @@ describe('the image of a map', () => {
     assert.equal(log.take('error', /store is damaged/)['itemsLost'], 0)
   })
 
-  it('is named in the log when it is written and when it is used', async () => {
+  it('is logged when it is written and when it is loaded', async () => {
     await start()
     await daemons.stop()
     log.take('info', /was loaded from its image/)
     log.take('info', /an image of the map was written/)
   })
 
-  it('is not used after a daemon has written without replacing it', async () => {
+  it('is not used if the store has changed since it was written', async () => {
     await (await start({ drainTimeout: 0 })).put(key('last'), key('newer'))
     await daemons.stop()
     log.take('info', /no image of the map was written/)
@@ -113,7 +116,7 @@ describe('the image of a map', () => {
     })
   }
 
-  it('is not written if the disk has little room, or the map is small', async () => {
+  it('is not written if disk space is low, or the map is small', async () => {
     const limits = { bytes: 2 ** 60, deadline: Infinity }
     await assert.rejects(writeImage(daemons.path('copy'), [key('block')], limits), /little room/)
     await (await daemons.start('small')).put(key('a'), key('b'))

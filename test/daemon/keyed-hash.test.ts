@@ -17,7 +17,7 @@ describe("a cluster's hash of items", () => {
     }
   })
 
-  it('gives each caller its own bytes', () => {
+  it('returns a buffer that later calls do not overwrite', () => {
     const first = hash(new Uint8Array(100))
     const copy = first.slice()
     hash(new Uint8Array(50).fill(1))

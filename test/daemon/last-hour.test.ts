@@ -1,4 +1,7 @@
-/** What a daemon keeps of the last hour: a sample every ten seconds, and since when the fleet has been settled. */
+/**
+ * The history of the last hour: a sample every ten seconds, and since when the fleet has been
+ * settled.
+ */
 import assert from 'node:assert/strict'
 import { HourSampler } from '../../src/daemon/health/last-hour.ts'
 import type { Facts } from '../../src/daemon/health/last-hour.ts'
@@ -23,7 +26,7 @@ const calm: Facts = {
   totals: { changes: 0, repaired: 0 },
 }
 
-describe('the last hour', () => {
+describe('the sampler of the last hour', () => {
   let watch: HourSampler
   let seconds: number
   beforeEach(() => {
@@ -38,12 +41,12 @@ describe('the last hour', () => {
     }
   }
 
-  it('begins with the start, and without a sample', () => {
+  it('starts unsettled and without samples', () => {
     const begun = { intervalMs: 10_000, settled: false, since: START, samples: [] }
     assert.deepEqual(watch.view(), begun)
   })
 
-  it('has what was added, and the greatest lag, in each sample', () => {
+  it('records counter deltas and the peak lag in each sample', () => {
     pass(21, (second) => ({
       totals: { changes: 100 * second, repaired: second },
       peers: [{ ...peer, dotsBehind: second === 3 ? 70 : 0 }],
@@ -69,14 +72,14 @@ describe('the last hour', () => {
     ])
   })
 
-  it('is bounded', () => {
+  it('keeps at most 360 samples', () => {
     pass(5_000)
     const { samples } = watch.view()
     assert.equal(samples.length, 360)
     assert.equal(samples.at(-1)?.at, START + 4_990_000)
   })
 
-  it('says since when the fleet has been settled, or not', () => {
+  it('reports since when the fleet has been settled or unsettled', () => {
     pass(5)
     assert.deepEqual([watch.view().settled, watch.view().since], [true, START])
     pass(5, () => ({ members: [{ ...member, state: 'away' }] }))
@@ -95,7 +98,7 @@ describe('the last hour', () => {
     }
   })
 
-  it('takes a difference for unsettled only when it outlasts the writes', () => {
+  it('treats a digest mismatch as unsettled only if it persists', () => {
     const differing = [{ ...peer, lastDigest: { at: START, agreed: false } }]
     pass(5, () => ({ quietMs: 0, peers: differing }))
     assert.equal(watch.view().settled, true)

@@ -102,7 +102,7 @@ describe('the tracker of leaves', () => {
     assert.equal(messages, before)
   })
 
-  it('keeps the new member of a leaf when the old one notices the dead link later', async () => {
+  it('keeps a leaf at its new member when the old member detects the dead connection later', async () => {
     const atA = connect(a, 'run', 0)
     await pass(3)
     atA.isAlive = false
@@ -113,7 +113,7 @@ describe('the tracker of leaves', () => {
     assert.deepEqual(views(), ['c true', 'c true', 'c true'])
   })
 
-  it('returns the record to the member of a leaf that has only probed another one', async () => {
+  it('keeps a leaf at its member if the leaf has only probed another member', async () => {
     connect(a, 'run', 0)
     await pass(3)
     connect(b, 'run', 3_000).close()
@@ -122,7 +122,7 @@ describe('the tracker of leaves', () => {
   })
 
   for (const order of ['original', 'copy']) {
-    it(`expels a copy at another member if the ${order} has connected first`, async () => {
+    it(`expels a cloned leaf at another member if the ${order} has connected first`, async () => {
       const start = {
         original: () => connect(a, 'original', MINUTE_MS),
         copy: () => connect(b, 'copy', 0),
@@ -139,7 +139,7 @@ describe('the tracker of leaves', () => {
     })
   }
 
-  it('keeps a clone in the record if the copy dials another member before that knows of it', async () => {
+  it('keeps a clone on record if the clone dials a member that has not heard of it yet', async () => {
     connect(a, 'original', MINUTE_MS)
     await pass(3)
     a.leafDuplicated('p', 'copy')
@@ -152,7 +152,7 @@ describe('the tracker of leaves', () => {
     assert.equal(messages, before)
   })
 
-  it('takes a restarted leaf for no copy while its dead link lingers at another member', async () => {
+  it('does not mistake a restarted leaf for a clone while its dead connection lingers elsewhere', async () => {
     const crashed = connect(a, 'earlier', MINUTE_MS)
     await pass(3)
     crashed.isAlive = false
@@ -161,7 +161,7 @@ describe('the tracker of leaves', () => {
     assert.deepEqual([restarted.isExpelled, c.records.get('p')?.clone], [false, undefined])
   })
 
-  it('has its leaves disconnected after a crash, as of its last save', async () => {
+  it('marks its leaves as disconnected after a crash, last seen at the last save', async () => {
     connect(a, 'run', 0)
     await pass(1)
     time.tick(20 * MINUTE_MS)

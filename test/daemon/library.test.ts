@@ -41,7 +41,7 @@ describe('the library', () => {
     assert.equal(text(daemon.get(bytes('a'))?.siblings[0]?.value), '1')
   })
 
-  it('takes addresses as people write them', async () => {
+  it('accepts addresses as host:port', async () => {
     const ports = [await freePort(), await freePort()]
     const [first, other] = [
       await daemons.start('a'),
@@ -79,7 +79,7 @@ describe('the library', () => {
     await assert.rejects(b.connect((await a.status()).addresses[0]!), { code: 'CONNECT_FAILED' })
   })
 
-  it('keeps what a token did not see as a sibling', async () => {
+  it('keeps a value that the version token does not cover as a sibling', async () => {
     const daemon = await daemons.start('a')
     const first = await daemon.put(bytes('k'), bytes('1'))
     await daemon.put(bytes('k'), bytes('2'), { token: first.token })
@@ -92,7 +92,7 @@ describe('the library', () => {
     )
   })
 
-  it('refuses a batch whole', async () => {
+  it('rejects a whole batch if one operation is invalid', async () => {
     const daemon = await daemons.start('a')
     const good = { op: 'put' as const, key: bytes('good'), value: bytes('1') }
     await assert.rejects(
@@ -102,7 +102,7 @@ describe('the library', () => {
     assert.equal(daemon.get(bytes('good')), undefined)
   })
 
-  it('refuses a write with a wrong type alone, and names what is wrong', async () => {
+  it('rejects only the write with a mistyped argument, and names the argument', async () => {
     const daemon = await daemons.start('a')
     const key = bytes('k')
     const wrong: [object, RegExp][] = [
@@ -130,7 +130,7 @@ describe('the library', () => {
     assert.equal(daemon.get(bytes('others'))?.siblings[0]?.size, wrong.length)
   })
 
-  it('answers each operation with what it did', async () => {
+  it('returns the result of each operation', async () => {
     const daemon = await daemons.start('a')
     const [n, hash, set] = ['n', 'hash', 'set'].map(bytes) as [Uint8Array, Uint8Array, Uint8Array]
     const field = bytes('f')
@@ -157,7 +157,7 @@ describe('the library', () => {
     assert.equal(daemon.kinds.has(set, bytes('m')), false)
   })
 
-  it('takes an expiry with a fraction, and a put without a value', async () => {
+  it('accepts a fractional expiry, and a put without a value', async () => {
     const daemon = await daemons.start('a')
     const expiresAt = Date.now() + 60_000
     await daemon.write([{ op: 'put', key: bytes('k'), expiresAt: expiresAt + 0.5 } as Operation])
@@ -182,7 +182,7 @@ describe('the library', () => {
     stop.abort()
   })
 
-  it('tells a watch with a cursor what has changed since, also over a restart', async () => {
+  it('resumes a watch from its cursor, also across a restart', async () => {
     const before = await daemons.start('a')
     const stop = new AbortController()
     const events = before.watch(bytes('w/'), stop.signal)
@@ -204,7 +204,7 @@ describe('the library', () => {
     assert.deepEqual(told.sort(), ['w/1=', 'w/2=2'])
   })
 
-  it('says as of when its answers are complete, from the moment when no peer confirms them', async () => {
+  it('reports "complete-as-of" once its only peer has stopped', async () => {
     const { repair } = defaultConfig('')
     const a = await daemons.start('a')
     const b = await daemons.start('b', {
@@ -218,7 +218,7 @@ describe('the library', () => {
     await until('b says as of when it had it', isIn('complete-as-of'))
   })
 
-  it('gives a copy of its store, which says where it is from', async () => {
+  it('streams a snapshot of the store, with a manifest that names its origin', async () => {
     const daemon = await daemons.start('a')
     await daemon.put(bytes('k'), bytes('v'))
     const parts: SnapshotPart[] = []
@@ -237,7 +237,7 @@ describe('the library', () => {
     assert.equal(records.length, manifest.records)
   })
 
-  it('remembers over a restart', async () => {
+  it('keeps its peer id and data across a restart', async () => {
     const before = await daemons.start('a')
     await before.put(bytes('k'), bytes('v'))
     await before.stop()

@@ -1,4 +1,4 @@
-/** What a daemon begins with when its store is new, missing, damaged or of another fleet. */
+/** How a daemon loads a store that is new, missing, damaged or of another fleet. */
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import { newNetworkKey } from '../../src/config/key-file.ts'
@@ -19,7 +19,7 @@ function optionsOf({ map, hash, local }: Cluster): EngineOptions {
   return { ...engineOptions(), map, hash, keyless: local, hasPeers: false }
 }
 
-describe('reading the map from its store', () => {
+describe('loading the map from its store', () => {
   const local = optionsOf(clusterOf(undefined))
   const keyed = optionsOf(clusterOf(newNetworkKey()))
   let log: CollectedLog
@@ -59,7 +59,7 @@ describe('reading the map from its store', () => {
     )
   })
 
-  it('leaves an intact store as it is, and frees the memory of the reading', async () => {
+  it("leaves an intact store unchanged, and releases the store's memory after loading", async () => {
     const data = await dataWith(['a', 'b'])
     let isFreed = false
     data.store.releaseMemory = () => turns().then(() => void (isFreed = true))
@@ -68,7 +68,7 @@ describe('reading the map from its store', () => {
     assert.deepEqual([engine.replica.keys, loss, data.kept, log.text()], [2, undefined, [], ''])
   })
 
-  it('keeps what is intact in a damaged store, and remembers the loss', async () => {
+  it('salvages the intact items of a damaged store, and records the loss', async () => {
     const data = await dataWith(['a', 'b', 'c'], local)
     const { identity } = (await load(data, local)).engine.meta
     data.lose(ITEM)
@@ -91,7 +91,7 @@ describe('reading the map from its store', () => {
     assert.deepEqual(data.kept, [])
   })
 
-  it('takes an empty local store into a fleet, also if the power fails right after', async () => {
+  it('adopts an empty local store into a fleet, also if the power fails right after', async () => {
     const data = new MemoryData()
     await load(data, local)
     await load(data, keyed)
@@ -100,14 +100,14 @@ describe('reading the map from its store', () => {
     await assert.rejects(load(data, local), { code: 'STORE_OF_OTHER_CLUSTER' })
   })
 
-  it('does not take a local store for empty that has lost its values', async () => {
+  it('does not treat a local store that has lost its values as empty', async () => {
     const data = await dataWith(['a'], local)
     data.lose(ITEM)
     await assert.rejects(load(data, keyed), { code: 'STORE_OF_OTHER_CLUSTER', message: /--adopt/ })
     assert.equal(log.text(), '')
   })
 
-  it('ends with a message when the map does not fit into the memory', async () => {
+  it('fails with MEMORY_FULL when the map does not fit into memory', async () => {
     const data = await dataWith(['a'])
     mock.method(processMemory, 'heapLimit', () => 1)
     mock.method(processMemory, 'collect', () => undefined)

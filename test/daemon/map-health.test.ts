@@ -1,4 +1,6 @@
-/** One health model: what `doctor` finds in the map of a status, the daemon finds in every map. */
+/**
+ * One health model: the daemon detects in every map the problems that `doctor` detects in a status.
+ */
 import assert from 'node:assert/strict'
 import { LASTING_MS, MAP_RULES } from '../../src/api/map-health.ts'
 import { MAP_PROBLEMS } from '../../src/api/problems.ts'
@@ -48,7 +50,7 @@ describe('the health of a map', () => {
   }
   const kindsOf = (survey: MapSurvey): string[] => survey.problems().map(({ kind }) => kind)
 
-  it('has a case for each rule', () => {
+  it('has a test case for each detection rule', () => {
     const detected = MAP_PROBLEMS.filter((kind) => 'detect' in MAP_RULES[kind])
     assert.deepEqual(
       CASES.map(([kind]) => kind),
@@ -57,7 +59,7 @@ describe('the health of a map', () => {
   })
 
   for (const [kind, changes] of CASES) {
-    it(`${kind}: shows in its own doctor, and in that of the daemon`, () => {
+    it(`${kind}: is reported by doctor for the map, and by the daemon's health checks`, () => {
       const own = diagnose({ ...well, ...changes }, { reach: [], crowded: [] }, NOW)
       assert.ok(own.some(({ level, check }) => level !== 'ok' && check !== 'version'))
       const survey = surveyOf(changes)
@@ -70,7 +72,7 @@ describe('the health of a map', () => {
     })
   }
 
-  it('sends leaves away while it is far behind a member, but not behind a leaf', () => {
+  it('redirects leaves while the map lags far behind a member, but not behind a leaf', () => {
     const impairmentOf = (changes: Partial<PeerStatus>) => {
       const survey = surveyOf(withPeer({ behindMs: 30_000, ...changes }))
       survey.poll()
@@ -80,7 +82,7 @@ describe('the health of a map', () => {
     assert.deepEqual(impairmentOf({ role: 'writer' }), [undefined, undefined])
   })
 
-  it('sends leaves away for a minute after its store was reopened, so that they do not flap', () => {
+  it('redirects leaves for a minute after the store was reopened, so that they do not flap', () => {
     const survey = surveyOf({}, performance.now())
     const after = (ms: number) => {
       time.tick(ms)

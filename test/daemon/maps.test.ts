@@ -12,7 +12,7 @@ describe('named maps and leaves', () => {
   afterEach(() => fleet.end())
   const noSuchMap = { code: 'NO_SUCH_MAP' }
 
-  it('keeps maps apart on every member, also after a restart, until one is dropped', async () => {
+  it('isolates maps on every member, also after a restart, and deletes a dropped map', async () => {
     const hub = await fleet.found()
     assert.equal(readdirSync(fleet.path('hub')).includes('maps'), false)
     await fleet.admin.createMap({ name: 'orders' })
@@ -44,7 +44,7 @@ describe('named maps and leaves', () => {
     assert.throws(() => again.map('orders'), /was dropped/)
   })
 
-  it('gives a leaf only what is granted, for as long as it is', async () => {
+  it('gives a leaf only the granted access, until the grant is revoked', async () => {
     const hub = await fleet.found()
     await hub.put(utf8('price'), utf8('12'))
     const shop = await fleet.join({ name: 'shop', leaf: true })
@@ -66,7 +66,7 @@ describe('named maps and leaves', () => {
     assert.throws(() => shop.get(utf8('price')), noSuchMap)
   })
 
-  it('takes the writes that a leaf made offline, and lets it fill only its own map', async () => {
+  it('syncs the offline writes of a leaf, and enforces the size limit of its own map', async () => {
     const hub = await fleet.found()
     const pump = await fleet.join({ name: 'pump', leaf: true, ownMap: true, bytesMax: 2 ** 16 })
     assert.deepEqual(pump.maps.names(), ['pump'])
@@ -90,7 +90,7 @@ describe('named maps and leaves', () => {
     await sees(back, 'pump', 't/2', '21')
   })
 
-  it('treats a resized map like one that was created at that size, at once', async () => {
+  it('applies the new size of a resized map at once, on hub and leaf', async () => {
     const hub = await fleet.found()
     const pump = await fleet.join({ name: 'pump', leaf: true, ownMap: true, bytesMax: 2 ** 16 })
     await until('it is complete', () => pump.map('own').completeness().state === 'complete')
@@ -107,7 +107,7 @@ describe('named maps and leaves', () => {
     assert.equal((await hub.status()).transport.protocolViolations, 0)
   })
 
-  it('saves and drops the unsent writes of a writer that may only read from then on (L9)', async () => {
+  it('exports and discards the unsent writes of a leaf that loses write access (L9)', async () => {
     const hub = await fleet.found()
     await fleet.admin.createMap({ name: 'notes' })
     await hub.map('notes').put(utf8('a'), utf8('kept'))
@@ -141,7 +141,7 @@ describe('named maps and leaves', () => {
     await sees(former, 'notes', 'b', 'unsent')
   })
 
-  it('runs without a named map that cannot be opened, and says why (N4)', async () => {
+  it('starts without a named map that cannot be opened, and reports the cause (N4)', async () => {
     const hub = await fleet.found()
     await fleet.admin.createMap({ name: 'broken' })
     const [directory = ''] = readdirSync(fleet.path('hub', 'maps'))
@@ -171,7 +171,7 @@ describe('named maps and leaves', () => {
     assert.equal(textOf(orders, 'k'), 'acknowledged')
   })
 
-  it('makes no map while a member has not offered to hold it (L3)', async () => {
+  it('rejects new maps and leaves while a member needs an upgrade (L3)', async () => {
     await fleet.found()
     const old = await fleet.join({ name: 'old' }, { upgrade: { format: 1 } })
     await until('they are linked', () => old.peers().length === 1)

@@ -1,4 +1,4 @@
-/** The list of members on the disk. Peers send it again, so no damage to it may end a daemon. */
+/** The member list on disk. Peers can resend it, so a corrupt file must never stop a daemon. */
 import assert from 'node:assert/strict'
 import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -21,7 +21,7 @@ const MEMBERS: SavedMember[] = [
 ]
 const LISTS = { listed: MEMBERS.slice(0, 1), hidden: MEMBERS.slice(1), silent: [] }
 
-describe('the file of members', () => {
+describe('the member file', () => {
   let directory: string
   let file: string
   let log: CollectedLog
@@ -41,7 +41,7 @@ describe('the file of members', () => {
     return cache.flush()
   }
 
-  it('gives back all that was remembered, to its owner alone', async () => {
+  it('round-trips the member lists, and has mode 600', async () => {
     assert.deepEqual(await load(), undefined)
     await save(file)
     assert.deepEqual(await load(), LISTS)
@@ -71,7 +71,7 @@ describe('the file of members', () => {
     assert.equal((err as { code?: string }).code, 'EISDIR')
   })
 
-  it('is only missed with a warning if it cannot be written', async () => {
+  it('only logs a warning if it cannot be written', async () => {
     const nowhere = path.join(directory, 'gone', 'members.json')
     await save(nowhere)
     const line = log.take('warn', /list of members was not written/)

@@ -1,4 +1,4 @@
-/** Which daemons are missing, from the member list and what one daemon sees itself. */
+/** How the state of each member is derived from the member list and local observations. */
 import assert from 'node:assert/strict'
 import type { MemberEntry } from '../../src/core/members/member-list.ts'
 import { blankFields, makeRecord } from '../../src/core/members/record.ts'
@@ -76,8 +76,8 @@ const stateOfX = (
   changes: Partial<MemberSources> = {},
 ): string | undefined => look(entries, changes).find(({ peer }) => peer === X)?.state
 
-describe('members of a fleet', () => {
-  it('are named with all that is known of them, the missing ones first', () => {
+describe('a member of a fleet', () => {
+  it('is listed with all known details, missing members first', () => {
     const [gone, there, far, strange] = [id('gone'), id('there'), id('far'), id('strange')]
     const linkTo = (peer: string, name: string, lacks?: number): [string, LinkedMember] => {
       const link = { ...linkedPeer, peer, name, release: '0.3.0' }
@@ -125,7 +125,7 @@ describe('members of a fleet', () => {
     )
   })
 
-  it('is away when no other path was found for a moment', () => {
+  it('is "away" once it has been unreachable for a grace period', () => {
     assert.equal(
       stateOfX([x({ unreachableAt: MONO - 500 })], { failures: [failure(MONO)] }),
       'known',
@@ -139,7 +139,7 @@ describe('members of a fleet', () => {
     assert.equal(look([x()], { failures: [failure(49)] })[0]?.reason, undefined)
   })
 
-  it('of an old release is away only with a sign, while another old one may hide it', () => {
+  it('of an old release is "away" only with evidence, if another old member may hide it', () => {
     const old = x({}, { isProxy: true })
     const both = [old, entry(Y, { name: 'y', isProxy: true }, REACHABLE)]
     assert.equal(stateOfX([old]), 'away')
@@ -149,7 +149,7 @@ describe('members of a fleet', () => {
     assert.equal(stateOfX(both, { lost: new Set([X]) }), 'away')
   })
 
-  it('is refused for a reason that is named', () => {
+  it('is "refused", with the reason, after a rejected connection', () => {
     const before = failure(50)
     const refused = failure(51, { kind: 'refused', reason: 'another map' })
     for (const failures of [
@@ -171,7 +171,7 @@ describe('members of a fleet', () => {
   const successor = (peer: string, rest: Partial<MemberEntry> = {}): MemberEntry =>
     entry(peer, { name: 'x' }, { ...REACHABLE, firstSeen: LAST_SEEN + 1, ...rest })
 
-  it('was replaced if its name returned later with another identity, but not if two always shared it', () => {
+  it('is "replaced" if its name returns with a new identity, but not if both ran concurrently', () => {
     const later = look([x(), successor(Y)])
     assert.deepEqual(
       later.find(({ peer }) => peer === X),
@@ -192,20 +192,20 @@ describe('members of a fleet', () => {
     assert.equal(stateOfX([x({}, { isGone: true, replacedBy: Y })]), 'replaced')
   })
 
-  it('was replaced by one of several daemons of its name only if that has its address', () => {
+  it('is "replaced" by one of several namesakes only if that one has its address', () => {
     const entries = [x(), successor(Y), successor(Z, { firstSeen: 0 })]
     const at = (address: string) => ({ book: new Map([inBook(X), inBook(Y, address)]) })
     assert.equal(stateOfX(entries, at('/ip4/10.0.0.3/tcp/4001')), 'away')
     assert.equal(stateOfX(entries, at(ADDRESS)), 'replaced')
   })
 
-  it('shares its name with one that has stopped since, but not with a predecessor', () => {
+  it('is not "replaced" if its name was shared with a concurrent daemon, as opposed to a predecessor', () => {
     const third = (lastSeen: number) => entry(Z, { name: 'x', isGone: true }, { lastSeen })
     assert.equal(stateOfX([x({ firstSeen: 10 }), successor(Y), third(11)]), 'away')
     assert.equal(stateOfX([x({ firstSeen: 10 }), successor(Y), third(9)]), 'replaced')
   })
 
-  it('is too old for counters if it reports its name and no version', () => {
+  it('is flagged as too old for counters if it reports a name but no version', () => {
     const all = look([x(REACHABLE), entry(Y, { name: 'y', release: '0.2.0' }, REACHABLE)])
     assert.deepEqual(
       summaryOf(all, true).tooOld?.map(({ name }) => name),
@@ -214,7 +214,7 @@ describe('members of a fleet', () => {
     assert.equal(summaryOf(all, false).tooOld, undefined)
   })
 
-  it('names a configured address where no daemon ever answered, unless one is known to be there', () => {
+  it('is "unreached" if its configured address never answered, unless a known member has that address', () => {
     const address = '/dns4/first.example/tcp/4001'
     const { peer: _, ...unknown } = failure(1, { address })
     const none = { failures: [unknown] }

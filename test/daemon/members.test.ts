@@ -1,4 +1,4 @@
-/** What a daemon stores of its member list, and whose addresses it gives up. The transport is a fake. */
+/** How a daemon persists its member list, and whose addresses it drops. The transport is a fake. */
 import assert from 'node:assert/strict'
 import files, { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
@@ -19,7 +19,7 @@ const ADDRESS = '/ip4/10.0.0.2/tcp/4001'
 const MINUTE_MS = 60_000
 const DAY_MS = 24 * 60 * MINUTE_MS
 
-describe('what a daemon remembers of the members', () => {
+describe('the persisted member list', () => {
   const time = useStoppedTime()
   const started: Members[] = []
   let file: string
@@ -93,7 +93,7 @@ describe('what a daemon remembers of the members', () => {
     return members.all().map(({ peer, state }) => `${peer} ${state}`)
   }
 
-  it('is there after a restart: who was there, and at which configured address', async () => {
+  it('survives a restart, with the members and their configured addresses', async () => {
     const before = await start([ADDRESS])
     link({ name: 'edge-2', release: '0.2.0', dots: 7 })
     world.reported.set('c', { name: 'edge-3', release: '0.2.1' })
@@ -125,7 +125,7 @@ describe('what a daemon remembers of the members', () => {
     assert.equal(log.text(), '')
   })
 
-  it('is in a file from which version 0.2.0 lists no member that is gone, and not itself', async () => {
+  it('is stored so that version 0.2.0 lists neither forgotten members nor the daemon itself', async () => {
     await remember(['b', 'c', 'd'].map((peer) => ({ peer, firstSeen: 0, lastSeen: NOW })))
     const members = await start()
     members.forget('b', true)
@@ -140,13 +140,13 @@ describe('what a daemon remembers of the members', () => {
   })
 
   const events: [string, (members: Members) => unknown, boolean][] = [
-    ['one has another name', () => link({ name: 'new' }), true],
-    ['one has another version', () => link({ release: '2.0.0' }), true],
-    ['one is lost', () => (world.linked = []), true],
-    ['one has answered at a configured address', () => (world.atAddress = 'b'), true],
-    ['one was forgotten', (members) => members.forget('old', false), true],
+    ['a member changes its name', () => link({ name: 'new' }), true],
+    ['a member changes its version', () => link({ release: '2.0.0' }), true],
+    ['a member disconnects', () => (world.linked = []), true],
+    ['a member answers at a configured address', () => (world.atAddress = 'b'), true],
+    ['a member is forgotten', (members) => members.forget('old', false), true],
     ['more than an hour has passed', () => time.tick(60 * MINUTE_MS + 1), true],
-    ['one has only seen more changes', () => link({ dots: 2 }), false],
+    ['a member has only seen more changes', () => link({ dots: 2 }), false],
   ]
   for (const [what, happen, isWritten] of events) {
     it(`is ${isWritten ? 'written' : 'not written'} to the disk when ${what}`, async () => {
@@ -169,7 +169,7 @@ describe('what a daemon remembers of the members', () => {
     })
   }
 
-  it('is forgotten with its address after fourteen days, without the time in which this daemon was off', async () => {
+  it('drops a member and its address after fourteen days, not counting local downtime', async () => {
     await remember([
       { peer: 'old', firstSeen: 0, lastSeen: DAY_MS },
       { peer: 'recent', firstSeen: 0, lastSeen: 2 * DAY_MS },
@@ -216,7 +216,7 @@ describe('what a daemon remembers of the members', () => {
       ['with a roster and forgetAfter', { roster }, ['me self']],
     ]
     for (const [kind, more, shown] of kinds) {
-      it(`has a fleet ${kind}, and expects the member again only when it returns`, async () => {
+      it(`still knows of a fleet ${kind}, and waits for the member again only once it returns`, async () => {
         const members = await cutOff(more)
         assert.deepEqual(look(members), shown)
         assert.deepEqual([members.hasFleet(), members.isLast()], [true, false])
@@ -228,7 +228,7 @@ describe('what a daemon remembers of the members', () => {
       })
 
       for (const inFleet of [false, true]) {
-        it(`is alone for good ${kind} after forget${inFleet ? ' --fleet' : ''}`, async () => {
+        it(`stays empty ${kind} after forget${inFleet ? ' --fleet' : ''}, also across a restart`, async () => {
           const members = await cutOff(more)
           look(members)
           members.forget('b', inFleet)
@@ -250,7 +250,7 @@ describe('what a daemon remembers of the members', () => {
       await members.stop()
     })
 
-    it('is the whole fleet if the only other member is removed right after the start', async () => {
+    it('marks this daemon as the last member if the only other one is removed right after startup', async () => {
       const members = await cutOff({})
       world.removed = 'b'
       look(members)
@@ -258,7 +258,7 @@ describe('what a daemon remembers of the members', () => {
       await members.stop()
     })
 
-    it('has a fleet by its roster if the file is lost', async () => {
+    it('is rebuilt from the roster if the file is lost', async () => {
       const members = await start([], { roster, keepsRoster: true })
       assert.deepEqual(
         members.summary(false).silent?.map(({ name }) => name),
@@ -270,7 +270,7 @@ describe('what a daemon remembers of the members', () => {
     })
   })
 
-  it('has a replaced member for good, without its address, also when the successor is lost', async () => {
+  it('keeps a member as "replaced", without its address, even after its successor disconnects', async () => {
     await remember([{ peer: 'old', name: 'b', firstSeen: 0, lastSeen: NOW - 1 }])
     world.book = new Set(['old', 'b'])
     const members = await start()
@@ -287,7 +287,7 @@ describe('what a daemon remembers of the members', () => {
     await members.stop()
   })
 
-  it('keeps the addresses of members that leave while it stops itself', async () => {
+  it("keeps the addresses of members that leave during this daemon's shutdown", async () => {
     world.book = new Set(['b'])
     const members = await start()
     members.stopping(true)

@@ -40,7 +40,7 @@ class Memory implements ProcessMemory {
   }
 }
 
-describe('the watch over the memory', () => {
+describe('the memory monitor', () => {
   let memory: Memory
   let map: { bytes: number; memory: MemoryBound }
   let budget: MemoryBudget
@@ -79,7 +79,7 @@ describe('the watch over the memory', () => {
     { boundBy: 'limits.memory', limit: 3_500, machine: 1_000_000, fatal: 4_000 },
     { boundBy: 'machine', limit: undefined, machine: 2_800, fatal: 2_800 },
   ]) {
-    it(`refuses writes, and later peers, before "${boundBy}" is used up, and names it`, () => {
+    it(`rejects local writes, then replicated ones, before "${boundBy}" is exhausted, and names that limit`, () => {
       memory.machine = machine
       start(limit)
       const used = (): number => memory.live + memory.external()
@@ -96,7 +96,7 @@ describe('the watch over the memory', () => {
     })
   }
 
-  it('stops a named map at its size, and before `default` (N4)', () => {
+  it('caps a named map at its size, and rejects its writes before those of `default` (N4)', () => {
     start()
     let size = 1_000
     const named = { bytes: 0, memory: new MemoryBound() }
@@ -113,7 +113,7 @@ describe('the watch over the memory', () => {
     share.stop()
   })
 
-  it('takes a thousand small maps without visiting the others for each', () => {
+  it('registers a thousand small maps in less than quadratic time', () => {
     start()
     let visits = 0
     const shares = Array.from({ length: 1_000 }, () => {
@@ -129,7 +129,7 @@ describe('the watch over the memory', () => {
     for (const share of shares) share.stop()
   })
 
-  it('refuses nothing because of garbage, and follows the memory that stays in use', () => {
+  it('derives the limit from live memory, and ignores garbage', () => {
     start()
     const room = (): number => watch.room().mapBytesMax
     const before = room()
@@ -144,7 +144,7 @@ describe('the watch over the memory', () => {
     assert.equal(room(), before - 2_000, 'some is free again')
   })
 
-  it('lowers no limit for buffers that a full collection has not swept yet', () => {
+  it('does not lower the limit for buffers that a full collection has not swept yet', () => {
     start(5_000)
     const before = watch.room().mapBytesMax
     memory.unswept = 3_000
@@ -152,7 +152,7 @@ describe('the watch over the memory', () => {
     assert.equal(watch.room().mapBytesMax, before)
   })
 
-  it('lowers no limit for what requests held during a collection', () => {
+  it('does not lower the limit for memory that requests held during a collection', () => {
     start()
     const before = watch.room().mapBytesMax
     const footprint = { heap: 3_000, external: 0 }
@@ -165,13 +165,13 @@ describe('the watch over the memory', () => {
     assert.equal(watch.room().mapBytesMax, before - 3_500, 'it has stayed')
   })
 
-  it('takes writes at once although the start has left the heap full of garbage', () => {
+  it('accepts writes at once although startup has left the heap full of garbage', () => {
     memory.garbage = 6_000
     start()
     assert.ok(boundOf('writes') > 2 * map.bytes)
   })
 
-  it('says "nearly full" shortly before the first write is refused', () => {
+  it('reports "nearly full" shortly before the first write is rejected', () => {
     start()
     const warnings: boolean[] = []
     fill('writes', () => warnings.push(watch.room().nearlyFull))
@@ -180,13 +180,13 @@ describe('the watch over the memory', () => {
     assert.ok(warnings.at(-1))
   })
 
-  it('says "nearly full" while values of peers are left out', () => {
+  it('reports "nearly full" while replicated values are being skipped', () => {
     start()
     Object.defineProperty(map.memory, 'leavesOut', { value: true })
     assert.ok(watch.room().nearlyFull)
   })
 
-  it('says "nearly full" after a refused write until a scrape has seen it, but not forever', () => {
+  it('reports "nearly full" after a rejected write long enough for a scrape, but not forever', () => {
     start()
     watch.onWriteRefused()
     time.tick(30_000)
@@ -195,7 +195,7 @@ describe('the watch over the memory', () => {
     assert.ok(!watch.room().nearlyFull)
   })
 
-  it('does not stall for each of many refused writes, but finds the room that is freed', () => {
+  it('throttles garbage collection under rejected writes, but collects after mass deletes', () => {
     start()
     for (let second = 0; second < 600; second++) {
       watch.onWriteRefused()
@@ -210,7 +210,7 @@ describe('the watch over the memory', () => {
     assert.equal(memory.collections, before + 1, 'after half of the keys were deleted')
   })
 
-  it('collects once when the daemon has rested for 20 seconds', () => {
+  it('collects garbage once after 20 idle seconds', () => {
     memory.young = memory.live / 4
     start()
     time.tick(10_000)
@@ -224,7 +224,7 @@ describe('the watch over the memory', () => {
     assert.equal(memory.collections, 1, 'its own collection is no work')
   })
 
-  it('does not collect at rest if that would take long and free little', () => {
+  it('skips the idle collection if it would take long and free little', () => {
     memory.young = memory.live / 4 - 1
     start()
     time.tick(60_000)
@@ -238,8 +238,8 @@ describe('the watch over the memory', () => {
   })
 })
 
-describe('the guard of the memory while a store is read', () => {
-  it('does not take garbage for a full heap, and does not collect for each record', () => {
+describe('the memory guard while a store is loaded', () => {
+  it('does not mistake garbage for a full heap, and does not collect for each record', () => {
     const memory = new Memory()
     const guard = new LoadGuard('/data', memory)
     for (let record = 0; record < 6_900; record++) {
@@ -251,7 +251,7 @@ describe('the guard of the memory while a store is read', () => {
     assert.ok(memory.collections < 20, `${memory.collections} collections`)
   })
 
-  it('counts young objects, and what the next step will take', () => {
+  it('counts young objects, and the memory that the next step needs', () => {
     const memory = Object.assign(new Memory(), { limit: 100, live: 50 })
     const guard = new LoadGuard('/data', memory)
     guard.check(20)
@@ -260,7 +260,7 @@ describe('the guard of the memory while a store is read', () => {
     assert.throws(() => guard.check(), { code: 'MEMORY_FULL' })
   })
 
-  it('refuses a map that takes 80 % of the heap, and says how to double the heap', () => {
+  it('rejects a map that takes 80 % of the heap, and suggests doubling the heap', () => {
     const memory = Object.assign(new Memory(), { limit: 100 * 2 ** 20, live: 80 * 2 ** 20 })
     assert.throws(() => new LoadGuard('/data', memory).check(), {
       code: 'MEMORY_FULL',

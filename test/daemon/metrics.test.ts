@@ -50,7 +50,7 @@ function countedNames(): string[] {
 }
 
 describe('metrics', () => {
-  it('has exactly the metrics of the list, and the version', async () => {
+  it('exports exactly the listed metrics, and the version', async () => {
     const text = await new Metrics().render(status)
     assert.deepEqual(
       [...families(text).keys()].sort(),
@@ -82,7 +82,7 @@ describe('metrics', () => {
     assert.equal(new Set(LISTED.map(({ name }) => name)).size, LISTED.length)
   })
 
-  it('has the numbers of a status, and of its peers', async () => {
+  it('exports the values of a status and of its peers', async () => {
     const metrics = new Metrics()
     const behind = { ...peer, dotsBehind: 7, behindMs: 1_500, stuckMs: 500 }
     const text = await metrics.render({
@@ -101,7 +101,7 @@ describe('metrics', () => {
     assert.equal(families(text).get('hearsay_keys'), 'gauge')
   })
 
-  it('has every duration in seconds', async () => {
+  it('exports every duration in seconds', async () => {
     const times = { behindMs: 5000, stuckMs: 5000, differsMs: 5000, unansweredMs: 5000 }
     const text = await new Metrics().render({
       ...status,
@@ -131,7 +131,7 @@ describe('metrics', () => {
     )
   })
 
-  it('has the current numbers at each request: without peers that left, and without adding counters up', async () => {
+  it('exports current values on each scrape: no departed peers, no accumulated counters', async () => {
     const metrics = new Metrics()
     await metrics.render({ ...status, counters: { writes: 2 } })
     const text = await metrics.render({ ...status, peers: [], counters: { writes: 3 } })
@@ -139,7 +139,7 @@ describe('metrics', () => {
     assert.match(text, /^hearsay_writes_total 3$/m)
   })
 
-  it('gives the same numbers when it is asked again, and forgets a daemon that is back', async () => {
+  it('exports the same values on a second scrape, and drops a missing daemon that is back', async () => {
     const metrics = new Metrics()
     const counted = { ...status, counters: { 'sessions.failed': 3, unlisted: 5, watchers: 2 } }
     const away: Member = { peer: 'b', state: 'away', addresses: [], lastSeen: 0 }
@@ -152,7 +152,7 @@ describe('metrics', () => {
     ])
   })
 
-  it('has moments in seconds since 1970, and a memory that is nearly full as 1', async () => {
+  it('exports timestamps in Unix seconds, and "nearly full" as 1', async () => {
     const check = { at: 9_000, durationMs: 1, records: 1, bytes: 1, damage: [], rewritten: false }
     const text = await new Metrics().render({
       ...status,
@@ -167,12 +167,12 @@ describe('metrics', () => {
     ])
   })
 
-  it('also has a counter that is not in the list', async () => {
+  it('also exports a counter that is not in the list', async () => {
     const text = await new Metrics().render({ ...status, counters: { 'new.thingsDone': 5 } })
     assert.match(text, /^hearsay_new_things_done_total 5$/m)
   })
 
-  it('leaves out of a textfile what node_exporter reports itself, and nothing else', async () => {
+  it('omits only the process metrics from a node_exporter textfile', async () => {
     const served = await new Metrics().render(status)
     assert.match(served, /^process_cpu_seconds_total /m)
     const text = forTextfile(served)

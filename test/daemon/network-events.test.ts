@@ -1,4 +1,4 @@
-/** What a daemon does with what comes from the network: it goes to the core, and is passed on only if it may be. */
+/** How network events reach the engine, and which gossip is forwarded. */
 import assert from 'node:assert/strict'
 import { encodeGossip } from '../../src/core/gossip/codec.ts'
 import { makeRegister } from '../../src/core/map/item.ts'
@@ -14,7 +14,7 @@ const item = makeRegister({ ...at, key: binary('k'), value: Buffer.from('v') }, 
 const [GOSSIP] = encodeGossip([{ dot: at, item, supersedes: [], announcedBytes: 0 }], 1024, 4096)
 const NO_GOSSIP = Uint8Array.of(255)
 
-describe('what comes from the network', () => {
+describe('network events', () => {
   let events: CoreEvent[]
   let told: string[]
 
@@ -49,7 +49,7 @@ describe('what comes from the network', () => {
     return networkEvents(host as unknown as NetworkEventsHost) as Required<TransportHandlers>
   }
 
-  it('is told to the core: links, messages, and changes with their author', () => {
+  it('reach the engine: connections, messages, and gossip with its author', () => {
     const { linkUp, message, gossip, linkDown } = handlers()
     const bytes = Uint8Array.of(1)
     linkUp('b', linkedPeer.address)
@@ -71,7 +71,7 @@ describe('what comes from the network', () => {
     assert.deepEqual(told, ['met b', 'Redis met one'])
   })
 
-  it('is passed on only if others need it, and refused if it cannot be read', () => {
+  it('forward gossip only if other peers need it, and reject undecodable gossip', () => {
     const { gossip, pubsub } = handlers()
     for (const [name, take] of Object.entries({ gossip, pubsub })) {
       assert.equal(take('far', GOSSIP!, 'b'), 'forward', name)
@@ -80,7 +80,7 @@ describe('what comes from the network', () => {
     }
   })
 
-  it('is ignored from a peer that may be of another map, and if gossip is off', () => {
+  it('ignore gossip from a peer before its handshake, and if gossip is off', () => {
     const on = handlers()
     const off = handlers(false)
     const verdicts = [
@@ -93,7 +93,7 @@ describe('what comes from the network', () => {
     assert.deepEqual([events, told], [[], []])
   })
 
-  it('ends the later one of two processes with the same identity', () => {
+  it('stop the later of two processes with the same identity', () => {
     const { duplicateIdentity } = handlers()
     duplicateIdentity('/memory/twin', false)
     assert.deepEqual(told, [])

@@ -14,7 +14,7 @@ const SETTINGS = [
 
 const TURNED = 7
 
-describe('the network gets the setting', () => {
+describe('the transport receives the setting', () => {
   const config = defaultConfig('/tmp')
 
   for (const [section, name, tuned] of SETTINGS) {
@@ -25,7 +25,7 @@ describe('the network gets the setting', () => {
     })
   }
 
-  it('connections.wanted with room for peers that connect by themselves, within connections.max', () => {
+  it('connections.wanted, with headroom for inbound peers, capped by connections.max', () => {
     const limits = (wanted: number, max: number): number[] => {
       const connections = { ...config.connections, wanted, max }
       const { linksWanted, linksMax } = networkTuning({ ...config, connections })
@@ -37,7 +37,7 @@ describe('the network gets the setting', () => {
     assert.deepEqual(limits(24, 10), [10, 10])
   })
 
-  it('connections.max with room for those that must be told why they are refused', () => {
+  it('connections.max, with headroom to accept a peer and send it a rejection', () => {
     assert.ok(networkTuning(config).connectionsMax > config.connections.max)
   })
 })

@@ -1,4 +1,4 @@
-/** How the numbers of V8 and of the system are read. */
+/** How memory statistics are read from V8 and the operating system. */
 import assert from 'node:assert/strict'
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
@@ -17,7 +17,7 @@ describe('the memory of the process', () => {
     syncBuiltinESMExports()
   })
 
-  it('counts only old objects as in use', () => {
+  it('counts only the old generation as in use', () => {
     const used = {
       old_space: 1,
       new_space: 20,
@@ -61,7 +61,7 @@ describe('the memory of the process', () => {
     assert.equal(processMemory.machineMemory(), MiB)
   })
 
-  it('reports the collections of young garbage, and a full one on request', async () => {
+  it('reports young collections, and a forced full collection', async () => {
     const seen: Collection[] = []
     const end = processMemory.onCollections((collections) => seen.push(...collections))
     try {

@@ -1,4 +1,4 @@
-/** A read with `after`, on a daemon that lacks what the token's daemon has. */
+/** A read with `after`, on a daemon that lacks the changes that the token names. */
 import assert from 'node:assert/strict'
 import { get } from 'node:http'
 import type { IncomingMessage } from 'node:http'
@@ -29,7 +29,7 @@ const CHANGES: Record<string, (key: Uint8Array) => [Operation[], Operation]> = {
   ],
 }
 
-describe('a read after a token of another daemon', function () {
+describe('a read with an `after` token from another daemon', function () {
   this.timeout(60_000)
   const daemons = new EmbeddedDaemons()
   after(() => daemons.end())
@@ -47,7 +47,7 @@ describe('a read after a token of another daemon', function () {
 
   const addressOf = async (daemon: Daemon): Promise<string> => (await daemon.status()).addresses[0]!
 
-  it('waits for the changes of a collection, and for the reason why a write changed nothing', async () => {
+  it('waits for the changes of a collection, and for the changes that made a write a no-op', async () => {
     const changes = Object.entries(CHANGES).map(([key, of]) => [key, ...of(utf8(key))] as const)
     const writer = await daemons.start('writer', SETTINGS)
     await writer.write(changes.flatMap(([, first]) => first))
@@ -91,7 +91,7 @@ describe('a read after a token of another daemon', function () {
     }
   })
 
-  it('gives tokens that replace no value of a later string', async () => {
+  it('can use the token of a set or a no-op delete, which supersedes no later string value', async () => {
     const [daemon, key] = [await daemons.start('alone', SETTINGS), utf8('k')]
     await daemon.write([{ op: 'sadd', key, member }])
     const ofSet = daemon.get(key)!.token

@@ -1,4 +1,4 @@
-/** A read view shows what the map showed when it was opened, within its limits. */
+/** A read view is a snapshot of the map at the time of opening, within limits. */
 import assert from 'node:assert/strict'
 import type { MapReader } from '../../src/api/daemon.ts'
 import { ReadViews } from '../../src/daemon/data/read-views.ts'
@@ -44,7 +44,7 @@ for (const format of [1, 2] as const) {
   describe(`a read view in format ${format}`, () => {
     const redis = MemoryRedis.forEachTest(format)
 
-    it('keeps its moment under random commands and expiry, and does not disturb other reads', async () => {
+    it('stays a consistent snapshot under random commands and expiry, and does not affect other reads', async () => {
       const [random, client, views] = [new Seeded(format), redis.client(), viewsOf(redis)]
       const current = (): unknown =>
         contents({
@@ -74,7 +74,7 @@ describe('the limits of read views', () => {
   const redis = MemoryRedis.forEachTest()
   const ENDED = { code: 'VIEW_ENDED' }
 
-  it('reject one too many, until abandoned ones have timed out', async () => {
+  it('reject a view beyond the maximum count, until abandoned views time out', async () => {
     const views = viewsOf(redis)
     const { id } = views.open()
     assert.throws(() => Array.from({ length: 1_000 }, () => views.open()), { code: 'OVERLOADED' })
@@ -84,7 +84,7 @@ describe('the limits of read views', () => {
     assert.equal(redis.driver.map.beforeChange, undefined)
   })
 
-  it('end a view that keeps too much, but not for one key that changes often', async () => {
+  it('abort a view that retains too much memory, but not because of one hot key', async () => {
     const [client, views] = [redis.client(), viewsOf(redis)]
     Object.defineProperty(redis.driver.map.memory, 'readerBytes', { value: 5_000 })
     await client.say(`HSET large f ${'x'.repeat(5_000)}; SADD small old`)

@@ -6,7 +6,7 @@ import type { EngineView } from '../../src/core/view.ts'
 import { removalsView } from '../../src/daemon/data/removals.ts'
 
 describe('the list of removals that are held back', () => {
-  it('has a hash once for all its fields, with the time by the wall clock', () => {
+  it('groups the fields of a hash under its key, with wall-clock times', () => {
     const held = [
       { key: cellName('hash', 'f', 'x'), peer: 'b', since: 100, items: [{}, {}] },
       { key: 'plain', peer: 'c', since: 200, items: [{}] },

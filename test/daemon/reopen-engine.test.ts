@@ -1,4 +1,4 @@
-/** What a daemon goes on with after a failed commit. */
+/** How a daemon recovers after a failed commit. */
 import assert from 'node:assert/strict'
 import { keysFrom } from '../../src/core/data-types/cells/user-keys.ts'
 import { ITEM, MAP } from '../../src/core/map/records/record-layout.ts'
@@ -23,7 +23,7 @@ async function gossip(driver: CoreDriver, key: string): Promise<void> {
   await until('the key is shown', () => driver.map.siblings(key).length === 1)
 }
 
-describe('opening the store again', () => {
+describe('reopening the store after a failed commit', () => {
   let log: CollectedLog
   let drivers: Drivers
   beforeEach(() => (drivers = new Drivers((log = new CollectedLog()).logger)))
@@ -64,12 +64,12 @@ describe('opening the store again', () => {
     assert.deepEqual((await failOnce(false)).kept, [])
   })
 
-  it('undoes a commit that has reached the disk, without a copy of the store', async () => {
+  it('rolls back a commit that has reached the disk, without copying the store', async () => {
     assert.deepEqual((await failOnce(true)).kept, [])
   })
 
   for (const reachesDisk of [false, true]) {
-    it(`stores the gossip that was shown before a commit that ${reachesDisk ? 'has' : 'has not'} reached the disk`, async () => {
+    it(`persists gossiped values that were visible before a commit that ${reachesDisk ? 'has' : 'has not'} reached the disk`, async () => {
       const data = await dataWith(['a'])
       const driver = await drivers.open({ data })
       await writeTo(driver, [{ op: 'put', key: 'b' }])
@@ -94,7 +94,7 @@ describe('opening the store again', () => {
       ['an item', (data: MemoryData) => data.lose(ITEM), /1 items are intact/],
       ['everything', (data: MemoryData) => data.disk.restore(new Map()), new RegExp(OUTDATED)],
     ] as const) {
-      it(`writes a store again that has lost ${what} ${reachesDisk ? 'after' : 'before'} the commit`, async () => {
+      it(`rewrites a store that has lost ${what} ${reachesDisk ? 'after' : 'before'} the commit`, async () => {
         assert.deepEqual((await failOnce(reachesDisk, harm)).kept, ['store.damaged'])
         assert.match(String(log.take('error', /nothing is lost/)['damage']), damage)
       })
@@ -103,7 +103,7 @@ describe('opening the store again', () => {
 })
 
 describe('a start with a map beyond limits.memory', () => {
-  it('opens it, and warns', async () => {
+  it('loads the map, and logs a warning', async () => {
     const log = new CollectedLog()
     const drivers = new Drivers(log.logger)
     const options = engineOptions()

@@ -26,7 +26,7 @@ function answer(requests: Requests, id: number, value: unknown): void {
 }
 
 describe('requests to the core', () => {
-  it('each get their own answer, in whatever order the answers come', async () => {
+  it('each get their own response, in any order of responses', async () => {
     const random = new Seeded(1)
     const { requests, asked } = world()
     const values: Promise<unknown>[] = []
@@ -50,7 +50,7 @@ describe('requests to the core', () => {
     assert.equal(numbers.size, waitingMost, 'it keeps a place for requests that are answered')
   })
 
-  it('give each answer to who asked the question, and the end to all others', async () => {
+  it('match responses to queries by id, and reject pending queries on failure or shutdown', async () => {
     const { requests, questions } = world()
     const ask = (withinMs: number) => requests.ask({ type: 'fresh', staleMs: 7, withinMs })
     const [first, second, late] = [ask(1), ask(2), ask(3)]
@@ -75,7 +75,7 @@ describe('requests to the core', () => {
     assert.equal(questions.length, 3)
   })
 
-  it('give a late answer to nobody after their end', async () => {
+  it('are rejected on shutdown, and a late response is ignored', async () => {
     const { requests, asked } = world()
     const before = requests.command(() => 'before', {})
     const question = requests.ask({ type: 'converged', withinMs: 1 })
@@ -90,7 +90,7 @@ describe('requests to the core', () => {
     )
   })
 
-  it('let a command tell the core that it yields, or is refused', () => {
+  it("propagate a command's Yield or RefusedWrite to the core", () => {
     for (const signal of [new Yield(), new RefusedWrite('WRONG_KIND', 'refused')]) {
       const { requests, asked } = world()
       void requests.command(() => {

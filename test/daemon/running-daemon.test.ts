@@ -1,4 +1,4 @@
-/** How the parts of a daemon work together, start and end. Its store and its network are in memory. */
+/** How the parts of a daemon work together, start and stop, with an in-memory store and network. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -42,7 +42,7 @@ const ONLY_DEFAULT = {
   unlisted: () => Promise.resolve([]),
 }
 
-describe('the parts of a running daemon', () => {
+describe('a running daemon on an in-memory store', () => {
   const ends: (() => unknown)[] = []
   async function end(): Promise<void> {
     mock.reset()
@@ -138,7 +138,7 @@ describe('the parts of a running daemon', () => {
     return parts
   }
 
-  it('names itself as the writer, and deletes only what a token has seen', async () => {
+  it('records itself as the writer, and deletes only the values that a token covers', async () => {
     const { daemon } = await started()
     const { token } = await daemon.put(KEY, VALUE)
     await daemon.put(KEY, VALUE)
@@ -149,7 +149,7 @@ describe('the parts of a running daemon', () => {
     )
   })
 
-  it('tells watchers and Redis clients of a change', async () => {
+  it('notifies watchers and Redis clients of a change', async () => {
     const { daemon, redis } = await started()
     const client = redis()
     await client.say('CONFIG SET notify-keyspace-events KA')
@@ -171,14 +171,14 @@ describe('the parts of a running daemon', () => {
     })
   }
 
-  it('has fresh data without peers, unless some are configured', async () => {
+  it('treats its data as fresh without peers, unless peers are configured', async () => {
     const options = { staleMs: 0, timeoutMs: 1 }
     assert.deepEqual(await (await started()).daemon.waits.freshen(options), { ageMs: 0 })
     const { daemon } = await started({ bootstrap: ['/memory/b'] })
     await assert.rejects(daemon.waits.freshen(options), { code: 'TOO_STALE' })
   })
 
-  it('gives the core the decision about removals, and says for how many it was', async () => {
+  it('passes the decision on held removals to the engine, and returns their count', async () => {
     const { daemon, engine } = await started()
     mock.method(engine, 'doubts', () => ({ removals: 3, actors: 0 }))
     const handled = mock.method(engine, 'handleAll')
@@ -195,7 +195,7 @@ describe('the parts of a running daemon', () => {
     assert.deepEqual(open(), [])
   })
 
-  it('closes its sockets first, and network and store when the last write is committed', async () => {
+  it('closes its sockets first, and network and store after the last commit', async () => {
     const { daemon, data, open } = await started()
     assert.deepEqual(open(), ['hearsay-redis.sock', 'hearsay.sock', 'network', 'store'])
     const release = data.hold()
@@ -209,7 +209,7 @@ describe('the parts of a running daemon', () => {
     assert.deepEqual(open(), [])
   })
 
-  it('stops and then tells its program when it meets an earlier copy of itself', async () => {
+  it('stops and calls onFatal when it meets an older process with its identity', async () => {
     const { meetCopy, fatal, log, open } = await started()
     meetCopy()
     assert.equal(log.take('fatal', /another process/)['code'], 'DUPLICATE_IDENTITY')
@@ -217,7 +217,7 @@ describe('the parts of a running daemon', () => {
     assert.deepEqual([fatal, open()], [['DUPLICATE_IDENTITY'], []])
   })
 
-  it('fails to start, and opens nothing more, if it meets the copy during the start', async () => {
+  it('fails to start, and leaves nothing open, if it meets its duplicate during startup', async () => {
     const { start, meetCopy, fatal, open, files } = await assemble()
     const starting = start()
     meetCopy()
@@ -229,7 +229,7 @@ describe('the parts of a running daemon', () => {
     afterEach(end)
     const time = useStoppedTime()
 
-    it('takes the samples of the last hour while nobody asks', async () => {
+    it('samples the history of the last hour in the background', async () => {
       const { daemon, engine } = await started()
       await time.pass(1_000)
       await daemon.put(KEY, VALUE)
@@ -244,7 +244,7 @@ describe('the parts of a running daemon', () => {
       ])
     })
 
-    it('has ended its watches and timers, and saved the members, when it has stopped', async () => {
+    it('closes its watches and timers, and saves the member list, on shutdown', async () => {
       const { daemon, files } = await started()
       const event = daemon.watch(KEY, new AbortController().signal)[Symbol.asyncIterator]().next()
       await daemon.stop()

@@ -1,4 +1,4 @@
-/** A daemon that begins waits until it has tried each address that it knows. */
+/** At startup a daemon waits until it has tried each known address. */
 import assert from 'node:assert/strict'
 import { search } from '../../src/daemon/members/search.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
@@ -31,13 +31,13 @@ describe('the search for other daemons at the start', () => {
     }
   })
 
-  it('waits 30 seconds for addresses that neither answer nor fail', () => {
+  it('times out after 30 seconds if addresses neither answer nor fail', () => {
     const { doneAfter } = begin()
     time.tick(31_000)
     assert.deepEqual(doneAfter, [30_000])
   })
 
-  it('ends without a word when the daemon stops', () => {
+  it('does not call its callback after it is cancelled', () => {
     const { doneAfter, end } = begin()
     end()
     time.tick(31_000)

@@ -1,4 +1,4 @@
-/** A copy of the store for a backup is whole, or ends with an error. */
+/** A snapshot of the store for a backup is complete, or ends with an error. */
 import assert from 'node:assert/strict'
 import { ITEM } from '../../src/core/map/records/record-layout.ts'
 import { snapshot } from '../../src/daemon/engine/snapshot.ts'
@@ -16,8 +16,8 @@ const ORIGIN: Origin = {
   completeness: { state: 'complete' },
 }
 
-describe('a copy of the store', () => {
-  it('has all records and then the manifest, and lets the daemon work in between', async () => {
+describe('a snapshot of the store', () => {
+  it('streams all records and then the manifest, and yields to the event loop', async () => {
     const { store, disk } = await dataWith(['a', 'b'])
     let hasWorked = false
     setImmediate(() => (hasWorked = true))
@@ -29,7 +29,7 @@ describe('a copy of the store', () => {
     assert.deepEqual(last.manifest, { ...last.manifest, ...ORIGIN, ...counts, format: 1 })
   })
 
-  it('gets no manifest if a record is missing', async () => {
+  it('fails with STORE_DAMAGED if a record is missing', async () => {
     const data = await dataWith(['a', 'b', 'c'])
     data.lose(ITEM)
     await assert.rejects(collect(snapshot(data.store, hash, ORIGIN)), {
@@ -38,7 +38,7 @@ describe('a copy of the store', () => {
     })
   })
 
-  it('ends at the first place that the store cannot read', async () => {
+  it('fails at the first unreadable block', async () => {
     const { store, disk } = await dataWith(['a'])
     store.load = async function* (damaged) {
       damaged('a bad block')

@@ -22,7 +22,7 @@ describe('the start of a daemon', () => {
     adopt: { adopt: true },
     'discovery.mdns': { discovery: { mdns: true } },
   })) {
-    it(`takes ${name} only with a network key`, async () => {
+    it(`accepts ${name} only with a network key`, async () => {
       // The start ends at this list, before it uses the network.
       await (await openDataDirectory(daemons.path('a'))).close()
       writeFileSync(daemons.path('a', 'allow.json'), 'damaged')
@@ -36,7 +36,7 @@ describe('the start of a daemon', () => {
     })
   }
 
-  it('takes local values into a fleet only with adopt', async () => {
+  it('brings local values into a fleet only with adopt', async () => {
     await (await daemons.start('a')).put(utf8('k'), utf8('v'))
     await daemons.stop()
     const networkKey = keyFile()
@@ -45,7 +45,7 @@ describe('the start of a daemon', () => {
     assert.ok(daemon.get(utf8('k')), 'the value is gone')
   })
 
-  it('is complete at once only if the daemon knows of no other', async () => {
+  it('reports the map as complete at once only if no other daemon is known', async () => {
     const [a, b] = [await daemons.start('a'), await daemons.start('b')]
     assert.equal(b.completeness().state, 'complete')
     await a.put(utf8('k'), utf8('v'))
@@ -55,7 +55,7 @@ describe('the start of a daemon', () => {
     assert.notEqual((await daemons.start('b')).completeness().state, 'complete')
   })
 
-  it('of the first daemon is complete only when it has tried the configured addresses', async () => {
+  it('with `first` reports "syncing" until the bootstrap addresses have been tried', async () => {
     const bootstrap = [`127.0.0.1:${await freePort()}`]
     const daemon = await daemons.start('a', { bootstrap, first: true })
     daemon.get(utf8('k'))
@@ -63,7 +63,7 @@ describe('the start of a daemon', () => {
     await until('it is complete', () => daemon.completeness().state !== 'syncing')
   })
 
-  it('of a copy of a running daemon ends, and the program learns why', async () => {
+  it('with the identity of a running daemon ends in onFatal with DUPLICATE_IDENTITY', async () => {
     await (await daemons.start('a')).stop()
     cpSync(daemons.path('a'), daemons.path('copy'), { recursive: true })
     const { addresses } = await (await daemons.start('a')).status()

@@ -1,4 +1,4 @@
-/** The status of a running daemon has the facts, each in its place. */
+/** The fields of a running daemon's status. */
 import assert from 'node:assert/strict'
 import { renameSync } from 'node:fs'
 import { emptyReceipt } from '../../src/core/anti-entropy/receipt.ts'
@@ -42,7 +42,7 @@ describe('the status of a daemon', () => {
   })
   after(() => daemons.end())
 
-  it('says what it is, and what it has', async () => {
+  it('reports its identity, configuration and contents', async () => {
     const status = await b.status()
     const { name, peerId, version, dataDir, socket, cluster, completeness } = status
     assert.deepEqual([name, peerId, version], ['b', b.peerId, VERSION])
@@ -55,7 +55,7 @@ describe('the status of a daemon', () => {
     assert.equal((await b.status()).actor, dot?.actor)
   })
 
-  it('says how it is: its disk, its memory, and what it did', async () => {
+  it('reports disk usage, memory usage and counters', async () => {
     const { store, memory, counters, transport, upMs = 0 } = await b.status()
     assert.ok(store.sizeBytes > 0 && store.freeBytes > 0, JSON.stringify(store))
     assert.deepEqual(
@@ -82,7 +82,7 @@ describe('the status of a daemon', () => {
     assert.equal((await b.status()).counters['watchers'], 0)
   })
 
-  it('says all about a connected peer', async () => {
+  it('reports the details of a connected peer', async () => {
     await until('b agrees with a', () => b.peers()[0]?.lastDigest?.agreed === true)
     const [peer, ...others] = (await b.status()).peers
     assert.ok(peer !== undefined && others.length === 0)
@@ -98,7 +98,7 @@ describe('the status of a daemon', () => {
     assert.ok(peer.linkedMs! >= 0 && bootstrap[0]?.startsWith(peer.address), peer.address)
   })
 
-  it('says that the disk has failed, and does not fail with it', async () => {
+  it('is still served while the disk has failed, and reports the failure', async () => {
     const daemon = await daemons.start('away')
     await daemon.put(utf8('k'), utf8('v'))
     const before = await daemon.status()
@@ -126,7 +126,7 @@ describe('the status of a daemon', () => {
   })
 })
 
-describe('the status of a daemon in trouble', () => {
+describe('the status of an unhealthy daemon', () => {
   const { peerId, transport: counters } = daemonThatIsWell
   const config = { ...defaultConfig('/data'), name: 'sick' }
   const cluster = clusterOf(undefined)
@@ -214,7 +214,7 @@ describe('the status of a daemon in trouble', () => {
     return { link, status: statusOf(sources as unknown as StatusSources) }
   }
 
-  it('has everything that its parts say', async () => {
+  it('includes every field that its sources report', async () => {
     const loss = { at: 10, items: 26, damage: ['a record'] }
     const { link, status } = statusFrom({ loss, commitMs: 27 }, 10)
     const { store, ...rest } = await status
@@ -271,7 +271,7 @@ describe('the status of a daemon in trouble', () => {
     })
   })
 
-  it('says whether a loss is made up for, also one that an earlier run has found', async () => {
+  it('reports whether lost data has been recovered, also for a loss of an earlier run', async () => {
     const lossOf = async (loss: CoreDriver['loss'], lossAt: number) =>
       (await statusFrom({ loss }, lossAt).status).store.loss
     const found = { at: 10, items: undefined, damage: ['a record'] }

@@ -81,7 +81,7 @@ describe('a daemon that has stopped', function () {
     mute.close()
   })
 
-  it('leaves nothing of what it has done', async () => {
+  it('leaks no timer, socket or file after completed operations', async () => {
     const a = await daemons.start('a')
     const { addresses } = await a.status()
     const b = await daemons.start('b', { bootstrap: addresses })
@@ -99,7 +99,7 @@ describe('a daemon that has stopped', function () {
     assert.deepEqual(openFiles(daemons.path()), [])
   })
 
-  it('refuses what it is told or asked', async () => {
+  it('rejects requests with STOPPING', async () => {
     const a = await daemons.start('a')
     await daemons.stop()
     const requests = {
@@ -113,7 +113,7 @@ describe('a daemon that has stopped', function () {
     }
   })
 
-  it('leaves nothing of a start that failed, and can be started then', async () => {
+  it('leaks nothing after a failed start, and can then be started', async () => {
     const a = await daemons.start('a')
     const { addresses, socket = '' } = await a.status()
     const isTaken = { path: socket, mode: 0o600 }
@@ -133,7 +133,7 @@ describe('a daemon that has stopped', function () {
     assert.deepEqual(resources.left, [])
   })
 
-  it('leaves nothing of what it was doing', async () => {
+  it('leaks nothing of operations that were in flight', async () => {
     await once(mute.listen(0, '127.0.0.1'), 'listening')
     const { port } = mute.address() as AddressInfo
     const a = await daemons.start('a')

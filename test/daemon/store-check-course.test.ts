@@ -1,4 +1,4 @@
-/** How a check of the store runs: its report, its speed, its second attempts and its end. The store is in memory. */
+/** A store check on an in-memory store: its report, rate limit, retries and cancellation. */
 import assert from 'node:assert/strict'
 import { ITEM } from '../../src/core/map/records/record-layout.ts'
 import { StoreChecker } from '../../src/daemon/engine/store-check.ts'
@@ -14,7 +14,7 @@ import { soon } from '../support/turns.ts'
 
 const MiB = 1024 * 1024
 
-describe('the course of a check of the store', () => {
+describe('the store checker', () => {
   const time = useStoppedTime()
   let data: MemoryData
   let log: CollectedLog
@@ -37,7 +37,7 @@ describe('the course of a check of the store', () => {
     })
   }
 
-  it('reports what it has read and how long that took, and lets the daemon work meanwhile', async () => {
+  it('reports records, bytes and duration, and yields to the event loop', async () => {
     const checker = start()
     assert.equal(time.timers(), 0, 'a scrub waits although it is turned off')
     let hasWorked = false
@@ -57,7 +57,7 @@ describe('the course of a check of the store', () => {
     assert.ok(hasWorked)
   })
 
-  it('soon checks a store that the start has not read, once if there is no scrub', async () => {
+  it('checks a store that startup did not read soon afterwards, and only once if scrubbing is off', async () => {
     data.lose(ITEM)
     const checker = start({ isUnchecked: true })
     await time.pass(15_000)
@@ -66,7 +66,7 @@ describe('the course of a check of the store', () => {
     assert.equal(time.timers(), 0)
   })
 
-  it('takes an empty store for damaged, and counts what it did', async () => {
+  it('treats an empty store as damaged, and counts the check and the rewrite', async () => {
     data = new MemoryData()
     const checker = start()
     const { damage, rewritten } = await checker.verify()
@@ -79,7 +79,7 @@ describe('the course of a check of the store', () => {
     })
   })
 
-  it('loads no records from damaged files, because that may end the process', async () => {
+  it('loads no records from damaged files, because that may crash the process', async () => {
     data.store.inspect = async function* (damaged) {
       damaged('a short table')
       yield 1
@@ -106,7 +106,7 @@ describe('the course of a check of the store', () => {
     [new HearsayError('STORE_FAILED', 'it is closed'), 'it is closed'],
     [new TypeError('a mistake'), 'a mistake'],
   ] as const) {
-    it(`tries for a second before it fails with "${message}"`, async () => {
+    it(`retries for a second before it fails with "${message}"`, async () => {
       data.store.inspect = () => assert.fail(error)
       const answer = start()
         .verify()
@@ -120,7 +120,7 @@ describe('the course of a check of the store', () => {
   }
 
   for (const step of ['inspect', 'load'] as const) {
-    it(`reads no further in "${step}" when the daemon stops, and has let go of the store then`, async () => {
+    it(`aborts "${step}" on shutdown, and releases the store before it stops`, async () => {
       const checker = start()
       const events: string[] = []
       async function* read<T>(piece: T): AsyncGenerator<T> {
@@ -172,7 +172,7 @@ describe('the course of a check of the store', () => {
   })
 
   for (const [title, sizeBytes, mibMs] of [
-    ['4 MiB a second', MiB, 250],
+    ['at 4 MiB a second', MiB, 250],
     ['faster if it would need more than half of the interval', 18_000 * MiB, 100],
   ] as const) {
     it(`scrubs ${title}`, async () => {
@@ -193,7 +193,7 @@ describe('the course of a check of the store', () => {
     })
   }
 
-  it('says nothing about a scrub that ends because the daemon stops', async () => {
+  it('logs nothing about a scrub that shutdown aborts', async () => {
     data.store.inspect = async function* () {
       yield MiB
     }

@@ -116,14 +116,14 @@ describe('the check of a running store', () => {
     await rm(directory, { recursive: true })
   })
 
-  it('finds a whole store whole', async () => {
+  it('finds no damage in an intact store', async () => {
     const check = await checker().verify()
     assert.deepEqual(check.damage, [])
     assert.equal(check.rewritten, false)
     assert.ok(check.records > KEYS && check.bytes > KEYS * 200)
   })
 
-  it('writes a damaged one again from memory, with what is committed meanwhile', async function () {
+  it('rewrites a damaged store from memory, including concurrent commits', async function () {
     this.timeout(30_000)
     await riddleTables()
     const end = new AbortController()
@@ -147,7 +147,7 @@ describe('the check of a running store', () => {
     assert.equal(driver.map.keys, KEYS + written)
   })
 
-  it('also finds damage to what was written lately', async () => {
+  it('also finds damage to recent writes', async () => {
     for (let i = 0; i < KEYS; i++) await write(`lately-${i}`)
     const before = await tables()
     assert.deepEqual((await checker().verify()).damage, [])
@@ -157,7 +157,7 @@ describe('the check of a running store', () => {
     assert.equal((await checker().verify()).rewritten, true)
   })
 
-  it('is not ended by a table that became shorter', async () => {
+  it('survives a truncated table, and rewrites the store', async () => {
     for (const name of await tables()) await truncate(path.join(directory, 'store', name), 100)
     const check = await checker().verify()
     assert.match(check.damage.join(), /\.ldb: it has 100 bytes, and had/)
@@ -168,7 +168,7 @@ describe('the check of a running store', () => {
     assert.equal(driver.map.keys, KEYS + 1)
   })
 
-  it('also finds damage to the list of tables', async () => {
+  it('also finds damage to the LevelDB manifest', async () => {
     const store = path.join(directory, 'store')
     const manifest = (await readFile(path.join(store, 'CURRENT'), 'utf8')).trimEnd()
     const list = await readFile(path.join(store, manifest))
@@ -179,7 +179,7 @@ describe('the check of a running store', () => {
     assert.equal(check.rewritten, true)
   })
 
-  it('goes on with the damaged one when it cannot be written again, and says so', async () => {
+  it('keeps using a damaged store if the rewrite fails, and logs an error', async () => {
     await riddleTables()
     const check = await checker({ rewrite: () => Promise.reject(new Error('no space')) }).verify()
     assert.equal(check.rewritten, false)
@@ -191,7 +191,7 @@ describe('the check of a running store', () => {
     assert.equal((await checker().verify()).rewritten, true)
   })
 
-  it('is refused with the reason if the disk is away, and works when it is back', async () => {
+  it('fails with the cause while the disk is unavailable, and works when it is back', async () => {
     const [store, elsewhere] = [path.join(directory, 'store'), path.join(directory, 'elsewhere')]
     await rename(store, elsewhere)
     const refusal = { code: 'STORE_FAILED', message: /cannot be read: ENOENT.*Check the disk/ }
@@ -200,7 +200,7 @@ describe('the check of a running store', () => {
     assert.deepEqual((await checker().verify()).damage, [])
   })
 
-  it('turns to the store that took the place of the one it was reading', async () => {
+  it('switches to the new store if the store is reopened during the check', async () => {
     const checks = checker()
     const verifying = checks.verify()
     await data.reopenStore()
@@ -208,7 +208,7 @@ describe('the check of a running store', () => {
     assert.equal(checks.counters()['storeChecks'], 1)
   })
 
-  it('ends with its daemon', async () => {
+  it('is aborted when its daemon stops', async () => {
     const config = { ...defaultConfig(path.join(directory, 'other')), store: { scrubInterval: 1 } }
     const daemon = await createDaemon(config, { log: silent })
     assert.deepEqual((await daemon.verify()).damage, [])
@@ -218,7 +218,7 @@ describe('the check of a running store', () => {
     await assert.rejects(daemon.verify(), { code: 'STOPPING' })
   })
 
-  it('scrubs by itself, and ends when it is told to', async () => {
+  it('scrubs in the background until it is stopped', async () => {
     await riddleTables()
     const checks = checker({ intervalMs: 10 })
     await until('a scrub has repaired the store', () => checks.counters()['storeRewrites'] === 1)
@@ -227,7 +227,7 @@ describe('the check of a running store', () => {
     await assert.rejects(checks.verify(), { code: 'STOPPING' })
   })
 
-  it('says that it could not check the store, and tries again', async () => {
+  it('logs a failed scrub, and retries', async () => {
     let refusals = 1
     const store = (): Store => {
       if (refusals-- > 0) throw new Error('the disk is away')
@@ -241,7 +241,7 @@ describe('the check of a running store', () => {
     assert.equal(log.text(), '', 'it has complained about its end')
   })
 
-  it('scrubs slowly: the disk is for others', async () => {
+  it('rate-limits a scrub with an abortable pause', async () => {
     const end = new AbortController()
     const pause = pacer(1000, end.signal)(900)
     assert.ok(pause !== undefined, 'no pause after 900 bytes, at 1,000 bytes a second')
@@ -254,7 +254,7 @@ describe('the check of a running store', () => {
     ['without its latest commits', () => emptyLog()],
     ['gone', () => rm(path.join(directory, 'store'), { recursive: true })],
   ] as const) {
-    it(`and memory is what a store gets that is ${what} when it is opened after a failed commit`, async () => {
+    it(`rewrites from memory a store that is ${what} when it is reopened after a failed commit`, async () => {
       await write('lately')
       const fail = (): Promise<void> => Promise.reject(new Error('the disk said no'))
       data.store.commit = fail satisfies Store['commit']

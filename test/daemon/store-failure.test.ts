@@ -111,7 +111,7 @@ describe('after a failed commit', function () {
     return { driver: await drivers.start(peerId, transport, data), data }
   }
 
-  it('a daemon and its peers work together again at once', async () => {
+  it('a daemon resumes replication with its peers at once', async () => {
     const network = liveNetwork()
     const a = await daemon('a', network.transport('a'))
     const b = await daemon('b', network.transport('b', { bootstrap: ['/memory/a'] }))
@@ -140,7 +140,7 @@ describe('after a failed commit', function () {
     assert.equal(b.driver.view.counters()['protocolViolations'] ?? 0, 0)
   })
 
-  it('a daemon tries to open its store until it can, and says so', async () => {
+  it('a daemon retries opening its store until it succeeds, and logs each attempt', async () => {
     const { driver, data } = await daemon('a', liveNetwork().transport('a'))
     await writeTo(driver, [{ op: 'put', key: binary('before') }])
     const before = driver.view
@@ -165,7 +165,7 @@ describe('after a failed commit', function () {
     assert.equal(log.take('info', /the store is open again/)['items'], 1)
   })
 
-  it('a daemon can be stopped while it waits to open its store again, and tries it once more', async () => {
+  it('a daemon can be stopped during the backoff, and makes a last attempt to open its store', async () => {
     const { driver, data } = await daemon('a', liveNetwork().transport('a'))
     await writeTo(driver, [{ op: 'put', key: binary('before') }])
     const { setTimeout: real } = globalThis
@@ -187,7 +187,7 @@ describe('after a failed commit', function () {
     }
   })
 
-  it('a write that no core has seen yet is done by the new one', async () => {
+  it('a write that is queued during the reopening is executed by the new engine', async () => {
     const { driver, data } = await daemon('a', liveNetwork().transport('a'))
     const before = driver.view
     const write = new Promise<unknown>((resolve) => {

@@ -1,4 +1,6 @@
-/** Batches reach the store one after the other, and how long it takes for one is known. */
+/**
+ * The store writer commits batches one at a time, and reports the duration of the pending commit.
+ */
 import assert from 'node:assert/strict'
 import type { RawBatch } from '../../src/core/map/records/raw-batch.ts'
 import { StoreWriter } from '../../src/daemon/engine/store-writer.ts'
@@ -8,7 +10,7 @@ import { turns } from '../support/turns.ts'
 
 const BATCH: RawBatch = { puts: [], deletes: [] }
 
-describe('what writes to the store', () => {
+describe('the store writer', () => {
   const time = useStoppedTime()
   let data: MemoryData
   let events: string[]
@@ -32,7 +34,7 @@ describe('what writes to the store', () => {
   })
 
   for (const outcome of ['committed', 'failed']) {
-    it(`says for how many milliseconds the store has not answered, until it has ${outcome}`, async () => {
+    it(`reports the duration of a pending commit, until it has ${outcome}`, async () => {
       assert.equal(writer.commitMs, undefined)
       data.disk.full = outcome === 'failed'
       const release = data.hold()
@@ -45,7 +47,7 @@ describe('what writes to the store', () => {
     })
   }
 
-  it('answers batches without a sync at once, and writes them in order with the next one', async () => {
+  it('acknowledges unsynced batches at once, and writes them in order with the next synced one', async () => {
     const put = (key: number, value: number) => ({
       key: Uint8Array.of(key),
       value: Uint8Array.of(value),
@@ -59,7 +61,7 @@ describe('what writes to the store', () => {
     assert.deepEqual([data.disk.records(), data.disk.durable], [[put(2, 3), put(3, 2)], 1])
   })
 
-  it('syncs every batch while a crash would not end the epoch', async () => {
+  it('syncs every batch while a crash would not start a new epoch', async () => {
     data.epoch.endsAtCrash = () => false
     writer.commit(BATCH, false, 1)
     await turns()

@@ -8,7 +8,7 @@ const OBSERVED = [dot('a', 1), dot('b', 300), dot('c', 2 ** 40)]
 const BAD = { code: 'BAD_TOKEN' }
 
 describe('a version token', () => {
-  it('names the values that were seen', () => {
+  it('encodes the dots of the observed values', () => {
     for (const dots of [[], OBSERVED.slice(0, 1), OBSERVED]) {
       assert.deepEqual(decodeToken('k', encodeToken('k', dots)), dots)
       assert.deepEqual(readToken('k', encodeToken('k', dots)), {
@@ -19,14 +19,14 @@ describe('a version token', () => {
     }
   })
 
-  it('names the 256 values that are shown first, so that it fits into a header', () => {
+  it('encodes only the first 256 dots, so that it fits into a header', () => {
     const dots = Array.from({ length: 300 }, (_, i) => dot('a', 2 ** 40 + i))
     const token = encodeToken('k', dots)
     assert.deepEqual(decodeToken('k', token), dots.slice(0, 256))
     assert(token.length < 8192)
   })
 
-  it('of a delete also names the delete and what it removed, but counts neither as seen', () => {
+  it('of a delete also encodes the delete and the removed dots, but not as observed', () => {
     const made = dot('d', 7)
     for (const gone of [[], [dot('e', 8), dot('f', 2 ** 33)]]) {
       for (const observed of [[], OBSERVED]) {
@@ -37,7 +37,7 @@ describe('a version token', () => {
     }
   })
 
-  it('is refused for another key, changed, truncated, or of a later format', () => {
+  it('is rejected if it is for another key, altered, truncated, or of a later format', () => {
     const tokens = [
       encodeToken('k', OBSERVED),
       encodeToken('k', OBSERVED, { made: dot('d', 7), gone: [dot('e', 8)] }),
@@ -59,7 +59,7 @@ describe('a version token', () => {
     }
   })
 
-  it('is refused with a right checksum if its content is impossible', () => {
+  it('is rejected if its payload is malformed, even with a valid checksum', () => {
     const sealed = (format: number, payload: number[]): string => {
       const sum = createHash('sha256').update('k\0').update(Buffer.from(payload)).digest()
       return Buffer.from([format, ...sum.subarray(0, 4), ...payload]).toString('base64url')

@@ -16,7 +16,7 @@ const [HASH, SET] = [utf8('hash'), utf8('set')]
 const text = ({ name, siblings }: PartView): string =>
   [name, ...siblings.map(({ value }) => value)].map((bytes) => toBinary(bytes)).join('=')
 
-describe('the map for readers', () => {
+describe('the read API of the map', () => {
   const drivers = new Drivers()
   let driver: CoreDriver
   const kinds = new KindsView(new Views(), () => driver.map)
@@ -38,7 +38,7 @@ describe('the map for readers', () => {
     })
   })
 
-  it('has pages of keys', () => {
+  it('paginates keys', () => {
     const scan = (options: ScanOptions): string[] =>
       Array.from(new Views().scan(driver.map, options, NOW), ({ key }) => toBinary(key))
     const prefix = utf8('k')
@@ -47,19 +47,19 @@ describe('the map for readers', () => {
     assert.deepEqual(scan({ limit: 9, prefix, after: utf8('a') }), ['k', 'k1', 'k2'])
   })
 
-  it('has pages of fields with their values, and of members', () => {
+  it('paginates hash fields with their values, and set members', () => {
     assert.deepEqual(kinds.fields(HASH, { limit: 2 }).map(text), ['x=X', 'y=Y'])
     assert.deepEqual(kinds.fields(HASH, { limit: 2, after: utf8('y') }).map(text), ['z=Z'])
     assert.deepEqual(kinds.members(SET, { limit: 1, after: utf8('x') }).map(text), ['y'])
   })
 
-  it('shows the expiry at a hash, and not at its fields', () => {
+  it('reports the expiry on a hash, and not on its fields', () => {
     const [{ kind, size, expiresAt } = {}] = new Views().get(driver.map, 'hash', NOW)!.siblings
     assert.deepEqual([kind, size, expiresAt], ['hash', 3, NOW + 100])
     assert.ok(!('expiresAt' in kinds.field(HASH, utf8('x'))!.siblings[0]!))
   })
 
-  it('has no part of a key that has expired', () => {
+  it('returns no field or member of an expired key', () => {
     time.setWallClock(NOW + 100)
     assert.deepEqual([kinds.fields(HASH, { limit: 9 }), kinds.members(SET, { limit: 9 })], [[], []])
     assert.deepEqual([kinds.field(HASH, utf8('x')), kinds.has(SET, utf8('x'))], [undefined, false])

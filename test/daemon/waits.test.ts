@@ -1,4 +1,4 @@
-/** What clients that wait for other daemons are told. A fake core answers the questions. */
+/** Requests that wait for other daemons. A fake core answers the queries. */
 import assert from 'node:assert/strict'
 import type { Target } from '../../src/core/answers.ts'
 import type { Answer, Question } from '../../src/core/asking.ts'
@@ -49,10 +49,10 @@ function world(
   return { waits, asked }
 }
 
-describe('a read of recent data', () => {
+describe('a read with bounded staleness', () => {
   const options = { staleMs: 100, timeoutMs: 7 }
 
-  it('says how old the data may be', async () => {
+  it('reports the maximum age of the data', async () => {
     const { waits, asked } = world(() => ({
       peers: [
         { peer: 'b', ageMs: 99.5 },
@@ -75,7 +75,7 @@ describe('a read of recent data', () => {
     return error.message
   }
 
-  it('is refused with the reason of each peer', async () => {
+  it('is rejected with the reason for each peer', async () => {
     const peers = [{ peer: 'b', ageMs: 100.5 }, { peer: 'c' }, { peer: 'd', ageMs: 1 }]
     assert.equal(
       await refusal(peers, { away: ['e'] }),
@@ -103,13 +103,13 @@ describe('a read of recent data', () => {
     assert.match(await refusal(peers, { away }), /ms: c is not connected; .*; and 1 more; if/)
   })
 
-  it('is refused with a message that does not grow with the fleet', async () => {
+  it('is rejected with a message that lists at most five peers', async () => {
     const peers = Array.from({ length: 8 }, (_, i) => ({ peer: `p${i}` }))
     assert.match(await refusal(peers, {}), /p4 has not been compared yet; and 3 more$/)
   })
 })
 
-describe('a read of recent data behind a hub', () => {
+describe('a read with bounded staleness behind a hub', () => {
   const time = useStoppedTime()
   const options = { staleMs: 1_000, timeoutMs: 50 }
 
@@ -127,7 +127,7 @@ describe('a read of recent data behind a hub', () => {
     return { waits, echoes: () => asked.filter(({ type }) => type === 'fleetConverged').length }
   }
 
-  it('asks the fleet once for all readers, and again when that is too long ago', async () => {
+  it('shares one fleet query among all readers, and repeats it when the result is stale', async () => {
     const { waits, echoes } = behindHub({})
     await Promise.all([waits.freshen(options), waits.freshen(options)])
     time.tick(1_000)
@@ -136,7 +136,7 @@ describe('a read of recent data behind a hub', () => {
     assert.deepEqual([await waits.freshen(options), echoes()], [{ ageMs: 0 }, 2])
   })
 
-  it('asks again after the machine has slept', async () => {
+  it('queries the fleet again after the machine was suspended', async () => {
     const { waits, echoes } = behindHub({})
     await waits.freshen(options)
     time.tick(1)
@@ -145,7 +145,7 @@ describe('a read of recent data behind a hub', () => {
     assert.equal(echoes(), 2)
   })
 
-  it('names a member that the question did not reach, or that did not answer', async () => {
+  it('names a member that the query did not reach, or that did not respond', async () => {
     const unreached = behindHub({ count: 2, members: ['me', 'hub'] })
     await assert.rejects(unreached.waits.freshen(options), /ms: far is not connected$/)
     const silent = behindHub({ converged: false, laggards: [{ peer: 'far', why: 'no-answer' }] })
@@ -163,7 +163,7 @@ describe('a read after a write of another daemon', () => {
     assert.deepEqual(asked, [{ type: 'await', target, withinMs: 7 }])
   })
 
-  it('is refused with the number of changes that have not arrived', async () => {
+  it('is rejected with the number of changes that have not arrived', async () => {
     const late = world(() => ({ missing: 2 })).waits.arrival(KEY, token, { timeoutMs: 7 })
     await assert.rejects(late, {
       code: 'NOT_HERE_YET',
@@ -178,7 +178,7 @@ describe('a write that other daemons confirm', () => {
   const targetsOf = (asked: Question[]): Target[] =>
     asked.map((question) => ('target' in question ? question.target : assert.fail(question.type)))
 
-  it('is confirmed by the peers that have saved it and what it removed', async () => {
+  it('is confirmed by the peers that have persisted the write and its removals', async () => {
     const { waits, asked } = world(() => ({ peers: ['b'] }))
     const token = encodeToken('k', [], { made: dot(3), gone: [dot(2)] })
     const written: Written = { dot: view(3), token, superseded: 1 }
@@ -186,13 +186,13 @@ describe('a write that other daemons confirm', () => {
     assert.deepEqual(targetsOf(asked), [{ dots: [dot(3)], gone: [dot(2)] }])
   })
 
-  it('has nobody to wait for if nothing was written', async () => {
+  it('waits for no peer if nothing was written', async () => {
     const { waits, asked } = world(() => assert.fail('a question'))
     assert.deepEqual(await waits.confirm(KEY, { token: '', superseded: 0 }, options), [])
     assert.deepEqual(asked, [])
   })
 
-  it('of more changes than one question has is confirmed by peers that have all of them', async () => {
+  it('is split into several queries if it is large, and confirmed by peers that have all parts', async () => {
     const dots = Array.from({ length: AWAITED_DOTS_MAX }, (_, i) => dot(i + 1))
     const written: Written = { dot: view(1), token: '', superseded: 0 }
     // One peer has saved each half first, and the other one later.
@@ -215,13 +215,13 @@ describe('a write that other daemons confirm', () => {
       assert.ok(target.dots.length + target.gone.length <= AWAITED_DOTS_MAX)
   })
 
-  it('is answered with those that have it when the time is over', async () => {
+  it('returns the peers that have confirmed so far on timeout', async () => {
     const { waits } = world(() => ({ peers: ['b'] }))
     const written: Written = { dot: view(3), token: encodeToken('k', [dot(3)]), superseded: 0 }
     assert.deepEqual(await waits.confirm(KEY, written, { ...options, peers: 2 }), ['b'])
   })
 
-  it('waits for all that it removed, also if its token cannot name so many', async () => {
+  it('waits for all its removals, even more than its token can encode', async () => {
     const { waits, asked } = world(() => ({ peers: ['b'] }))
     const gone = Array.from({ length: 257 }, (_, i) => dot(i + 1))
     const written: Written = {

@@ -1,4 +1,4 @@
-/** Watches that break and continue from their last cursor, over restarts and crashes: in the end the reader has the whole map. */
+/** Watches that resume from their last cursor, across restarts and crashes, converge to the map. */
 import assert from 'node:assert/strict'
 import { setImmediate } from 'node:timers/promises'
 import { toBinary } from '../../src/core/dots/bytes.ts'
@@ -196,7 +196,7 @@ async function run(seed: number): Promise<{ anew: number }> {
 }
 
 describe('watches with cursors', () => {
-  it('end with the map, whatever was written, lost, put back or expired while they were away', async () => {
+  it('converge to the map despite writes, crashes, disk rollbacks and expiry while disconnected', async () => {
     let anew = 0
     for (let seed = 1; seed <= SEEDS; seed++) anew += (await run(seed)).anew
     assert.ok(anew < SEEDS * 8, `${anew} times the whole map`)
@@ -206,7 +206,7 @@ describe('watches with cursors', () => {
 describe('a cursor', () => {
   const at = (ms: number) => ({ state: 'abcdefgh', expiredBefore: boundAt(1, ms) })
 
-  it('names a state of the map, and up to when expiries were told', () => {
+  it('encodes a state of the map, and the time up to which expiries were delivered', () => {
     assert.deepEqual(decodeCursor(encodeCursor(at(500), EPOCH), at(501), EPOCH), at(500))
   })
 
@@ -215,7 +215,7 @@ describe('a cursor', () => {
       assert.deepEqual(decodeCursor(encodeCursor(at(500), EPOCH), at(now), EPOCH), at(501))
   })
 
-  it('is none with another length', () => {
+  it('is invalid if it has the wrong length', () => {
     const cursor = encodeCursor(at(500), EPOCH)
     for (const text of ['', cursor.slice(2), `${cursor}AA`])
       assert.equal(decodeCursor(text, at(501), EPOCH), undefined, text)

@@ -1,4 +1,4 @@
-/** What watchers keep for their readers, and which cursors they give them. */
+/** What watchers buffer for their readers, and which cursors they send. */
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 
@@ -75,7 +75,7 @@ const cursorOf = (state: number): string =>
   )
 
 describe('watchers', () => {
-  it('give with each change a cursor that says of nothing untold that it was told', async () => {
+  it('never send a cursor that is ahead of an undelivered change', async () => {
     const map = new Numbered(10)
     const next = map.watch('')
     map.commit('a', 'b')
@@ -91,7 +91,7 @@ describe('watchers', () => {
     return texts.join(', ')
   }
 
-  it('send a coalesced pointer after its latest data, also from the log', async () => {
+  it('send a coalesced pointer key after the data that it points to, also from the log', async () => {
     const map = new Numbered(10)
     map.logStep = 1
     const live = map.watch('')
@@ -104,8 +104,12 @@ describe('watchers', () => {
   })
 
   for (const [what, heldBytesMax, expected] of [
-    ['end a round with the values of its beginning', Infinity, 'b, kept, no a, no b, kept'],
-    ['send no checkpoint after a value that was read too late', 0, 'no b, no a, no b, kept'],
+    [
+      'send the values as of the start of a round, then a checkpoint',
+      Infinity,
+      'b, kept, no a, no b, kept',
+    ],
+    ['send no checkpoint after a value that is newer than its round', 0, 'no b, no a, no b, kept'],
   ] as const) {
     it(what, async () => {
       const map = Object.assign(new Numbered(10), { heldBytesMax })
@@ -118,7 +122,7 @@ describe('watchers', () => {
     })
   }
 
-  it('say in a checkpoint that the order is not kept, and when it is again', async () => {
+  it('report in checkpoints when causal order is not guaranteed, and when it is again', async () => {
     const map = new Numbered(10)
     map.order = 'catching-up'
     const next = map.watch('', undefined, true)
@@ -129,7 +133,7 @@ describe('watchers', () => {
     assert.equal(await later, 'kept 0')
   })
 
-  it('tell a reader that follows how far it is after each 1,024 changes of other keys, and no other reader', async () => {
+  it('send a progress cursor after every 1,024 changes of other keys, only to readers with a cursor', async () => {
     const map = new Numbered(10)
     const plain = map.watch('nothing')()
     const next = map.watch('mine', 'now')
@@ -146,7 +150,7 @@ describe('watchers', () => {
     assert.equal(await soon(plain), 'waits')
   })
 
-  it('keep as many keys as the limit says, each with the cursor from before its first change', async () => {
+  it('buffer keys up to the limit, each with the cursor from before its first change', async () => {
     const map = new Numbered(2)
     const next = map.watch('')
     map.deleted.add('b')
@@ -164,7 +168,7 @@ describe('watchers', () => {
     assert.equal(await soon(follows), 'a 0')
   })
 
-  it('read the log in steps, and let the daemon work in between', async () => {
+  it('read the log in steps, and yield to the event loop in between', async () => {
     const map = new Numbered(10)
     map.logStep = 1
     for (const key of ['a/old', 'a/1', 'b', 'a/2']) map.commit(key)
@@ -178,7 +182,7 @@ describe('watchers', () => {
     assert.deepEqual([await next(), await next()], ['a/2 4', 'caught-up 4'])
   })
 
-  it('tell the whole map, without deleted keys, for a text that is no cursor', async () => {
+  it('send the whole map, without deleted keys, for an invalid cursor', async () => {
     const map = new Numbered(10)
     map.commit('a', 'b')
     map.deleted.add('a')
@@ -186,14 +190,14 @@ describe('watchers', () => {
     assert.deepEqual([await next(), await next(), await next()], ['anew -', 'b -', 'caught-up 1'])
   })
 
-  it('tell keys of other Redis databases only to readers that ask for them', async () => {
+  it('send keys of other Redis databases only to readers that ask for them', async () => {
     const map = new Numbered(10)
     const [all, database] = [map.watch(''), map.watch(DATABASES)]
     map.commit(`${DATABASES}1k`, 'k')
     assert.deepEqual([await soon(all()), await soon(database())], ['k 1', `${DATABASES}1k 1`])
   })
 
-  it('let a slow reader that follows go on from the log, and end any other with WATCH_OVERFLOW', async () => {
+  it('resume a slow reader with a cursor from the log, and fail others with WATCH_OVERFLOW', async () => {
     const map = new Numbered(2)
     const follows = map.watch('', 'now')
     const other = map.watch('')
@@ -207,7 +211,7 @@ describe('watchers', () => {
     await assert.rejects(other(), { code: 'WATCH_OVERFLOW' })
   })
 
-  it('tell the whole map where the log does not know the cursor, and what changes meanwhile', async () => {
+  it('send the whole map and concurrent changes if the cursor is older than the log', async () => {
     const map = new Numbered(10)
     map.commit('a/1', 'a/2', 'b')
     map.commit('a/3')
@@ -219,7 +223,7 @@ describe('watchers', () => {
     assert.deepEqual(rest, ['a/2 -', 'a/3 -', 'a/1 3', 'caught-up 3'])
   })
 
-  it('tell each key of a large map once, and none of another prefix', async () => {
+  it('send each key of a large map once, and none of another prefix', async () => {
     const map = new Numbered(10)
     const keys = Array.from({ length: 1_000 }, (_, i) => `a/${1_000 + i}`)
     map.commit('a', ...keys, 'b')
@@ -233,7 +237,7 @@ describe('watchers', () => {
     assert.deepEqual(told, keys)
   })
 
-  it('go on after the map was read again from the store, with what was not told', async () => {
+  it('resume with the undelivered changes after the map is reloaded from the store', async () => {
     const map = new Numbered(10)
     const next = map.watch('')
     map.commit('a')
@@ -249,7 +253,7 @@ describe('watchers', () => {
     await assert.rejects(next(), { code: 'WATCH_OVERFLOW' }, 'nobody knows what it has missed')
   })
 
-  it('end with their signal, with their reader and with the daemon, and leave nothing', async () => {
+  it('end on abort, on iterator return and on shutdown, and leak no listener', async () => {
     const { watchers } = new Numbered(10)
     const begin = (signal: AbortSignal): AsyncIterator<WatchEvent> =>
       watchers.watch('', signal)[Symbol.asyncIterator]()
@@ -277,7 +281,7 @@ describe('watchers', () => {
     assert.equal(watchers.count, 0)
   })
 
-  it('refuse one more than there may be', () => {
+  it('reject a watch beyond the limit with OVERLOADED', () => {
     const map = new Numbered(2)
     map.watch('')
     map.watch('')
