@@ -72,7 +72,7 @@ describe('the health of a map', () => {
     })
   }
 
-  it('redirects leaves while the map lags far behind a member, but not behind a leaf', () => {
+  it('tells leaves to fail over while the map lags far behind a member, but not behind a leaf', () => {
     const impairmentOf = (changes: Partial<PeerStatus>) => {
       const survey = surveyOf(withPeer({ behindMs: 30_000, ...changes }))
       survey.poll()
@@ -82,7 +82,7 @@ describe('the health of a map', () => {
     assert.deepEqual(impairmentOf({ role: 'writer' }), [undefined, undefined])
   })
 
-  it('redirects leaves for a minute after the store was reopened, so that they do not flap', () => {
+  it('tells leaves to fail over for a minute after the store was reopened, so that they do not flap', () => {
     const survey = surveyOf({}, performance.now())
     const after = (ms: number) => {
       time.tick(ms)

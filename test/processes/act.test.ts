@@ -61,7 +61,7 @@ describe('acting on changes', function () {
   }
 
   describe('watch --exec', () => {
-    it('runs at the start, once for a batch, and not for renewals', async () => {
+    it('runs the command at startup, once per batch, and not for TTL renewals', async () => {
       const watch = start('watch', 'w/', '--debounce', '500ms', '--exec', '--', 'cat')
       await watch.prints('[]\n')
       const keys = Array.from({ length: 20 }, (_, i) => `w/${i + 10}`)
@@ -101,7 +101,7 @@ describe('acting on changes', function () {
       })
     })
 
-    it('never runs twice at a time, goes on after a failure, and passes a signal on', async () => {
+    it('never runs the command concurrently, continues after a failure, and forwards signals', async () => {
       const script =
         'trap "echo stopped; exit" TERM; cat; until rm go 2>&-; do sleep 0.05; done; echo end; exit 7'
       const watch = start('watch', '--debounce', '0s', '--exec', '--', 'sh', '-c', script)
@@ -115,7 +115,7 @@ describe('acting on changes', function () {
       assert.equal(watch.seen.out, '[]\nend\n[{"key":"k","value":"3"}]\nstopped\n')
     })
 
-    it('does not act on a daemon that has come back empty, until it is complete', async () => {
+    it('does not run the command while a daemon that restarted empty is syncing', async () => {
       await map.put('k', 'old')
       const watch = start('watch', '--exec', '--', 'cat')
       await watch.prints('old')
@@ -135,7 +135,7 @@ describe('acting on changes', function () {
   })
 
   describe('render', () => {
-    it('replaces the file only if it differs, keeps its mode, and exits as the command', async () => {
+    it("replaces the file only if it differs, keeps its mode, and exits with the command's code", async () => {
       writeFileSync(home.path('t'), '{{ "port" | get }}\n')
       writeFileSync(home.path('out'), 'old\n')
       chmodSync(home.path('out'), 0o640)
@@ -169,7 +169,7 @@ describe('acting on changes', function () {
       )
     })
 
-    it('--check sees the new file, and one that it refuses replaces nothing', async () => {
+    it('--check validates the new file, and the old file stays if the check fails', async () => {
       writeFileSync(home.path('t'), '{{ "port" | get }}')
       writeFileSync(home.path('out'), 'old')
       await map.put('port', 'bad')
@@ -185,7 +185,7 @@ describe('acting on changes', function () {
       assert.ok(!readdirSync(home.dir).some((name) => name.endsWith('.part')))
     })
 
-    it('--command-timeout ends a command with its children', async () => {
+    it('--command-timeout kills the command and its children', async () => {
       writeFileSync(home.path('t'), 'text')
       const render = start(
         'render',
@@ -203,7 +203,7 @@ describe('acting on changes', function () {
       assert.match(render.seen.err, /sh was ended after 200 ?ms/)
     })
 
-    it('--watch runs the command that had failed before its restart', async () => {
+    it('--watch retries a failed command after a restart', async () => {
       writeFileSync(home.path('t'), 'text')
       const failing = start('render', 't', 'out', '--watch', '--', 'false')
       await failing.says('it will run again')
@@ -261,7 +261,7 @@ describe('acting on changes', function () {
     const holds = (value: string | undefined) =>
       until(`the key to be ${value}`, async () => (await map.get('k')) === value)
 
-    it('passes input, signals and the exit code, and deletes the key at the exit', async () => {
+    it('forwards input, signals and the exit code, and deletes the key on exit', async () => {
       const script =
         'trap "echo usr1" USR1; trap "exit 42" TERM; head -n 1; while :; do sleep 0.05; done'
       const service = start('register', 'k', 'v', '--ttl', '1h', '--', 'sh', '-c', script)
@@ -276,7 +276,7 @@ describe('acting on changes', function () {
       await holds(undefined)
     })
 
-    it('needs no command, takes one as its check, and deletes the key when it is stopped', async () => {
+    it('registers a key once --check-command passes, and deletes the key on SIGTERM', async () => {
       const service = start('register', 'k', 'v', '--ttl', '1h', '--check-command', 'test -e up')
       await service.says('its command exited with code 1')
       writeFileSync(home.path('up'), '')
@@ -286,7 +286,7 @@ describe('acting on changes', function () {
       assert.equal(await map.get('k'), undefined)
     })
 
-    it('trusts the CA that it is given', async () => {
+    it('verifies an HTTPS check against --check-ca', async () => {
       const request =
         'req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key -out cert -subj /CN=a -addext subjectAltName=IP:127.0.0.1'
       execFileSync('openssl', request.split(' '), { cwd: home.dir, stdio: 'ignore' })
@@ -303,7 +303,7 @@ describe('acting on changes', function () {
       server.close()
     })
 
-    it('starts without a daemon, follows the check, and dies by the signal of its command', async () => {
+    it('waits for the daemon, follows the health check, and dies by the signal that killed its command', async () => {
       let status = 200
       const server = createServer((_request, response) => response.writeHead(status).end())
       await once(server.listen(0, '127.0.0.1').unref(), 'listening')
@@ -339,7 +339,7 @@ describe('acting on changes', function () {
     })
   })
 
-  it('names a command that cannot start', async () => {
+  it('exits with 127 and names a command that cannot start', async () => {
     for (const args of [
       ['register', 'k', 'v'],
       ['watch', '--exec'],

@@ -82,7 +82,7 @@ describe('append, with processes', function () {
     assert.deepEqual(await valuesIn(daemon.client), ['c'])
   })
 
-  it('the Node client retries across a crash, and the CLI says what is in doubt when it gives up', async () => {
+  it('the Node client retries across a crash, and the CLI reports unacknowledged lines when it gives up', async () => {
     const daemon = await fleet().start()
     const relay = await losingFirstAck(daemon)
     const { child, done } = spawn(relay.socket, 'append', 'cli/', '--retry-timeout', '100ms')

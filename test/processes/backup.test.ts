@@ -51,7 +51,7 @@ describe('backup and restore', function () {
     return entry?.siblings.map(({ value }) => Buffer.from(value).toString()) ?? []
   }
 
-  it('shows one moment, while the daemon is written to', async () => {
+  it('a backup is a consistent snapshot under concurrent writes', async () => {
     const a = await fleet().start()
     const ledger = new Ledger()
     const end = new AbortController()
@@ -81,7 +81,7 @@ describe('backup and restore', function () {
     assert.deepEqual([...(await contents(b.client)).keys()].sort(), expected.sort())
   })
 
-  it('has the private key only on request', async () => {
+  it('a backup contains the private key only with --with-identity', async () => {
     const a = await fleet().start()
     await a.client.put(bytes('k'), bytes('v'))
     const { dir } = await backup(a, 'b', '--with-identity')
@@ -101,7 +101,7 @@ describe('backup and restore', function () {
     assert.match(ran.err, /already has a private key/)
   })
 
-  it('refuses a damaged store, a directory in use, a damaged backup, and leaves no trace', async () => {
+  it('reject a damaged store, a directory in use and a damaged backup, without side effects', async () => {
     const a = await fleet().start()
     for (let i = 0; i < KEYS; i++) await a.client.put(bytes(`key-${i}`), Buffer.alloc(200, i))
     await a.restart()
@@ -135,7 +135,7 @@ describe('backup and restore', function () {
     assert.equal((await a.client.status()).keys, KEYS)
   })
 
-  it('restores values that were deleted by mistake, everywhere, with --revive', async () => {
+  it('restore --revive brings back deleted values on all daemons', async () => {
     const [a, b] = await fleet().startMany(2)
     assert.ok(a !== undefined && b !== undefined)
     for (let i = 0; i < KEYS; i++) await a.client.put(bytes(`key-${i}`), bytes(`value ${i}`))
@@ -182,7 +182,7 @@ describe('backup and restore', function () {
     assert.deepEqual(await valuesOf(b, 'changed'), ['then'])
   })
 
-  it('restores a fleet of which only backups of different age are left', async () => {
+  it('restore rebuilds a fleet from backups of different ages', async () => {
     const [a, b] = await fleet().startMany(2)
     assert.ok(a !== undefined && b !== undefined)
     const ledger = new Ledger()

@@ -26,7 +26,7 @@ const RSS_GROWTH_BYTES_MAX = 320 * 1024 * 1024
 /** With a large heap, Node 24 lets garbage grow to several times the live objects. */
 const HEAP_OPTIONS = '--max-old-space-size=256 --max-semi-space-size=16'
 
-describe('bounds of a real daemon', function () {
+describe('the limits of a real daemon', function () {
   this.timeout(600_000)
   const fleet = useFleet()
 
@@ -75,7 +75,7 @@ describe('bounds of a real daemon', function () {
     return refusal ?? `exit ${code}: ${said}`
   }
 
-  it('are the same for every way in, also for the largest allowed values', async () => {
+  it('are the same on every write path, and admit the largest allowed values', async () => {
     const [a, b] = await fleet().startMany(2)
     assert.ok(a !== undefined && b !== undefined)
     const small = bytes('v')
@@ -99,7 +99,7 @@ describe('bounds of a real daemon', function () {
     assert.ok(found.found && found.value.length === VALUE_BYTES_MAX, 'the largest value travels')
   })
 
-  it(`hold while a reader of watch has stopped and ${KEYS_CHANGED} keys change`, async () => {
+  it(`bound memory while watch readers stall and ${KEYS_CHANGED} keys change`, async () => {
     const daemon = await fleet().start({
       wrap: ['env', `NODE_OPTIONS=${HEAP_OPTIONS}`],
       settings: { limits: { watchKeys: WATCH_KEYS } },

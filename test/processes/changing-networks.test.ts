@@ -21,7 +21,7 @@ describe('a fleet on real networks', function () {
   const has = async ({ client }: TestDaemon, key: string): Promise<boolean> =>
     (await client.get(bytes(key))).found
 
-  it('carries a value that takes longer than every timeout, and a small write passes it', async function () {
+  it('transfers a value that takes longer than every timeout, without blocking a small write', async function () {
     const timeouts = { repair: { sessionTimeout: '5s' }, connections: { pingAfter: '3s' } }
     const { network, daemons } = await start(this, 2, timeouts)
     const [a, b] = daemons
@@ -37,7 +37,7 @@ describe('a fleet on real networks', function () {
     assert.ok(network.ipBytes(1) - before < 600_000, 'it was sent once')
   })
 
-  it('gossips around a path that has broken, long before its link ends', async function () {
+  it('routes gossip around a broken path before the connection times out', async function () {
     const patient = { repair: { interval: '1h', gapDelay: '1m' }, connections: { pingAfter: '1h' } }
     const { network, daemons } = await start(this, 3, patient)
     const [a, b, c] = daemons

@@ -1,4 +1,4 @@
-/** What one daemon exports, another one imports; and what `import` says of bad lines. */
+/** Export from one daemon and import into another, and how `import` reports bad lines. */
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 
@@ -48,7 +48,7 @@ describe('export and import', function () {
     await assert.rejects(from.ok('put', 'reading', '1', '--fixed'), /--fixed needs --ttl/)
   })
 
-  it('keep bytes, expiry and concurrent values', async () => {
+  it('preserve binary data, expiry and concurrent values', async () => {
     await from.ok('put', 'plain', 'text\nof two lines')
     await from.ok('put', '00ff', 'fe01', '--hex')
     await from.ok('put', 'leased', 'x', '--ttl', '1h')
@@ -86,7 +86,7 @@ describe('export and import', function () {
     assert.deepEqual(contents(await to.ok('export')), contents(text))
   })
 
-  it('take plain lines, blank ones between them, and no line feed at the end', async () => {
+  it('accept plain key-value lines, blank lines, and a missing final newline', async () => {
     const input = '{"key":"p1","value":"1"}\n\n  \r\n{"key":"p2","valueBase64":"/w=="}'
     const { code, err } = await to.run('hearsay', ['import', '-'], { input })
     assert.equal(code, 0, err)
@@ -94,7 +94,7 @@ describe('export and import', function () {
     assert.deepEqual([...(await to.run('hearsay', ['get', 'p2'])).bytes], [255])
   })
 
-  it('end at the first bad line, naming it and what is imported before it', async () => {
+  it('stop at the first malformed line, and report its number and the keys imported before it', async () => {
     const bad: [string, RegExp][] = [
       ['{"key": "x", ', /:4: not JSON.*BAD_IMPORT_LINE/],
       ['[]', /:4: .*not a JSON object.*BAD_IMPORT_LINE/],
@@ -115,7 +115,7 @@ describe('export and import', function () {
     }
   })
 
-  it('end at the first line that the daemon refuses, likewise', async () => {
+  it('stop at the first line that the daemon rejects, and report its number', async () => {
     const lines = [...Array(3000).keys()].map((i) => line(i === 1500 ? '' : `r/${i}`))
     const { code, err } = await to.run('hearsay', ['import', '-'], { input: lines.join('\n') })
     assert.match(err, /standard input:1501: .*imported before this line: 1,500 keys/)
@@ -126,13 +126,13 @@ describe('export and import', function () {
     assert.equal(there, 1500 + after, err)
   })
 
-  it('say when the file is not there', async () => {
+  it('report a missing input file', async () => {
     const { code, err } = await to.hearsay('import', 'gone.ndjson')
     assert.match(err, /gone\.ndjson: no such file/)
     assert.equal(code, 1)
   })
 
-  it('say when the file cannot be written', async () => {
+  it('report an output file that cannot be written', async () => {
     const { code, err } = await to.hearsay('export', 'no/such/dir/file')
     assert.match(err, /no\/such\/dir\/file: .*no such file or directory/i)
     assert.equal(code, 1)

@@ -28,7 +28,7 @@ describe('export and import, as a shell sees them', function () {
     return file
   }
 
-  it('export writes into a pipe, and leaves it there', async () => {
+  it('export writes into a FIFO without replacing it', async () => {
     const pipe = fifo('pipe')
     const reader = spawn('cat', [pipe])
     let got = ''
@@ -41,7 +41,7 @@ describe('export and import, as a shell sees them', function () {
     assert(!existsSync(`${pipe}.part`))
   })
 
-  it('export follows a link, to what is there and to what is not there yet', async () => {
+  it('export follows a symlink, also a dangling one', async () => {
     writeFileSync(home.path('target'), 'old')
     for (const target of ['target', 'new']) {
       const link = home.path(`link-to-${target}`)
@@ -52,13 +52,13 @@ describe('export and import, as a shell sees them', function () {
     }
   })
 
-  it('export refuses a directory by name', async () => {
+  it('export rejects a directory as its output file', async () => {
     const { code, err } = await home.hearsay('export', home.dir)
     assert.match(err, /: is a directory \(BAD_REQUEST\)/)
     assert.equal(code, 1)
   })
 
-  describe('Ctrl-C ends at the first press, and shows the cursor again', () => {
+  describe('a single Ctrl-C restores the cursor and interrupts', () => {
     const bin = path.resolve('bin/hearsay')
 
     before(function () {
@@ -84,7 +84,7 @@ describe('export and import, as a shell sees them', function () {
       assert(shown_! > hidden!, JSON.stringify(terminal.out))
     }
 
-    it('import, which says how far it came', async () => {
+    it('import, which reports its progress', async () => {
       const input = fifo('endless')
       const writer = spawn('sh', ['-c', `exec 3> '${input}'; exec cat >&3`])
       writer.stdin.write('{"key":"i/1","value":"a"}\n{"key":"i/2","value":"b"}\n')

@@ -19,7 +19,7 @@ describe('import', function () {
     return name
   }
 
-  it('leaves out what has expired, and the value that is alive stays', async () => {
+  it('skips expired values, and keeps the live value of their key', async () => {
     await home.ok('put', 'lease/x', 'held now', '--ttl', '1h')
     const night = file(
       'night.ndjson',
@@ -31,7 +31,7 @@ describe('import', function () {
     assert.equal(await home.ok('get', 'lease/x'), 'held now')
   })
 
-  it('says where it ended, and goes on from there', async () => {
+  it('reports the failing line, and resumes with --from-line', async () => {
     const [good, more] = [line('go/1') + line('go/2'), line('go/4')]
     file('go.ndjson', `${good}{"key":"go/3","value":"3","ttl":1000}\n${more}`)
     const { code, err } = await home.hearsay('import', 'go.ndjson')
@@ -50,7 +50,7 @@ describe('import', function () {
     assert.equal(await home.ok('list', 'go/'), 'go/1\ngo/2\ngo/3\ngo/4\n')
   })
 
-  it('replaces a key, also one with more values than a version token names', async () => {
+  it('replaces a key, even one with more siblings than a version token can encode', async () => {
     const siblings = Array.from({ length: 300 }, (_, n) => ({ value: `v${n}` }))
     file('many.ndjson', `${JSON.stringify({ key: 'many', siblings })}\n`)
     for (let again = 0; again < 2; again++) {
@@ -60,7 +60,7 @@ describe('import', function () {
     }
   })
 
-  it('shows the keys of a Consul export first, and imports them, compressed or not', async () => {
+  it('previews a gzipped Consul export with --dry-run, and imports it', async () => {
     const consul = [
       { key: 'moved/color', flags: 0, value: 'Ymx1ZQ==' },
       { key: 'moved/empty', flags: 0, value: '' },

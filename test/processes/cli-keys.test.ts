@@ -20,7 +20,7 @@ describe('commands for keys', function () {
   }
 
   describe('put, get, del', () => {
-    it('go round, and say nothing that was not asked for', async () => {
+    it('round-trip a value, and print nothing else', async () => {
       assert.equal(await home.ok('put', 'greeting', 'hello'), '')
       const got = await home.run('hearsay', ['get', 'greeting'])
       assert.deepEqual([got.code, got.out, got.err], [0, 'hello', ''])
@@ -30,13 +30,13 @@ describe('commands for keys', function () {
       assert.match(gone.err, /NOT_FOUND/)
     })
 
-    it('del of what is not there is exit code 3', async () => {
+    it('del of a missing key exits with 3', async () => {
       const { code, err } = await home.hearsay('del', 'never')
       assert.equal(code, 3)
       assert.match(err, /nothing to delete: never/)
     })
 
-    it('take values from standard input, whatever the bytes', async () => {
+    it('read binary values from standard input', async () => {
       const value = Buffer.from(Array.from({ length: 70_000 }, (_, i) => (i * 7) % 256))
       assert.equal((await home.run('hearsay', ['put', 'blob', '-'], { input: value })).code, 0)
       assert((await home.run('hearsay', ['get', 'blob'])).bytes.equals(value))
@@ -44,7 +44,7 @@ describe('commands for keys', function () {
       assert.equal(await home.ok('get', key, '--base64'), `${value.toString('base64')}\n`)
     })
 
-    it('take keys and values as hexadecimal', async () => {
+    it('accept keys and values in hexadecimal', async () => {
       await home.ok('put', '00ff0a', 'CAFE', '--hex')
       assert.equal(await home.ok('get', '00FF0A', '--hex'), 'cafe\n')
       assert((await home.hearsay('list', '--hex')).out.includes('00ff0a\n'))
@@ -55,7 +55,7 @@ describe('commands for keys', function () {
       await home.ok('del', '00ff0a', '--hex')
     })
 
-    it('take any text: empty values, dashes, slashes, percent signs, line feeds, other scripts', async () => {
+    it('accept any text: empty values, dashes, slashes, percent signs, newlines, non-Latin scripts', async () => {
       for (const [key, value] of [
         ['empty', ''],
         ['a/b?c=d&e#f%20+g', '%41'],
@@ -73,13 +73,13 @@ describe('commands for keys', function () {
       }
     })
 
-    it('refuse an empty key, with a code', async () => {
+    it('reject an empty key with EMPTY_KEY', async () => {
       const { code, err } = await home.hearsay('put', '', 'x')
       assert.match(err, /EMPTY_KEY/)
       assert.equal(code, 1)
     })
 
-    it('refuse a key and a value that are too large, with a code', async () => {
+    it('reject an oversized key or value with an error code', async () => {
       const key = await home.hearsay('put', 'k'.repeat(1025), 'x')
       assert.match(key.err, /KEY_TOO_LARGE/)
       assert.equal(key.code, 1)
@@ -101,7 +101,7 @@ describe('commands for keys', function () {
       )
     })
 
-    it('show concurrent values, and settle them by the token that saw them', async () => {
+    it('show concurrent values, and resolve them with their version token', async () => {
       await putSiblings('contested', 'one', 'two')
       const one = await home.hearsay('get', 'contested')
       assert(['one', 'two'].includes(one.out))
@@ -120,7 +120,7 @@ describe('commands for keys', function () {
       assert.equal(await home.ok('get', 'contested'), 'settled')
     })
 
-    it('refuse a token that is none, naming the flag that has it', async () => {
+    it('reject an invalid token, and name its flag', async () => {
       for (const args of [
         ['put', 'k', 'v', '--version-token', 'abc'],
         ['del', 'k', '--version-token', ''],
@@ -132,7 +132,7 @@ describe('commands for keys', function () {
       }
     })
 
-    it('refuse in words of the command line, not of the interface behind it', async () => {
+    it('word their errors in CLI terms, without HTTP details', async () => {
       const long = 'k'.repeat(1100)
       for (const args of [
         ['get', ''],
@@ -155,7 +155,7 @@ describe('commands for keys', function () {
       }
     })
 
-    it('del takes any number of keys, and names those that were not there', async () => {
+    it('del accepts several keys, and names the missing ones', async () => {
       for (const key of ['d/1', 'd/2']) await home.ok('put', key, 'v')
       const { code, err } = await home.hearsay('del', 'd/1', 'd/none', 'd/2')
       assert.match(err, /nothing to delete: d\/none/)
@@ -163,7 +163,7 @@ describe('commands for keys', function () {
       assert.equal(await home.ok('list', 'd/'), '')
     })
 
-    it('answer --json with what was written', async () => {
+    it('print their result as JSON with --json', async () => {
       const written = await json<Written>('put', 'j', 'v')
       assert.match(written.dot?.actor ?? '', /^[0-9a-f]{32}$/)
       const { out, code } = await home.hearsay('get', 'absent', '--json')
@@ -178,14 +178,14 @@ describe('commands for keys', function () {
       await home.run('hearsay', ['import', '-'], { input: lines.join('\n') })
     })
 
-    it('has keys in order, by prefix, after one, up to a limit', async () => {
+    it('prints keys in order, filtered by prefix, --after and --limit', async () => {
       assert.equal(await home.ok('list', 'l/'), 'l/a\nl/b\nl/c\n')
       assert.equal(await home.ok('list', 'l/', '--limit', '2'), 'l/a\nl/b\n')
       assert.equal(await home.ok('list', 'l/', '--after', 'l/a'), 'l/b\nl/c\n')
       assert.equal(await home.ok('list', 'none/'), '')
     })
 
-    it('has values', async () => {
+    it('prints values with --values', async () => {
       assert.equal(await home.ok('list', 'l/', '--values', '--limit', '1'), 'l/a\tof l/a\n')
       const [first] = parseLines<{ key: string; value: string; siblingCount: number }>(
         await home.ok('list', 'l/', '--values', '--json'),
@@ -193,13 +193,13 @@ describe('commands for keys', function () {
       assert.deepEqual([first?.key, first?.value, first?.siblingCount], ['l/a', 'of l/a', 1])
     })
 
-    it('keeps a key on its line, and a terminal safe', async () => {
+    it('escapes newlines and terminal control characters', async () => {
       await home.ok('put', 'l/x\n\u001b[31m', 'a\tb')
       assert.equal(await home.ok('list', 'l/x', '--values'), "$'l/x\\n\\x1b[31m'\ta\\tb\n")
       await home.ok('del', 'l/x\n\u001b[31m')
     })
 
-    it('prints keys so that get, put and del take them back', async () => {
+    it('prints keys in a form that get, put and del accept', async () => {
       const keys = ['q/job\n', 'q/job\\n'].map((key) => Buffer.from(key))
       keys.push(Buffer.from('q/\0\xff', 'latin1'))
       for (const key of keys) await home.ok('put', key.toString('hex'), 'aa', '--hex')
@@ -211,7 +211,7 @@ describe('commands for keys', function () {
       assert.equal(await home.ok('list', 'q/'), '')
     })
 
-    it('ends quietly when its reader has seen enough', async () => {
+    it('exits silently when its output pipe is closed', async () => {
       const keys = Array.from({ length: 20_000 }, (_, i) =>
         JSON.stringify({ key: `pipe/${i}`, value: 'x'.repeat(40) }),
       )

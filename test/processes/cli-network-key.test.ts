@@ -36,13 +36,13 @@ describe('network-key', function () {
     assert.notEqual(keys[0], keys[1])
   })
 
-  it('makes the file that it goes to readable by its owner alone, so that it can be used at once', () => {
+  it('sets mode 600 on the file that its output is redirected to', () => {
     const file = keyFile()
     assert.equal(statSync(file).mode & 0o777, 0o600)
     assert.equal(readKeyFile(file).secrets.length, 1)
   })
 
-  it('rotate takes one step at a time, and says which and what comes then', async () => {
+  it('rotate performs one step per call, and prints that step and the next', async () => {
     const file = keyFile()
     const [old] = readKeyFile(file).secrets
     const said: string[] = []

@@ -14,7 +14,7 @@ describe('commands for a daemon and its peers', function () {
   const json = async <T>(...args: string[]) => JSON.parse(await home.ok(...args, '--json')) as T
 
   describe('status, id, peers, repair, connect', () => {
-    it('explain a daemon that is alone', async () => {
+    it('describe a daemon without peers', async () => {
       const text = await home.ok('status')
       assert.match(text, /All is well: complete/)
       assert(text.includes(daemon().ready.peerId) && text.includes(daemon().ready.socket))
@@ -32,7 +32,7 @@ describe('commands for a daemon and its peers', function () {
       assert.equal(repair.code, 1)
     })
 
-    it('refuse an address that is none, and a peer that is not there', async () => {
+    it('reject an invalid address and an unknown peer', async () => {
       // An address on this machine, so that nothing else is contacted if the text is ever read as an address.
       const connect = await home.hearsay('connect', '/ip4/127.0.0.1/udp/4001')
       assert.match(connect.err, /BAD_ADDRESS/)
@@ -42,7 +42,7 @@ describe('commands for a daemon and its peers', function () {
       assert.equal(repair.code, 1)
     })
 
-    it('show two daemons agreeing, and a put on one in the watch of the other', async () => {
+    it('show that two daemons agree, and a put on one appears in a watch on the other', async () => {
       const other = new InProcessHome()
       try {
         await home.ok('put', 'shared', 'old')
@@ -75,7 +75,7 @@ describe('commands for a daemon and its peers', function () {
     })
   })
 
-  describe('a daemon that is not complete', () => {
+  describe('a daemon that is still syncing', () => {
     let syncing: InProcessHome
 
     before(async () => {
@@ -85,7 +85,7 @@ describe('commands for a daemon and its peers', function () {
 
     after(() => syncing.close())
 
-    it('says with every answer that absent is not deleted', async () => {
+    it('warns on every read that missing keys may still arrive', async () => {
       const get = await syncing.hearsay('get', 'k')
       assert.equal(get.code, 3)
       assert.match(get.err, /syncing|not arrived/)
@@ -97,7 +97,7 @@ describe('commands for a daemon and its peers', function () {
       }
     })
 
-    it('says in status what to do', async () => {
+    it('suggests --first in status', async () => {
       const text = await syncing.ok('status')
       assert.match(text, /^! Syncing: .*No peer is connected.*--first/m)
     })

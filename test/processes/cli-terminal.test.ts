@@ -26,7 +26,7 @@ describe('command line on a terminal', function () {
     return terminal.out.replaceAll('\r', '')
   }
 
-  it('says what was done', async () => {
+  it('confirms each command with a message', async () => {
     assert.equal(await said('put greeting hello'), 'hearsay: wrote greeting, 5 bytes\n')
     assert.match(await said('put greeting hello --ttl 90m'), /; it expires in 1h 30m\n$/)
     assert.equal(await said('del greeting'), 'hearsay: deleted greeting\n')
@@ -35,7 +35,7 @@ describe('command line on a terminal', function () {
     assert.equal(await said('get empty'), 'hearsay: the value is empty\n')
   })
 
-  it('explains what other programs do otherwise', async () => {
+  it('prints hints for syntax of other tools: globs, prefixes and @file', async () => {
     await home.ok('put', 'user:1', 'ann')
     assert.match(
       await said("keys 'user:*'"),
@@ -56,18 +56,18 @@ describe('command line on a terminal', function () {
     assert.match(await home.ok('get', 'k', '--all'), / by 12D3\w+\n/)
   })
 
-  it('says nothing more to a program behind a pipe, and with --json', async () => {
+  it('prints no confirmation into a pipe, or with --json', async () => {
     assert.equal(await said('put k v | cat'), '')
     assert.equal(await said('del k 2>&1 | cat'), '')
     assert.doesNotMatch(await said('put k v --json'), /wrote/)
   })
 
-  it('shows the exact value on one line, as a shell reads it', async () => {
+  it('prints a multi-line value on one line, shell-quoted', async () => {
     await home.ok('put', 'lines', 'a\nb')
     assert.equal(await said('list lines --values'), "lines\t$'a\\nb'\n")
   })
 
-  it('says what it waits for when the daemon is paused', async () => {
+  it('reports that it is waiting while the daemon is paused', async () => {
     await home.ok('put', 'k', 'v')
     daemon().child.kill('SIGSTOP')
     const terminal = type('get k')

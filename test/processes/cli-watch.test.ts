@@ -35,7 +35,7 @@ describe('watch on the command line', function () {
     child.kill()
   })
 
-  it('says why it ends when the daemon stops and is not waited for', async () => {
+  it('exits with an error when the daemon stops and --timeout is 0s', async () => {
     const other = new Home()
     try {
       const stopped = await RunningDaemon.start(other)

@@ -30,7 +30,7 @@ describe('clocks', function () {
     return { daemon, set }
   }
 
-  it('a TTL that is given by a slow clock is doubted aloud, whatever way it is given', async () => {
+  it('a TTL set on a slow clock causes a warning on every write path', async () => {
     const a = await fleet().start()
     const { daemon: slow } = await withClock(-2 * HOUR_MS, a.bootstrap)
     await linked([a, slow])
@@ -55,7 +55,7 @@ describe('clocks', function () {
     assert.equal(forever.err, '')
   })
 
-  it('after eight hours of sleep nothing is known to be fresh until a peer has told', async () => {
+  it('after eight hours of suspend, reads are stale until a peer responds', async () => {
     const a = await fleet().start()
     const { daemon: sleeper, set } = await withClock(0, a.bootstrap)
     await linked([a, sleeper])

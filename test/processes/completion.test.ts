@@ -103,21 +103,21 @@ print -r -- found`
       })
       const socket = () => `--socket ${daemon.socket}`
 
-      it('knows commands, subcommands and topics', () => {
+      it('completes commands, subcommands and help topics', () => {
         assert.deepEqual(complete('hearsay sta'), ['status'])
         assert.deepEqual(complete('hearsay network-key ro'), ['rotate'])
         assert.deepEqual(complete('hearsay help sib'), ['siblings'])
         assert.deepEqual(complete('hearsay completion ').sort(), ['bash', 'fish', 'zsh'])
       })
 
-      it('knows options, those of the command first', () => {
+      it('completes the options of the given command', () => {
         assert.deepEqual(complete('hearsay put --tt'), ['--ttl'])
         assert.ok(complete('hearsay get --').includes('--all'))
         assert.ok(!complete('hearsay get --').includes('--ttl'))
         assert.deepEqual(complete('hearsay set --tt'), ['--ttl'])
       })
 
-      it('asks the daemon that the line names for keys, and for peers', () => {
+      it('completes keys and peers from the daemon at --socket', () => {
         assert.deepEqual(complete(`hearsay ${socket()} get co`).sort(), ['color', 'config/app'])
         assert.deepEqual(complete(`hearsay ${socket()} repair 12D`), [other.peerId])
         assert.deepEqual(complete(`hearsay ${socket()} rm col`), ['color'])
@@ -127,13 +127,13 @@ print -r -- found`
         assert.deepEqual(complete(`hearsay ${socket()} del a b col`), ['color'])
       })
 
-      it('says nothing, and nothing bad, without a daemon', () => {
+      it('prints no candidate and no error without a daemon', () => {
         assert.deepEqual(complete(`hearsay --socket ${dir}/none get co`), [])
       })
     })
   }
 
-  it('in bash goes on inside a key with colons, and quotes what needs it', () => {
+  it('in bash completes inside a key with colons, and escapes spaces', () => {
     assert.deepEqual(bash(`hearsay --socket ${daemon.socket} get svc:`), ['api:1', 'web'])
     assert.deepEqual(bash(`hearsay --socket ${daemon.socket} get svc:a`), ['api:1'])
     assert.deepEqual(bash(`hearsay --socket ${daemon.socket} get two`), ['two\\ words'])

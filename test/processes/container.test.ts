@@ -87,7 +87,7 @@ describe('the container image', function () {
 
   const redis = () => world.client(at('run/hearsay/hearsay-redis.sock'))
 
-  it('runs under any user, serves its page, and follows a rotated Secret', async () => {
+  it('runs under any user, serves the web UI, and reloads a rotated Secret', async () => {
     const { daemon, port } = await start(4242)
     const [link] = (await once(run(4242, 'hearsay', 'web').stdout!, 'data')) as [Buffer]
     assert.equal((await fetch(String(link).trim())).status, 200)
@@ -107,7 +107,7 @@ describe('the container image', function () {
     assert.deepEqual([await accepts('one'), await accepts('two')], [false, true])
   })
 
-  it('keeps its data private on a volume of root, and finds it again under another user', async () => {
+  it('keeps its data private on a root-owned volume, and reopens it under another user', async () => {
     /** What the kubelet does with `fsGroup` before each start. */
     const mountVolume = (): void =>
       sh(`cd var/lib/hearsay; chgrp -R ${FS_GROUP} .; chmod -R g+rwX .; chmod 2775 .`)
@@ -124,7 +124,7 @@ describe('the container image', function () {
     }
   })
 
-  it('says what "hearsay restore" needs where no temporary directory can be made', async () => {
+  it('"hearsay restore" asks for TMPDIR if no temporary directory can be created', async () => {
     await start(4242)
     const backup = at('run/hearsay/backup')
     assert.deepEqual(await once(run(4242, 'hearsay', 'backup', backup), 'exit'), [0, null])
@@ -132,7 +132,7 @@ describe('the container image', function () {
     assert.match(await text(restore.stderr!), /Set TMPDIR to a writable directory/)
   })
 
-  it('refuses a data directory that another user has opened to everybody', async () => {
+  it('rejects a world-writable data directory of another user', async () => {
     sh('chown 4343:4343 var/lib/hearsay; chmod 777 var/lib/hearsay')
     await assert.rejects(start(4242), /belongs to the user 4343/)
   })

@@ -12,7 +12,7 @@ describe('converged, with processes', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('says yes for one moment while three daemons are written to, and everything written before it is there', async () => {
+  it('answers yes under load only if all earlier writes are on all three daemons', async () => {
     const daemons = await fleet().startMany(3)
     const stop = new AbortController()
     let written = 0
@@ -52,7 +52,7 @@ describe('converged, with processes', function () {
     for (const other of others) assert.deepEqual(other, first)
   })
 
-  it('says no while a daemon stalls, and names it; says yes when it continues', async () => {
+  it('answers no and names a stalled daemon, and yes after that daemon resumes', async () => {
     const daemons = await fleet().startMany(3)
     const [a, , c] = daemons
     await a!.client.put(bytes('k'), bytes('1'))
@@ -75,7 +75,7 @@ describe('converged, with processes', function () {
     assert.equal((await c!.client.get(bytes('k'))).found, true)
   })
 
-  it('covers also daemons that are no neighbours, for a whole fleet', async () => {
+  it('--fleet also covers daemons that are not direct peers', async () => {
     const [a] = await fleet().startMany(1)
     const b = await fleet().start({ settings: { bootstrap: [a!.address] } })
     const c = await fleet().start({ settings: { bootstrap: [b.address] } })
@@ -100,7 +100,7 @@ describe('converged, with processes', function () {
     }
   })
 
-  it('says yes without peers only if none are expected', async () => {
+  it('answers yes without peers only if none are expected', async () => {
     const alone = await fleet().start()
     const { code, out } = await hearsay(alone, 'converged')
     assert.equal(code, 0)

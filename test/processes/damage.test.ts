@@ -84,7 +84,7 @@ describe('a damaged store', () => {
     for (const daemon of [a, b]) await ledger.check(daemon.client, daemon.name)
   })
 
-  it('is written again from memory if it is found while the daemon runs', async function () {
+  it('is rewritten from memory if the damage is found at runtime', async function () {
     this.timeout(120_000)
     const a = await fleet().start({})
     const ledger = new Ledger()
@@ -110,7 +110,7 @@ describe('a damaged store', () => {
     assert.equal((await a.client.verify()).damage.length, 0)
   })
 
-  it('is reported if it is an intact, but old copy', async function () {
+  it('is reported as rolled back if it is an intact but old copy', async function () {
     this.timeout(120_000)
     const [a, b] = await fleet().startMany(2)
     assert.ok(a !== undefined && b !== undefined)
@@ -140,7 +140,7 @@ describe('a damaged store', () => {
     assert.equal((await a.client.status()).store.rolledBack, undefined)
   })
 
-  it('is reported if it is missing, and only then', async function () {
+  it('logs STORE_MISSING only at the start that finds it missing', async function () {
     this.timeout(60_000)
     const a = await fleet().start({})
     await a.restart()
@@ -179,7 +179,7 @@ describe('damage to any file of a data directory', () => {
   // One sixth of the kinds of damage. `npm run campaign -- damage` tries all of them.
   const SEEDS = [0, 6, 11, 19, 25, 76]
 
-  it('is repaired, or refuses the start with one line that says what to do, and no daemon loses anything', async function () {
+  it('is repaired, or fails the start with a one-line remedy, and no daemon loses data', async function () {
     this.timeout(300_000)
     const world = await Damaged.start(fleet())
     for (const seed of SEEDS) {

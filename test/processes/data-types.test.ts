@@ -27,7 +27,7 @@ describe('counters, hashes and sets, with processes', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('count, have fields and members, expire, and are refused by name for another kind', async () => {
+  it('support their CLI commands and expiry, and reject commands of another type', async () => {
     const a = await fleet().start()
     assert.equal(await ok(a, 'incr', 'visits'), '1\n')
     assert.equal(await ok(a, 'incr', 'visits', '9007199254740993'), '9007199254740994\n')
@@ -82,7 +82,7 @@ describe('counters, hashes and sets, with processes', function () {
     assert.equal(await ok(a, 'incr', 'visits'), '1\n')
   })
 
-  it('leave a plain string behind, which has version tokens and concurrent values again', async () => {
+  it('can be overwritten by a string, which supports version tokens and siblings again', async () => {
     const a = await fleet().start()
     await ok(a, 'incr', 'k', '5')
     const tokenOf = async (): Promise<string> =>
@@ -107,7 +107,7 @@ describe('counters, hashes and sets, with processes', function () {
     assert.equal(await ok(a, 'incr', 'k'), '1\n')
   })
 
-  it('have keys, fields and members of any bytes', async () => {
+  it('support binary keys, fields and members', async () => {
     const a = await fleet().start()
     await ok(a, 'hset', '--hex', '0061ff', '00ff', 'cafe')
     assert.equal(await ok(a, 'hgetall', '--hex', '0061ff'), '00ff\tcafe\n')
@@ -125,7 +125,7 @@ describe('counters, hashes and sets, with processes', function () {
     assert.deepEqual((await ok(a, 'smembers', '--base64', 'AAA=')).split('\n'), ['', '/w==', ''])
   })
 
-  it('are exact after both sides of a partition counted, added and removed', async () => {
+  it('merge exactly after increments, adds and removes on both sides of a partition', async () => {
     const { network, daemons } = await relayedSides(fleet())
     const [a, b] = daemons as [TestDaemon, TestDaemon]
     const begin: Operation[] = [
@@ -173,7 +173,7 @@ describe('counters, hashes and sets, with processes', function () {
     }
   })
 
-  it('are told to a watch as one key each, also of other daemons, and when they expire', async () => {
+  it('appear in a watch on another daemon as one key, also when they expire', async () => {
     const [a, b] = (await fleet().startMany(2)) as [TestDaemon, TestDaemon]
     const ending = new AbortController()
     const changes = await b.client.watch(bytes('h'), { signal: ending.signal })
@@ -190,7 +190,7 @@ describe('counters, hashes and sets, with processes', function () {
     assert.ok(told.length <= 4, told.join())
   })
 
-  it('wait for other disks with all that one write changed, and a token waits for it elsewhere', async () => {
+  it('--wait replicates all changes of a write, and --after waits for them on a peer', async () => {
     const [a, b] = (await fleet().startMany(2)) as [TestDaemon, TestDaemon]
     const members = Array.from({ length: MANY }, (_, i) => bytes(`m${i}`))
     const adding = members.map((member) => ({ op: 'sadd' as const, key: bytes('s'), member }))
@@ -208,7 +208,7 @@ describe('counters, hashes and sets, with processes', function () {
     assert.equal(await ok(a, 'get', 'n'), '1')
   })
 
-  it('wait for other disks line by line, and a batch waits with all that it changed', async () => {
+  it('honour `wait` for each line of a stream, and for all changes of a batch', async () => {
     const [a, b] = (await fleet().startMany(2)) as [TestDaemon, TestDaemon]
     const lines: Operation[] = [
       { op: 'incr', key: bytes('n') },
@@ -234,7 +234,7 @@ describe('counters, hashes and sets, with processes', function () {
     assert.equal(await ok(a, 'get', 'n'), '2')
   })
 
-  it('answer a line of a stream as they answer a line of a batch', async () => {
+  it('return the same results in a stream as in a batch', async () => {
     const [a] = (await fleet().startMany(1)) as [TestDaemon]
     const key = bytes('jobs')
     const elements = [bytes('{"id":1}\n'), Uint8Array.of(0xff), bytes('x')]
@@ -285,7 +285,7 @@ describe('counters, hashes and sets, with processes', function () {
     assert.deepEqual(await values(a), ['f: two,one', 'g: only'])
   })
 
-  it('change together in a batch, or not at all', async () => {
+  it('change atomically in a batch', async () => {
     const a = await fleet().start()
     await ok(a, 'sadd', 'open', '42')
     const client = a.client
@@ -309,7 +309,7 @@ describe('counters, hashes and sets, with processes', function () {
     )
     assert.equal(await ok(a, 'list'), 'count\ndone\n')
   })
-  it('come back from an export and from a backup, and a watch tells each key once', async () => {
+  it('are restored from an export and from a backup, and a watch reports only their top-level keys', async () => {
     const [a, b] = [await fleet().start(), await fleet().start()]
     const members = Array.from({ length: MANY }, (_, i) => bytes(`member ${i}`))
     await a.client.batch(members.map((member) => ({ op: 'sadd', key: bytes('s'), member })))

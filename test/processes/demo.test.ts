@@ -41,7 +41,7 @@ describe('the demo', function () {
     assertNothingLeft(demo)
   })
 
-  it('fails if a claim is not true, says which, and leaves nothing behind', async () => {
+  it('fails with the cause if a daemon is killed, and leaves nothing behind', async () => {
     const demo = start()
     await until('the load to begin', () => demo.out.includes('Loading'))
     process.kill(demo.daemons[1]!.pid, 'SIGKILL')

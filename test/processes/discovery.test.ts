@@ -36,7 +36,7 @@ describe('discovery on the local network', function () {
     return fleet().start({ ...network.options(index), settings })
   }
 
-  it('connects each of two fleets, and neither finds the other', async function () {
+  it('connects the daemons within each of two fleets, but not across fleets', async function () {
     const network = lan(this, 4)
     const [north, south] = ['north', 'south'].map((name) =>
       keyFile(name, formatNetworkKey(newNetworkKey())),
@@ -82,7 +82,7 @@ describe('discovery on the local network', function () {
     }
   })
 
-  it('works on a network without a default route, and beside the one that has it', async function () {
+  it('works on a network without a default route, also if another interface has one', async function () {
     const network = lan(this, 2, { secluded: true })
     const [, , , machine = ''] = network.options(0).wrap ?? []
     for (const command of [
@@ -99,7 +99,7 @@ describe('discovery on the local network', function () {
     await linked([a, b])
   })
 
-  it('reports once if nothing can be sent', async function () {
+  it('warns once if multicast cannot be sent', async function () {
     lan(this, 1)
     const networkKey = keyFile('key', formatNetworkKey(newNetworkKey()))
     // Even loopback is down there.

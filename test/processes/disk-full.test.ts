@@ -42,7 +42,7 @@ describe('a full disk', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('keeps what was acknowledged readable, refuses writes with STORE_FAILED, and recovers', async function () {
+  it('keeps acknowledged writes readable, rejects writes with STORE_FAILED, and recovers', async function () {
     const disk = smallDisk(fleet())
     if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
     const a = await fleet().start({ data: path.join(disk.dir, 'data') })
@@ -94,7 +94,7 @@ describe('a full disk', function () {
     await ledger.check(a.client, 'a')
   })
 
-  it('delays the new store that replaces a damaged one, and nothing is lost', async function () {
+  it('postpones the rewrite of a damaged store, without data loss', async function () {
     const disk = smallDisk(fleet())
     if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
     const a = await fleet().start({ data: path.join(disk.dir, 'data') })
@@ -120,7 +120,7 @@ describe('a full disk', function () {
     assert.deepEqual([keys, store.loss], [LARGE + 1, undefined])
   })
 
-  it('lets a daemon start again and again from its reserve, and serve reads', async function () {
+  it('lets a daemon restart repeatedly on its reserved space, and serve reads', async function () {
     const disk = smallDisk(fleet())
     if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
     const a = await fleet().start({ data: path.join(disk.dir, 'data') })

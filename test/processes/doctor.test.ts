@@ -47,7 +47,7 @@ describe('hearsay doctor, of real daemons', function () {
     assert.match(out, /\n\nAll is well\.\n$/)
   })
 
-  it('names a peer that does not answer, until it answers again', async () => {
+  it('reports an unresponsive peer until it responds again', async () => {
     const [a, b] = await fleet().startMany(2)
     b!.pause()
     const told = await until('the doctor to notice', async () => {
@@ -59,7 +59,7 @@ describe('hearsay doctor, of real daemons', function () {
     await until('the doctor to be content', async () => (await doctor(a!)).well)
   })
 
-  it('names a key that is full of siblings, until they are merged', async () => {
+  it('reports a key at the sibling limit until the siblings are merged', async () => {
     const limits = { siblings: SIBLINGS_MAX }
     const a = await fleet().start({ settings: { limits } })
     const { token } = await a.client.put(bytes('crowded'), bytes('0'))
@@ -76,7 +76,7 @@ describe('hearsay doctor, of real daemons', function () {
     assert.equal(finding(await doctor(a), 'siblings')?.level, 'ok')
   })
 
-  it('names bootstrap addresses that cannot be reached, which is no problem while others can', async () => {
+  it('reports an unreachable bootstrap address as a note, and as a problem if all are unreachable', async () => {
     const nobody = `/ip4/127.0.0.1/tcp/${await freePort()}`
     const a = await fleet().start()
     const b = await fleet().start({ settings: { bootstrap: [a.address, nobody] } })

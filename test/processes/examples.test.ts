@@ -119,7 +119,7 @@ describe('examples', function () {
     }
   })
 
-  it('names what there is, when asked for another one', async () => {
+  it('an unknown name prints the list of examples', async () => {
     const { code, out } = await run('bank')
     assert.equal(code, 2)
     assert.match(out, /There is no example bank\.[^]*registry +Service discovery/)

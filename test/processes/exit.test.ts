@@ -13,7 +13,7 @@ describe('hearsayd', function () {
   beforeEach(() => (home = new Home()))
   afterEach(() => home.close())
 
-  it('exits while a name is being looked up', async function () {
+  it('exits while a DNS lookup hangs', async function () {
     const report = process.report.getReport() as { header: { glibcVersionRuntime?: string } }
     if (report.header.glibcVersionRuntime === undefined) this.skip()
     // glibc reads this file before it asks for a name without dots, so no question leaves the machine.
@@ -35,7 +35,7 @@ describe('hearsayd', function () {
     }
   })
 
-  it('leaves no process behind that it has started for lookups', async function () {
+  it('leaves no DNS resolver process behind', async function () {
     if (process.platform !== 'linux') this.skip()
     const daemon = await RunningDaemon.start(home, ['--bootstrap', '/dns4/localhost/tcp/1'])
     const { pid } = daemon.child
@@ -50,7 +50,7 @@ describe('hearsayd', function () {
     assert.throws(() => process.kill(child, 'SIGKILL'), { code: 'ESRCH' })
   })
 
-  it('works and exits while nobody reads its log', async () => {
+  it('works and exits while its log pipe is full', async () => {
     const pipe = home.path('log')
     execFileSync('mkfifo', [pipe])
     const filler = openSync(pipe, constants.O_RDWR | constants.O_NONBLOCK)

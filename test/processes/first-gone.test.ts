@@ -4,7 +4,7 @@ import type { TestDaemon } from '../support/daemons.ts'
 import { Namespaces } from '../support/network.ts'
 import type { Machines } from '../support/network.ts'
 
-describe('the first daemon ends', function () {
+describe('a fleet survives the loss of its only bootstrap daemon', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
@@ -29,11 +29,11 @@ describe('the first daemon ends', function () {
     await converged(others)
   }
 
-  it('among machines with public addresses', async function () {
+  it('on machines with public addresses', async function () {
     await survives(this, { public: true })
   })
 
-  it('among machines with ten networks that lead nowhere', async function () {
+  it('on machines with ten unroutable networks', async function () {
     await survives(this, { bridges: 10 })
   })
 })

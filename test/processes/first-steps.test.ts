@@ -8,7 +8,7 @@ import { pathToFileURL } from 'node:url'
 
 import { PROJECT_ROOT } from '../support/daemons.ts'
 
-describe('a clone that is not ready', function () {
+describe('a git clone that is not installed or built', function () {
   this.timeout(60_000)
   let clone: string
 
@@ -28,14 +28,14 @@ describe('a clone that is not ready', function () {
     return ran.stderr
   }
 
-  it('says which command installs the packages', () => {
+  it('prints the command that installs the packages', () => {
     for (const program of ['hearsay', 'hearsayd']) {
       const expected = `${program}: its packages are not installed. In ${clone}/ type: npm ci\n`
       assert.equal(refusal(program), expected)
     }
   })
 
-  it('says which command builds it', () => {
+  it('prints the command that builds it', () => {
     symlinkSync(path.join(PROJECT_ROOT, 'node_modules'), path.join(clone, 'node_modules'))
     mkdirSync(path.join(clone, 'dist'))
     for (const program of ['hearsay', 'hearsayd']) {
@@ -56,7 +56,7 @@ describe('a program that embeds a daemon', function () {
     console.log(Buffer.from(daemon.get(Buffer.from('greeting')).siblings[0].value).toString())
     await daemon.stop()`
 
-  it('needs no extra line on Node 20', () => {
+  it('needs no polyfill on Node 20', () => {
     const data = mkdtempSync(path.join(tmpdir(), 'hs-'))
     try {
       // Newer versions of Node have it. That must not hide that the library does not.

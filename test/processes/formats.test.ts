@@ -21,11 +21,11 @@ async function switched(...daemons: TestDaemon[]): Promise<void> {
   }
 }
 
-describe('formats', function () {
+describe('storage format upgrades', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('a member holds the fleet back; after the switch such a daemon is refused, and joins with its data later', async () => {
+  it('a member pinned to format 1 blocks the switch, is rejected after it, and joins once unpinned', async () => {
     const a = await fleet().start({ name: 'a' })
     const expiresAt = Date.now() + 3_600_000
     await a.client.put(bytes('early'), bytes('a'), { expiresAt })
@@ -55,7 +55,7 @@ describe('formats', function () {
     assert.equal((await b.client.get(bytes('late'))).found, true)
   })
 
-  it('a delete of what has expired, and is not freed yet, finds nothing', async () => {
+  it('a delete of an expired key that is not yet purged is a no-op', async () => {
     const a = await fleet().start({ settings: { expiry: { purgeInterval: '1h' } } })
     const [key, member] = [bytes('set'), bytes('m')]
     const expiresAt = Date.now() + 1_000
@@ -67,7 +67,7 @@ describe('formats', function () {
     assert.deepEqual([removed?.dot, deleted.dot, deleted.superseded], [undefined, undefined, 0])
   })
 
-  it('a backup has the TTLs of format 2, for restore and for --revive; expired data names the absent member', async () => {
+  it('restore and --revive keep format 2 TTLs, and status names the absent member that blocks a purge', async () => {
     const settings = { expiry: { purgeInterval: '200ms' } }
     const [a, b] = (await fleet().startMany(2, settings)) as [TestDaemon, TestDaemon]
     await switched(a, b)

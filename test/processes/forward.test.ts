@@ -47,7 +47,7 @@ describe('hearsay forward into PostgreSQL', function () {
   const values = async (table = 'hearsay'): Promise<unknown[]> =>
     (await postgres.query(`select value from ${table} order by key`)).map(({ value }) => value)
 
-  it('creates its table, takes any bytes as data, and records the arrival', async () => {
+  it('creates its table, stores any bytes safely, and records the arrival time', async () => {
     const texts = ['', 'NULL', `'); drop table hearsay; --`, '\\x00 "{a,b}"\r\n\t', 'grüße 🌍']
     for (const [i, text] of texts.entries()) await put(String(i), text)
     await daemon.put(bytes('out/nul'), bytes('a\0b'))
@@ -75,7 +75,7 @@ describe('hearsay forward into PostgreSQL', function () {
     assert.deepEqual([rows[6]!['key_bytes'], rows[6]!['value_bytes']], [binary, binary])
   })
 
-  it('stores text as bytes if the encoding of the database may lack it', async () => {
+  it('stores text as bytes if the database encoding may not represent it', async () => {
     await postgres.query(`create database latin encoding 'LATIN1' template template0`)
     await put('a', '🌍')
     assert.equal((await once(['--to', postgres.url.replace(/postgres$/, 'latin')])).code, 0)
@@ -83,7 +83,7 @@ describe('hearsay forward into PostgreSQL', function () {
     assert.deepEqual(rows, [{ value_bytes: bytes('🌍') }])
   })
 
-  it('drops duplicates in the partitioned table of the manual, and leaves a row that breaks a constraint', async () => {
+  it('deduplicates in the partitioned table of the manual, and keeps a key whose row violates a constraint', async () => {
     const [, schema] = /```sql\n(create table readings[^]*?)```/.exec(read('docs/forward.md'))!
     await postgres.query(`${schema!}; alter table readings add check (value <> 'bad')`)
     const { token } = await put('a')
@@ -97,7 +97,7 @@ describe('hearsay forward into PostgreSQL', function () {
     }
   })
 
-  it('refuses a table that would not drop duplicates', async () => {
+  it('rejects a table without a primary key on id', async () => {
     await postgres.query('create table hearsay (id text)')
     await put('a')
     const { code, err } = await once(['--to', postgres.url])
@@ -105,7 +105,7 @@ describe('hearsay forward into PostgreSQL', function () {
     assert.match(err, /needs a primary key with the column id/)
   })
 
-  it('takes the password from a file or a variable, logs none, and needs no right to create', async () => {
+  it('reads the password from a file or a variable, never logs it, and needs no CREATE privilege', async () => {
     await once(['--to', postgres.url])
     await postgres.query(`create user pump password 'secret-1'; grant usage on schema public to pump;
       grant insert, select (id) on hearsay to pump`)

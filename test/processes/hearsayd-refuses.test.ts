@@ -35,7 +35,7 @@ describe('hearsayd refuses to start, with one line and exit code 1', function ()
     )
   })
 
-  it('an unknown key, naming the line and what may have been meant', async () => {
+  it('an unknown key, naming the line and suggesting a correction', async () => {
     assert.match(
       await refusal(config('repair:\n  intervall: 5s\n')),
       /x\.yaml:2: repair\.intervall: unknown key; did you mean repair\.interval\?/,
@@ -49,18 +49,18 @@ describe('hearsayd refuses to start, with one line and exit code 1', function ()
     )
   })
 
-  it('a file that is not there', async () => {
+  it('a missing configuration file', async () => {
     assert.match(await refusal(['--config', 'gone.yaml']), /gone\.yaml: no such file or directory/)
   })
 
-  it('a variable that makes no sense', async () => {
+  it('an invalid environment variable', async () => {
     assert.match(
       await refusal([], { HEARSAY_LOG_LEVEL: 'loud' }),
       /HEARSAY_LOG_LEVEL: expected one of trace/,
     )
   })
 
-  it('an address open to the network without a key', async () => {
+  it('a non-loopback listen address without a network key', async () => {
     assert.match(await refusal(['--listen', '/ip4/0.0.0.0/tcp/0']), /without a network key/)
   })
 

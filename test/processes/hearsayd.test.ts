@@ -53,7 +53,7 @@ describe('hearsayd', function () {
     await own.close()
   })
 
-  it('refuses a key file that others can read, or that is none', async () => {
+  it('rejects a key file that is readable by others, or malformed', async () => {
     const own = new Home()
     writeFileSync(own.path('k'), await own.ok('network-key'), { mode: 0o644 })
     const open = await own.run('hearsayd', ['--network-key', 'k'])
@@ -66,7 +66,7 @@ describe('hearsayd', function () {
     await own.close()
   })
 
-  it('refuses a data directory that another holds, and a socket that another serves', async () => {
+  it('rejects a locked data directory, and a socket that is in use', async () => {
     const data = await home.run('hearsayd', ['--socket', home.path('x.sock')])
     assert.match(data.err, /DATA_DIR_LOCKED/)
     assert.equal(data.code, 1)

@@ -26,7 +26,7 @@ describe('import from redis-server', function () {
     if (spawnSync(program, [flag]).status !== 0) skipBecause(context, `${program} is not installed`)
   }
 
-  it('random data is equal after a snapshot, the append-only file, and the server', async function () {
+  it('yields the same random data from a snapshot, an append-only file, and the live server', async function () {
     needs(this, 'redis-server')
     await compareImports(fleet(), await fleet().start(), { commands: 2400 })
   })
@@ -55,7 +55,7 @@ describe('import from redis-server', function () {
     assert.match(dryRun([url, '--password-file', 'hunter2']), /^2 .*--password-file: no such file/)
   })
 
-  it('checks the certificate of the server, and gives its own', async function () {
+  it("verifies the server's certificate, and presents a client certificate", async function () {
     needs(this, 'redis-server')
     needs(this, 'openssl', 'version')
     const [key, cert] = [path.join(fleet().dir, 'key.pem'), path.join(fleet().dir, 'cert.pem')]
@@ -93,7 +93,7 @@ describe('import from redis-server', function () {
     close?.()
   })
 
-  it('says so if the keys of a replay do not fit into the heap', () => {
+  it('reports an error if the keys of a replay do not fit into the heap', () => {
     const file = path.join(fleet().dir, 'commands')
     const line = (n: number): string => `RPUSH ${String(n).padStart(1000, '0')} 1\n`
     writeFileSync(file, Array.from({ length: 35_000 }, (_, n) => line(n)).join(''))
@@ -101,7 +101,7 @@ describe('import from redis-server', function () {
     assert.match(result, /^1 .*do not fit into a heap.*nothing was imported/)
   })
 
-  it('says that nobody listens', async () => {
+  it('reports a refused connection', async () => {
     const url = `redis://127.0.0.1:${await freePort()}`
     assert.match(dryRun([url]), /^1 .*ECONNREFUSED.*nothing was imported/)
   })

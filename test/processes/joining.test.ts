@@ -32,7 +32,7 @@ describe('joining', function () {
     return [first, ...others]
   }
 
-  it(`of ${COUNT} from one address: a mesh by itself, that outlives the first and finds who moved`, async () => {
+  it(`${COUNT} daemons form a mesh from one address, outlive the bootstrap daemon, and find a moved peer`, async () => {
     const daemons = await startFromOne(COUNT)
     await linked(daemons)
     await daemons[3]!.client.put(bytes('greeting'), bytes('hello'))
@@ -60,7 +60,7 @@ describe('joining', function () {
     }
   })
 
-  it('remembers the peers that it met over a restart, without the configured address', async () => {
+  it('reconnects to known peers after a restart, without a bootstrap address', async () => {
     const [first, a, b] = (await startFromOne(3)) as [TestDaemon, TestDaemon, TestDaemon]
     await linked([first, a, b])
     await first.stop()
@@ -69,7 +69,7 @@ describe('joining', function () {
     await linked([a, b])
   })
 
-  it('forgets a peer that is gone on request, and no other', async () => {
+  it('forgets a stopped peer on request, and rediscovers a forgotten one that still runs', async () => {
     const [first, a, b] = (await startFromOne(3)) as [TestDaemon, TestDaemon, TestDaemon]
     await linked([first, a, b])
     await b.stop()

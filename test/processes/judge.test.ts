@@ -38,7 +38,7 @@ describe('the checker of converged', function () {
     assert.equal(judge.no, 1)
   })
 
-  it('names a missing delete, a value that nobody wrote, and an invented moment or daemon', async () => {
+  it('detects a missing delete, a value that nobody wrote, and an invented time or daemon', async () => {
     const [a, b] = await fleet().startMany(2)
     assert.ok(a !== undefined && b !== undefined)
     const ledger = new Ledger()

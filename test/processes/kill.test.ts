@@ -43,7 +43,7 @@ describe('a process under load', function () {
    * repeated messages. Messages in flight wait in buffers, at the sender at most 16 MiB for each peer. So more than that
    * is written in the meantime.
    */
-  it('catches up after a pause for longer than gossip remembers', async function () {
+  it('catches up after a pause that outlasts the gossip message cache', async function () {
     this.timeout(120_000)
     const heartbeatMs = 100
     const forgottenMs = 10 * heartbeatMs

@@ -43,7 +43,7 @@ describe('a leaderboard and a capped feed', function () {
     return client
   }
 
-  it('are right after a partition and a kill', async () => {
+  it('converge to the expected contents after a partition and a kill', async () => {
     const network = await Relays.create(fleet())
     const daemons = await fleet().startMany(2, PARTITION_SETTINGS, (i) => network.options(i))
     const killed = daemons[1]!

@@ -1,4 +1,4 @@
-/** How a daemon ends: by a signal, and by `hearsay leave`. */
+/** How a daemon shuts down: by a signal, and by `hearsay leave`. */
 import assert from 'node:assert/strict'
 import { bytes, until, useFleet, within } from '../support/daemons.ts'
 import type { Settings, TestDaemon } from '../support/daemons.ts'
@@ -8,7 +8,7 @@ const CLEAN = { code: 0, signal: null }
 /** Nothing but the drain brings a write to the peer in time. */
 const NO_HELP = { gossip: { enabled: false }, repair: { interval: '1h' } }
 
-describe('a daemon that ends', function () {
+describe('a daemon that shuts down', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
@@ -18,7 +18,7 @@ describe('a daemon that ends', function () {
     return pair as [TestDaemon, TestDaemon]
   }
 
-  it('hands 3,000 writes and a large value to its peer first', async () => {
+  it('first drains 3,000 writes and a large value to its peer', async () => {
     const [a, b] = await two()
     const puts = Array.from({ length: 3_000 }, (_, i) => ({
       op: 'put' as const,
@@ -31,7 +31,7 @@ describe('a daemon that ends', function () {
     assert.equal((await a.client.status()).keys, 3_001)
   })
 
-  it('says what a silent peer has not got, and still exits with 0', async () => {
+  it('logs the changes that an unresponsive peer did not receive, and still exits with 0', async () => {
     const [a, b] = await two({ drainTimeout: '1s' })
     a.pause()
     await b.client.put(bytes('k'), bytes('v'))
@@ -39,7 +39,7 @@ describe('a daemon that ends', function () {
     assert.match(b.logged('NOT_DRAINED').join(), /not handed over: up to 1 change /)
   })
 
-  it('stops waiting at a second signal', async () => {
+  it('aborts the drain at a second signal', async () => {
     const [a, b] = await two({ drainTimeout: '1h' })
     a.pause()
     await b.client.put(bytes('k'), bytes('v'))
@@ -49,7 +49,7 @@ describe('a daemon that ends', function () {
     assert.deepEqual(await stopped, { code: 130, signal: null })
   })
 
-  it('leaves, and is not missed; a dead one is forgotten by all', async () => {
+  it('is not reported missing after `leave`, or after a kill and `forget --fleet`', async () => {
     const [a, b, c, d] = (await fleet().startMany(4)) as [
       TestDaemon,
       TestDaemon,
@@ -69,7 +69,7 @@ describe('a daemon that ends', function () {
     assert.equal((await hearsay(b, 'get', 'k', '--max-staleness', '0')).code, 0)
   })
 
-  it('leaves with exit code 5 of the command if nobody takes its writes', async () => {
+  it('makes `leave` exit with 5 if no peer receives its writes', async () => {
     const [a, b] = await two()
     await a.kill()
     await b.client.put(bytes('k'), bytes('v'))

@@ -33,7 +33,7 @@ describe('members', function () {
         : undefined
     })
 
-  it('tells who is away, since when and how far behind, also after a restart, until it is back or forgotten', async () => {
+  it('reports an absent member with last-seen time and lag, across restarts, until it returns or is forgotten', async () => {
     const [a, b, c] = (await fleet().startMany(3)) as [TestDaemon, TestDaemon, TestDaemon]
     await a.client.put(bytes('k'), bytes('v'))
     const writtenAt = Date.now()
@@ -82,7 +82,7 @@ describe('members', function () {
     assert.match(await run(a, 'members'), /^2 daemons, none is missing$/m)
   })
 
-  it('tells since when a machine has been silent, not when that was noticed', async () => {
+  it('reports when a member fell silent, not when that was detected', async () => {
     const [a, b] = (await fleet().startMany(2, { connections: { pingAfter: '3s' } })) as [
       TestDaemon,
       TestDaemon,
@@ -102,7 +102,7 @@ describe('members', function () {
     await seen(a, b.peerId, { state: 'linked' })
   })
 
-  it('tells that one was replaced: its name is there, with another identity', async () => {
+  it('reports a member as replaced when its name returns with a new identity', async () => {
     const [a, b] = (await fleet().startMany(2)) as [TestDaemon, TestDaemon]
     const before = b.peerId
     await seen(a, before, { state: 'linked' })
@@ -117,7 +117,7 @@ describe('members', function () {
     assert.match(await run(a, 'members'), /^2 daemons, none is missing/m)
   })
 
-  it('names a configured address where nobody was ever met, with or without a peer id, and no other that was tried', async () => {
+  it('reports an unreached bootstrap address, but not the address of a failed `connect`', async () => {
     const b = await fleet().start()
     await b.stop()
     const a = await fleet().start({ settings: { bootstrap: [b.bootstrap] } })
@@ -132,7 +132,7 @@ describe('members', function () {
     )
   })
 
-  it('goes on dialling a configured address after its daemon was forgotten, and says so', async () => {
+  it('keeps dialling a bootstrap address after its daemon was forgotten, and warns of that', async () => {
     const b = await fleet().start()
     const a = await fleet().start({ settings: { bootstrap: [b.address] } })
     await seen(a, b.peerId, { state: 'linked', name: b.name })
@@ -152,7 +152,7 @@ describe('members', function () {
 
   for (const withId of [false, true]) {
     const form = withId ? 'with' : 'without'
-    it(`names another network key, at an address ${form} a peer id, and gives no advice that makes a second fleet`, async () => {
+    it(`reports a network key mismatch at an address ${form} a peer id, and does not suggest --first`, async () => {
       const [ours, theirs] = [fleet().networkKey('ours'), fleet().networkKey('theirs')]
       const a = await fleet().start({ settings: { networkKey: ours.file } })
       const address = withId ? a.bootstrap : a.address

@@ -53,7 +53,7 @@ describe('membership', function () {
   }
 
   for (const how of ['reload', 'restart'] as const) {
-    it(`replaces the secret under load by ${how}, and at no time do members refuse each other`, async () => {
+    it(`rotates the secret under load by ${how}, and members never reject each other`, async () => {
       const [key, daemons] = await startWithKey(3)
       const [old] = await labelsOf(daemons[0]!)
       const ledger = new Ledger()
@@ -89,7 +89,7 @@ describe('membership', function () {
     })
   }
 
-  it('reports the secrets of each daemon by its name, and which daemon was not there to be asked', async () => {
+  it("reports each daemon's secrets by name, and names disconnected daemons as not checked", async () => {
     const [, [a, b, c]] = (await startWithKey(3)) as [string, [TestDaemon, TestDaemon, TestDaemon]]
     const home = new InProcessHome()
     try {
@@ -108,7 +108,7 @@ describe('membership', function () {
     }
   })
 
-  it('keeps its secrets if the key file is another one, or missing', async () => {
+  it('keeps its secrets if the key file is of another fleet, malformed or empty', async () => {
     const [key, [a, b]] = (await startWithKey(2)) as [string, [TestDaemon, TestDaemon]]
     const before = await labelsOf(a)
     for (const text of [formatNetworkKey(newNetworkKey()), 'nonsense: true\n', '']) {
@@ -140,7 +140,7 @@ describe('membership', function () {
     await linked([a, b])
   })
 
-  it('disconnects a peer during gossip, keeps it out over a restart, and accepts it again', async () => {
+  it('disconnects a disallowed peer during gossip, keeps it out across a restart, and readmits it', async () => {
     const [, daemons] = await startWithKey(3)
     const [a, b, out] = daemons as [TestDaemon, TestDaemon, TestDaemon]
     // It would disconnect the others because of one name, so it is refused. With the names of all connected peers it is
@@ -193,7 +193,7 @@ describe('membership', function () {
     await ledger.check(a.client, a.name)
   })
 
-  it('ignores gossip of a refused peer that another daemon passes on, but repair brings what that one accepted', async () => {
+  it('ignores relayed gossip of a disallowed peer, but repair fetches what the relay accepted', async () => {
     const [, [a, middle, far]] = (await startWithKey(3)) as [
       string,
       [TestDaemon, TestDaemon, TestDaemon],
@@ -211,7 +211,7 @@ describe('membership', function () {
     assert.equal(await a.peer(far), undefined)
   })
 
-  it('starts with the list of the configuration, but does not start with an unreadable list (damage seed 70034)', async () => {
+  it('applies the configured allow list, and fails to start with a corrupt list file (damage seed 70034)', async () => {
     const [, [a, b]] = (await startWithKey(2)) as [string, [TestDaemon, TestDaemon]]
     await a.restart({ allow: [] })
     assert.deepEqual(await a.client.peers(), [])
@@ -234,7 +234,7 @@ describe('membership', function () {
     }
   })
 
-  it('takes a store that was begun without a key into the fleet, once and on request', async () => {
+  it('adopts a store that was created without a key into the fleet, once and on request', async () => {
     const [key, [a, b]] = (await startWithKey(2)) as [string, [TestDaemon, TestDaemon]]
     await a.client.put(bytes('shared'), bytes('of the fleet'))
     await converged([a, b])

@@ -45,7 +45,7 @@ describe('a daemon with little memory', function () {
     return outcomes
   }
 
-  it('refuses requests that do not fit, on each interface, and goes on', async () => {
+  it('rejects requests that do not fit into memory, on each interface, and keeps serving', async () => {
     const daemon = await fleet().start(SMALL)
     const redis = new WireClient(path.join(daemon.dir, 's-redis.sock'))
     const numbers = (length: number): number[] => Array.from({ length }, (_, i) => i)
@@ -70,7 +70,7 @@ describe('a daemon with little memory', function () {
     redis.end()
   })
 
-  it('refuses writes that make the map larger, continues with the rest, and can restart', async () => {
+  it('rejects writes that grow the map, accepts other writes, and can restart', async () => {
     const daemon = await fleet().start(SMALL)
     const { client } = daemon
     const outcomes = await write(daemon, 'put', 0, KEYS)
@@ -91,7 +91,7 @@ describe('a daemon with little memory', function () {
     })
   })
 
-  it('uses no more than limits.memory', async () => {
+  it('rejects writes at limits.memory', async () => {
     const { client } = await fleet().start({ settings: { limits: { memory: '64MiB' } } })
     const value = new Uint8Array(1024 * 1024)
     const fill = async (): Promise<void> => {
@@ -104,7 +104,7 @@ describe('a daemon with little memory', function () {
     assert.match(await client.metrics(), /^hearsay_memory_nearly_full 1$/m)
   })
 
-  it('accepts writes of peers while there is room, and agrees when they have deleted them', async () => {
+  it('skips replicated writes when it is full, and converges after the peer deletes them', async () => {
     const [large, small] = await fleet().startMany(2, {}, (i) => (i === 0 ? {} : SMALL))
     assert.ok(large !== undefined && small !== undefined)
     assert.deepEqual([...(await write(large, 'put', 0, KEYS)).keys()], ['done'])
@@ -117,7 +117,7 @@ describe('a daemon with little memory', function () {
     assert.equal((await small.client.status()).keys, 100)
   })
 
-  it('gives memory back when it rests', async () => {
+  it('releases memory when it is idle', async () => {
     const daemon = await fleet().start()
     const young = async (): Promise<number> => {
       const metrics = await daemon.client.metrics()
@@ -134,7 +134,7 @@ describe('a daemon with little memory', function () {
     })
   })
 
-  it('says in one line that a store does not fit, and does not change it', async () => {
+  it('fails to start with a one-line error if the store does not fit, and leaves the store unchanged', async () => {
     const daemon = await fleet().start()
     await write(daemon, 'put', 0, 2 * KEYS)
     const { digest } = await daemon.client.status()

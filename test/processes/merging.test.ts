@@ -9,7 +9,7 @@ describe('counters, hashes and sets on both sides of a partition, under load', f
   this.timeout(240_000)
   const fleet = useFleet()
 
-  it('have what clients were told, although one daemon was killed twice', async () => {
+  it('match the acknowledged writes, although one daemon was killed twice', async () => {
     await writeApart(await relayedSides(fleet()), { seed: 1, partitionMs: PARTITION_MS })
   })
 })

@@ -33,7 +33,7 @@ describe('a deployed daemon', function () {
     assert.match(json, /"ready": ?true/)
   })
 
-  it('lets readers enter the directory that it makes for their socket, under any umask', async () => {
+  it('creates the directory of a read-only socket with mode 755, despite a strict umask', async () => {
     const sockets = [{ path: home.path('run/read/s'), access: 'read' }]
     // As in the systemd unit.
     const umask = process.umask(0o077)

@@ -1,4 +1,7 @@
-/** The first daemon of a fleet gets a new disk. It never says that a key is absent if the others have it. */
+/**
+ * The first daemon of a fleet gets a new disk. It never reports a key as absent if the others have
+ * it.
+ */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { bytes, converged, freePort, linked, until, useFleet } from '../support/daemons.ts'
@@ -6,7 +9,7 @@ import type { TestDaemon } from '../support/daemons.ts'
 
 const KEYS = 8
 
-describe('a daemon that is told to be the first', function () {
+describe('a daemon with the setting `first`', function () {
   this.timeout(60_000)
   const fleet = useFleet()
 
@@ -41,7 +44,7 @@ describe('a daemon that knows no peer', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('is complete by itself, and with a new disk only until a peer that has keys connects', async () => {
+  it('is complete on its own, and reverts to syncing on a new disk when a peer with keys connects', async () => {
     const port = await freePort()
     const settings = { networkKey: fleet().networkKey().file }
     const before = await fleet().start({ port, settings })

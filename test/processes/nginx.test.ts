@@ -49,7 +49,7 @@ describe('the nginx recipe', function () {
     return end
   }
 
-  it('follows the backends, and does not reload for renewals', async function () {
+  it('tracks the backends, and does not reload for TTL renewals', async function () {
     for (const program of ['nginx', 'python3']) {
       const { status } = spawnSync('sh', ['-c', `command -v ${program}`], { env: { PATH } })
       if (status !== 0) skipBecause(this, `needs ${program}`)

@@ -1,4 +1,7 @@
-/** What Redis clients of one daemon see of the writes of another. A large value travels by pull, so gossip overtakes it. */
+/**
+ * What Redis clients of one daemon see of the writes of another. A large value is pulled, so gossip
+ * overtakes it.
+ */
 import assert from 'node:assert/strict'
 import { get } from 'node:http'
 import type { IncomingMessage } from 'node:http'
@@ -31,7 +34,7 @@ describe('the order of writes on a peer', function () {
     return { writer, reader, peer: daemons[1]! }
   }
 
-  it('shows a pointer only with its data, and a renamed key without a gap', async () => {
+  it('never shows a pointer key before its data, or a renamed key as absent', async () => {
     const { writer, reader } = await pair()
     for (let round = 0; round < ROUNDS; round++) {
       await writer.all([
@@ -48,7 +51,7 @@ describe('the order of writes on a peer', function () {
     }
   })
 
-  it('delivers a message after the writes before it', async () => {
+  it('delivers a Pub/Sub message after the writes that precede it', async () => {
     const { writer, reader, peer } = await pair()
     const subscriber = clientOf(peer)
     await subscriber.say('SUBSCRIBE changed')
@@ -66,7 +69,7 @@ describe('the order of writes on a peer', function () {
     }
   })
 
-  it('confirms a delete only with the writes before it', async () => {
+  it('acknowledges WAIT for a delete only once the preceding writes have arrived', async () => {
     const { writer, reader } = await pair()
     for (let round = 0; round < ROUNDS; round++) {
       const replies = await writer.all([
@@ -85,7 +88,7 @@ describe('the order of writes on a peer', function () {
     }
   })
 
-  it('is named in a header of each read', async () => {
+  it('is reported in the hearsay-order header of each read', async () => {
     const { peer } = await pair()
     const socketPath = peer.socket
     for (const route of ['/v1/keys/live', '/v1/keys/absent', '/v1/keys']) {

@@ -25,7 +25,7 @@ describe('sorted sets, lists and float counters', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('on the command line', async () => {
+  it('work on the command line', async () => {
     const a = await fleet().start()
     await ok(a, 'zadd z 120 anna -1.5 ben inf carla')
     await ok(a, 'zadd z --greater 110 anna')
@@ -65,7 +65,7 @@ describe('sorted sets, lists and float counters', function () {
     ])
   })
 
-  it('in the dry run of a restore, after they were deleted', async () => {
+  it('are listed as deleted in the dry run of a restore', async () => {
     const [a, b] = (await fleet().startMany(2)) as [TestDaemon, TestDaemon]
     await until('format 2', async () => (await a.client.status()).format?.active === 2)
     const [here, there] = [await connect({ socket: a.socket }), await connect({ socket: b.socket })]
@@ -81,7 +81,7 @@ describe('sorted sets, lists and float counters', function () {
     assert.deepEqual(new Set(found.deleted), new Set(['counter', 'float', 'scores']))
   })
 
-  it('in the client, with a watcher', async () => {
+  it('work in the Node client, also with a watch', async () => {
     const map = await connect({ socket: (await fleet().start()).socket })
     const watch = map.watch()
     assert.equal(await map.zadd('z', { anna: 5, ben: -Infinity }, { greater: true }), 2)
@@ -119,7 +119,7 @@ describe('sorted sets, lists and float counters', function () {
     assert.equal(await map.hincr('h', 'f'), 2)
   })
 
-  it('come back from an export, from a backup and after a kill, with their TTLs', async () => {
+  it('are restored with their TTLs from an export, from a backup and after a kill', async () => {
     const [a, other] = [await fleet().start(), await fleet().start()]
     const map = await connect({ socket: a.socket })
     const values = Array.from({ length: MANY }, (_, at) => String(at % 7).repeat(50))

@@ -56,7 +56,7 @@ describe('as another user, hearsayd', function () {
     chmodSync(home.path(`d/${one}`), one === '' || one === 'store' ? 0o700 : 0o600)
   }
 
-  it('says whose files it cannot read, whichever they are', () => {
+  it('reports a permission error, not damage, for any file that it cannot read', () => {
     for (const name of ['', 'format', 'identity.key', 'store', 'CURRENT', 'LOCK', 'MANIFEST']) {
       // Its number changes whenever the store was opened.
       const file = readdirSync(home.path('d/store')).find((found) => found.startsWith(name))
@@ -71,7 +71,7 @@ describe('as another user, hearsayd', function () {
     assert.match(refusal(), /allow\.json cannot be read: permission denied\. This process runs as/)
   })
 
-  it('loses nothing there', async () => {
+  it('leaves the data intact after the failed starts', async () => {
     assert(!existsSync(home.path('d/store.damaged')))
     rmSync(home.path('d/allow.json'))
     await RunningDaemon.start(home)
@@ -99,7 +99,7 @@ describe('as root, in the data directory of another user', function () {
       (name) => lstatSync(home.path(`d/${name}`)).uid !== NOBODY,
     )
 
-  it('hearsayd and restore leave only files of that user, also after a crash', async () => {
+  it('hearsayd and restore leave only files owned by that user, also after a crash', async () => {
     const daemon = await RunningDaemon.start(home)
     await home.ok('put', 'greeting', 'hello')
     await home.ok('backup', home.path('backup'))
@@ -117,7 +117,7 @@ describe('as root, in the data directory of another user', function () {
     assert.deepEqual(filesOfRoot(), [])
   })
 
-  it('hearsayd stays root for a key file of root, and hands its files over at its exit', async () => {
+  it('hearsayd stays root for a root-owned key file, and chowns its files on exit', async () => {
     writeFileSync(home.path('fleet.key'), await home.ok('network-key'), { mode: 0o600 })
     const daemon = await RunningDaemon.start(home, ['--network-key', home.path('fleet.key')])
     assert.equal(await daemon.stop(), 0)

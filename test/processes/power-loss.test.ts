@@ -1,4 +1,7 @@
-/** A few of the kills that `npm run campaign -- power-loss` does many times, and whether the test would notice a loss. */
+/**
+ * A few of the kills of `npm run campaign -- power-loss`, and proof that the checker detects a
+ * loss.
+ */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -18,7 +21,7 @@ describe('kills', function () {
   this.timeout(600_000)
   const fleet = useFleet()
 
-  it(`keep what was acknowledged, ${KILLS} times`, async () => {
+  it(`lose no acknowledged write, ${KILLS} times`, async () => {
     const world = await Kills.start(fleet(), { seed: 1, daemons: 3, losesPower: false })
     const killed: Killed[] = []
     while (killed.length < KILLS) killed.push(...(await world.run()))
@@ -26,11 +29,11 @@ describe('kills', function () {
     assert.ok(world.acknowledged > 0)
   })
 
-  it('and clean stops keep it during a merge of tables, and cause no damage', async () => {
+  it('and clean stops during a LevelDB compaction cause no loss or damage', async () => {
     assert.ok((await endDuringMerges(fleet(), 4, 4)) > 0)
   })
 
-  it('keep what was acknowledged, even if everything unsynced is lost', async function () {
+  it('lose no acknowledged write, even if all unsynced data is lost', async function () {
     needsStrace(this)
     const world = await Kills.start(fleet(), { seed: 2, daemons: 1, losesPower: true })
     const killed: Killed[] = []
@@ -39,7 +42,7 @@ describe('kills', function () {
     assert.ok(killed.some(({ writes, names }) => writes + names > 0))
   })
 
-  it('are noticed if a daemon answers before it has synced', async function () {
+  it('expose the data loss of a daemon that acknowledges before it syncs', async function () {
     needsStrace(this)
     const options = { seed: 3, daemons: 1, losesPower: true, withoutSync: true }
     const world = await Kills.start(fleet(), options)
@@ -59,7 +62,7 @@ describe('kills', function () {
   })
 })
 
-describe('power loss, as modelled', function () {
+describe('the power loss model', function () {
   this.timeout(60_000)
   const fleet = useFleet()
 
@@ -125,7 +128,7 @@ describe('power loss, as modelled', function () {
     assert.deepEqual([...names].sort(), ['a,b,c', 'a,b,c,new', 'a,b,new', 'a,new'])
   })
 
-  it('refuses system calls that it does not know', function () {
+  it('throws on an unknown system call', function () {
     needsStrace(this)
     assert.throws(() => modelOf(`fs.linkSync(at('old'), at('other'))`), /does not know link/)
   })

@@ -85,13 +85,13 @@ describe('Redis libraries on three machines, after a partition and a kill', func
   })
 
   for (const name of Object.keys(libraries)) {
-    it(`${name} finds what was written on all of them`, async () => {
+    it(`${name} reads the writes of all three machines`, async () => {
       for (const program of programs.get(name)!) await program.check()
     })
   }
 
   for (const RESP of [2, 3] as const) {
-    it(`HEARSAY.STATUS and HEARSAY.CONVERGED tell of the fleet in RESP${RESP}`, async () => {
+    it(`HEARSAY.STATUS and HEARSAY.CONVERGED report on the fleet in RESP${RESP}`, async () => {
       const client = createClient({ RESP, socket: { path: sockets[0]!, tls: false } })
       await client.connect()
       await client.set('last', RESP)
@@ -131,7 +131,7 @@ describe('Redis libraries on three machines, after a partition and a kill', func
     await client.close()
   })
 
-  it('the command line and HTTP list the other databases where they are asked for them', async () => {
+  it('the CLI and HTTP list another Redis database only on request', async () => {
     const { socket } = daemons[0]!
     const said = await hearsay(socket, 'list', 'by', '--database', '2', '--after', 'by 0')
     assert.equal(said.stdout, 'by 1\nby 2\n')
@@ -143,7 +143,7 @@ describe('Redis libraries on three machines, after a partition and a kill', func
     assert.equal((JSON.parse(await text(answer)) as { key: string }).key, 'by 0')
   })
 
-  it('the shop of the manual begins with redis-server, moves, and goes on', async function () {
+  it("the manual's shop example migrates from redis-server with its data", async function () {
     const redis = await world.redisServer()
     if (redis === undefined) skipBecause(this, 'redis-server is not installed')
     const shop = async (REDIS: string, ...args: string[]): Promise<string> => {

@@ -23,7 +23,7 @@ describe('Redis clients of a fleet', function () {
     return client
   }
 
-  it('go on through a partition and a kill, and nothing is lost', async () => {
+  it('lose no write across a partition and a kill', async () => {
     const network = await Relays.create(fleet())
     const daemons = await fleet().startMany(2, PARTITION_SETTINGS, (i) => network.options(i))
     const b = daemons[1]!
@@ -63,7 +63,7 @@ describe('Redis clients of a fleet', function () {
     assert.deepEqual(listed.sort(), ['h', 'n', 's'])
   })
 
-  it('count with scripts in a partition, and doctor names a lock with two holders', async () => {
+  it('merge scripted increments after a partition, and doctor reports a lock with two holders', async () => {
     const network = await Relays.create(fleet())
     const daemons = await fleet().startMany(2, PARTITION_SETTINGS, (i) => network.options(i))
     const clients = daemons.map(clientOf)
@@ -107,7 +107,7 @@ describe('Redis clients of a fleet', function () {
     }
   })
 
-  it('publish to shard channels on other machines, which no pattern hears', async () => {
+  it('publish to shard channels on other machines, bypassing pattern subscriptions', async () => {
     const daemons = await fleet().startMany(2)
     const [sender, listener] = daemons.map(clientOf) as [WireClient, WireClient]
     await listener.all([
@@ -121,7 +121,7 @@ describe('Redis clients of a fleet', function () {
     assert.equal(await listener.say('PING'), '*["pong" ""]')
   })
 
-  it('wait until other machines have what they wrote', async () => {
+  it('block in WAIT until other machines have their writes', async () => {
     const daemons = await fleet().startMany(3)
     const client = clientOf(daemons[0]!)
     await client.all([
@@ -139,7 +139,7 @@ describe('Redis clients of a fleet', function () {
     assert.equal(await client.say('WAIT 0 0'), ':2')
   })
 
-  it('hear what is published, and what is written, on every machine', async () => {
+  it('receive Pub/Sub messages and keyspace notifications on every machine', async () => {
     const daemons = await fleet().startMany(3)
     const clients = daemons.map(clientOf)
     const listeners = daemons.map(clientOf)

@@ -23,7 +23,7 @@ describe('a daemon that cannot start', function () {
     assert.equal(existsSync(second.socket), false)
   })
 
-  it('because a live daemon uses its socket; that of a dead one is replaced', async () => {
+  it('because a live daemon uses its socket; a stale socket is replaced', async () => {
     const first = await fleet().start()
     const second = await fleet().create({ socket: first.socket })
     assert.match(await second.refused(), new RegExp(`${first.socket}.*\\(SOCKET_IN_USE\\)`))
@@ -76,7 +76,7 @@ describe('a daemon that cannot start', function () {
     assert.equal(readFileSync(format, 'utf8'), 'hearsay-data 99\n')
   })
 
-  it('because its store was begun with another key, or with none', async () => {
+  it('because its store was created with another network key, or with none', async () => {
     const one = fleet().networkKey('one.key').file
     const other = fleet().networkKey('other.key').file
     const daemon = await fleet().start({ settings: { networkKey: one } })
@@ -92,7 +92,7 @@ describe('a daemon that cannot start', function () {
   })
 })
 
-describe('two daemons that must not meet', function () {
+describe('two daemons that must not connect', function () {
   this.timeout(60_000)
   const fleet = useFleet()
 
@@ -103,7 +103,7 @@ describe('two daemons that must not meet', function () {
     assert.equal((await other.client.peers()).length, 0)
   }
 
-  it('because their network keys differ: the one that dials says so', async () => {
+  it('because their network keys differ: the dialler reports the mismatch', async () => {
     const a = await fleet().start({ settings: { networkKey: fleet().networkKey('one.key').file } })
     const b = await fleet().start({
       settings: { networkKey: fleet().networkKey('other.key').file, bootstrap: [a.bootstrap] },
@@ -125,7 +125,7 @@ describe('two daemons that must not meet', function () {
     await outsiders(a, b)
   })
 
-  it('because they have different maps and no network key: both say OTHER_MAP, also after a restart', async () => {
+  it('because they have different maps and no network key: both log OTHER_MAP, also after a restart', async () => {
     const shop = await fleet().start({ name: 'shop' })
     const port = Number(shop.address.split('/').at(-1))
     const shop2 = await fleet().start({ name: 'shop2', settings: { bootstrap: [shop.address] } })
@@ -148,7 +148,7 @@ describe('two daemons that must not meet', function () {
     assert.ok((await shop2.client.get(bytes('shop/db'))).found)
   })
 
-  it('because they belong to two clusters with the same secret: both say WRONG_CLUSTER', async () => {
+  it('because they belong to two clusters with the same secret: both log WRONG_CLUSTER', async () => {
     const one = fleet().networkKey('one.key')
     const other = fleet().networkKey('other.key', { ...newNetworkKey(), secrets: one.key.secrets })
     const a = await fleet().start({ settings: { networkKey: one.file } })

@@ -30,7 +30,7 @@ function describeRelease(version: string): void {
   const kept = (name: string): string => path.join(RELEASES, version, name)
   const map = readFileSync(kept('map.jsonl'), 'utf8')
 
-  it('everything that programs rely on is still there', async () => {
+  it('its whole public interface still exists', async () => {
     const was = JSON.parse(readFileSync(kept('surface.json'), 'utf8')) as Surface
     const is = await surfaceOf(PROJECT_ROOT, (await fleet().start()).client)
     const missing = Object.entries(was).flatMap(([part, names]: [string, string[]]) => {
@@ -42,7 +42,7 @@ function describeRelease(version: string): void {
     assert.deepEqual(missing, [])
   })
 
-  it('its settings are understood', () => {
+  it('its configuration file is accepted', () => {
     const config = resolveConfig({ file: kept('default.yaml') })
     assert.equal(config.repair.interval, 5_000)
   })

@@ -17,7 +17,7 @@ describe('repair without gossip', function () {
     return [...(await contents(daemon.client)).keys()]
   }
 
-  it('carries every change between two daemons by itself', async () => {
+  it('replicates every change between two daemons', async () => {
     const daemons = await fleet().startMany(2, NO_GOSSIP)
     const [a, b] = daemons
     assert.ok(a !== undefined && b !== undefined)
@@ -34,7 +34,7 @@ describe('repair without gossip', function () {
     }
   })
 
-  it('brings deletes to a daemon that was away, with a receipt, and they stay deleted', async () => {
+  it('replicates deletes to a daemon that was offline, reports them, and resurrects no key', async () => {
     const [a, b] = await fleet().startMany(2, NO_GOSSIP)
     assert.ok(a !== undefined && b !== undefined)
     await put(a, 100)
@@ -61,7 +61,7 @@ describe('repair without gossip', function () {
     assert.equal((await keysOf(a)).length, 40)
   })
 
-  it('finds lost removals with the range step', async () => {
+  it('finds deletes that are no longer in any log, by range reconciliation', async () => {
     const [a, b] = await fleet().startMany(2, NO_GOSSIP)
     assert.ok(a !== undefined && b !== undefined)
     await put(a, 500)
@@ -85,7 +85,7 @@ describe('repair without gossip', function () {
     assert.equal(counters['repairItemsRemoved'], 5)
   })
 
-  it('runs for an operator now, and reports what it did', async () => {
+  it('runs on demand, and returns a report', async () => {
     const [a, b] = await fleet().startMany(2, { ...NO_GOSSIP, ...NO_REPAIR })
     assert.ok(a !== undefined && b !== undefined)
     await until('the comparison of the new link', async () => {

@@ -40,7 +40,7 @@ describe('under a service manager', function () {
   const hubs = new MapFleet()
   afterEach(() => hubs.end())
 
-  it('a daemon reports ready when it answers on its socket, then alive, then stopping, and nothing after that', async () => {
+  it('a daemon sends READY once its socket answers, then watchdog pings, and STOPPING last', async () => {
     const daemon = await fleet().create({ wrap: ['env', ...settings()] })
     daemon.launch()
     await until('READY', () => notifySocket.count('READY=1') === 1)
@@ -70,7 +70,7 @@ describe('under a service manager', function () {
     await until('a sign of life again', () => notifySocket.count('WATCHDOG=1') > before)
   })
 
-  it('says that the own map of a leaf cannot be written, and stays alive for its reads', async function () {
+  it('a leaf reports that its own map cannot be written, and stays live for reads', async function () {
     const disk = smallDisk(fleet())
     if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
     await hubs.found()
@@ -102,7 +102,7 @@ describe('under a service manager', function () {
     await until('its recovery', async () => (await probe('healthz')) === 200)
   })
 
-  describe('the manager', () => {
+  describe('ServiceManager', () => {
     const lines: unknown[] = []
     const note = (fields: object) => void lines.push(fields)
     const log = { debug: note, info: note, warn: note, error: note }
@@ -115,7 +115,7 @@ describe('under a service manager', function () {
       await manager?.stopping()
     })
 
-    it('is absent if nothing listens, and its watchdog is not for another process', async () => {
+    it('is undefined without NOTIFY_SOCKET, and ignores the watchdog of another process', async () => {
       assert.equal(ServiceManager.of({}, log), undefined)
       const env = { NOTIFY_SOCKET: notifySocket.path, WATCHDOG_USEC: '30000', WATCHDOG_PID: '1' }
       managerWith(env)
@@ -125,7 +125,7 @@ describe('under a service manager', function () {
       assert.equal(notifySocket.count('WATCHDOG=1'), 0)
     })
 
-    it('reports once in the log if the manager cannot be reached, and continues', async () => {
+    it('logs once if the notify socket is unreachable, and continues', async () => {
       lines.length = 0
       const env = { NOTIFY_SOCKET: path.join(dir, 'nobody'), WATCHDOG_USEC: '300000' }
       managerWith(env)

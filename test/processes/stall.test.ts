@@ -22,7 +22,7 @@ describe('a daemon that stalled', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('reports it in log, status and doctor with the duration, and needs nobody for that', async () => {
+  it('reports the stall and its duration in log, status and doctor, even without peers', async () => {
     const a = await fleet().start()
     a.pause()
     await pause(STALL_MS)
@@ -46,7 +46,7 @@ describe('a daemon that stalled', function () {
     assert.equal((ran as { code?: number }).code, undefined, ran.stdout)
   })
 
-  it('does not blame the peer whose answer was unread meanwhile', async () => {
+  it('does not time out a peer whose response was waiting in the socket buffer', async () => {
     const [a, b] = await fleet().startMany(2, settings)
     const since = (await b!.peer(a!))!.connectedAt
     // b asks a peer that does not answer yet, and is stopped while it waits.
@@ -69,7 +69,7 @@ describe('a daemon that stalled', function () {
     await until('a to have it', async () => (await a!.client.get(bytes('k'))).found)
   })
 
-  it('is not confused with a peer that does not answer', async () => {
+  it('is distinguished from an unresponsive peer, whose session does time out', async () => {
     const [a, b] = await fleet().startMany(2, settings)
     const before = await failed(b!)
     a!.pause()

@@ -10,7 +10,7 @@ describe('status of a fleet of processes', function () {
   this.timeout(90_000)
   const fleet = useFleet()
 
-  it('says that a paused peer does not answer, until it continues', async () => {
+  it('reports a paused peer as unresponsive until it resumes', async () => {
     const [a, b] = await fleet().startMany(2)
     b!.pause()
     try {
@@ -28,7 +28,7 @@ describe('status of a fleet of processes', function () {
     })
   })
 
-  it('is no longer complete when no peer can confirm it', async () => {
+  it('becomes "complete-as-of" when the last peer stops', async () => {
     const [a, b] = await fleet().startMany(2, NOTHING_HAPPENS)
     await until('b to be complete', async () => {
       return (await b!.client.status()).completeness.state === 'complete'

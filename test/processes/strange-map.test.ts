@@ -1,4 +1,7 @@
-/** `hearsay import` takes whatever `hearsay export` writes, and gives the same map: also one that nobody would make on purpose. */
+/**
+ * `hearsay import` restores whatever `hearsay export` writes, including pathological keys and
+ * values.
+ */
 import assert from 'node:assert/strict'
 import { readFileSync, statSync } from 'node:fs'
 import type { Mutation } from '../../src/api/daemon.ts'
@@ -90,7 +93,7 @@ describe('export, then import', function () {
     )
   }
 
-  it('is the same map', async () => {
+  it('reproduces a map of pathological keys, values and siblings', async () => {
     const networkKey = fleet().networkKey().file
     const own = { settings: { networkKey } }
     const [a, b] = [await fleet().start(own), await fleet().start(own)]

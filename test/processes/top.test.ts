@@ -98,7 +98,7 @@ describe('hearsay top', function () {
     assert.equal(after.trim(), '')
   }
 
-  it('shows the daemon and its peers as they are, and ends at q', async () => {
+  it('shows the live state of the daemon and its peers, and quits on q', async () => {
     const [a, b] = await fleet().startMany(2)
     terminal = new Terminal(a!)
     await terminal.seen(/^b +agrees +0/)
@@ -115,7 +115,7 @@ describe('hearsay top', function () {
     restored()
   })
 
-  it('restores the screen at Ctrl-C and at every signal', async () => {
+  it('restores the screen on Ctrl-C, SIGTERM and SIGHUP', async () => {
     const a = await fleet().start()
     terminal = new Terminal(a)
     await terminal.seen(/^map/)
@@ -136,7 +136,7 @@ describe('hearsay top', function () {
     }
   })
 
-  it('restores the screen at Ctrl-Z, and shows its own again afterwards', async () => {
+  it('restores the screen on Ctrl-Z, and redraws on resume', async () => {
     const a = await fleet().start()
     terminal = new Terminal(a)
     await terminal.seen(/^map/)
@@ -157,7 +157,7 @@ describe('hearsay top', function () {
     restored()
   })
 
-  it('continues while the daemon is away, says so, and shows its next run', async () => {
+  it('reports a stopped daemon, and reconnects after its restart', async () => {
     const a = await fleet().start()
     terminal = new Terminal(a, 'rows 12 cols 60')
     await terminal.seen(/^map/)
@@ -171,7 +171,7 @@ describe('hearsay top', function () {
     restored()
   })
 
-  it('says that the daemon is paused, and still ends at q', async () => {
+  it('reports a paused daemon, and still quits on q', async () => {
     const a = await fleet().start()
     terminal = new Terminal(a)
     await terminal.seen(/^map/)
@@ -186,7 +186,7 @@ describe('hearsay top', function () {
     restored()
   })
 
-  it('prints a single frame for a pipe with --once, and refuses a pipe without', async () => {
+  it('prints a single frame with --once, and rejects a pipe without --once', async () => {
     const [a] = await fleet().startMany(2)
     const run = (...args: string[]) =>
       spawnSync(process.execPath, [BIN, '--socket', a!.socket, 'top', ...args], {

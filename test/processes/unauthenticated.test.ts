@@ -34,7 +34,7 @@ const prefixed = (text: string): Buffer =>
   Buffer.concat([Buffer.of(text.length + 1), Buffer.from(`${text}\n`)])
 const MULTISTREAM = prefixed('/multistream/1.0.0')
 
-describe('strangers', function () {
+describe('unauthenticated clients', function () {
   this.timeout(120_000)
   const fleet = useFleet()
   let key: NetworkKey
@@ -114,7 +114,7 @@ describe('strangers', function () {
     return { address, received: () => Buffer.concat(received) }
   }
 
-  it('learn the label of the network key, whatever they ask for, and nothing about the map', async () => {
+  it('learn at most the label of the network key, and nothing about the map', async () => {
     const label = `/noise/hearsay/${labelOf(key.secrets[0])}`
     const asked = [
       '/noise',
@@ -142,7 +142,7 @@ describe('strangers', function () {
     assert.ok(transport.connectionsInbound > answers.length)
   })
 
-  it('that use the label without the secret get one message of the handshake', async () => {
+  it('that use the label without the secret get only one handshake message', async () => {
     const { address, received } = await wiretap()
     const outsider = await createNode({
       privateKey: await generateKeyPair('Ed25519'),
@@ -173,7 +173,7 @@ describe('strangers', function () {
     assert.equal((await daemon.client.status()).transport.handshakesInbound, 1)
   })
 
-  it('that keep very many connections open keep no member out for long', async () => {
+  it('that hold many idle connections do not lock out a member, and are disconnected', async () => {
     const sockets = Array.from({ length: IDLE_CONNECTIONS }, () =>
       connect({ port: port(), host: '127.0.0.1' }),
     )

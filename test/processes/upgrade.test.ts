@@ -26,7 +26,7 @@ describe('an upgrade under a running daemon', function () {
     rmSync(installed, { recursive: true })
   })
 
-  it('lets it continue; a request that needs a removed file says that it must be restarted', async () => {
+  it('keeps it running, and requests that need a removed file fail with PROGRAM_REPLACED', async () => {
     const program = path.join(installed, 'bin', 'hearsayd')
     const daemon = await fleet.start({ program })
     rmSync(path.join(installed, bundle), { recursive: true })

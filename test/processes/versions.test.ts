@@ -41,7 +41,7 @@ describe('versions', function () {
     }
   }
 
-  it('one ahead: each reads the other, and what only the later one understands passes through the earlier one unchanged', async () => {
+  it('one apart interoperate, and the older one relays unknown items unchanged', async () => {
     const daemons = await chain()
     const [today, next, other] = daemons
     await today.client.put(bytes('from-today'), bytes('t'))
@@ -80,7 +80,7 @@ describe('versions', function () {
     await noComplaint(daemons)
   })
 
-  it('one ahead: this build keeps unknown items over a restart, and repair gives them to a new daemon', async () => {
+  it('one apart: the older one keeps unknown items across a restart, and passes them on by repair', async () => {
     const [today, next, other] = await chain()
     await other.stop()
     for (let i = 0; i < 20; i++) await next.client.put(bytes(`next/${i}`), bytes(`value ${i}`))
@@ -99,7 +99,7 @@ describe('versions', function () {
     await noComplaint([today, other])
   })
 
-  it('without a common version refuse each other, and both report it', async () => {
+  it('without a common format reject each other, and both log it', async () => {
     const program = buildNextVersion(path.join(fleet().dir, 'next'), { onlyNext: true })
     const today = await fleet().start({ name: 'today' })
     const next = await fleet().start({

@@ -8,7 +8,7 @@ describe('waiting for other daemons, with processes', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('a write waits for other disks, and names the daemons that have it if they are too few', async () => {
+  it('a write waits for replicas, and names those that confirmed if they are too few', async () => {
     const [a, b, c] = await fleet().startMany(3)
     const put = await hearsay(a!, 'put', 'k', '1', '--wait', '2', '--json')
     assert.equal(put.code, 0, put.err)

@@ -31,7 +31,7 @@ describe('a watch over a restart', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('is told what changed and what was deleted, and nothing else', async () => {
+  it('receives only the changes and deletes since its cursor', async () => {
     const daemon = await fleet().start()
     const { client } = daemon
     const put = (key: string, value: string): Promise<unknown> =>
@@ -51,7 +51,7 @@ describe('a watch over a restart', function () {
     assert.deepEqual((await missed(daemon, cursor)).told, [])
   })
 
-  it('begins again when the data directory was put back to an earlier state', async () => {
+  it('resends the whole map if the data directory was rolled back', async () => {
     const daemon = await fleet().start()
     await daemon.client.put(bytes('w/kept'), bytes('1'))
     const early = await missed(daemon, '')
@@ -71,7 +71,7 @@ describe('a watch over a restart', function () {
     assert.deepEqual((await missed(daemon, early.cursor)).told, ['w/new=1'])
   })
 
-  it('goes on by itself on the command line, and says so', async () => {
+  it('resumes automatically in the CLI, and reports the reconnect', async () => {
     const daemon = await fleet().start()
     const home = new Home()
     try {

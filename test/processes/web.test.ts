@@ -120,7 +120,7 @@ describe('hearsay web', function () {
       await outsider.close()
     })
 
-    it('gives its token to no other server of the machine', async () => {
+    it('does not leak its token to another server on the same host', async () => {
       const other = createServer(({ headers }, answer) => answer.end(JSON.stringify(headers)))
       await once(other.listen(0, '127.0.0.1'), 'listening')
       const tab = await page.context().newPage()
@@ -134,7 +134,7 @@ describe('hearsay web', function () {
       }
     })
 
-    it('shows a partition, the siblings after it, and resolves them, without being loaded again', async () => {
+    it('shows a partition and the resulting siblings, and resolves them, without a page reload', async () => {
       const [berlin, , rome] = stage.daemons as [TestDaemon, TestDaemon, TestDaemon]
       await page.evaluate(() => Object.assign(globalThis, { isSame: true }))
       await stage.isolate(rome)
@@ -160,7 +160,7 @@ describe('hearsay web', function () {
       assert.equal(await page.evaluate(() => 'isSame' in globalThis), true)
     })
 
-    it('shows text of users as text, and changes as they happen', async () => {
+    it('escapes HTML in keys and values, and updates live', async () => {
       const { client } = stage.daemons[1]!
       const text = `<b>bold<img src=x onerror="document.title='run'">`
       await open('#map/')
@@ -197,7 +197,7 @@ describe('hearsay web', function () {
       await open('#map/')
     })
 
-    it('does not claim the same data since a time before the lag in its chart', async () => {
+    it('never dates convergence earlier than the last lag in its chart', async () => {
       const now = Date.now()
       const samples = [7, 0].map((lackedElsewhere, i) => {
         const at = now - 20_000 + i * 10_000
@@ -242,7 +242,7 @@ describe('hearsay web', function () {
       await page.getByRole('option', { name: 'ranks/ 2 keys' }).waitFor()
     })
 
-    it('edits a field in place in another database, and keeps a value that came meanwhile', async () => {
+    it('edits a field in place in another database, and keeps a concurrent value as a sibling', async () => {
       const { client } = stage.daemons[0]!
       const key = Buffer.from(`${prefixOf(10)}cart`, 'latin1')
       const hset = (value: string) =>
@@ -268,7 +268,7 @@ describe('hearsay web', function () {
       await open('#map/')
     })
 
-    it('writes, and deletes after a question', async () => {
+    it('writes a key, and deletes it after a confirmation', async () => {
       const { client } = stage.daemons[0]!
       await page.getByRole('button', { name: 'New key' }).click()
       await page.getByRole('textbox', { name: 'Key', exact: true }).fill('config/color')
@@ -284,7 +284,7 @@ describe('hearsay web', function () {
     })
   })
 
-  describe('refuses', () => {
+  describe('rejects', () => {
     /** The status of an answer; `authorization` is that of the page unless it is given. */
     async function statusOf(
       target: string,
@@ -306,13 +306,13 @@ describe('hearsay web', function () {
       return answer.statusCode
     }
 
-    it('who does not have the link', async () => {
+    it('requests without the token of the link', async () => {
       assert.equal(await statusOf('/v1/status'), 200)
       assert.equal(await statusOf('/v1/status', { authorization: '' }), 403)
       assert.equal(await statusOf('/v1/status', { authorization: 'Bearer wrong' }), 403)
     })
 
-    it('another name of the server, and other pages', async () => {
+    it('a foreign Host header, and cross-origin requests', async () => {
       const { origin } = new URL(link)
       assert.equal(await statusOf('/v1/status', { host: 'example.org' }), 403)
       assert.equal(await statusOf('/v1/status', { origin: 'http://127.0.0.1:1' }), 403)
@@ -321,11 +321,11 @@ describe('hearsay web', function () {
       assert.equal(await statusOf('/v1/batch', { origin }, 'POST'), 200)
     })
 
-    it('what the page does not need', async () => {
+    it('routes that the page does not need', async () => {
       assert.equal(await statusOf('/v1/snapshot'), 404)
     })
 
-    it('to be framed, and scripts from elsewhere', async () => {
+    it('framing and third-party scripts, by Content-Security-Policy', async () => {
       const { headers } = await fetch(link)
       const policy = headers.get('content-security-policy') ?? ''
       assert.match(policy, /default-src 'none'; script-src 'self'; style-src 'self'/)
