@@ -64,7 +64,7 @@ describe('a fleet that changes', function () {
       return { hub, a, b }
     }
 
-    it('confirms writes and fresh reads across the hub, and names only who is away', async () => {
+    it('confirms writes and fresh reads across the hub, and names only the absent member in errors', async () => {
       const { hub, a, b } = await star()
       const on = await a.waits.confirm(KEY, await a.put(KEY, VALUE), { peers: 2, ...TIMEOUT })
       assert.deepEqual(on.sort(), [hub.peerId, b.peerId].sort())
@@ -83,7 +83,7 @@ describe('a fleet that changes', function () {
       })
     })
 
-    it('knows the secrets of a daemon behind the hub', async () => {
+    it('learns which key secrets a daemon behind the hub accepts', async () => {
       const key = formatNetworkKey(newNetworkKey())
       const { a, b } = await star((name) => {
         writeFileSync(daemons.path(`${name}.key`), key, { mode: 0o600 })
@@ -98,7 +98,7 @@ describe('a fleet that changes', function () {
       assert.deepEqual(a.membership.networkKey().others, [{ peer: b.peerId, labels }])
     })
 
-    it('brings every message to more spokes than a usual mesh has', async () => {
+    it('delivers every Pub/Sub message to more spokes than the gossip mesh degree', async () => {
       const hub = await daemons.start('hub')
       const names = Array.from({ length: 16 }, (_, i) => `s${i}`)
       for (const name of names) await join(name, hub, DIALS_ONLY)
@@ -132,7 +132,7 @@ describe('a fleet that changes', function () {
       }
     })
 
-    it('is compared no more often than it allows, if it is metered', async () => {
+    it("compares digests with a metered spoke only at that spoke's own interval", async () => {
       const { repair } = defaultConfig('')
       const { a, b } = await star((name) => ({
         repair: { ...repair, pullDelay: 0, interval: name === 'hub' ? 100 : 3_600_000 },
@@ -146,7 +146,7 @@ describe('a fleet that changes', function () {
       assert.ok(times.get(a)!.size < 10)
     })
 
-    it('names the limit of a full hub on both sides', async () => {
+    it('reports connections.max of a full hub on both sides', async () => {
       const { hub } = await star((name) =>
         name === 'hub' ? { connections: { ...connections, max: 2 } } : {},
       )
@@ -158,7 +158,7 @@ describe('a fleet that changes', function () {
       }
     })
 
-    it('forgets a dead member everywhere, from any member, and takes it back with its data', async () => {
+    it('forgets a dead member fleet-wide from any member, and readmits it when it returns', async () => {
       const { hub, a, b } = await star()
       await b.stop()
       await sees(a, 'a self', 'b away', 'hub linked')
@@ -171,7 +171,7 @@ describe('a fleet that changes', function () {
   })
 
   describe('with a member that leaves', () => {
-    it('keeps its last writes, and neither misses nor dials it until it returns', async () => {
+    it('keeps its last writes, and drops it from member list and address book until it returns', async () => {
       const a = await daemons.start('a')
       const b = await join('b', a)
       const c = await join('c', a)
@@ -193,7 +193,7 @@ describe('a fleet that changes', function () {
       assert.ok(back.get(KEY))
     })
 
-    it('raises no alarm if it was the bootstrap peer, and had nothing to hand over', async () => {
+    it('does not report it missing if it was the bootstrap peer, and had nothing to drain', async () => {
       const a = await daemons.start('a', { members: { leaveOnStop: true } })
       const [b, c] = [await join('b', a), await join('c', a)]
       await until('b to have noted where a answers', () =>
@@ -206,7 +206,7 @@ describe('a fleet that changes', function () {
       await sees(b, 'b self', 'c linked')
     })
 
-    it('is complete and fresh as its last member, but after a restart looks for its bootstrap peer', async () => {
+    it('leaves the last member complete and fresh, until a restart makes that seek its bootstrap peer', async () => {
       const a = await daemons.start('a', { repair: QUICK })
       const settings = { repair: QUICK, bootstrap: (await a.status()).addresses }
       const b = await daemons.start('b', settings)
@@ -221,7 +221,7 @@ describe('a fleet that changes', function () {
       await assert.rejects(again.waits.freshen({ staleMs: 0, ...TIMEOUT }), { code: 'TOO_STALE' })
     })
 
-    it('forgets a silent member after the time of the setting, but not that it had a fleet', async () => {
+    it('forgets a silent member after forgetAfter, but still does not claim convergence alone', async () => {
       const settings = { members: { forgetAfter: 3_000 } }
       let a = await daemons.start('a', settings)
       const b = await join('b', a)
@@ -284,7 +284,7 @@ describe('a fleet that changes', function () {
     const waitsFor = (at: Daemon, text: RegExp): Promise<unknown> =>
       until(String(text), async () => text.test(await problems(at)))
 
-    it('is complete when enough have met and every address has answered', async () => {
+    it('becomes complete once bootstrapExpect daemons have met and every address has answered', async () => {
       listed = [2, 3]
       const pods = [await pod(2), await pod(3)]
       await waitsFor(pods[0]!, /2 of 3 expected daemons have met, waiting for 1 more\.$/)
@@ -301,7 +301,7 @@ describe('a fleet that changes', function () {
       assert.equal((await pods[0]!.status()).formation, undefined)
     })
 
-    it('copies an existing fleet, and founds none while that is away', async () => {
+    it('copies an existing fleet, and does not bootstrap a new one while that is offline', async () => {
       listed = [2]
       const old = await pod(2, { bootstrapExpect: 1 })
       await until('the first to be ready', () => isReady(old))
@@ -319,7 +319,7 @@ describe('a fleet that changes', function () {
       }
     })
 
-    it('joins two fleets when the name comes to list both', async () => {
+    it('merges two fleets once the name resolves to both', async () => {
       listed = [2, 3]
       const first = { first: true }
       const [a] = [await pod(2, first), await pod(3, first)]
@@ -331,7 +331,7 @@ describe('a fleet that changes', function () {
       await until('the write of the other fleet', () => far.get(KEY) !== undefined)
     })
 
-    it('is a whole fleet after a restart if the name lists only itself', async () => {
+    it('is complete alone after a restart if the name resolves only to itself', async () => {
       listed = [2]
       const settings = { bootstrapExpect: 1, repair: QUICK }
       const only = await pod(2, settings)
@@ -341,7 +341,7 @@ describe('a fleet that changes', function () {
       await isContentAlone(await pod(2, settings))
     })
 
-    it('refuses first beside bootstrapExpect', async () => {
+    it('rejects `first` together with bootstrapExpect', async () => {
       await assert.rejects(pod(2, { first: true, bootstrapExpect: 3 }), { code: 'BAD_CONFIG' })
     })
   })

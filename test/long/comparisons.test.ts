@@ -34,10 +34,10 @@ function settledFleet(): Fleet {
   return fleet
 }
 
-describe('comparisons', function () {
+describe('digest comparisons', function () {
   this.timeout(60_000)
 
-  it('four peers in each interval, however many there are', () => {
+  it('involve about four peers per interval, whatever the size of the fleet', () => {
     const fleet = settledFleet()
     const counts = countMessages(fleet)
     fleet.pass(INTERVALS * SETTINGS.repair.interval)
@@ -46,7 +46,7 @@ describe('comparisons', function () {
     assert.ok(exchanges >= EXCHANGES_MAX / 4, `${exchanges} exchanges`)
   })
 
-  it('at most twice as many while all daemons write continuously and gossip works', () => {
+  it('at most double while all daemons write continuously and gossip works', () => {
     const fleet = settledFleet()
     for (let i = 0; i < 500; i++) {
       put(fleet, fleet.random.pick(fleet.nodes), `before ${i}`)
@@ -62,7 +62,7 @@ describe('comparisons', function () {
     assert.ok(exchanges <= 2 * EXCHANGES_MAX, `${exchanges} exchanges`)
   })
 
-  it('a daemon that is behind several peers pulls from one after the other, without a pause', () => {
+  it('let a lagging daemon pull from several peers back to back', () => {
     const fleet = new Fleet({ seed: 1, nodes: 4 })
     const [late, ...others] = fleet.nodes as [SimNode, ...SimNode[]]
     fleet.startAll()

@@ -136,7 +136,7 @@ function runSeed(seed: number): Run {
 }
 
 describe('converged', () => {
-  it(`never lies in ${SEEDS} fleets, and says yes when it may`, function () {
+  it(`gives no false yes in ${SEEDS} faulty fleets, and answers yes once they heal`, function () {
     this.timeout(0)
     let yes = 0
     let no = 0

@@ -97,7 +97,7 @@ describe('dissemination', function () {
     return (after.copies - before.copies) / (after.deliveries - before.deliveries)
   }
 
-  it(`of ${DAEMONS} daemons is as simulated`, async () => {
+  it(`among ${DAEMONS} real daemons has the message redundancy that the simulator predicts`, async () => {
     await start()
     const links = await settled()
     const real = await realCopies()

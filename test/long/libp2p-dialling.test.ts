@@ -61,7 +61,7 @@ describe('libp2p transport', () => {
       assert.deepEqual(a.transport.addresses(), [`${announce[0]}/p2p/${a.self}`])
     })
 
-    it('lists first the address in the network from which a peer connected', async () => {
+    it('lists first the address in the network that the peer connected from', async () => {
       const nowhere = Array.from({ length: 12 }, (_, i) => `/ip4/127.0.1.${i + 1}/tcp/9`)
       const listen = [`/ip4/127.0.0.1/tcp/${await freePort()}`]
       const a = await net.fleetPeer('a')
@@ -72,7 +72,7 @@ describe('libp2p transport', () => {
       assert.deepEqual(known(), [...listen, ...nowhere])
     })
 
-    it('asks a peer for its addresses until it answers', async () => {
+    it('retries the identify request until the peer responds', async () => {
       const a = await net.fleetPeer('a')
       const raw = await net.rawPeer(await generateKeyPair('Ed25519'))
       const protocol = '/ipfs/id/1.0.0'
@@ -94,7 +94,7 @@ describe('libp2p transport', () => {
       assert.equal(asked, 3)
     })
 
-    it('reports that another peer answers than the one in the address', async () => {
+    it('rejects a connection if the peer id differs from the one in the address', async () => {
       const [a, b, c] = [
         await net.world.peer('a'),
         await net.world.peer('b'),
@@ -109,7 +109,7 @@ describe('libp2p transport', () => {
   })
 
   describe('dialling', () => {
-    it('finds a bootstrap peer that starts late, without its id, and finds it again', async () => {
+    it('retries a bootstrap address without a peer id until a peer starts there, also a new one', async () => {
       const port = await freePort()
       const listen = [`/ip4/127.0.0.1/tcp/${port}`]
       const a = await net.world.peer('a', { bootstrap: listen })
@@ -125,7 +125,7 @@ describe('libp2p transport', () => {
       await linked(a, c)
     })
 
-    it('gives up an address that does not answer, but waits for a slow peer', async () => {
+    it('times out on an unresponsive address, but waits for a slow peer', async () => {
       const b = await net.world.peer('b')
       const slow = await net.proxyTo(b.address)
       slow.hold()
@@ -138,7 +138,7 @@ describe('libp2p transport', () => {
       assert.equal(await slowly, b.self)
     })
 
-    it('remembers peers over a restart, but no damaged entries', async () => {
+    it('persists its address book across a restart, and moves a corrupt file aside', async () => {
       const addressBookFile = join(await net.directory(), 'peers.json')
       const a = await net.world.peer('a', { addressBookFile })
       const b = await net.world.peer('b')
@@ -172,7 +172,7 @@ describe('libp2p transport', () => {
       ])
     })
 
-    it('uses its last port again if any port is allowed, unless another program has it', async () => {
+    it('reuses its last port when it listens on port 0, unless that port is taken', async () => {
       const addressBookFile = join(await net.directory(), 'peers.json')
       const start = async (): Promise<string> => {
         const listen = ['/ip4/127.0.0.1/tcp/0']
@@ -203,7 +203,7 @@ describe('libp2p transport', () => {
       )
     })
 
-    it('notices another process with its own identity, on both sides', async () => {
+    it('detects another process with its own identity, on both sides', async () => {
       const original = await net.world.peer('a')
       const duplicates: { address: string; startedLater: boolean }[][] = [[], []]
       const log: LogLine[] = []
@@ -253,7 +253,7 @@ describe('libp2p transport', () => {
       }
     })
 
-    it('changes nothing when it is told to connect to an address of a linked peer', async () => {
+    it('keeps the existing link when it dials a second address of a connected peer', async () => {
       const [a, b] = [await net.world.peer('a'), await net.world.peer('b')]
       const proxy = await net.proxyTo(b.address)
       await a.transport.connect(b.address)
@@ -265,7 +265,7 @@ describe('libp2p transport', () => {
       assert.deepEqual([...a.events, ...b.events], [`up ${b.self}`, `up ${a.self}`])
     })
 
-    it('links again after a reset of the connection', async () => {
+    it('reconnects after a connection reset', async () => {
       const [a, b] = [await net.world.peer('a'), await net.world.peer('b')]
       const proxy = await net.proxyTo(b.address)
       await a.transport.connect(proxy.address)
@@ -277,7 +277,7 @@ describe('libp2p transport', () => {
       await net.gossipFlows(b, a)
     })
 
-    it('does not dial a peer that must wait, but dials others', async () => {
+    it('does not dial a peer during its backoff, but dials others', async () => {
       const dead = `/ip4/127.0.0.1/tcp/${await freePort()}`
       const b = await net.world.peer('b')
       const a = await net.world.peer('a', { bootstrap: [b.address, dead] })
@@ -294,7 +294,7 @@ describe('libp2p transport', () => {
       await linked(a, b)
     })
 
-    it('works without its bootstrap peer, because peers tell each other about their neighbours', async () => {
+    it('survives the loss of its bootstrap peer, through peer exchange', async () => {
       const tuning = { exchangePeers: true }
       const hub = await net.world.peer('hub', { tuning })
       const options = { tuning, bootstrap: [hub.address] }
@@ -308,7 +308,7 @@ describe('libp2p transport', () => {
       await net.gossipFlows(c, b)
     })
 
-    it('gives up surplus links of a hub, and all remain one mesh', async function () {
+    it('prunes the surplus links of a hub, and the mesh stays connected', async function () {
       this.timeout(60_000)
       const tuning = {
         exchangePeers: true,
@@ -333,7 +333,7 @@ describe('libp2p transport', () => {
       for (const to of all) if (to !== others[0]) await net.gossipFlows(others[0]!, to)
     })
 
-    it('is not harmed by an invalid list of peers', async () => {
+    it('ignores invalid peer exchange messages', async () => {
       const telling = (...peers: object[]): string =>
         JSON.stringify({ links: 1, accepts: [], peers })
       const a = await net.world.peer('a', { tuning: { exchangePeers: true } })
@@ -366,7 +366,7 @@ describe('libp2p transport', () => {
       )
     })
 
-    it('remembers who answered at its configured addresses, and at no others', async () => {
+    it('records which peer answered at a bootstrap address, but not at other addresses', async () => {
       const [b, c] = [await net.world.peer('b'), await net.world.peer('c')]
       const a = await net.fleetPeer('a', { bootstrap: [b.address] })
       await linked(a, b)

@@ -44,7 +44,7 @@ describe('libp2p transport', () => {
     ]
     for (const breakage of breakages) {
       for (const leads of [true, false]) {
-        it(`heals when ${breakage.what}, ${leads ? 'leading' : 'following'}`, async () => {
+        it(`recovers when ${breakage.what}, ${leads ? 'leading' : 'following'}`, async () => {
           const a = await net.world.peer('a')
           const raw = await net.rawPeer(await keyThat(!leads, a.self))
           const heard: string[] = []
@@ -78,7 +78,7 @@ describe('libp2p transport', () => {
       }
     }
 
-    it('carries what applications say beside what the map says, also through another peer', async () => {
+    it('carries Pub/Sub messages apart from map gossip, also through a relaying peer', async () => {
       const allowed = (peer: string): boolean => peer !== excluded
       const excluded = String(peerIdFromPrivateKey(await net.world.key('c')))
       const hub = await net.fleetPeer('hub')
@@ -102,7 +102,7 @@ describe('libp2p transport', () => {
       assert.equal(b.transport.counters().messagesDropped, before + 1)
     })
 
-    it('reaches a fleet behind one address', async () => {
+    it('reaches many peers that share one IP address', async () => {
       const hub = await net.world.peer('hub')
       const leaves = await Promise.all(
         Array.from({ length: 14 }, (_, i) =>
@@ -160,7 +160,7 @@ describe('libp2p transport', () => {
       },
     ]
     for (const { what, bytes, reason, close } of misdeeds) {
-      it(`ends the link to one that sends ${what}`, async () => {
+      it(`are disconnected for sending ${what}`, async () => {
         const a = await net.world.peer('a')
         const good = await net.world.peer('good')
         await a.transport.connect(good.address)
@@ -183,7 +183,7 @@ describe('libp2p transport', () => {
       })
     }
 
-    it('keeps no more for a peer that does not read than the queue allows', async () => {
+    it('cannot make the sender buffer more than the queue limit by not reading', async () => {
       const a = await net.world.peer('a', { tuning: { sendStallMs: 1_000 } })
       const raw = await net.rawPeer(await generateKeyPair('Ed25519'))
       const { back } = await raw.link(await raw.dial(a.address))
@@ -213,7 +213,7 @@ describe('libp2p transport', () => {
       assert.ok(messagesDropped + messagesSent <= taken + refused)
     })
 
-    it('opens a lost link again on the same connection', async () => {
+    it('get a new link on the same connection after they reset its stream', async () => {
       const a = await net.world.peer('a')
       const raw = await net.rawPeer(await keyThat(false, a.self))
       const connection = await raw.dial(a.address)
@@ -229,7 +229,7 @@ describe('libp2p transport', () => {
       assert.equal(raw.node.getConnections().length, 1)
     })
 
-    it('hangs up on a peer that does not read why', async () => {
+    it('are disconnected even if they do not read the reason', async () => {
       const a = await net.world.peer('a')
       const raw = await net.rawPeer(await generateKeyPair('Ed25519'))
       const { back } = await raw.link(await raw.dial(a.address))
@@ -241,7 +241,7 @@ describe('libp2p transport', () => {
       await until('the end of the connection', () => raw.node.getConnections().length === 0)
     })
 
-    it('gives up a peer that answers the handshake but opens no link', async () => {
+    it('are disconnected if they complete the handshake but open no link', async () => {
       const tuning = { linkSetupMs: 300 }
       for (const leads of [true, false]) {
         const a = await net.world.peer(`a${leads}`, { tuning })
@@ -253,7 +253,7 @@ describe('libp2p transport', () => {
     })
   })
 
-  it('logs a bug of its user, and goes on', async () => {
+  it('logs an exception of a handler, and keeps the link', async () => {
     const [a, b] = [await net.world.peer('a'), await net.world.peer('b')]
     await a.transport.connect(b.address)
     await linked(a, b)
@@ -270,7 +270,7 @@ describe('libp2p transport', () => {
   })
 
   describe('resources', () => {
-    it('accepts no more connections than it may have', async () => {
+    it('accepts no more connections than connectionsMax', async () => {
       const a = await net.world.peer('a', { tuning: { connectionsMax: 2 } })
       const [b, c, d] = [
         await net.world.peer('b'),
@@ -298,7 +298,7 @@ describe('libp2p transport', () => {
       await until('everything gone', () => resources() <= before)
     })
 
-    it('does not collect listeners over many links', async () => {
+    it('leaks no listeners over many reconnects', async () => {
       const warnings: Error[] = []
       const onWarning = (warning: Error): void => {
         warnings.push(warning)
@@ -318,7 +318,7 @@ describe('libp2p transport', () => {
       )
     })
 
-    it('fails to start without leaving anything behind', async () => {
+    it('can be closed after a failed start', async () => {
       const a = await net.world.peer('a')
       const transport = createLibp2pTransport({
         privateKey: await generateKeyPair('Ed25519'),

@@ -1,4 +1,4 @@
-/** If this process was stopped for a while, that does not count as a failure of a peer. */
+/** A stall of this process does not count as a timeout of a peer. */
 import assert from 'node:assert/strict'
 import { getEventListeners, once } from 'node:events'
 import { connect, createServer } from 'node:net'
@@ -14,15 +14,15 @@ function stall(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 }
 
-describe('patience', () => {
-  it('ends in time without a stall, and not earlier', async () => {
+describe('a stall-aware timeout', () => {
+  it('does not fire early', async () => {
     const begun = performance.now()
     await new Promise<void>((resolve) => awakeTimeout(60, resolve))
     // Timers count whole milliseconds.
     assert.ok(performance.now() - begun >= 59)
   })
 
-  it('does not end when it was cancelled', async () => {
+  it('does not fire after it was cancelled', async () => {
     let expired = false
     const cancel = awakeTimeout(20, () => (expired = true))
     cancel()
@@ -30,7 +30,7 @@ describe('patience', () => {
     assert.equal(expired, false)
   })
 
-  it('a plain timer runs before data from a stall is read, a stall-aware one after it', async () => {
+  it('fires after data that arrived during a stall is read, unlike a plain timer', async () => {
     const order: string[] = []
     const server = createServer((socket) => socket.end('answer')).listen(0, '127.0.0.1')
     await once(server, 'listening')
@@ -51,7 +51,7 @@ describe('patience', () => {
     assert.deepEqual(order, ['plain', 'answer', 'patient'])
   })
 
-  it('a signal aborts with a TimeoutError, but not after it was cleared', async () => {
+  it('aborts its signal with a TimeoutError, unless it was cleared', async () => {
     const first = timeoutSignal(20)
     const second = timeoutSignal(20)
     second.clear()
@@ -80,7 +80,7 @@ describe('a stall-aware signal', () => {
     })
   }
 
-  it('aborts with another signal, and leaves no listener on that', () => {
+  it('aborts with its parent signal, and leaves no listener on it', () => {
     const closing = new AbortController()
     const { signal, clear } = timeoutSignal(1_000, closing.signal)
     closing.abort('stopping')
@@ -114,7 +114,7 @@ describe('keep-alive', function () {
     }
   })
 
-  it('keeps a connection that talks, and pings one that is quiet', async () => {
+  it('keeps a busy connection, and pings an idle one', async () => {
     const [b, c] = [await world.peer('b', { tuning }), await world.peer('c', { tuning })]
     const a = await world.peer('a', { tuning })
     const [talking, quiet] = [await Proxy.start(b.address), await Proxy.start(c.address)]

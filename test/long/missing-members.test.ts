@@ -8,7 +8,7 @@ import { EmbeddedDaemons } from '../support/embedded.ts'
 
 const DAEMONS = 8
 
-describe('members of a fleet that is not linked in full', function () {
+describe('members of a fleet that is not a full mesh', function () {
   this.timeout(120_000)
   const embedded = new EmbeddedDaemons()
   afterEach(() => embedded.end())
@@ -21,7 +21,7 @@ describe('members of a fleet that is not linked in full', function () {
   const others = (one: Daemon): Member[] =>
     one.membership.members().filter(({ state }) => state !== 'self')
 
-  it('misses no daemon that is linked with others, and all miss one that is gone', async () => {
+  it('are not reported missing if they are reachable indirectly, but by all once they stop', async () => {
     const hub = await start('hub', [])
     const { addresses } = await hub.status()
     const daemons = [hub]
@@ -45,7 +45,7 @@ describe('members of a fleet that is not linked in full', function () {
     for (const one of daemons) assert.equal((await one.status()).members?.missing, 1)
   })
 
-  it('forgets nobody because the clock was set', async () => {
+  it('are not forgotten when the clock jumps forward', async () => {
     const a = await start('a', [])
     const b = await start('b', (await a.status()).addresses)
     const isAway = (): boolean => others(a).some(({ state }) => state === 'away')
@@ -62,7 +62,7 @@ describe('members of a fleet that is not linked in full', function () {
     assert.ok(isAway())
   })
 
-  it('forgets by itself what has been away for longer than fourteen days', async () => {
+  it('are forgotten after more than fourteen days of absence', async () => {
     await (await start('a', [])).stop()
     const daysAgo = (days: number): number => Date.now() - days * 24 * 3600 * 1000
     const members = [15, 13, 0].map((days) => ({

@@ -139,15 +139,15 @@ class Model {
   }
 }
 
-describe('neighbourhood', () => {
-  it('is the whole fleet if that is small', () => {
+describe('the overlay network', () => {
+  it('is a full mesh in a small fleet', () => {
     const model = new Model(10, 1)
     model.rounds(3)
     assert.deepEqual(model.degrees(), { min: 9, max: 9 })
   })
 
   for (const count of [20, 100, 250]) {
-    it(`of ${count} that know one address becomes one mesh, with links enough and not too many`, () => {
+    it(`of ${count} peers with one bootstrap address becomes connected, with a bounded degree`, () => {
       const model = new Model(count, count)
       model.rounds(12)
       const { min, max } = model.degrees()
@@ -161,7 +161,7 @@ describe('neighbourhood', () => {
       assert.ok(perPeerAndRound < 0.5, `${perPeerAndRound} dials per peer and round`)
     })
 
-    it(`of ${count} is whole again after a third, and its first address, vanished at once`, () => {
+    it(`of ${count} peers stays connected after a third of them, with the bootstrap peer, fail at once`, () => {
       const model = new Model(count, count + 1)
       model.rounds(12)
       for (const name of model.names.slice(0, Math.ceil(count / 3))) model.kill(name)
@@ -170,7 +170,7 @@ describe('neighbourhood', () => {
       assert.ok(model.degrees().min >= LINKS_MIN)
     })
 
-    it(`of ${count} that was partitioned finds together`, () => {
+    it(`of ${count} peers reconnects after a partition heals`, () => {
       const model = new Model(count, count + 2)
       model.rounds(12)
       const half = (name: string): boolean => Number(name.split('-')[1]) < count / 2
@@ -187,7 +187,7 @@ describe('neighbourhood', () => {
     })
   }
 
-  it('keeps the mesh connected by the ring alone', () => {
+  it('stays connected by its ring links alone', () => {
     const model = new Model(60, 3)
     model.rounds(12)
     for (const name of model.names) {
@@ -216,7 +216,7 @@ describe('neighbourhood', () => {
     }
   })
 
-  it('draws peers in every possible order', () => {
+  it('shuffles peers into every possible order', () => {
     const random = seeded(1)
     const orders = Array.from({ length: 100 }, () => shuffled([1, 2, 3], random).join())
     assert.deepEqual(
@@ -225,7 +225,7 @@ describe('neighbourhood', () => {
     )
   })
 
-  describe('surplus', () => {
+  describe('pruning of surplus links', () => {
     const now = 1_000_000
     const bounds = { wanted: WANTED, max: MAX, graceMs: SPARED_MS }
     const view = (i: number, changes = {}) => ({
@@ -239,7 +239,7 @@ describe('neighbourhood', () => {
     const given = (links: ReturnType<typeof views>) =>
       surplus('self', links, bounds, now, seeded(1))
 
-    it('is given up only above the maximum, a few at a time, and never on the ring', () => {
+    it('happens only above the maximum, two at a time, and never on the ring', () => {
       assert.deepEqual(given(views(MAX)), [])
       assert.equal(given(views(MAX + 1)).length, 2)
       const ring = ringNeighbours(
@@ -253,7 +253,7 @@ describe('neighbourhood', () => {
       }
     })
 
-    it('does not include new links, or links to peers that have few', () => {
+    it('spares new links, and links to peers of low or unknown degree', () => {
       assert.deepEqual(given(views(MAX + 10, { upAt: now - 1000 })), [])
       assert.deepEqual(given(views(MAX + 10, { links: FEW })), [])
       assert.notDeepEqual(given(views(MAX + 10, { links: FEW + 1 })), [])

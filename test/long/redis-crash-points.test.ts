@@ -137,7 +137,7 @@ for (const [format, cases] of [
     }
 
     for (const [fill, command] of cases) {
-      const title = `${command} loses nothing that it keeps, after ${fill.replaceAll(/( \d* ?m\d*( \d+(?= m|;|$))?)+/g, ' …')}`
+      const title = `${command} never loses data that is in both input and result, after ${fill.replaceAll(/( \d* ?m\d*( \d+(?= m|;|$))?)+/g, ' …')}`
       if (!command.includes('STORE')) {
         it(title, async () => {
           await redis.client().say(fill)
@@ -190,7 +190,7 @@ describe('Redis: a large RENAME that is repeated after a crash', () => {
     [zset('a'), 'ZCARD', 'ZRANGE # 0 -1 WITHSCORES'],
     [LIST, 'LLEN', 'LRANGE # 0 -1'],
   ] as const) {
-    it(`keeps the part that was moved: ${read}`, async () => {
+    it(`keeps the elements that were already moved: ${read}`, async () => {
       await say(`${fill}; EXPIRE a 100; ${set('b', 3_000, 4_500)}`)
       const before = await say(read.replace('#', 'a'))
       await crashInRename(size)
@@ -200,19 +200,19 @@ describe('Redis: a large RENAME that is repeated after a crash', () => {
     })
   }
 
-  it('replaces the new key if the old one was filled anew', async () => {
+  it('replaces the destination if the source was recreated', async () => {
     await say(set('a'))
     await crashInRename('SCARD')
     assert.equal(await say('DEL a; SADD a x; RENAME a b; SMEMBERS b'), ':1; :1; +OK; *["x"]')
   })
 
-  it('replaces the new key if that was filled anew', async () => {
+  it('replaces the destination if that was recreated', async () => {
     await say(set('a'))
     await crashInRename('SCARD')
     assert.equal(await say('DEL b; SADD b x; RENAME a b; SISMEMBER b x'), ':1; :1; +OK; :0')
   })
 
-  it('leaves nothing to see of the old key when that is deleted instead', async () => {
+  it('leaves no trace of the source if that is deleted instead', async () => {
     await say(set('a'))
     await crashInRename('SCARD')
     assert.equal(await say('DEL a; KEYS *; DBSIZE'), ':1; *["b"]; :1')

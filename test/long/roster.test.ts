@@ -62,7 +62,7 @@ describe('daemons with a roster', function () {
     return start(name, { join: ticket, ...settings })
   }
 
-  it('keeps a removed machine out, also at a member that was offline, and keeps what it wrote (F3, F4, F8)', async () => {
+  it('rejects a removed machine, also at a member that was offline, and keeps its writes (F3, F4, F8)', async () => {
     const a = await found()
     let away = await add(a, 'away')
     let x = await add(a, 'x')
@@ -104,7 +104,7 @@ describe('daemons with a roster', function () {
     )
   })
 
-  it('removes nothing by an ambiguous name, and only what is meant otherwise', async () => {
+  it('rejects an ambiguous name in a removal, and otherwise removes only the named member or tickets', async () => {
     const a = await found()
     const [away, x] = [await add(a, 'away'), await add(a, 'x')]
     await Promise.all([away.stop(), x.stop()])
@@ -131,7 +131,7 @@ describe('daemons with a roster', function () {
     assert.deepEqual(left(), [['a', 'away'], [20]])
   })
 
-  it('lets nothing wait for a removed member', async () => {
+  it('drops a removed member from every member list and address book', async () => {
     const a = await found()
     const [b, x] = [await add(a, 'b'), await add(a, 'x')]
     await until('b to list x', () => b.membership.members().some(({ name }) => name === 'x'))
@@ -165,7 +165,7 @@ describe('daemons with a roster', function () {
     assert.equal(a.completeness().state, 'complete')
   })
 
-  it('needs the secret of a ticket, and hangs up on a request that is too long (F6)', async () => {
+  it('requires the secret of a ticket, and disconnects on an oversized join request (F6)', async () => {
     const a = await found()
     const { ticket } = await rosterOf(a).invite({ name: 'b' })
     const guessed = formatTicket({ ...parseTicket(ticket), secret: '00'.repeat(32) })
@@ -184,7 +184,7 @@ describe('daemons with a roster', function () {
     assert.deepEqual(names(await start('b', { join: ticket })), ['a', 'b'])
   })
 
-  it('redeems a ticket only where it was made, once, also over a restart (F6)', async () => {
+  it('redeems a ticket only once and only at its issuer, also across a restart (F6)', async () => {
     let a = await found()
     const b = await add(a, 'b')
     copyFileSync(daemons.path('a', 'admin.key'), daemons.path('b', 'admin.key'))
@@ -210,7 +210,7 @@ describe('daemons with a roster', function () {
     await until('a to know e', () => names(a).includes('e'))
   })
 
-  it('refuses a foreign ticket before it is used up', async () => {
+  it('rejects a ticket of another fleet without consuming it', async () => {
     const [a, other] = [await found(), await found('other')]
     const { ticket } = await rosterOf(a).invite({ name: 'x' })
     await other.stop()
@@ -228,7 +228,7 @@ describe('daemons with a roster', function () {
     await arrives(a, 'local')
   })
 
-  it('moves an existing fleet over one daemon at a time, and trusts no admin key that a peer has (F7)', async () => {
+  it('migrates an existing fleet one daemon at a time, and trusts no admin key from a peer (F7)', async () => {
     const networkKey = keyFile()
     const a = await start('a', { networkKey })
     const old = { networkKey, bootstrap: [await addressOf(a)] }
@@ -333,7 +333,7 @@ describe('daemons with a roster', function () {
     assert.equal(rosterOf(await start('b', { join: ticket })).view()!.admin, admin)
   })
 
-  it('does not return to a replaced admin key by a ticket that it has ignored before (F7)', async () => {
+  it('does not revert to a replaced admin key through a ticket that it ignored earlier (F7)', async () => {
     const stolen = await found()
     await (await add(stolen, 'b')).stop()
     const { ticket } = await rosterOf(stolen).invite({ name: 'b' })
@@ -343,7 +343,7 @@ describe('daemons with a roster', function () {
     assert.equal(rosterOf(await start('b', { join: ticket })).view()!.admin, admin)
   })
 
-  it('says that a new ticket does not bring a removed machine back', async () => {
+  it('warns that a new ticket does not readmit a removed machine', async () => {
     const a = await found()
     await (await add(a, 'b')).stop()
     await rosterOf(a).remove({ member: 'b', timeoutMs: 0 })
@@ -351,7 +351,7 @@ describe('daemons with a roster', function () {
     assert.match(warnings.join(), /ticket is ignored.*empty data directory/)
   })
 
-  it('does not take the file of a replaced admin key for the admin key', async () => {
+  it('no longer treats the holder of a replaced admin key as an admin', async () => {
     const a = await found()
     const b = await add(a, 'b')
     await rosterOf(b).init({ newKey: true })
@@ -360,7 +360,7 @@ describe('daemons with a roster', function () {
     assert.deepEqual(isAdmin, [false, true])
   })
 
-  it('joins with settings that name a key file which the machine does not have', async () => {
+  it('joins by ticket although the configured key file does not exist', async () => {
     const a = await found()
     const profile = { networkKey: daemons.path('etc', 'fleet.key') }
     await assert.rejects(start('b', profile), { code: 'BAD_KEY_FILE' })
@@ -369,7 +369,7 @@ describe('daemons with a roster', function () {
     await arrives(await start('b', profile), 'k')
   })
 
-  it('says on a removed machine that it was removed, also when it has forgotten the others', async () => {
+  it('reports its removal on a removed machine, even after it has forgotten the others', async () => {
     const a = await found()
     const b = await add(a, 'b', { ...BEHIND_NAT, members: { forgetAfter: 1_000 } })
     await until('a copy of the map', () => b.completeness().state === 'complete')
@@ -475,7 +475,7 @@ describe('daemons with a roster', function () {
     assert.equal(readFileSync(daemons.path('a', 'network.key'), 'utf8'), networkKey)
   })
 
-  describe('and a member that gets a new ticket', () => {
+  describe('and a member with a new ticket', () => {
     for (const where of ['b/network.key', 'named.key']) {
       for (const fault of ['is out of date', 'is lost']) {
         it(`repairs ${where} that ${fault}, and keeps the data`, async () => {
@@ -499,7 +499,7 @@ describe('daemons with a roster', function () {
       }
     }
 
-    it('starts while the inviter is away, and redeems the ticket at its next start', async () => {
+    it('starts while the issuer is offline, and redeems the ticket at its next start', async () => {
       let a = await found()
       await (await add(a, 'b')).stop()
       const { ticket } = await rosterOf(a).invite({ name: 'b' })
@@ -512,7 +512,7 @@ describe('daemons with a roster', function () {
       await until('a link', () => isLinked(a, b))
     })
 
-    it('leaves the uses of a shared ticket to new machines', async () => {
+    it('does not consume a use of a multi-use ticket', async () => {
       const a = await found()
       const b = await add(a, 'b')
       await until('its receipt', () =>
@@ -526,7 +526,7 @@ describe('daemons with a roster', function () {
     })
   })
 
-  it('reports no lost store after a join that had failed', async () => {
+  it('does not log STORE_MISSING after a failed join', async () => {
     const a = await found()
     await assert.rejects(start('b', { join: 'typo' }), { code: 'BAD_TICKET' })
     await (await add(a, 'b')).stop()

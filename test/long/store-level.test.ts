@@ -1,4 +1,7 @@
-/** What the durable store promises beyond the common contract: to other processes, after a kill, to the disk. */
+/**
+ * Guarantees of the LevelDB store beyond the common contract: locking, crash safety and fsync
+ * order.
+ */
 import assert from 'node:assert/strict'
 import { execFile, spawn, spawnSync } from 'node:child_process'
 import type { ChildProcessByStdio } from 'node:child_process'
@@ -45,7 +48,7 @@ describe('level store', () => {
 
   afterEach(() => rm(parent, { recursive: true }))
 
-  it(`is a prefix of its batches, with every acknowledged one, after a kill at any moment (seed ${SEED})`, async function () {
+  it(`holds a prefix of its batches, with every acknowledged one, after a kill at any moment (seed ${SEED})`, async function () {
     this.timeout(120_000)
     const random = randomOf(SEED)
     const model = new Model()
@@ -81,7 +84,7 @@ describe('level store', () => {
     assert.ok(trace.logFiles.size >= 2, 'the trace saw no change of log files')
   })
 
-  it('keeps what was acknowledged directly after it began another log when the power fails', async function () {
+  it('keeps commits that were acknowledged right after a log rotation, across a power loss', async function () {
     this.timeout(600_000)
     needsStrace(this)
     const log = path.join(parent, 'trace')
@@ -143,7 +146,7 @@ describe('level store', () => {
       await again.close()
     })
 
-    it('is refused if another process has changed it meanwhile', async () => {
+    it('fails with DATA_DIR_LOCKED if another process has changed it meanwhile', async () => {
       const copy = path.join(parent, 'copy')
       await cp(directory, copy, { recursive: true })
       const store = await openLevelStore(copy)
@@ -157,7 +160,7 @@ describe('level store', () => {
     })
   })
 
-  it('refuses a second store in this process, through whatever path', async () => {
+  it('cannot be opened twice in one process, even through a symlink', async () => {
     const store = await openLevelStore(directory)
     const other = path.join(parent, 'link')
     await symlink(directory, other)
