@@ -55,7 +55,7 @@ describe('the certificates of a daemon', function () {
   })
   after(() => daemons.end())
 
-  it('are trusted by their issuing CA without its root, and not by another', async () => {
+  it('are trusted with their issuing CA alone, and not with another CA', async () => {
     const { http, addresses } = await hub.status()
     const ask = (ca: string) =>
       new ControlClient({ url: http!.url, tokenFile, caFile: filesOf(ca).tlsCertFile }).status()
@@ -70,7 +70,7 @@ describe('the certificates of a daemon', function () {
     assert.equal(await dial('issuing'), hub.peerId)
   })
 
-  it('each have their expiry checked, also after a renewal with wrong files', async () => {
+  it('each have their expiry monitored, also after a renewal with invalid files', async () => {
     writeFileSync(filesOf('hub').tlsCertFile, 'half a file')
     const status = await hub.status()
     const named = (texts: string[]) =>

@@ -65,7 +65,7 @@ describe('the limits of the HTTP port', function () {
     return raw
   }
 
-  it('make room among the connections without a token, at the address that has the most', async () => {
+  it('evict unauthenticated connections of the address that has the most', async () => {
     const client = await start({ connectionsMax: 4 })
     const watch = (await client.watch(utf8('')))[Symbol.asyncIterator]()
     const slow = await open()
@@ -79,7 +79,7 @@ describe('the limits of the HTTP port', function () {
     await watch.return?.()
   })
 
-  it('end silence, slow headers and slow bodies, but not a quiet stream of writes', async () => {
+  it('time out idle connections, slow headers and slow bodies, but not an idle write stream', async () => {
     await start({ headersMs: 400, bodyMs: 100 })
     const stream = await open(head('POST /v1/write', TOKEN, 'transfer-encoding: chunked\r\n'))
     const body = await open(`${head('PUT /v1/keys/k', TOKEN, 'content-length: 9\r\n')}x`)
@@ -91,7 +91,7 @@ describe('the limits of the HTTP port', function () {
     assert.equal(stream.socket.destroyed, false)
   })
 
-  it(`end a TLS handshake that never finishes, also at a stop${lack}`, async function () {
+  it(`close a TLS handshake that never finishes, on timeout and on shutdown${lack}`, async function () {
     if (lack !== '') this.skip()
     const files = { tlsCertFile: `${directory}/tls.crt`, tlsKeyFile: `${directory}/tls.key` }
     certify(files)
@@ -119,7 +119,7 @@ describe('the limits of the HTTP port', function () {
     assert.equal(port!.status().rejectedConnections, 1)
   })
 
-  it('refuse requests while too much is unsent, and end the reader that has stopped', async () => {
+  it('reject requests while the send buffers are full, and time out the stalled reader', async () => {
     const limits = { unsentBytesMax: MiB, readStallMs: 500, readBytesPerSecondMin: Infinity }
     const client = await start(limits)
     await daemon.put(utf8('large'), Buffer.alloc(16 * MiB))
@@ -133,7 +133,7 @@ describe('the limits of the HTTP port', function () {
     await client.id()
   })
 
-  it('leave half of the watchers to the unix sockets', async () => {
+  it('reserve half of the watchers for the unix sockets', async () => {
     const client = await start({})
     const ended = new AbortController()
     const watch = () => client.watch(utf8(''), { signal: ended.signal })
@@ -145,7 +145,7 @@ describe('the limits of the HTTP port', function () {
     await until('a watch begins', () => again.received.startsWith('HTTP/1.1 200'))
   })
 
-  it('leave half of the request memory to the unix sockets', () => {
+  it('reserve half of the request memory for the unix sockets', () => {
     const whole = new RequestMemory()
     whole.measureBy(() => ({ heap: 100 * MiB, all: 100 * MiB }))
     const half = halfOf(() => whole)

@@ -79,7 +79,7 @@ describe('the HTTP port', function () {
     assert.match(await daemon.metrics(), /^hearsay_http_unauthorized_total [1-9]/m)
   })
 
-  it('lets a token read or write the map, and keeps all other changes on the socket', async () => {
+  it('lets a token read or write the map, and requires the socket for administration', async () => {
     const { paths, components } = (await (await ask(READ, 'GET /v1/openapi.json')).json()) as {
       paths: Record<string, object>
       components: { securitySchemes: { bearer: { scheme: string } } }
@@ -102,7 +102,7 @@ describe('the HTTP port', function () {
     assert.equal(await outcome(READ, 'GET /v1/keys/k'), 'ok')
   })
 
-  it('takes a new token at once, and ends the streams of a removed one', async () => {
+  it('accepts a new token at once, and closes the streams of a removed one', async () => {
     const kept = new ControlClient({ url, tokenFile: daemons.path('read') })
     const others = (await kept.watch(utf8('rotation')))[Symbol.asyncIterator]()
     const client = new ControlClient({ url, tokenFile: file('own', WRITE) })
@@ -120,7 +120,7 @@ describe('the HTTP port', function () {
     await client.put(utf8('rotation'), utf8('again'))
   })
 
-  it('refuses the tokens of a file that has become wrong, and says so', async () => {
+  it('rejects all tokens of a file that has become malformed, and doctor reports it', async () => {
     file('read', `${READ}\n${READ} and more\n`)
     assert.equal(await outcome(NEW, 'GET /v1/id'), '401 UNAUTHORIZED')
     assert.equal(await outcome(READ, 'GET /v1/id'), '401 UNAUTHORIZED')
@@ -132,7 +132,7 @@ describe('the HTTP port', function () {
     assert.match((await type('doctor')).out, /ok +http +http:\S+, 2 tokens/)
   })
 
-  it('lets only pages of the named origins read answers', async () => {
+  it('allows CORS only for the configured origins', async () => {
     const preflight = (origin: string) =>
       fetch(`${url}/v1/keys/k`, {
         method: 'OPTIONS',
@@ -162,7 +162,7 @@ describe('the HTTP port', function () {
     }
   })
 
-  it('is found in the environment, unless a socket is named', async () => {
+  it('is used by clients through HEARSAY_URL, unless a socket is given', async () => {
     const env = { HEARSAY_URL: url, HEARSAY_TOKEN_FILE: daemons.path('read') }
     replace(process, 'env', { ...process.env, ...env })
     assert.equal((await new ControlClient().id()).peerId, daemon.peerId)
@@ -179,7 +179,7 @@ describe('the HTTP port', function () {
     assert.equal((await new ControlClient().id()).peerId, daemon.peerId)
   })
 
-  it('has clients that keep a token off plain networks and out of messages', () => {
+  it('has clients that never send a token unencrypted by default, or show it in errors', () => {
     const tokenFile = daemons.path('write')
     const refuses = (options: object, message: RegExp) =>
       assert.throws(
@@ -197,7 +197,7 @@ describe('the HTTP port', function () {
     assert.ok(new ControlClient({ url: 'http://[3fff::1]', tokenFile, plainHttp: true }))
   })
 
-  it('does not start with wrong settings', async () => {
+  it('does not start with invalid settings', async () => {
     const refuses = (http: object, message: RegExp) =>
       assert.rejects(start('wrong', http), coded('BAD_CONFIG', message))
     const good = settings()
@@ -228,7 +228,7 @@ describe('the HTTP port', function () {
     }
   })
 
-  it(`has TLS, and follows a renewed certificate${lack}`, async function () {
+  it(`serves TLS, and reloads a renewed certificate${lack}`, async function () {
     if (lack !== '') this.skip()
     const files = { tlsCertFile: daemons.path('tls.crt'), tlsKeyFile: daemons.path('tls.key') }
     certify(files)

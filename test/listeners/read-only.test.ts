@@ -1,4 +1,7 @@
-/** Extra sockets. The walks take their routes and commands from the daemon, so a new one is tried without a change here. */
+/**
+ * Extra sockets. The tests enumerate the daemon's routes and commands, so new ones are covered
+ * automatically.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { existsSync, statSync, writeFileSync } from 'node:fs'
@@ -59,7 +62,7 @@ describe('read-only sockets', function () {
     return ((await once(sent, 'response')) as [IncomingMessage])[0]
   }
 
-  it('have their own group and mode, and go with the daemon', async () => {
+  it('have their own group and mode, and are removed on shutdown', async () => {
     const rights = ['read', 'redis-read', 'a/hearsay.sock'].map((name) => statSync(at(name)))
     assert.deepEqual(
       rights.map(({ mode }) => mode & 0o777),
@@ -70,7 +73,7 @@ describe('read-only sockets', function () {
     assert.deepEqual(['read', 'redis-read', 'full'].map(at).filter(existsSync), [])
   })
 
-  it('that cannot open name their own setting, and not those of the main socket', async () => {
+  it('name extraSockets, not the settings of the main socket, if they cannot be opened', async () => {
     writeFileSync(at('file'), '')
     for (const protocol of ['http', 'redis'] as const) {
       for (const wrong of [
@@ -104,7 +107,7 @@ describe('read-only sockets', function () {
     assert.deepEqual(state(), before)
   })
 
-  it('answer every route that reads, and refuse every other one', async () => {
+  it('serve every read route, and reject all others', async () => {
     const description = await text(await send('GET', '/v1/openapi.json'))
     const { paths } = JSON.parse(description) as { paths: Record<string, object> }
     const routes = routesOf(paths).flatMap(([path, methods]) =>
@@ -185,7 +188,7 @@ describe('read-only sockets', function () {
     assert.deepEqual(state(), before)
   })
 
-  it('let no script leave code behind for the script of a writer', async () => {
+  it("let no script plant code that a writer's script would run", async () => {
     const [reader, writer] = [world.client(at('redis-read')), world.client(at('redis-full'))]
     const planted = "function() redis.pcall('DEL', 'k') return 'planted' end"
     for (const change of [
@@ -236,13 +239,13 @@ describe('the setting extraSockets', () => {
     return resolveConfig({ at, cwd: '/here' }).extraSockets
   }
 
-  it('is JSON in a variable', () => {
+  it('is read as JSON from an environment variable', () => {
     assert.deepEqual(resolve([{ path: 'r', access: 'read', mode: '0666', group: 7 }]), [
       { path: '/here/r', access: 'read', mode: 0o666, group: '7' },
     ])
   })
 
-  it('says what is wrong', () => {
+  it('rejects invalid values, and names the cause', () => {
     const socket = { path: 'r', access: 'read' }
     const cases: [unknown, RegExp][] = [
       ['r', /expected a list of sockets/],

@@ -40,7 +40,7 @@ describe('a daemon that is still syncing', function () {
     return { daemon, sync }
   }
 
-  it('is alive but not ready on the metrics port, which has nothing else', async () => {
+  it('is live but not ready on the metrics port, which serves no data', async () => {
     const port = await freePort()
     const { daemon, sync } = await start({ metrics: { listen: `127.0.0.1:${port}` } })
     assert.equal(await get(port, '/healthz'), '200 ok')
@@ -64,7 +64,7 @@ describe('a daemon that is still syncing', function () {
     await assert.rejects(get(port, '/healthz'), /fetch failed/)
   })
 
-  it('answers the client at once by default, and ready() tells', async () => {
+  it('answers reads at once by default, while ready() returns false', async () => {
     const { sync } = await start()
     const map = await connect({ socket: socket() })
     assert.deepEqual([await map.ready(), await map.get('blocked')], [false, undefined])
@@ -75,7 +75,7 @@ describe('a daemon that is still syncing', function () {
     assert.deepEqual([isReady, await map.get('blocked')], [true, 'secret-value'])
   })
 
-  it('takes SETNX by default although it cannot reach its fleet, and loses no value', async () => {
+  it('accepts SETNX by default although it cannot reach its fleet, and keeps both values', async () => {
     const { sync } = await start()
     const client = world.client(redisSocket())
     assert.equal(await client.say('SETNX blocked mine'), ':1')
@@ -84,7 +84,7 @@ describe('a daemon that is still syncing', function () {
     assert.equal(await client.say('HEARSAY.SIBLINGS blocked'), '*["secret-value" "mine"]')
   })
 
-  it('gives a client with waitForReady no answer, also after its disk was replaced', async () => {
+  it('blocks or rejects the reads of a client with waitForReady, also after a disk replacement', async () => {
     const { daemon, sync } = await start()
     const options = { socket: socket(), waitForReady: true, retryTimeoutMs: 0 }
     await assert.rejects(connect({ ...options, readyTimeoutMs: 1 }), { code: 'NOT_READY' })
@@ -106,7 +106,7 @@ describe('a daemon that is still syncing', function () {
     }
   })
 
-  it('answers LOADING with redis.loadingUntilReady, and ioredis waits for its end', async () => {
+  it('replies LOADING with redis.loadingUntilReady, and ioredis waits until it is ready', async () => {
     const { sync } = await start({ redis: { loadingUntilReady: true } })
     const client = world.client(redisSocket())
     for (const [name, { does, arity }] of Object.entries(COMMANDS)) {
@@ -155,7 +155,7 @@ describe('the metrics port', () => {
 })
 
 describe('the setting metrics.listen', () => {
-  it('needs a port, and does not take the one for peers', () => {
+  it('requires an explicit port', () => {
     for (const address of ['0.0.0.0', 'localhost', '[::1]']) {
       const env = { HEARSAY_DATA: '/d', HEARSAY_METRICS_LISTEN: address }
       const at = { env, root: false, home: '/home/ann', hostname: 'a', platform: 'linux' }

@@ -14,7 +14,7 @@ describe('the Redis port', function () {
   const world = new RedisWorld()
   afterEach(() => world.end())
 
-  it('with allowRemote disconnects a client that gives no password in time', async () => {
+  it('with allowRemote disconnects a client that does not authenticate in time', async () => {
     const settings = { ...(await world.withPassword('secret')), allowRemote: true }
     const { server } = await world.start(settings, { authMs: 500 })
     const known = world.client(server.port!)
@@ -41,7 +41,7 @@ describe('the Redis port', function () {
       settings = { ...(await world.withPassword('secret')), ...files }
     })
 
-    it('needs the password too, refuses plain text, and follows a renewed certificate', async () => {
+    it('still requires the password, rejects plain text, and reloads a renewed certificate', async () => {
       const log = new CollectedLog()
       const first = certify(files)
       const { server } = await world.start(settings, { log: log.logger })
@@ -58,7 +58,7 @@ describe('the Redis port', function () {
       log.take('warn', /keeps its certificate: redis.tlsCertFile: .*expected the PEM format/)
     })
 
-    it('says what is wrong with its files', async () => {
+    it('rejects invalid certificate or key files, and names the cause', async () => {
       const refuses = (redis: object, message: RegExp) =>
         assert.rejects(world.start(redis), { code: 'BAD_CONFIG', message })
       await refuses(settings, /^redis.tlsCertFile: .*ENOENT/)

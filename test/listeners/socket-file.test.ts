@@ -1,4 +1,6 @@
-/** The file of the socket when the system refuses, or another daemon starts or ends at the same moment. */
+/**
+ * The socket file under system errors, and when another daemon starts or stops at the same moment.
+ */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { existsSync, linkSync, mkdtempSync, renameSync, rmSync, statSync } from 'node:fs'
@@ -12,7 +14,7 @@ import { turnsUntil } from '../support/turns.ts'
 const { connect } = net
 const systemError = (code: string): Error => Object.assign(new Error(`it says ${code}`), { code })
 
-describe('control: the file of the socket', () => {
+describe('control: the socket file', () => {
   let socketPath: string
   let server: net.Server
   let other: net.Server
@@ -48,14 +50,14 @@ describe('control: the file of the socket', () => {
     syncBuiltinESMExports()
   }
 
-  it('replaces a dead socket, and has its mode when the call returns', async () => {
+  it('replaces a stale socket, and has its mode when the call returns', async () => {
     await leaveDeadSocket()
     await listen()
     assert.equal(statSync(socketPath).mode.toString(8), '140640')
     assert.deepEqual(server.listeners('error'), [], 'later errors would be lost')
   })
 
-  it('leaves no connection at the daemon that already listens', async () => {
+  it('is probed without leaving a connection open at the daemon that already listens', async () => {
     await once(other.listen(socketPath), 'listening')
     const knocked = once(other, 'connection') as Promise<[net.Socket]>
     await assert.rejects(listen(), { code: 'SOCKET_IN_USE' })
@@ -63,14 +65,14 @@ describe('control: the file of the socket', () => {
     await turnsUntil('the connection was closed', () => socket.destroyed)
   })
 
-  it('is created if the old daemon removes its socket at that moment', async () => {
+  it('is created if the old daemon removes its socket concurrently', async () => {
     await leaveDeadSocket()
     connectionsFail('ENOENT', () => rmSync(socketPath))
     await listen()
     assert.ok(server.listening)
   })
 
-  it('stays with a daemon that replaces the dead socket at that moment', async () => {
+  it('is left to a daemon that replaces the stale socket concurrently', async () => {
     await leaveDeadSocket()
     await once(other.listen(`${socketPath}.new`), 'listening')
     connectionsFail('ECONNREFUSED', () => renameSync(`${socketPath}.new`, socketPath))
@@ -91,7 +93,7 @@ describe('control: the file of the socket', () => {
     })
   }
 
-  it('is removed again if it cannot get its group', async () => {
+  it('is removed if its group cannot be set', async () => {
     for (const group of ['no-such-group-here', '99999999999']) {
       const message = new RegExp(`^the socket \\S+ cannot be given to the group "${group}"`)
       await assert.rejects(listen({ group }), { code: 'SOCKET_UNUSABLE', message })
