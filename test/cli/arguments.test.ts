@@ -1,4 +1,4 @@
-/** Bytes, numbers, durations and peers as people type them: what each means, and why one is refused. */
+/** Parsing of bytes, numbers, durations and peers on the command line, and its errors. */
 import assert from 'node:assert/strict'
 import { parseKey } from '../../src/cli/options/bytes.ts'
 import type { Form } from '../../src/cli/options/bytes.ts'
@@ -24,7 +24,7 @@ describe('arguments', () => {
       assert.deepEqual(parseKey(text, form, 'KEY'), Buffer.from('é'), text)
   })
 
-  it('bytes are refused if a part of the text would be lost', () => {
+  it('bytes are rejected if decoding would be lossy', () => {
     refuses(
       () => parseKey('\uFFFD', 'text', 'KEY'),
       'KEY is not valid UTF-8 text; give it with --hex or --base64',
@@ -44,7 +44,7 @@ describe('arguments', () => {
     )
   })
 
-  it('a count has only digits, begins at 1, and is exact', () => {
+  it('a count is a positive safe integer in decimal digits', () => {
     assert.deepEqual(
       ['1', '250'].map((text) => parseCount(text, '--n')),
       [1, 250],
@@ -54,7 +54,7 @@ describe('arguments', () => {
     }
   })
 
-  it('a duration needs a unit, and may be at either limit', () => {
+  it('a duration needs a unit, and its limits are inclusive', () => {
     const parse = (text: string) =>
       parseDurationFlag('--t', text, { like: '5s', least: 1000, most: 60_000 })
     assert.deepEqual(['1s', '1m'].map(parse), [1000, 60_000])
@@ -66,7 +66,7 @@ describe('arguments', () => {
     )
   })
 
-  it('a duration needs no unit if the flag has one', () => {
+  it('a duration needs no unit if the flag has a default unit', () => {
     const plain = { name: 'seconds', ms: 1000 }
     const parse = (text: string) =>
       parseDurationFlag('--t', text, { like: '5s', most: 60_000, plain })
@@ -83,7 +83,7 @@ describe('arguments', () => {
     refuses(() => confirmOptions({ wait: '4097' }), '--wait: at most 4096 peers, found 4097')
   })
 
-  it('a read takes a timeout with either reason to wait', () => {
+  it('a read accepts --timeout with --after or --max-staleness', () => {
     assert.deepEqual(readOptions({}), {})
     assert.deepEqual(readOptions({ after: 'T', timeout: '2s' }), { after: 'T', timeoutMs: 2000 })
     assert.deepEqual(readOptions({ maxStaleness: '0', timeout: '2s' }), {
@@ -92,7 +92,7 @@ describe('arguments', () => {
     })
   })
 
-  it('one of two peers of the same name is given as it is shown, or by six characters of its id', () => {
+  it('a peer with a duplicate name is selected by its display name, or by six characters of its id', () => {
     const members: Member[] = [
       { peer: 'old-12345678', name: 'edge', state: 'away', addresses: [] },
       { peer: 'new-abcdefgh', name: 'edge', state: 'linked', addresses: [] },

@@ -1,4 +1,4 @@
-/** What a command says if its daemon is slow, absent, or cannot be understood. */
+/** What a command prints if its daemon is slow, absent, or sends an unparsable response. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
@@ -59,19 +59,19 @@ describe('a command', () => {
       ['converged', 'the other daemons'],
     ]
     for (const [line, awaited] of cases) {
-      it(`says once, after a second, what it waits for: ${line}`, async () => {
+      it(`prints once, after a second, what it waits for: ${line}`, async () => {
         await refusesAfter(1000)
         const what = awaited ?? `the daemon at ${file('socket')}; is it paused, or very busy?`
         await showsPeople(line, { code: 1, err: said(`waiting for ${what}`, REFUSAL) })
       })
     }
 
-    it('does not say it if each answer comes within a second', async () => {
+    it('prints no waiting notice if each response arrives within a second', async () => {
       await refusesAfter(999)
       await showsPeople('allow off', { code: 1, err: said(REFUSAL) })
     })
 
-    it('does not say it to programs', async () => {
+    it('prints no waiting notice into a pipe, or with --json', async () => {
       await refusesAfter(1000)
       for (const line of ['get k', 'converged']) {
         await shows(line, { code: 1, err: said(REFUSAL) })
@@ -83,7 +83,7 @@ describe('a command', () => {
     })
   })
 
-  describe('that cannot read an answer', () => {
+  describe('that cannot parse a response', () => {
     const lines = [
       'status',
       'peers',
@@ -122,7 +122,7 @@ describe('a command', () => {
     const failing = (code: string) =>
       connectionError(endpointOf({ socketPath: '/s' }), Object.assign(new Error(), { code }))
 
-    it('ends with code 4, and says how to start one', async () => {
+    it('exits with 4, and prints how to start one', async () => {
       const { err, ...rest } = await type('id')
       assert.match(
         err,
@@ -131,7 +131,7 @@ describe('a command', () => {
       assert.deepEqual(rest, { code: 4, out: '' })
     })
 
-    it('names the socket of the machine, too, if a user has named none', async () => {
+    it('also mentions the system socket if the user has specified none', async () => {
       replace(process, 'getuid', () => 1000)
       replace(process, 'env', { XDG_RUNTIME_DIR: file(''), XDG_STATE_HOME: file('') })
       writeFileSync(file('hearsay.sock'), '')
@@ -142,7 +142,7 @@ describe('a command', () => {
     })
 
     for (const code of ['EACCES', 'EPERM']) {
-      it(`does not propose a second daemon after ${code}`, async () => {
+      it(`does not suggest starting a second daemon after ${code}`, async () => {
         const error = failing(code)
         await assert.rejects(
           withClient({ socket: file('socket') }, () => Promise.reject(error)),

@@ -52,7 +52,7 @@ describe('completion', () => {
     assert.match(String(commands.get('help')?.places), /^put,get,.*,siblings,/)
   })
 
-  it('tells bash what follows each option, and what each place takes', () => {
+  it('generates bash completions for option values and positional arguments', () => {
     const script = bashCompletion(small())
     assert.deepEqual(linesOf(script, /^--.* return ;;$/), [
       '--socket) return ;;',
@@ -68,7 +68,7 @@ describe('completion', () => {
     ])
   })
 
-  it('tells zsh the same, with escaped descriptions', () => {
+  it('generates zsh completions, with escaped descriptions', () => {
     const socket = "'--socket[where]: :_files'"
     const options = String.raw`'--all[a\: \[b\]]' '--ttl[long]: : ' '--as[how]: :(csv env)'`
     const places = "'1: :_hearsay_keys' '2: : ' '3: :_hearsay_peers' '4: :_files'"
@@ -80,7 +80,7 @@ describe('completion', () => {
     ])
   })
 
-  it('tells fish the same, also for the other name of a command', () => {
+  it('generates fish completions, also for aliases', () => {
     const after = (name: string) =>
       linesOf(fishCompletion(small()), new RegExp(`_from ${name}' `)).map((line) =>
         line.replace(/^.*?' /, ''),

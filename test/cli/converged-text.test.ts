@@ -1,4 +1,4 @@
-/** What `hearsay converged` says of each daemon. */
+/** What `hearsay converged` prints about each daemon. */
 import assert from 'node:assert/strict'
 import { convergedFleetLines, convergedLines } from '../../src/cli/output/converged-text.ts'
 import type { Converged, ConvergedFleet, ConvergedSide } from '../../src/api/daemon.ts'
@@ -10,7 +10,7 @@ function said(here: ConvergedSide, there: ConvergedSide): string[] {
   return convergedLines(answer as unknown as Converged, nameOf).slice(1)
 }
 
-describe('the answer of converged', () => {
+describe('the output of converged', () => {
   const all = { standing: 'has-all' }
   const cases: [string, ConvergedSide, ConvergedSide, string[]][] = [
     ['has all', all, all, ['  b: has all']],
@@ -46,7 +46,7 @@ describe('the answer of converged', () => {
     it(`names a daemon that ${what}`, () => assert.deepEqual(said(here, there), lines))
   }
 
-  it('names the daemons of a fleet that are behind, and those that it does not cover', () => {
+  it('lists the lagging daemons of a fleet, and the unreached ones', () => {
     const answer = {
       converged: false,
       asOf: 0,
@@ -70,7 +70,7 @@ describe('the answer of converged', () => {
       (peer) => (peer === 'b' ? 'near' : peer),
     )
 
-  it('says which peers a yes covers, and why the answer is no', () => {
+  it('states which peers a yes covers, and the reason for a no', () => {
     const of = (answer: Partial<Converged>) =>
       convergedLines({ ...yes, peers: [], unlinked: [], ...answer }, nameOf)
     assert.deepEqual(of({}), [`yes: no other daemon is known (as of ${moment})`])
@@ -81,7 +81,7 @@ describe('the answer of converged', () => {
     assert.deepEqual(of({ converged: false, reason: 'alone' }), [`no, as of ${moment}`, alone])
   })
 
-  it('says the same of a whole fleet', () => {
+  it('states the coverage of a yes and the reason for a no with --fleet', () => {
     assert.deepEqual(ofFleet({}), [`yes: no other daemon is known (as of ${moment})`])
     assert.deepEqual(ofFleet({ count: 3 }), [
       `yes: everything written before ${moment} is on all 3 daemons that can be reached`,
@@ -92,7 +92,7 @@ describe('the answer of converged', () => {
     ])
   })
 
-  it('prefers the name that is known here, and shows the id if there is no name', () => {
+  it('prefers the locally known name, and falls back to the peer id', () => {
     const laggards = [
       { peer: 'b', name: 'other', why: 'no-answer' },
       { peer: 'c', name: '', why: 'no-answer' },
@@ -103,7 +103,7 @@ describe('the answer of converged', () => {
     ])
   })
 
-  it('shows control characters in the name of a far daemon as text', () => {
+  it('escapes control characters in the name of a remote daemon', () => {
     const laggards = [{ peer: 'c', name: 'a\u001b[2J', why: 'no-answer' }]
     assert.equal(ofFleet({ converged: false, laggards })[1], '  a\\x1b[2J (c): no answer')
   })

@@ -1,4 +1,7 @@
-/** Keys and values as text on one line: exact if they are read again, and always harmless to a terminal. */
+/**
+ * Keys and values as one line of text: they round-trip exactly, and contain no terminal control
+ * characters.
+ */
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 
@@ -19,7 +22,7 @@ const someBytes = fc.oneof(
 )
 
 describe('bytes shown as text', () => {
-  it('are read back as they were', () => {
+  it('round-trip exactly', () => {
     fc.assert(
       fc.property(someBytes, (bytes) => {
         const shown = formatKey(bytes, 'text')
@@ -29,7 +32,7 @@ describe('bytes shown as text', () => {
     )
   })
 
-  it('stay on their line, and cannot drive a terminal', () => {
+  it('contain no newline or control character', () => {
     fc.assert(
       fc.property(someBytes, (bytes) => {
         for (const shown of [escaped(Buffer.from(bytes)), quoted(Buffer.from(bytes))]) {
@@ -40,7 +43,7 @@ describe('bytes shown as text', () => {
     )
   })
 
-  it('are never alike when they differ', () => {
+  it('are quoted unambiguously', () => {
     assert.equal(quoted(Buffer.from('job\n')), "$'job\\n'")
     assert.equal(quoted(Buffer.from(BACKSLASH_N)), BACKSLASH_N)
     assert.equal(quoted(Buffer.from("$'job\\n'")), "$'$\\'job\\\\n\\''")
@@ -54,7 +57,7 @@ describe('bytes shown as text', () => {
     assert.equal(escaped(Buffer.from("a'\x00\x80\xff", 'latin1')), String.raw`a'\x00\x80\xff`)
   })
 
-  it('are the text itself where that is plain, also with backslashes and quotes', () => {
+  it('are printed verbatim if they are plain text, even with backslashes and quotes', () => {
     for (const text of [
       BACKSLASH_N,
       'C:\\new\\x41',
@@ -72,7 +75,7 @@ describe('bytes shown as text', () => {
     }
   })
 
-  it('are taken as typed where nothing was printed like that', () => {
+  it('are parsed literally unless they are in the canonical quoted form', () => {
     for (const text of ["$'abc'", "$'a\\x41'", "$'a\\q'", "$'a\\x0A'", "$'a'b'", "$'", "$''"]) {
       assert.equal(Buffer.from(parseKey(text, 'text', 'KEY')).toString(), text)
     }

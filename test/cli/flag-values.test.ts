@@ -16,7 +16,7 @@ describe('a flag as the value of an option', () => {
   const { hearsay, map, control } = useFileCommands()
 
   for (const root of [program(), daemonCommand()]) {
-    it(`is wrong usage for every command, option and flag of ${root.name()}`, () => {
+    it(`is a usage error for every command, option and flag of ${root.name()}`, () => {
       for (const chain of chainsOf(root)) {
         chain.at(-1)!.error = (message) => {
           throw new Error(message)
@@ -56,7 +56,7 @@ describe('a flag as the value of an option', () => {
     })
   }
 
-  it('is text after = and after --', async () => {
+  it('is accepted as text after = and after --', async () => {
     await hearsay('put -- --ttl --json')
     await hearsay('put -- --dry-run 1')
     assert.equal((await hearsay('del --prefix=--dry-run')).code, 0)

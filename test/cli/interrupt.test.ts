@@ -31,7 +31,7 @@ describe('an interrupted command', () => {
   }
 
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
-    it(`runs the actions that are left, the latest first, and then ends by ${signal}`, () => {
+    it(`runs the remaining cleanup callbacks in reverse order, and then dies by ${signal}`, () => {
       add('first')
       const remove = add('removed')
       add('last')
@@ -41,7 +41,7 @@ describe('an interrupted command', () => {
     })
   }
 
-  it('leaves signals to Node when no action is left', () => {
+  it('removes its signal handlers when no callback is left', () => {
     add('removed')()
     assert.deepEqual(signals.eventNames(), [])
   })

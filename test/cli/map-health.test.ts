@@ -30,7 +30,7 @@ describe('the health of leaves and named maps', () => {
     return out
   }
 
-  it('shows a reader to its member only as a leaf, and asks it for `converged --leaves`', async () => {
+  it('lists a reader as a leaf, not as a peer, and queries it for `converged --leaves`', async () => {
     const hub = await fleet.found()
     const fields = Object.keys(await hub.status())
     assert.ok(!['map', 'maps', 'leaf', 'leaves'].some((field) => fields.includes(field)))
@@ -66,7 +66,7 @@ describe('the health of leaves and named maps', () => {
     await shows('shop', 'doctor', 1, /!! +roster .*was removed/)
   })
 
-  it('finds nothing wrong with a leaf without `default`, nor with its map while it is offline', async () => {
+  it('reports a leaf without `default` as healthy, and its map too while the leaf is offline', async () => {
     const hub = await fleet.found()
     const port = await freePort()
     const metrics = { listen: `/ip4/127.0.0.1/tcp/${port}` }
@@ -108,7 +108,7 @@ describe('the health of leaves and named maps', () => {
     await shows('pump', 'leave', 5, /of the map pump may be/)
   })
 
-  it('names a full map, and serves each map to the web UI', async () => {
+  it('reports a full map, and serves each map to the web UI', async () => {
     const hub = await fleet.found()
     await fleet.admin.createMap({ name: 'small', bytesMax: 1024 * 1024 })
     const small = hub.map('small')
@@ -141,7 +141,7 @@ describe('the health of leaves and named maps', () => {
     }
   })
 
-  it('counts the maps with each problem, and reports a lag only when it lasts', () => {
+  it('counts the maps with each problem, and reports a lag only if it persists', () => {
     const mapOf = (name: string, isWell: boolean) => ({
       name,
       vitals: () => ({
@@ -172,7 +172,7 @@ describe('the health of leaves and named maps', () => {
     )
   })
 
-  it('fails on a reader that has diverged, and on a member that refuses leaves', () => {
+  it('reports a diverged reader, and a member that rejects leaves', () => {
     const divergence = { since: 0, changesAhead: 2, itemsMissing: 1 }
     const reader: Status = {
       ...plain,

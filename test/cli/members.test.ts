@@ -9,7 +9,7 @@ const id = (name: string): string => `12D3KooW${'A'.repeat(36)}${name.padStart(8
 const X = id('x')
 const Y = id('y')
 
-describe('members for people', () => {
+describe('members in the CLI', () => {
   const members: Member[] = [
     {
       peer: X,
@@ -33,7 +33,7 @@ describe('members for people', () => {
     { peer: id('two'), name: 'twin', state: 'known', addresses: [] },
   ]
 
-  it('are called by their names, with a part of the id if two have the same', () => {
+  it('are shown by name, with an id suffix for duplicate names', () => {
     assert.deepEqual(
       memberLines(members, NOW, (_format, text) => text),
       [
@@ -70,7 +70,7 @@ describe('members for people', () => {
     assert.equal(memberLines(all.slice(3), NOW, tagged).at(-1), '1 daemon, none is missing')
   })
 
-  it('have their lag in time, and this daemon that to the member that is furthest ahead', () => {
+  it('show their lag as a duration; this daemon shows its lag behind the most advanced member', () => {
     const linked = { state: 'linked' as const, addresses: [] }
     const all: Member[] = [
       { name: 'a', state: 'self', addresses: [], behind: 0 },
@@ -84,7 +84,7 @@ describe('members for people', () => {
     )
   })
 
-  it('can be named on the command line if that is unambiguous', () => {
+  it('can be selected by name or id suffix if that is unambiguous', () => {
     assert.equal(findPeer(members, 'c'), X)
     assert.equal(findPeer(members, 'twin …BBBBBBBy'), Y)
     assert.equal(findPeer(members, 'BBBBBBy'), Y)

@@ -1,4 +1,4 @@
-/** A file that a command writes is complete or absent, wherever its path leads. */
+/** A command writes an output file atomically, also through a symlink. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import {
@@ -27,7 +27,7 @@ describe('an output file', () => {
       await append('w')
     })
 
-  it('gets its name when it is complete and synced, and only its owner can read it', async () => {
+  it('is renamed into place after it is complete and synced, with mode 600', async () => {
     await write(() => assert.deepEqual(disk.names(), ['out.part']))
     assert.deepEqual([disk.names(), content(), disk.mode('out')], [['out'], 'new', '600'])
     assert.deepEqual(disk.steps(/^(sync|rename)/), ['sync out.part', 'rename out.part', 'sync .'])
@@ -51,7 +51,7 @@ describe('an output file', () => {
     })
   }
 
-  it('leaves nothing when the command is interrupted, and does not hide the error of the command', async () => {
+  it("is removed when the command is interrupted, without masking the command's error", async () => {
     const error = new HearsayError('STOPPING', 'the daemon stops')
     const interrupt = (): void => {
       hangUp()
@@ -61,7 +61,7 @@ describe('an output file', () => {
     await assert.rejects(write(interrupt), error)
   })
 
-  it('is written where a link leads, whether a file is there or not', async () => {
+  it('is written through a symlink, also a dangling one', async () => {
     for (const target of ['relative', 'relative', disk.at('absolute')]) {
       symlinkSync(target, disk.at('out'))
       await write()
@@ -94,7 +94,7 @@ describe('an output file', () => {
     })
   })
 
-  it('does not inherit the mode or the target of a leftover with its temporary name', async () => {
+  it('does not inherit the mode or the symlink target of a leftover temporary file', async () => {
     writeFileSync(disk.at('public'), 'old', { mode: 0o644 })
     symlinkSync('public', disk.at('out.part'))
     await write()

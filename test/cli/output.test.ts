@@ -1,4 +1,4 @@
-/** The output streams of a command: gathered lines, closed pipes, colours and tables. */
+/** The output streams of a command: buffered lines, closed pipes, colours and tables. */
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 import {
@@ -26,7 +26,7 @@ function withReplacements(
 
 describe('output', () => {
   it(
-    'gathers lines into writes of 64 KiB',
+    'buffers lines into writes of 64 KiB',
     withReplacements(async (replace) => {
       const sizes: number[] = []
       replace(process.stdout, 'write', (text: string | Uint8Array) => sizes.push(text.length) > 0)
@@ -39,7 +39,7 @@ describe('output', () => {
   )
 
   it(
-    'ends the program quietly if a pipe is closed, but not if the disk is full',
+    'exits silently if a pipe is closed, but not if the disk is full',
     withReplacements((replace) => {
       const codes: unknown[] = []
       const error = (code: string) => Object.assign(new Error(code), { code })

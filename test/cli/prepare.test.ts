@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { PROJECT_ROOT } from '../support/daemons.ts'
 
-describe('the preparation of a checkout', function () {
+describe('the npm prepare script', function () {
   this.timeout(60_000)
   let clone: string
   beforeEach(() => {
@@ -18,7 +18,7 @@ describe('the preparation of a checkout', function () {
   const prepare = (env: NodeJS.ProcessEnv) =>
     spawnSync(process.execPath, ['bin/prepare.js'], { cwd: clone, env, encoding: 'utf8' })
 
-  it('names the command that installs from git globally', () => {
+  it('prints a working command for a global install from git', () => {
     const { status, stderr } = prepare({
       npm_config_global: 'true',
       _PACOTE_NO_PREPARE_: 'git+file:///a#1',
@@ -30,7 +30,7 @@ describe('the preparation of a checkout', function () {
     )
   })
 
-  it('passes only with the compiler', () => {
+  it('fails unless TypeScript is installed', () => {
     assert.match(prepare({}).stderr, /npm ci --include=dev/)
     mkdirSync(path.join(clone, 'node_modules/typescript'), { recursive: true })
     assert.equal(prepare({}).status, 0)

@@ -36,7 +36,7 @@ function stopAtFive(progress: Progress): void {
 describe('a progress bar', () => {
   expectSignalsReleased()
 
-  it('shows the share that is done, or only the keys if it has no total', () => {
+  it('shows the percentage, or only the key count if it has no total', () => {
     const shown = (total?: number): string => stripVTControlCharacters(drawn(total, stopAtFive))
     assert.match(shown(10), /copying \[={20} {20}\] 50% {2}1,234 keys/)
     for (const total of [undefined, 0]) assert.match(shown(total), /copying {2}1,234 keys/)

@@ -1,10 +1,10 @@
-/** Arguments that make no sense together, or by themselves, are refused before anything is asked or written. */
+/** Invalid or conflicting arguments are rejected before any request or write. */
 import assert from 'node:assert/strict'
 import { program } from '../../src/cli/program.ts'
 
 const PEER = '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'
 
-describe('hearsay refuses', () => {
+describe('hearsay rejects', () => {
   const cases: [line: string, why: RegExp][] = [
     ['forget', /name one daemon, or say --away/],
     [`forget ${PEER} --away 7d`, /name one daemon, or say --away/],
@@ -39,7 +39,7 @@ describe('hearsay refuses', () => {
     })
   }
 
-  it('a socket below a file, as any other that is not there', async () => {
+  it('a socket path below a regular file, as a missing socket', async () => {
     const args = ['--socket', '/dev/null/none.sock', 'id']
     await assert.rejects(program().parseAsync(args, { from: 'user' }), {
       code: 'NO_DAEMON',

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { invocationOf } from '../../src/cli/output/shell-words.ts'
 import { useReplacements } from '../support/replacements.ts'
 
-describe('the daemon is typed', () => {
+describe("a hint spells the daemon's command", () => {
   const replace = useReplacements()
   const cases: [directory: string, word: string][] = [
     ['/usr/bin', 'hearsayd'],

@@ -1,4 +1,7 @@
-/** Which daemon `hearsay` asks, and what it suggests if none answers. Nothing connects to a socket here. */
+/**
+ * Which socket `hearsay` uses, and what it suggests if no daemon answers. No test connects to a
+ * socket.
+ */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -41,7 +44,7 @@ describe('the hint when no daemon answers', () => {
   const hint = (socket: string, where = at()) =>
     startHint(socket, where, 'hearsayd').replace(KEY, '')
 
-  it('goes by the socket that is found where none is named: the own one, then that of the machine', () => {
+  it("uses the default sockets: the user's and the system's, or for root only the system's", () => {
     const [own, system] = [path.join(home, 'hearsay.sock'), systemSocket(at())]
     const found = findSocket(at({ XDG_RUNTIME_DIR: home }), undefined)
     assert.deepEqual([found.path, ...found.others].sort(), [own, system].sort())
@@ -49,7 +52,7 @@ describe('the hint when no daemon answers', () => {
     assert.deepEqual(findSocket(root, undefined), { path: system, others: [] })
   })
 
-  it("is systemctl for the machine's own daemon", () => {
+  it('is systemctl for the system socket', () => {
     const system = '/run/hearsay/hearsay.sock'
     const linux = { ...at(), platform: 'linux' }
     assert.equal(hint(system, linux), 'Start it with: systemctl start hearsayd')
@@ -59,7 +62,7 @@ describe('the hint when no daemon answers', () => {
     )
   })
 
-  it('is hearsayd alone where that starts this daemon', () => {
+  it('is plain hearsayd if that would start this daemon', () => {
     const data = makeMap('.local/state/hearsay')
     assert.equal(hint(path.join(data, 'hearsay.sock')), 'Start it with: hearsayd')
     const env = { XDG_RUNTIME_DIR: path.join(home, 'run') }
@@ -69,14 +72,14 @@ describe('the hint when no daemon answers', () => {
     assert.equal(hint(path.join(home, 's'), set), 'Start it with: hearsayd')
   })
 
-  it('reminds of the network key, where the settings here have none', () => {
+  it('mentions --network-key if the settings have none', () => {
     const socket = path.join(makeMap('.local/state/hearsay'), 'hearsay.sock')
     assert.equal(startHint(socket, at(), 'hearsayd'), `Start it with: hearsayd${KEY}`)
     const set = at({ HEARSAY_NETWORK_KEY: path.join(home, 'fleet.key') })
     assert.equal(startHint(socket, set, 'hearsayd'), 'Start it with: hearsayd')
   })
 
-  it('does not guess whose map a socket has that lies apart from it', () => {
+  it('does not guess the data directory of a socket that lies outside of it', () => {
     makeMap('.local/state/hearsay')
     const socket = path.join(home, 'x.sock')
     for (const env of [{}, { HEARSAY_SOCKET: socket }]) {
@@ -84,7 +87,7 @@ describe('the hint when no daemon answers', () => {
     }
   })
 
-  it('names the directory of the map, and a socket that is not the usual one', () => {
+  it('includes --data, and --socket if the socket is not the default', () => {
     const data = makeMap('my map')
     assert.equal(hint(path.join(data, 'hearsay.sock')), `Start it with: hearsayd --data '${data}'`)
     const socket = path.join(makeMap('b'), 'x.sock')
@@ -98,14 +101,14 @@ describe('the hint when no daemon answers', () => {
     assert.equal(hint(usual, set), `Start it with: hearsayd --data '${data}' --socket '${usual}'`)
   })
 
-  it('goes by the socket in a directory that is named instead', () => {
+  it('treats a directory that is given as the socket as a data directory', () => {
     const data = makeMap('a')
     assert.equal(hint(data), `Start it with: hearsayd --data ${data}`)
     writeFileSync(path.join(data, 'hearsay.sock'), '')
     assert.equal(hint(data), `The socket in it is ${data}/hearsay.sock`)
   })
 
-  it('begins no map beside one that exists', () => {
+  it('does not suggest a new map if a sibling directory has one', () => {
     const socket = path.join(home, 'dta/hearsay.sock')
     assert.equal(hint(socket), `Start one, with a new map: hearsayd --data ${path.dirname(socket)}`)
     const data = makeMap('data')
@@ -116,7 +119,7 @@ describe('the hint when no daemon answers', () => {
     assert.match(hint(path.join(home, 'x.sock')), /hearsayd --data DIR --socket .*x\.sock, where/)
   })
 
-  it('is systemctl if only the machine has a map, and only on Linux', () => {
+  it('is systemctl if only the system data directory exists, and only on Linux', () => {
     const data = path.join(home, '.local/state/hearsay')
     const socket = path.join(data, 'hearsay.sock')
     const linux = { ...at(), platform: 'linux' }
@@ -129,7 +132,7 @@ describe('the hint when no daemon answers', () => {
     assert.doesNotMatch(hint(systemSocket(at())), /systemctl/)
   })
 
-  it('prefers the map beside the socket to a new one in the settings', () => {
+  it('prefers the data directory that holds the socket to an empty one in the settings', () => {
     const data = makeMap('a')
     const socket = path.join(data, 'hearsay.sock')
     writeFileSync(socket, '')

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { forTextfile } from '../../src/cli/commands/metrics.ts'
 
 describe('metrics for a text file', () => {
-  it('lack those that node_exporter has itself', () => {
+  it('omit the process metrics that node_exporter exports itself', () => {
     const metrics = (...names: string[]): string =>
       names.map((name) => `# HELP ${name} Text.\n# TYPE ${name} gauge\n${name} 1\n`).join('\n')
     assert.equal(

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { lines, prompt } from '../support/prompt.ts'
 
-describe('wrong usage', () => {
+describe('a usage error', () => {
   const { type, shows } = prompt()
 
   it('is explained once, with the usage of the subcommand', () =>
@@ -15,12 +15,12 @@ describe('wrong usage', () => {
       ),
     }))
 
-  it('gets only the help if the subcommand is missing', async () => {
+  it('prints only the help if the subcommand is missing', async () => {
     const { out } = await type('allow --help', { slowReader: false })
     await shows('allow', { code: 2, err: out })
   })
 
-  it('is a warning if an option has two values', async () => {
+  it('is only a warning if an option is repeated with different values', async () => {
     const warning = 'hearsay: warning: --check is given more than once; only the last one counts'
     const warnings = async (options: string) =>
       (await type(`render ${options}`)).err.split('\n').filter((line) => line.includes('warning'))

@@ -1,10 +1,12 @@
-/** Quantities in words at the edges of their units, and the name that a misspelt one means. */
+/**
+ * Human-readable quantities at the boundaries of their units, and suggestions for misspelt names.
+ */
 import assert from 'node:assert/strict'
 import { bytesInWords, instant, span } from '../../src/text/quantities.ts'
 import { nearest } from '../../src/nearest.ts'
 
-describe('words', () => {
-  it('a span takes the next unit exactly when it has a whole one', () => {
+describe('human-readable formatting', () => {
+  it('a duration switches to the next unit exactly at its boundary', () => {
     const edges = [1000, 60_000, 3_600_000, 86_400_000].map((ms) => `${span(ms - 1)}, ${span(ms)}`)
     assert.deepEqual(edges, ['999ms, 1s', '59s, 1m', '59m 59s, 1h', '23h 59m, 1d'])
   })
@@ -20,12 +22,12 @@ describe('words', () => {
     ])
   })
 
-  it('a moment comes with its age', () => {
+  it('a timestamp is shown with its age', () => {
     assert.equal(instant(1000, 3000), '1970-01-01T00:00:01.000Z (2s ago)')
   })
 })
 
-describe('the nearest name', () => {
+describe('the suggestion for a misspelt name', () => {
   const cases: [what: string, typed: string, known: string[], meant?: string][] = [
     ['ignores capitals, underscores and hyphens', 'T_T-L', ['ttl'], 'ttl'],
     ['may differ in a third of its letters', 'listxx', ['listen'], 'listen'],

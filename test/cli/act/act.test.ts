@@ -52,7 +52,7 @@ describe('acting on changes', function () {
     return (await loadTemplate(daemons.path('t')))(new View(client))
   }
 
-  it('a template reads every kind of key, and takes values for data', async () => {
+  it('a template reads every type of key, and never evaluates values as template code', async () => {
     for (const [source, expected] of [
       ['{{ "s/" | list | map: "name" | join: "," }}', 'a,b'],
       ['{{ "bin" | list | map: "key" | join }}', 'binary'],
@@ -127,7 +127,7 @@ describe('acting on changes', function () {
     }
   })
 
-  it('a template that is probably wrong keeps its result, and is warned of once', async () => {
+  it('a suspicious template still renders, with one warning', async () => {
     let said: string[] = []
     replace(process.stderr, 'write', (text: unknown) => said.push(String(text)) > 0)
     for (const [source, expected, warning] of [
@@ -162,7 +162,7 @@ describe('acting on changes', function () {
     assert.match(said, /true has run for .*--command-timeout/)
   })
 
-  it('a template that fails names the cause and the place', async () => {
+  it('a failing template reports the cause and the line', async () => {
     for (const [source, cause] of [
       ['\n{{ prot }}', /undefined variable: prot, line:2/],
       ['{{ "absent" | get }}', /absent is not in the map/],
@@ -202,7 +202,7 @@ describe('acting on changes', function () {
     )
   })
 
-  it('takes a key from a list that it has read, without another request', async () => {
+  it('a view serves a key from a cached listing, without another request', async () => {
     const view = new View(client)
     await view.list(bytes('s/'))
     replace(client, 'getAll', () => Promise.reject(new Error('asked the daemon')))
@@ -211,7 +211,7 @@ describe('acting on changes', function () {
     await assert.rejects(view.get(bytes('s')), /asked the daemon/)
   })
 
-  it('a renewal does not outdate a view, another value does', async () => {
+  it('a view is invalidated by a changed value, but not by a TTL renewal', async () => {
     const view = new View(client)
     await put('v/a', '1')
     await view.list(bytes('v/'))
@@ -243,7 +243,7 @@ describe('acting on changes', function () {
     assert.equal(await askedBeforeReading(0), 4)
   })
 
-  it('reads one moment, although a pointer moves and its data is deleted meanwhile', async () => {
+  it('reads a consistent snapshot while a pointer key moves and its target is deleted', async () => {
     await Promise.all([put('site/v1', 'one'), put('site/current', 'site/v1')])
     const page = await new CompleteReader(client, 0).read(async (view) => {
       const pointer = await view.get(bytes('site/current'))
@@ -255,7 +255,7 @@ describe('acting on changes', function () {
     assert.equal(Buffer.from(page!.value).toString(), 'one')
   })
 
-  it('says when the order is not kept, and when it gets no view that lasts', async () => {
+  it('warns when causal order is not guaranteed, and when its read view ends early', async () => {
     writeFileSync(daemons.path('t'), '{{ "one" | get }}')
     const template = await loadTemplate(daemons.path('t'))
     const reader = new CompleteReader(client, 0)
@@ -279,7 +279,7 @@ describe('acting on changes', function () {
   const ENOUGH = new Error('enough')
   const timing = { debounceMs: 20, timeoutMs: Infinity }
 
-  it('misses no change that is made during a reading, of however many keys', async () => {
+  it('misses no change that is made during a read of many keys', async () => {
     const keys = Array.from({ length: 40 }, (_, i) => `many/${i + 10}`)
     let readings = 0
     const reacting = react(client, timing, {
@@ -295,7 +295,7 @@ describe('acting on changes', function () {
     await assert.rejects(reacting, ENOUGH)
   })
 
-  it('acts although the changes never pause', async () => {
+  it('runs the action despite debouncing if changes never pause', async () => {
     const stop = new AbortController()
     const writing = (async () => {
       for (let i = 0; !stop.signal.aborted; i++)
@@ -310,7 +310,7 @@ describe('acting on changes', function () {
     await writing
   })
 
-  it('refuses wrong command lines before it runs anything', async () => {
+  it('rejects invalid command lines before it runs anything', async () => {
     const template = daemons.path('t')
     writeFileSync(template, 'text')
     for (const [line, message] of [

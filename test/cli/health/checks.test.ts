@@ -1,4 +1,4 @@
-/** The checks of `status` and `doctor`: where each begins to report a problem, and what it says otherwise. */
+/** The checks of `status` and `doctor`: their thresholds, and their texts when healthy. */
 import assert from 'node:assert/strict'
 
 import { CHECKS, evaluateChecks } from '../../../src/cli/health/checks.ts'
@@ -74,7 +74,7 @@ describe('a check begins to report', () => {
   })
 })
 
-describe('a check without a problem says', () => {
+describe('a passing check prints', () => {
   const alone = { peers: [], members: { known: 1, missing: 0, named: [] } }
   const check = { at: NOW, durationMs: 1, records: 1, bytes: 1, damage: [], rewritten: false }
   const cases: [check: string, Changes, text: string][] = [
@@ -101,7 +101,7 @@ describe('a check without a problem says', () => {
     it(`${name}: ${text}`, () => assert.equal(fine(name, { ...status, ...changes }), text))
   }
 
-  it('members: those that are connected, if the daemon is too old to list them', () => {
+  it('members: the count of connected peers, if the daemon is too old to list members', () => {
     const { members: _, ...old } = status
     assert.equal(
       fine('members', { ...old, peers: [peer, differingPeer] }),
@@ -116,7 +116,7 @@ describe('the checks explain', () => {
   const tooOld = [member('c', { state: 'linked' })]
   const cases: [what: string, Changes, text: RegExp][] = [
     [
-      'an old copy of the store',
+      'a rolled-back store',
       withStore({ rolledBack: { at: NOW, dots: 4 } }),
       /^! The store was an old copy: 4 changes .*$/,
     ],
@@ -130,14 +130,14 @@ describe('the checks explain', () => {
       { completeness: { state: 'complete-as-of', asOf: NOW }, peers: [] },
       /"hearsay connect ADDRESS"\.$/,
     ],
-    ['the end of a copy', { completeness: { state: 'syncing' } }, /is copying from it\.$/],
+    ['a sync that is in progress', { completeness: { state: 'syncing' } }, /is copying from it\.$/],
     [
       'a stuck repair that has not failed',
       withPeer({ stuckMs: 4 * MINUTE_MS }),
       /none came for 4m\. Run/,
     ],
     [
-      'refused writes and values',
+      'rejected writes and skipped values',
       { counters: { writesRefusedForMemory: 2, itemsLeftOut: 2 } },
       /^Since its start the daemon has refused 2 writes and left out 2 values/,
     ],
@@ -152,17 +152,17 @@ describe('the checks explain', () => {
       /^! No other member is connected\. No daemon has answered yet at \/dns\/db1\. Check .* remove it from the setting bootstrap\.$/,
     ],
     [
-      'a refusal, without advice about the network',
+      'a rejected member, without advice about the network',
       { ...missing(member('c', { state: 'refused' })), peers: [] },
       /^! c and this daemon do not accept each other: no reason given\.$/,
     ],
     [
-      'five daemons by name',
+      'a key mismatch, naming up to five daemons',
       several('a b c d e', otherKey),
       /^! a, b, c, d, e hold another network key/,
     ],
     [
-      'more daemons by their number',
+      'a key mismatch, counting the daemons beyond five',
       several('a b c d e f g', otherKey),
       /^! a, b, c, d, e and 2 more hold /,
     ],

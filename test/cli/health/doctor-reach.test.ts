@@ -1,4 +1,4 @@
-/** Which bootstrap addresses `hearsay doctor` tries, and what it says of each. */
+/** Which bootstrap addresses `hearsay doctor` probes, and what it reports for each. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import net from 'node:net'
@@ -11,7 +11,7 @@ import { peer, status } from '../../support/status-fixture.ts'
 const reach = (address: string, ...peers: PeerStatus[]) =>
   reachAll({ ...status, bootstrap: [address], peers })
 
-describe('the doctor and a bootstrap address', () => {
+describe("doctor's probe of a bootstrap address", () => {
   const replace = useReplacements()
 
   /** The next attempt to connect ends with this event, and sends nothing to the network. */
@@ -24,12 +24,12 @@ describe('the doctor and a bootstrap address', () => {
     return socket
   }
 
-  it('says why a link-local address cannot work', async () => {
+  it('explains why a link-local address cannot work', async () => {
     const [found] = await reachAll({ ...status, bootstrap: ['/ip6/fe80::6/tcp/4001'], peers: [] })
     assert.match(found?.failure ?? '', /link-local address needs a zone/)
   })
 
-  it('finds out whether somebody listens there', async () => {
+  it('detects whether the port is open', async () => {
     const server = net.createServer().listen(0, '127.0.0.1')
     await once(server, 'listening')
     const { port } = server.address() as net.AddressInfo
@@ -46,7 +46,7 @@ describe('the doctor and a bootstrap address', () => {
     ['too many open files', 'error', { code: 'EMFILE', message: 'too many open files' }],
   ]
   for (const [failure, event, error] of failures) {
-    it(`says "${failure}", and closes its socket`, async () => {
+    it(`reports "${failure}", and closes its socket`, async () => {
       const socket = ending(event, error)
       const address = '/dns4/nowhere.invalid/tcp/1'
       assert.deepEqual(await reach(address), [{ address, failure }])
@@ -54,7 +54,7 @@ describe('the doctor and a bootstrap address', () => {
     })
   }
 
-  it('cannot judge an address without a port', async () => {
+  it('reports no failure for an address without a port', async () => {
     ending('timeout')
     const address = '/dnsaddr/nowhere.invalid'
     assert.deepEqual(await reach(address), [{ address, failure: undefined }])
@@ -73,7 +73,7 @@ describe('the doctor and a bootstrap address', () => {
     ['tries', 'was dialled at another port', '/ip4/10.0.0.8/tcp/4002', {}],
   ]
   for (const [does, when, address, linked] of cases) {
-    it(`${does} it if a connected peer ${when}`, async () => {
+    it(`${does} the address if a connected peer ${when}`, async () => {
       ending('connect')
       const tried = does === 'tries' ? [{ address, failure: undefined }] : []
       assert.deepEqual(await reach(address, { ...peer, ...linked }), tried)

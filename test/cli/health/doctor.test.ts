@@ -34,7 +34,7 @@ const problem = (check: string, changes: Partial<Status>, around?: Partial<Probe
 }
 
 describe('hearsay doctor', () => {
-  it('has a text for every check when all is well, and no name twice', () => {
+  it('has a text and a unique name for every check when all is well', () => {
     const findings = examine()
     assert.ok(findings.every(({ level, text }) => level === 'ok' && text.length > 4))
     assert.equal(new Set(findings.map(({ check }) => check)).size, findings.length)
@@ -47,7 +47,7 @@ describe('hearsay doctor', () => {
     )
   })
 
-  it('members with another network key: once, and not as if they were there', () => {
+  it('reports members with another network key once, and counts them separately', () => {
     const other: Member = {
       name: 'c',
       peer: 'c',
@@ -61,7 +61,7 @@ describe('hearsay doctor', () => {
     assert.match(text, /^3 daemons, 1 with another network key; /)
   })
 
-  it('daemons that are too old for the counters in the map', () => {
+  it('reports daemons that are too old for the counters in the map', () => {
     const old = ['a', 'b'].map((name): Member => ({
       name,
       peer: name,
@@ -73,13 +73,13 @@ describe('hearsay doctor', () => {
     assert.match(text, /^a, b have version 0\.1\.0, .* Upgrade all daemons before you count\.$/)
   })
 
-  it('a disk that does not answer', () => {
+  it('reports a hung disk', () => {
     const store = { ...status.store, commitMs: 7_000 }
     assert.match(problem('store', { store }), /has been writing for 7s, .*iostat/)
     assert.equal(examine({ store: { ...status.store, commitMs: 900 } })[0]?.level, 'ok')
   })
 
-  it('a disk that is nearly full, for the size of the store', () => {
+  it('reports low disk space, relative to the size of the store', () => {
     const MiB = 1024 ** 2
     const space = (sizeBytes: number, freeBytes: number) => ({
       store: { ...status.store, sizeBytes, freeBytes },
@@ -91,7 +91,7 @@ describe('hearsay doctor', () => {
     }
   })
 
-  it('a repair that is stuck, but not one that only takes long', () => {
+  it('reports a stuck repair as a problem, but not a slow one', () => {
     const behind = { ...peer, lastDigest: { at: NOW, agreed: false }, dotsBehind: 1_200 }
     const stuck = {
       ...behind,
@@ -114,7 +114,7 @@ describe('hearsay doctor', () => {
       .filter(({ level }) => level !== 'ok')
       .map(({ level, text }) => `${level}: ${text}`)
 
-  it('a peer that is behind and gets nothing, but not one that catches up', () => {
+  it('reports a lagging peer without progress as a problem, but not one that catches up', () => {
     const lastDigest = { at: NOW, agreed: false }
     const times = { differsMs: 9 * MINUTE_MS, aheadMs: 8 * MINUTE_MS, aheadStuckMs: 0 }
     const slow = { ...peer, ...times, lastDigest, dotsAhead: 300 }
@@ -125,7 +125,7 @@ describe('hearsay doctor', () => {
     )
   })
 
-  it('the MTU, when one connection after the other stalls', () => {
+  it('suggests the MTU when consecutive connections stall', () => {
     assert.deepEqual(remarks({ ...peer, stalledLinks: 1 }), [])
     assert.match(
       remarks({ ...peer, stalledLinks: 2 }).join(),
@@ -133,7 +133,7 @@ describe('hearsay doctor', () => {
     )
   })
 
-  it('the MTU, when the handshake with a missing member stalls', () => {
+  it('suggests the MTU when the handshake with a missing member stalls', () => {
     const away: Member = { name: 'c', peer: 'c', addresses: [], state: 'away', stalled: true }
     const findings = examine({ members: { known: 3, missing: 1, named: [away] } })
     assert.match(
@@ -142,7 +142,7 @@ describe('hearsay doctor', () => {
     )
   })
 
-  it('data that differs although nothing is missing: soon without writes, later with writes', () => {
+  it('reports divergence without missing changes: soon when idle, later under writes', () => {
     const differs = (minutes: number) => [
       {
         ...peer,
@@ -164,7 +164,7 @@ describe('hearsay doctor', () => {
     )
   })
 
-  it('a daemon that often stalls, with the cause, but not one that was paused once', () => {
+  it('reports frequent stalls with their cause, but not a single pause', () => {
     const stalled = (stalls: number, ms: number, cause: 'busy' | 'not-scheduled') => ({
       eventLoop: {
         stalls: stalls + 1,
@@ -192,7 +192,7 @@ describe('hearsay doctor', () => {
     }
   })
 
-  it('does not depend on a clock that may have been set', () => {
+  it('measures durations independently of the wall clock', () => {
     const doubted = { clock: { doubt: true, reason: 'x' } }
     // Set forward by decades after the start, as on a machine without a hardware clock.
     assert.ok(
@@ -208,13 +208,13 @@ describe('hearsay doctor', () => {
     assert.match(problem('gossip', { peers: old }), /No gossip with/)
   })
 
-  it('a heap that is nearly full, and what to set', () => {
+  it('reports a nearly full heap, and the option to raise it', () => {
     const GiB = 1024 ** 3
     const memory = { rssBytes: 4 * GiB, heapUsedBytes: 3.6 * GiB, heapLimitBytes: 4 * GiB }
     assert.match(problem('memory', { memory }), /3\.6 GiB of 4\.0 GiB.*--max-old-space-size=8192/)
   })
 
-  it('a map for which there is hardly room, and what to raise', () => {
+  it('reports a nearly full map, and the limit to raise', () => {
     const GiB = 1024 ** 3
     const full = { mapBytes: 0.99 * GiB, mapBytesMax: GiB, nearlyFull: true }
     const ways = {
@@ -230,7 +230,7 @@ describe('hearsay doctor', () => {
     }
   })
 
-  it('a map that is full of tombstones, where deleting keys does not help', () => {
+  it('does not suggest deleting keys if the map is full of tombstones', () => {
     const MiB = 1024 ** 2
     const room = { mapBytes: 99 * MiB, mapBytesMax: 100 * MiB, nearlyFull: true }
     const memory = {
@@ -247,7 +247,7 @@ describe('hearsay doctor', () => {
     assert.doesNotMatch(textWith(MiB), /tombstones/)
   })
 
-  it('writes that were refused for want of memory, and what to set', () => {
+  it('notes writes that were rejected for lack of memory, and the option to raise the limit', () => {
     const GiB = 1024 ** 3
     const memory = { rssBytes: 4 * GiB, heapUsedBytes: 2 * GiB, heapLimitBytes: 4 * GiB }
     const counters = { writesRefusedForMemory: 3, itemsLeftOut: 1 }
@@ -256,7 +256,7 @@ describe('hearsay doctor', () => {
     assert.match(text, /refused 3 writes and left out 1 value .*--max-old-space-size=8192/)
   })
 
-  it('bootstrap addresses: one that is down is a note; if none works and no peer is connected, it is a problem', () => {
+  it('reports an unreachable bootstrap address as a note, and as a problem if the daemon is isolated', () => {
     const down = { address: '/ip4/10.0.0.1/tcp/4001', failure: 'nothing listens there' }
     const up = { address: '/ip4/10.0.0.2/tcp/4001', failure: undefined }
     const both = { bootstrap: [down.address, up.address] }
@@ -274,7 +274,7 @@ describe('hearsay doctor', () => {
     assert.ok(examine(both, { reach: [up] }).every(({ level }) => level === 'ok'))
   })
 
-  it('keys full of siblings', () => {
+  it('reports keys near the sibling limit', () => {
     const crowded = Array.from({ length: 7 }, (_, i) => ({ key: `k${i}`, siblings: 64 - i }))
     const text = problem('siblings', {}, { crowded })
     assert.match(
@@ -283,14 +283,14 @@ describe('hearsay doctor', () => {
     )
   })
 
-  it('a data directory that was copied', () => {
+  it('reports dot conflicts as a copied data directory', () => {
     assert.match(
       problem('copies', { counters: { dotConflicts: 2 } }),
       /^2 changes arrived with two different contents .*copied/,
     )
   })
 
-  it('what was dropped or refused, as a note', () => {
+  it('notes dropped messages, protocol violations and failed repairs', () => {
     const transport = { ...zeroCounters(), messagesDropped: 4, protocolViolations: 1 }
     const counters = { gossipDropped: 9, protocolViolations: 2, 'sessions.failed': 1 }
     const { check, text } = only('note', examine({ transport, counters }))
@@ -301,18 +301,18 @@ describe('hearsay doctor', () => {
     )
   })
 
-  it('a daemon that was not restarted after an update', () => {
+  it('notes a daemon that was not restarted after an update', () => {
     const { check, text } = only('note', examine({ version: '0.0.1' }))
     assert.equal(check, 'version')
     assert.match(text, /runs 0\.0\.1, this command is .*restart hearsayd/)
   })
 
-  it('names all crowded keys if they are few', () => {
+  it('lists all keys near the sibling limit if they are few', () => {
     const text = problem('siblings', {}, { crowded: [{ key: 'k', siblings: 60 }] })
     assert.match(text, /^1 key near the limit of 64 concurrent values: k \(60\)\. At the limit/)
   })
 
-  it('says how many bootstrap addresses work, and one is enough for a daemon that is alone', () => {
+  it('counts reachable bootstrap addresses, and one suffices for a daemon without peers', () => {
     const bootstrap = ['/ip4/10.0.0.1/tcp/4001', '/ip4/10.0.0.2/tcp/4001']
     const textOf = (findings: Finding[]) =>
       findings.find(({ check }) => check === 'bootstrap')?.text
@@ -322,7 +322,7 @@ describe('hearsay doctor', () => {
     assert.equal(only('note', examine({ bootstrap, peers: [] }, { reach })).check, 'bootstrap')
   })
 
-  it('does not call bootstrap addresses reachable that it has not tried', () => {
+  it('does not report unprobed bootstrap addresses as reachable', () => {
     const bootstrap = Array.from({ length: 17 }, (_, i) => `/ip4/10.0.0.${i + 1}/tcp/4001`)
     const reach = bootstrap.slice(0, 16).map((address) => ({ address, failure: 'no answer' }))
     assert.match(

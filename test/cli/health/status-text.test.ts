@@ -19,7 +19,7 @@ const gone: Member = {
 
 const verdict = (changes: Partial<Status>) => plain(changes).split('\n\n')[1] ?? ''
 
-describe('status for people', () => {
+describe('the human-readable status', () => {
   it('begins with the name and the verdict, then has the facts, aligned', () => {
     assert.equal(
       plain(),
@@ -50,7 +50,7 @@ All is well: complete, and the connected peer agrees.
     )
   })
 
-  describe('says what is wrong and what to do', () => {
+  describe('reports, with a remedy,', () => {
     it('a damaged store', () => {
       const check = { at: NOW, durationMs: 5, records: 9, bytes: 99, damage: ['a record'] }
       const found = (how: { rewritten: boolean; failure?: string }) =>
@@ -84,7 +84,7 @@ All is well: complete, and the connected peer agrees.
       assert.match(verdict({ store: madeUp }), /^! Records of the store.*sent what they have/)
     })
 
-    it('removals that are held back, and claims that are doubted', () => {
+    it('removals that are held back, and implausible claims of a peer', () => {
       const doubts = { removalsHeld: 1200, actorsDoubted: 1 }
       const [removals, claims] = verdict({ doubts }).split('\n')
       assert.match(removals ?? '', /^! Peers say that 1,200 keys were deleted.*hearsay removals/)
@@ -104,7 +104,7 @@ All is well: complete, and the connected peer agrees.
       assert.match(text, /None of the connected peers is complete.*exactly one daemon with --first/)
     })
 
-    it('syncing from a complete peer needs nobody', () => {
+    it('syncing from a complete peer, which needs no action', () => {
       const text = verdict({
         completeness: { state: 'syncing' },
         peers: [{ ...peer, dotsBehind: 1200 }],
@@ -116,7 +116,7 @@ All is well: complete, and the connected peer agrees.
       assert.doesNotMatch(text, /--first/)
     })
 
-    it('complete as of some time ago', () => {
+    it('data that was last confirmed complete some time ago', () => {
       const completeness = { state: 'complete-as-of', asOf: NOW - 5 * HOUR_MS } as const
       assert.match(
         verdict({ completeness }),
@@ -130,7 +130,7 @@ All is well: complete, and the connected peer agrees.
       assert.match(text, /^! No answer from edge-8\. Check/)
     })
 
-    it('missing daemons: at once as a fact, and after a while as a problem', () => {
+    it('missing daemons: at once as a note, and after a while as a problem', () => {
       const away = (agoMs: number) => ({
         members: { known: 3, missing: 1, named: [{ ...gone, lastSeen: NOW - agoMs }] },
       })
@@ -146,7 +146,7 @@ All is well: complete, and the connected peer agrees.
       )
     })
 
-    it('an address where no daemon has answered, and a refused daemon', () => {
+    it('an address where no daemon has answered, and a rejected daemon', () => {
       const named = (member: Partial<Member>) =>
         verdict({ members: { known: 3, missing: 1, named: [{ ...gone, ...member }] } })
       const nobody: Member = { state: 'unreached', addresses: ['/ip4/10.0.0.1/tcp/1'] }
@@ -164,7 +164,7 @@ All is well: complete, and the connected peer agrees.
       )
     })
 
-    it('another network key, without advice that makes a second fleet', () => {
+    it('a network key mismatch, without suggesting --first', () => {
       const named = [{ ...gone, state: 'refused', cause: 'network-key' } as const]
       const members = { known: 2, missing: 1, named }
       const completeness = { state: 'syncing' } as const
@@ -183,7 +183,7 @@ All is well: complete, and the connected peer agrees.
       )
     })
 
-    it('a clock in doubt, unless it only has not been compared yet', () => {
+    it('an untrusted clock, unless it has merely not been compared yet', () => {
       const clock = { doubt: true, reason: 'the clock jumped by 90 s' }
       assert.match(verdict({ clock }), /^! The clock is in doubt: the clock jumped by 90 s\. .*NTP/)
       assert.match(verdict({ clock, startedAt: NOW - 60_000 }), /^All is well/)
@@ -210,7 +210,7 @@ All is well: complete, and the connected peer agrees.
       assert.match(verdict({ peers: [fresh] }), /^All is well/)
     })
 
-    it('several at once, the most important first', () => {
+    it('several problems, the most important first', () => {
       const lines = verdict({
         store: { ...status.store, failing: 'broken' },
         completeness: { state: 'syncing' },
@@ -223,7 +223,7 @@ All is well: complete, and the connected peer agrees.
     })
   })
 
-  it('tells a usual difference from a problem', () => {
+  it('does not report a transient digest mismatch as a problem', () => {
     const differing = { ...peer, lastDigest: { at: NOW, agreed: false }, dotsBehind: 7 }
     assert.match(
       verdict({ peers: [peer, differing] }),
@@ -239,7 +239,7 @@ All is well: complete, and the connected peer agrees.
     assert.match(verdict({ peers: [peer, caughtUp] }), /^Complete, and up to date with all peers/)
   })
 
-  it('says how far either end is behind', () => {
+  it('shows the lag in both directions', () => {
     const differing = { ...peer, lastDigest: { at: NOW, agreed: false } }
     const here = plain({ peers: [{ ...differing, dotsBehind: 7, behindMs: 40_000 }] })
     assert.match(here, /not all have caught up\.\nThis daemon has been behind edge-8 for 40s/)
@@ -249,7 +249,7 @@ All is well: complete, and the connected peer agrees.
     assert.match(there, /differs, it lacks 7 changes \(40s\)/)
   })
 
-  it('cannot be changed by control characters in the name of a peer', () => {
+  it('escapes control characters in the name of a peer', () => {
     assert.match(plain({ peers: [{ ...peer, name: 'a\u001b[2J' }] }), /a\\x1b\[2J  agrees/)
   })
 
@@ -260,7 +260,7 @@ All is well: complete, and the connected peer agrees.
     assert.match(of(peer, differingPeer, differingPeer), /; the other 2 had different data/)
   })
 
-  it('does not say that all is well if there is a note', () => {
+  it('does not print "All is well" if there is a note', () => {
     assert.match(
       verdict({ peers: [], counters: { itemsLeftOut: 1 } }),
       /^Complete, and no peer is connected\.\nSince its start/,
@@ -294,33 +294,33 @@ All is well: complete, and the connected peer agrees.
     [{ addresses: [] }, 'address  none'],
   ]
   for (const [changes, line] of facts) {
-    it(`has the fact "${line}"`, () => {
+    it(`prints the line "${line}"`, () => {
       assert.ok(plain(changes).includes(`\n  ${line}\n`), plain(changes))
     })
   }
 
-  it('shows how long the daemon has run, also if the clock was set since', () => {
+  it('shows the uptime, even after a clock change', () => {
     assert.match(plain({ startedAt: 1_000, upMs: 5_000 }), /^edge-7 .*, up 5s\n/)
   })
 
-  it('cannot be changed by control characters in the reason of a refusal', () => {
+  it('escapes control characters in the reason of a rejection', () => {
     const named = [{ ...gone, state: 'refused', reason: 'a\u001b[2J' } as const]
     assert.match(verdict({ members: { known: 3, missing: 1, named } }), /: a\\x1b\[2J\.$/)
   })
 
-  it('is well without peers', () => {
+  it('is healthy without peers', () => {
     assert.match(verdict({ peers: [] }), /^All is well: complete, and no other daemon is known/)
   })
 
-  it('colours the verdict and the state of each peer only where there are colours', () => {
+  it('colours the verdict and the state of each peer', () => {
     const marked = statusText(status, NOW, (_format, text) => `<${text}>`)
     assert.match(marked, /<All is well.*>/)
     assert.match(marked, / <agrees> /)
   })
 })
 
-describe('quantities in words', () => {
-  it('spans', () => {
+describe('human-readable formatting of', () => {
+  it('durations', () => {
     const cases = [
       [0, '0ms'],
       [999, '999ms'],
@@ -334,7 +334,7 @@ describe('quantities in words', () => {
     for (const [ms, words] of cases) assert.equal(span(ms), words)
   })
 
-  it('bytes', () => {
+  it('byte sizes', () => {
     const cases = [
       [0, '0 bytes'],
       [1, '1 byte'],

@@ -22,7 +22,7 @@ const VALUES: Record<string, string[]> = {
 /** These are no settings. */
 const OTHERS = ['--config', '--service', '--version', '--help']
 
-describe('hearsayd takes the flag', () => {
+describe('hearsayd applies the flag', () => {
   const config = (...args: string[]): string =>
     JSON.stringify(settingsOf(daemonCommand().parse(args, { from: 'user' }).opts<Flags>()).config)
 

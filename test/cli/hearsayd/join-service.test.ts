@@ -28,7 +28,7 @@ const JOURNALCTL = `#!/bin/sh
 printf 'Starting\\nhearsayd: the ticket was revoked (TICKET_REFUSED)\\nFailed to start\\n'
 `
 
-describe('a join of the service', function () {
+describe('hearsayd --join --service', function () {
   this.timeout(60_000)
   const given = `with 600 HEARSAY_JOIN=${ticket} HEARSAY_JOIN_WAIT=false`
   let dir: string
@@ -53,12 +53,12 @@ describe('a join of the service', function () {
     assert.deepEqual(left, [])
   })
 
-  it('gives the unit the ticket in private, for one start, and enables it', () => {
+  it('passes the ticket to the unit in a private file for one start, and enables the unit', () => {
     join({}, { ticket, adopt: true })
     assert.deepEqual(calls(), [`restart ${given} HEARSAY_ADOPT=true`, 'enable'])
   })
 
-  it('says why it failed, and starts the service again only if that was running', () => {
+  it('reports the cause of a failure, and restarts the service only if it was running', () => {
     const why = /has not joined: the ticket was revoked/
     assert.throws(() => join({ FAILS: 'restart', ACTIVE: 'inactive' }), why)
     assert.deepEqual(calls(), [`restart ${given}`, `stop ${given}`])

@@ -37,7 +37,7 @@ describe('the log of hearsayd', () => {
 
   for (const pretty of [false, true]) {
     for (const code of ['ENOSPC', 'EAGAIN', 'EIO']) {
-      it(`holds lines back during ${code}, and counts those beyond a limit (pretty: ${pretty})`, async () => {
+      it(`buffers lines during ${code}, and counts those dropped beyond the limit (pretty: ${pretty})`, async () => {
         const text = await new PretendedProcess('pipes').during(async (own) => {
           const log = await createLogger({ level: 'warn', pretty }, 'a')
           own.writeError = code

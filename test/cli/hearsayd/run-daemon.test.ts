@@ -60,7 +60,7 @@ describe('a run of hearsayd', () => {
     return found ?? assert.fail(`the log does not say "${message}":\n${own.stdout.text}`)
   }
 
-  it('makes the directory of its socket, logs where it is, and stops cleanly', async () => {
+  it('creates the directory of its socket, logs its paths, and stops cleanly', async () => {
     const socket = path.join(dir, 'run/h/socket')
     process.argv.push('--socket', socket)
     assert.equal(await serve(), 0)
@@ -79,7 +79,7 @@ describe('a run of hearsayd', () => {
     assert.equal(line('the variable HEARSAY_NAMEE is not a setting')['level'], 40)
   })
 
-  it('says in its log and in doctor that the environment overrides the file', async () => {
+  it('warns in its log and in doctor that the environment overrides the file', async () => {
     const file = path.join(dir, 'hearsay.yaml')
     writeFileSync(file, `data: ${dir}/ssd\nname: a\nlog: { level: info }\n`)
     Object.assign(process.env, { HEARSAY_NAME: 'a', HEARSAY_LOG_LEVEL: 'warn' })
@@ -99,7 +99,7 @@ describe('a run of hearsayd', () => {
     assert.ok(!existsSync(path.join(dir, 'ssd')))
   })
 
-  it('ends with 0 at a signal while it waits to join', async () => {
+  it('exits with 0 on a signal while it waits to join', async () => {
     const peer = '12D3KooWEG6WPEnFL4Mgu44Kw7rPg2Te3bmgFq6zGhkv8DJfr8CD'
     const [id, secret, cluster] = ['0'.repeat(16), '0'.repeat(64), '0'.repeat(32)]
     const addresses = [`/ip4/127.0.0.1/tcp/${await freePort()}`]
@@ -114,7 +114,7 @@ describe('a run of hearsayd', () => {
     assert.equal(code, 0)
   })
 
-  it('welcomes a person on a terminal, and does not outlive the terminal', async () => {
+  it('prints the welcome text on a terminal, and does not catch SIGHUP there', async () => {
     own = new PretendedProcess('terminal')
     await serve()
     assert.match(own.stdout.text, /In another terminal:[^]*INFO: hearsayd is ready\n/)
@@ -154,13 +154,13 @@ describe('a run of hearsayd', () => {
     assert.doesNotMatch(own.stdout.text, /not reloaded/)
   })
 
-  it('ends at once with 130 at the second signal', async () => {
+  it('exits at once with 130 on the second signal', async () => {
     await serve(() => own.emit('SIGINT'))
     assert.equal(own.exitCode, 130)
   })
 
   for (const event of ['uncaughtException', 'unhandledRejection']) {
-    it(`logs an ${event}, and ends with 70`, async () => {
+    it(`logs an ${event}, and exits with 70`, async () => {
       await serve(() => own.emit(event, new Error('oops')))
       assert.equal(line('a bug in hearsayd')['event'], event)
       assert.equal(own.exitCode, 70)
@@ -177,7 +177,7 @@ describe('a run of hearsayd', () => {
     ])
   })
 
-  it('finishes its start before it obeys an early signal', async () => {
+  it('finishes its startup before it handles an early signal', async () => {
     own.on('newListener', (event) => {
       if (event === 'SIGTERM') process.nextTick(() => own.emit(event))
     })
@@ -185,14 +185,14 @@ describe('a run of hearsayd', () => {
     assert.match(own.stdout.text, /hearsayd is ready[^]*stopping; press[^]*"stopped"/)
   })
 
-  it('takes no flag as a value, and does not repeat the ticket in it', async () => {
+  it('rejects a flag as an option value, without echoing the ticket in it', async () => {
     process.argv.push('--name', '--join=secret')
     assert.equal(await own.during(() => runDaemon()), 2)
     assert.match(own.stderr.text, /^hearsayd: --name needs a value, but the flag --join follows/)
     assert.doesNotMatch(own.stderr.text, /secret/)
   })
 
-  it('ends with 2 at wrong usage', async () => {
+  it('exits with 2 on a usage error', async () => {
     process.argv.push('--colour')
     assert.equal(await own.during(() => runDaemon()), 2)
     assert.equal(
@@ -201,7 +201,7 @@ describe('a run of hearsayd', () => {
     )
   })
 
-  it('ends with 1 at a wrong setting, after the warnings that may explain it', async () => {
+  it('exits with 1 on an invalid setting, after the warnings that may explain it', async () => {
     Object.assign(process.env, { HEARSAY_NAMEE: 'a', HEARSAY_FIRST: 'maybe' })
     assert.equal(await own.during(() => runDaemon()), 1)
     assert.match(
@@ -211,7 +211,7 @@ describe('a run of hearsayd', () => {
   })
 
   for (const origin of ['the variable HEARSAY_SOCKET', 'socket.path in the settings file']) {
-    it(`says that a socket in use was named by ${origin}`, async () => {
+    it(`reports that the path of a socket in use comes from ${origin}`, async () => {
       const [socket, file] = [path.join(dir, 'other.sock'), path.join(dir, 'settings.yaml')]
       writeFileSync(file, `socket: { path: ${socket} }`)
       if (origin.includes('variable')) process.env['HEARSAY_SOCKET'] = socket
@@ -236,7 +236,7 @@ describe('a run of hearsayd', () => {
     assert.match(own.stderr.text, /this daemon has none: name the key file with --network-key/)
   })
 
-  it('blames the data directory, not the socket in it, if it cannot be made', async () => {
+  it('reports the data directory, not the socket in it, if it cannot be created', async () => {
     writeFileSync(data, '')
     assert.equal(await own.during(() => runDaemon()), 1)
     assert.match(own.stderr.text, /\(DATA_DIR_UNUSABLE\)\n$/)

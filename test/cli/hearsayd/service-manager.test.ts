@@ -39,7 +39,7 @@ describe('messages to the service manager', () => {
 
   const logged = () => log.text().match(/(?<="code":")\w+/g) ?? []
 
-  it('are not sent if no manager waits', () => {
+  it('are not sent without NOTIFY_SOCKET', () => {
     for (const env of [{}, { NOTIFY_SOCKET: '' }])
       assert.equal(ServiceManager.of(env, log.logger), undefined)
   })
@@ -57,7 +57,7 @@ describe('messages to the service manager', () => {
     ['no watchdog', {}, 60_000, 'well'],
   ]
   for (const [what, env, everyMs, message] of cases) {
-    it(`come every ${everyMs} ms with ${what}`, async () => {
+    it(`are sent every ${everyMs} ms with ${what}`, async () => {
       await ready(env)
       assert.deepEqual(await heardIn(everyMs - 1), [])
       assert.deepEqual(await heardIn(1), [message])
@@ -65,7 +65,7 @@ describe('messages to the service manager', () => {
     })
   }
 
-  it('have a problem on one line, and still the watchdog ping', async () => {
+  it('carry a problem on one line, together with the watchdog ping', async () => {
     await ready()
     ailment = 'disk\nfull'
     assert.deepEqual(await heardIn(1_000), ['disk full | WATCHDOG=1'])
@@ -81,7 +81,7 @@ describe('messages to the service manager', () => {
     assert.deepEqual(logged(), [])
   })
 
-  it('are reported once for each series of failures', async () => {
+  it('log one error for each series of failures', async () => {
     shell.exitCode = 1
     const manager = await ready()
     assert.deepEqual(logged(), ['NOTIFY_FAILED'])
@@ -99,7 +99,7 @@ describe('messages to the service manager', () => {
     'closes its input': () => shell.stdin.emit('error', new Error('EPIPE')),
   }
   for (const [what, lose] of Object.entries(losses)) {
-    it(`neither pile up nor hold up the daemon if the shell hangs and then ${what}`, async () => {
+    it(`neither queue up nor block the daemon if the helper shell hangs and then ${what}`, async () => {
       const manager = await ready()
       shell.exitCode = undefined
       assert.deepEqual(await heardIn(5_000), [ALIVE])

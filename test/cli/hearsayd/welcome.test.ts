@@ -1,4 +1,4 @@
-/** What a daemon on a terminal suggests for other machines: the next missing step each time, until the command to type there. */
+/** The welcome text on a terminal suggests the next step towards adding other machines. */
 import assert from 'node:assert/strict'
 import { stripVTControlCharacters } from 'node:util'
 
@@ -11,10 +11,10 @@ const LOOPBACK = '/ip4/127.0.0.1/tcp/4001/p2p/12D3KooWSelf'
 const LAN = '/ip4/10.0.0.7/tcp/4001/p2p/12D3KooWSelf'
 const local = { ...status, addresses: [LOOPBACK], cluster: { id: status.cluster.id, local: true } }
 
-describe('the welcome of a daemon', () => {
+describe('the welcome text of a daemon', () => {
   const replace = useReplacements()
 
-  it('says without a key how to start it again with one and with the same arguments', () => {
+  it('without a network key, shows how to restart with one and the same arguments', () => {
     const typed = ['--data', 'my data', '--listen', '/ip4/127.0.0.1/tcp/4001', '--name=a']
     const text = welcome(defaultConfig('/tmp/x'), local, typed)
     assert.match(text, /needs a network key.*\n\n {2}\S*hearsay network-key > fleet\.key\n/)
@@ -24,14 +24,14 @@ describe('the welcome of a daemon', () => {
     )
   })
 
-  it('says with a key, but only on loopback, how others can reach it', () => {
+  it('with a key but only a loopback address, shows how to become reachable', () => {
     const config = { ...defaultConfig('/tmp/x'), networkKey: '/etc/fleet.key' }
     const text = welcome(config, { ...status, addresses: [LOOPBACK] }, ['--network-key', 'f'])
     assert.match(text, /cannot reach this daemon: it listens on \/ip4\/127\.0\.0\.1\/tcp\/0\. /)
     assert.match(text, /hearsayd --network-key f --listen \/ip4\/0\.0\.0\.0\/tcp\/4001\n/)
   })
 
-  it('has the command for another machine if others can reach it', () => {
+  it('shows the command for another machine if the daemon is reachable', () => {
     const config = { ...defaultConfig('/tmp/x'), networkKey: '/etc/hearsay/fleet.key' }
     const text = welcome(config, { ...status, addresses: [LOOPBACK, LAN] }, [])
     assert.match(text, /On another machine, with a copy of \/etc\/hearsay\/fleet\.key:\n/)
@@ -39,7 +39,7 @@ describe('the welcome of a daemon', () => {
     assert.ok(text.includes(command), text)
   })
 
-  it('says where its files are, and what to type in another terminal', () => {
+  it("shows the daemon's paths, and commands for another terminal", () => {
     replace(process, 'argv', ['node', '/usr/bin/hearsayd'])
     replace(process, 'env', { PATH: '/usr/bin', HEARSAY_DATA: '/srv/x' })
     const config = { ...defaultConfig('/srv/x'), networkKey: '/etc/fleet.key' }

@@ -1,4 +1,4 @@
-/** What `hearsay restore --dry-run` says about the values of a backup. */
+/** What `hearsay restore --dry-run` reports about the values of a backup. */
 import assert from 'node:assert/strict'
 import { cellName } from '../../../src/core/data-types/cells/cells.ts'
 import { writeBackup } from '../../../src/store/backup-writer.ts'
@@ -18,7 +18,7 @@ describe('hearsay restore --dry-run', () => {
     return printed(await hearsay(`restore ~/backup --dry-run${flags}`))
   }
 
-  it('says what has become of each value', async () => {
+  it('classifies each value as present, replaced, deleted or new', async () => {
     assert.equal(
       await compare(['gone', 'same', 'changed', null, 'unseen'], [null, 'same', null, 'changed']),
       `of 4 values in the backup
@@ -76,7 +76,7 @@ and 3 values of the map are not in the backup: they stay
     assert.match(await compare(backup, [null, null]), /2 values were deleted since[^]*:\n {2}h\n$/)
   })
 
-  it('warns of a daemon that is syncing, and refuses the backup of another fleet', async () => {
+  it('warns if the daemon is syncing, and rejects the backup of another fleet', async () => {
     await writeBackup(disk.at('backup'), [snapshotOf(['a'], { cluster: 'another' })], undefined)
     control().daemon.completenessNow = { state: 'syncing' }
     assert.deepEqual(

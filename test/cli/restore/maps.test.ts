@@ -119,7 +119,7 @@ describe('backups with named maps', () => {
     assert.equal(textOf(again, 'later'), 'stays')
   })
 
-  it('makes no backup without a map that cannot be opened, and restores no part of a damaged one', async () => {
+  it('fails a backup if a map cannot be opened, and restores no part of a damaged backup', async () => {
     await backedUpHub()
     await fleet.stop()
     const [id] = readdirSync(fleet.path('hub', 'maps'))

@@ -71,7 +71,7 @@ describe('hearsay restore into a data directory', () => {
     }
   })
 
-  it('restores the private key into an empty directory that others may enter, such as a new volume', async () => {
+  it('restores the private key into an empty directory with mode 755, such as a new volume', async () => {
     await backUp(IDENTITY)
     mkdirSync(disk.at('data'))
     chmodSync(disk.at('data'), 0o755)

@@ -38,7 +38,7 @@ describe('hearsay restore --revive', () => {
     assert.deepEqual(map(), { a: '1|2', b: '3' })
   })
 
-  it('looks only under the prefix, keeps the expiry, and skips what has expired', async () => {
+  it('restores only keys under the prefix, keeps their expiry, and skips expired ones', async () => {
     const now = Date.UTC(2030, 0)
     await backUp(
       { key: 'a', expiry: now },
@@ -61,7 +61,7 @@ describe('hearsay restore --revive', () => {
     }
   })
 
-  it('writes nothing of a backup with a kind that only a later version knows', async () => {
+  it('writes nothing of a backup that contains a type of a later version', async () => {
     await backUp('a', { key: 'b', kind: 99 })
     assert.match(
       (await hearsay(REVIVE)).err,
@@ -105,7 +105,7 @@ describe('hearsay restore --revive', () => {
     )
   })
 
-  it('says how far it came, without the advice for a file with lines', async () => {
+  it('reports its progress on interrupt or error, without advice about line numbers', async () => {
     await backUp('a')
     beforeWrite(hangUp)
     assert.match(
@@ -128,7 +128,7 @@ describe('hearsay restore --revive', () => {
     after(() => world.close())
     const type = async (line: string): Promise<string> => printed(await hearsay(line, world))
 
-    it('writes counters, hashes, sets and the keys of other Redis databases as they were', async () => {
+    it('restores counters, hashes, sets and the keys of other Redis databases unchanged', async () => {
       const [counter, hash, set, field] = [utf8('counter'), utf8('hash'), utf8('set'), utf8('f')]
       const elsewhere = Buffer.from(coreKey(3, 'k'), 'latin1')
       await world.daemon.write([
@@ -165,7 +165,7 @@ describe('hearsay restore --revive of a key with two types', () => {
   const [daemons, key] = [new EmbeddedDaemons(), utf8('k')]
   after(() => daemons.end())
 
-  it('writes only the shown type', async () => {
+  it('restores only the visible type', async () => {
     const networkKey = daemons.path('fleet.key')
     writeFileSync(networkKey, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
     const start = (name: string) =>
@@ -188,7 +188,7 @@ describe('hearsay restore --revive and import on a daemon that lacks a part of t
   const at = (name: string) => typingAt(daemons.path(name, 'hearsay.sock'))
   afterEach(() => daemons.end())
 
-  it('takes a backup that the daemon has seen, and refuses a newer one', async () => {
+  it("accepts a backup within the daemon's causal context, and rejects a newer one", async () => {
     const a = await daemons.start('a', { drainTimeout: 0 })
     await a.put(utf8('deleted'), utf8('v'))
     printed(await at('a')(`backup ${daemons.path('older')} --json`))

@@ -30,7 +30,7 @@ const peerNamed = (name: string, changes: Partial<PeerStatus> = {}): PeerStatus 
 })
 
 describe('a frame of top', () => {
-  it('fits 80 columns and 24 rows, with everything that matters', () => {
+  it('shows all sections within 80 columns and 24 rows', () => {
     const lines = draw(sample())
     assert.deepEqual(lines, [
       'edge-7  hearsay 1.2.3  up 3h  complete  1 peer  03:00:00Z',
@@ -96,7 +96,7 @@ describe('a frame of top', () => {
     assert.equal(lines.at(-1), 'q ends')
   })
 
-  it('shows at the top what is missing, and how long the daemon has really run', () => {
+  it('shows missing members, gaps, stalls and the uptime in its header', () => {
     const troubled = sample({
       upMs: 5_000,
       completeness: { state: 'complete-as-of', asOf: NOW },
@@ -111,7 +111,7 @@ describe('a frame of top', () => {
     ])
   })
 
-  it('rounds rates from ten a second, and shows none if no time has passed', () => {
+  it('rounds rates of ten a second or more, and shows none if no time has passed', () => {
     const counters = { writes: 99, deltasReceived: 100, commits: 12_346 }
     const after = (ms: number) => draw(sample({ counters }, NOW + ms), sample())[3]
     assert.equal(after(10_000), 'writes  9.9/s here; 10/s changes by gossip; 1,235/s commits')

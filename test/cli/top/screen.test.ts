@@ -1,4 +1,4 @@
-/** How `hearsay top` takes the terminal, and gives it back. */
+/** How `hearsay top` takes over the terminal, and restores it. */
 import assert from 'node:assert/strict'
 
 import { Screen } from '../../../src/cli/top/screen.ts'
@@ -36,7 +36,7 @@ describe('the screen of top', () => {
       assert.deepEqual(terminal(), { text: `${ENTER}\x1b[Ha\x1b[K\r\nb\x1b[K\x1b[J`, isRaw: true })
     }))
 
-  it("writes nothing on the user's own screen", () =>
+  it('draws nothing after it has left the alternate screen', () =>
     shown((screen) => {
       screen.hide()
       screen.draw(['a'])
@@ -50,7 +50,7 @@ describe('the screen of top', () => {
     SIGQUIT: 131,
     SIGTERM: 143,
   })) {
-    it(`is given back at ${signal}, with the exit code ${code}`, () =>
+    it(`is restored on ${signal}, with the exit code ${code}`, () =>
       shown(() => {
         own.emit(signal)
         assert.deepEqual(
@@ -60,7 +60,7 @@ describe('the screen of top', () => {
       }))
   }
 
-  it('is given back at Ctrl-Z, and drawn again when the job continues', () =>
+  it('is restored on Ctrl-Z, and redrawn when the job continues', () =>
     shown(() => {
       own.stdin.type('\x1a')
       assert.deepEqual(own.signalsSent, ['SIGSTOP'])
@@ -69,7 +69,7 @@ describe('the screen of top', () => {
       assert.deepEqual(events, ['redraw'])
     }))
 
-  it('ends at q and Ctrl-C, and passes other keys on', () =>
+  it('quits on q and Ctrl-C, and forwards other keys', () =>
     shown(() => {
       own.stdin.type('aq\x03')
       assert.deepEqual(events, ['a', 'quit', 'quit'])

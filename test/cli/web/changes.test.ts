@@ -1,4 +1,4 @@
-/** How the server of `hearsay web` gathers changes for the page. */
+/** How the server of `hearsay web` batches changes for the page. */
 import assert from 'node:assert/strict'
 import { PassThrough } from 'node:stream'
 
@@ -7,7 +7,7 @@ import { changesOf } from '../../../src/cli/web/changes.ts'
 import type { ControlClient, FollowOptions } from '../../../src/control/client/client.ts'
 import { useStoppedTime } from '../../support/stopped-time.ts'
 
-describe('the changes for the page', () => {
+describe('the change feed of the web UI', () => {
   const { pass } = useStoppedTime(0)
   let watch: PassThrough
   let page: AbortController
@@ -52,13 +52,13 @@ describe('the changes for the page', () => {
   })
   afterEach(() => page.abort())
 
-  it('come four times a second, with each key once', async () => {
+  it('sends a batch of deduplicated keys four times a second', async () => {
     change('a', 'b c', 'a')
     assert.deepEqual(await toldIn(249), [])
     assert.deepEqual(await toldIn(1), [{ keys: ['a', 'b%20c'] }])
   })
 
-  it('name 200 keys at most, and say that there were more', async () => {
+  it('lists at most 200 keys in a batch, and flags the overflow', async () => {
     const keys = Array.from({ length: 200 }, (_, i) => `k${i}`)
     change(...keys, 'extra')
     assert.deepEqual(await toldIn(250), [{ keys, more: true }])
@@ -66,12 +66,12 @@ describe('the changes for the page', () => {
     assert.deepEqual(await toldIn(250), [{ keys: ['a'] }])
   })
 
-  it('have an empty line after five quiet seconds', async () => {
+  it('sends an empty batch as a heartbeat after five idle seconds', async () => {
     assert.deepEqual(await toldIn(5_000), [])
     assert.deepEqual(await toldIn(500), [{ keys: [] }])
   })
 
-  it('say once that the daemon has ended, and once that it is back', async () => {
+  it('reports once that the daemon has stopped, and once that it is back', async () => {
     const after = (notice: string) => {
       watch.write({ key: new Uint8Array(), notice })
       return toldIn(500)
@@ -82,17 +82,17 @@ describe('the changes for the page', () => {
     assert.deepEqual(await after('caught-up'), [])
   })
 
-  it('end at once when the page is closed', async () => {
+  it('ends at once when the page is closed', async () => {
     page.abort()
     assert.deepEqual(await toldIn(0), ['ended'])
   })
 
-  it('end with the error of the watch', async () => {
+  it('fails with the error of the watch', async () => {
     watch.destroy(new Error('overflow'))
     assert.deepEqual(await toldIn(0), ['Error: overflow'])
   })
 
-  it('keep that error for a reader that is busy', async () => {
+  it('keeps a watch error until a busy reader asks for the next batch', async () => {
     page.abort()
     const changes = begin()
     await changes.next()
@@ -101,7 +101,7 @@ describe('the changes for the page', () => {
     await assert.rejects(changes.next(), /overflow/)
   })
 
-  it('end the watch when their reader leaves', async () => {
+  it('closes the watch when its reader returns', async () => {
     page.abort()
     const changes = begin()
     await changes.next()

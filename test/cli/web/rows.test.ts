@@ -54,8 +54,8 @@ async function allRows(map: ReturnType<typeof mapOf>, prefix = ''): Promise<Row[
 
 const nameOf = (row: Row): string => ('folder' in row ? `folder ${row.folder}` : `key ${row.key}`)
 
-describe('the folders of the page', () => {
-  it('are those of the keys, whatever these are', async () => {
+describe('the folder listing of the web UI', () => {
+  it('lists each folder and key once and in order, for random keys', async () => {
     const random = new Seeded(1)
     const letters = ['a', 'b', '/', ':', '\xff']
     for (let round = 0; round < 60; round++) {
@@ -78,21 +78,21 @@ describe('the folders of the page', () => {
     }
   })
 
-  it('are skipped, however many keys they have', async () => {
+  it('skips over the keys of a folder instead of reading them all', async () => {
     const names = Array.from({ length: 50_000 }, (_, i) => `${i % 5}/${i}`)
     const map = mapOf(names)
     assert.equal((await allRows(map)).length, 5)
     assert.ok(map.listed < 300, `${map.listed} keys were read`)
   })
 
-  it('show the beginning of a value on one line, and no part of a character', async () => {
+  it('previews a value on one line, truncated at a UTF-8 boundary', async () => {
     const [row] = await allRows(mapOf([Buffer.from(`\n${'é'.repeat(200)}`).toString('latin1')]))
     assert.ok(row !== undefined && 'preview' in row)
     assert.match(row.preview, /^ é{79}$/)
     assert.equal(row.bytes, 401)
   })
 
-  it('are named without the prefix, unless nothing would be left', async () => {
+  it('strips the prefix from names, unless nothing would be left', async () => {
     const rows = await allRows(
       mapOf(['a/', 'a//x', 'a/b', 'a/c/', 'a/d/1', 'a/d/2', 'a/e', 'z']),
       'a/',
@@ -103,7 +103,7 @@ describe('the folders of the page', () => {
     )
   })
 
-  it('do not end inside an address or a time', async () => {
+  it('does not split at a colon inside an address or a time', async () => {
     const map = mapOf([
       '10.0.0.1:80',
       'a/10.0.0.1:80',
@@ -119,7 +119,7 @@ describe('the folders of the page', () => {
     assert.deepEqual(await names('b:'), ['10.0.0.1:80', '17:', '[fd00::1]:80'])
   })
 
-  it('give way to the keys that contain a text, page by page', async () => {
+  it('searches keys by substring, page by page', async () => {
     const names = Array.from(
       { length: 900 },
       (_, i) => `a/${100 + i}/${i % 3 === 0 ? 'Mail' : 'name'}`,
@@ -144,14 +144,14 @@ describe('the folders of the page', () => {
     })
   })
 
-  it('have all that the list shows of a key', async () => {
+  it('includes the type, size, expiry and preview of a key', async () => {
     const about = { kind: 'hash', size: 3, expiresAt: 9 } as const
     assert.deepEqual(await allRows(mapOf(['k'], { ...about, value: Buffer.from([0xff, 0x41]) })), [
       { key: 'k', name: 'k', siblings: 1, preview: '\\xffA', bytes: 2, time: 1, ...about },
     ])
   })
 
-  it('come 200 at a time, in steps that grow again after a large folder', async () => {
+  it('returns 200 rows a page, with a fetch size that grows again after a large folder', async () => {
     const numbered = (start: string) => Array.from({ length: 300 }, (_, i) => `${start}${101 + i}`)
     const map = mapOf([...numbered('a/'), ...numbered('k')])
     const { rows, next } = await rowsOf(map, new Uint8Array(), undefined)
@@ -161,7 +161,7 @@ describe('the folders of the page', () => {
     )
   })
 
-  it('show the beginning of a binary value whose bytes look like parts of a character', async () => {
+  it('previews a binary value that consists of UTF-8 continuation bytes', async () => {
     const [row] = await allRows(mapOf(['k'], { value: Buffer.alloc(200, 0xaa) }))
     assert.ok(row !== undefined && 'preview' in row)
     assert.match(row.preview, /^(\\xaa){157}$/)

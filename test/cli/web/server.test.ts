@@ -1,4 +1,4 @@
-/** Which requests the server of `hearsay web` answers, and what it asks the daemon for them. */
+/** Which requests the server of `hearsay web` accepts, and what it forwards to the daemon. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { ClientRequest, request } from 'node:http'
@@ -16,7 +16,7 @@ type Headers = Record<string, string | undefined>
 
 const NO_LINK = '403 open the link that "hearsay web" has printed\n'
 
-describe('the server of the page', () => {
+describe('the server of the web UI', () => {
   const daemon = useCannedDaemon()
   const replace = useReplacements()
   let web: Web
@@ -64,7 +64,7 @@ describe('the server of the page', () => {
   const arrival = (path: string) =>
     new Promise<ServerResponse>((resolve) => (daemon.answers[path] = resolve))
 
-  it('with --read-only passes on no request but GET', async () => {
+  it('with --read-only forwards only GET requests', async () => {
     assert.equal(await ask('GET /access'), '200 {"readOnly":false}')
     await web.close()
     web = await startWeb({ socketPath: daemon.socket }, 0, true)
@@ -83,7 +83,7 @@ describe('the server of the page', () => {
     assert.equal(await ask('GET /access'), '200 {"readOnly":true}')
   })
 
-  it('gives the page for its link, and no cookie', async () => {
+  it('serves the page for its link, and sets no cookie', async () => {
     const message = await open(`GET /${link.search}`, {
       authorization: undefined,
       origin: undefined,
@@ -92,7 +92,7 @@ describe('the server of the page', () => {
     assert.match(await text(message), /src="page.js"/)
   })
 
-  it('exchanges the token of the printed link often, and that for a browser only once', async () => {
+  it("exchanges the printed link's token repeatedly, and a single-use token only once", async () => {
     const session = `200 {"token":"${token}"}`
     assert.deepEqual([await ask('POST /session'), await ask('POST /session')], [session, session])
     const single = {
@@ -103,7 +103,7 @@ describe('the server of the page', () => {
     assert.equal(await ask('POST /session', single), NO_LINK)
   })
 
-  it('takes the token only from its header', async () => {
+  it('accepts the token only in the Authorization header', async () => {
     const cookie = `hearsay-${link.port}=${token}`
     const wrong = [undefined, token, 'Bearer ', `Bearer ${token}x`, `Bearer ${'x'.repeat(32)}`]
     for (const line of ['POST /session', 'POST /v1/batch', 'GET /rows', 'GET /changes']) {
@@ -123,30 +123,30 @@ describe('the server of the page', () => {
       '200 {}',
     ],
     [
-      'refuses another name of the server',
+      'rejects a foreign Host header',
       'GET /',
       { host: 'other.example' },
       '403 the web UI is served only at 127.0.0.1 and localhost\n',
     ],
     [
-      'refuses another page',
+      'rejects a foreign Origin header',
       'GET /',
       { origin: 'http://other.example' },
       '403 another page may not use this server\n',
     ],
     [
-      'refuses a change without an origin',
+      'rejects a write without an Origin header',
       'POST /v1/batch',
       { origin: undefined },
       '403 a change must come from the page itself: Origin is missing\n',
     ],
-    ['refuses a target that is no path', 'GET *', {}, '403 no such address\n'],
-    ['refuses a path that cannot be read', 'GET //', {}, '403 no such address\n'],
+    ['rejects a request target that is not a path', 'GET *', {}, '403 no such address\n'],
+    ['rejects a malformed path', 'GET //', {}, '403 no such address\n'],
     ['needs no origin for HEAD', 'HEAD /nothing', { origin: undefined }, '404 '],
-    ['has its files only for GET', 'POST /', {}, '404 '],
-    ['passes on only what the page needs', 'GET /v1/id', {}, '404 '],
+    ['serves no static file for POST', 'POST /', {}, '404 '],
+    ['forwards only the routes that the page needs', 'GET /v1/id', {}, '404 '],
     [
-      'passes on an error of the daemon',
+      'forwards an error of the daemon',
       'GET /key?key=k',
       {},
       '404 {"code":"NOT_FOUND","message":"not there"}',
@@ -156,7 +156,7 @@ describe('the server of the page', () => {
     it(what, async () => assert.equal(await ask(line, headers), answer))
   }
 
-  it('gives each answer its type, and forbids frames', async () => {
+  it('sets the content type of each response, and forbids framing', async () => {
     const types = {
       '/': 'text/html; charset=utf-8',
       '/icon.svg': 'image/svg+xml',
@@ -169,7 +169,7 @@ describe('the server of the page', () => {
     }
   })
 
-  it('asks the daemon for keys and rows, and sends it writes', async () => {
+  it('translates reads of keys and rows, and writes, into daemon requests', async () => {
     daemon.answers['/v1/keys'] = (response) =>
       response.end(
         response.req.url!.includes('count') ? '{"count":10001,"scanned":10001}' : '{"key":"ac:1"}',
@@ -190,12 +190,12 @@ describe('the server of the page', () => {
     ])
   })
 
-  it('has the findings of the doctor', async () => {
+  it('serves the findings of doctor', async () => {
     daemon.answers['/v1/status'] = status
     assert.match(await ask('GET /doctor'), /^200 \[\{"check":"store","level":"ok"/)
   })
 
-  it('waits 6 seconds for a read, and 30 for a write', async () => {
+  it('has a timeout of 6 seconds for a read, and of 30 for a write', async () => {
     const waits: number[] = []
     replace(ClientRequest.prototype, 'setTimeout', (ms: number) => waits.push(ms))
     await ask('GET /v1/members')
@@ -210,7 +210,7 @@ describe('the server of the page', () => {
     )
   })
 
-  it('ends its request to the daemon when the page leaves', async () => {
+  it('aborts its request to the daemon when the page disconnects', async () => {
     const sent = send('GET /v1/status')
     // Otherwise the timeout would end it, too.
     replace(ClientRequest.prototype, 'setTimeout', () => undefined)
@@ -219,7 +219,7 @@ describe('the server of the page', () => {
     await once(waiting, 'close')
   })
 
-  it('breaks off an answer that the daemon breaks off', async () => {
+  it('aborts a response that the daemon aborts', async () => {
     const opened = open('GET /v1/status')
     const answer = await arrival('/v1/status')
     answer.write('{')
@@ -239,11 +239,11 @@ describe('the server of the page', () => {
     await Promise.all([web.close(), once(watch, 'close')])
   })
 
-  it('breaks off the changes if the daemon refuses the watch', async () => {
+  it('aborts the change feed if the daemon rejects the watch', async () => {
     await assert.rejects(ask('GET /changes'), { code: 'ECONNRESET' })
   })
 
-  it('says what to do if its port is taken', async () => {
+  it('suggests --port if its port is in use', async () => {
     await assert.rejects(startWeb({ socketPath: daemon.socket }, Number(link.port)), {
       code: 'LISTEN_FAILED',
       message: /Choose another --port$/,
