@@ -12,6 +12,7 @@ import { namesAmong, program } from '../support/program.ts'
 import { campaign, withFleet } from './campaign.ts'
 import { built } from './upgrade/builds.ts'
 import { arm64 } from './vm/arm64.ts'
+import { forward } from './vm/forward.ts'
 import { image, prepareImage } from './vm/image.ts'
 import { Machine } from './vm/machine.ts'
 import { rootDisk, tool, writeDisk } from './vm/root-disk.ts'
@@ -40,6 +41,7 @@ const GUESTS: Guest[] = [
     steps: {
       install,
       join,
+      forward,
       reboot,
       'power-cut': powerCut,
       'full-disk': fullDisk,

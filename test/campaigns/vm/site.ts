@@ -17,11 +17,11 @@ export interface Site {
 export const REDIS = 'redis-cli -s /run/hearsay/hearsay-redis.sock'
 export const CURL = 'curl -sf --unix-socket /run/hearsay/hearsay.sock'
 
-/** The code block of docs/deploy.md that contains `text`. */
-export function fromManual(text: string): string {
-  const blocks = blocksOf('docs/deploy.md').map(({ lines }) => lines.join('\n'))
+/** The code block of `page` that contains `text`. */
+export function fromManual(text: string, page = 'docs/deploy.md'): string {
+  const blocks = blocksOf(page).map(({ lines }) => lines.join('\n'))
   const block = blocks.find((one) => one.includes(text))
-  assert.ok(block !== undefined, `docs/deploy.md has no block with "${text}"`)
+  assert.ok(block !== undefined, `${page} has no block with "${text}"`)
   return block
 }
 
