@@ -18,8 +18,8 @@ function busyRun(options: FleetOptions): Fleet {
   return fleet
 }
 
-describe('fleet of engines', () => {
-  it('agrees when nothing goes wrong', () => {
+describe('an engine in a simulated fleet', () => {
+  it('converges without faults', () => {
     const fleet = busyRun({ seed: 1, nodes: 3 })
     const [first, ...others] = fleet.nodes.map(stateOf)
     for (const other of others) assert.equal(other, first)
@@ -29,7 +29,7 @@ describe('fleet of engines', () => {
     }
   })
 
-  it('knows when it was last complete, even when nothing happens any more', () => {
+  it('reports complete-as-of after a minute without events', () => {
     const fleet = busyRun({ seed: 1, nodes: 2 })
     const [node] = fleet.nodes
     const engine = node!.live
@@ -78,7 +78,7 @@ describe('fleet of engines', () => {
     assert.ok(states.has('syncing 0') && states.has('complete 10'), [...states].join())
   }
 
-  it('is not complete with a new disk because it is still told to be the first', () => {
+  it('does not report complete after losing its disk, although configured as the first daemon', () => {
     const [fleet, first] = withNewDisk({ first: true, searches: true })
     fleet.pass(60_000)
     assert.equal(first.live.completeness(fleet.now(first)).state, 'syncing')
@@ -88,12 +88,12 @@ describe('fleet of engines', () => {
     pullsBeforeItIsReady(fleet, first)
   })
 
-  it('is not complete with a new disk because it knows no peer', () => {
+  it('does not report complete after losing its disk, although it has no configured peers', () => {
     const [fleet, first] = withNewDisk({ first: false, hasPeers: false })
     pullsBeforeItIsReady(fleet, first)
   })
 
-  it('becomes complete as the first one although its peers have keys and are not complete', () => {
+  it('becomes complete as the first daemon, although its peers have keys and are incomplete', () => {
     const fleet = new Fleet({
       seed: 1,
       nodes: 2,
@@ -111,7 +111,7 @@ describe('fleet of engines', () => {
     }
   })
 
-  it('does the same with the same seed, and something else with another seed', () => {
+  it('runs deterministically for a seed, and differently for another seed', () => {
     const [a, again, b] = [5, 5, 6].map((seed) => busyRun({ seed, nodes: 4 }).hash())
     assert.equal(again, a)
     assert.notEqual(b, a)

@@ -6,7 +6,7 @@ const REPLICATION = ['anti-entropy', 'dots', 'gossip', 'map', 'order', 'peers', 
 const OF_DATA_TYPES = /from '[./]+\/(?:data-types\/(?!hooks\/)|expiry\/)[^']*'/g
 
 describe('replication', () => {
-  it('reaches data types and TTLs only through data-types/hooks', () => {
+  it('imports data types and TTLs only through data-types/hooks', () => {
     const found = REPLICATION.flatMap((folder) =>
       readdirSync(new URL(folder, CORE), { recursive: true })
         .map((name) => `${folder}/${String(name)}`)

@@ -39,14 +39,14 @@ describe('purity of the core', () => {
   }
 
   for (const [what, code] of VIOLATIONS) {
-    it(`refuses ${what}`, () => {
+    it(`the linter rejects ${what}`, () => {
       const { status, output } = lint('src/core/planted.ts', code)
       assert.equal(status, 1, output)
       assert.match(output, /no-restricted-(globals|properties|imports)/)
     })
   }
 
-  it('lets the shell use them', () => {
+  it('the linter allows the wall clock outside the core', () => {
     const { status, output } = lint('src/daemon/planted.ts', VIOLATIONS[0]![1])
     assert.equal(status, 0, output)
   })

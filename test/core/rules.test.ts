@@ -1,4 +1,4 @@
-/** Rules of the protocol (docs/internals/protocol.md) that need their own situation. */
+/** Protocol rules (docs/internals/protocol.md) that each need a dedicated scenario. */
 import assert from 'node:assert/strict'
 import type { Dot } from '../../src/core/map/item.ts'
 import { makeRegister } from '../../src/core/map/item.ts'
@@ -48,12 +48,12 @@ function gossipTo(fleet: Fleet, node: SimNode, deltas: Delta[]): void {
   fleet.dispatch(node, { type: 'gossip', author: 'node9', deltas, bytes: 100 })
 }
 
-describe('rules', function () {
+describe('protocol rules', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 
   describe('R7: every start writes under a new actor', () => {
-    it('also after a shutdown that lost nothing', () => {
+    it('even after a clean shutdown', () => {
       const fleet = new Fleet({ seed: 1, nodes: 1 })
       const dots = dotsWritten(fleet)
       const [node] = fleet.nodes
@@ -68,7 +68,7 @@ describe('rules', function () {
       assert.equal(dots.get(second)!.counter, 1)
     })
 
-    it('and after a commit that failed', () => {
+    it('and a failed commit retires the actor', () => {
       const fleet = new Fleet({ seed: 1, nodes: 1 })
       const [node] = fleet.nodes
       fleet.startAll()
@@ -89,8 +89,8 @@ describe('rules', function () {
     })
   })
 
-  describe('R14: an actor that sees its own id beyond its own head retires', () => {
-    it('by gossip', () => {
+  describe('R14: an actor retires when it sees one of its own dots that it has not issued', () => {
+    it('in a gossiped item', () => {
       const fleet = new Fleet({ seed: 1, nodes: 1 })
       const [node] = fleet.nodes
       fleet.startAll()
@@ -103,7 +103,7 @@ describe('rules', function () {
       assert.equal(node!.live.actor, undefined)
     })
 
-    it('by gossip of what another process superseded', () => {
+    it('among the superseded dots of a gossiped delta', () => {
       const fleet = new Fleet({ seed: 1, nodes: 1 })
       const dots = dotsWritten(fleet)
       const [node] = fleet.nodes
@@ -118,7 +118,7 @@ describe('rules', function () {
       assert.notEqual(dots.get(next)!.actor, actor)
     })
 
-    it('by repair', () => {
+    it('in a repair session', () => {
       const fleet = new Fleet({ seed: 1, nodes: 2, faults: { gossipLoss: 1 } })
       const dots = dotsWritten(fleet)
       const [a, b] = fleet.nodes
@@ -136,7 +136,7 @@ describe('rules', function () {
     })
   })
 
-  it('R14: dots that a daemon gave to other keys, after its disk was put back, name one item everywhere', () => {
+  it('R14: dots reused after a disk rollback resolve to the same item on all replicas', () => {
     const fleet = new Fleet({ seed: 1, nodes: 2 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     const keys = Array.from({ length: 20 }, (_, at) => binary(`key ${at}`))
@@ -170,7 +170,7 @@ describe('rules', function () {
     const expiry = START_WALL_MS + 60_000
     const purgedAfter = 60_000 + skew + grace
 
-    it('is accepted even if it is past, and purged by the rule', () => {
+    it('accepts an already expired item, and purges it after the skew and grace period', () => {
       const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
       const [node] = fleet.nodes
       fleet.startAll()
@@ -195,7 +195,7 @@ describe('rules', function () {
       assert.ok(node!.live.replica.context.covers('x'.repeat(16), 1))
     })
 
-    it('purges nothing before its time, and then what is due', () => {
+    it('purges an item only after the skew and grace period', () => {
       const fleet = new Fleet({ seed: 1, nodes: 3, format: 1 })
       fleet.startAll()
       fleet.write(fleet.nodes[0]!, put(1, { expiry }))
@@ -205,7 +205,7 @@ describe('rules', function () {
       for (const node of fleet.nodes) assert.equal(node.live.replica.size, 0)
     })
 
-    it('continues in parts until everything that is due is purged', () => {
+    it('purges many items in bounded batches', () => {
       const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
       fleet.startAll()
       const keys = 25_000
@@ -235,7 +235,7 @@ describe('rules', function () {
     })
 
     for (const nodes of [1, 2, 3]) {
-      it(`waits while a clock that jumped is in doubt, in a fleet of ${nodes}`, () => {
+      it(`pauses purging while the clock is untrusted after a jump, in a fleet of ${nodes}`, () => {
         const fleet = new Fleet({ seed: 1, nodes, format: 1 })
         fleet.startAll()
         const [node] = fleet.nodes
@@ -260,7 +260,7 @@ describe('rules', function () {
       })
     }
 
-    it('continues if the peers that agreed have left, and waits if none was there to agree (seeds 346022, 348686, 501442, 502459)', () => {
+    it('keeps purging after the peers that confirmed the clock have left, but not after a restart alone (seeds 346022, 348686, 501442, 502459)', () => {
       const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
       fleet.startAll()
       const [node, leaves] = fleet.nodes
@@ -277,7 +277,7 @@ describe('rules', function () {
       assert.equal(purgesAnItem(), false)
     })
 
-    it('lets a majority purge although one clock runs ahead, and that daemon follows', () => {
+    it('lets a majority purge although one clock runs ahead', () => {
       const fleet = new Fleet({ seed: 1, nodes: 3, format: 1 })
       fleet.nodes[2]!.wallAhead = 10 * 86_400_000
       fleet.startAll()
@@ -289,7 +289,7 @@ describe('rules', function () {
       assert.equal(fleet.nodes[1]!.live.replica.size, 0)
     })
 
-    it('makes no difference to repair while some have purged and others not', () => {
+    it('triggers no repair while only some replicas have purged an item', () => {
       const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
       const [a, b] = fleet.nodes
       fleet.startAll()
@@ -313,7 +313,7 @@ describe('rules', function () {
     })
   })
 
-  it('R11: nothing is refused or held back because of its timestamp', () => {
+  it('R11: no item is rejected or held back because of its timestamp', () => {
     const fleet = new Fleet({ seed: 1, nodes: 2, faults: { gossipLoss: 1 } })
     const [a, b] = fleet.nodes
     fleet.startAll()

@@ -1,4 +1,7 @@
-/** A daemon that was stopped for a while does not blame its peers for it. One that was not stopped does. */
+/**
+ * A daemon that was paused does not time out its peers for the pause. One that was not paused does
+ * time them out.
+ */
 import assert from 'node:assert/strict'
 import type { Engine } from '../../src/core/engine.ts'
 import type { CoreEffect } from '../../src/core/events.ts'
@@ -28,8 +31,8 @@ function asking(): { engine: Engine; mono: number } {
   return { engine, mono: fleet.now(node!).mono }
 }
 
-describe('a stall of our own', () => {
-  it('gives a peer that has not said hello its time once more, but only once', () => {
+describe('a stall of the local process', () => {
+  it('extends the hello timeout of a peer, but only once', () => {
     const fleet = new Fleet({ seed: 1, nodes: 1 })
     fleet.startAll()
     const engine = fleet.nodes[0]!.live
@@ -41,7 +44,7 @@ describe('a stall of our own', () => {
     assert.ok(hungUp(tick(engine, next)), 'it did not come')
   })
 
-  it('fails no session whose answer may lie unread', () => {
+  it('times out no session whose response may still be unread', () => {
     const { engine, mono } = asking()
     const [peer] = engine.links.peers.values()
     const { session } = peer!
@@ -51,14 +54,14 @@ describe('a stall of our own', () => {
     assert.ok((peer!.unansweredSince ?? Infinity) >= mono + STALL_MS, 'nor is it shown as silent')
   })
 
-  it('does not excuse a peer if this process was in time', () => {
+  it('is not assumed when ticks are on time, so an unresponsive peer times out', () => {
     const { engine } = asking()
     const [peer] = engine.links.peers.values()
     for (let i = 0; i < 100 && peer!.session !== undefined; i++) tick(engine, engine.deadline())
     assert.equal(engine.counters()['sessions.failed'], 1)
   })
 
-  it('is noticed, whatever event comes first after it', () => {
+  it('is detected whichever event comes first after it', () => {
     const { engine, mono } = asking()
     const wall = START_WALL_MS + mono + STALL_MS
     engine.handle({ type: 'write', id: 1, mutations: [] }, { wall, mono: mono + STALL_MS })

@@ -1,4 +1,4 @@
-/** The answering side of a pull that is first narrowed to buckets of actors. */
+/** The responder's side of a pull that is first narrowed to buckets of actors. */
 import assert from 'node:assert/strict'
 import { toBinary } from '../../../src/core/dots/bytes.ts'
 import { bucketOf } from '../../../src/core/dots/context.ts'
@@ -102,8 +102,8 @@ function begun(): {
   return { side, ask, differing: answer.body, first, second }
 }
 
-describe('core: answers to pulls by buckets', () => {
-  it('do not call dead what was replaced after the buckets were compared (R5, seed 5024499)', () => {
+describe('core: the responder of a bucketed pull', () => {
+  it('does not report a dot as dead if it was superseded after the bucket comparison (R5, seed 5024499)', () => {
     const { side, ask, differing, first, second } = begun()
     side.replace(first, second)
     const request = ask.narrow(differing, new Set())
@@ -116,7 +116,7 @@ describe('core: answers to pulls by buckets', () => {
     assert.equal(side.sent.at(-1)?.type, 'pullEnd')
   })
 
-  it('are refused when the changes since then are no longer known', () => {
+  it('rejects the request with BUSY once the bucket comparison has timed out', () => {
     const { side, ask, differing, first, second } = begun()
     side.mono = timeoutMs + 1
     side.replace(first, second)

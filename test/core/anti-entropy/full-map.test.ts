@@ -1,4 +1,4 @@
-/** Anti-entropy with a replica that has no room for all values of its peer (R19). */
+/** Anti-entropy with a replica whose memory limit is too low for all values of its peer (R19). */
 import assert from 'node:assert/strict'
 import { decodeLink, encodeLink } from '../../../src/core/wire/link.ts'
 import type { SimNode } from '../../support/fleet.ts'
@@ -63,8 +63,8 @@ const SHAPES = {
 }
 
 for (const [role, newWorld] of Object.entries(SHAPES)) {
-  describe(`a full ${role}`, () => {
-    it('only compares digests while nothing changes, and leaves its peer complete', () => {
+  describe(`a ${role} at its memory limit`, () => {
+    it('exchanges only digests while idle, and its peer stays complete', () => {
       const world = overfill(newWorld())
       world.fleet.pass(10 * MINUTE_MS)
       assertIdle(world, newWorld())
@@ -72,7 +72,7 @@ for (const [role, newWorld] of Object.entries(SHAPES)) {
       assert.deepEqual(states, ['complete', 'complete-as-of'])
     })
 
-    it('gets deletes and overwrites, and about as many values as then fit', () => {
+    it('receives deletes and overwrites, and about as many values as fit in the freed memory', () => {
       const world = overfill(newWorld())
       const [, small] = world.nodes
       const { bytes } = traffic(world, () => doApart(world, 'DEL k0', 'SET k1 short'))
@@ -81,14 +81,14 @@ for (const [role, newWorld] of Object.entries(SHAPES)) {
       assert.ok(bytes < 6 * VALUE_BYTES, `${bytes} bytes`)
     })
 
-    it('agrees again when the values that it has skipped are deleted', () => {
+    it('converges once the values that it skipped are deleted', () => {
       const world = overfill(newWorld())
       doApart(world, ...Array.from({ length: 30 }, (_, n) => `DEL k${10 + n}`))
       world.fleet.agree()
       assert.equal(world.nodes[1].live.replica.memory.leavesOut, false)
     })
 
-    it('fetches the rest as its limit rises', () => {
+    it('fetches the skipped values as its limit rises', () => {
       const world = overfill(newWorld())
       world.fleet.pass(HOUR_MS)
       for (const [room, held] of [
@@ -103,8 +103,8 @@ for (const [role, newWorld] of Object.entries(SHAPES)) {
   })
 }
 
-describe('a full map', () => {
-  it('is idle when both sides are full', () => {
+describe('a map at its memory limit', () => {
+  it('exchanges only digests when both replicas are full', () => {
     const world = SHAPES.writer()
     world.fleet.split([world.nodes[1]])
     for (const node of world.nodes) {
@@ -116,7 +116,7 @@ describe('a full map', () => {
     assertIdle(world, SHAPES.writer())
   })
 
-  it('gets no skipped value again while other keys are written', () => {
+  it('is not sent skipped values again while other keys are written', () => {
     const world = overfill(new World(2))
     const [large, small] = world.nodes
     world.do(large, `SET k0 ${VALUE}${VALUE}`)
@@ -130,7 +130,7 @@ describe('a full map', () => {
     assert.equal(small.live.replica.memory.itemsLeftOut, before)
   })
 
-  it('gets an overwrite that fits after one that did not', () => {
+  it('applies an overwrite that fits after skipping one that was too large', () => {
     const world = overfill(new World(2))
     const [large, small] = world.nodes
     world.do(large, `SET k0 ${VALUE}${'v'.repeat(4_000)}`)
@@ -139,7 +139,7 @@ describe('a full map', () => {
     assert.equal(world.shows(small, 'k0')[0], 'w')
   })
 
-  it('finds a delete that no log remembers', () => {
+  it('applies a delete that is no longer in any removal log', () => {
     const world = overfill(new World(2))
     const [large, small] = world.nodes
     world.fleet.split([small])
@@ -149,7 +149,7 @@ describe('a full map', () => {
     assert.deepEqual([world.shows(small, 'k0'), world.held()], ['', [39, 10]])
   })
 
-  it('becomes idle beside a peer of 0.4.0, which sends skipped values again', () => {
+  it('becomes idle with a 0.4.0 peer, which resends skipped values', () => {
     const world = new World(2)
     world.fleet.observers.push({
       before: (_node, event) => {

@@ -1,4 +1,4 @@
-/** Items of a chunk that are the only ones of their keys. */
+/** Encoding of the items in a chunk that have no siblings. */
 import assert from 'node:assert/strict'
 import { dotText, makeRegister } from '../../../src/core/map/item.ts'
 import type { Item } from '../../../src/core/map/item.ts'
@@ -29,8 +29,8 @@ function flipped(bytes: Uint8Array): Uint8Array {
   return copy
 }
 
-describe('core: lone items of a chunk', () => {
-  it('arrive with their keys and dots', () => {
+describe('core: items without siblings in a chunk', () => {
+  it('round-trip with their keys and dots', () => {
     const { wire, actors } = sent()
     const states = decodeLoneItems(wire, actors, hash)!
     assert.deepEqual(
@@ -44,10 +44,10 @@ describe('core: lone items of a chunk', () => {
 
   const spoilings: [string, (item: Uint8Array) => Uint8Array][] = [
     ['that does not decode', (item) => item.slice(0, 10)],
-    ['in which a bit has flipped since its sender made it', flipped],
+    ['with a flipped bit', flipped],
   ]
   for (const [what, corrupt] of spoilings) {
-    it(`are taken but for one ${what}, of which the dot stays to be had (R14, R16)`, () => {
+    it(`are accepted except for one ${what}, whose dot stays missing (R14, R16)`, () => {
       const { wire, actors } = sent()
       const envelopes = splitEnvelopes(wire)!
       envelopes[1] = corrupt(envelopes[1]!)
@@ -65,7 +65,7 @@ describe('core: lone items of a chunk', () => {
     })
   }
 
-  it('are malformed when their lists do not fit together', () => {
+  it('are rejected as malformed when their parallel arrays are inconsistent', () => {
     const { wire, actors } = sent()
     const { items, lengths, held, checks } = wire
     const decode = (change: Partial<typeof wire>) =>

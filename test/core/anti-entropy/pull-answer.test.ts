@@ -1,4 +1,4 @@
-/** What the answering side of a pull sends, chunk by chunk. */
+/** The chunks that the responder of a pull sends. */
 import assert from 'node:assert/strict'
 import { covers, EMPTY, fromRanges } from '../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
@@ -76,8 +76,8 @@ function dotsOf(chunk: Chunk): { told: string[]; carried: Set<string> } {
   return { told, carried: new Set(states.flatMap(({ items }) => items.map(dotText))) }
 }
 
-describe('core: pull answers', () => {
-  it('name each dot that the asker lacks once, with its item if there is one', () => {
+describe('core: pull responses', () => {
+  it('list each dot that the initiator lacks exactly once, with its item if it has one', () => {
     for (let seed = 1; seed <= 300; seed++) {
       const random = new Seeded(seed, 'pull answers')
       const replica = randomReplica(random)
@@ -109,7 +109,7 @@ describe('core: pull answers', () => {
     }
   })
 
-  it('skip a dot whose item was removed meanwhile, and name all others once', () => {
+  it('skip a dot whose item was removed during the pull, and list all others once', () => {
     for (let seed = 1; seed <= 300; seed++) {
       const random = new Seeded(seed, 'removed meanwhile')
       const replica = randomReplica(random)
@@ -143,7 +143,7 @@ describe('core: pull answers', () => {
     }
   })
 
-  it('end although one dot is both a value and a delete of a key whose value does not fit beside it (R14, seed 4014725)', () => {
+  it('terminate when one dot is both a put and a delete, and the two keys exceed one chunk (R14, seed 4014725)', () => {
     const replica = new Replica(hash)
     replica.context.add(OTHER, [1, 2])
     replica.context.add(WRITER, [1, 1])

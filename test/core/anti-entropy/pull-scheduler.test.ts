@@ -33,8 +33,8 @@ function budgetOf(bytesPerSecond: number): TokenBucket {
   return new TokenBucket({ ...SETTINGS.repair, bytesPerSecond }, 0)
 }
 
-describe('core: scheduler of the pulling peers', () => {
-  it('no peer is kept waiting by one that asks repeatedly, even if the budget is always spent (seed 756905)', () => {
+describe('core: the pull scheduler', () => {
+  it('serves peers round-robin, even when the token bucket is always empty (seed 756905)', () => {
     const served: string[] = []
     const answerers = ['a', 'b', 'c'].map((name) => newAnswerer(name, served))
     const scheduler = new PullScheduler(budgetOf(CHUNK_BYTES / 2), SESSIONS_MAX, () => answerers)
@@ -42,7 +42,7 @@ describe('core: scheduler of the pulling peers', () => {
     assert.equal(served.join(''), 'abcabcabc')
   })
 
-  it('a call sends one chunk, and the next one is due at once', () => {
+  it('sends one chunk per call, and schedules the next immediately', () => {
     const served: string[] = []
     const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => [
       newAnswerer('a', served),
@@ -52,7 +52,7 @@ describe('core: scheduler of the pulling peers', () => {
     assert.equal(scheduler.dueAt(), 5)
   })
 
-  it('the next one waits for a moment while clients read or write here', () => {
+  it('pauses between chunks while local clients are active', () => {
     const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => [newAnswerer('a', [])])
     const pauseAt = (mono: number): number => {
       scheduler.serve(mono)
@@ -66,7 +66,7 @@ describe('core: scheduler of the pulling peers', () => {
     assert.ok(scheduler.dueAt() > 2_000)
   })
 
-  it('during reads and writes, the wait grows with the number of keys that were sent', () => {
+  it('pauses longer after a chunk with more keys while clients are active', () => {
     const pauseAfter = (keys: number): number => {
       const answerers = [newAnswerer('a', [], 1, keys), newAnswerer('b', [])]
       const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => answerers)
@@ -78,7 +78,7 @@ describe('core: scheduler of the pulling peers', () => {
     assert.ok(pauseAfter(0) > 0)
   })
 
-  it('nothing is due when nobody waits', () => {
+  it('schedules nothing when no pull is pending', () => {
     const served: string[] = []
     const answerers = [newAnswerer('a', served, 2)]
     const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => answerers)
@@ -87,7 +87,7 @@ describe('core: scheduler of the pulling peers', () => {
     assert.equal(scheduler.dueAt(), Infinity)
   })
 
-  it('while the budget is overdrawn, no more pulls begin than can get a second chunk in time', () => {
+  it('admits only as many pulls as it can serve before they time out, while the token bucket is in debt', () => {
     const budget = budgetOf(CHUNK_BYTES / 2)
     const answerers: Answerer[] = []
     const scheduler = new PullScheduler(budget, SESSIONS_MAX, () => answerers)

@@ -1,4 +1,4 @@
-/** How the range step compares lists if one side has far more than the other. */
+/** How range reconciliation compares item lists when one side has far more items than the other. */
 import assert from 'node:assert/strict'
 import { hashPrefix, makeRegister } from '../../../src/core/map/item.ts'
 import type { Item } from '../../../src/core/map/item.ts'
@@ -20,7 +20,7 @@ function itemOf(counter: number): Item {
   )
 }
 
-describe('a list of a range in which the asker has far more items', () => {
+describe('range reconciliation, when the initiator has far more items in a range', () => {
   const items = Array.from({ length: COUNT }, (_, i) => itemOf(i + 1))
   const replica = new Replica(quickHash)
   before(() => {
@@ -44,7 +44,7 @@ describe('a list of a range in which the asker has far more items', () => {
     return { ...found, looked }
   }
 
-  it('is compared with a part of it at a time', () => {
+  it('compares a bounded part of the range per session', () => {
     for (const answer of [
       [listOf([])],
       [listOf([], 0, 20_000), listOf([], 20_000)],
@@ -56,7 +56,7 @@ describe('a list of a range in which the asker has far more items', () => {
     }
   })
 
-  it('is compared with all of it in time, whichever sessions are with that peer', () => {
+  it('eventually covers the whole range, whichever sessions go to that peer', () => {
     for (const every of [1, 7, 24]) {
       const keys = new Set<string>()
       for (let turn = 1; turn <= 60; turn++) {
@@ -66,19 +66,19 @@ describe('a list of a range in which the asker has far more items', () => {
     }
   })
 
-  it('is compared whole where there is room for it', () => {
+  it('compares the whole range if it is within the limit', () => {
     const { looked, partial } = compared([listOf([], 0, 1_000 + SIZES.compared)], 1)
     assert.deepEqual({ looked, partial }, { looked: SIZES.compared - 1, partial: false })
   })
 
-  it('names items that both have with different contents, in whatever part they are', () => {
+  it('reports an item whose contents differ, in every session', () => {
     const other = items[COUNT >> 1]!
     for (let session = 1; session <= 20; session++) {
       assert.ok(compared([listOf([other])], session).keys.has(other.key))
     }
   })
 
-  it('does not name equal items, in whatever part they are', () => {
+  it('never reports an item that is equal on both sides', () => {
     const same = items[COUNT >> 1]!
     const claim = listOf([same])
     assert.ok(claim.listed)

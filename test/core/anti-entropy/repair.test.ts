@@ -78,7 +78,7 @@ describe('repair', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 
-  it('continues where it was interrupted, whichever message was the last', () => {
+  it('resumes after a disconnect at any message', () => {
     for (let seed = 1; seed <= 2; seed++) {
       for (let last = 1; ; last++) {
         const { fleet, checks } = apart(seed)
@@ -96,7 +96,7 @@ describe('repair', function () {
     }
   })
 
-  it('sends a chunk at a time, also when room for many is granted at once', () => {
+  it('sends one chunk per event, even when the flow-control window allows many', () => {
     const { fleet, checks } = apart(1)
     const value = new Uint8Array(30_000)
     for (let i = 0; i < 50; i++)
@@ -116,7 +116,7 @@ describe('repair', function () {
     assert.ok(chunks > 20, `${chunks} chunks`)
   })
 
-  it('agrees although the maps move between any two messages', () => {
+  it('converges despite writes between any two messages', () => {
     for (let seed = 1; seed <= 15; seed++) {
       const { fleet, checks } = apart(seed)
       fleet.faults = { ...fleet.faults, gossipLoss: 0.5, gossipDelay: [0, 300] }
@@ -131,7 +131,7 @@ describe('repair', function () {
     }
   })
 
-  it('does not call dead what is replaced during the pull, because the asker does not get the successor', () => {
+  it('does not report a dot as dead if it is superseded mid-pull by an item that the pull omits', () => {
     const repair = { ...SETTINGS.repair, windowBytes: 1, pullDelay: 0 }
     const fleet = new Fleet({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
     const [a, b] = fleet.nodes
@@ -164,7 +164,7 @@ describe('repair', function () {
     assert.ok(replaced)
   })
 
-  it('finds removals that nobody reported, with the range step', () => {
+  it('finds unlogged removals by range reconciliation', () => {
     const fleet = new Fleet({ seed: 1, nodes: 2 })
     const checks = new FleetChecks(fleet)
     const [a, b] = fleet.nodes
@@ -183,7 +183,7 @@ describe('repair', function () {
     assert.equal(b!.live.replica.size, 190)
   })
 
-  it('finds all of them in one session, wherever they are', () => {
+  it('finds 3,000 scattered unlogged removals in one session', () => {
     const removalsMax = 10_000
     const repair = { ...SETTINGS.repair, removalsMax }
     const fleet = new Fleet({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
@@ -214,7 +214,7 @@ describe('repair', function () {
     assert.equal(b!.live.counters()['sessions.repaired']! - before, 1)
   })
 
-  it('brings a removal in the pull itself while the answerer remembers the key', () => {
+  it('sends a removal within the pull while it is in the removal log of the responder', () => {
     const fleet = new Fleet({ seed: 1, nodes: 2 })
     const [a, b] = fleet.nodes
     fleet.startAll()
@@ -230,7 +230,7 @@ describe('repair', function () {
     assert.equal(b!.live.replica.size, 10)
   })
 
-  it('does not ask a peer that is far behind about keys that it has never seen', () => {
+  it('does not ask a lagging peer to resolve keys that the peer has never seen', () => {
     const repair = { ...SETTINGS.repair, bytesPerSecond: 64 * 1024 }
     const fleet = new Fleet({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
     const [a, b] = fleet.nodes
@@ -251,7 +251,7 @@ describe('repair', function () {
       { op: 'put', key: binary('large'), value: new Uint8Array(100_000) },
     ]
 
-    it('begins when it is announced', () => {
+    it('starts as soon as gossip announces the item', () => {
       const fleet = new Fleet({ seed: 1, nodes: 2 })
       const [a, b] = fleet.nodes
       fleet.startAll()
@@ -261,7 +261,7 @@ describe('repair', function () {
       assert.equal(b!.live.replica.size, 1)
     })
 
-    it('begins when it is announced while a session is under way', () => {
+    it('starts promptly when the item is announced during a session', () => {
       const fleet = new Fleet({ seed: 1, nodes: 2, faults: { linkDelay: [150, 150] } })
       const [a, b] = fleet.nodes
       fleet.startAll()
@@ -273,7 +273,7 @@ describe('repair', function () {
       assert.ok(fleet.until(arrived, 1_500), fleet.history.slice(-20).join('\n'))
     })
 
-    it('continues from neighbour to neighbour at once', () => {
+    it('propagates along a chain of peers without delay', () => {
       const fleet = new Fleet({ seed: 1, nodes: 4 })
       for (const node of fleet.nodes) fleet.start(node)
       for (let i = 1; i < 4; i++) fleet.connect(fleet.nodes[i - 1]!, fleet.nodes[i]!)
@@ -283,7 +283,7 @@ describe('repair', function () {
       assert.ok(fleet.until(arrived, 500), fleet.history.slice(-40).join('\n'))
     })
 
-    it('replaces the old value only when it has arrived (R5)', () => {
+    it('removes the old value only once the new one has arrived (R5)', () => {
       const fleet = new Fleet({ seed: 1, nodes: 2, faults: { linkDelay: [300, 300] } })
       const [a, b] = fleet.nodes
       fleet.startAll()
@@ -317,7 +317,7 @@ describe('repair', function () {
       [200, 6_000],
       [6_000, 6_000],
     ] as const) {
-      it(`${mine} here and ${theirs} others there`, () => {
+      it(`converges with ${mine} shared actors and ${theirs} more on the peer`, () => {
         const fleet = new Fleet({ seed: 1, nodes: 2 })
         const [a, b] = fleet.nodes
         for (const node of fleet.nodes) fleet.start(node)
@@ -330,7 +330,7 @@ describe('repair', function () {
       })
     }
 
-    it('does not return to the same actors while there are others', () => {
+    it('makes progress past actors whose items are rejected', () => {
       const fleet = new Fleet({ seed: 1, nodes: 2 })
       const [a, b] = fleet.nodes
       for (const node of fleet.nodes) fleet.start(node)
@@ -349,8 +349,8 @@ describe('repair', function () {
     })
   })
 
-  describe('beside what does not decode (R16)', () => {
-    it('brings everything else, and leaves the dot of the bad item uncovered', () => {
+  describe('with corrupt items (R16)', () => {
+    it('transfers all other items, and keeps the corrupt dots out of the causal context', () => {
       const fleet = new Fleet({ seed: 1, nodes: 2 })
       const [a, b] = fleet.nodes
       for (const node of fleet.nodes) fleet.start(node)
@@ -379,7 +379,7 @@ describe('repair', function () {
       }
     })
 
-    it('refuses a value with a flipped bit, and takes the right one from the next peer', () => {
+    it('rejects a value with a flipped bit, and fetches the intact one from another peer', () => {
       const fleet = new Fleet({ seed: 1, nodes: 3 })
       const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
       fleet.startAll()
@@ -409,8 +409,8 @@ function withFlippedBit(item: Item): Item {
   return new Item(readHead(item.envelope), bytes, hashBytes)
 }
 
-describe('what is left to gossip', () => {
-  it('is left to gossip together with what it replaces (R5; seeds 345013 and 350593)', () => {
+describe('a pull that leaves recent writes to gossip', () => {
+  it('also omits the dots that those writes supersede (R5; seeds 345013 and 350593)', () => {
     const fleet = new Fleet({ seed: 1, nodes: 2, faults: { gossipLoss: 1 } })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()

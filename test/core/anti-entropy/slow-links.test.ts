@@ -1,4 +1,4 @@
-/** A slow link costs only its own member, and no item crosses it twice without cause (R17). */
+/** A slow link slows only its own member, and items do not cross it twice needlessly (R17). */
 import assert from 'node:assert/strict'
 import { summaryOf } from '../../support/fleet-text.ts'
 import { Fleet } from '../../support/fleet.ts'
@@ -68,7 +68,7 @@ class World extends Fleet {
 }
 
 describe('a slow link', () => {
-  it('does not hold up a large value between two servers while a device uploads', () => {
+  it('does not delay a large value between two servers while a device uploads', () => {
     const world = new World()
     const { hub, server, device } = world
     world.fill(device)
@@ -107,7 +107,7 @@ describe('a slow link', () => {
     assert.ok(world.slowBytes < 1.05 * BACKLOG_BYTES, `${world.slowBytes} bytes`)
   })
 
-  it('holds no slot of a hub that a new server needs', () => {
+  it('does not block a new server by occupying the session slots of a hub', () => {
     const world = new World({ nodes: 8 })
     const { hub, server } = world
     world.crash(server)
@@ -120,7 +120,7 @@ describe('a slow link', () => {
     world.agree([hub, ...world.devices], 3 * MINUTE_MS)
   })
 
-  it('is overtaken by a fast one that has the same, and then carries no more of it', () => {
+  it('stops carrying a backlog once a fast link offers the same data', () => {
     const world = new World()
     const { hub, server, device } = world
     world.partition(hub, server)
@@ -138,7 +138,7 @@ describe('a slow link', () => {
     assert.ok(world.slowBytes < BACKLOG_BYTES / 4, `${world.slowBytes} bytes`)
   })
 
-  it('brings a write whose gossip was dropped at once, even to a metered device', () => {
+  it('promptly repairs a write whose gossip was dropped, even on a metered device', () => {
     const world = new World({ engine: ({ index }) => ({ metered: index === 2 }) })
     const { hub, device } = world
     world.settings.repair.interval = 5 * MINUTE_MS

@@ -1,4 +1,4 @@
-/** How many bytes repair may send. */
+/** The rate limit of repair traffic. */
 import assert from 'node:assert/strict'
 import { TokenBucket } from '../../../src/core/anti-entropy/pull/token-bucket.ts'
 import { SETTINGS } from '../../support/fleet.ts'
@@ -11,8 +11,8 @@ function newBudget(): TokenBucket {
   return new TokenBucket(repair, 0)
 }
 
-describe('core: budget of repair', () => {
-  it('saves up a second at most', () => {
+describe('core: the token bucket of repair', () => {
+  it('allows a burst of at most one second of tokens', () => {
     const budget = newBudget()
     assert.ok(budget.has(60_000))
     budget.spend(PER_SECOND)
@@ -20,7 +20,7 @@ describe('core: budget of repair', () => {
     assert.ok(budget.has(60_001))
   })
 
-  it('is ready again when the overdrawn bytes are earned back', () => {
+  it('is ready again once its debt is refilled', () => {
     const budget = newBudget()
     budget.spend(3 * PER_SECOND)
     const at = budget.readyAt()
@@ -29,7 +29,7 @@ describe('core: budget of repair', () => {
     assert.ok(budget.has(at))
   })
 
-  it('makes nobody wait longer than a third of the session timeout, whatever was sent (R16, seed 608606)', () => {
+  it('caps the wait at a third of the session timeout, however large the debt (R16, seed 608606)', () => {
     const budget = newBudget()
     budget.spend(1_000_000)
     budget.spend(1_000_000)

@@ -1,4 +1,4 @@
-/** Of two contents of one dot, every replica keeps the same (R14). */
+/** When one dot has two different contents, all replicas keep the same one (R14). */
 import assert from 'node:assert/strict'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import { binary } from '../../support/fleet.ts'
@@ -38,14 +38,14 @@ describe('one dot with two contents (R14)', function () {
     return { fleet, contents, twins }
   }
 
-  it('keeps the same content everywhere, and the other one is saved', () => {
+  it('converges on one content, and reports the losing one', () => {
     const { contents, twins } = settle(['key', 'key'])
     assert.match(contents[0]!, /^key=[01]$/)
     assert.equal(new Set(contents).size, 1)
     assert.equal(twins, 2)
   })
 
-  it('also if the two have different keys', () => {
+  it('converges also when the two contents have different keys', () => {
     const { contents, twins } = settle(['one', 'other'])
     assert.match(contents[0]!, /^(one=0|other=1)$/)
     assert.equal(new Set(contents).size, 1)
@@ -53,10 +53,10 @@ describe('one dot with two contents (R14)', function () {
   })
 })
 
-describe('one dot with two contents, of which one is replaced (R14)', function () {
+describe('one dot with two contents, one of them overwritten (R14)', function () {
   this.timeout(120_000)
 
-  it('is reported, and the other content does not spread', () => {
+  it('is reported, and the losing content does not spread', () => {
     const fleet = fleetOf(2, 1000)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     const lost: string[] = []

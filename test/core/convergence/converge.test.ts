@@ -1,4 +1,4 @@
-/** "Has the fleet converged?" is never answered with yes while the replicas differ. */
+/** The convergence check never succeeds while the replicas differ. */
 import type { Convergence } from '../../../src/core/answers.ts'
 import assert from 'node:assert/strict'
 import { decodeLink, encodeLink } from '../../../src/core/wire/link.ts'
@@ -49,11 +49,11 @@ function standings(result: Convergence): string[] {
   return result.peers.map(({ peer, here, there }) => `${peer} ${here.standing} ${there.standing}`)
 }
 
-describe('converged', function () {
+describe('the convergence check', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 
-  it('says yes for the moment of the question when nothing is in progress', () => {
+  it('succeeds as of the request time on an idle fleet', () => {
     const { fleet, check } = started()
     const [a, b] = fleet.nodes
     fleet.write(b!, [put('x')])
@@ -66,14 +66,14 @@ describe('converged', function () {
     assert.equal(check.yes, 1)
   })
 
-  it('fetches what is missing, even if no gossip arrives', () => {
+  it('fetches missing writes, even when all gossip is lost', () => {
     const { fleet, check } = started({ faults: { gossipLoss: 1 } })
     fleet.write(fleet.nodes[2]!, [put('x'), put('y')])
     fleet.pass(50)
     assert.equal(ask(fleet, check, fleet.nodes[0]!).converged, true)
   })
 
-  it('answers for one moment while every daemon is written to', () => {
+  it('succeeds for a point in time while all daemons keep writing', () => {
     const { fleet, check } = started({ faults: { gossipDelay: [5, 200], gossipLoss: 0.2 } })
     let count = 0
     const write = (): void => {
@@ -92,7 +92,7 @@ describe('converged', function () {
     assert.equal(check.yes, fleet.nodes.length)
   })
 
-  it('says no while a connected daemon stalls, and names it', () => {
+  it('fails while a connected daemon is stalled, and names that daemon', () => {
     const { fleet, check } = started()
     const [a, , c] = fleet.nodes
     fleet.stop(c!)
@@ -104,7 +104,7 @@ describe('converged', function () {
     assert.equal(ask(fleet, check, a!).converged, true)
   })
 
-  it('says no if a link is lost or opened meanwhile', () => {
+  it('fails if a link is lost or opened during the check', () => {
     const { fleet, check } = started()
     const [a, b, c] = fleet.nodes
     fleet.stop(b!)
@@ -179,14 +179,14 @@ describe('converged', function () {
     return { fleet, check, asker: a!, behind: c! }
   }
 
-  it('does not mistake covered dots for applied removals', () => {
+  it('does not treat a dot in the causal context as an applied removal', () => {
     const { fleet, check, asker, behind } = withForgottenDeletes(['x'], SIZES)
     const result = ask(fleet, check, asker)
     assert.equal(result.converged, true, JSON.stringify(result))
     assert.equal(behind.live.replica.size, 0)
   })
 
-  it('does not mistake the compared part of a range for all of it', () => {
+  it('does not treat a partly compared range as fully compared', () => {
     const sizes = { ...SIZES, compared: 1 }
     // The range step begins with sixteen parts. Some of them have more than one key.
     const keys = Array.from({ length: 40 }, (_, i) => `key ${i}`)
@@ -196,7 +196,7 @@ describe('converged', function () {
     assert.equal(behind.live.replica.size, 0)
   })
 
-  it('says no while one side holds back removals', () => {
+  it('fails while one side holds removals for approval', () => {
     const repair = { ...SETTINGS.repair, removalsMax: 5 }
     const { fleet, check } = started({ nodes: 2, settings: { ...SETTINGS, repair } })
     const [a, b] = fleet.nodes
@@ -213,7 +213,7 @@ describe('converged', function () {
     assert.equal(ask(fleet, check, a!).converged, true)
   })
 
-  it('counts only what is on the disks', () => {
+  it('succeeds only once the writes are durable on every daemon', () => {
     const { fleet, check } = started({ faults: { gossipLoss: 1 } })
     fleet.write(fleet.nodes[2]!, [put('x'), put('y')])
     fleet.pass(50)
@@ -225,7 +225,7 @@ describe('converged', function () {
     }
   })
 
-  it('says no while it doubts dots without contents', () => {
+  it('fails while a peer has not accepted a suspect range of dots', () => {
     const { fleet, check } = started({ nodes: 2 })
     const [a, b] = fleet.nodes
     const actor = 'x'.repeat(16)
@@ -240,14 +240,14 @@ describe('converged', function () {
     assert.equal(b!.live.doubts().actors, 1)
   })
 
-  it('counts the silence of an earlier version as no', () => {
+  it('reports no-answer for an older peer that ignores the request', () => {
     const { fleet, check } = started({ nodes: 2 })
     const [a] = fleet.nodes
     tamper(fleet, (message, bytes) => (message.type === 'convergeAsk' ? Uint8Array.of(99) : bytes))
     assert.deepEqual(standings(ask(fleet, check, a!)), ['node1 has-all no-answer'])
   })
 
-  it('counts an unknown reason as no, and ignores an answer that it did not ask for', () => {
+  it('treats an unknown reason as a failure, and ignores an unsolicited response', () => {
     const { fleet, check } = started({ nodes: 2 })
     const [a, b] = fleet.nodes
     const answer = { id: 12345, proven: true, why: 'has-all', missingMs: 0 }
@@ -264,13 +264,13 @@ describe('converged', function () {
     assert.deepEqual(standings(ask(fleet, check, a!)), ['node1 has-all other'])
   })
 
-  it('says yes without any peer, and leaves it to the daemon to know whether some are missing', () => {
+  it('reports an empty peer list on a daemon without peers', () => {
     const { fleet, check } = started({ nodes: 1 })
     const result = ask(fleet, check, fleet.nodes[0]!)
     assert.deepEqual(result.peers, [])
   })
 
-  it('costs an idle fleet two comparisons and a question for each peer', () => {
+  it('costs an idle fleet two digest exchanges and one request per peer', () => {
     const { fleet, check } = started({ nodes: 2 })
     fleet.pass(10_000)
     let bytes = 0

@@ -1,4 +1,7 @@
-/** A stopping daemon hands its writes over. Gossip loses everything here, so only the drain can bring them. */
+/**
+ * A stopping daemon hands off its writes. All gossip is lost here, so only the drain can deliver
+ * them.
+ */
 import assert from 'node:assert/strict'
 import type { DrainResult } from '../../../src/core/answers.ts'
 import { binary, Fleet, SETTINGS } from '../../support/fleet.ts'
@@ -54,7 +57,7 @@ class World extends Fleet {
 }
 
 describe('a drain', () => {
-  it('ends when a peer has synced the last writes, large values and deletes too', () => {
+  it('ends once a peer has synced the last writes, including large values and deletes', () => {
     const world = new World({ nodes: 2 })
     const [a, b] = world.nodes as [SimNode, SimNode]
     world.put(a, 'deleted')
@@ -78,7 +81,7 @@ describe('a drain', () => {
     assert.ok(end.ms < 1_000)
   })
 
-  it('ends at once without a peer, and counts what only it has', () => {
+  it('ends immediately without a peer, and counts the unreplicated writes', () => {
     const world = new World({ nodes: 2 })
     const [a, b] = world.nodes as [SimNode, SimNode]
     world.put(a, 'shared')
@@ -89,7 +92,7 @@ describe('a drain', () => {
     assert.deepEqual(world.drain(a), [{ outcome: 'no-peer', peers: [], unconfirmed: 2, ms: 0 }])
   })
 
-  it('waits for a silent peer up to the limit, but only if that lacks something', () => {
+  it('waits for an unresponsive peer until the timeout, but only if that peer lacks writes', () => {
     for (const lacks of [false, true]) {
       const world = new World({ nodes: 2 })
       const [a, b] = world.nodes as [SimNode, SimNode]
@@ -103,7 +106,7 @@ describe('a drain', () => {
     }
   })
 
-  it('counts what no peer has confirmed since a restart', () => {
+  it('counts writes from before a restart that no peer has confirmed', () => {
     const world = new World({ nodes: 2 })
     const [a, b] = world.nodes as [SimNode, SimNode]
     world.crash(b)
@@ -112,7 +115,7 @@ describe('a drain', () => {
     assert.equal(world.drain(a)[0]?.unconfirmed, 1)
   })
 
-  it('counts what it has taken over from a peer that left', () => {
+  it('counts writes handed off by a departed peer as unconfirmed', () => {
     const world = new World({ nodes: 2 })
     const [a, b] = world.nodes as [SimNode, SimNode]
     world.put(a, 'k')
@@ -123,7 +126,7 @@ describe('a drain', () => {
     assert.equal(world.drain(b)[0]?.unconfirmed, 1)
   })
 
-  it('needs an answer if it leaves, even with nothing to hand over', () => {
+  it('of a leaving daemon needs an acknowledgement, even with nothing to hand off', () => {
     const world = new World({ nodes: 2 })
     const [a, b] = world.nodes as [SimNode, SimNode]
     b.stopped = []
@@ -131,7 +134,7 @@ describe('a drain', () => {
     assert.equal(world.drain(a)[0]?.outcome, 'timeout')
   })
 
-  it('waits for a peer that gets nothing without this daemon', () => {
+  it('waits for a peer that is reachable only through this daemon', () => {
     const world = new World({ nodes: 3, topology: chain })
     const [spoke, hub, core] = world.nodes as [SimNode, SimNode, SimNode]
     core.stopped = []
@@ -142,7 +145,7 @@ describe('a drain', () => {
     assert.deepEqual(world.keysOnDisk(core), ['k'])
   })
 
-  it('does not wait for such a peer if its link is suspect, nor beyond the limit', () => {
+  it('stops waiting for a dependent peer if its link is suspect, or at the timeout', () => {
     for (const isSuspect of [true, false]) {
       const world = new World({ nodes: 3, topology: chain })
       const [a, hub, b] = world.nodes as [SimNode, SimNode, SimNode]
@@ -156,7 +159,7 @@ describe('a drain', () => {
   })
 
   for (const hasWritten of [false, true]) {
-    it(`of a daemon that is still copying the map ${hasWritten ? 'hands over its own write' : 'ends at once'}`, () => {
+    it(`of a daemon in its initial sync ${hasWritten ? 'hands off its own write' : 'ends immediately'}`, () => {
       const repair = { ...SETTINGS.repair, bytesPerSecond: 64 * 1024, windowBytes: 64 * 1024 }
       const world = new World({ nodes: 2, settings: { ...SETTINGS, repair } }, 1)
       const [a, b] = world.nodes as [SimNode, SimNode]
@@ -196,7 +199,7 @@ describe('a drain', () => {
   })
 
   for (const seed of [1, 2, 3, 4, 5]) {
-    it(`passes writes on through a hub that stops too (seed ${seed})`, () => {
+    it(`relays writes through a hub that is also stopping (seed ${seed})`, () => {
       const world = new World({ seed, nodes: 3, topology: chain })
       const [a, b, c] = world.nodes as [SimNode, SimNode, SimNode]
       world.put(b, 'b')

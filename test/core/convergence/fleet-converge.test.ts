@@ -1,4 +1,4 @@
-/** "Has the whole fleet converged?" This includes daemons that are not connected to the one that is asked. */
+/** The fleet-wide convergence check, which includes daemons that have no link to the initiator. */
 import type { FleetConvergence } from '../../../src/core/answers.ts'
 import assert from 'node:assert/strict'
 import { ConvergeCheck } from '../../support/converge-check.ts'
@@ -33,12 +33,12 @@ function whys({ laggards }: FleetConvergence): string[] {
   return laggards.map(({ peer, why }) => `${peer} ${why}`).sort()
 }
 
-describe('converged, of a whole fleet', function () {
+describe('the fleet-wide convergence check', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 
   for (const at of [0, 3, 5]) {
-    it(`brings what the ends of a row wrote to all of it, asked at ${at}`, () => {
+    it(`spreads the writes of both ends of a chain to all daemons, started at node ${at}`, () => {
       const world = new World({ faults: { gossipLoss: 1 } })
       const { nodes } = world.fleet
       world.write(nodes[0]!, 'x')
@@ -53,14 +53,14 @@ describe('converged, of a whole fleet', function () {
     })
   }
 
-  it('asks every daemon once if all are linked with each other', () => {
+  it('counts each daemon once in a full mesh', () => {
     const world = new World({ topology: () => true })
     const result = world.ask(world.fleet.nodes[2]!)
     assert.equal(result.converged, true)
     assert.equal(result.count, 6)
   })
 
-  it('answers for one moment while all daemons write', () => {
+  it('succeeds for a point in time while all daemons keep writing', () => {
     const world = new World({ faults: { gossipLoss: 0.3 } })
     const { fleet } = world
     let count = 0
@@ -77,7 +77,7 @@ describe('converged, of a whole fleet', function () {
     assert.equal(world.check.yes, 6)
   })
 
-  it('names a daemon that stalls, even if it is no neighbour, and counts the others', () => {
+  it('names a stalled daemon that is no neighbour, and counts the others', () => {
     const world = new World()
     const { nodes } = world.fleet
     world.fleet.stop(nodes[4]!)
@@ -87,7 +87,7 @@ describe('converged, of a whole fleet', function () {
     assert.equal(result.count, 4)
   })
 
-  it('names a silent daemon once, although all its neighbours report it', () => {
+  it('names an unresponsive daemon once, although all its neighbours report it', () => {
     const world = new World({ topology: () => true })
     const { nodes } = world.fleet
     world.fleet.stop(nodes[4]!)
@@ -96,7 +96,7 @@ describe('converged, of a whole fleet', function () {
     assert.equal(result.count, 5)
   })
 
-  it('says no if a link is lost during the question', () => {
+  it('fails if a link is lost during the check', () => {
     const world = new World()
     const { fleet } = world
     const [a, , , d, e, f] = fleet.nodes
@@ -109,7 +109,7 @@ describe('converged, of a whole fleet', function () {
     assert.ok(whys(result).includes(`${e!.id} link-lost`), whys(result).join())
   })
 
-  it('covers a daemon without peers', () => {
+  it('succeeds on a daemon without peers', () => {
     const world = new World({ nodes: 1 })
     const { count, converged } = world.ask(world.fleet.nodes[0]!)
     assert.deepEqual([count, converged], [1, true])

@@ -1,4 +1,4 @@
-/** Waiting until single writes have reached other daemons, or this one, and until the data is as fresh as a client wants. */
+/** Waiting until a write has reached other daemons or this one, and bounded staleness. */
 import type { Target } from '../../../src/core/answers.ts'
 import assert from 'node:assert/strict'
 import type { CoreEffect } from '../../../src/core/events.ts'
@@ -81,7 +81,7 @@ const put = (key: string): LocalMutation => ({
 const del = (key: string): LocalMutation => ({ op: 'delete', key: binary(key) })
 
 describe('waiting for writes', () => {
-  it('ends as soon as enough peers have saved it', () => {
+  it('ends as soon as enough peers have made the write durable', () => {
     const world = new World()
     const { fleet } = world
     const [a, b, c] = fleet.nodes
@@ -103,7 +103,7 @@ describe('waiting for writes', () => {
     ['star', (a: SimNode, b: SimNode) => a.index === 2 || b.index === 2],
     ['ring', (a: SimNode, b: SimNode) => [1, 5].includes(Math.abs(a.index - b.index))],
   ] as const) {
-    it(`counts each daemon of a ${shape} once, however far away, also without gossip`, () => {
+    it(`counts each daemon of a ${shape} once, at any distance, without gossip`, () => {
       const world = new World({ nodes: 6, topology, faults: { gossipLoss: 1 } })
       const [a, ...others] = world.fleet.nodes
       const target = world.write(a!, put('x'))
@@ -119,14 +119,14 @@ describe('waiting for writes', () => {
     })
   }
 
-  it('asks further away if a neighbour is silent', () => {
+  it('queries more distant daemons if a neighbour is unresponsive', () => {
     const world = new World({ nodes: 4, topology: (a, b) => Math.abs(a.index - b.index) === 1 })
     const [a, b, c, d] = world.fleet.nodes
     world.fleet.stop(a!)
     assert.deepEqual(world.confirm(b!, world.write(b!, put('x')), 2), [c!.id, d!.id])
   })
 
-  it('fetches what gossip has lost', () => {
+  it('triggers repair of a write that gossip lost', () => {
     const world = new World({ faults: { gossipLoss: 1 } })
     const [a] = world.fleet.nodes
     const target = world.write(a!, put('x'))
@@ -135,7 +135,7 @@ describe('waiting for writes', () => {
     assert.ok(world.fleet.time - before < 1_000, 'without waiting for the next repair')
   })
 
-  it('names the peers that have it when the time is over, also new ones', () => {
+  it('returns the confirming peers at the timeout, and includes newly connected peers', () => {
     const world = new World({ faults: { gossipLoss: 1 } })
     const { fleet } = world
     const [a, b, c] = fleet.nodes
@@ -169,7 +169,7 @@ describe('waiting for writes', () => {
     assert.equal(c!.live.replica.siblings(binary('x')).length, 0)
   })
 
-  it('for a write of another daemon ends when it is here, or reports how much is missing', () => {
+  it('of another daemon ends when they arrive, or reports how many are missing', () => {
     const world = new World({ faults: { gossipLoss: 1 } })
     const { fleet } = world
     const [a, b, c] = fleet.nodes
@@ -182,7 +182,7 @@ describe('waiting for writes', () => {
     assert.equal(world.await(c!, world.write(a!, put('y')), 2_000), 1)
   })
 
-  it('refuses a question with more dots than any write has', () => {
+  it('returns no confirmations for a request with too many dots', () => {
     const world = new World({ nodes: 1 })
     const [a] = world.fleet.nodes
     const actor = 'x'.repeat(16)
@@ -192,7 +192,7 @@ describe('waiting for writes', () => {
 })
 
 describe('staleness', () => {
-  it('is known without a question if a comparison was made a moment ago', () => {
+  it('is answered without a round trip after a recent digest exchange', () => {
     const world = new World()
     const { fleet } = world
     fleet.pass(20_000)
@@ -203,7 +203,7 @@ describe('staleness', () => {
     assert.ok(ages.every((age) => age !== undefined && age <= 60_000))
   })
 
-  it('becomes less by a question, also under load, and earlier writes are here then', () => {
+  it('is reduced on request, also under load, and earlier writes are then visible', () => {
     const world = new World({ faults: { gossipLoss: 0.5 } })
     const { fleet } = world
     const [a, b, c] = fleet.nodes
@@ -224,7 +224,7 @@ describe('staleness', () => {
     }
   })
 
-  it('grows while a peer is silent', () => {
+  it('grows while a peer is unresponsive', () => {
     const world = new World({ nodes: 2 })
     const { fleet } = world
     const [a, b] = fleet.nodes

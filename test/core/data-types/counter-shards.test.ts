@@ -1,4 +1,4 @@
-/** The counts of a counter, as they are stored and sent. */
+/** The shards of a counter, as they are stored and sent. */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { fromBinary } from '../../../src/core/dots/bytes.ts'
@@ -26,7 +26,7 @@ describe('counter shards in an item', () => {
   ]
 
   for (const sum of [...edges, ...edges.map((edge) => -edge), -(2n ** 63n)]) {
-    it(`keep a total of ${sum}`, () => {
+    it(`round-trip a total of ${sum}`, () => {
       const shard = { actor, start: 1, at: 2, sum, ms: 3 }
       const counts = { plus: new Map([[shardId(shard), shard]]), minus: NO_SHARDS }
       const read = decodeCounts(encodeCounts(counts, actor), actor)
@@ -34,7 +34,7 @@ describe('counter shards in an item', () => {
     })
   }
 
-  it('have the bytes that messages.proto describes', () => {
+  it('are encoded as messages.proto specifies', () => {
     const own = { actor, start: 1, at: 2 ** 40, sum: 5n, ms: Infinity }
     const past = { actor: 'p'.repeat(8), start: 0, at: 7, sum: -3n, ms: 9 }
     const counts = { plus: new Map([[shardId(own), own]]), minus: new Map([[shardId(past), past]]) }
@@ -76,7 +76,7 @@ describe('the join of counter shards', () => {
   const shown = (one: Shards): string[] =>
     Array.from(one, ([id, { at, sum }]) => `${id} ${at} ${sum}`).sort()
 
-  it('is the same in any order, in parts and twice', () => {
+  it('is commutative, associative and idempotent', () => {
     fc.assert(
       fc.property(shards, shards, shards, (a, b, c) => {
         const all = shown(mergeShards(a, b, c))
@@ -89,7 +89,7 @@ describe('the join of counter shards', () => {
     )
   })
 
-  it('includes both sides, and nothing that is already known changes it', () => {
+  it('is an upper bound of both sides, and is unchanged by shards that it includes', () => {
     fc.assert(
       fc.property(shards, shards, (a, b) => {
         const both = mergeShards(a, b)

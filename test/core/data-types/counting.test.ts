@@ -1,4 +1,4 @@
-/** Counters, hashes and sets in simulated fleets: what the engine does with them, and what peers may not do to them. */
+/** Counters, hashes and sets in simulated fleets, under partitions, restarts and data loss. */
 import assert from 'node:assert/strict'
 import { cellName } from '../../../src/core/data-types/cells/cells.ts'
 import {
@@ -49,7 +49,7 @@ function twoNodes(): { fleet: Fleet; a: SimNode; b: SimNode } {
 }
 
 describe('a counter', () => {
-  it('gives each of the increments that share a commit a number of its own', () => {
+  it('returns a distinct value to each increment in a shared commit', () => {
     const { fleet, a, b } = twoNodes()
     const given = Array.from({ length: 16 }, () =>
       fleet.command(a, (txn) => increment(txn, KEY, 1n)),
@@ -62,7 +62,7 @@ describe('a counter', () => {
     assert.equal(valueOf(fleet, b), '16')
   })
 
-  it('is exact after a partition in which both sides counted, and one of them set it back', () => {
+  it('is exact after a partition in which both sides incremented and one side reset it', () => {
     const { fleet, a, b } = twoNodes()
     fleet.command(a, (txn) => increment(txn, KEY, 10n))
     agree(fleet)
@@ -76,7 +76,7 @@ describe('a counter', () => {
     for (const node of fleet.nodes) assert.equal(valueOf(fleet, node), '106')
   })
 
-  it('keeps what one daemon counted where a peer has lost it and shows a later increment', () => {
+  it('keeps the increments of one daemon when a peer loses them and then increments', () => {
     const { fleet, a, b } = twoNodes()
     fleet.settings.repair.removalsMax = 0
     fleet.command(a, (txn) => increment(txn, KEY, 7n))
@@ -112,7 +112,7 @@ describe('a counter', () => {
   })
 })
 
-describe('a counter whose daemon counts before its clock was compared', () => {
+describe('a counter incremented before the clock is verified', () => {
   /** Alone, it trusts its clock ten minutes after the start. */
   function aloneNode(): { fleet: Fleet; node: SimNode } {
     const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
@@ -121,7 +121,7 @@ describe('a counter whose daemon counts before its clock was compared', () => {
     return { fleet, node: fleet.nodes[0]! }
   }
 
-  it('is exact weeks later, also if it was reset and counted on', () => {
+  it('is exact weeks later, also after a reset and further increments', () => {
     const { fleet, node } = aloneNode()
     fleet.command(node, (txn) => increment(txn, KEY, 5n))
     fleet.write(node, [{ op: 'put', key: KEY, value: Buffer.from('100') }])
@@ -138,7 +138,7 @@ describe('a counter whose daemon counts before its clock was compared', () => {
     }
   })
 
-  it('stays small if it counts at no other time', () => {
+  it('stays small if every increment comes right after a restart', () => {
     const { fleet, node } = aloneNode()
     for (let i = 0; i < 100; i++) {
       fleet.command(node, (txn) => increment(txn, KEY, 1n))
@@ -151,7 +151,7 @@ describe('a counter whose daemon counts before its clock was compared', () => {
     assert.ok(shards.length === 1 && shards[0]! <= 12, `${shards.join()} lanes`)
   })
 
-  it('refuses to count long before it is too large to be read', () => {
+  it('rejects increments at 4,096 shards, and stays readable', () => {
     const { fleet, node } = aloneNode()
     const peer = fleet.peerHashOf(node)
     const run = (i: number): Shard => {
@@ -174,7 +174,7 @@ describe('a counter whose daemon counts before its clock was compared', () => {
 })
 
 describe('a key with a TTL', () => {
-  it('keeps what a daemon added that restarts just after the TTL was extended elsewhere', () => {
+  it('keeps a concurrently added member if its writer restarts just after a remote TTL extension', () => {
     const { fleet, a, b } = twoNodes()
     const { wall } = fleet.now(a)
     fleet.command(a, (txn) => addMember(txn, KEY, 'x'))
@@ -196,7 +196,7 @@ describe('a key with a TTL', () => {
     }
   })
 
-  it('is told to watchers when its TTL ends, though its cells last a little longer', () => {
+  it('notifies watchers once when the TTL ends, although its cells expire later', () => {
     const { fleet, a } = twoNodes()
     fleet.command(a, (txn) => addMember(txn, KEY, 'x'))
     const until = fleet.now(a).wall + 10 * MINUTE_MS
@@ -218,7 +218,7 @@ describe('a key with a TTL', () => {
     assert.equal(kindOf(viewOf(a.live.replica), KEY, fleet.now(a).wall), undefined)
   })
 
-  it('takes what was added by who did not know of its end with it, and leaves nothing', () => {
+  it('expires completely, including fields added concurrently with the TTL', () => {
     const { fleet, a, b } = twoNodes()
     fleet.command(a, (txn) => setField(txn, KEY, 'a', new Uint8Array(1)))
     agree(fleet)
@@ -233,8 +233,8 @@ describe('a key with a TTL', () => {
   })
 })
 
-describe('a set of very many members', () => {
-  it('is deleted in several commits, and its last one answers', () => {
+describe('a very large set or hash', () => {
+  it('is deleted completely, although that takes several commits', () => {
     const { fleet, a, b } = twoNodes()
     const members = Array.from({ length: 10_100 }, (_, i) => String(i))
     fleet.command(a, (txn) => {
@@ -250,7 +250,7 @@ describe('a set of very many members', () => {
     assert.equal(b.live.replica.size, 0)
   })
 
-  it('is not in the way of the next set of its name when it has expired', () => {
+  it('does not slow down a new set of the same name after it has expired', () => {
     const { fleet, a, b } = twoNodes()
     const members = Array.from({ length: 3_500 }, (_, i) => String(i))
     const add = (txn: WriteTransaction): void => {
@@ -284,7 +284,7 @@ describe('a set of very many members', () => {
     }
   })
 
-  it('is added by many commands in one commit', () => {
+  it('is built by many concurrent commands', () => {
     const { fleet, a } = twoNodes()
     for (let i = 0; i < 30; i++) {
       fleet.command(a, (txn) => {
@@ -294,7 +294,7 @@ describe('a set of very many members', () => {
     assert.ok(fleet.until(() => a.live.replica.size === 15_000, MINUTE_MS))
   })
 
-  it('is deleted with more counted fields than one commit can change', () => {
+  it('is deleted although it has more counter fields than fit in one commit', () => {
     const { fleet, a, b } = twoNodes()
     const count = (txn: WriteTransaction): void => {
       for (let i = 0; i < 2_500; i++) increment(txn, KEY, 1n, String(i))
@@ -309,7 +309,7 @@ describe('a set of very many members', () => {
     }
   })
 
-  it('keeps a member that is added while its TTL is made longer', () => {
+  it('keeps a member that is added while its TTL is being extended', () => {
     const { fleet, a, b } = twoNodes()
     const add = (txn: WriteTransaction): void => {
       for (let i = 0; i < 3_500; i++) addMember(txn, KEY, String(i))
@@ -329,7 +329,7 @@ describe('a set of very many members', () => {
     }
   })
 
-  it('has the last of two strings that were put in its place', () => {
+  it('holds the later of two strings that overwrite it', () => {
     const { fleet, a, b } = twoNodes()
     const fill = (txn: WriteTransaction): void => {
       for (let i = 0; i < 2_500; i++) setField(txn, KEY, String(i), Buffer.from('v'))
@@ -345,7 +345,7 @@ describe('a set of very many members', () => {
     for (const node of [a, b]) assert.equal(valueOf(fleet, node), 'y')
   })
 
-  it('shows a member once that was removed and added again in one commit', () => {
+  it('lists a member once that was removed and re-added in one commit', () => {
     const { fleet, a } = twoNodes()
     fleet.command(a, (txn) => addMember(txn, KEY, 'm'))
     agree(fleet)
@@ -360,7 +360,7 @@ describe('a set of very many members', () => {
     assert.deepEqual(seen, [2])
   })
 
-  it('refuses a whole write that is too large for one commit, and writes nothing of it', () => {
+  it('rejects an atomic write that exceeds one commit, and applies none of it', () => {
     const { fleet, a } = twoNodes()
     const written = fleet.command(
       a,

@@ -1,4 +1,4 @@
-/** Float counters and scores beside a concurrent reset. */
+/** Float counters and scores with a concurrent reset. */
 import assert from 'node:assert/strict'
 import { RETENTION_MS } from '../../../src/core/data-types/counter/shards.ts'
 import {
@@ -46,24 +46,24 @@ function valueAfter(race: Race): string {
   return toBinary(bytesOf(readCellOf(viewOf(node.live.replica), 'k', 'k', wall)!))
 }
 
-describe('a string with a fraction beside a whole increment', () => {
+describe('a SET of a decimal concurrent with an integer increment', () => {
   const race: Race = {
     one: (txn) => setString(txn, 'k', fromBinary('1.5'), 0, {}),
     other: (txn) => increment(txn, 'k', 1n),
   }
 
-  it('is their sum, whether or not the counter has had a float', () => {
+  it('yields their sum, whether or not the counter held a float before', () => {
     assert.equal(valueAfter(race), '2.5')
     assert.equal(valueAfter({ ...race, before: (txn) => incrementFloat(txn, 'k', '2') }), '2.5')
   })
 
-  it('is the string in format 1, as 0.2.0 shows it', () => {
+  it('yields the SET value in format 1, as in 0.2.0', () => {
     assert.equal(valueAfter({ ...race, isOld: true }), '1.5')
   })
 })
 
 describe('a reset of a large float', () => {
-  it('leaves a small concurrent increment whole', () => {
+  it('preserves a small concurrent increment exactly', () => {
     const value = valueAfter({
       before: (txn) => incrementFloat(txn, 'k', '1e21'),
       one: (txn) => removeKey(txn, 'k'),
@@ -73,8 +73,8 @@ describe('a reset of a large float', () => {
   })
 })
 
-describe('ranks', () => {
-  it('follow a score that changes when a clock jumps past its tombstone, and back', () => {
+describe('sorted set ranks', () => {
+  it("stay correct when the clock jumps past the expiry of a score's tombstone, and back", () => {
     const [node, wall] = after({
       before: (txn) => {
         for (let score = 0; score < 10; score++) setScore(txn, 'z', String(score), score)

@@ -1,4 +1,7 @@
-/** What a new generation of a key does to the earlier one, which another daemon may have made longer in a partition. */
+/**
+ * How a new generation of a key merges with the previous one, whose TTL another daemon may have
+ * extended during a partition.
+ */
 import assert from 'node:assert/strict'
 import { cellName } from '../../../src/core/data-types/cells/cells.ts'
 import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
@@ -58,9 +61,9 @@ function cutAfter(ends: readonly number[]): { fleet: Fleet; a: SimNode; b: SimNo
 describe('a key that expires on one side of a partition, and is extended on the other', () => {
   for (const [what, ends] of [
     ['was renewed', [2]],
-    ['was made shorter and then longer', [60, 2]],
+    ['was shortened and then extended', [60, 2]],
   ] as const) {
-    it(`keeps its members, and what the other side added after its deadline, if its TTL ${what}`, () => {
+    it(`keeps the old members and those added after the deadline, if its TTL ${what}`, () => {
       const { fleet, a, b, wall } = cutAfter(ends)
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 2.5 * MINUTE_MS, {}))
       fleet.pass(2.1 * MINUTE_MS)
@@ -73,7 +76,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     })
   }
 
-  it('keeps them when the earlier of two deadlines is purged', () => {
+  it('keeps its members when the earlier of two deadlines is purged', () => {
     const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -105,10 +108,10 @@ describe('a key that expires on one side of a partition, and is extended on the 
   }
 
   for (const [when, minutes] of [
-    ['soon', 2.1],
-    ['when the cells of the earlier generation have expired, too', 4],
+    ['right after it', 2.1],
+    ['once the cells of the old generation have expired', 4],
   ] as const) {
-    it(`keeps forever what was added after its deadline without an expiry, ${when}`, () => {
+    it(`never expires a member added without a TTL after the deadline, ${when}`, () => {
       const { fleet, a, b, wall } = cutAfter([2])
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
       fleet.pass(minutes * MINUTE_MS)
@@ -118,7 +121,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     })
   }
 
-  it('keeps forever what one side persisted, and what the other added after its deadline', () => {
+  it('never expires the members of either side if one side persisted the key', () => {
     const { fleet, a, b } = cutAfter([2])
     fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
     fleet.pass(2.1 * MINUTE_MS)
@@ -128,7 +131,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     assertStays(fleet, ['old', 'new'])
   })
 
-  it('keeps forever what one side persisted while the other made its TTL longer', () => {
+  it('never expires if one side persisted it while the other extended its TTL', () => {
     const { fleet, a, b, wall } = cutAfter([2])
     fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
     fleet.pass(1_000)
@@ -138,11 +141,11 @@ describe('a key that expires on one side of a partition, and is extended on the 
   })
 
   for (const [when, minutes] of [
-    ['before its end', 1],
-    ['after its end', 2.1],
+    ['before the deadline', 1],
+    ['after the deadline', 2.1],
   ] as const) {
     for (const ttl of [0, 60]) {
-      it(`keeps a string that was put there ${when}${ttl === 0 ? '' : ' for longer'}`, () => {
+      it(`keeps a string that overwrote it ${when}${ttl === 0 ? '' : ', with a longer TTL'}`, () => {
         const { fleet, a, b, wall } = cutAfter([2])
         fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
         fleet.pass(minutes * MINUTE_MS)
@@ -162,7 +165,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     }
   }
 
-  it('keeps forever what was added after a delete, where the deleted key has expired', () => {
+  it('never expires a member added after a delete, although the deleted key expires on the peer', () => {
     const { fleet, a, wall } = cutAfter([2])
     fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 3 * MINUTE_MS, {}))
     fleet.command(a, (txn) => removeKey(txn, KEY))
@@ -173,7 +176,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     assertStays(fleet, ['new'])
   })
 
-  it('leaves nothing of a set of which each side removed one member', () => {
+  it('is purged completely when each side removes one of its two members', () => {
     const { fleet, a, b } = cutAfter([2])
     fleet.heal()
     fleet.command(a, (txn) => addMember(txn, KEY, 'new'))
@@ -214,7 +217,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), [a.id, b.id])
   })
 
-  it('keeps a counter that had an expiry before its TTL was shortened', () => {
+  it('keeps the increments of both sides for a counter whose TTL was shortened', () => {
     const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -241,7 +244,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     ['just now', 3],
     ['and was purged', 30],
   ] as const) {
-    it(`keeps its members where the next generation has ended, too, ${when}`, () => {
+    it(`keeps its members when the next generation has also expired ${when}`, () => {
       const { fleet, a, b, wall } = cutAfter([120, 2])
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 60 * MINUTE_MS, {}))
       fleet.pass(2.1 * MINUTE_MS)
@@ -260,7 +263,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     })
   }
 
-  it('does not believe a malformed deadline', () => {
+  it('ignores a malformed deadline', () => {
     const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
     const [node] = fleet.nodes as [SimNode]
     fleet.startAll()
@@ -300,7 +303,7 @@ describe('a key that has expired', () => {
   })
 
   for (const observed of [undefined, []]) {
-    it(`tells the dot of a string that is put there${observed ? ' with a version token' : ''}`, () => {
+    it(`returns the dot of a string that overwrites it${observed ? ' with a version token' : ''}`, () => {
       const { fleet, node } = oneNode()
       fleet.command(node, (txn) => setField(txn, KEY, 'city', Buffer.from('Bern')))
       const { wall } = fleet.now(node)
@@ -316,7 +319,7 @@ describe('a key that has expired', () => {
     })
   }
 
-  it('shows when its next generation was written, and not the earlier one', () => {
+  it('reports the timestamp of its new generation, not of the old one', () => {
     const { fleet, node } = oneNode()
     fleet.command(node, (txn) => addMember(txn, KEY, 'a'))
     const until = fleet.now(node).wall + MINUTE_MS
@@ -329,7 +332,7 @@ describe('a key that has expired', () => {
     assert.equal(set?.item.ms, wall)
   })
 
-  it('gives its deadline to no other key after a delete with a version token', () => {
+  it('does not pass its deadline to the next generation after a delete with a version token', () => {
     const { fleet, node } = oneNode()
     fleet.command(node, (txn) => increment(txn, KEY, 1n))
     const until = fleet.now(node).wall + MINUTE_MS
@@ -344,7 +347,7 @@ describe('a key that has expired', () => {
 })
 
 describe('a large key whose TTL is extended elsewhere', () => {
-  it('is checked in steps', () => {
+  it('is rechecked in bounded batches', () => {
     const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()

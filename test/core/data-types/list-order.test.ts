@@ -73,13 +73,13 @@ for (const end of ['left', 'right'] as const) {
     }
     const BY_TIME = 'b1 b2 b3 q1 q2 b4 q3'
 
-    it('are ordered by time after one from the future', () => {
+    it('are ordered by time after a push with a future timestamp', () => {
       busy.push(YEAR_MS, 'future')
       part(0)
       assert.equal(busy.feed, `future ${BY_TIME}`)
     })
 
-    it('are ordered by time when that one was trimmed away', () => {
+    it('are ordered by time after the element with a future timestamp was trimmed', () => {
       busy.push(YEAR_MS, 'future')
       busy.push(0, 'next')
       const rank = end === 'left' ? 0 : -1
@@ -88,20 +88,20 @@ for (const end of ['left', 'right'] as const) {
       assert.equal(busy.feed, `next ${BY_TIME}`)
     })
 
-    it('are ordered by time after clocks that were ahead by less, or behind', () => {
+    it('are ordered by time after pushes with various clock skews', () => {
       for (const ms of [YEAR_MS, 0, 3_600_000, 1_000, -YEAR_MS, 60_000]) busy.push(ms, `${ms}`)
       part(2_000)
       assert.equal(busy.feed, `${YEAR_MS} 0 3600000 1000 ${-YEAR_MS} 60000 ${BY_TIME}`)
     })
 
-    it('are ordered by time when the clocks have reached that one', () => {
+    it('are ordered by time once the clocks have passed the future timestamp', () => {
       busy.push(60_000, 'future')
       busy.push(0, 'next')
       part(61_000)
       assert.equal(busy.feed, `future next ${BY_TIME}`)
     })
 
-    it('of one millisecond stay whole after one from the future', () => {
+    it('in the same millisecond do not interleave after a push with a future timestamp', () => {
       busy.push(YEAR_MS, 'future')
       quiet.merge(busy)
       busy.push(0, 'b1', 'b2')

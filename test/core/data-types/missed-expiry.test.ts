@@ -1,4 +1,4 @@
-/** Watchers that were away hear that a key has expired, although its cells exist for longer. */
+/** A resuming watcher learns that a key has expired, although its cells expire later. */
 import assert from 'node:assert/strict'
 
 import { addMember, setExpiry } from '../../../src/core/data-types/index.ts'
@@ -26,7 +26,7 @@ function missed(node: SimNode, position: WatchPosition): string[] {
 }
 
 describe('the expiry of a key', () => {
-  it('is told to who was away then, also after a restart', () => {
+  it('is reported to a watcher that resumes later, also after a restart', () => {
     const { fleet, node } = withLife()
     const before = node.live.watchPosition
     fleet.pass(HOUR_MS / 2)
@@ -40,7 +40,7 @@ describe('the expiry of a key', () => {
     assert.deepEqual(missed(node, after), [])
   })
 
-  it('is taken back where the clock is set back', () => {
+  it('is reported as a change again when the clock is set back', () => {
     const { fleet, node } = withLife()
     const told: string[] = []
     node.wallAhead = 2 * HOUR_MS

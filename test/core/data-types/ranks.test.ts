@@ -1,4 +1,7 @@
-/** The index of ranks says what the cells say, in every view: committed, inside a write, and after a write that was refused. */
+/**
+ * The rank index matches the cells in every view: committed, inside a transaction, and after a
+ * rejected write.
+ */
 import fc from 'fast-check'
 import { viewOf } from '../../../src/core/data-types/cells/map-view.ts'
 import type { MapView } from '../../../src/core/data-types/cells/map-view.ts'
@@ -63,8 +66,8 @@ const commit = fc.record({
   passMs: fc.integer({ min: -1, max: 3 }),
 })
 
-describe('ranks', () => {
-  it('follow commits, refused writes, failed commits and TTLs', () => {
+describe('the rank index', () => {
+  it('matches the cells across commits, rejected writes, failed commits and TTLs', () => {
     const property = fc.property(fc.array(commit, { minLength: 5, maxLength: 15 }), (commits) => {
       const replica = new Replica(hash)
       replica.format = 2

@@ -1,4 +1,4 @@
-/** What a key is while commands change it, and how much is read to know it. */
+/** The type and members of a key inside a transaction, and how many reads they cost. */
 import assert from 'node:assert/strict'
 import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
 import { RefusedWrite } from '../../../src/core/data-types/write/refusals.ts'
@@ -56,15 +56,15 @@ function readsOf(txn: WriteTransaction, run: () => void): number {
   return reads
 }
 
-describe('the kind of a key', () => {
+describe('the type of a key', () => {
   const members = Array.from({ length: 900 }, (_, at) => `member ${at}`)
 
   for (const [what, had] of [
-    ['had nothing before', () => undefined],
+    ['is new', () => undefined],
     ['was a set when it expired', addMembers(['a', 'z'])],
     ['was a hash when it expired', addFields(members)],
   ] as const) {
-    it(`is known at once, however many members a command removes, if the key ${what}`, () => {
+    it(`takes a bounded number of reads per removed member, if the key ${what}`, () => {
       const { fleet, node } = expired(had)
       fleet.command(node, addMembers(members))
       fleet.pass(1_000)
@@ -78,7 +78,7 @@ describe('the kind of a key', () => {
     })
   }
 
-  it('is right after each step of commands that add, remove and are refused', () => {
+  it('is correct after each add and remove, also after rejected commands', () => {
     const { fleet, node } = expired(addMembers(['b', 'earlier', 'n']))
     const random = new Seeded(1)
     const seen = new Set<string | undefined>()
@@ -104,7 +104,7 @@ describe('the kind of a key', () => {
   })
 })
 
-describe('the members of a set while a write adds some', () => {
+describe('the members of a set with uncommitted changes', () => {
   const membersAfter = (txn: WriteTransaction, after?: string) =>
     entriesInOrder(txn, KEY, 'm', txn.wall, after)
 
@@ -120,7 +120,7 @@ describe('the members of a set while a write adds some', () => {
     return fleet.command(node, command)[0]
   }
 
-  it('come in order, from wherever a scan goes on', () => {
+  it('are scanned in order from any cursor', () => {
     const found = withSaved(['b', 'e', 'f'], (txn) => {
       addMembers(['g', 'd', 'a', 'c', 'b'])(txn)
       removePart(txn, KEY, 'm', 'e')
@@ -131,7 +131,7 @@ describe('the members of a set while a write adds some', () => {
     assert.deepEqual(found, ['abcdfg', 'dfg', ''])
   })
 
-  it('are read only as far as a scan goes', () => {
+  it('are read lazily', () => {
     const saved = Array.from({ length: 1_000 }, (_, n) => `m${n}`)
     const reads = withSaved(saved, (txn) => {
       addMember(txn, KEY, 'new')

@@ -1,4 +1,6 @@
-/** What daemons write again by themselves, or because the life of a key changes, is no change of its fields for watchers. */
+/**
+ * Internal rewrites, by compaction or for a TTL change, do not reach watchers as changes of fields.
+ */
 import assert from 'node:assert/strict'
 import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
 import { addMember, increment, removeKey, setExpiry } from '../../../src/core/data-types/index.ts'
@@ -45,8 +47,8 @@ function missed(node: SimNode, since: WatchPosition): string[] {
   }
 }
 
-describe('what is written again', () => {
-  it('by tidying is not told to watchers, except to those that do not know the value yet', () => {
+describe('watch notifications', () => {
+  it('omit a compaction, except for watchers that have not seen the value yet', () => {
     const { fleet, a, b, told } = twoNodes()
     const first = b.live.watchPosition
     fleet.command(b, (txn) => increment(txn, KEY, 3n))
@@ -66,7 +68,7 @@ describe('what is written again', () => {
     assert.deepEqual(missed(b, first), [KEY])
   })
 
-  it('for the end of a large key is told once, on every daemon', () => {
+  it('report a TTL change of a large key once on every daemon', () => {
     const { fleet, a, told } = twoNodes()
     fleet.command(
       a,
@@ -89,7 +91,7 @@ describe('what is written again', () => {
     }
   })
 
-  it('is nothing when what has expired is purged', () => {
+  it('omit the purge of an expired key', () => {
     const { fleet, a, told } = twoNodes()
     const expiry = fleet.now(a).wall + 1_000
     fleet.write(a, [{ op: 'put', key: KEY, value: new Uint8Array(1), expiry }])

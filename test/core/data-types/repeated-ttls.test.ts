@@ -1,4 +1,4 @@
-/** Keys that get a new TTL repeatedly, as sessions and limits do. */
+/** Keys whose TTL is refreshed repeatedly, like sessions and rate limits. */
 import assert from 'node:assert/strict'
 import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
 import { entriesOf, viewOf } from '../../../src/core/data-types/read/reading.ts'
@@ -44,9 +44,9 @@ const KINDS: Record<string, (txn: WriteTransaction) => unknown> = {
   set: (txn) => addMember(txn, KEY, 'anna'),
 }
 
-describe('a key that gets a new TTL repeatedly', () => {
+describe('a key whose TTL is refreshed repeatedly', () => {
   for (const [kind, write] of Object.entries(KINDS)) {
-    it(`on two daemons at the same moment does not grow: ${kind}`, () => {
+    it(`does not grow when two daemons refresh it concurrently: ${kind}`, () => {
       const { fleet, a } = started(2)
       fleet.command(a, write)
       fleet.pass(1_000)
@@ -60,7 +60,7 @@ describe('a key that gets a new TTL repeatedly', () => {
   }
 
   for (const ms of [60 * MINUTE_MS, 0]) {
-    it(`${ms === 0 ? 'loses it' : 'lives on'} although the old one passes before all its cells are written`, () => {
+    it(`${ms === 0 ? 'is persisted' : 'survives'} although the old deadline passes before all its cells are rewritten`, () => {
       const { fleet, a } = started(1)
       fleet.command(a, (txn) => {
         for (let at = 0; at < 3_000; at++) addMember(txn, KEY, String(at))
@@ -74,7 +74,7 @@ describe('a key that gets a new TTL repeatedly', () => {
     })
   }
 
-  it('each second does not keep others from living as long as their keys', () => {
+  it('does not starve the TTL extension of other keys, at one refresh per second', () => {
     const { fleet, a, b } = started(2)
     const count = (seconds: number): void => {
       for (let second = 0; second < seconds; second++) {
@@ -95,7 +95,7 @@ describe('a key that gets a new TTL repeatedly', () => {
     for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), ['new', 'old'])
   })
 
-  it('leaves nothing for longer than some days when it is deleted', () => {
+  it('leaves nothing beyond the retention period when it is deleted', () => {
     const { fleet, a } = started(1)
     fleet.command(a, (txn) => addMember(txn, KEY, 'anna'))
     expire(fleet, a, KEY, 10 * RETENTION_MS)

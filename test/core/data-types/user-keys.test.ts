@@ -1,4 +1,4 @@
-/** Keys of users in a map of cells: in order, each once, counted, and with their size. */
+/** User keys on top of cells: listing, counting, types and sizes. */
 import assert from 'node:assert/strict'
 import { keyOfCell, parseCell } from '../../../src/core/data-types/cells/cells.ts'
 import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
@@ -84,8 +84,8 @@ function someText(random: Seeded, length: number): string {
   )
 }
 
-describe('keys of users', () => {
-  it('are listed in order from any place, each once, and counted, whatever bytes they have', () => {
+describe('user keys', () => {
+  it('are listed in order from any cursor, without duplicates, and counted, for arbitrary bytes', () => {
     for (let seed = 1; seed <= 12; seed++) {
       const random = new Seeded(seed)
       const world = new World()
@@ -129,7 +129,7 @@ describe('keys of users', () => {
     }
   })
 
-  it('are counted without reading each member, also when they expire and when their fields are counters', () => {
+  it('report their size without reading each member, also with a TTL or counter fields', () => {
     const world = new World()
     for (let i = 0; i < 100; i++) {
       world.do((txn) => addMember(txn, 's', String(i)))
@@ -148,7 +148,7 @@ describe('keys of users', () => {
     assert.ok(reads < 10, `${reads} cells were read`)
   })
 
-  it('have a kind that is known without a look at the counters that were deleted in them', () => {
+  it('report their type without reading deleted counter fields', () => {
     const world = new World()
     for (let i = 0; i < 100; i++) {
       for (const key of ['gone', 'there']) {
@@ -178,7 +178,7 @@ describe('keys of users', () => {
     assert.ok(reads < 100, `${reads} cells were read`)
   })
 
-  it('are shown with their kind, and with all kinds that met on them', () => {
+  it('are shown with their type, and their value or size', () => {
     const one = new World()
     const shown = (key: string, wall = NOW) =>
       shownOf(one.replica, key, wall).map(({ kind, value, size }) => {

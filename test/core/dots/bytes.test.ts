@@ -15,7 +15,7 @@ describe('binary strings', () => {
     }
   })
 
-  it('compare as their bytes do', () => {
+  it('sort in byte order', () => {
     fc.assert(
       fc.property(fc.uint8Array(), fc.uint8Array(), (a, b) => {
         const [x, y] = [toBinary(a), toBinary(b)]
@@ -31,7 +31,7 @@ describe('binary strings', () => {
     assert.equal(toBinary(bytes.subarray(3, 8)), toBinary(bytes.slice(3, 8)))
   })
 
-  it('go to hexadecimal and back', () => {
+  it('round-trip through hexadecimal', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         const hex = toHex(toBinary(bytes))
@@ -42,7 +42,7 @@ describe('binary strings', () => {
     )
   })
 
-  it('refuse what is not hexadecimal', () => {
+  it('reject invalid hexadecimal', () => {
     for (const text of ['0', 'abc', '0x00', 'g0', '00 11', '00\n', '-1', 'é0']) {
       assert.equal(fromHex(text), undefined, JSON.stringify(text))
     }

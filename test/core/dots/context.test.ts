@@ -139,7 +139,7 @@ function actorsOf(step: Step): ActorId[] {
   return Array.from({ length: step.count }, (_, i) => pool[(step.start + i * step.stride) % POOL]!)
 }
 
-describe('context', () => {
+describe('the causal context', () => {
   it('behaves like sets of dots, and its snapshots do not change', () => {
     fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 8 }), (steps) => {
@@ -165,7 +165,7 @@ describe('context', () => {
     )
   })
 
-  it('has the same hashes for the same dots, in whatever order they came', () => {
+  it('has the same hashes for the same dots, in any insertion order', () => {
     // If there are few actors, some have many gaps.
     const anyDots = fc.nat(40).chain((actors) =>
       fc.array(fc.tuple(fc.nat(actors), fc.integer({ min: 1, max: 120 })), {
@@ -207,7 +207,7 @@ describe('context', () => {
     )
   })
 
-  it('has the same hashes for actors that are packed and actors that are not', () => {
+  it('has the same hashes whether or not its actors are stored in packed form', () => {
     const packed = new Context(hash)
     const oracle: Oracle = new Map()
     for (const actor of pool) {
@@ -235,7 +235,7 @@ describe('context', () => {
     checkHashes(packed, oracle)
   })
 
-  it('has another hash, in one bucket, when one dot differs', () => {
+  it('changes its hash, and exactly one bucket hash, when one dot differs', () => {
     const [a, b] = [new Context(hash), new Context(hash)]
     for (const actor of pool.slice(0, 3000))
       for (const context of [a, b]) context.add(actor, [1, 3])
@@ -258,7 +258,7 @@ describe('context', () => {
     assert.deepEqual(new Context(hash).bucketHashes(), new Uint8Array(BUCKETS * 8))
   })
 
-  it('accepts the largest counters without listing them', () => {
+  it('handles the largest counters without enumerating dots', () => {
     const context = new Context(hash)
     const max = Number.MAX_SAFE_INTEGER
     context.add(pool[0]!, [max, max])
@@ -273,7 +273,7 @@ describe('context', () => {
     assert.deepEqual(context.get(pool[0]!), [1, max])
   })
 
-  it('refuses an invalid range of dots', () => {
+  it('rejects an invalid range of dots', () => {
     const context = new Context(hash)
     const bad: [string, number, number][] = [
       ['short', 1, 1],
@@ -290,7 +290,7 @@ describe('context', () => {
     check(context, new Map())
   })
 
-  it('packs rarely: never for one busy writer, and less often the larger it is', () => {
+  it('repacks rarely: never for one busy writer, and once per 1,025 new actors', () => {
     const context = new Context(hash)
     let packings = 0
     let packed = context['packed']
@@ -309,7 +309,7 @@ describe('context', () => {
     assert.equal(packings, before)
   })
 
-  it('holds a million closed actors in at most 32 bytes each', function () {
+  it('stores a million inactive actors in at most 32 bytes each', function () {
     this.timeout(120_000)
     const count = 1_000_000
     // Only the memory matters here. Expensive hashes would take most of the time.

@@ -41,7 +41,7 @@ function same(actual: Intervals, expected: Oracle): void {
 }
 
 describe('intervals', () => {
-  it('find members, count them, and know the head', () => {
+  it('report membership, size and maximum', () => {
     fc.assert(
       fc.property(anyMembers, anyRange, (members, [from, to]) => {
         const set = intervalsOf(members)
@@ -80,7 +80,7 @@ describe('intervals', () => {
     assert.equal(intervals.addRange(set, 9, 8), set)
   })
 
-  it('grow in many steps like sets', () => {
+  it('behave like a set over thousands of random insertions', () => {
     // In random places, so that new members are joined with the rest many times.
     const universe = 40_000
     const anySteps = fc.array(
@@ -105,7 +105,7 @@ describe('intervals', () => {
     )
   })
 
-  it('are made of ranges in any order, and return them', () => {
+  it('convert from ranges in any order, and back', () => {
     fc.assert(
       fc.property(fc.array(anyRange, { maxLength: 12 }), (pairs) => {
         const ranges = pairs.map(([from, to]) => ({ from, to }))
@@ -133,7 +133,7 @@ describe('intervals', () => {
     )
   })
 
-  it('name the gaps below the head', () => {
+  it('list the gaps below the maximum', () => {
     fc.assert(
       fc.property(anyMembers, (members) => {
         const head = Math.max(0, ...members)
@@ -143,7 +143,7 @@ describe('intervals', () => {
     )
   })
 
-  it('agree on every pair of sets of up to six numbers', () => {
+  it('match set operations for every pair of subsets of 1 to 6', () => {
     const subsets = Array.from(
       { length: 64 },
       (_, bits) => new Set([1, 2, 3, 4, 5, 6].filter((n) => (bits >> (n - 1)) & 1)),
@@ -158,7 +158,7 @@ describe('intervals', () => {
     }
   })
 
-  it('accept numbers from outside only in the canonical form', () => {
+  it('are valid only in canonical form', () => {
     const max = Number.MAX_SAFE_INTEGER
     for (const good of [[], [1, 1], [1, 3, 5, 5], [max, max], [1, max]]) {
       assert.ok(intervals.isValid(good), good.join())
@@ -194,7 +194,7 @@ describe('intervals', () => {
     assert.equal(intervals.encodeIntervals([1, 100]).length, 2)
   })
 
-  it('have exactly one encoding, and refuse every other', () => {
+  it('have exactly one encoding, and reject every other', () => {
     const bytes = fc.oneof(
       fc.uint8Array({ maxLength: 12 }),
       fc
@@ -212,7 +212,7 @@ describe('intervals', () => {
     )
   })
 
-  it('refuse malformed bytes', () => {
+  it('reject malformed bytes', () => {
     const malformed = {
       'half an interval': [5],
       'a cut varint': [0, 0x80],

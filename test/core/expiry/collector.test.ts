@@ -12,7 +12,7 @@ describe('garbage collection', () => {
     [5, false],
     [5, true],
   ] as const) {
-    it(`frees values and records of every kind, with ${nodes} members${isStar ? ' behind a hub' : ''}`, () => {
+    it(`frees expired keys of every type and their expiry records, with ${nodes} members${isStar ? ' behind a hub' : ''}`, () => {
       const world = new World(nodes, { isStar })
       const last = world.fleet.nodes.at(-1)!
       world.do(last, 'SET s v EX 5', 'INCR n', 'HSET h f 1 g 2', 'SADD m a b', 'SET kept v')
@@ -23,7 +23,7 @@ describe('garbage collection', () => {
     })
   }
 
-  it('deletes a large set in steps, and tells watchers only of its expiry', () => {
+  it('deletes a large expired set, and notifies watchers only of its expiry', () => {
     const world = new World(2)
     const [a] = world.nodes
     world.do(a, `SADD s ${Array.from({ length: 2_500 }, (_, i) => i).join(' ')}`, 'EXPIRE s 5')
@@ -35,7 +35,7 @@ describe('garbage collection', () => {
     assert.deepEqual(told, ['s', 's'])
   })
 
-  it('tells watchers when the removal of a record ends a key', () => {
+  it('notifies watchers when removing an expiry record makes a key expire', () => {
     const world = new World(2)
     const [a, b] = world.nodes
     world.do(a, 'SET k v')
@@ -52,7 +52,7 @@ describe('garbage collection', () => {
     assert.equal(world.effects.filter(({ type }) => type === 'changed').length, 2)
   })
 
-  it('sends nothing while nothing has expired', () => {
+  it('starts no round while nothing has expired', () => {
     const world = new World(3)
     world.do(world.nodes[0], 'SET k v EX 9000')
     world.fleet.pass(ROUNDS_MS)
@@ -63,7 +63,7 @@ describe('garbage collection', () => {
     assert.deepEqual(rounds(), before)
   })
 
-  it('keeps what an absent member may have extended, names it, and frees newer keys', () => {
+  it('keeps a key that an absent member may have extended, names that member, and frees newer keys', () => {
     const world = new World(2)
     const [a, b] = world.nodes
     world.do(a, 'SET old v EX 100')
@@ -79,7 +79,7 @@ describe('garbage collection', () => {
     assert.equal(world.shows(a, 'old'), 'v')
   })
 
-  it('frees it when an operator forgets that member', () => {
+  it('frees a key once an operator retires the absent member', () => {
     const world = new World(2)
     const [a, b] = world.nodes
     world.do(a, 'SET old v EX 100')
@@ -91,7 +91,7 @@ describe('garbage collection', () => {
     assert.equal(a.live.replica.size, 0)
   })
 
-  it('is not done by a daemon that has forgotten its fleet by time, also after a restart', () => {
+  it('does not run on an isolated daemon whose members have all timed out, even after a restart', () => {
     const world = new World(3)
     const [a, , laptop] = world.nodes
     world.do(a, 'SET session v EX 100')
@@ -111,7 +111,7 @@ describe('garbage collection', () => {
     assert.equal(world.shows(laptop, 'session'), 'v')
   })
 
-  it('is not done alone while one member has left and another only fell silent', () => {
+  it('does not run on an isolated daemon if one member has left and another has only timed out', () => {
     const world = new World(3)
     const [a, b, laptop] = world.nodes
     world.do(a, 'SET session v EX 100')
@@ -127,7 +127,7 @@ describe('garbage collection', () => {
     assert.equal(world.shows(laptop, 'session'), 'v')
   })
 
-  it('is done by a quorum after expiry.hold; the member counts and logs what it had extended', () => {
+  it('proceeds with a quorum after expiry.hold, and the absent member logs its lost TTL extension', () => {
     const world = new World(3)
     const [a, , away] = world.nodes
     world.do(a, 'SET lost v EX 100', 'SET other v EX 100', 'SET deleted v')
@@ -151,7 +151,7 @@ describe('garbage collection', () => {
     assert.deepEqual(logged, [{ code: 'EXTENSION_LOST', count: 1, keys: ['lost'] }])
   })
 
-  it('also counts a counter that the member had incremented', () => {
+  it('counts a lost TTL extension of a counter that the absent member incremented', () => {
     const world = new World(3)
     const [a, , away] = world.nodes
     world.do(a, 'INCRBY n 10', 'EXPIRE n 100')
@@ -163,7 +163,7 @@ describe('garbage collection', () => {
     assert.deepEqual([world.shows(away, 'n'), away.live.counters()['extensionsLost']], ['1', 1])
   })
 
-  it('frees the very first keys with a TTL after the only other member has gone', () => {
+  it('frees the first keys with a TTL although the only other member is down', () => {
     const world = new World(2)
     const [a, b] = world.nodes
     world.fleet.crash(b)
@@ -174,7 +174,7 @@ describe('garbage collection', () => {
   })
 
   for (const line of ['GETDEL k', 'EXPIRE k 0']) {
-    it(`is not needed after ${line} of an expired key, which an extension cannot bring back`, () => {
+    it(`is not needed after ${line} of an expired key: a concurrent extension cannot resurrect it`, () => {
       const world = new World(2)
       const [a, b] = world.nodes
       world.do(a, 'SET k old EX 15')
@@ -189,7 +189,7 @@ describe('garbage collection', () => {
   }
 
   for (const nodes of [1, 3]) {
-    it(`makes room before a write is refused, with ${nodes} members`, () => {
+    it(`frees memory before a write would be rejected, with ${nodes} members`, () => {
       const world = new World(nodes)
       const [a] = world.nodes
       for (const node of world.fleet.nodes) world.limit(node, 200_000)
@@ -202,7 +202,7 @@ describe('garbage collection', () => {
     })
   }
 
-  it('goes on with a member that has no room for the values of the others', () => {
+  it('proceeds although a member is at its memory limit', () => {
     const world = new World(2)
     const [a, small] = world.nodes
     world.limit(small, 30_000)
@@ -213,7 +213,7 @@ describe('garbage collection', () => {
     assert.deepEqual(world.held(), [0, 0])
   })
 
-  it('refuses a write if nothing can be freed, and takes the next ones at once', () => {
+  it('rejects a write if nothing can be freed, and still accepts a delete', () => {
     const world = new World(2)
     const [a, b] = world.nodes
     world.do(b, `SET old ${'v'.repeat(10_000)} EX 10`)
@@ -235,7 +235,7 @@ describe('garbage collection', () => {
     ['own', 0],
     ['all', 1],
   ] as const) {
-    it(`evicts no more than it needs, and says so, with expiry.evict: ${evict}`, () => {
+    it(`evicts only as much as needed, and logs it, with expiry.evict: ${evict}`, () => {
       const world = new World(2, { expiry: { evict } })
       const [a, b] = world.nodes
       const value = 'v'.repeat(10_000)
@@ -255,7 +255,7 @@ describe('garbage collection', () => {
     })
   }
 
-  it('evicts for a write that takes more memory than its size says, when it is sent again', () => {
+  it('evicts enough on the retry of a write whose memory use was underestimated', () => {
     const world = new World(2)
     const [a, b] = world.nodes
     for (let i = 0; i < 40; i++) world.do(a, `SET k${i} ${'v'.repeat(10_000)} EX 20`)
@@ -267,7 +267,7 @@ describe('garbage collection', () => {
     assert.deepEqual([world.refusals(), world.fleet.view(a, 's').cells.size], [['MEMORY_FULL'], 20])
   })
 
-  it('applies the delete of a counter on a peer that has no room, and counts its tombstone', () => {
+  it('applies the delete of a counter on a full peer, and accounts for its tombstone', () => {
     const world = new World(2)
     const [a, b] = world.nodes
     world.do(a, 'INCR n')
@@ -290,7 +290,7 @@ describe('garbage collection', () => {
     assert.deepEqual(world.waitsFor(hub), [second.id])
   })
 
-  it('does not ask a metered member each time another one returns', () => {
+  it('does not poll a metered member each time another member reconnects', () => {
     const options = ({ index }: SimNode): { metered: boolean } => ({ metered: index === 1 })
     const world = new World(4, { isStar: true, options })
     const [hub, metered, visitor, dead] = world.nodes
@@ -341,7 +341,7 @@ describe('garbage collection', () => {
     })
   }
 
-  it('keeps a key small that expires or is reset hundreds of times', () => {
+  it('keeps a counter small although it expires or is reset hundreds of times', () => {
     const world = new World(1)
     const [a] = world.nodes
     let most = 0

@@ -24,7 +24,7 @@ describe('a fixed TTL', () => {
   for (const isOld of [false, true]) {
     const format = isOld ? 1 : 2
 
-    it(`is freed after the skew and a minute, without a round, a delete or absent members, in format ${format}`, () => {
+    it(`is purged after the skew plus a minute, without a collection round or a delete, while a member is absent, in format ${format}`, () => {
       const world = worldOf(3, { isOld })
       const [a, b, away] = world.nodes
       world.do(a, 'SET f v EX 10', 'INCR n', 'DEL n')
@@ -46,7 +46,7 @@ describe('a fixed TTL', () => {
       }
     })
 
-    it(`refuses what would change it or keep it, on every daemon, in format ${format}`, () => {
+    it(`rejects commands that would change or keep the TTL, on any daemon, in format ${format}`, () => {
       const world = worldOf(2, { isOld })
       const [a, b] = world.nodes
       world.do(a, 'SET f 1 EX 100', 'RENAME f moved')
@@ -70,7 +70,7 @@ describe('a fixed TTL', () => {
     })
   }
 
-  it('replaces a counter and a hash, which do not return when it is over', () => {
+  it('overwrites a counter or a hash, which does not reappear after the expiry', () => {
     const world = worldOf(2)
     const [a, b] = world.nodes
     world.do(a, 'INCR f1', 'HSET f2 a 1')
@@ -79,7 +79,7 @@ describe('a fixed TTL', () => {
     assert.deepEqual([world.shows(a, 'f1'), world.shows(a, 'f2')], ['', ''])
   })
 
-  it('waits while the clock is in doubt, and then a full daemon evicts only its own', () => {
+  it('is not purged while the clock is untrusted, and a full daemon then evicts only its own keys', () => {
     const world = worldOf(2)
     const [a, device] = world.nodes
     const value = 'v'.repeat(10_000)
@@ -108,7 +108,7 @@ describe('a fixed TTL', () => {
     assert.deepEqual([world.refusals(), world.logged('EXPIRED_EVICTED')], [[], []])
   })
 
-  it('converges beside concurrent writes of every kind, with a right DBSIZE', () => {
+  it('converges under concurrent writes of every type, with a correct DBSIZE', () => {
     const lines = [
       'SET K 1 PX T',
       'SET K 2 PX T',

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { isTombstone } from '../../../src/core/data-types/counter/item-counts.ts'
 import { ROUNDS_MS, World } from './world.ts'
 
-describe('tombstones of resets', () => {
-  it('stay below a tenth of the room, also of counters that several daemons have counted', () => {
+describe('tombstones of counter resets', () => {
+  it('stay near a tenth of the memory limit, also for counters with several writers', () => {
     const world = new World(3)
     const [a, b, away] = world.nodes
     for (const node of world.fleet.nodes) world.limit(node, 100_000)
@@ -30,7 +30,7 @@ describe('tombstones of resets', () => {
     assert.equal(world.shows(a, 'n0'), '100')
   })
 
-  it('are written again when they are removed from over a part that they cancel', () => {
+  it('are rewritten if they are removed while the shard that they cancel still exists', () => {
     const world = new World(2)
     const [a, b] = world.nodes
     world.do(a, 'INCR n')
@@ -61,7 +61,7 @@ describe('tombstones of resets', () => {
   })
 
   for (const live of ['SET live 1', 'SET live 1 EX 100000']) {
-    it(`of a larger peer do not stop the first sync of a small hub, beside ${live}`, () => {
+    it(`of a larger peer do not block the initial sync of a small hub, after ${live}`, () => {
       const world = new World(3)
       const { fleet } = world
       const [peer, other, hub] = world.nodes
@@ -86,7 +86,7 @@ describe('tombstones of resets', () => {
     })
   }
 
-  it('of another daemon go only when something would be refused', () => {
+  it('of another daemon are evicted only when a write would otherwise be rejected', () => {
     const world = new World(2)
     const [a, b] = world.nodes
     for (let i = 0; i < 50; i++) world.do(b, `INCR n${i}`, `DEL n${i}`)

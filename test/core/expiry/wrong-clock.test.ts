@@ -1,4 +1,4 @@
-/** What a daemon frees by a clock that no peer has confirmed (E19). */
+/** Eviction and purging based on a clock that no peer has confirmed (E19). */
 import assert from 'node:assert/strict'
 import type { SimNode } from '../../support/fleet.ts'
 import { HOUR_MS, World } from './world.ts'
@@ -67,8 +67,8 @@ for (const [role, isLeaf] of [
     ['fixed', 'f'],
     ['renewable', 'r'],
   ] as const) {
-    describe(`a full ${role} that has evicted keys with a ${kind} TTL offline`, () => {
-      it('gets them back after a restart with the right time, but not what clients deleted', () => {
+    describe(`a full ${role} that evicted keys with a ${kind} TTL while offline with a wrong clock`, () => {
+      it('recovers the keys after a restart with the correct time, except those that clients deleted', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         const [first, ...old] = write(world, device, prefix, 30)
@@ -82,7 +82,7 @@ for (const [role, isLeaf] of [
         assert.equal(world.logged('EXPIRY_REVOKED').length, 1)
       })
 
-      it('deletes none on its hub while it stays full and a year ahead', () => {
+      it('deletes no key on its hub while it stays full and a year ahead', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         const keys = [...write(world, device, prefix, 30), ...fillAhead(world, device, prefix)]
@@ -93,7 +93,7 @@ for (const [role, isLeaf] of [
         assertHealed(world, keys)
       })
 
-      it('leaves its hub in order while it has no room to get them back', () => {
+      it('leaves the keys and the write order of its hub intact while it is too full to recover them', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         const keys = write(world, device, prefix, 30)
@@ -112,7 +112,7 @@ for (const [role, isLeaf] of [
         )
       })
 
-      it('deletes none through a member that never had them', () => {
+      it('does not spread the evictions through a member that never had the keys', () => {
         const world = worldOf(3, isLeaf)
         const [hub, other, device] = world.nodes
         world.fleet.split([other])
@@ -126,7 +126,7 @@ for (const [role, isLeaf] of [
         assertHealed(world, keys)
       })
 
-      it('leaves no gap for those that no peer had received', () => {
+      it('leaves no gap in the causal context for keys that no peer had received', () => {
         const world = worldOf(2, isLeaf)
         const [, device] = world.nodes
         world.fleet.split([device])
@@ -137,7 +137,7 @@ for (const [role, isLeaf] of [
         assert.equal(world.logged('EXPIRY_REVOKED').length, 1)
       })
 
-      it('revokes nothing if the year has really passed', () => {
+      it('revokes no eviction if the year has really passed', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         write(world, device, prefix, 30)
@@ -151,7 +151,7 @@ for (const [role, isLeaf] of [
 }
 
 describe('the only member of a map, with a clock that is a year ahead', () => {
-  it('gets back from its leaf what it has purged, and does not purge it again', () => {
+  it('recovers purged keys from its leaf, and does not purge them again', () => {
     const world = worldOf(2, true)
     const [hub, leaf] = world.nodes
     const keys = write(world, leaf, 'f', 10)
@@ -168,7 +168,7 @@ describe('the only member of a map, with a clock that is a year ahead', () => {
     assertHealed(world, keys)
   })
 
-  it('evicts nothing while its leaf has another time', () => {
+  it('evicts nothing while the clock of its leaf disagrees', () => {
     const world = worldOf(2, true)
     const [hub, leaf] = world.nodes
     const keys = write(world, hub, 'r', 10)

@@ -1,4 +1,7 @@
-/** Gossip from peers of another cluster is never accepted, not even in the moment before they are refused. */
+/**
+ * Gossip from peers of another cluster is never applied, not even before the handshake rejects
+ * them.
+ */
 import assert from 'node:assert/strict'
 import { toBinary } from '../../../src/core/dots/bytes.ts'
 import { encodeBirth } from '../../../src/core/map/records/records.ts'
@@ -31,12 +34,12 @@ function meet(engineOf: (index: number) => Partial<EngineOptions>): void {
   for (const node of fleet.nodes) assert.equal(node.live.replica.keys, 1, node.id)
 }
 
-describe('gossip of peers that have not said hello', () => {
-  it('with another map and no network key is not taken', () => {
+describe('gossip that arrives before the handshake', () => {
+  it('is ignored from a peer with another map and no network key', () => {
     meet(() => ({ keyless: true }))
   })
 
-  it('of another cluster is not taken', () => {
+  it('is ignored from a peer of another cluster', () => {
     meet((index) => ({ map: new Uint8Array(16).fill(index) }))
   })
 })

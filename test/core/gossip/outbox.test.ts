@@ -1,4 +1,7 @@
-/** When changes by local writes are sent: a single one at once, many together, and none if there is nobody. */
+/**
+ * When the deltas of local writes are published: a single one immediately, many in batches, and
+ * none without peers.
+ */
 import assert from 'node:assert/strict'
 import { Outbox } from '../../../src/core/gossip/outbox.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
@@ -26,7 +29,7 @@ function counters(payloads: readonly Uint8Array[]): number[] {
 }
 
 describe('outbox', () => {
-  it('sends a first delta at once, and also one that comes a moment later', () => {
+  it('sends infrequent deltas immediately', () => {
     const outbox = new Outbox(INLINE_BYTES, LARGE_FLEET)
     for (let i = 1; i <= 10; i++) {
       outbox.add([delta(i)])
@@ -35,7 +38,7 @@ describe('outbox', () => {
     }
   })
 
-  it('keeps what one write changed in one payload, whatever waits before and after it', () => {
+  it('never splits the deltas of one write across payloads', () => {
     const sizes = [1, 1, 100, 250, 1, 30, 200, 300, 1, 90, 250]
     const outbox = new Outbox(INLINE_BYTES, LARGE_FLEET)
     const writes: number[][] = []
@@ -54,7 +57,7 @@ describe('outbox', () => {
     }
   })
 
-  it('collects many deltas in order, for a limited time', () => {
+  it('batches frequent deltas in order, with a bounded delay', () => {
     const outbox = new Outbox(INLINE_BYTES, LARGE_FLEET)
     let mono = 0
     let next = 1
@@ -92,7 +95,7 @@ describe('outbox', () => {
     return seen
   }
 
-  it('holds nothing back in a small fleet', () => {
+  it('does not batch in a small fleet', () => {
     assert.deepEqual(steady(4), { waitMs: 0, payloads: 500 })
   })
 
@@ -101,7 +104,7 @@ describe('outbox', () => {
     assert.ok(payloads <= 55 && waitMs <= 25, `${payloads} payloads, ${waitMs} ms`)
   })
 
-  it('does not wait for more when there is much', () => {
+  it('flushes early when the batch is large', () => {
     const outbox = new Outbox(INLINE_BYTES, LARGE_FLEET)
     outbox.add(Array.from({ length: 50 }, (_, i) => delta(i + 1)))
     assert.equal(counters(outbox.flushIfDue(0)).length, 50)
@@ -111,7 +114,7 @@ describe('outbox', () => {
     assert.deepEqual(counters(outbox.flushIfDue(1)), [51, 52, 53])
   })
 
-  it('is emptied on request, without waiting', () => {
+  it('flushes immediately on request', () => {
     const outbox = new Outbox(INLINE_BYTES, LARGE_FLEET)
     outbox.add([delta(1), delta(2)])
     outbox.flush(0)
@@ -141,7 +144,7 @@ describe('broadcasts', () => {
     return seen
   }
 
-  it('are fewer than the writes when those are many, and bring all of them', () => {
+  it('batch frequent writes, and deliver all of them', () => {
     // No comparison happens during this test.
     const fleet = new Fleet({ seed: 1, nodes: 2 })
     fleet.startAll()
@@ -153,7 +156,7 @@ describe('broadcasts', () => {
     assert.ok(seen.count > 5 && seen.count < 250, `${seen.count} payloads`)
   })
 
-  it('are not made without a peer; a peer that connects later gets everything', () => {
+  it('are not sent without a peer; a peer that connects later catches up by repair', () => {
     let met = false
     const fleet = new Fleet({ seed: 1, nodes: 2, topology: () => met })
     for (const node of fleet.nodes) fleet.start(node)

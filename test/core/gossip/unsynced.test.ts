@@ -1,4 +1,6 @@
-/** A receiver shows gossip before it is on its disk, and only its readers can tell (R18). */
+/**
+ * A receiver applies gossip before the fsync, and only its local readers can observe that (R18).
+ */
 import assert from 'node:assert/strict'
 import { FleetChecks } from '../../support/fleet-checks.ts'
 import { Fleet } from '../../support/fleet.ts'
@@ -6,7 +8,7 @@ import type { SimNode } from '../../support/fleet.ts'
 
 const isSynced = ({ disk }: SimNode): boolean => disk.durable === disk.batches
 
-describe('gossip that is not synced', () => {
+describe('gossip that is applied but not yet fsynced', () => {
   let fleet: Fleet
   let writer: SimNode
   let receiver: SimNode
@@ -29,7 +31,7 @@ describe('gossip that is not synced', () => {
     assert.equal(receiver.disk.batches, batches)
   })
 
-  it('comes again after a crash', () => {
+  it('is fetched again after a crash', () => {
     fleet.crash(receiver, receiver.disk.durable)
     fleet.start(receiver)
     assert.equal(receiver.live.replica.keys, 0)
@@ -37,17 +39,17 @@ describe('gossip that is not synced', () => {
     assert.ok(fleet.until(() => receiver.live.replica.keys === 1, 10_000))
   })
 
-  it('is synced at once for a digest', () => {
+  it('is fsynced immediately before a digest exchange', () => {
     fleet.repair(receiver, writer)
     assert.ok(fleet.until(() => isSynced(receiver), 50))
   })
 
-  it('is synced for a write that changes nothing', () => {
+  it('is fsynced by a no-op write', () => {
     fleet.write(receiver, [{ op: 'delete', key: 'absent' }])
     assert.ok(fleet.until(() => isSynced(receiver), 50))
   })
 
-  it('is still offered to peers when the disk is full', () => {
+  it('is included in digests when the disk is full', () => {
     receiver.disk.full = true
     const outcomes: string[] = []
     fleet.observers.push({

@@ -1,4 +1,4 @@
-/** The change log alone: what it knows after a start, and that it stays within its limits. */
+/** The change log in isolation: what survives a restart, and its size limits. */
 import assert from 'node:assert/strict'
 import { Change } from '../../../src/core/map/change.ts'
 import { ChangeLog, isEntry, watermarksIn } from '../../../src/core/map/change-log/change-log.ts'
@@ -155,7 +155,7 @@ class Account {
 }
 
 describe('the change log', () => {
-  it('finds what was written again as a comparison of all commits does, in random logs', () => {
+  it('tracks changed keys through renewals like a naive model, in random histories', () => {
     for (let seed = 1; seed <= 20; seed++) {
       const random = new Seeded(seed)
       const below = (end: number): number => Math.floor(random.float() * end)
@@ -177,7 +177,7 @@ describe('the change log', () => {
     }
   })
 
-  it('follows each renewal once, however many changes lead to it', () => {
+  it('follows each renewal once, however many changes precede it', () => {
     const map = new Written()
     const begun = map.state
     const rounds = 200
@@ -198,7 +198,7 @@ describe('the change log', () => {
     assert.ok(lookups <= 2 * rounds, `${lookups} lookups`)
   })
 
-  it('looks at the old dots of each renewal once for all changes', () => {
+  it('reads the old dots of each renewal only once', () => {
     let looks = 0
     const renewals = Array.from({ length: 500 }, (_, i): Renewal => {
       const old = new Map([[ACTOR, [2 * i + 1, 2 * i + 1]]])
@@ -219,7 +219,7 @@ describe('the change log', () => {
     assert.equal(looks, renewals.length)
   })
 
-  it('knows over a restart what each commit changed, and what lost its value', () => {
+  it('lists the keys written or deleted since a position, also after a restart', () => {
     const map = new Written()
     const begun = map.state
     map.put('a', 'b')
@@ -238,7 +238,7 @@ describe('the change log', () => {
     }
   })
 
-  it('does not know what was before commits that have no entry, as those of 0.1.0', () => {
+  it('rejects a position from before an unlogged commit, as 0.1.0 writes them', () => {
     const map = new Written()
     map.put('a')
     const before = map.state
@@ -254,7 +254,7 @@ describe('the change log', () => {
     assert.deepEqual(map.since(after), ['b'])
   })
 
-  it('is kept when the store is written again', () => {
+  it('survives a rewrite of the store', () => {
     const map = new Written()
     const begun = map.state
     map.put('a')
@@ -267,7 +267,7 @@ describe('the change log', () => {
     assert.deepEqual(map.since(begun), ['a', 'b'])
   })
 
-  it('forgets the oldest commits when there are more than it has room for', () => {
+  it('evicts the oldest commits at its entry limit', () => {
     const map = new Written(SMALL)
     const states = [map.state]
     for (let i = 1; i <= 3 * SMALL.entries; i++) {
@@ -281,7 +281,7 @@ describe('the change log', () => {
     }
   })
 
-  it('forgets the oldest when the keys that were deleted take more room than it has', () => {
+  it('evicts the oldest commits when deleted keys exceed its byte limit', () => {
     const map = new Written(SMALL)
     const keys = Array.from({ length: 10 }, (_, i) => String(i).padStart(100, '0'))
     const states: string[] = []

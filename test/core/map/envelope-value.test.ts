@@ -1,4 +1,4 @@
-/** The value that is found in an envelope is the one that the decoder reads. */
+/** The fast path that finds the value in an envelope agrees with the full decoder. */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { findValue } from '../../../src/core/map/envelope-value.ts'
@@ -34,14 +34,14 @@ function found(envelope: Uint8Array): number[] | undefined {
   return value && [...value]
 }
 
-describe('the value of an envelope', () => {
-  it('is found in all that a daemon writes', () => {
+describe('findValue', () => {
+  it('finds the value in any envelope that a daemon encodes', () => {
     const isFound = (one: Uint8Array): void =>
       assert.deepEqual(found(one), [...Envelope.decode(one).value!])
     fc.assert(fc.property(envelopes, isFound), { ...RUNS, numRuns: 300 })
   })
 
-  it('is that of the decoder, or left to it, in any bytes that it accepts', () => {
+  it('agrees with the decoder or defers to it, for any bytes that the decoder accepts', () => {
     const byte = fc.constantFrom(0, 0, 1, 2, 0x80, 0x81, 0xff, 0x10, 0x12, 0x18, 0x48, 0x4a, 0x70)
     const noise = fc.array(byte, { maxLength: 7 })
     fc.assert(

@@ -1,11 +1,11 @@
-/** Watchers hear when a value is hidden because it has expired, even if the clock was wrong in the meantime. */
+/** Watchers are notified when a value expires, even if the clock was wrong in the meantime. */
 import assert from 'node:assert/strict'
 import { binary, Fleet, START_WALL_MS } from '../../support/fleet.ts'
 
 const HOUR_MS = 3_600_000
 
-describe('what watchers are told of expiry', () => {
-  it('is notified again when the clock was ahead and is set back: the value is there again, and expires later', () => {
+describe('expiry notifications', () => {
+  it('fire again when a fast clock is set back: the value reappears, and expires later', () => {
     const fleet = new Fleet({ seed: 1, nodes: 1 })
     const [node] = fleet.nodes
     const told: { key: string; at: number }[] = []

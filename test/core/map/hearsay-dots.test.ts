@@ -1,4 +1,4 @@
-/** What a replica knows only because a peer said so is remembered within limits (R13). */
+/** The bounded set of removals that a replica knows only second-hand, from a peer (R13). */
 import assert from 'node:assert/strict'
 import { toBinary } from '../../../src/core/dots/bytes.ts'
 import { HearsayDots } from '../../../src/core/map/hearsay-dots.ts'
@@ -6,8 +6,8 @@ import { Seeded } from '../../support/seeded.ts'
 
 const A = 'a'.repeat(16)
 
-describe('hearsay (R13)', () => {
-  it('errs only to the safe side, within its limits', () => {
+describe('the set of dots known only second-hand (R13)', () => {
+  it('stays bounded, with no false negatives and few false positives', () => {
     const hearsay = new HearsayDots()
     const random = new Seeded(1)
     const actors = Array.from({ length: 5_000 }, () => toBinary(random.bytes(16)))
@@ -24,7 +24,7 @@ describe('hearsay (R13)', () => {
     assert.ok(wrong < 10, `${wrong} of a thousand actors that were never named`)
   })
 
-  it('gives up the smallest gaps first', () => {
+  it('merges the smallest gaps first when it is full', () => {
     const hearsay = new HearsayDots()
     for (let i = 1; i <= 64; i++) hearsay.add(A, [100 * i, 100 * i])
     assert.equal(hearsay.has(A, 101), false)

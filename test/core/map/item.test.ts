@@ -12,7 +12,7 @@ const hash = (): Uint8Array => new Uint8Array(16)
 describe('an item', () => {
   const fields = { actor: 'a'.repeat(16), counter: 1, key: 'k', value: hash(), expiry: 0 }
 
-  it('keeps any kind and field, wherever it is in a slab', () => {
+  it('keeps its kind, field and envelope at any offset in a slab', () => {
     const slabs = new Slabs(() => undefined)
     for (let i = 0; i < 3_000; i++) {
       const kind = [1, 254, 255, 256, 2 ** 32 - 1][i % 5]!
@@ -55,7 +55,7 @@ describe('an item', () => {
     fc.assert(property, { seed: 1, numRuns: 3_000 })
   })
 
-  it('has every bit of its timestamp', () => {
+  it('round-trips every bit of its timestamp', () => {
     for (let bits = 0; bits <= 48; bits++) {
       for (const tick of [0, 1, 2 ** 15, 2 ** 16 - 1]) {
         const ms = 2 ** bits - 1

@@ -10,7 +10,7 @@ function check(keys: string[]): void {
 }
 
 describe('the sort by key', () => {
-  it('orders equal keys, keys that begin with others, and the least and greatest bytes', () => {
+  it('sorts duplicates, prefixes, and the bytes 0x00 and 0xff', () => {
     const prefixes = ['', 'a', 'user:', 'user:session:', '\0\xff'.repeat(100)]
     for (let seed = 0; seed < 100; seed++) {
       const random = new Seeded(seed)
@@ -20,9 +20,9 @@ describe('the sort by key', () => {
     }
   })
 
-  it('orders the longest keys, if each begins with the next', () => {
+  it('sorts keys of up to 4,096 bytes that are prefixes of each other', () => {
     check(Array.from({ length: 4096 }, (_, i) => 'k'.repeat(4096 - i)))
   })
 
-  it('keeps keys that are in order', () => check(['a', 'a', 'a\0', 'b']))
+  it('leaves sorted keys unchanged', () => check(['a', 'a', 'a\0', 'b']))
 })

@@ -139,7 +139,7 @@ describe('laws of the map', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 
-  it('a token that names a dot twice works like one that names it once, also before the batch', () => {
+  it('a version token with a duplicate dot acts as if the dot appeared once, also within one batch', () => {
     const site = new Site('a')
     const { change, writer } = site
     const write = (mutation: LocalMutation): ReturnType<typeof applyWrite> =>
@@ -153,7 +153,7 @@ describe('laws of the map', function () {
     assert.equal(change.removed.size, 0)
   })
 
-  it('a token with a dot that this writer has not used yet is refused', () => {
+  it('a version token with a future dot of this writer is rejected', () => {
     const { change, writer } = new Site('a')
     const observed = [{ actor: writer.actor, counter: 1 }]
     for (const op of ['put', 'delete'] as const) {
@@ -162,7 +162,7 @@ describe('laws of the map', function () {
     }
   })
 
-  it('agree with a model without indexes: writes, deltas and key states in any order', () => {
+  it('writes, deltas and key states in any order match a naive model', () => {
     fc.assert(
       fc.property(history, (steps) => new World().run(steps)),
       { numRuns: 1000 },
@@ -239,7 +239,7 @@ describe('laws of the map', function () {
     )
   })
 
-  it('deltas can be sent: a decoded one has the effect of the original', () => {
+  it('deltas round-trip through the gossip encoding, with large items only announced', () => {
     fc.assert(
       fc.property(history, fc.integer({ min: 0, max: 120 }), (steps, inlineBytes) => {
         const world = new World()

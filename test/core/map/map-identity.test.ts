@@ -1,4 +1,7 @@
-/** Maps without a network key: those that belong together agree on one identity in any order, and others do not mix. */
+/**
+ * Maps without a network key: daemons of one fleet agree on an identity in any start order, and
+ * unrelated maps do not merge.
+ */
 import assert from 'node:assert/strict'
 import { toBinary } from '../../../src/core/dots/bytes.ts'
 import { encodeBirth } from '../../../src/core/map/records/records.ts'
@@ -102,7 +105,7 @@ describe('the identity of a map without a network key', function () {
     }
   })
 
-  it('of two halves that meet later becomes that of the daemon without configured peers', () => {
+  it('converges when two halves meet, and that of the daemon without configured peers wins', () => {
     const fleet = keyless(5, { founders: [4] })
     const [a, b, c, d, first] = fleet.nodes as [SimNode, SimNode, SimNode, SimNode, SimNode]
     for (const node of [a, b, c, d]) fleet.start(node)
@@ -138,7 +141,7 @@ describe('the identity of a map without a network key', function () {
     assert.ok(fleet.history.some((line) => line.includes('OTHER_MAP')))
   })
 
-  it('is never forgotten by a daemon that has reported it, whenever it crashes', () => {
+  it('is durable before it is announced, whenever a daemon crashes', () => {
     for (let seed = 1; seed <= 100; seed++) {
       const fleet = keyless(3, { seed, faults: { commitTime: [0, 300] } })
       const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
@@ -158,7 +161,7 @@ describe('the identity of a map without a network key', function () {
     }
   })
 
-  it('does not matter for daemons of 0.1.0, which are accepted', () => {
+  it('is not required of 0.1.0 daemons', () => {
     const fleet = keyless(3, { founders: [0], old: 1 })
     const [founder, old, newcomer] = fleet.nodes as [SimNode, SimNode, SimNode]
     for (const node of fleet.nodes) fleet.start(node)

@@ -1,4 +1,6 @@
-/** The limit on the size of the map: what is refused near it, what still works, and what happens to items from peers. */
+/**
+ * The memory limit of a map: which local writes it rejects, and which items from peers it skips.
+ */
 import assert from 'node:assert/strict'
 import { Change } from '../../../src/core/map/change.ts'
 import { makeRegister, sizeOf } from '../../../src/core/map/item.ts'
@@ -51,7 +53,7 @@ describe('the memory bound', () => {
     change.apply()
   }
 
-  it('is no longer full, and pulls again at once, when its limit has been raised', () => {
+  it('stops skipping items once the limit is raised far enough', () => {
     bound(0, 0)
     gossip(itemOf('d', 1))
     assert.equal(replica.memory.leavesOut, true)
@@ -61,7 +63,7 @@ describe('the memory bound', () => {
     assert.equal(replica.memory.leavesOut, false)
   })
 
-  it('counts the items after writes, overwrites, deletes and loading', () => {
+  it('tracks the bytes of the items across writes, overwrites, deletes and loading', () => {
     const held = (): Item[] => [...replica.fromDot('', 0)]
     const sum = (): number => held().reduce((bytes, item) => bytes + sizeOf(item), 0)
     assert.equal(replica.bytes, sum())
@@ -75,7 +77,7 @@ describe('the memory bound', () => {
     assert.equal(replica.bytes, 0)
   })
 
-  it('refuses writes that make the map larger as a whole, and accepts all others', () => {
+  it('rejects writes that grow the map beyond the limit, atomically, and accepts all others', () => {
     bound(100, 10_000)
     assert.equal(write(put('d')), 'MEMORY_FULL')
     assert.equal(write(put('a', 2 * VALUE_BYTES)), 'MEMORY_FULL')
@@ -102,7 +104,7 @@ describe('the memory bound', () => {
     assert.equal(replica.siblings('b')[0]?.counter, 3, 'it is no larger')
   })
 
-  it('pulls rarely from a peer that sends skipped items again, and at once when there is room', () => {
+  it('backs off from a peer that resends skipped items, and pulls again once memory is freed', () => {
     bound(0, 0)
     const { memory } = replica
     assert.ok(memory.mayPull(replica.bytes, 0, false))

@@ -1,4 +1,4 @@
-/** Purging alone: what happens when some of the expired items must stay for now. */
+/** Purging in isolation, when some expired items must be retained. */
 import assert from 'node:assert/strict'
 import { Change } from '../../../src/core/map/change.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
@@ -62,7 +62,7 @@ class Expired {
 }
 
 describe('a purge', () => {
-  it('continues soon although one of many expired items must stay', () => {
+  it('removes all other expired items promptly although one must be retained', () => {
     const map = new Expired()
     map.pass(SETTINGS.purgeInterval + 1_000, (counter) => counter === 100)
     assert.equal(map.replica.size, 1)
@@ -70,13 +70,13 @@ describe('a purge', () => {
     assert.equal(map.replica.size, 0)
   })
 
-  it('reaches what is behind many items that must stay', () => {
+  it('gets past a long run of retained items', () => {
     const map = new Expired()
     map.pass(SETTINGS.purgeInterval + 1_000, (counter) => counter <= 600)
     assert.equal(map.replica.size, 600)
   })
 
-  it('looks once in an interval at items that must all stay', () => {
+  it('scans retained items only once per interval', () => {
     const map = new Expired()
     map.pass(SETTINGS.purgeInterval + 1_000, () => true)
     const { passes } = map

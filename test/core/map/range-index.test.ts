@@ -190,7 +190,7 @@ describe('range index', () => {
     )
   })
 
-  it('keeps its shape through a long run that grows to three levels and shrinks to nothing', () => {
+  it('keeps its B-tree invariants while it grows to three levels and shrinks to empty', () => {
     const random = randomFrom(20_261_122)
     const index = new RangeIndex<Item>(OPTIONS)
     const keys = new Set<number>()
@@ -221,7 +221,7 @@ describe('range index', () => {
     assert.deepEqual([...index], [])
   })
 
-  it('puts items in the place of others', () => {
+  it('replaces items in place', () => {
     const random = randomFrom(1)
     const count = 20_000
     const items = Array.from({ length: count }, (_, i) => item(2 * i))
@@ -236,7 +236,7 @@ describe('range index', () => {
     assert.deepEqual(walk(index), items)
   })
 
-  it('keeps its shape when it is filled and emptied in order, from either end', () => {
+  it('keeps its B-tree invariants when filled and emptied in order, from either end', () => {
     const count = 20_000
     for (const up of [true, false]) {
       const index = new RangeIndex<Item>(OPTIONS)
@@ -253,7 +253,7 @@ describe('range index', () => {
     }
   })
 
-  it('merges a node that is too small with its neighbour, or moves items between them', () => {
+  it('merges or rebalances an underfull node', () => {
     // Two leaves of 112 items. One shrinks to `kept`, and the other to less than a quarter.
     for (const small of [0, 112]) {
       for (let kept = 32; kept <= 112; kept++) {
@@ -269,7 +269,7 @@ describe('range index', () => {
     }
   })
 
-  it('is built from sorted items, of any number, and can be changed then', () => {
+  it('is bulk-loaded from any number of sorted items, and stays mutable', () => {
     const counts = [0, 1, 2, 111, 112, 113, 127, 128, 224, 225, 5000, 12_544, 12_545, 20_000]
     for (const count of counts) {
       const items = Array.from({ length: count }, (_, i) => item(2 * i))
@@ -283,7 +283,7 @@ describe('range index', () => {
     }
   })
 
-  it('refuses to be built from items out of order or twice', () => {
+  it('rejects a bulk load of unsorted or duplicate items', () => {
     for (const keys of [
       [1, 3, 2],
       [1, 2, 2],
@@ -295,7 +295,7 @@ describe('range index', () => {
     }
   })
 
-  it('names the neighbours of each new item', () => {
+  it('reports the neighbours of each inserted item', () => {
     const random = randomFrom(1)
     const index = new RangeIndex<Item>(OPTIONS)
     for (let i = 0; i < 5_000; i++) {
@@ -320,13 +320,13 @@ describe('range index', () => {
     assert.deepEqual(index.sum(), { count: 1, lanes: sumOf([first]) })
   })
 
-  it('subtracts what the stored item had added to the sums, not what the equal argument would', () => {
+  it('subtracts the hash of the stored item on delete, not that of the argument', () => {
     const index = RangeIndex.fromSorted([item(1), item(2)], OPTIONS)
     assert.ok(index.delete({ key: 1, lane0: 9, lane1: 9, lane2: 9, lane3: 9 }))
     assert.deepEqual(index.sum(), { count: 1, lanes: sumOf([item(2)]) })
   })
 
-  it('accepts bounds that look at only a part of the order', () => {
+  it('accepts bounds that compare equal to a range of keys', () => {
     const index = new RangeIndex<Item>(OPTIONS)
     for (let key = 0; key < 3000; key++) index.insert(item(key))
     // All keys of one hundred are equal to this bound.
@@ -340,7 +340,7 @@ describe('range index', () => {
     assert.equal(index.sum(hundred(7), hundred(9)).count, 200)
   })
 
-  it('counts without lanes, for items that have none', () => {
+  it('counts items that have no hash', () => {
     const index = new RangeIndex<string>({ compare: (a, b) => (a < b ? -1 : a === b ? 0 : 1) })
     const words = Array.from({ length: 2000 }, (_, i) => `word ${(i * 7919) % 2000}`)
     for (const word of words) assert.ok(index.insert(word))
@@ -359,7 +359,7 @@ describe('range index', () => {
     assert.equal(new RangeIndex<Item>(OPTIONS).min, undefined)
   })
 
-  it('still says that it is done when asked again', () => {
+  it('keeps returning done from an exhausted iterator', () => {
     const cursor = RangeIndex.fromSorted([item(1)], OPTIONS).from()
     assert.equal(cursor.next().value, item(1))
     for (let i = 0; i < 3; i++) assert.deepEqual(cursor.next(), { done: true, value: undefined })

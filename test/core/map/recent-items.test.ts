@@ -5,8 +5,8 @@ import { Replica } from '../../../src/core/map/replica.ts'
 import { hash } from '../../support/fleet.ts'
 import { Seeded } from '../../support/seeded.ts'
 
-describe('items that were looked up before', () => {
-  it('are found as they are, whatever was written since', () => {
+describe('the cache of recent lookups', () => {
+  it('never returns stale items after inserts and removals', () => {
     const random = new Seeded(1)
     const replica = new Replica(hash)
     const held = new Map<string, Set<Item>>()

@@ -1,4 +1,7 @@
-/** The replica in its store: what is loaded is what was in memory, and damage to any record is noticed (R8). */
+/**
+ * The stored records of a replica: loading restores the in-memory state, and corruption of any
+ * record is detected (R8).
+ */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { fromBinary, toBinary } from '../../../src/core/dots/bytes.ts'
@@ -100,11 +103,11 @@ function isWrong(loaded: Loaded, replica: Replica, meta: object): boolean {
   return !same
 }
 
-describe('records', function () {
+describe('store records', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 
-  it('restore, batch by batch, what was in memory', () => {
+  it('restore the in-memory state after every batch', () => {
     fc.assert(
       fc.property(commits, (steps) => {
         let batches = 0
@@ -124,7 +127,7 @@ describe('records', function () {
     )
   })
 
-  it('name the map until another batch renames it; a store of 0.1.0 has no name', () => {
+  it('keep the map identity until a batch replaces it; a 0.1.0 store has none', () => {
     const replica = new Replica(hash)
     const disk = new SimDisk()
     const named = (): string | undefined => load(disk.records()).meta.identity
@@ -153,7 +156,7 @@ describe('records', function () {
     assert.equal(named(), undefined)
   })
 
-  it('are the same replica in another cluster, where it has not been compared yet', () => {
+  it('are rehashed for another cluster with the same contents, and completeness is reset', () => {
     const theirs: Hash = (content) => hash(Buffer.concat([Uint8Array.of(7), content]))
     const theirMap = new Uint8Array(16).fill(8)
     fc.assert(
@@ -186,14 +189,14 @@ describe('records', function () {
     )
   })
 
-  it('mean an unused store if there are none', () => {
+  it('load as an unused store if there are none', () => {
     const loaded = load([])
     assert.deepEqual(loaded.damage, [])
     assert.equal(loaded.map, undefined)
     assert.equal(loaded.replica.size, 0)
   })
 
-  it('show when one of them was lost', () => {
+  it('are detected as damaged when one is missing', () => {
     fc.assert(
       fc.property(commits, fc.nat(), (steps, at) => {
         const { disk } = write(steps)
@@ -204,7 +207,7 @@ describe('records', function () {
     )
   })
 
-  it('show when any bit of one was flipped, in its key or in its value', () => {
+  it('never load wrong data after a bit flip in a key or a value', () => {
     fc.assert(
       fc.property(commits, fc.nat(), fc.nat(), (steps, at, bit) => {
         const { disk, replica } = write(steps)
@@ -223,7 +226,7 @@ describe('records', function () {
     )
   })
 
-  it('show when a deleted or an outdated one came back', () => {
+  it('never load wrong data when a deleted or stale record reappears', () => {
     fc.assert(
       fc.property(commits, fc.nat(), (steps, at) => {
         const before: RawRecord[] = []
@@ -244,7 +247,7 @@ describe('records', function () {
     )
   })
 
-  it('show when one of them comes twice, or out of order', () => {
+  it('never load wrong data when one is duplicated or out of order', () => {
     fc.assert(
       fc.property(commits, fc.nat(), fc.nat(), (steps, from, to) => {
         const { disk, replica } = write(steps)
@@ -256,7 +259,7 @@ describe('records', function () {
     )
   })
 
-  it('give the intact items after damage, and a context of exactly their dots', () => {
+  it('yield the intact items after corruption, and a causal context of exactly their dots', () => {
     fc.assert(
       fc.property(commits, fc.nat(), fc.nat(), (steps, at, bit) => {
         const { disk, replica } = write(steps)
@@ -282,7 +285,7 @@ describe('records', function () {
     )
   })
 
-  it('of an actor with half a million gaps load in time', () => {
+  it('load an actor with half a million gaps before the test times out', () => {
     const replica = new Replica(hash)
     const dots = Array.from({ length: 500_000 }, (_, i) => ({ from: 2 * i + 2, to: 2 * i + 2 }))
     replica.context.add(ACTORS[0]!, fromRanges(dots))
@@ -295,7 +298,7 @@ describe('records', function () {
     assert.deepEqual(loaded.context.hash(), replica.context.hash())
   })
 
-  it('give the same replica after everything was written again', () => {
+  it('restore the same replica after a full rewrite', () => {
     fc.assert(
       fc.property(commits, (steps) => {
         const { replica } = write(steps)

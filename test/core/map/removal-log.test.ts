@@ -12,7 +12,7 @@ function keysIn(log: RemovalLog, actor: string, from: number, to: number): strin
 }
 
 describe('removal log', () => {
-  it('gives each removal once and ascending, in whatever order they came', () => {
+  it('lists removals once and in ascending order, in any insertion order', () => {
     const log = new RemovalLog()
     for (const counter of [5, 1, 9, 3, 5, 7, 1]) log.add(removal('a', counter))
     log.add(removal('a', 5, 4))
@@ -21,7 +21,7 @@ describe('removal log', () => {
     assert.deepEqual(keysIn(log, 'c', 1, 9), [])
   })
 
-  it('finds the delete of an item, also one that came after the first question', () => {
+  it('finds the removal of an item, also one added after the first lookup', () => {
     const log = new RemovalLog()
     const [first, second] = [removal('a', 1, 10), removal('a', 2, 20)]
     log.add(first)
@@ -32,7 +32,7 @@ describe('removal log', () => {
     assert.equal(log.of(first.removed), undefined)
   })
 
-  it('forgets the oldest of all actors, and stays nearly full', () => {
+  it('evicts the oldest entries across all actors, and stays nearly full', () => {
     const log = new RemovalLog()
     log.add(removal('a', 1))
     assert.ok(log.of(removal('a', 1).removed))
@@ -44,7 +44,7 @@ describe('removal log', () => {
     assert.equal(log.of(removal('a', 1).removed), undefined)
   })
 
-  it('keeps nothing if memory has no room', () => {
+  it('stores nothing when no memory is left', () => {
     const log = new RemovalLog(() => -1)
     log.add(removal('a', 1))
     assert.deepEqual(keysIn(log, 'a', 1, 1), [])

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { SkippedItems } from '../../../src/core/map/skipped-items.ts'
 
 describe('the cache of skipped items', () => {
-  it('stays small however many actors a peer invents, and still knows what room is needed', () => {
+  it('stays bounded for any number of actors, and still tracks the memory needed', () => {
     const skipped = new SkippedItems()
     for (let n = 20_000; n > 0; n--) {
       const dot = { actor: String(n).padStart(16), counter: 1 }

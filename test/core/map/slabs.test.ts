@@ -62,8 +62,8 @@ function register(counter: number, bytes: number): Item {
   return makeRegister({ ...at, key: `key ${counter}`, value: filled(bytes, counter) }, hash)
 }
 
-describe('core: slabs of envelopes', () => {
-  it('keeps each unchanged in at most twice the bytes, whatever is released', () => {
+describe('core: the slab allocator for envelopes', () => {
+  it('keeps envelopes intact in at most twice their size, after any releases', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
         const tenants = new Tenants()
@@ -78,7 +78,7 @@ describe('core: slabs of envelopes', () => {
     )
   })
 
-  it('does not accept what is too long', () => {
+  it('rejects an envelope over 2,048 bytes', () => {
     const { slabs } = new Tenants()
     assert.notEqual(slabs.add(new Uint8Array(2048)), undefined)
     assert.equal(slabs.add(new Uint8Array(2049)), undefined)
@@ -86,7 +86,7 @@ describe('core: slabs of envelopes', () => {
 })
 
 describe('core: envelopes in a replica', () => {
-  it('do not change, neither those of removed items nor earlier views', () => {
+  it('survive slab compaction, including those of removed items and earlier views', () => {
     const replica = new Replica(hash)
     const items = Array.from({ length: 2_000 }, (_, i) => register(i + 1, 2 * i))
     const were = items.map((item) => item.envelope.slice())
@@ -109,7 +109,7 @@ describe('core: envelopes in a replica', () => {
     assert.ok(taken <= 2 * bytes + SLAB_BYTES_MAX, `${taken} bytes for ${bytes}`)
   })
 
-  it('keep no slab once they are dropped', () => {
+  it('do not retain their slab once they are dropped', () => {
     const replica = new Replica(hash)
     const item = register(1, 100)
     replica.insert(item)
@@ -119,7 +119,7 @@ describe('core: envelopes in a replica', () => {
     assert.deepEqual(item.envelope, register(1, 100).envelope)
   })
 
-  it('keep no message that they came in, once they are held, loaded or dropped', () => {
+  it('do not alias the message buffer once they are inserted, loaded or dropped', () => {
     const message = new Uint8Array(10_000)
     const received = (counter: number): Item => {
       const { envelope } = register(counter, counter)

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { Fleet } from '../../support/fleet.ts'
 
-describe('the keys of a pull', () => {
+describe('the keys that a pull changes', () => {
   /** `-key` is a delete. The keys `old` and `pointer` exist before. */
   for (const [writes, expected] of [
     ['data pointer', 'data pointer'],
@@ -13,7 +13,7 @@ describe('the keys of a pull', () => {
     ['pointer -pointer -old', 'pointer old'],
     ['c restart b restart a pointer', 'c b a pointer'],
   ] as const) {
-    it(`have the order of the writes: ${writes}`, () => {
+    it(`reach watchers in write order: ${writes}`, () => {
       const fleet = new Fleet({ seed: 1, nodes: 2, trace: false })
       const [a, b] = [fleet.nodes[0]!, fleet.nodes[1]!]
       const play = (line: string): void => {

@@ -59,7 +59,7 @@ function offer(
 }
 
 describe('a writing leaf that has filled its map offline', () => {
-  it('hands all of it over within the limits of N4, and can still delete', () => {
+  it('uploads all of it within the limits of N4, and can still delete', () => {
     const world = new LeafWorld()
     const { fleet, member, leaf } = world
     fleet.move(leaf, undefined)
@@ -82,14 +82,14 @@ describe('a writing leaf that has filled its map offline', () => {
 })
 
 describe('a writing leaf that misbehaves (N4)', () => {
-  it('cannot tell a member to exit', () => {
+  it('cannot make a member exit', () => {
     const world = new LeafWorld()
     world.say('refused', { code: 'DUPLICATE_IDENTITY', message: 'x'.repeat(100_000), retryMs: 0 })
     assert.deepEqual(world.disconnected(), [world.leaf.id])
     assert.ok(JSON.stringify(world.effects.at(-1)).length < 2_000)
   })
 
-  it('cannot grow the context without bound by gossip, nor flood the log', () => {
+  it('cannot grow the causal context without bound by gossip, nor flood the log', () => {
     const world = new LeafWorld()
     for (let payload = 0; payload < 40; payload++) {
       const gone = Array.from({ length: 250 }, (_, n) => ({
@@ -106,7 +106,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
     assert.ok(warnings.length > 0 && warnings.length <= 10, `${warnings.length} warnings`)
   })
 
-  it('cannot grow the context without bound by the gaps of a pull', () => {
+  it('cannot grow the causal context without bound by a pull with many gaps', () => {
     const world = new LeafWorld()
     const actor = actorOf(1)
     const chunk = offer(world, [{ actor, from: 1, to: 1_000_000 }])
@@ -120,7 +120,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
 
   for (const [what, kind] of [
     ['expiry records', KIND_RECORD],
-    ['values that name what they replace many times', KIND_REGISTER],
+    ['values that list the same superseded dot many times', KIND_REGISTER],
   ] as const) {
     it(`cannot overfill its map with ${what}`, () => {
       const world = new LeafWorld()
@@ -142,7 +142,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
     })
   }
 
-  it('cannot overfill its map, or the file of conflicts, with other contents of dots', () => {
+  it('cannot overfill its map or the conflicts file by reusing dots with other contents', () => {
     const world = new LeafWorld()
     const dots = Array.from({ length: 200 }, (_, n) => ({ actor: actorOf(1), counter: n + 1 }))
     world.gossip(dots.map((dot) => deltaOf(dot, itemOf(dot, `k${dot.counter}`, new Uint8Array(1)))))
@@ -160,14 +160,14 @@ describe('a writing leaf that misbehaves (N4)', () => {
     assert.ok(twins.length > 0 && twins.length <= 11, `${twins.length} conflicts`)
   })
 
-  it('loses its link if it sends faster than the disk stores', () => {
+  it('is disconnected if it sends faster than the disk can commit', () => {
     const world = new LeafWorld()
     for (let forcedAt = 1; forcedAt < 20_000; forcedAt++)
       world.say('roundHistory', { quorumNumber: 1, forcedAt })
     assert.deepEqual(world.disconnected(), [world.leaf.id])
   })
 
-  it('cannot have more than its share wait in the inbox and the hold-back queue', () => {
+  it('cannot exceed its quota in the inbox and the hold-back queue', () => {
     const world = new LeafWorld()
     const announced = (n: number): Delta => ({
       ...deltaOf({ actor: actorOf(n), counter: 1 }),
@@ -185,7 +185,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
     assert.ok(dropped() - before > 70, `${dropped() - before} dropped from the inbox`)
   })
 
-  it('cannot make the digests of members malformed by the number of its dots', () => {
+  it('cannot overflow the dot count in the digests of members', () => {
     const world = new LeafWorld()
     const { fleet, member, other } = world
     const to = Number.MAX_SAFE_INTEGER - 1
@@ -199,7 +199,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
     assert.ok(!world.disconnected().some((peer) => peer !== world.leaf.id))
   })
 
-  it('begins only one round at a time, and confirms only for itself', () => {
+  it('starts only one collection round at a time, and confirms writes only for itself', () => {
     const world = new LeafWorld()
     const { fleet, member, other, leaf } = world
     for (let n = 0; n < 100; n++)
@@ -220,7 +220,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
     assert.deepEqual(answer?.peers, [leaf.id])
   })
 
-  it('causes no doubt of the clock on its only member', () => {
+  it('cannot make its only member distrust its own clock', () => {
     const { fleet, nodes } = new World(2, { writers: 1 })
     const [member, leaf] = nodes
     leaf.wallAhead = -24 * 60 * MINUTE_MS
@@ -229,7 +229,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
     assert.equal(leaf.live.clock(fleet.now(leaf)).doubt, true)
   })
 
-  it('does not hold up the drain of its member', () => {
+  it('does not delay the drain of its member', () => {
     const world = new LeafWorld()
     const { fleet, member, leaf } = world
     fleet.stop(leaf)

@@ -20,7 +20,7 @@ function restart(fleet: Fleet, node: SimNode): void {
 }
 
 describe('a named map', () => {
-  it('is in format 2 from its birth, and syncing until it is founded', () => {
+  it('starts in format 2, and is syncing until it is bootstrapped', () => {
     const fleet = new RedisFleet({ seed: 1, nodes: 3, writers: 1, hold: HOUR_MS, isOld: true })
     const founder = fleet.nodes[1]!
     fleet.startAll()
@@ -32,7 +32,7 @@ describe('a named map', () => {
     for (const node of fleet.nodes) assert.equal(completenessOf(fleet, node), 'complete')
   })
 
-  it('is complete on disk when its founder answers', () => {
+  it('is durably complete when its bootstrap is acknowledged', () => {
     const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 0, hold: HOUR_MS })
     const founder = fleet.nodes[0]!
     let isFounded = false
@@ -60,7 +60,7 @@ describe('a named map', () => {
     assert.equal(completenessOf(fleet, leaf), 'complete-as-of')
   })
 
-  it('frees old expired keys on a member that is its only holder', () => {
+  it('frees expired keys on a member that is its only replica', () => {
     const world = new World(1, { writers: 0 })
     world.do(world.nodes[0], 'SET k v EX 5')
     restart(world.fleet, world.nodes[0])
@@ -87,7 +87,7 @@ describe('the member list of a named map (N3)', () => {
       .map(({ record }) => record.peer)
       .sort()
 
-  it('expects an offline leaf after a restart, and so keeps what that leaf has extended', () => {
+  it('expects an offline leaf after a restart, and so keeps a key whose TTL the leaf extended', () => {
     const world = new World(2, { writers: 1 })
     const [member, leaf] = world.nodes
     world.do(member, 'SET session v EX 60')
@@ -100,7 +100,7 @@ describe('the member list of a named map (N3)', () => {
     assert.equal(world.shows(member, 'session'), 'v')
   })
 
-  it('takes from a leaf only a small record of itself, and no path through it', () => {
+  it('accepts from a leaf only its own record, size-limited, and routes nothing through it', () => {
     const world = new World(3, { writers: 1 })
     const { fleet } = world
     const [member, absent, leaf] = world.nodes
@@ -122,7 +122,7 @@ describe('the member list of a named map (N3)', () => {
     assert.deepEqual(fleet.roster.lists.reachableFrom(member), [member.id, leaf.id])
   })
 
-  it('waits no longer for a member that is gone, or a leaf without its grant', () => {
+  it('stops waiting for a removed member or a revoked leaf', () => {
     const world = new World(4, { writers: 2 })
     const { fleet } = world
     const [member, gone, leaf, revoked] = world.nodes
@@ -139,7 +139,7 @@ describe('the member list of a named map (N3)', () => {
     assert.equal(member.live.replica.size, 0)
   })
 
-  it('gets the record of a holder that it had skipped before the roster named it', () => {
+  it('fetches a skipped member record once the roster lists that daemon', () => {
     const { fleet, nodes } = new World(3, { writers: 1 })
     const [, late, leaf] = nodes
     fleet.roster.removed.add(leaf)
@@ -154,7 +154,7 @@ describe('the member list of a named map (N3)', () => {
 })
 
 describe('the first leaf or named map (L3)', () => {
-  it('makes the provisional format of a lone member final', () => {
+  it('finalizes the provisional data format of a lone member', () => {
     const lists = new MemberLists()
     let hasLeaves = false
     const fleet: Fleet = new Fleet({

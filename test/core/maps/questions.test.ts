@@ -12,7 +12,7 @@ function ask<Q extends Question>(world: World, node: SimNode, question: Q): Answ
   return answer() as Answer<Q['type']>
 }
 
-describe('questions in a named map with two members, two leaves and no gossip', () => {
+describe('requests in a named map with two members, two leaves and no gossip', () => {
   const withinMs = 10_000
   let world: World
   let leaf: SimNode
@@ -26,38 +26,38 @@ describe('questions in a named map with two members, two leaves and no gossip', 
     assert.deepEqual(world.held(), [0, 0, 1, 0])
   })
 
-  it('converge the whole map, from either leaf', () => {
+  it('a fleet-wide convergence check from a leaf converges all four replicas', () => {
     const { result } = ask(world, world.nodes[3], { type: 'fleetConverged', withinMs })
     assert.deepEqual([result.converged, result.count], [true, 4])
     assert.deepEqual(world.held(), [1, 1, 1, 1])
   })
 
-  it('confirm the write of a leaf also behind its member', () => {
+  it('the write of a leaf is confirmed by daemons beyond its member', () => {
     const target = { dots: [...leaf.live.replica.fromDot('', 0)], gone: [] }
     const { peers } = ask(world, leaf, { type: 'confirm', target, peers: 3, withinMs })
     assert.equal(peers.length, 3)
     assert.deepEqual(world.held(), [1, 1, 1, 1])
   })
 
-  it('make a member as fresh as its leaf', () => {
+  it('a freshness request on a member fetches the write of its leaf', () => {
     ask(world, world.nodes[0], { type: 'fresh', staleMs: 0, withinMs })
     assert.equal(world.shows(world.nodes[0], 'k'), 'v')
   })
 
-  it('drain a leaf to its member', () => {
+  it('a leaf drains to its member', () => {
     const { result } = ask(world, leaf, { type: 'drain', withinMs, leaves: false })
     assert.equal(result.outcome, 'stored')
     assert.equal(world.shows(world.nodes[0], 'k'), 'v')
   })
 
-  it('drain a member to another member, although its leaf has everything', () => {
+  it('a member drains to another member, although its leaf has everything', () => {
     const [member, other] = world.nodes
     ask(world, member, { type: 'fresh', staleMs: 0, withinMs })
     ask(world, member, { type: 'drain', withinMs, leaves: false })
     assert.equal(world.shows(other, 'k'), 'v')
   })
 
-  it('no longer wait for a leaf that has been silent for weeks', () => {
+  it('members stop expecting leaves that have been offline for weeks', () => {
     const { fleet } = world
     for (const node of world.nodes.slice(1)) fleet.crash(node)
     const [member] = world.nodes

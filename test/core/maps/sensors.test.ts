@@ -21,7 +21,7 @@ for (const [kind, prefix] of [
     const write = (world: World, leaf: SimNode, seconds: number): void =>
       world.do(leaf, `SET ${prefix}${readings++} v EX ${seconds}`)
 
-    it('costs its member little more than a synced commit for each of them (N5)', () => {
+    it('costs its member about one synced commit per reading (N5)', () => {
       const world = sensorWorld()
       const [member, leaf] = world.nodes
       const cost = { commits: 0, messages: 0 }
@@ -46,7 +46,7 @@ for (const [kind, prefix] of [
       assert.ok(member.live.replica.size < 200, `${member.live.replica.size} items`)
     })
 
-    it('is never refused in a small map, because it collects sooner (N5)', () => {
+    it('has no write rejected in a small map, because garbage collection runs sooner (N5)', () => {
       const world = sensorWorld()
       for (const node of world.nodes) world.limit(node, 20_000)
       for (let n = 0; n < 150; n++) {
@@ -58,7 +58,7 @@ for (const [kind, prefix] of [
       assert.deepEqual(world.held(), [0, 0])
     })
 
-    it('frees them while it is offline for weeks and restarts, and catches up (N6)', () => {
+    it('frees expired readings during weeks offline with restarts, and then catches up (N6)', () => {
       const world = sensorWorld()
       const { fleet } = world
       const [member, leaf] = world.nodes

@@ -1,4 +1,7 @@
-/** The member list in simulated fleets. The real links of the simulator say who must be reachable. */
+/**
+ * The member list in simulated fleets. The links of the simulator determine which members must be
+ * reachable.
+ */
 import assert from 'node:assert/strict'
 import { MemberList } from '../../../src/core/members/member-list.ts'
 import {
@@ -55,7 +58,7 @@ function begin(options: Partial<FleetOptions> & { nodes: number }, legacy: numbe
 }
 
 describe('the member list', () => {
-  it('has every member of a chain with its release, and loses all behind a broken link', () => {
+  it('lists every member of a chain with its release, and marks those behind a broken link unreachable', () => {
     const { fleet, lists, nodes, isExact } = begin({ nodes: 4, topology: chain })
     const [a, b, c, d] = nodes
     isExact()
@@ -69,7 +72,7 @@ describe('the member list', () => {
     assert.equal(lists.reachableFrom(a).length, 4)
   })
 
-  it('hides a forgotten member that has just stopped, but not one that went on running', () => {
+  it('hides a forgotten member that has stopped, but not one that is still running', () => {
     const { fleet, lists, nodes } = begin({ nodes: 4, topology: star })
     const [, a, stopped, running] = nodes
     const list = lists.of(a)
@@ -83,7 +86,7 @@ describe('the member list', () => {
     )
   })
 
-  it('has all forty spokes at each spoke, and sends nothing while nothing changes', () => {
+  it('propagates all forty spokes to each spoke, and sends nothing while idle', () => {
     const { fleet, sent, isExact } = begin({ nodes: 41, topology: star })
     isExact()
     sent.records = 0
@@ -91,7 +94,7 @@ describe('the member list', () => {
     assert.equal(sent.records, 0)
   })
 
-  it('sends nothing when a link comes and goes beside a path that exists', () => {
+  it('sends nothing when a redundant link goes up and down', () => {
     const ends = (a: SimNode, b: SimNode): boolean => Math.abs(a.index - b.index) === 3
     let isLinkable = false
     const { fleet, sent, nodes } = begin({
@@ -108,7 +111,7 @@ describe('the member list', () => {
   })
 
   for (let seed = 1; seed <= 20; seed++) {
-    it(`follows random crashes, partitions and wrong clocks (seed ${seed})`, () => {
+    it(`tracks reachability under random crashes, partitions and clock skew (seed ${seed})`, () => {
       const { fleet, isExact } = begin({
         seed,
         nodes: 8,
@@ -134,7 +137,7 @@ describe('the member list', () => {
     })
   }
 
-  it('tells all that a member is gone, also one that is away, until the member refutes it', () => {
+  it('propagates a retirement to all members, including offline ones, until the member refutes it', () => {
     const { fleet, lists, nodes, change } = begin({ nodes: 4, topology: chain })
     const [a, b, , d] = nodes
     const isGone = (at: SimNode): unknown => lists.of(at).get(d.id)?.record.isGone
@@ -154,7 +157,7 @@ describe('the member list', () => {
     assert.deepEqual(nodes.map(isGone), [false, false, false, false])
   })
 
-  it('says since when a member has been silent, also to a daemon that joins later', () => {
+  it('passes the last-seen time of a member to a daemon that joins later', () => {
     const { fleet, lists, nodes } = begin({ nodes: 4 })
     const [a, b, c] = nodes
     fleet.crash(c)
@@ -168,7 +171,7 @@ describe('the member list', () => {
     assert.ok(Math.abs(fresh.get(b.id)!.lastSeen - wall) < 5_000)
   })
 
-  it('does not take back a member that it has removed from a daemon that was off', () => {
+  it('does not re-add an expired member from the stale list of a restarted daemon', () => {
     const { fleet, lists, nodes } = begin({ nodes: 3 })
     const [a, b, c] = nodes
     fleet.crash(c)
@@ -181,7 +184,7 @@ describe('the member list', () => {
     assert.deepEqual([lists.of(a).get(c.id), lists.reachableFrom(a)], [undefined, [a.id, b.id]])
   })
 
-  it('expects an overdue member again when a peer has seen it, and passes overdue members on', () => {
+  it('propagates overdue members, and expects one again once a peer has seen it', () => {
     const at = (hours: number) => ({ wall: hours * HOUR_MS, mono: hours * HOUR_MS })
     const open = (peer: string, hours: number) =>
       new MemberList({ ...listOptions(peer, HOUR_MS), keeps: () => true }, [], at(hours))
@@ -195,7 +198,7 @@ describe('the member list', () => {
     assert.deepEqual([a.expire(at(4)), expected(a)], [[], ['b']])
   })
 
-  it('has members of old releases, from their neighbours, and those that they report', () => {
+  it('includes members of old releases, and the members that those report', () => {
     const { fleet, lists, nodes, change } = begin({ nodes: 4, topology: chain }, [2, 3])
     const [a, b, c, d] = nodes
     change(b, (list) => list.reportLegacy(new Map([[d.id, { name: 'behind c' }]])))
@@ -214,7 +217,7 @@ describe('the member list', () => {
     assert.deepEqual(lists.reachableFrom(a), [a.id, b.id])
   })
 
-  it('skips a record that it cannot read, and passes on fields of later releases', () => {
+  it('skips an undecodable record, and forwards unknown fields', () => {
     const { fleet, lists, nodes } = begin({ nodes: 3, topology: chain })
     const [a, b, c] = nodes
     const later = Uint8Array.from([...makeRecord(blankFields('later'), hash).bytes, 0xa2, 6, 1, 7])
@@ -242,7 +245,7 @@ describe('the member list', () => {
     assert.ok(read.every((one) => one?.links.every(({ length }) => length === 8) ?? true))
   })
 
-  it('makes room in a full list by removing a member that is gone', () => {
+  it('evicts a retired member when it is full', () => {
     const now = { wall: HOUR_MS, mono: 0 }
     const list = new MemberList(listOptions('me'), [], now)
     for (let i = 1; i <= MEMBERS_MAX; i++) {

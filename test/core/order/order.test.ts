@@ -81,7 +81,7 @@ class World extends Fleet {
 }
 
 describe('the order of writes', () => {
-  it('shows a pointer only with its data, which is pulled at once', () => {
+  it('holds back a write until the lost write before it is pulled, which happens immediately', () => {
     const world = new World()
     const { a, b } = world
     world.lose(a, put('data'))
@@ -92,7 +92,7 @@ describe('the order of writes', () => {
     assert.deepEqual([world.oracle.commits.notKept, world.order(b).waitingBytes], [0, 0])
   })
 
-  it('keeps the old name of a large value whose writer dies while it renames it', () => {
+  it('keeps the old key of a large value whose writer crashes during a rename', () => {
     const world = new World({ faults: { linkDelay: [100, 100] } })
     const { a, b } = world
     world.do(a, put('tmp', 20_000))
@@ -106,7 +106,7 @@ describe('the order of writes', () => {
     assert.equal(world.oracle.commits.notKept, 0)
   })
 
-  it('never shows what follows a write that died with its daemon, and warns', () => {
+  it('never shows a write whose predecessor was lost in a crash, and warns', () => {
     const world = new World()
     const { a, b } = world
     world.lose(a, put('data'))
@@ -118,7 +118,7 @@ describe('the order of writes', () => {
     assert.deepEqual([world.order(b).state, world.order(b).waitingBytes], ['kept', 0])
   })
 
-  it('gives a writer that returns from an outage time to deliver', () => {
+  it('waits for a writer that reconnects after a long outage', () => {
     const world = new World()
     const { a, b } = world
     world.lose(a, put('data'))
@@ -130,7 +130,7 @@ describe('the order of writes', () => {
     assert.equal(world.oracle.commits.notKept, 0)
   })
 
-  it('shows the first write of a run after the last ones of the run before', () => {
+  it('shows the first write after a restart only after the last writes before it', () => {
     const world = new World({ nodes: 3, topology: (x, y) => x.index === 1 || y.index === 1 })
     const { a, b, c } = world
     world.lose(a, put('before'))
@@ -142,7 +142,7 @@ describe('the order of writes', () => {
     assert.equal(world.oracle.commits.notKept, 0)
   })
 
-  it('brings the deletes of a daemon that restarted offline together with its writes', () => {
+  it('applies the deletes of a daemon that restarted offline together with its writes', () => {
     const world = new World()
     const { a, b } = world
     world.do(a, put('x'))
@@ -156,7 +156,7 @@ describe('the order of writes', () => {
     assert.equal(world.oracle.commits.notKept, 0)
   })
 
-  it('removes more items than one commit takes in steps, and says so meanwhile', () => {
+  it('splits removals that exceed one commit, and reports the order as not kept meanwhile', () => {
     const world = new World({ sizes: { ...SIZES, atomic: { items: 4, bytes: 1e6 } } })
     const { a, b } = world
     const keys = Array.from({ length: 20 }, (_, at) => `k${at}`)
@@ -172,7 +172,7 @@ describe('the order of writes', () => {
     assert.equal(b.live.counters()['repairKeysByRangeStep'], 0)
   })
 
-  it('does not say kept after a long pull has left out a value that was overwritten meanwhile', () => {
+  it('does not report kept while a long pull has omitted a concurrently overwritten value', () => {
     const sizes = { ...SIZES, atomic: { items: 2, bytes: 50_000 } }
     const world = new World({ sizes }, ({ settings }) => (settings.repair.windowBytes = 40_000))
     const { a, b } = world
@@ -211,7 +211,7 @@ describe('the order of writes', () => {
       assert.equal(world.keys(b).length, 9)
     })
 
-    it('the writes of a healthy daemon do not wait', () => {
+    it('the writes of a healthy daemon are not delayed', () => {
       const world = slowValue()
       world.do(world.c, put('healthy'))
       world.shows(world.b, ['healthy'], 200)
@@ -227,7 +227,7 @@ describe('the order of writes', () => {
       assert.deepEqual([world.awaited(id), world.keys(b).length], [0, 9])
     })
 
-    it('a link that breaks every few seconds still delivers it', () => {
+    it('a link that drops every few seconds still delivers the value', () => {
       const world = slowValue()
       for (let times = 0; times < 40 && world.keys(world.b).length < 8; times++) {
         world.pass(9_000)
@@ -248,7 +248,7 @@ describe('the order of writes', () => {
   })
 
   for (const isMember of [false, true]) {
-    it(`${isMember ? 'waits for a member that is away' : 'stops waiting for a daemon that is gone, with an alarm'}, if a part of its writes was shown`, () => {
+    it(`${isMember ? 'waits for an offline member' : 'stops waiting for a removed daemon, with an alarm'}, if its writes are partly visible`, () => {
       const world = new World({ nodes: 3 }, ({ settings }) => (settings.order = { wait: 0 }))
       const { a, b } = world
       world.lose(a, put('data'))
@@ -263,7 +263,7 @@ describe('the order of writes', () => {
     })
   }
 
-  it('takes a write that fits only as a whole into a full replica', () => {
+  it('applies an atomic write on a full replica if its net size fits', () => {
     const world = new World()
     const { a, b } = world
     world.do(a, put('old', 10_000))
@@ -276,7 +276,7 @@ describe('the order of writes', () => {
     assert.deepEqual(world.keys(b), [], 'deletes still arrive')
   })
 
-  it('bounds what waits, and loses nothing by that', () => {
+  it('bounds the hold-back queue without losing writes', () => {
     const world = new World({ sizes: { ...SIZES, atomic: { items: 1_000, bytes: 200_000 } } })
     const { a, b } = world
     world.settings.repair.gapDelay = 5_000
@@ -288,7 +288,7 @@ describe('the order of writes', () => {
     assert.ok(world.until(() => world.keys(b).length === 16, MINUTE_MS))
   })
 
-  it('delivers a message after the write before it, and drops it if the author falls silent', () => {
+  it('delivers a message after the preceding write, and drops it if the author crashes', () => {
     const world = new World()
     const { a, b } = world
     const follow = (): number => {
@@ -306,7 +306,7 @@ describe('the order of writes', () => {
     assert.equal(world.awaited(second), 1)
   })
 
-  it('is off beside an older release, and is kept after its upgrade', () => {
+  it('is off while an older release is in the fleet, and kept after its upgrade', () => {
     const world = new World({ nodes: 3 }, ({ c }) => (c.isOlder = true))
     const { a, b, c } = world
     world.do(c, put('old'))
@@ -326,7 +326,7 @@ describe('the order of writes', () => {
     )
   })
 
-  it('is not presumed over a gap that an older release has left', () => {
+  it('is not reported as kept across a gap left by an older release', () => {
     const world = new World({ nodes: 3 }, ({ a }) => (a.isOlder = true))
     const { a, b } = world
     world.lose(a, put('data'))
@@ -340,7 +340,7 @@ describe('the order of writes', () => {
     world.returnsToOrder(b)
   })
 
-  it('is kept by a new member of a fleet that has had more runs than there are marks', () => {
+  it('is kept by a new member of a fleet with more past actors than watermarks', () => {
     const world = new World()
     const { a, b } = world
     world.crash(b)

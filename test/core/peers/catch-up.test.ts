@@ -1,4 +1,7 @@
-/** Whether a replica may lack what replaced values that it knows only from others to be deleted. */
+/**
+ * Whether a replica may still lack the successors of values that it knows only second-hand to be
+ * removed.
+ */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 
@@ -64,7 +67,7 @@ describe('core: catching up', () => {
     assert.ok(looks > 4)
   })
 
-  it('does not end because the peer has left', () => {
+  it('does not end when the peer disconnects', () => {
     const { peers, peer, catchUp, context } = start()
     peer.noteMissing(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
     peers.delete(peer.id)
@@ -74,7 +77,7 @@ describe('core: catching up', () => {
     assert.equal(catchUp.isUnderWay(context, LINKED_AT), false)
   })
 
-  it('may have been interrupted by the last stop, if a run begins with hearsay (R5, seed 12035920)', () => {
+  it('is assumed to be interrupted if a daemon starts with second-hand removals (R5, seed 12035920)', () => {
     const context = new Context(hash)
     const begun = new CatchUp(new Map(), LINKED_AT)
     assert.equal(begun.mayLackSuccessors(context, LINKED_AT + MINUTE_MS), true)
@@ -83,7 +86,7 @@ describe('core: catching up', () => {
     assert.equal(beganWithout.mayLackSuccessors(context, LINKED_AT + MINUTE_MS), false)
   })
 
-  it('does not wait forever, neither for a missing change nor for a silent peer', () => {
+  it('times out for a missing change and for an unresponsive peer', () => {
     const { peers, peer, catchUp, context } = start()
     const later = LINKED_AT + 3 * MINUTE_MS
     assert.equal(catchUp.isUnderWay(context, later), false)
@@ -94,7 +97,7 @@ describe('core: catching up', () => {
     assert.equal(catchUp.isUnderWay(context, later), false)
   })
 
-  it('may have been interrupted by the last stop, for as long as it would have waited', () => {
+  it('is assumed to be interrupted after a restart only until its timeout', () => {
     const { catchUp, context } = { ...start(), catchUp: new CatchUp(new Map(), LINKED_AT) }
     assert.equal(catchUp.mayLackSuccessors(context, LINKED_AT + MINUTE_MS), true)
     assert.equal(catchUp.mayLackSuccessors(context, LINKED_AT + 3 * MINUTE_MS), false)

@@ -1,10 +1,10 @@
-/** Waiting until a linked peer has said hello: `hearsay connect` answers only then. */
+/** Waiting for the hello of a linked peer: `hearsay connect` responds only then. */
 import assert from 'node:assert/strict'
 import type { CoreEffect } from '../../../src/core/events.ts'
 import { Fleet } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
 
-describe('waiting for the greeting of a peer', () => {
+describe('waiting for the hello of a peer', () => {
   function pair(): { fleet: Fleet; a: SimNode; b: SimNode; answerTo: (id: number) => unknown } {
     const answers = new Map<number, CoreEffect>()
     const fleet = new Fleet({ seed: 1, nodes: 2 })
@@ -24,7 +24,7 @@ describe('waiting for the greeting of a peer', () => {
   const greet = (fleet: Fleet, node: SimNode, peer: SimNode): number =>
     fleet.ask(node, (id) => ({ type: 'greet', id, peer: peer.id }))
 
-  it('ends when the peer says hello, and at once if it has', () => {
+  it('succeeds when the hello arrives, or immediately if it already has', () => {
     const { fleet, a, b, answerTo } = pair()
     assert.ok(fleet.until(() => a.live.links.peers.has(b.id), 60_000))
     const first = greet(fleet, a, b)
@@ -35,7 +35,7 @@ describe('waiting for the greeting of a peer', () => {
     assert.equal(answerTo(greet(fleet, a, b)), true)
   })
 
-  it('ends with the link, and at once without one', () => {
+  it('fails when the link drops, or immediately without a link', () => {
     const { fleet, a, b, answerTo } = pair()
     assert.ok(fleet.until(() => a.live.links.peers.has(b.id), 60_000))
     const waiting = greet(fleet, a, b)

@@ -28,7 +28,7 @@ describe('liveness', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 
-  it('waits for credit without waking up, also when the budget of repair bytes is spent', () => {
+  it('finishes a repair that waits for both flow-control credit and the rate limit', () => {
     const repair = { ...SETTINGS.repair, bytesPerSecond: 64 * 1024, windowBytes: 64 * 1024 }
     const fleet = deafPair({
       settings: { ...SETTINGS, repair },
@@ -40,7 +40,7 @@ describe('liveness', function () {
     assert.ok(fleet.until(() => summaryOf(a!) === summaryOf(b!), 120_000))
   })
 
-  it('tells watchers about any number of items that expire in the same millisecond', () => {
+  it('notifies watchers of 25,000 items that expire in the same millisecond', () => {
     const fleet = new Fleet({ seed: 1, nodes: 1 })
     fleet.startAll()
     const told = new Set<string>()
@@ -57,7 +57,7 @@ describe('liveness', function () {
     assert.equal(told.size, 25_000)
   })
 
-  it('closes a gap soon after it shows, although the peer has had the dots only for a moment', () => {
+  it('pulls a gap soon after detecting it, although the missing writes are recent', () => {
     const fleet = new Fleet({ seed: 1, nodes: 2 })
     fleet.startAll()
     fleet.pass(1_000)
@@ -73,7 +73,7 @@ describe('liveness', function () {
     assert.ok(fleet.until(() => summaryOf(a!) === summaryOf(b!), gapDelay + 100))
   })
 
-  it('an operator who asks during a comparison gets a complete session', () => {
+  it('runs a full session for a manual repair requested during a digest exchange', () => {
     const fleet = new Fleet({ seed: 1, nodes: 2, faults: { gossipLoss: 1, linkDelay: [50, 50] } })
     const [a, b] = fleet.nodes
     fleet.startAll()
@@ -99,7 +99,7 @@ describe('liveness', function () {
     assert.equal(summaryOf(a!), summaryOf(b!))
   })
 
-  it('an operator who asks is told when the link is lost', () => {
+  it('fails a manual repair when the link is lost', () => {
     const fleet = new Fleet({ seed: 1, nodes: 2, faults: { linkDelay: [500, 500] } })
     const [a, b] = fleet.nodes
     fleet.startAll()
@@ -119,7 +119,7 @@ describe('liveness', function () {
     assert.deepEqual(outcomes, ['failed', 'failed'])
   })
 
-  it('refuses writes and drops broadcasts above their limits, however small they are', () => {
+  it('rejects writes and drops gossip when their queues are full, even for tiny entries', () => {
     const limits = { ...SETTINGS.limits, writeQueueBytes: 64 * 1024, inboxBytes: 64 * 1024 }
     const fleet = new Fleet({
       seed: 1,
@@ -153,7 +153,7 @@ describe('liveness', function () {
     assert.equal(refused, before)
   })
 
-  it('asks for a gap although new gaps keep appearing', () => {
+  it('pulls a gap although new gaps keep appearing', () => {
     const repair = { ...SETTINGS.repair, interval: 3_600_000 }
     const fleet = new Fleet({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
     fleet.startAll()
@@ -173,7 +173,7 @@ describe('liveness', function () {
     assert.ok(b!.live.replica.context.dots > 1)
   })
 
-  it('disconnects a peer that never says hello', () => {
+  it('disconnects a peer that never sends its hello', () => {
     const fleet = new Fleet({ seed: 1, nodes: 1 })
     fleet.startAll()
     const [node] = fleet.nodes as [SimNode]
@@ -189,8 +189,8 @@ describe('liveness', function () {
   })
 })
 
-describe('what the transport reports of a link', () => {
-  it('keeps a repair alive while one large value takes longer than its timeout', () => {
+describe('link events from the transport', () => {
+  it('linkProgress keeps a repair alive while one large value outlasts the session timeout', () => {
     const arrives = (reportsProgress: boolean): boolean => {
       const fleet = new Fleet({ seed: 1, nodes: 2, faults: { bandwidth: 8_000 } })
       const [a, b] = fleet.nodes as [SimNode, SimNode]
@@ -205,7 +205,7 @@ describe('what the transport reports of a link', () => {
     assert.deepEqual([arrives(true), arrives(false)], [true, false])
   })
 
-  it('makes others forward gossip around a suspect link, until it is trusted again', () => {
+  it('linkSuspect makes other daemons forward gossip around the link, until it recovers', () => {
     const fleet = new Fleet({ seed: 1, nodes: 3 })
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()

@@ -1,4 +1,4 @@
-/** A metered spoke tells its hub how rarely to compare. */
+/** A metered spoke sets the interval of its digest exchanges with its hub. */
 import assert from 'node:assert/strict'
 import { decodeLink } from '../../../src/core/wire/link.ts'
 import { binary, Fleet, SETTINGS } from '../../support/fleet.ts'
@@ -30,13 +30,13 @@ function comparisonsInAnHour(fleet: Fleet): number {
 }
 
 describe('a metered spoke', () => {
-  it('is compared at its own interval, not at that of its hub', () => {
+  it('exchanges digests at its own interval, not at that of its hub', () => {
     const rare = comparisonsInAnHour(hubAndSpoke(true).fleet)
     assert.ok(rare >= 10 && rare <= 30, `${rare} comparisons`)
     assert.ok(comparisonsInAnHour(hubAndSpoke(false).fleet) > 100)
   })
 
-  it('does not make its hub stale between two comparisons', () => {
+  it('and its hub stay complete between digest exchanges', () => {
     const { fleet, hub, spoke } = hubAndSpoke(true)
     for (let minute = 0; minute < 30; minute++) {
       fleet.pass(60_000)
@@ -46,7 +46,7 @@ describe('a metered spoke', () => {
     }
   })
 
-  it('gets a write that gossip lost at the next comparison', () => {
+  it('repairs a lost gossip message at the next digest exchange', () => {
     const { fleet, hub, spoke } = hubAndSpoke(true)
     fleet.faults = { ...fleet.faults, gossipLoss: 1 }
     fleet.write(hub, [{ op: 'put', key: binary('k'), value: new Uint8Array(1) }])

@@ -1,4 +1,4 @@
-/** Two processes with one peer id: everybody who meets both tells the same one to stop. */
+/** Two processes with one peer id: every daemon that sees both rejects the same one. */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { Nonces } from '../../../src/core/peers/nonces.ts'
@@ -6,8 +6,8 @@ import { Nonces } from '../../../src/core/peers/nonces.ts'
 /** As created by a start at `time`. Later ones are greater. */
 const nonceAt = (time: number): Uint8Array => new Uint8Array([0, 0, 0, 0, 0, time, 7, 7])
 
-describe('processes under one peer id', () => {
-  it('a restarted daemon may stay, also one whose clock was set back meanwhile', () => {
+describe('processes with the same peer id', () => {
+  it('a restarted daemon is admitted, even if its clock was set back', () => {
     const nonces = new Nonces()
     for (const time of [5, 6, 2, 9]) {
       assert.ok(nonces.admit('a', nonceAt(time), true))
@@ -15,7 +15,7 @@ describe('processes under one peer id', () => {
     }
   })
 
-  it('of two that are alive the one that was started later goes, whoever meets them in whatever order', () => {
+  it('of two live processes, the one that started later is rejected, in any order of hellos', () => {
     const meetings = fc.array(fc.constantFrom(1, 2), { minLength: 1, maxLength: 12 })
     fc.assert(
       fc.property(meetings, (times) => {
@@ -34,7 +34,7 @@ describe('processes under one peer id', () => {
     )
   })
 
-  it('of 0.1.0, whose nonces have no order, the one goes that was heard of later', () => {
+  it('with the unordered nonces of 0.1.0, the process that was seen later is rejected', () => {
     const nonces = new Nonces()
     const hello = (time: number): boolean => nonces.admit('a', nonceAt(time), false)
     assert.deepEqual([hello(2), hello(1), hello(2), hello(1)], [true, true, true, false])

@@ -1,4 +1,6 @@
-/** What the core remembers about a peer: how far this replica is behind it, and when to compare again. */
+/**
+ * The state kept per peer: how far this replica lags behind it, and when to compare digests next.
+ */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 
@@ -40,7 +42,7 @@ function newPeer(): Peer {
 }
 
 describe('core: a peer', () => {
-  it('is compared soon after a difference, and less and less often while differences go on', () => {
+  it('is compared soon after a difference, with exponential backoff while differences persist', () => {
     const peer = newPeer()
     const waits = [equal, underWay, underWay, underWay, underWay, underWay, equal, underWay].map(
       (comparison) => {
@@ -51,13 +53,13 @@ describe('core: a peer', () => {
     assert.deepEqual(waits, [5_000, 1_000, 2_000, 4_000, 5_000, 5_000, 5_000, 1_000])
   })
 
-  it('is compared soon while it is not complete', () => {
+  it('is compared soon while it reports an incomplete map', () => {
     const peer = newPeer()
     peer.compared({ ...digest, complete: false }, equal, NOW, FILL)
     assert.equal(peer.nextIn(INTERVAL_MS), 1_000)
   })
 
-  it('is compared soon as long as settled items differ', () => {
+  it('is compared soon while the fingerprints of settled items differ', () => {
     const peer = newPeer()
     for (let i = 0; i < 5; i++) {
       peer.compared(digest, { ...underWay, settledEqual: false }, NOW, FILL)
@@ -71,7 +73,7 @@ describe('core: a peer', () => {
     assert.equal(peer.nextIn(300), 300)
   })
 
-  it('counts which of its reported changes are missing, in whatever way they arrive', () => {
+  it('counts its reported changes that are missing locally, however they arrive', () => {
     const peer = newPeer()
     const context = new Context(hash)
     const actor = 'a'.repeat(16)
@@ -84,7 +86,7 @@ describe('core: a peer', () => {
     assert.equal(peer.dotsBehind(context), 0)
   })
 
-  it('knows for how long something has been missing, even if other changes go missing', () => {
+  it('tracks since when the oldest missing change has been missing', () => {
     const peer = newPeer()
     const context = new Context(hash)
     const actor = 'a'.repeat(16)
@@ -102,7 +104,7 @@ describe('core: a peer', () => {
     assert.equal(peer.behindSince(context), undefined)
   })
 
-  it('is searched when settled items differ twice, and a postponed session does not count', () => {
+  it('triggers range reconciliation when settled items differ twice, not counting a postponed session', () => {
     const peer = newPeer()
     const compare = (mono: number): string => {
       const comparison = { ...underWay, settledEqual: false }
@@ -115,7 +117,7 @@ describe('core: a peer', () => {
     assert.equal(compare(3_000), 'settled')
   })
 
-  it('is not searched while it is filling, but is when it makes no progress', () => {
+  it('triggers no range reconciliation during a bulk sync, unless the sync stalls', () => {
     const peer = newPeer()
     let mono = 0
     const rangesWhen = (behind: number): string => {
@@ -137,7 +139,7 @@ describe('core: a peer', () => {
     assert.equal(rangesWhen(3 * FILL), 'settled')
   })
 
-  it('has not sent everything while it has reported only a part of its context', () => {
+  it('does not count as fully pulled while it has reported only part of its causal context', () => {
     const peer = newPeer()
     const context = new Context(hash)
     const actor = 'a'.repeat(16)
@@ -150,7 +152,7 @@ describe('core: a peer', () => {
     assert.equal(peer.hasGivenAll(context), true)
   })
 
-  it('may have something from the first difference until it reports, or until the wait is over', () => {
+  it('counts as ahead from the first difference until it reports its changes, or until a timeout', () => {
     const peer = newPeer()
     const context = new Context(hash)
     peer.compared(digest, equal, { ...NOW, mono: 0 }, FILL)
@@ -165,7 +167,7 @@ describe('core: a peer', () => {
     assert.equal(peer.hasMore(context), false)
   })
 
-  it('lacks nothing if the contexts are equal', () => {
+  it('has no missing dots once the causal contexts are equal', () => {
     const peer = newPeer()
     peer.noteMissing(new Map([['a'.repeat(16), [3, 7]]]), new Context(hash), { mono: 0 })
     peer.compared(digest, equal, NOW, FILL)

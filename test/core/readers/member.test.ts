@@ -1,4 +1,4 @@
-/** What a member does for its readers, and what they cannot do to it: L5. */
+/** How a member serves its readers, and how it is protected from them (L5). */
 import assert from 'node:assert/strict'
 import { Answerer } from '../../../src/core/anti-entropy/answerer.ts'
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
@@ -61,7 +61,7 @@ function sent(effects: readonly CoreEffect[]): string[] {
 }
 
 describe('a member with readers', () => {
-  it('gossips to them also without a peer, and lists them apart from its peers', () => {
+  it('gossips to readers even without peers, and lists them separately from peers', () => {
     const fleet = new Shops({ nodes: 1 })
     fleet.run(fleet.hub, 'SET k v')
     assert.equal(fleet.read(fleet.shop, 'k'), 'v')
@@ -82,7 +82,7 @@ describe('a member with readers', () => {
     assert.equal(fleet.read(fleet.shop, 'k'), 'v')
   })
 
-  it('frees expired keys without them, and counts none as a copy', () => {
+  it('does not wait for readers in garbage collection, and counts none as a replica', () => {
     const fleet = new Shops({ nodes: 1, readers: 2 })
     const { hub } = fleet
     fleet.run(hub, 'SET k v PX 1000')
@@ -96,7 +96,7 @@ describe('a member with readers', () => {
     assert.equal(fleet.answer(hub, drain).result.outcome, 'no-peer')
   })
 
-  it('names the readers that lack something', () => {
+  it('reports which readers are behind or unresponsive', () => {
     const fleet = new Shops({ nodes: 1, readers: 3 })
     const [, full, stopped] = fleet.readers
     full!.live.replica.memory.set({ writes: 1, peers: 1 })
@@ -115,7 +115,7 @@ describe('a member with readers', () => {
     )
   })
 
-  it('ends only the link of a reader that calls it a duplicate, sends nonsense, or stays silent', () => {
+  it('only disconnects a reader that reports a duplicate identity, sends garbage, or sends no hello', () => {
     const member = new Member(0)
     member.link('a')
     member.link('b')
@@ -130,7 +130,7 @@ describe('a member with readers', () => {
     assert.deepEqual(ends, ['disconnect a', 'disconnect b', 'disconnect c'])
   })
 
-  it('serves the pulls of peers first, and those of readers in turn', () => {
+  it('serves the pulls of peers first, and those of readers round-robin', () => {
     const member = new Member(100)
     for (const peer of ['a', 'b']) {
       member.link(peer)
@@ -143,7 +143,7 @@ describe('a member with readers', () => {
     assert.deepEqual(new Set(chunks), new Set(['chunk peer']))
   })
 
-  it('answers a flood of requests only now and then, and others at once', () => {
+  it('rate-limits a reader that floods it with pulls, and answers others immediately', () => {
     const member = new Member(100)
     for (const peer of ['flood', 'calm']) member.link(peer)
     const answers = Array.from({ length: 200 }).flatMap(() => [
@@ -154,7 +154,7 @@ describe('a member with readers', () => {
     assert.ok(sent(member.say('calm', 'pullRequest', PULL)).includes('pullOpen calm'))
   })
 
-  it('ends the oldest of very many pulls when it has had its turn', () => {
+  it('ends the oldest pull after its time slice to admit a new one', () => {
     const member = new Member(300)
     const ask = (peer: string): string[] => {
       member.link(peer)
@@ -166,7 +166,7 @@ describe('a member with readers', () => {
     assert.deepEqual(ask('late').slice(0, 2), ['sessionEnd r0', 'pullOpen late'])
   })
 
-  it('does nothing for 1,000 idle readers at an event or a commit', () => {
+  it('does no per-reader work for 1,000 idle readers on a tick or a commit', () => {
     const member = new Member(3)
     for (let at = 0; at < 1_000; at++) {
       member.link(`r${at}`)

@@ -25,7 +25,7 @@ describe('a reader', () => {
     assert.equal(fleet.completeness(shop), 'complete')
   })
 
-  it('says how old its data is while it is offline, also after a restart', () => {
+  it('reports the age of its data while offline, also after a restart', () => {
     const fleet = new Shops()
     const { wall } = fleet.now(fleet.shop)
     fleet.move(fleet.shop, undefined)
@@ -38,7 +38,7 @@ describe('a reader', () => {
     )
   })
 
-  it('refuses writes, and drains at once', () => {
+  it('rejects writes, and drains immediately', () => {
     const fleet = new Shops()
     fleet.run(fleet.shop, 'SET k v')
     const [{ outcome } = assert.fail()] = fleet.effectsOf(fleet.shop, 'commanded')
@@ -49,7 +49,7 @@ describe('a reader', () => {
     assert.deepEqual([result.outcome, fleet.time], ['stored', before])
   })
 
-  it('makes no dot when it is full of tombstones, or an operator refuses removals (L6)', () => {
+  it('never writes, even when full of tombstones or when an operator refuses removals (L6)', () => {
     const fleet = new Shops()
     const { hub, shop } = fleet
     fleet.run(hub, 'INCRBY n 1', 'DEL n', 'SET fixed v PX 1000')
@@ -63,7 +63,7 @@ describe('a reader', () => {
     assert.equal(shop.live.actor, undefined)
   })
 
-  it('waits for a token, also if gossip loses the write', () => {
+  it('can await a write, even if gossip loses it', () => {
     const fleet = new Shops()
     fleet.faults.gossipLoss = 1
     fleet.run(fleet.hub, 'SET k v')
@@ -72,7 +72,7 @@ describe('a reader', () => {
     assert.equal(fleet.read(fleet.shop, 'k'), 'v')
   })
 
-  it('keeps what it has at a member that is behind, and is complete again when that has caught up', () => {
+  it('keeps its newer data on a lagging member, and is complete again once that member catches up', () => {
     const fleet = new Shops()
     const { hub, shop } = fleet
     const other = fleet.nodes[1]!
@@ -110,7 +110,7 @@ describe('a reader', () => {
       return fleet
     }
 
-    it('never shows the key again, and ends equal', () => {
+    it('never shows the expired key again, and converges', () => {
       for (const logs of ['kept', 'lost']) {
         const fleet = expiredWhileOffline()
         const { hub, shop } = fleet
@@ -122,7 +122,7 @@ describe('a reader', () => {
       }
     })
 
-    it('drops the record if the members show the values without it', () => {
+    it('drops the expiry record if the members keep the values without it', () => {
       const fleet = new Shops({ nodes: 1 })
       const { hub, shop } = fleet
       fleet.run(hub, 'HSET h a 1', 'PEXPIRE h 9000000')
@@ -152,7 +152,7 @@ describe('a reader', () => {
       return divergence && { ahead: divergence.changesAhead, missing: divergence.itemsMissing }
     }
 
-    it('says so after ten minutes, and so does its member', () => {
+    it('reports the divergence after ten minutes, and so does its member', () => {
       const fleet = restored()
       const ask = { type: 'readersConverged', withinMs: 5_000 } as const
       fleet.pass(5 * MINUTE_MS)
@@ -167,7 +167,7 @@ describe('a reader', () => {
       assert.deepEqual(codes.filter(Boolean), ['DIVERGED'])
     })
 
-    it('is cured by a resync, which first hands over what it drops', () => {
+    it('recovers by a resync, which first saves the items that it drops', () => {
       const fleet = restored()
       const { hub, shop } = fleet
       fleet.pass(12 * MINUTE_MS)
@@ -189,7 +189,7 @@ describe('a reader', () => {
       assert.ok(holdTheSame(shop, hub) && shop.live.lossAt === 0)
     })
 
-    it('notices that it has lost items, and gets them back', () => {
+    it('detects lost items, and recovers them by a resync', () => {
       const fleet = new Shops()
       fleet.fill(300)
       loseItems(fleet.shop)
@@ -199,7 +199,7 @@ describe('a reader', () => {
       assert.equal(fleet.answer(fleet.shop, RESYNC).result.itemsReceived, 300)
     })
 
-    it('drops nothing without a complete member, or if that cannot be saved', () => {
+    it('drops nothing in a resync without a complete member, or if saving fails', () => {
       const fleet = restored()
       const { hub, shop } = fleet
       fleet.pass(MINUTE_MS)

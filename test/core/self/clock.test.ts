@@ -1,4 +1,4 @@
-/** When a wall clock is doubted, and for how long (R12). */
+/** When the wall clock is untrusted, and for how long (R12). */
 import assert from 'node:assert/strict'
 import { ClockMonitor } from '../../../src/core/self/clock.ts'
 
@@ -15,15 +15,15 @@ function after(ms: number, drift = 0): { wall: number; mono: number } {
   return { wall: START.wall + ms + drift, mono: ms }
 }
 
-describe('core: clock', () => {
-  it('is doubted from the start until a peer agrees', () => {
+describe('core: the wall clock', () => {
+  it('is untrusted after a start until a peer agrees with it', () => {
     const watch = watchOf()
     assert.ok(watch.state(after(HOUR)).doubt)
     watch.peerClock('a', SKEW)
     assert.ok(!watch.state(after(HOUR)).doubt)
   })
 
-  it('is doubted when its small errors add up to the skew, however slowly', () => {
+  it('is untrusted once its accumulated drift exceeds the skew, however slowly', () => {
     const watch = watchOf()
     watch.peerClock('a', 0)
     const step = SKEW / 10
@@ -35,7 +35,7 @@ describe('core: clock', () => {
     assert.match(reason ?? '', /moved by 6 s/)
   })
 
-  it('is not doubted when its errors cancel out', () => {
+  it('stays trusted when its drift cancels out', () => {
     const watch = watchOf()
     watch.peerClock('a', 0)
     for (let i = 1; i <= 100; i++) watch.observe(after(i * HOUR, i % 2 === 0 ? SKEW : -SKEW))
@@ -54,7 +54,7 @@ describe('core: clock', () => {
     assert.ok(!watch.state(after(4)).doubt)
   })
 
-  it('needs the agreement of more than half of the peers that reported theirs', () => {
+  it('is untrusted when more than half of the reporting peers disagree', () => {
     const watch = watchOf()
     watch.peerClock('a', 0)
     watch.peerClock('b', HOUR)
@@ -71,12 +71,12 @@ describe('core: clock', () => {
     assert.ok(isolated.state(after(24 * HOUR)).doubt)
   })
 
-  it('gives the reason when it is earlier than the store', () => {
+  it('reports the reason when it is behind the latest commit', () => {
     const watch = watchOf({ committedAt: START.wall + SKEW + 1 })
     assert.match(watch.state(after(0)).reason ?? '', /earlier than the latest commit/)
   })
 
-  it('has no objection before the first comparison, and has one when peers have another time', () => {
+  it('raises an objection only on evidence: disagreeing peers, a jump, or a later commit', () => {
     const watch = watchOf()
     assert.equal(watch.objection(after(HOUR)), undefined)
     watch.peerClock('a', 2 * HOUR)
@@ -89,14 +89,14 @@ describe('core: clock', () => {
     assert.match(behindStore.objection(after(0)) ?? '', /earlier than the latest commit/)
   })
 
-  it('causes no objection after the sleep of a machine without peers', () => {
+  it('raises no objection after a suspend of a machine without peers', () => {
     const alone = watchOf({ configured: false })
     assert.ok(alone.observe(after(1, 8 * HOUR)))
     assert.ok(alone.state(after(1, 8 * HOUR)).doubt)
     assert.equal(alone.objection(after(1, 8 * HOUR)), undefined)
   })
 
-  it('tells even a short sleep from a clock that runs slightly fast', () => {
+  it('distinguishes even a short suspend from slight drift', () => {
     const watch = watchOf()
     assert.ok(!watch.observe(after(HOUR, 999)))
     assert.ok(watch.hasSlept(after(HOUR, 2_000)))

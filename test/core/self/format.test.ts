@@ -73,7 +73,7 @@ describe('the switch to format 2', () => {
     })
   }
 
-  it('waits for an old member that is absent, but not for one that has offered', () => {
+  it('waits for an absent old member, but not for an absent one that supports format 2', () => {
     const fleet = oldFleet(3)
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     upgrade(fleet, c)
@@ -109,7 +109,7 @@ describe('the switch to format 2', () => {
     assert.deepEqual([a.live.replica.size, b.live.replica.size], [0, 0])
   })
 
-  it('is taken back by a seed with a new disk when its old fleet finds it', () => {
+  it('is reverted by a seed node with a new disk when its format 1 fleet reconnects', () => {
     const fleet = new RedisFleet({ seed: 1, nodes: 2, isOld: true, hold: 3_600_000 })
     const [seed, old] = fleet.nodes as [SimNode, SimNode]
     seed.format = 2
@@ -130,7 +130,7 @@ describe('the switch to format 2', () => {
   })
 
   for (const [type, write] of Object.entries(NEW_TYPES)) {
-    it(`is needed for ${type}, whose refusal names the old member`, () => {
+    it(`is required for ${type}, and the error names the old member`, () => {
       const fleet = oldFleet(2)
       const [a, old] = fleet.nodes as [SimNode, SimNode]
       const refusals: string[] = []
@@ -155,7 +155,7 @@ describe('the switch to format 2', () => {
       assert.equal(old.live.replica.keys, 1)
     })
 
-    it(`keeps a seed with ${type} apart from its old fleet, until that is upgraded`, () => {
+    it(`keeps a seed node with ${type} apart from its format 1 fleet until the fleet is upgraded`, () => {
       const fleet = new RedisFleet({ seed: 1, nodes: 2, isOld: true, hold: 3_600_000 })
       const [seed, old] = fleet.nodes as [SimNode, SimNode]
       seed.format = 2
@@ -177,7 +177,7 @@ describe('the switch to format 2', () => {
     })
   }
 
-  it('is not taken back by a setting once a peer has followed', () => {
+  it('cannot be reverted by a setting once a peer has switched too', () => {
     const fleet = oldFleet(2)
     const [a] = fleet.nodes as [SimNode]
     for (const node of fleet.nodes) upgrade(fleet, node)

@@ -8,7 +8,7 @@ const theirs = 'a'.repeat(8) + '\x08'.repeat(8)
 const NOW = 1_000
 
 describe('a store that was rolled back', () => {
-  it('is noticed once, because a peer has mutations of earlier runs', () => {
+  it('is detected once, when a peer has writes from earlier runs of this daemon', () => {
     const watch = new RollbackDetector(OWN)
     const lacked = new Map([
       [ours('a'), [3, 5]],
@@ -21,7 +21,7 @@ describe('a store that was rolled back', () => {
     assert.deepEqual(watch.found, { at: NOW, dots: 4 })
   })
 
-  it('is not reported because of writes of others, nor of this run', () => {
+  it('is not inferred from writes of other daemons or of the current run', () => {
     const watch = new RollbackDetector(OWN)
     assert.equal(watch.detect(new Map([[theirs, [1, 9]]]), undefined, NOW), false)
     assert.equal(watch.detect(new Map([[ours('c'), [1, 2]]]), ours('c'), NOW), false)

@@ -1,4 +1,6 @@
-/** What a replica says about its freshness after its machine has slept. Monotonic time does not count the sleep. */
+/**
+ * The freshness that a replica reports after a system suspend, which monotonic time does not count.
+ */
 import assert from 'node:assert/strict'
 import type { CoreEffect } from '../../../src/core/events.ts'
 import { binary, Fleet } from '../../support/fleet.ts'
@@ -9,7 +11,7 @@ const STALE_MS = 60_000
 
 type Freshness = Extract<CoreEffect, { type: 'freshness' }>
 
-describe('a replica whose machine has slept', () => {
+describe('a replica after a system suspend', () => {
   let fleet: Fleet
   let answers: Map<number, Freshness>
   let a: SimNode
@@ -53,7 +55,7 @@ describe('a replica whose machine has slept', () => {
     node.wakes(fleet.time)
   }
 
-  it('is complete as of the time before, and asks its peers before it calls anything fresh', () => {
+  it('is complete only as of before the suspend, and not fresh until it has contacted its peers', () => {
     assert.notEqual(ageAt(b), 'late')
     // Nobody else can tell in the meantime.
     fleet.stop(a)

@@ -1,4 +1,4 @@
-/** Dots far beyond those that are known of their actor are not believed at once (R15). */
+/** Dots far beyond the known counter of their actor are not accepted immediately (R15). */
 import assert from 'node:assert/strict'
 import { Context } from '../../../src/core/dots/context.ts'
 import { FAR_DOTS, FAR_HOLD_MS, FarRanges } from '../../../src/core/trust/far-ranges.ts'
@@ -6,17 +6,17 @@ import { hash } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
 import { A, agree, fleetOf, putKeys } from '../../support/wary-fleet.ts'
 
-describe('far ranges (R15)', () => {
+describe('the guard against implausible dot ranges (R15)', () => {
   const range = (from: number, to: number) => ({ actor: A, from, to })
 
-  it('believes what is near', () => {
+  it('accepts a range near the known counter', () => {
     const far = new FarRanges()
     const near = range(1, FAR_DOTS)
     assert.equal(far.judge(near, 0, 'p', 0).range, near)
     assert.equal(far.doubted(new Context(hash)), 0)
   })
 
-  it('refuses a far range as a whole, even the part that is known by now', () => {
+  it('rejects a far range as a whole, including its plausible part', () => {
     const far = new FarRanges()
     assert.deepEqual(far.judge(range(1, 2 ** 40), 0, 'p', 0), { range: undefined, overdue: false })
     assert.equal(far.judge(range(1, 2 ** 40), 7, 'p', 0).range, undefined)
@@ -28,7 +28,7 @@ describe('far ranges (R15)', () => {
     assert.equal(far.doubted(context), 0)
   })
 
-  it('believes a second peer that reports as much, but not the first one twice', () => {
+  it('accepts a far range that a second peer confirms, but not a repeat from the first', () => {
     const far = new FarRanges()
     far.judge(range(1, 2 ** 30), 0, 'p', 0)
     assert.equal(far.judge(range(1, 2 ** 30), 0, 'p', 1).range, undefined)
@@ -36,7 +36,7 @@ describe('far ranges (R15)', () => {
     assert.equal(far.judge(range(1, 2 ** 40), 0, 'q', 3).range, undefined, 'that is more')
   })
 
-  it('believes after some time, and reports it', () => {
+  it('accepts a far range after a timeout, and flags it as overdue', () => {
     const far = new FarRanges()
     far.judge(range(1, 2 ** 30), 0, 'p', 0)
     assert.equal(far.judge(range(1, 2 ** 30), 0, 'p', FAR_HOLD_MS - 1).range, undefined)
@@ -47,7 +47,7 @@ describe('far ranges (R15)', () => {
   })
 })
 
-describe('a context with a flipped bit (R15)', function () {
+describe('a causal context with a flipped bit (R15)', function () {
   this.timeout(120_000)
 
   it('does not hide the next writes of its actor', () => {

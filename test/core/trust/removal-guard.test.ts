@@ -21,7 +21,7 @@ describe('removal guard (R13)', () => {
     return { guard: new RemovalGuard(replica, { removalsMax, removalHold: 6 * HOUR_MS }, 0), items }
   }
 
-  it('allows the limit within an hour, and holds the next removal', () => {
+  it('allows removals up to the hourly limit, and holds back the rest', () => {
     const { guard, items } = guardOf(20, 10)
     for (const [i, one] of items.entries()) {
       assert.equal(guard.judge(claim('p', [one]), i * 1000), i < 10 ? 'fits' : 'hold', `${i}`)
@@ -31,7 +31,7 @@ describe('removal guard (R13)', () => {
     assert.equal(guard.judge(claim('p', [items[15]!]), HOUR_MS + 1), 'fits')
   })
 
-  it('counts over a sliding hour, not by the hours of the clock', () => {
+  it('counts over a sliding window of an hour', () => {
     const { guard, items } = guardOf(20, 10)
     const at = (i: number): number => i * 10 * 60_000
     for (let i = 0; i < 20; i++) {
@@ -40,7 +40,7 @@ describe('removal guard (R13)', () => {
     assert.equal(guardOf(1, 0).guard.judge(claim('p', [item(1)]), 0), 'hold')
   })
 
-  it('allows a hundredth of many keys', () => {
+  it('allows the removal of 1% of the keys of a large map', () => {
     const { guard, items } = guardOf(1000, 0)
     const verdicts = items.slice(0, 20).map((one) => guard.judge(claim('p', [one]), 0))
     assert.deepEqual(
@@ -49,7 +49,7 @@ describe('removal guard (R13)', () => {
     )
   })
 
-  it('believes a second peer, but not the first one twice', () => {
+  it('accepts a removal that a second peer confirms, but not a repeat from the first', () => {
     const { guard, items } = guardOf(1, 0)
     const [one] = items as [Item]
     assert.equal(guard.judge(claim('p', [one]), 0), 'hold')
@@ -57,7 +57,7 @@ describe('removal guard (R13)', () => {
     assert.equal(guard.judge(claim('q', [one]), 2), 'confirmed')
   })
 
-  it('does not believe two peers if one has only heard of it', () => {
+  it('does not count a second-hand report as a confirmation', () => {
     const { guard, items } = guardOf(1, 0)
     const [one] = items as [Item]
     assert.equal(guard.judge(claim('p', [one]), 0), 'hold')
@@ -68,7 +68,7 @@ describe('removal guard (R13)', () => {
     assert.equal(guard.judge(claim('r', [one]), 5), 'confirmed')
   })
 
-  it('believes two peers, even if one reports more', () => {
+  it('accepts only the removals that both peers report', () => {
     const { guard, items } = guardOf(2, 0)
     const [one, two] = items as [Item, Item]
     assert.equal(guard.judge(claim('p', [one, two]), 0), 'hold')
@@ -76,14 +76,14 @@ describe('removal guard (R13)', () => {
     assert.deepEqual(guard.heldBack()[0]!.items, [two])
   })
 
-  it('does not combine two peers that speak of different values', () => {
+  it('does not combine reports about different values of a key', () => {
     const { guard, items } = guardOf(1, 0)
     const [one] = items as [Item]
     assert.equal(guard.judge(claim('p', [one]), 0), 'hold')
     assert.equal(guard.judge(claim('q', [item(9, one.key)]), 1), 'hold')
   })
 
-  it('holds nothing forever', () => {
+  it('releases a held removal after the hold timeout', () => {
     const { guard, items } = guardOf(1, 0)
     const [one] = items as [Item]
     assert.equal(guard.judge(claim('p', [one]), 0), 'hold')
@@ -106,7 +106,7 @@ describe('removal guard (R13)', () => {
     assert.deepEqual([guard.keys, guard.size], [2, 2])
   })
 
-  it('returns what it held when somebody decides', () => {
+  it('hands over the held removals when an operator approves or refuses them', () => {
     const { guard, items } = guardOf(2, 0)
     for (const one of items) guard.judge(claim('p', [one]), 0)
     assert.deepEqual(

@@ -17,10 +17,10 @@ function holdMost(fleet: Fleet, holder: SimNode, loser: SimNode): void {
   assert.equal(holder.live.doubts().removals, 594)
 }
 
-describe('a replica that lost its items without knowing it (R13)', function () {
+describe('a replica that silently lost its items (R13)', function () {
   this.timeout(120_000)
 
-  it('empties no other: its removals are held back', () => {
+  it('does not empty its peers: they hold back its removals', () => {
     const fleet = fleetOf(3)
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()
@@ -34,7 +34,7 @@ describe('a replica that lost its items without knowing it (R13)', function () {
     assert.ok((a.live.counters()['removalsHeldBack'] ?? 0) > 0)
   })
 
-  it('not even through a peer that got the items from it', () => {
+  it('does not empty a peer through an intermediary either', () => {
     const fleet = fleetOf(3)
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()
@@ -55,7 +55,7 @@ describe('a replica that lost its items without knowing it (R13)', function () {
     assert.equal(a.live.doubts().removals, 20)
   })
 
-  it('and removes no value of a key with two values', () => {
+  it('removes neither sibling of a key with two values', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -103,7 +103,7 @@ describe('a replica that lost its items without knowing it (R13)', function () {
     assert.equal(b.live.counters()['removalsHeldBack'], undefined)
   })
 
-  it('when approved, the removals happen in steps, so that no commit takes long', () => {
+  it('when its removals are approved, they are applied over several commits', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     const sizes: number[] = []
@@ -120,7 +120,7 @@ describe('a replica that lost its items without knowing it (R13)', function () {
     assert.equal(a.live.doubts().removals, 0)
   })
 
-  it('when refused, it gets the items again', () => {
+  it('when its removals are refused, it gets the items back', () => {
     const fleet = fleetOf(3)
     const [a, , c] = fleet.nodes as [SimNode, SimNode, SimNode]
     holdMost(fleet, a, c)
@@ -132,7 +132,7 @@ describe('a replica that lost its items without knowing it (R13)', function () {
     }
   })
 
-  it('when refused, nothing returns that was deleted meanwhile', () => {
+  it('when its removals are refused, a key deleted meanwhile stays deleted', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -149,7 +149,7 @@ describe('a replica that lost its items without knowing it (R13)', function () {
     )
   })
 
-  it('when approved, it is believed', () => {
+  it('when its removals are approved, the peer applies them', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -163,10 +163,10 @@ describe('a replica that lost its items without knowing it (R13)', function () {
   })
 })
 
-describe('deletes that a peer remembers', function () {
+describe('real deletes that a replica has missed', function () {
   this.timeout(120_000)
 
-  it('are never held back, however many', () => {
+  it('are never held back while they are in the removal log of a peer', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -203,14 +203,14 @@ describe('deletes that a peer remembers', function () {
     return { fleet, c }
   }
 
-  it('also work when all have forgotten them: as many as there were missed mutations', () => {
+  it('are applied without a removal log, up to the number of missed mutations', () => {
     const { fleet, c } = awayWhileDeleted(50)
     assert.ok(agree(fleet), stateOf(c))
     assert.equal(c.live.replica.keys, 0)
     assert.equal(c.live.counters()['removalsHeldBack'], undefined)
   })
 
-  it('but not one more: a peer that lost the rest is not believed', () => {
+  it('do not let a peer that lost its items remove any more keys', () => {
     const { fleet, c } = awayWhileDeleted(50, 30)
     assert.ok(agree(fleet))
     loseItems(fleet.nodes[0]!)
@@ -219,7 +219,7 @@ describe('deletes that a peer remembers', function () {
     assert.equal(c.live.doubts().removals, 20)
   })
 
-  it('and none for the time before a new daemon joined', () => {
+  it('do not include the mutations from before a new daemon joined', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.start(a)
@@ -236,7 +236,7 @@ describe('deletes that a peer remembers', function () {
 describe('removals that are held back (R13)', function () {
   this.timeout(120_000)
 
-  it('are applied when a second peer confirms them, even if they are more than one range step compares', () => {
+  it('are applied once a second peer confirms them, even if they exceed one range reconciliation', () => {
     const fleet = fleetOf(3, 0, { ...SIZES, compared: 1 })
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()

@@ -36,14 +36,14 @@ function varint(value: bigint): number[] {
 }
 
 describe('64-bit fields of messages', () => {
-  it('are all found', () => {
+  it('are all covered by this test', () => {
     assert.equal(FIELDS.length, PROTO.replaceAll(/\/\/.*/g, '').match(/(?:int|fixed)64 /g)!.length)
   })
 
   for (const { message, type, name, tag, isNumber } of FIELDS) {
     // The counters write this one by hand.
     if (message === 'Shard' && name === 'sum') continue
-    it(`${message}.${name} keeps every boundary`, () => {
+    it(`${message}.${name} round-trips every boundary value`, () => {
       assert.equal(type, 'uint64')
       const codec = (messages as unknown as Record<string, Codec>)[message]!
       for (const big of boundaries(isNumber ? 53 : 64)) {
@@ -55,7 +55,7 @@ describe('64-bit fields of messages', () => {
     })
   }
 
-  it('of a counter keep every boundary', () => {
+  it('of a counter shard round-trip every boundary value', () => {
     const actor = 'a'.repeat(16)
     for (const sum of boundaries(63).flatMap((big) => [big, -big - 1n])) {
       const at = Math.min(Math.abs(Number(sum)), Number.MAX_SAFE_INTEGER)

@@ -1,6 +1,6 @@
 /**
- * Data from the network: valid messages arrive unchanged, and everything else is refused or does no harm. No bytes make the
- * decoders or the engine throw, and none of them break what is always true of a replica (R16).
+ * Network input: valid messages round-trip, and all others are rejected or harmless. No bytes make
+ * the decoders or the engine throw, or break an invariant of the replica (R16).
  */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
@@ -145,7 +145,7 @@ function damaged(bytes: Uint8Array, how: Damage): Uint8Array {
   return copy
 }
 
-describe('wire', function () {
+describe('the wire format', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000 * SCALE)
 
@@ -155,12 +155,12 @@ describe('wire', function () {
     captured = capture(Infinity)
   })
 
-  it('sessions of every kind send every message, except those that end a link', () => {
+  it('the test scenario sends every message type except refused and sessionEnd', () => {
     const missing = TYPES.filter((type) => !captured.has(type))
     assert.deepEqual(missing, ['refused', 'sessionEnd'])
   })
 
-  it('a decoded message equals the original', () => {
+  it('every message round-trips byte for byte', () => {
     for (const { bytes } of captured.values()) {
       const message = decodeLink(bytes)
       if (typeof message === 'string') assert.fail(message)
@@ -168,7 +168,7 @@ describe('wire', function () {
     }
   })
 
-  it('an unknown type is for later versions, and no bytes make the decoder throw', () => {
+  it('an unknown type decodes as unknown, and no bytes make a decoder throw', () => {
     assert.equal(decodeLink(Uint8Array.of(100, 1, 2, 3)), 'unknown')
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
@@ -181,7 +181,7 @@ describe('wire', function () {
   })
 
   for (const type of TYPES) {
-    it(`a damaged ${type} is refused or does no harm, at the very moment at which it is waited for`, () => {
+    it(`a corrupt ${type} is rejected or harmless, when the receiver expects that message`, () => {
       const { bytes, replay } = withPartings(captured).get(type)!
       // Several damaged messages for one fleet: most close its connection, and the next must not throw either.
       let { fleet, to, from } = replay()
@@ -202,7 +202,7 @@ describe('wire', function () {
   }
 
   for (const type of EVERY_BIT ? TYPES : []) {
-    it(`a ${type} with any one bit flipped is refused or does no harm, at that moment`, function () {
+    it(`a ${type} with any single bit flipped is rejected or harmless`, function () {
       this.timeout(0)
       const { bytes, replay } = withPartings(capture(EVERY_BIT_BYTES_MAX)).get(type)!
       for (let bit = 0; bit < bytes.length * 8; bit++) {
@@ -214,7 +214,7 @@ describe('wire', function () {
     })
   }
 
-  it('a damaged broadcast is refused as a whole, or does no harm', () => {
+  it('a corrupt gossip payload is rejected as a whole, or harmless', () => {
     const fleet = new Fleet({ seed: 1, nodes: 1 })
     const [node] = fleet.nodes
     fleet.startAll()
