@@ -27,7 +27,7 @@ async function repliesTo(client: WireClient, line: string): Promise<string[]> {
   return replies
 }
 
-describe('administration of redis-server and of a daemon', function () {
+describe('administration commands, compared with redis-server', function () {
   this.timeout(60_000)
   const world = new RedisWorld()
   let sockets: string[] = []
@@ -44,7 +44,7 @@ describe('administration of redis-server and of a daemon', function () {
     assert.deepEqual(ours, theirs)
   }
 
-  it('has the same replies and messages', () =>
+  it('give the same replies and messages', () =>
     compare(async (where) => {
       const [client, listener] = [world.client(where), world.client(where)]
       await listener.all(commandsOf('PSUBSCRIBE *; SSUBSCRIBE room'))
@@ -56,7 +56,7 @@ describe('administration of redis-server and of a daemon', function () {
       return told
     }))
 
-  it('lists and kills the same clients', () =>
+  it('list and kill the same clients', () =>
     compare(async (where) => {
       const [caller, other, subscriber] = [0, 1, 2].map(() => world.client(where))
       await subscriber!.all(commandsOf('CLIENT SETNAME listener; SSUBSCRIBE a'))
@@ -72,7 +72,7 @@ describe('administration of redis-server and of a daemon', function () {
       return told
     }))
 
-  it('keeps the same words in the slow log', () =>
+  it('record the same arguments in the slow log', () =>
     compare(async (where) => {
       const client = world.client(where)
       await client.say('CLIENT SETNAME shop')
@@ -89,7 +89,7 @@ describe('administration of redis-server and of a daemon', function () {
 describe('the statistics of Redis commands', () => {
   const redis = MemoryRedis.forEachTest()
 
-  it('count the wait for the disk as latency, and keep no password', async () => {
+  it('include the disk wait in latency, and redact passwords', async () => {
     const client = redis.client()
     redis.holdDisk()
     await client.say('SET k 1')
@@ -109,7 +109,7 @@ describe('the statistics of Redis commands', () => {
     assert.match(await client.say('SLOWLOG GET 1'), /\*\["auth" "\(redacted\)"\]/)
   })
 
-  it('name at most 100 refused commands', async () => {
+  it('list at most 100 rejected commands by name', async () => {
     await redis.client().say(Array.from({ length: 150 }, (_, at) => `X${at}`).join('; '))
     const { all } = redis.serverState.refusals
     assert.deepEqual([all.length, all.at(-1)!.command, all.at(-1)!.count], [101, '(others)', 50])

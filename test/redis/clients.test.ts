@@ -16,11 +16,11 @@ import { RedisWorld } from '../support/redis.ts'
 
 const run = promisify(execFile)
 
-describe('clients of Redis', () => {
+describe('Redis client libraries', () => {
   const world = new RedisWorld()
   after(() => world.end())
 
-  it('can do what the manual shows', async () => {
+  it('the example in the manual runs', async () => {
     const { socket } = await world.start()
     const page = readFileSync(path.join(PROJECT_ROOT, 'docs/redis.md'), 'utf8')
     const [, example = ''] = /^```js\n(.*?)^```$/ms.exec(page) ?? []
@@ -100,7 +100,7 @@ describe('clients of Redis', () => {
     await Promise.all([listener.quit(), publisher.close(), other.close()])
   })
 
-  it('sessions of Express are kept', async () => {
+  it('an Express session store saves, lists and destroys sessions', async () => {
     const { socket } = await world.start()
     const client = createClient({ socket: { path: socket, tls: false } })
     await client.connect()
@@ -116,7 +116,7 @@ describe('clients of Redis', () => {
     await client.close()
   })
 
-  it('keyv keeps values with a TTL, and clears what is its own', async () => {
+  it('keyv stores values with a TTL, and clears its namespace', async () => {
     const { socket } = await world.start()
     const keyv = new Keyv(new KeyvRedis({ socket: { path: socket, tls: false } }), {
       namespace: 'cache',
@@ -129,7 +129,7 @@ describe('clients of Redis', () => {
     await keyv.disconnect()
   })
 
-  it('the adapter of socket.io reaches the servers on other machines', async () => {
+  it('the socket.io adapter delivers events between two servers', async () => {
     const { socket } = await world.start()
     const clients = Array.from({ length: 4 }, () => new Redis(socket))
     const serverOf = (at: number) => {

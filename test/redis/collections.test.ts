@@ -5,7 +5,7 @@ import { describeAsInRedis, dialogues, WRONG_TYPE } from '../support/redis-dialo
 import { MemoryRedis } from '../support/redis-memory.ts'
 
 describeAsInRedis('hashes', {
-  'count the fields that are new or deleted, and end with the last one': `
+  'return the number of added or deleted fields, and are deleted with their last field': `
     HSET h f 1 g 2         :2   hset h
     HSET h g 3 i 4         :1   hset h
     HMSET h i 5            +OK  hset h
@@ -23,18 +23,18 @@ describeAsInRedis('hashes', {
     HSTRLEN h f; HSTRLEN h x  :3; :0
     HLEN h; HLEN none         :2; :0
     HKEYS h; HVALS h          *["f" "g"]; *["one" "two"]`,
-  'count in a field that is a number': `
+  'increment a numeric field': `
     HSET h text x                    :1  hset h
     HINCRBY h n 5                    :5  hincrby h
     HINCRBY h text 1                 -ERR hash value is not an integer
     HINCRBY h n 9223372036854775807  -ERR increment or decrement would overflow`,
-  'are no sets': `
+  'reply WRONGTYPE to hash commands on a set': `
     SADD s m       :1
     HGET s m       ${WRONG_TYPE}
     HLEN s         ${WRONG_TYPE}
     HSCAN s 0      ${WRONG_TYPE}
     HINCRBY s m 1  ${WRONG_TYPE}`,
-  'give random fields, which repeat only with a negative count': `
+  'return random fields, which repeat only with a negative count': `
     HRANDFIELD h; HRANDFIELD h -2                $-1; *[]
     HSET h f 1                                   :1
     HRANDFIELD h; HRANDFIELD h 0                 "f"; *[]
@@ -53,7 +53,7 @@ describeAsInRedis('sets', {
     SMISMEMBER s 3 2              *[:0 :1]
     SMEMBERS s; SCARD s           *["1" "2"]; :2
     SREM s 1 2 3                  :2  srem s, del s`,
-  'are combined': `
+  'support union, intersection and difference': `
     SADD a 1 2 3; SADD b 2 3 4  :3; :3  sadd a, sadd b
     SINTER a b; SDIFF a b       *["2" "3"]; *["1"]
     SUNIONSTORE c a b           :4      sunionstore c
@@ -80,7 +80,7 @@ describeAsInRedis('sets', {
     SMOVE a b 1                       :1           srem a, sadd b
     SMOVE a b 2                       :1           srem a, del a
     SMEMBERS b                        *["1" "2"]`,
-  'give their members away': `
+  'remove and return members with SPOP': `
     SPOP s; SPOP s 1  $-1; *[]
     SADD s 1          :1   sadd s
     SPOP s 0          *[]
@@ -92,23 +92,23 @@ describeAsInRedis('sets', {
 describe('hashes and sets of Redis clients', () => {
   const redis = MemoryRedis.forEachTest()
   dialogues(redis, {
-    'show nothing when they have expired': `
+    'read as empty once expired': `
       HSET h f 1; SADD s m                 :1; :1
       PEXPIRE h 100; PEXPIRE s 100         :1; :1
       100 ms later                         (nothing)
       HGET h f; HGETALL h; HLEN h          $-1; *[]; :0
       SMEMBERS s; SCARD s; SMISMEMBER s m  *[]; :0; *[:0]
       SISMEMBER s m; SSCAN s 0             :0; *["0" *[]]`,
-    'are in the order of their bytes, also before they are on the disk': `
+    'list members in byte order, including uncommitted ones': `
       SADD s b d                                 :2
       SADD s c a; SREM s d; SMEMBERS s; SCARD s  :2; :1; *["a" "b" "c"]; :3
       MULTI; SADD s 1; SSCAN s 0; EXEC           +OK; +QUEUED; +QUEUED; *[:1 *["0" *["1" "a" "b" "c"]]]`,
-    'refuse to draw more than a million members': `
+    'reject SRANDMEMBER for more than a million members': `
       SADD s m                :1
       SRANDMEMBER s -1000001  -ERR value is out of range`,
   })
 
-  it('stay when SPOP takes some of their members', async () => {
+  it('keep the remaining members after SPOP with a count', async () => {
     const [client, listener] = [redis.client(), redis.client()]
     await listener.say(
       'CONFIG SET notify-keyspace-events KA; SADD s a b c; SUBSCRIBE __keyspace@0__:s',
@@ -119,7 +119,7 @@ describe('hashes and sets of Redis clients', () => {
     assert.equal((await listener.received()).at(-1), '*["message" "__keyspace@0__:s" "spop"]')
   })
 
-  it('can draw each member, and in each order', async () => {
+  it('can return any member, in any order, when sampled', async () => {
     const drawn = await redis.client().say('SADD s a b c; SRANDMEMBER s -200')
     assert.deepEqual(new Set(drawn.match(/[a-z]/g)), new Set('abc'))
     const pairs = Array.from({ length: 500 }, () => shuffled(['a', 'b', 'c'], 2).join(''))

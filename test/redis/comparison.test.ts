@@ -293,7 +293,7 @@ async function repliesTo(client: WireClient, script: readonly string[]): Promise
   return replies
 }
 
-describe('random commands to redis-server and to a daemon', function () {
+describe('commands, compared with redis-server', function () {
   this.timeout(120_000 * SCALE)
   const world = new RedisWorld()
   let redis: string | undefined
@@ -306,7 +306,7 @@ describe('random commands to redis-server and to a daemon', function () {
 
   for (const protocol of [2, 3]) {
     for (const script of SCRIPTS) {
-      it(`have the same answers in RESP${protocol}: ${script.join('; ').slice(0, 80)}`, async () => {
+      it(`get the same replies in RESP${protocol}: ${script.join('; ').slice(0, 80)}`, async () => {
         const { socket } = await world.start({ allowFlush: true })
         const answers = [redis!, socket].map(async (where) => {
           const client = world.client(where)
@@ -320,7 +320,7 @@ describe('random commands to redis-server and to a daemon', function () {
     }
   }
 
-  it('tell a client the events that it asks for, and no others', async () => {
+  it('emit the same keyspace events for each notify-keyspace-events flag', async () => {
     const { socket } = await world.start({ allowFlush: true })
     const pairs = [redis!, socket].map((where) => [world.client(where), world.client(where)])
     for (const letters of ['Kg', 'K$', 'Ks', 'Kh', 'Kl', 'Kz', 'Kx', 'Ks$', 'E$', 'K', 'g', '']) {
@@ -340,7 +340,7 @@ describe('random commands to redis-server and to a daemon', function () {
 
   for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
     for (const { subject, draw, batches, batchMax } of DRAWS) {
-      it(`have the same answers for ${subject} (seed ${seed})`, async () => {
+      it(`get the same replies in random sequences on ${subject} (seed ${seed})`, async () => {
         const isOld = draw === drawCommand && seed % 4 >= 2
         const { socket } = await world.start({}, { format: isOld ? 1 : 2 })
         const [theirs, ours] = [world.client(redis!), world.client(socket)]

@@ -1,4 +1,6 @@
-/** Clients that know no password, wait, leave, do not read, or are too many. */
+/**
+ * Clients that are unauthenticated, block, disconnect, stop reading, or exceed the client limit.
+ */
 import assert from 'node:assert/strict'
 import { chmodSync, existsSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { defaultConfig } from '../../src/config/config.ts'
@@ -6,11 +8,11 @@ import { until } from '../support/control.ts'
 import { within } from '../support/daemons.ts'
 import { encodeCommand, RedisWorld, shown } from '../support/redis.ts'
 
-describe('a connection of a Redis client', () => {
+describe('a Redis connection', () => {
   const world = new RedisWorld()
   after(() => world.end())
 
-  it('answers a client that has said that it sends nothing more', async () => {
+  it('answers all pending commands after the client half-closes', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     client.socket.end('SET a 1\r\nWATCH a\r\nINCR a\r\nDBSIZE\r\nGET a\r\n')
@@ -18,7 +20,7 @@ describe('a connection of a Redis client', () => {
     await client.closed()
   })
 
-  it('ends when the client has its answers and sends nothing more', async () => {
+  it('closes when an idle client half-closes', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     assert.equal(await client.say('PING'), '+PONG')
@@ -26,7 +28,7 @@ describe('a connection of a Redis client', () => {
     await until('the end of the connection', () => client.isClosed)
   })
 
-  it('asks for the password on TCP, and believes nobody much before', async () => {
+  it('requires the password on TCP, and limits request size before AUTH', async () => {
     const { server, socket } = await world.start(await world.withPassword('secret'))
     const client = world.client(server.port!)
     assert.equal(await client.say('PING'), '-NOAUTH Authentication required.')
@@ -40,7 +42,7 @@ describe('a connection of a Redis client', () => {
     assert.equal(await world.client(socket).say('PING'), '+PONG')
   })
 
-  it('takes the password with HELLO, and forgets it with RESET', async () => {
+  it('authenticates with HELLO, and logs out with RESET', async () => {
     const { server } = await world.start(await world.withPassword('secret'))
     const client = world.client(server.port!)
     assert.match(await client.say('HELLO 3 AUTH default wrong SETNAME me'), /^-WRONGPASS/)
@@ -57,7 +59,7 @@ describe('a connection of a Redis client', () => {
     assert.match(await client.say('CLIENT INFO'), / name= .* db=0 .* resp=2 /)
   })
 
-  it('is not ended because its client was once slow to read', async () => {
+  it('survives the stall timeout once a slow client has caught up', async () => {
     const { socket } = await world.start({}, { stallMs: 300 })
     const [slow, silent] = [world.client(socket), world.client(socket)]
     await slow.ask('SET', 'a', 'x'.repeat(1_000_000))
@@ -73,7 +75,7 @@ describe('a connection of a Redis client', () => {
     assert.equal(await slow.say('PING'), '+PONG')
   })
 
-  it('listens on TCP on loopback with a password alone', async () => {
+  it('over TCP requires a password and a loopback address', async () => {
     const { passwordFile } = await world.withPassword('secret')
     const listen = '/ip4/127.0.0.1/tcp/0'
     await assert.rejects(world.start({ listen }), /redis.listen needs redis.passwordFile/)
@@ -83,7 +85,7 @@ describe('a connection of a Redis client', () => {
     )
   })
 
-  it('refuses a command whose words are all too large', async () => {
+  it('rejects a command whose name exceeds the argument size limit', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     const word = Buffer.alloc(16 * 1024 * 1024 + 1)
@@ -97,7 +99,7 @@ describe('a connection of a Redis client', () => {
     assert.match(await client.say('EXEC'), /^-EXECABORT .* because of previous errors/)
   })
 
-  it('keeps a limited number of bytes for a transaction', async () => {
+  it('limits the size of a transaction', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     const value = Buffer.alloc(16 * 1024 * 1024)
@@ -112,7 +114,7 @@ describe('a connection of a Redis client', () => {
     assert.equal(await client.say('EXISTS a'), ':0')
   })
 
-  it('answers a client that waits for the fleet when the daemon stops', async () => {
+  it('replies with an error to a blocked WAIT when the daemon stops', async () => {
     const { socket, driver } = await world.start()
     const client = world.client(socket)
     client.socket.write('SET a 1\r\nWAIT 1 60000\r\n')
@@ -121,7 +123,7 @@ describe('a connection of a Redis client', () => {
     assert.equal(shown((await client.next())[0]!), '-ERR the daemon is stopping')
   })
 
-  it('keeps nothing for clients that are gone in the middle of their commands', async () => {
+  it('frees the resources of clients that disconnect mid-command', async () => {
     const { socket } = await world.start()
     const value = 16 * 1024 * 1024
     const transaction = (...words: string[]) => ['MULTI', 'INCR n', ...words, 'EXEC']
@@ -146,7 +148,7 @@ describe('a connection of a Redis client', () => {
     assert.equal((await client.ask('ECHO', Buffer.alloc(value))).text!.length, value)
   })
 
-  it('refuses one client too many, whatever that one does', async () => {
+  it('is rejected above the client limit, even if the client disconnects early or stays half-open', async () => {
     const { socket, server } = await world.start({}, { clientsMax: 1 })
     const client = world.client(socket)
     assert.equal(await client.say('PING'), '+PONG')
@@ -168,7 +170,7 @@ describe('a connection of a Redis client', () => {
     await server.close()
   })
 
-  it('ends with the server, also if its client does not read', async () => {
+  it('closes with the server, even if its client does not read', async () => {
     const { server, socket } = await world.start()
     const client = world.client(socket)
     await client.ask('SET', 'a', 'x'.repeat(1_000_000))
@@ -179,7 +181,7 @@ describe('a connection of a Redis client', () => {
     await within('the end of the server', server.close(), 20_000)
   })
 
-  it('has the rights of the control socket, and no other place if it was switched off', async () => {
+  it('uses a socket with the mode of the control socket, or none if it is off', async () => {
     const dir = await world.directory()
     const config = { ...defaultConfig(dir), socket: { path: `${dir}/own.sock`, mode: 0o640 } }
     const { socket } = await world.start({}, { config })
@@ -188,7 +190,7 @@ describe('a connection of a Redis client', () => {
     assert.equal((await world.start({ socket: 'off' })).server.socket, undefined)
   })
 
-  it('is not there if the server cannot start, and says why', async () => {
+  it('leaves no socket if the server cannot start, and the error names the cause', async () => {
     const { server, socket } = await world.start(await world.withPassword('secret'))
     const own = await world.withPassword('secret')
     const path = `${await world.directory()}/redis.sock`
@@ -213,7 +215,7 @@ describe('a connection of a Redis client', () => {
     }
   })
 
-  it('is missing, with a warning, where a daemon can do without', async () => {
+  it('has no socket, with a warning, if the default path is unusable', async () => {
     const warnings: string[] = []
     const log = { info: () => undefined, warn: (_: object, text: string) => warnings.push(text) }
     const dir = await world.directory()
@@ -224,7 +226,7 @@ describe('a connection of a Redis client', () => {
     assert.match(warnings.join('\n'), /^no socket for Redis clients .*exists, but is not a socket/)
   })
 
-  it('disconnects a listener for which too many messages wait behind an answer', async () => {
+  it('disconnects a subscriber when too many messages queue behind a blocked reply', async () => {
     const { socket } = await world.start()
     const [client, listener] = [world.client(socket), world.client(socket)]
     await listener.all([
@@ -242,7 +244,7 @@ describe('a connection of a Redis client', () => {
     await listener.closed()
   })
 
-  it('answers a pipeline that is sent whole before the first reply is read', async () => {
+  it('answers a pipeline that is sent completely before any reply is read', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     const [key, value] = ['k'.repeat(100), 'x'.repeat(256)]

@@ -1,4 +1,4 @@
-/** Commands that write everything that a key has under another name, also where this takes several commits. */
+/** RENAME, COPY and the STORE commands on large keys, including those that take several commits. */
 import assert from 'node:assert/strict'
 import { RedisWorld } from '../support/redis.ts'
 
@@ -18,7 +18,7 @@ describe('Redis: large keys', () => {
     return { client, other: world.client(socket), textsOf }
   }
 
-  it('are renamed and copied whole, with their ends', async () => {
+  it('are renamed and copied completely, with their TTLs', async () => {
     const { client, textsOf } = await filled()
     await client.ask('SADD', 'other', 'old')
     await client.ask('EXPIREAT', 'big', 99_999_999_999)
@@ -40,7 +40,7 @@ describe('Redis: large keys', () => {
     assert.deepEqual(await textsOf('SMEMBERS', 'other'), MEMBERS)
   })
 
-  it('are combined whole', async () => {
+  it('are combined completely by the STORE commands', async () => {
     const { client, textsOf } = await filled()
     await client.ask('SADD', 'more', 'z', ...MEMBERS.slice(0, 700))
     assert.equal(await client.say('SUNIONSTORE all big more'), ':1501')
@@ -64,7 +64,7 @@ describe('Redis: large keys', () => {
     assert.deepEqual(new Set([...left, ...taken]), new Set([...MEMBERS, ...late]))
   })
 
-  it('take a member when they have just expired', async () => {
+  it('accept a member by SMOVE right after they have expired', async () => {
     const { client } = await filled()
     await client.all([
       ['SADD', 'from', 'a', 'b'],
@@ -75,7 +75,7 @@ describe('Redis: large keys', () => {
     assert.equal(await client.say('SMEMBERS big'), '*["a"]')
   })
 
-  it('stay as they are when a transaction would change too much', async () => {
+  it('stay unchanged when a transaction exceeds the mutation limit', async () => {
     const { client } = await filled()
     const copies = Array.from({ length: 7 }, (_, at) => ['COPY', 'big', `copy-${at}`])
     const replies = await client.all([['MULTI'], ['RENAME', 'hash', 'h'], ...copies, ['EXEC']])

@@ -10,7 +10,7 @@ for (const format of [1, 2] as const) {
     const redis = MemoryRedis.forEachTest(format)
     const say = (line: string): Promise<string> => redis.client().say(line)
 
-    it('counts the visible keys of each database, as the clock moves', async () => {
+    it('counts the unexpired keys of each database, as the clock moves either way', async () => {
       const fill = 'SET a 1; SET b 1 PX 100; SADD s 1 2; PEXPIRE s 200; INCR n; DEL n; HSET h f 1'
       await say(`${fill}; SELECT 3; ${fill}; SET c 1`)
       const sizes = (): Promise<string> => say('DBSIZE; SELECT 3; DBSIZE; SELECT 4; DBSIZE')
@@ -24,7 +24,7 @@ for (const format of [1, 2] as const) {
       assert.equal(await sizes(), ':3; +OK; :3; +OK; :0')
     })
 
-    it('sees the writes before it in a transaction', async () => {
+    it('sees earlier writes of the same transaction', async () => {
       await say('SET a 1; SADD s 1')
       const writes = ['SET b 1', 'SET b 2', 'DEL a', 'SREM s 1', 'HSET a f 1', 'DEL b']
       const reply = await say(`MULTI; ${writes.join('; DBSIZE; ')}; DBSIZE; KEYS *; EXEC`)

@@ -1,4 +1,4 @@
-/** Which keyspace events a client gets, above all for changes that no client of this daemon has made. */
+/** The keyspace events that a client receives, especially for changes made on other daemons. */
 import assert from 'node:assert/strict'
 import { dialogues } from '../support/redis-dialogues.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
@@ -8,12 +8,12 @@ const MANY = Array.from({ length: 2500 }, (_, i) => i).join(' ')
 describe('keyspace events', () => {
   const redis = MemoryRedis.forEachTest()
   dialogues(redis, {
-    'tell what another machine has done to a string': `
+    'report remote changes to a string': `
       remote: MSET a 1 b 1       +OK       set a, set b
       remote: INCR a             :2        incrby a
       remote: DEL a b            :2        del a, del b
       remote: SELECT 2; SET a 1  +OK; +OK  set a in 2`,
-    'tell what another machine has done to a hash or a set, once for all its fields': `
+    'report a remote change to a hash or a set once, not per field': `
       remote: HSET h f 1 g 1 i 1  :3  hset h
       remote: HDEL h f            :1  hdel h
       remote: DEL h               :1  hdel h, del h
@@ -23,44 +23,44 @@ describe('keyspace events', () => {
       remote: PERSIST s           :1  persist s
       remote: SREM s a            :1  srem s
       remote: DEL s               :1  srem s, del s`,
-    'tell no expiry when another machine deletes a key that had one': `
+    'report no expiry when a key with a TTL is deleted remotely': `
       SADD s a; EXPIRE s 100  :1; :1  sadd s, expire s
       remote: DEL s           :1      srem s, del s`,
-    'tell no delete when another machine gives a key another kind': `
+    'report no delete when a key changes its type remotely': `
       SET a 1                  +OK     set a
       remote: DEL a; SADD a m  :1; :1  sadd a`,
-    'tell once that a string has expired': `
+    'report the expiry of a string once': `
       SET a 1 PX 1000  +OK        set a, expire a
       1100 ms later    (nothing)  expired a
       20000 ms later   (nothing)`,
-    'tell once that a hash has expired': `
+    'report the expiry of a hash once': `
       HSET h f 1; PEXPIRE h 1000  :1; :1     hset h, expire h
       1100 ms later               (nothing)  expired h
       20000 ms later              (nothing)`,
-    'tell once that a counter has expired': `
+    'report the expiry of a counter once': `
       INCR n; PEXPIRE n 1000  :1; :1     incrby n, expire n
       1100 ms later           (nothing)  expired n
       20000 ms later          (nothing)`,
-    'tell nothing more of a deleted counter': `
+    'report nothing further for a deleted counter': `
       INCR n                :1  incrby n
       DEL n                 :1  del n
       90000000 ms later     (nothing)`,
-    'tell nothing of the former fields of a key that is used again': `
+    'report nothing for the expired fields of a recreated key': `
       HSET h f 1; PEXPIRE h 1000  :1; :1     hset h, expire h
       1100 ms later               (nothing)  expired h
       HSET h g 1                  :1         hset h
       200000 ms later             (nothing)
       90000000 ms later           (nothing)`,
-    'tell the steps of a delete that takes several commits': `
+    'report each commit of a multi-commit delete': `
       SADD s ${MANY}  :2500  sadd s
       DEL s           :1     srem s, srem s, del s`,
-    'tell each own command, also when a later one in the same commit undoes it': `
+    'report each local command, even if a later one in the same commit undoes it': `
       SET a 1; GETDEL a                +OK; "1"             set a, del a
       INCR n; EXPIRE n 0               :1; :1               incrby n, del n
       HSET h f 1; HSETNX h g 1; DEL h  :1; :1; :1           hset h, hset h, del h
       SADD s m; SREM s m               :1; :1               sadd s, srem s, del s
       MULTI; INCR n; EXEC              +OK; +QUEUED; *[:1]  incrby n`,
-    'tell the changes of others again after several own writes': `
+    'report remote changes again after several local writes': `
       INCR n; INCR n  :1; :2  incrby n, incrby n
       remote: INCR n  :3      incrby n`,
   })
@@ -72,7 +72,7 @@ describe('keyspace events', () => {
     ['KE'],
     ['A'],
   ]) {
-    it(`are chosen by the letters ${letters}`, async () => {
+    it(`are filtered by the flags ${letters}`, async () => {
       const listener = redis.client()
       await listener.say(`CONFIG SET notify-keyspace-events ${letters}; PSUBSCRIBE *`)
       await redis.client().say('SET a 1; HSET h f 1; DEL a')
@@ -83,7 +83,7 @@ describe('keyspace events', () => {
     })
   }
 
-  it('cost no read of the map while nobody has asked for them', () => {
+  it('cause no reads of the map while they are disabled', () => {
     redis.serverState.events.changed(['a'], () => assert.fail('the map was read'))
   })
 })
@@ -91,7 +91,7 @@ describe('keyspace events', () => {
 describe('a key that expires before its write is on the disk', () => {
   const redis = MemoryRedis.forEachTest()
 
-  it('is told as expired, once', async () => {
+  it('causes exactly one expired event', async () => {
     const [client, listener] = [redis.client(), redis.client()]
     await listener.say('CONFIG SET notify-keyspace-events Ex; SUBSCRIBE __keyevent@0__:expired')
     redis.holdDisk()

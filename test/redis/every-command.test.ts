@@ -1,4 +1,7 @@
-/** Each command once, with its answer. What Redis itself has is compared with redis-server in `comparison.test.ts`, too. */
+/**
+ * Runs each command once and checks its reply. `comparison.test.ts` also compares the standard
+ * commands with redis-server.
+ */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import type { Fleet } from '../../src/redis/commands/command.ts'
@@ -214,7 +217,7 @@ describe('every Redis command', () => {
   const world = new RedisWorld()
   after(() => world.end())
 
-  it('has its answer', async () => {
+  it('gives the expected reply', async () => {
     const waits = { converged: () => Promise.resolve({ converged: true }) }
     const peers = [{ ...peer, dotsBehind: 5 }]
     const members = { known: 4, missing: 2, named: [] }
@@ -232,14 +235,14 @@ describe('every Redis command', () => {
     await until('the end after QUIT', () => client.isClosed)
   })
 
-  it('is tried here', () => {
+  it('is covered by this test', () => {
     const tried = STEPS.map(([command]) => command.toLowerCase().split(' '))
     const names = new Set(tried.flatMap(([name = '', sub]) => [name, `${name}|${sub}`]))
     const untried = Object.keys(COMMANDS).filter((name) => !names.has(name))
     assert.deepEqual(untried, [])
   })
 
-  it('that writes refuses a key without a byte, in each database', async () => {
+  it('that writes rejects an empty key, in databases 0 and 1', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     for (const database of [0, 1]) {
@@ -255,7 +258,7 @@ describe('every Redis command', () => {
     }
   })
 
-  it('that draws a key draws one, wherever it begins to search', async () => {
+  it('that picks a random key finds the only key, wherever it sorts', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     for (const key of ['\x01', 'k', '\xfe']) {

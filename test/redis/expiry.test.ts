@@ -1,4 +1,4 @@
-/** When keys expire, and what clients read about it. */
+/** When keys expire, and what the TTL commands reply. */
 import assert from 'node:assert/strict'
 import { describeAsInRedis, dialogues } from '../support/redis-dialogues.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
@@ -21,11 +21,11 @@ describeAsInRedis('an expiry', {
     PERSIST a; PERSIST none      :0; :0
     TTL a; TTL none              :-1; :-2
     EXPIREAT a 9000000005 LT     :1   expire a`,
-  'is refused with conditions that contradict each other': `
+  'is rejected with conflicting conditions': `
     EXPIRE a 1 NX XX  -ERR NX and XX, GT or LT options at the same time are not compatible
     EXPIRE a 1 GT LT  -ERR GT and LT options at the same time are not compatible
     EXPIRE a 1 soon   -ERR Unsupported option soon`,
-  'has at most 64 bits of milliseconds': `
+  'is rejected if it overflows 64 bits of milliseconds': `
     SET a 1 EX 0                       -ERR invalid expire time in 'set' command
     SET a 1 EXAT 9223372036854776      -ERR invalid expire time in 'set' command
     SET a 1 XX PX 9223372036854775807  -ERR invalid expire time in 'set' command
@@ -57,17 +57,17 @@ describe('the expiry of a Redis key', () => {
       EXPIRE a 0               :1   del a
       GETEX b EXAT 2000000000  "1"  del b
       EXISTS a b               :0`,
-    'is at most 140,000 years': `
+    'is capped at about 140,000 years': `
       SET a 1 PXAT 9223372036854775807  +OK
       PEXPIRETIME a                     :${2 ** 52}`,
-    'ends with the key, and the next key of that name has none': `
+    'is not inherited by a new key of the same name': `
       INCR n; PEXPIRE n 100  :1; :1
       100 ms later           (nothing)
       GET n; PERSIST n       $-1; :0
       APPEND n x; TTL n      :1; :-1`,
   })
 
-  it('leaves nothing in the map if it has passed when the key is set', async () => {
+  it('stores nothing if it has already passed when the key is set', async () => {
     assert.equal(await redis.client().say('SET a 1; SET a 2 EXAT 2000000000'), '+OK; +OK')
     assert.deepEqual(redis.driver.map.siblings('a'), [])
   })

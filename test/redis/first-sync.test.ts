@@ -1,4 +1,4 @@
-/** During the first sync, a write that needs an absent key may find one that the fleet has. */
+/** During the initial sync, a conditional write may miss a key that the fleet already has. */
 import assert from 'node:assert/strict'
 import { COMMANDS } from '../../src/redis/commands/table.ts'
 import { CollectedLog } from '../support/collected-log.ts'
@@ -18,7 +18,7 @@ const CONDITIONAL = [
   "EVAL return(redis.call('setnx','k','v')) 0",
 ]
 
-describe('Redis: a write if absent', () => {
+describe('Redis: a conditional (NX) write', () => {
   const world = new RedisWorld()
   afterEach(() => world.end())
 
@@ -47,7 +47,7 @@ describe('Redis: a write if absent', () => {
       )
   })
 
-  it('does not warn after the first sync, nor does another write', async () => {
+  it('does not warn after the initial sync, and other writes never warn', async () => {
     assert.equal((await logOf('SETNX k v', false)).has(WARNING), false)
     const others = 'SET nx nx; SET old w XX; ZADD z 1 nx; COPY old k REPLACE; EXPIRE k 9'
     assert.equal((await logOf(others)).has(WARNING), false)

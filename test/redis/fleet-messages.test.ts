@@ -1,4 +1,4 @@
-/** What daemons tell each other about the subscribers of Redis clients. */
+/** How daemons exchange Pub/Sub messages and subscriber counts. */
 import assert from 'node:assert/strict'
 import type { Clock } from '@sinonjs/fake-timers'
 import { Post } from '../../src/core/wire/messages.ts'
@@ -18,7 +18,7 @@ const nobody = {
   deliver: () => undefined,
 }
 
-describe('messages between daemons', () => {
+describe('Pub/Sub messages between daemons', () => {
   const world = new RedisWorld()
   afterEach(() => world.end())
 
@@ -48,7 +48,7 @@ describe('messages between daemons', () => {
     while ((await client.say(question)) !== answer);
   }
 
-  it('reach who listens to a channel or a pattern there, and are counted', async () => {
+  it('reach remote channel and pattern subscribers, and are counted', async () => {
     const { a, b, listener, servers } = await pair()
     await listener.say('SUBSCRIBE news')
     await listener.say('PSUBSCRIBE n?ws')
@@ -70,7 +70,7 @@ describe('messages between daemons', () => {
     assert.equal(servers['a']!.pubsubOf('default')?.receive('b', Uint8Array.of(255)), false)
   })
 
-  it('have no more bytes together than gossip carries', async () => {
+  it('are batched into payloads within the gossip size limit', async () => {
     const { a, listener, sizes } = await pair()
     const names = Array.from({ length: 100 }, (_, at) => `${at}`.padEnd(1000))
     await listener.say('SUBSCRIBE news')
@@ -87,7 +87,7 @@ describe('messages between daemons', () => {
     assert.ok(sizes.length - before < 10, `${sizes.length - before} posts for 100 small messages`)
   })
 
-  it('leave room on the connections for the map', () => {
+  it('are rate-limited, to leave bandwidth for replication', () => {
     let bytes = 0
     const messages = new FleetMessages({ ...nobody, send: (payload) => (bytes += payload.length) })
     // The limit is for each second, and another second may begin meanwhile.
@@ -98,7 +98,7 @@ describe('messages between daemons', () => {
     assert.ok(bytes < 20_000_000, `${bytes} bytes were sent at once`)
   })
 
-  it('go to nobody at a daemon that has not said for long that somebody listens', () => {
+  it('count no subscribers at a daemon whose last announcement has timed out', () => {
     const messages = new FleetMessages({ ...nobody, send: () => undefined })
     const audience = {
       channels: [{ name: Buffer.from('news'), count: 2 }],
@@ -115,7 +115,7 @@ describe('messages between daemons', () => {
     }
   })
 
-  it('begin with the news that nobody listens, because the run before may have ended without a word', async () => {
+  it('start with an empty subscriber list, to clear stale counts from before a crash', async () => {
     const sent: Uint8Array[] = []
     const messages = new FleetMessages({ ...nobody, send: (bytes) => sent.push(bytes) })
     const other = new FleetMessages({ ...nobody, send: () => undefined })
@@ -134,7 +134,7 @@ describe('messages between daemons', () => {
   })
 })
 
-describe('the pub/sub messages of one daemon', () => {
+describe('the Pub/Sub payloads of one daemon', () => {
   let clock: Clock
   beforeEach(() => {
     clock = stoppedClock()
@@ -178,14 +178,14 @@ describe('the pub/sub messages of one daemon', () => {
     })
   }
 
-  it('join the messages of one turn, as far as they fit', async () => {
+  it('batch the messages of one event loop turn, up to the size limit', async () => {
     const { messages, sent } = daemon()
     for (const channel of 'abcde') messages.publish(channel, 'x'.repeat(25_000))
     await turn()
     assert.deepEqual(sent, ['0 ms: messages [a b]', '0 ms: messages [c d]', '0 ms: messages [e]'])
   })
 
-  it('fit into gossip with very many short names', () => {
+  it('stay within the gossip size limit with 8,000 short channel names', () => {
     const names = Array.from({ length: 8000 }, (_, at) => `channel${at}`)
     const { messages, sent } = daemon(new Map(names.map((name) => [name, 1])))
     messages.subscriptionsChanged()
@@ -196,7 +196,7 @@ describe('the pub/sub messages of one daemon', () => {
     assert.deepEqual(sent.join().match(/channel\d+/g), names)
   })
 
-  it('drop and count what is above 8 MiB in a second, and go on in the next', () => {
+  it('drop and count messages above 8 MiB per second, and resume in the next second', () => {
     const { messages } = daemon()
     const say = () => messages.publish('a', 'x'.repeat(32 * 1024))
     clock.tick(1000)
@@ -209,7 +209,7 @@ describe('the pub/sub messages of one daemon', () => {
     assert.deepEqual([messages.counters.sent, messages.counters.dropped], [sent + 1, dropped])
   })
 
-  it('name the listeners soon after a change, and every 5 seconds while there are some', () => {
+  it('announce subscribers soon after a change, and every 5 seconds while there are any', () => {
     const channels = new Map([['a', 1]])
     const { messages, sent } = daemon(channels)
     messages.subscriptionsChanged(1000)
@@ -229,7 +229,7 @@ describe('the pub/sub messages of one daemon', () => {
     ])
   })
 
-  it('name new listeners after a time without any', () => {
+  it('announce new subscribers after a period without any', () => {
     const names = new Map<string, number>()
     const { messages, sent } = daemon(names, names)
     messages.subscriptionsChanged()
@@ -244,7 +244,7 @@ describe('the pub/sub messages of one daemon', () => {
     ])
   })
 
-  it('end with the waiting messages, and with the news that nobody listens', () => {
+  it('flush pending messages on stop, and announce an empty subscriber list', () => {
     const { messages, sent } = daemon(new Map([['a', 1]]))
     messages.subscriptionsChanged(1000)
     messages.publish('b', 'bye')
@@ -254,7 +254,7 @@ describe('the pub/sub messages of one daemon', () => {
     assert.deepEqual(sent, ['0 ms: messages [b]', '0 ms: listeners []'])
   })
 
-  it('count the listeners of each other daemon for 17.5 seconds', () => {
+  it('keep the subscriber counts of a remote daemon for 17.5 seconds', () => {
     const { messages } = daemon()
     messages.receive('b', listeners({ news: 1 }, { 'n*': 2 }))
     clock.tick(17_500)
@@ -266,7 +266,7 @@ describe('the pub/sub messages of one daemon', () => {
     assert.equal(messages.receiverCount('news'), 4, 'listeners')
   })
 
-  it('remember the 10,000 latest daemons that have listeners', () => {
+  it('keep the subscriber counts of at most 10,000 daemons, evicting the oldest', () => {
     const { messages } = daemon()
     const news = listeners({ news: 1 })
     messages.receive('oldest', listeners({ old: 1 }))

@@ -8,7 +8,7 @@ import { MemoryRedis } from '../support/redis-memory.ts'
 import type { MemoryClient } from '../support/redis-memory.ts'
 import { peer, status } from '../support/status-fixture.ts'
 
-describe('questions of Redis clients about the fleet', () => {
+describe('Redis commands about the fleet', () => {
   const redis = MemoryRedis.forEachTest()
 
   function clientOfFleet(
@@ -31,21 +31,21 @@ describe('questions of Redis clients about the fleet', () => {
       HEARSAY.SIBLINGS x; HEARSAY.SIBLINGS h x  *[]; *[]
       HEARSAY.SIBLINGS h                        ${WRONG_TYPE}
       HEARSAY.SIBLINGS a f                      ${WRONG_TYPE}`,
-    'HEARSAY.SIBLINGS shows nothing that has expired, also when the key is used again': `
+    'HEARSAY.SIBLINGS omits expired values, also after the key is recreated': `
       HSET h f old; PEXPIRE h 100         :1; :1
       INCRBY n 5; PEXPIRE n 100           :5; :1
       100 ms later                        (nothing)
       HEARSAY.SIBLINGS h f                *[]
       HSET h g new; HEARSAY.SIBLINGS h f  :1; *[]
       INCR n; HEARSAY.SIBLINGS n          :1; *["1"]`,
-    'WAIT waits for its time, and the next command waits with it': `
+    'WAIT blocks until its timeout, and so does the next command': `
       SET a 1; WAIT 1 700; SET a 2  +OK
       699 ms later                  (nothing)
       other: GET a                  "1"
       1 ms later                    :0; +OK`,
   })
 
-  it('HEARSAY.SIBLINGS shows concurrent values, first the one that HGET shows', async () => {
+  it('HEARSAY.SIBLINGS lists concurrent values, the winner first', async () => {
     const client = redis.client()
     await client.say('HSET h f early')
     redis.clock.tick(1)
@@ -54,14 +54,14 @@ describe('questions of Redis clients about the fleet', () => {
     assert.equal(await client.say('HGET h f; HEARSAY.SIBLINGS h f'), '"late"; *["late" "early"]')
   })
 
-  it('HEARSAY.STATUS tells how far this daemon is behind its peers', async () => {
+  it('HEARSAY.STATUS reports how far this daemon lags behind its peers', async () => {
     assert.match(
       await clientOfFleet(() => true).say('HEARSAY.STATUS'),
       / "peers" :2 "missing" :1 "behind" :5\]$/,
     )
   })
 
-  it('HEARSAY.CONVERGED asks once without a time, and until the answer is yes with one', async () => {
+  it('HEARSAY.CONVERGED checks once without a timeout, and retries until success with one', async () => {
     const client = clientOfFleet(() => performance.now() >= 1000)
     assert.equal(await client.say('HEARSAY.CONVERGED; HEARSAY.CONVERGED 0'), ':0; :0')
     assert.equal(await client.say('HEARSAY.CONVERGED -1'), '-ERR timeout is negative')
@@ -75,7 +75,7 @@ describe('questions of Redis clients about the fleet', () => {
     ['HEARSAY.CONVERGED 100', 100],
     ['HEARSAY.CONVERGED 6000', 6000],
   ] as const) {
-    it(`${command} waits ${ms} ms for a peer that does not answer`, async () => {
+    it(`${command} waits ${ms} ms for an unresponsive peer`, async () => {
       const client = clientOfFleet(
         (timeoutMs) => new Promise((resolve) => setTimeout(resolve, timeoutMs, false)),
       )
@@ -89,7 +89,7 @@ describe('questions of Redis clients about the fleet', () => {
   }
 
   for (const how of ['sends nothing more', 'is gone']) {
-    it(`HEARSAY.CONVERGED stops asking when its client ${how}`, async () => {
+    it(`HEARSAY.CONVERGED stops polling when its client ${how}`, async () => {
       const askedAt: number[] = []
       const client = clientOfFleet(() => {
         askedAt.push(performance.now())
@@ -105,7 +105,7 @@ describe('questions of Redis clients about the fleet', () => {
     })
   }
 
-  it('WAIT asks for the writes of its own connection', async () => {
+  it('WAIT waits only for the writes of its own connection', async () => {
     const asked: unknown[] = []
     const ask = async ({ target }: Question<'confirm'>) => {
       asked.push(...target.dots)
@@ -120,7 +120,7 @@ describe('questions of Redis clients about the fleet', () => {
     )
   })
 
-  it('WAIT without a time waits until the daemon stops', async () => {
+  it('WAIT with timeout 0 blocks until the daemon stops', async () => {
     const client = redis.client()
     await client.say('SET a 1; WAIT 1 0')
     await redis.clock.tickAsync(2000)

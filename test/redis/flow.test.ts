@@ -1,4 +1,4 @@
-/** How fast a connection reads and answers, what it holds meanwhile, and how it ends. */
+/** Backpressure on a connection: what it buffers, when it stops reading, and how it closes. */
 import assert from 'node:assert/strict'
 import type { ServerState } from '../../src/redis/server-state.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
@@ -9,7 +9,7 @@ const VALUE = 'x'.repeat(60_000)
 
 const times = (count: number, command: string): string => Array(count).fill(command).join('; ')
 
-describe('the flow of a Redis connection', () => {
+describe('flow control of a Redis connection', () => {
   const redis = MemoryRedis.forEachTest()
 
   async function publish(bytes: number): Promise<void> {
@@ -23,7 +23,7 @@ describe('the flow of a Redis connection', () => {
     return socket.isPaused() ? 'paused' : 'reading'
   }
 
-  it('sends the answers to a pipeline in one write', async () => {
+  it('sends the replies to a pipeline in one socket write', async () => {
     const client = redis.client()
     for (const line of [`PING; ECHO ${VALUE}; PING`, 'INCR n; INCR n']) {
       client.send(line)
@@ -55,7 +55,7 @@ describe('the flow of a Redis connection', () => {
       return replies
     }
 
-    it('runs its whole pipeline, and sends the replies in order when it reads', async () => {
+    it('executes the whole pipeline, and sends the replies in order once the client reads', async () => {
       const client = redis.client()
       await client.say(`SET a ${VALUE}`)
       const read = client.socket.block()
@@ -69,7 +69,7 @@ describe('the flow of a Redis connection', () => {
       assert.equal(stateOf(client), 'reading')
     })
 
-    it('buffers commands when the replies have no more room', async () => {
+    it('buffers commands when the reply buffer is full', async () => {
       const serverState = smallServer()
       const client = redis.client(serverState)
       await client.say(`SET a ${VALUE}`)
@@ -96,7 +96,7 @@ describe('the flow of a Redis connection', () => {
       )
     })
 
-    it('disconnects it 5 seconds after both buffers are full, and logs why', async () => {
+    it('disconnects the client 5 seconds after both buffers are full, and logs why', async () => {
       const serverState = smallServer()
       const client = redis.client(serverState)
       await client.say('CLIENT SETNAME importer')
@@ -113,7 +113,7 @@ describe('the flow of a Redis connection', () => {
       )
     })
 
-    it('bounds the buffers of all clients together, and goes on when others make room', async () => {
+    it('bounds the buffers of all clients together, and resumes when other clients free space', async () => {
       const serverState = smallServer()
       const clients = [
         redis.client(serverState),
@@ -133,7 +133,7 @@ describe('the flow of a Redis connection', () => {
       assert.deepEqual(clients.map(stateOf), ['closed', 'closed', 'reading'])
     })
 
-    it('buffers nothing before the password', async () => {
+    it('buffers nothing before authentication', async () => {
       const client = redis.client(smallServer('secret'))
       client.socket.block()
       await client.say(times(1000, 'PING'))
@@ -141,10 +141,10 @@ describe('the flow of a Redis connection', () => {
     })
 
     for (const [last, end] of Object.entries<(client: MemoryClient) => unknown>({
-      'has closed its side': ({ socket }) => socket.push(null),
-      'sends bytes that are no command': ({ socket }) => socket.push('*x\r\nPING\r\n'),
+      'has half-closed': ({ socket }) => socket.push(null),
+      'sends a malformed request': ({ socket }) => socket.push('*x\r\nPING\r\n'),
     })) {
-      it(`sends all replies before it ends, when the client ${last}`, async () => {
+      it(`sends all replies before closing, when the client ${last}`, async () => {
         const client = redis.client(smallServer())
         await client.say(`SET a ${VALUE}`)
         const read = client.socket.block()
@@ -171,7 +171,7 @@ describe('the flow of a Redis connection', () => {
     redis.log.take('warn', /disconnected: it does not read its replies$/)
   })
 
-  it('slows a client down while the disk hangs, and answers all its commands afterwards', async () => {
+  it('applies backpressure while the disk stalls, and answers all commands afterwards', async () => {
     const client = redis.client()
     redis.holdDisk()
     await client.say('SET a 1')
@@ -187,7 +187,7 @@ describe('the flow of a Redis connection', () => {
     assert.equal(await client.say('GET a'), '"1"')
   })
 
-  it('serves other clients while it lists many keys', async () => {
+  it('serves other clients during a long KEYS', async () => {
     const [client, other] = [redis.client(), redis.client()]
     const keys = Array.from({ length: 2001 }, (_, at) => `k${at}`)
     await client.say(`MSET ${keys.join(' 1 ')} 1`)
@@ -199,7 +199,7 @@ describe('the flow of a Redis connection', () => {
   })
 
   for (const why of ['does not read', 'waits for an answer']) {
-    it(`ends above 32 MiB of messages for a subscriber that ${why}`, async () => {
+    it(`disconnects a subscriber that ${why}, above 32 MiB of queued messages`, async () => {
       const client = redis.client()
       await client.say('HELLO 3; SUBSCRIBE a')
       if (why === 'does not read') client.socket.block()
@@ -212,7 +212,7 @@ describe('the flow of a Redis connection', () => {
     })
   }
 
-  it('holds an answer above 32 MiB for a client that is no subscriber', async () => {
+  it('buffers a reply above 32 MiB for a client that is not a subscriber', async () => {
     const client = redis.client()
     await client.say(`SET a ${VALUE}`)
     client.socket.block()
@@ -221,10 +221,10 @@ describe('the flow of a Redis connection', () => {
   })
 
   for (const [when, end] of Object.entries<(client: MemoryClient) => unknown>({
-    'the client sends nothing more': ({ socket }) => socket.push(null),
+    'the client half-closes': ({ socket }) => socket.push(null),
     'the server closes': ({ connection }) => connection.end(),
   })) {
-    it(`answers the writes in progress and ends when ${when}`, async () => {
+    it(`answers in-flight writes and closes when ${when}`, async () => {
       const clients = [redis.client(), redis.client()] as const
       redis.holdDisk()
       await clients[0].say('INCR n')
@@ -237,7 +237,7 @@ describe('the flow of a Redis connection', () => {
     })
   }
 
-  it('tells why it ends after bytes that are no command', async () => {
+  it('replies with a protocol error and closes after a malformed request', async () => {
     const client = redis.client()
     client.socket.push('PING\r\n*x\r\nPING\r\n')
     assert.deepEqual(await client.received(), [
@@ -247,7 +247,7 @@ describe('the flow of a Redis connection', () => {
     assert.equal(stateOf(client), 'closed')
   })
 
-  it('takes only short commands before the password', async () => {
+  it('rejects a long argument before authentication', async () => {
     const client = redis.client(redis.anotherServer({ password: 'secret' }))
     assert.equal(
       await client.say(`AUTH ${VALUE}`),
@@ -255,7 +255,7 @@ describe('the flow of a Redis connection', () => {
     )
   })
 
-  it('continues after a value that is too large', async () => {
+  it('stays open after rejecting an oversized value', async () => {
     const client = redis.client(redis.anotherServer({ valueBytesMax: 4 }))
     assert.match(
       await client.say('SET a 12345; GET a'),
@@ -263,7 +263,7 @@ describe('the flow of a Redis connection', () => {
     )
   })
 
-  it('keeps nothing of a broken connection', async () => {
+  it('releases the buffers and subscriptions of a reset connection', async () => {
     const client = redis.client()
     client.socket.push('SUBSCRIBE a\r\n*2\r\n$4\r\nPING\r\n$100\r\nthe beginning')
     await redis.settle()
@@ -273,7 +273,7 @@ describe('the flow of a Redis connection', () => {
     assert.equal(await redis.client().say('PUBSUB CHANNELS'), '*[]')
   })
 
-  it('finishes the transaction of a client that is gone, and does nothing else for it', async () => {
+  it('finishes the transaction of a disconnected client, and drops its other commands', async () => {
     const client = redis.client()
     redis.holdDisk()
     await client.say('HELLO 3; MULTI; INCR n; SUBSCRIBE a; EXEC; INCR n')
@@ -284,7 +284,7 @@ describe('the flow of a Redis connection', () => {
     assert.equal(await redis.client().say('GET n; PUBSUB CHANNELS'), '"1"; *[]')
   })
 
-  it('reads the map and the clock again for each new command', async () => {
+  it('sees the current data and time in each new command', async () => {
     const client = redis.client()
     assert.equal(await client.say('GET a'), '$-1')
     await redis.client().say('SET a 1 PX 100')

@@ -53,7 +53,7 @@ describe('a large Pub/Sub message', () => {
     assert.equal(clock.countTimers(), 0)
   })
 
-  it('is an empty payload to an older daemon, which still gets its neighbours', () => {
+  it('looks like empty payloads to an older daemon, which still gets the messages around it', () => {
     const posts = payloadsOf('a', randomText(70_000), 'b').map((bytes) => Post.decode(bytes))
     const texts = posts.map(({ said }) => said.map(({ text }) => Buffer.from(text)).join())
     assert.deepEqual(texts, ['a', '', '', 'b'])
@@ -81,7 +81,7 @@ describe('a large Pub/Sub message', () => {
     assert.deepEqual([delivered, messages.counters.dropped], [['later'], 1])
   })
 
-  it('is dropped if 16 MiB are incomplete, while those still complete', () => {
+  it('is dropped when the 16 MiB reassembly buffer is full, while buffered ones still complete', () => {
     const fragments = payloadsOf(randomText(1_000_000))
     const { messages, receive, delivered } = daemon()
     for (const fragment of fragments)
@@ -92,7 +92,7 @@ describe('a large Pub/Sub message', () => {
     assert.equal(delivered.length, 17)
   })
 
-  it('is not kept out by the incomplete messages of one author', () => {
+  it('is not crowded out by the incomplete messages of one sender', () => {
     const text = randomText(MIB)
     const { messages, receive, delivered } = daemon()
     for (let count = 0; count < 20; count++) receive('a', payloadsOf(text).slice(0, 1))
@@ -102,7 +102,7 @@ describe('a large Pub/Sub message', () => {
     assert.equal(clock.countTimers(), 0)
   })
 
-  it('is rejected if a fragment is truncated, or lies outside of it', () => {
+  it('is rejected if a fragment is truncated or out of range', () => {
     const fragment = Post.decode(payloadsOf(randomText(70_000))[0]!).fragment!
     const { messages } = daemon()
     for (const damage of [

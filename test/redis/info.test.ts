@@ -9,7 +9,7 @@ function fieldsOf(text: string): Record<string, string> {
   return Object.fromEntries(Array.from(text.matchAll(/^(\w+):(.*)$/gm), ([, a, b]) => [a!, b!]))
 }
 
-describe('INFO beside redis-server', () => {
+describe('INFO, compared with redis-server', () => {
   const world = new RedisWorld()
   after(() => world.end())
 
@@ -25,7 +25,7 @@ describe('INFO beside redis-server', () => {
     total_net_input_bytes total_net_output_bytes keyspace_hits keyspace_misses pubsub_channels
     pubsub_patterns db0 db1 db3`.split(/\s+/)
 
-  it('counts as it does', async function () {
+  it('reports the same counters', async function () {
     const redis = await world.redisServer()
     if (redis === undefined) this.skip()
     const after = async (socket: string): Promise<object> => {
@@ -44,7 +44,7 @@ describe('INFO', () => {
   const redis = MemoryRedis.forEachTest()
   const info = async (client: MemoryClient, line = 'INFO') => fieldsOf(await client.say(line))
 
-  it('gives the order of the moment at which MULTI reads, not that after its commit', async () => {
+  it('reports hearsay_order as of the read inside MULTI, not as of the commit', async () => {
     const client = redis.client()
     const { watermarks } = redis.driver.map
     await client.say('SET a 0')
@@ -57,7 +57,7 @@ describe('INFO', () => {
     assert.notEqual((await info(client))['hearsay_order'], 'off')
   })
 
-  it('has a verdict that includes the earlier work of the same group commit', () => {
+  it('derives the order state from earlier writes of the same group commit too', () => {
     const change = new Change(redis.driver.map)
     const actor = 'a'.repeat(16)
     change.markSeen(actor, 2)
@@ -67,7 +67,7 @@ describe('INFO', () => {
     assert.equal(change.watermarks.verdict, 'kept')
   })
 
-  it('has the memory that the daemon may use, as CONFIG GET has', async () => {
+  it('reports the same maxmemory as CONFIG GET', async () => {
     const client = redis.client(redis.anotherServer({ memoryBytes: 256 * 2 ** 20 }))
     const fields = await info(client, `SET a ${'x'.repeat(10_000)}; INFO`)
     assert.deepEqual([fields['maxmemory'], fields['maxmemory_human']], ['268435456', '256.00M'])

@@ -1,4 +1,4 @@
-/** Commands that take several commits, beside other clients, the clock and a crash. */
+/** Multi-commit commands with concurrent clients, expiry and store failures. */
 import assert from 'node:assert/strict'
 import { Operations } from '../../src/core/data-types/write/operations.ts'
 import { STEP_MUTATIONS_MAX } from '../../src/core/data-types/write/step-limit.ts'
@@ -60,14 +60,14 @@ describe('a command that takes several commits', () => {
     ],
   ]
   for (const [lines, replies, check, state] of CASES) {
-    it(`ends before other clients write its keys: ${lines.join(' and ')}`, async () => {
+    it(`finishes before other clients write its keys: ${lines.join(' and ')}`, async () => {
       await redis.client().say(`SADD x ${names('x')}; SADD w ${names('w')}`)
       assert.deepEqual(await end(await begin(...lines)), replies)
       assert.equal(await redis.client().say(check), state)
     })
   }
 
-  it('ends before a put of another interface', async () => {
+  it('finishes before a put through another API', async () => {
     await redis.client().say(`SADD x ${names('x')}`)
     const renaming = await begin('RENAME x y')
     const put = writeTo(redis.driver, [{ op: 'put', key: 'y', value: Buffer.from('1') }])
@@ -77,14 +77,14 @@ describe('a command that takes several commits', () => {
     assert.equal(await redis.client().say('EXISTS x; GET y'), ':0; "1"')
   })
 
-  it('does not hold up other keys, except for a client that waits for it', async () => {
+  it('does not block other keys, except for a client that is already waiting for it', async () => {
     await redis.client().say(`SADD x ${names('x')}`)
     const waiting = 'SADD y a; MULTI; INCR n; EXEC'
     const replies = await end(await begin('RENAME x y', waiting, 'INCR n'))
     assert.deepEqual(replies, ['+OK', ':1; +OK; +QUEUED; *[:2]', ':1'])
   })
 
-  it('lets those that wait for it fail when the store does', async () => {
+  it('fails the commands queued behind it when the store fails', async () => {
     await redis.client().say(`SADD x ${names('x')}`)
     const clients = await begin('DEL x', 'SADD x a')
     await nextCommit()
@@ -93,7 +93,7 @@ describe('a command that takes several commits', () => {
     }
   })
 
-  it('never shows a string with a TTL over the rest of a collection, which would outlive it', async () => {
+  it('never exposes a string with a TTL on top of a partly deleted collection', async () => {
     const reader = redis.client()
     await reader.say(`SADD x ${names('x')}`)
     await begin('SET x v PX 15000')
@@ -106,7 +106,7 @@ describe('a command that takes several commits', () => {
     ['RPUSH x old', `RPUSH x ${names('e')}`],
     ['ZADD x 0 old', `ZADD x ${names('1 m')}`],
   ] as const) {
-    it(`is not needed for what the request contains, so a TTL cannot end in between: ${add}`, async () => {
+    it(`is not used for elements given in the request, so a TTL cannot expire midway: ${add}`, async () => {
       const client = redis.client()
       await client.say(`${add}; PEXPIRE x 100`)
       redis.holdDisk()
@@ -122,7 +122,7 @@ describe('a command that takes several commits', () => {
 describe('an expire in format 1 that takes several commits', () => {
   const redis = MemoryRedis.forEachTest(1)
 
-  it('says that it has changed the key, although the key has expired before its end', async () => {
+  it('reports a change, although the key expires before the command finishes', async () => {
     await redis.client().say(`SADD x ${names('x')}`)
     const write = { op: 'expire', key: Buffer.from('x'), expiresAt: Date.now() - 1 } as const
     const operations = new Operations([{ op: 'typed', key: 'x', write }])

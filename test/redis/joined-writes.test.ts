@@ -1,4 +1,7 @@
-/** Writes of many clients share a commit. Some are refused, some need several commits, and each client gets its own answers. */
+/**
+ * Writes of many clients share a commit. Some are rejected, some need several commits, and each
+ * client gets its own replies.
+ */
 import assert from 'node:assert/strict'
 import { RedisWorld, shown } from '../support/redis.ts'
 import { Seeded } from '../support/seeded.ts'
@@ -12,7 +15,7 @@ describe('random writes of many clients', () => {
   const world = new RedisWorld()
   after(() => world.end())
 
-  it('are answered in the order of each client', async () => {
+  it('are answered in order for each client', async () => {
     const { socket } = await world.start()
     const run = async (name: string, random: Seeded): Promise<void> => {
       const client = world.client(socket)

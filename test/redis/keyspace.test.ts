@@ -1,11 +1,11 @@
-/** The commands for keys of any kind. */
+/** The commands for keys of any type. */
 import assert from 'node:assert/strict'
 import { Cursors } from '../../src/redis/db/cursors.ts'
 import { describeAsInRedis, dialogues } from '../support/redis-dialogues.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
 
 describeAsInRedis('keys', {
-  'of each kind are counted and deleted': `
+  'of each type are counted and deleted': `
     INCR n; HSET h f 1; SADD s m    :1; :1; :1  incrby n, hset h, sadd s
     TYPE n; TYPE h; TYPE s; TYPE x  +string; +hash; +set; +none
     EXISTS n n x; DBSIZE            :2; :3
@@ -25,7 +25,7 @@ describeAsInRedis('keys', {
     RENAME a b                         +OK      rename_from a, rename_to b
     RENAMENX b c                       :1       rename_from b, rename_to c
     MGET a b c; EXPIRETIME c           *[$-1 $-1 "1"]; :9000000000`,
-  'take their fields or members along, and replace those of the target': `
+  'keep their fields or members in RENAME and COPY, and replace the destination': `
     HSET h f 1 g 2; HSET i old 1; SADD s 1 2  :2; :1; :2
     EXPIREAT h 9000000000                     :1
     RENAME h i; COPY s t                      +OK; :1
@@ -41,14 +41,14 @@ describeAsInRedis('keys', {
     COPY a b DB            -ERR syntax error
     COPY a b TO 1          -ERR syntax error
     MGET a b               *["1" "1"]`,
-  'tell the encoding of a string': `
+  'report the OBJECT ENCODING of a string': `
     MSET n 12 short ${'x'.repeat(44)} long ${'x'.repeat(45)}  +OK
     OBJECT ENCODING n      "int"
     OBJECT ENCODING short  "embstr"
     OBJECT ENCODING long   "raw"
     OBJECT ENCODING none   $-1
     MEMORY USAGE none      $-1`,
-  'are not scanned with wrong options': `
+  'reject SCAN with invalid options': `
     SADD s m            :1
     SCAN x              -ERR invalid cursor
     SCAN 0 COUNT 0      -ERR syntax error
@@ -60,7 +60,7 @@ describeAsInRedis('keys', {
 describe('keys of Redis clients', () => {
   const redis = MemoryRedis.forEachTest()
   dialogues(redis, {
-    'are not empty, and do not reach into the names of the core': `
+    'must not be empty or use the reserved prefix': `
       SET "" 1                           -ERR the key is empty: give at least one byte
       COPY a ""                          -ERR the key is empty: give at least one byte
       GET \0\xffa                        -ERR keys that begin with the bytes 00 ff are reserved
@@ -75,7 +75,7 @@ describe('keys of Redis clients', () => {
       MULTI; SELECT 1; SET b4 1; SELECT 0  +OK; +QUEUED; +QUEUED; +QUEUED
       MSET a 1 b 1; KEYS b*; DBSIZE        +QUEUED; +QUEUED; +QUEUED
       EXEC                                 *[+OK +OK +OK +OK *["b" "b1" "b22"] :5]`,
-    'have one encoding for all hashes and sets': `
+    'report the encoding hashtable for all hashes and sets': `
       HSET h f 1; OBJECT ENCODING h  :1; "hashtable"
       SADD s 1; OBJECT ENCODING s    :1; "hashtable"`,
   })
@@ -102,14 +102,14 @@ describe('keys of Redis clients', () => {
     })
   }
 
-  it('are drawn from the whole database', async () => {
+  it('are sampled by RANDOMKEY from the whole database', async () => {
     const client = redis.client()
     await client.say('SELECT 1; MSET z 1 \xff 1')
     client.send(Array(100).fill('RANDOMKEY').join('; '))
     assert.deepEqual(new Set(await client.received()), new Set(['"z"', '"\xff"']))
   })
 
-  it('use more memory than their values have bytes', async () => {
+  it('report a MEMORY USAGE above the size of their values', async () => {
     const client = redis.client()
     for (const write of ['SET a', 'HSET a f', 'SADD a']) {
       await client.say(`DEL a; ${write} ${'x'.repeat(900)}`)
@@ -118,7 +118,7 @@ describe('keys of Redis clients', () => {
     }
   })
 
-  it('are scanned with the 10,000 latest cursors, and with none of an earlier run', () => {
+  it('accept only the 10,000 latest SCAN cursors, and none from before a restart', () => {
     const cursors = new Cursors()
     const given = Array.from({ length: 10_001 }, (_, at) => cursors.add('keys', `k${at}`))
     assert.throws(() => cursors.after(given[0]!, 'keys'), /invalid cursor/)

@@ -1,4 +1,4 @@
-/** Where the server listens, what it tells its operator and other daemons, and how it closes. */
+/** Where the server listens, what it logs, and how it shuts down. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { existsSync, writeFileSync } from 'node:fs'
@@ -67,7 +67,7 @@ describe('the server for Redis clients', () => {
     }
   })
 
-  it('keeps its password while the file is wrong, and says so', async () => {
+  it('keeps its password when the password file becomes invalid, and warns', async () => {
     const settings = await world.withPassword('secret')
     const open = await start(settings)
     writeFileSync(settings.passwordFile, '')
@@ -83,13 +83,13 @@ describe('the server for Redis clients', () => {
     assert.equal(log.text(), '')
   })
 
-  it('has no socket if it cannot give it to the group of the control socket', async () => {
+  it('opens no socket if it cannot assign the group of the control socket', async () => {
     const { socket } = await start({}, {}, { group: 'no-such-group' })
     assert.equal(socket, undefined)
     log.take('warn', /^no socket for Redis clients .*"no-such-group"/)
   })
 
-  it('accepts only TCP addresses, and by default only those of loopback', async () => {
+  it('accepts only TCP addresses, and by default only loopback', async () => {
     // Without a password file, the server stops after the check of the address.
     for (const listen of ['/ip4/127.0.0.2/tcp/0', '/ip6/::1/tcp/0']) {
       await assert.rejects(start({ listen }), /needs redis.passwordFile/, listen)
@@ -103,7 +103,7 @@ describe('the server for Redis clients', () => {
     }
   })
 
-  it('ends idle connections at once when it closes, and leaves no socket, port or timer', async () => {
+  it('closes idle connections immediately on shutdown, and leaves no socket, port or timer', async () => {
     const timers = memory.clock.countTimers()
     const open = await start(await world.withPassword('secret'), { publishPubsub: () => undefined })
     const clients = [world.client(open.socket!), world.client(open.port!)]
@@ -119,7 +119,7 @@ describe('the server for Redis clients', () => {
     })
   })
 
-  it('keeps a client whose write is in progress when it closes, however long that takes', async () => {
+  it('waits on shutdown for an in-flight write, beyond the grace period', async () => {
     const open = await start()
     const client = world.client(open.socket!)
     memory.holdDisk()
@@ -132,7 +132,7 @@ describe('the server for Redis clients', () => {
     await closed
   })
 
-  it('gives a command in progress some time when it closes, and then disconnects', async () => {
+  it('gives a blocked command a grace period on shutdown, and then disconnects', async () => {
     const open = await start()
     const client = world.client(open.socket!)
     client.socket.write('SET a 1\r\nWAIT 1 0\r\n')
@@ -143,7 +143,7 @@ describe('the server for Redis clients', () => {
     await client.closed()
   })
 
-  it('answers a write whose client has closed its own side', async () => {
+  it('answers a write after its client has half-closed', async () => {
     const { socket } = await start()
     const [client, other] = [world.client(socket!), world.client(socket!)]
     memory.holdDisk()
@@ -155,7 +155,7 @@ describe('the server for Redis clients', () => {
     assert.deepEqual((await client.next()).map(shown), [':1'])
   })
 
-  it('refuses a client above its limit, and takes one when another has left', async () => {
+  it('rejects a client above the limit, and accepts one after another has left', async () => {
     const { socket } = await start({}, { clientsMax: 1 })
     const first = world.client(socket!)
     assert.equal(await first.say('PING'), '+PONG')

@@ -4,7 +4,7 @@ import { describeAsInRedis, dialogues, WRONG_TYPE } from '../support/redis-dialo
 import { MemoryRedis } from '../support/redis-memory.ts'
 
 describeAsInRedis('sorted sets, lists and float counters', {
-  'keep a leaderboard': `
+  'support a leaderboard': `
     ZADD z 10 ann 20 ben       :2                         zadd z
     ZADD z GT CH 5 ann 30 ben  :1                         zadd z
     ZADD z 30 ben              :0
@@ -14,19 +14,19 @@ describeAsInRedis('sorted sets, lists and float counters', {
     ZREM z ann; ZRANK z ben    :1; :1                     zrem z
     ZINCRBY z 1 ann            "1"                        zincr z
     ZPOPMAX z 9                *["ben" "30" "ann" "1" "cy" "0"]  zpopmax z, del z`,
-  'keep a capped feed': `
+  'support a capped list': `
     LPUSH l a b c; LTRIM l 0 1  :3; +OK     lpush l, ltrim l
     RPUSH l d                   :3          rpush l
     RENAME l m                  +OK         rename_from l, rename_to m
     LRANGE m 0 -1               *["c" "b" "d"]
     LTRIM m 1 0                 +OK         ltrim m, del m`,
-  'count in fractions': `
+  'increment by decimals': `
     INCRBYFLOAT n 0.1; INCRBYFLOAT n 0.2  "0.1"; "0.3"  incrbyfloat n, incrbyfloat n
     INCR n                                -ERR value is not an integer or out of range
     INCRBYFLOAT n 2.7; INCR n             "3"; :4       incrbyfloat n, incrby n
     HSET h f x; HINCRBYFLOAT h f 1        :1; -ERR hash value is not a float  hset h
     INCRBYFLOAT h inf                     ${WRONG_TYPE}`,
-  'end a transaction that watches them, if they change': `
+  'abort a transaction that watches them, if they change': `
     ZADD z 1 a; RPUSH l a; WATCH z l          :1; :1; +OK
     other: ZREM z b; LREM l 0 b               :0; :0
     MULTI; ZCARD z; EXEC; WATCH z             +OK; +QUEUED; *[:1]; +OK
@@ -36,7 +36,7 @@ describeAsInRedis('sorted sets, lists and float counters', {
     MULTI; ZCARD z; EXEC; WATCH l             +OK; +QUEUED; *-1; +OK
     other: RPUSH l b                          :2
     MULTI; LLEN l; EXEC                       +OK; +QUEUED; *-1`,
-  'say where their keys are': `
+  'emit keymiss events for the keys of ZUNION, and check numkeys': `
     CONFIG SET notify-keyspace-events Em  +OK
     ZUNION 2 a b WEIGHTS 1 2              *[]  keymiss a, keymiss b
     ZUNION 3 a b                          -ERR syntax error`,
@@ -51,14 +51,14 @@ describe('sorted sets, lists and float counters of a daemon', () => {
     'have exact sums, and print scores in the shortest form': `
       ZADD z 0.1 a; ZSCORE z a; ZINCRBY z 0.2 a    :1; "0.1"; "0.3"
       INCRBYFLOAT n 1e308; INCRBYFLOAT n 1e308     "1${'0'.repeat(308)}"; -ERR increment would produce NaN or Infinity`,
-    'tell what other machines have changed': `
+    'emit keyspace events for remote changes': `
       remote: ZINCRBY z 1 a      "1"        zadd z
       remote: ZPOPMIN z          *["a" "1"]  zrem z, del z
       remote: LPUSH l a          :1         lpush l
       remote: RPUSH l b          :2         rpush l
       remote: LPOP l             "a"        lrem l
       remote: INCRBYFLOAT n 0.5  "0.5"      incrbyfloat n`,
-    'expire as a whole, and begin anew': `
+    'expire as a whole, and are recreated empty': `
       ZADD z 1 a; RPUSH l a; EXPIRE z 5; EXPIRE l 9   :1; :1; :1; :1
       ZINCRBY z 1 b; RPUSH l b; COPY l m; TTL m       "1"; :2; :1; :9
       ZUNIONSTORE y 1 z; TTL y                        :2; :-1
@@ -67,7 +67,7 @@ describe('sorted sets, lists and float counters of a daemon', () => {
       ZINCRBY z 1 b; RPUSH l c; TTL z                 "1"; :1; :-1`,
   })
 
-  it('change very many parts in several commits', async () => {
+  it('split changes of thousands of elements into several commits', async () => {
     const client = redis.client()
     const all = numbers(2500)
     const reversed = `*[${all.map((at) => `"${2499 - at}"`).join(' ')}]`
@@ -92,7 +92,7 @@ describe('sorted sets, lists and float counters of a daemon', () => {
     assert.equal(redis.commits, 1)
   })
 
-  it('give no element to two clients that pop very many', async () => {
+  it('never return one element to two clients that pop concurrently', async () => {
     const [one, other] = [redis.client(), redis.client()]
     await one.say(`RPUSH l ${numbers(2500).join(' ')}`)
     const replies = await Promise.all([one.say('LPOP l 2000'), other.say('LPOP l 2000')])
@@ -103,7 +103,7 @@ describe('sorted sets, lists and float counters of a daemon', () => {
     )
   })
 
-  it('draw each member at random, and none twice', async () => {
+  it('return distinct members in every order from ZRANDMEMBER', async () => {
     const client = redis.client()
     await client.say('ZADD z 1 a 2 b 3 c')
     const drawn = await client.say(
@@ -131,7 +131,7 @@ describe('sorted sets, lists and float counters in a fleet of format 1', () => {
       /^-ERR lists need .*; \$-1$/,
     ],
   ] as const) {
-    it(`are refused with the reason, and nothing is written: ${command}`, async () => {
+    it(`are rejected with the reason, and nothing is written: ${command}`, async () => {
       assert.match(await redis.client().say(line), replies)
       redis.log.take('warn', new RegExp(`command ${command}: .* need format 2, but `))
       const counted = redis.serverState.refusals.all.map((one) => [one.command, one.count])

@@ -1,4 +1,4 @@
-/** Commands are read from bytes, however they are chunked, and within bounds. */
+/** Parsing of requests from arbitrarily chunked bytes, within size limits. */
 import assert from 'node:assert/strict'
 import {
   ProtocolFault,
@@ -27,7 +27,7 @@ function parse(...chunks: (string | Buffer)[]): string[][] {
 }
 
 describe('the parser of Redis commands', () => {
-  it('reads arrays and lines, however they are chunked', () => {
+  it('parses multibulk and inline requests, however they are chunked', () => {
     const commands = [['SET', 'a', 'b\r\nc'], ['GET', ''], ['PING'], ['ECHO', '\0\xff $*']]
     const bytes = Buffer.concat([
       ...commands.map(encodeCommand),
@@ -61,7 +61,7 @@ describe('the parser of Redis commands', () => {
     ['x'.repeat(70_000), 'too big inline request'],
     [`*${'1'.repeat(70_000)}`, 'too big mbulk count string'],
   ] as const) {
-    it(`ends at ${JSON.stringify(sent.slice(0, 20))}`, () => {
+    it(`throws a protocol error for ${JSON.stringify(sent.slice(0, 20))}`, () => {
       assert.throws(
         () => parse(sent),
         (error) => error instanceof ProtocolFault && error.message === fault,
@@ -69,7 +69,7 @@ describe('the parser of Redis commands', () => {
     })
   }
 
-  it('passes over what is too large, and goes on behind it', () => {
+  it('skips an oversized argument, and continues after it', () => {
     const large = encodeCommand(['SET', 'a', 'x'.repeat(51), 'b'])
     const next = encodeCommand(['PING'])
     assert.deepEqual(parse(Buffer.concat([large, next])), [['SET', 'a', 'b', '(51)'], ['PING']])
@@ -79,7 +79,7 @@ describe('the parser of Redis commands', () => {
     ])
   })
 
-  it('keeps no more of all clients together than their budget', () => {
+  it('enforces one memory budget across all clients', () => {
     const budget = { taken: 0, max: 450 }
     const [one, two] = [0, 1].map(() => new RequestParser(() => LIMITS, budget))
     const command = encodeCommand(['SET', 'a', 'x'.repeat(50)])
@@ -93,7 +93,7 @@ describe('the parser of Redis commands', () => {
     assert.equal(budget.taken, 0)
   })
 
-  it('counts many small arguments, too', () => {
+  it('counts the overhead of many small arguments', () => {
     const [words = []] = parse(encodeCommand(Array.from({ length: 100 }, () => 'x')))
     assert.equal(words.at(-1), '(1)')
     assert.ok(words.length < 100)
@@ -107,7 +107,7 @@ describe('the parser of Redis commands', () => {
     [65_536, LIMITS, (n) => `\n${'x'.repeat(n)}\n`, 'too big inline request'],
     [65_536, LIMITS, (n) => `*1\r\n$${'0'.repeat(n)}`, 'too big bulk count string'],
   ] satisfies [number, RequestLimits, (n: number) => string, string][]) {
-    it(`says "${fault}" only above ${most}`, () => {
+    it(`throws "${fault}" only above ${most}`, () => {
       const read = (text: string): void => {
         const parser = new RequestParser(() => limits, { taken: 0, max: Infinity })
         parser.feed(Buffer.from(text))
@@ -123,7 +123,7 @@ describe('the parser of Redis commands', () => {
     ['a command', { ...LIMITS, bytes: 9 }, Infinity],
     ['all clients', LIMITS, 9],
   ] as const) {
-    it(`keeps a word that has exactly the bytes that ${limit} may have`, () => {
+    it(`accepts an argument exactly at the size limit for ${limit}`, () => {
       const parser = new RequestParser(() => limits, { taken: 0, max })
       parser.feed(Buffer.concat([encodeCommand(['123456789']), encodeCommand(['1234567890'])]))
       assert.deepEqual(parser.next(), { args: [Buffer.from('123456789')], tooLarge: undefined })
@@ -131,13 +131,13 @@ describe('the parser of Redis commands', () => {
     })
   }
 
-  it('reserves no memory for a word that it skips', () => {
+  it('reserves no memory for a skipped argument', () => {
     assert.deepEqual(parse(encodeCommand(['SET', 'x'.repeat(20_000), 'b'])), [
       ['SET', 'b', '(20000)'],
     ])
   })
 
-  it('counts the bytes of all words of a command', () => {
+  it('limits the total size of the arguments of a command', () => {
     const parser = new RequestParser(() => ({ ...LIMITS, argumentBytes: 6000 }), {
       taken: 0,
       max: Infinity,
@@ -146,7 +146,7 @@ describe('the parser of Redis commands', () => {
     assert.equal(parser.next()?.tooLarge, 5000)
   })
 
-  it('copies no word that has arrived in one piece', () => {
+  it('does not copy an argument that arrived in one chunk', () => {
     const parser = new RequestParser(() => LIMITS, { taken: 0, max: Infinity })
     for (const word of ['first', 'second']) {
       const { buffer } = Uint8Array.from(encodeCommand([word]))
@@ -166,7 +166,7 @@ describe('the parser of Redis commands', () => {
     assert.deepEqual(atEnd, complete)
   })
 
-  it('reads quotes that begin inside a word, and escapes as redis-cli prints them', () => {
+  it('parses quotes that begin mid-word, and the escapes of redis-cli', () => {
     assert.deepEqual(parse(' a"b c" "" "\\t\\"\\q" \'\\n\'\n'), [['ab c', '', '\t"q', '\\n']])
   })
 })

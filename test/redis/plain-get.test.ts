@@ -1,4 +1,7 @@
-/** The fast path of GET does what the general one does. Clients differ only in a spelling, which the fast path does not take. */
+/**
+ * The fast path of GET behaves like the general path. A mixed-case spelling forces the general
+ * path.
+ */
 import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { Execution } from '../../src/redis/connection/execution.ts'

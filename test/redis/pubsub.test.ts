@@ -7,7 +7,7 @@ import { MemoryRedis } from '../support/redis-memory.ts'
 describe('Redis subscribers', () => {
   const redis = MemoryRedis.forEachTest()
   dialogues(redis, {
-    'get the messages of a channel until they leave it': `
+    'receive the messages of a channel until they unsubscribe': `
       ann: SUBSCRIBE a b                   *["subscribe" "a" :1]; *["subscribe" "b" :2]
       bob: SUBSCRIBE a                     *["subscribe" "a" :1]
       PUBLISH a hi; PUBLISH c hi           :2; :0
@@ -20,7 +20,7 @@ describe('Redis subscribers', () => {
       ann: UNSUBSCRIBE                     *["unsubscribe" "b" :0]
       ann: UNSUBSCRIBE                     *["unsubscribe" $-1 :0]
       PUBSUB CHANNELS                      *["a"]`,
-    'get the messages of a pattern until they leave it': `
+    'receive the messages of a pattern until they unsubscribe': `
       ann: PSUBSCRIBE a*                          *["psubscribe" "a*" :1]
       bob: PSUBSCRIBE a*                          *["psubscribe" "a*" :1]
       PUBLISH ab hi; PUBLISH b hi; PUBSUB NUMPAT  :2; :0; :1
@@ -30,13 +30,13 @@ describe('Redis subscribers', () => {
       PUBSUB NUMPAT                               :1
       bob: QUIT                                   +OK
       PUBSUB NUMPAT                               :0`,
-    'can send few other commands in RESP2': `
+    'are limited to subscription commands and PING in RESP2': `
       SUBSCRIBE a   *["subscribe" "a" :1]
       PING; PING x  *["pong" ""]; *["pong" "x"]
       GET a         -ERR Can't execute 'get': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
   })
 
-  it('get messages of at most 1 MiB, on channels of at most 60 KiB', async () => {
+  it('receive messages of at most 1 MiB, with channel names of at most 60 KiB', async () => {
     const client = redis.client()
     const publish = (channel: number, message: number): Promise<string> =>
       client.say(`PUBLISH ${'c'.repeat(channel)} ${'x'.repeat(message)}`)
@@ -48,7 +48,7 @@ describe('Redis subscribers', () => {
     )
   })
 
-  it('can send all commands in RESP3, and get messages in order with the answers', async () => {
+  it('can send any command in RESP3, and receive messages in order with the replies', async () => {
     const client = redis.client()
     await client.say('HELLO 3; SUBSCRIBE a')
     redis.holdDisk()
@@ -58,7 +58,7 @@ describe('Redis subscribers', () => {
     assert.deepEqual(await client.received(), [':1', '>["message" "a" "hi"]'])
   })
 
-  it('get a message only when the writes before it are on the disk', async () => {
+  it('receive a message only after the preceding writes are durable', async () => {
     const listener = redis.client()
     await listener.say('SUBSCRIBE a')
     redis.holdDisk()
@@ -68,7 +68,7 @@ describe('Redis subscribers', () => {
     assert.deepEqual(await listener.received(), ['*["message" "a" "written"]'])
   })
 
-  it('are counted at another daemon soon after each change, and get its messages', async () => {
+  it('are counted on another daemon soon after each change, and receive its messages', async () => {
     const here: ServerState = redis.anotherServer({
       publishPubsub: (bytes) => there.messages.receive('here', bytes),
     })

@@ -5,7 +5,7 @@ import { MapFleet, sees } from '../support/map-fleet.ts'
 import { commandsOf } from '../support/redis-memory.ts'
 import { shown, WireClient } from '../support/redis.ts'
 
-describe('a reader', () => {
+describe('a read-only leaf', () => {
   const fleet = new MapFleet()
   afterEach(() => fleet.end())
 

@@ -1,18 +1,18 @@
-/** Libraries swallow errors, so the log names the commands that this daemon refuses. */
+/** Client libraries swallow errors, so the daemon logs the commands that it rejects. */
 import assert from 'node:assert/strict'
 import { MemoryRedis } from '../support/redis-memory.ts'
 
 const LONG_KEY = 'k'.repeat(2000)
 
-describe('a refused Redis command', () => {
+describe('a rejected Redis command', () => {
   const redis = MemoryRedis.forEachTest()
   const lines = (): number => redis.log.text().split('\n').length - 1
 
   for (const [what, line, message] of [
-    ['an unknown one', 'geoadd private 1 1 x', /command GEOADD: hearsay does not have it/],
+    ['an unknown command', 'geoadd private 1 1 x', /command GEOADD: hearsay does not have it/],
     ['an unknown subcommand', 'CLIENT tracking private', /command CLIENT TRACKING: hearsay does/],
-    ['an unknown one in a transaction', 'MULTI; PFADD private 1; EXEC', /command PFADD: /],
-    ['one whose name is no word', 'private\u001b[2J', /command \(unreadable\): /],
+    ['an unknown command in a transaction', 'MULTI; PFADD private 1; EXEC', /command PFADD: /],
+    ['a name with control characters', 'private\u001b[2J', /command \(unreadable\): /],
     ['FLUSHDB', 'FLUSHDB', /command FLUSHDB: .*redis\.allowFlush$/],
     ['a long key', `SET ${LONG_KEY} private; GET a`, /command SET: .* has 2000 bytes/],
     ['a long key in a transaction', `MULTI; SET ${LONG_KEY} 1; EXEC`, /command EXEC: .* 2000 b/],
@@ -38,19 +38,19 @@ describe('a refused Redis command', () => {
     })
   }
 
-  it('is not named before the password, because it may be the password', async () => {
+  it('is not logged by name before authentication if unknown, since it may be the password', async () => {
     await redis.client(redis.anotherServer({ password: 'private' })).say('private; GET a')
     assert.doesNotMatch(redis.log.text(), /private/i)
     redis.log.take('warn', /command GET: NOAUTH/)
   })
 
-  it('is not logged if Redis refuses it too, or if clients only try it', async () => {
+  it('is not logged if Redis rejects it too, or if clients only probe with it', async () => {
     const line = 'SET a x; INCR a; HGET a b; GET; SET a b c; CLIENT MAINT_NOTIFICATIONS ON'
     await redis.client().say(line)
     assert.equal(redis.log.text(), '')
   })
 
-  it('is logged once a minute, with its client and the number left out', async () => {
+  it('is logged once a minute, with its client and the number of suppressed lines', async () => {
     const client = redis.client()
     await client.say('CLIENT SETNAME shop; FCALL a 0; fcall b 0; FCALL c 0')
     const first = redis.log.take('warn', /FCALL/)

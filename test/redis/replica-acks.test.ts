@@ -1,4 +1,4 @@
-/** WAIT: what peers are asked about the writes of a client, and how often. */
+/** WAIT: which requests the peers get about the writes of a client, and how often. */
 import assert from 'node:assert/strict'
 import type { Clock } from '@sinonjs/fake-timers'
 import type { Question } from '../../src/core/asking.ts'
@@ -9,7 +9,7 @@ import { stoppedClock } from '../support/redis-memory.ts'
 /** More than are asked for each by itself. */
 const MANY = 1025
 
-describe('what a Redis client has written', () => {
+describe('WAIT for the writes of a Redis client', () => {
   let clock: Clock
   beforeEach(() => {
     clock = stoppedClock()
@@ -37,7 +37,7 @@ describe('what a Redis client has written', () => {
     return outcome
   }
 
-  it('is asked for with pauses, because each question is a commit', async () => {
+  it('pauses between polls, because each poll costs a commit', async () => {
     const { core, driver } = peerThatHasAllFrom(Infinity)
     const saved = new ReplicaAcks()
     saved.add(dots, [])
@@ -52,7 +52,7 @@ describe('what a Redis client has written', () => {
     )
   })
 
-  it('is asked for until it is there', async () => {
+  it('polls until a peer has the writes', async () => {
     const { core, driver } = peerThatHasAllFrom(2)
     const saved = new ReplicaAcks()
     saved.add(dots, [])
@@ -63,7 +63,7 @@ describe('what a Redis client has written', () => {
     assert.equal(core.questions.length, 2)
   })
 
-  it('is not asked for again when the client has left', async () => {
+  it('stops polling when the client has disconnected', async () => {
     const { driver } = peerThatHasAllFrom(Infinity)
     assert.deepEqual(await outcomeOf(new ReplicaAcks().waitFor(driver, 1, 5000, () => true)), {
       peers: 0,
@@ -71,7 +71,7 @@ describe('what a Redis client has written', () => {
     })
   })
 
-  it('is named in the question up to 1,024 changes, and no question takes more than a minute', async () => {
+  it('lists up to 1,024 dots, then falls back to a convergence check, for at most a minute each', async () => {
     const { core, driver } = peerThatHasAllFrom(1)
     const saved = new ReplicaAcks()
     const wait = () => outcomeOf(saved.waitFor(driver, 1, Infinity, () => false))
@@ -91,7 +91,7 @@ describe('what a Redis client has written', () => {
     ])
   })
 
-  it('stays confirmed after a command that changes nothing', async () => {
+  it('still counts the peer after a command that changes nothing', async () => {
     const { core, driver } = peerThatHasAllFrom(1)
     const saved = new ReplicaAcks()
     const wait = () => outcomeOf(saved.waitFor(driver, 1, 100, () => false))

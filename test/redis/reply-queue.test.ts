@@ -1,10 +1,10 @@
-/** Answers leave in the order of their commands. */
+/** Replies are sent in the order of their commands. */
 import assert from 'node:assert/strict'
 import { ReplyQueue } from '../../src/redis/connection/reply-queue.ts'
 import { Output, aggregate } from '../../src/redis/resp/reply.ts'
 
-describe('answers to a Redis client', () => {
-  it('are sent as soon as all before them are ready', () => {
+describe('the reply queue', () => {
+  it('sends a reply as soon as all earlier ones are ready', () => {
     const output = new Output()
     const sent: string[] = []
     const answers = new ReplyQueue(output, () => sent.push(output.take().join('')))
@@ -22,7 +22,7 @@ describe('answers to a Redis client', () => {
     assert.equal(answers.waiting, 0, 'answers that wait')
   })
 
-  it('count the memory of a message only while it waits', () => {
+  it('accounts for the memory of a message only while it is queued', () => {
     const answers = new ReplyQueue(new Output(), () => undefined)
     const answer = answers.reserveSlot(3)
     answers.addMessage(aggregate('push', ['x'.repeat(1000)]), 3)

@@ -1,4 +1,4 @@
-/** The bytes of each kind of reply, for old and for new clients. */
+/** The encoding of each reply type in RESP2 and RESP3. */
 import assert from 'node:assert/strict'
 import { Failure, OK, Output, aggregate, multiReply } from '../../src/redis/resp/reply.ts'
 import type { Protocol, Reply } from '../../src/redis/resp/reply.ts'
@@ -29,7 +29,7 @@ describe('replies', () => {
     [[1n, 'x\xff'], '*2\r\n:1\r\n$2\r\nx\xff\r\n', '*2\r\n:1\r\n$2\r\nx\xff\r\n'],
   ]
   for (const [reply, two, three] of cases) {
-    it(`write ${JSON.stringify(two)}`, () => {
+    it(`encode as ${JSON.stringify(two)}`, () => {
       assert.equal(written(reply, 2), two)
       assert.equal(written(reply, 3), three)
     })
@@ -49,7 +49,7 @@ describe('replies', () => {
     assert.deepEqual(found, expected)
   })
 
-  it('have the length and the bytes of a value of any size', () => {
+  it('encode bulk strings of any size', () => {
     for (const length of [0, 1, 9, 10, 99, 100, 1000, 1234, 4096, 4097, 70_000]) {
       const text = 'x'.repeat(length)
       assert.equal(written(Buffer.from(text), 2), `$${length}\r\n${text}\r\n`)
@@ -57,7 +57,7 @@ describe('replies', () => {
     }
   })
 
-  it('stay whole wherever the shared memory ends', () => {
+  it('stay intact across the boundary of the shared buffer', () => {
     // Each reply has 11 bytes, so the memory ends inside one.
     const values = Array.from({ length: 12_000 }, () => Buffer.from('hello'))
     assert.ok(
@@ -66,7 +66,7 @@ describe('replies', () => {
     )
   })
 
-  it('join small values, and do not copy a large one', () => {
+  it('coalesce small values, and do not copy a large one', () => {
     const output = new Output()
     const large = Buffer.alloc(5000)
     output.add([...Array.from({ length: 50 }, () => ['text', Buffer.from('bytes')]), large], 2)
@@ -76,7 +76,7 @@ describe('replies', () => {
     assert.deepEqual(output.take(), [])
   })
 
-  it('are counted and taken for each connection by itself', () => {
+  it('are counted and drained per connection', () => {
     const [one, two] = [new Output(), new Output()]
     one.add(1, 2)
     two.add(1000, 2)

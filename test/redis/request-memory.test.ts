@@ -1,4 +1,4 @@
-/** What does not fit into the free memory is refused, and holds none of it afterwards. */
+/** A request that exceeds the free memory is rejected, and its memory is released. */
 import assert from 'node:assert/strict'
 import { MemoryRedis } from '../support/redis-memory.ts'
 
@@ -8,7 +8,7 @@ const words = (length: number, word = (i: number): string => `m${i}`): string =>
   Array.from({ length }, (_, i) => word(i)).join(' ')
 const times = (length: number, command: string): string => Array(length).fill(command).join('; ')
 
-describe('requests of Redis clients beside little free memory', () => {
+describe('the Redis server with little free memory', () => {
   const redis = MemoryRedis.forEachTest()
   const say = (line: string): Promise<string> => redis.client().say(line)
   const memory = () => redis.driver.map.memory.requests
@@ -35,14 +35,14 @@ describe('requests of Redis clients beside little free memory', () => {
     'a large command of a script': "EVAL redis.pcall('SET','new',('x'):rep(3e6)) 0",
   }
   for (const [name, line] of Object.entries(refused)) {
-    it(`refuses ${name}, and writes nothing`, async () => {
+    it(`rejects ${name}, and writes nothing`, async () => {
       const client = redis.client()
       assert.match(await client.say(line), /-(OOM|ERR) [^;]*too little free memory/)
       assert.equal(await client.say('EXISTS new; SCARD s'), ':0; :1000')
     })
   }
 
-  it('answers a pipeline whose commands fit one after the other', async () => {
+  it('answers a pipeline whose commands each fit on their own', async () => {
     const replies = await say(
       `SET a 1; ${times(50, 'SMEMBERS s')}; ${times(6, `SADD t ${words(900)}`)}`,
     )
@@ -50,12 +50,12 @@ describe('requests of Redis clients beside little free memory', () => {
     assert.match(replies, /:900(; :0){5}$/)
   })
 
-  it('does not add up what a script has read', async () => {
+  it('releases the memory of each reply that a script has read', async () => {
     const script = 'for\ti=1,50\tdo\tredis.call("SMEMBERS","s")end\treturn(1)'
     assert.equal(await say(`EVAL ${script} 0`), ':1')
   })
 
-  it('frees the transaction of a client that is gone', async () => {
+  it('frees the transaction of a disconnected client', async () => {
     const client = redis.client()
     await client.say(`MULTI; ${times(500, 'SET a 1')}`)
     assert.ok(memory().freeHeap < SPARE.heap)
@@ -63,7 +63,7 @@ describe('requests of Redis clients beside little free memory', () => {
     await redis.settle()
   })
 
-  it('refuses to keep more subscriptions when nothing is free', async () => {
+  it('rejects SUBSCRIBE and WATCH when memory is exhausted', async () => {
     Object.assign(SPARE, { isExhausted: true })
     const replies = await say('SUBSCRIBE a; WATCH a; EXISTS s')
     Object.assign(SPARE, { isExhausted: false })

@@ -1,4 +1,6 @@
-/** Commands that need a few members of a large key read only a few, also behind a write. */
+/**
+ * Commands that need a few members of a large key read only a few, also after an uncommitted write.
+ */
 import assert from 'node:assert/strict'
 import { MemoryRedis } from '../support/redis-memory.ts'
 
@@ -35,19 +37,19 @@ describe('large keys of Redis clients', () => {
     })
   }
 
-  it('give each member once to SPOP, also those of the same transaction', async () => {
+  it('return each member once from SPOP, including those added in the same transaction', async () => {
     const pops = Array(201).fill('SPOP s 10').join('; ')
     const popped = membersIn(await say(`MULTI; SADD s x1 x2; SREM s m0; ${pops}; EXEC`))
     assert.deepEqual(popped.sort(), [...MEMBERS.slice(1), 'x1', 'x2'].sort())
   })
 
-  it('show no expired member to a draw or a count', async () => {
+  it('omit expired members from SRANDMEMBER and SCARD', async () => {
     await say('PEXPIRE s 10')
     redis.clock.tick(20)
     assert.equal(await say('SADD s x1; SRANDMEMBER s; SCARD s'), ':1; "x1"; :1')
   })
 
-  it('do not keep RANDOMKEY from other keys, which may share a prefix', async () => {
+  it('do not keep RANDOMKEY from returning every other key, even with a shared prefix', async () => {
     await say(`MSET ${MEMBERS.slice(0, 20).join(' 1 ')} 1; SELECT 1; SET x9 1`)
     const drawn = await say(Array(1_000).fill('RANDOMKEY').join('; '))
     assert.deepEqual(new Set(membersIn(drawn)), new Set(MEMBERS.slice(0, 20)))

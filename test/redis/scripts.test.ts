@@ -1,4 +1,7 @@
-/** What Lua scripts do here beyond Redis: commits, budgets and limits. `scripts-comparison.test.ts` has the rest. */
+/**
+ * Behaviour of Lua scripts that Redis does not have: commits, time budgets and limits.
+ * `scripts-comparison.test.ts` has the rest.
+ */
 import assert from 'node:assert/strict'
 import { processMemory } from '../../src/daemon/memory/process-memory.ts'
 import { encodeCommand } from '../support/redis.ts'
@@ -27,7 +30,7 @@ describe('a Lua script', function () {
     return listener
   }
 
-  it('is one commit, and nobody sees or hears of it before', async () => {
+  it('is one commit, with no visible writes or events before it', async () => {
     const [client, other, listener] = [redis.client(), redis.client(), await listening()]
     redis.holdDisk()
     assert.equal(await evaluate(client, `${SET} return redis.call('sadd', 's', 1, 2)`), '')
@@ -40,19 +43,19 @@ describe('a Lua script', function () {
     assert.equal(redis.commits, 1)
   })
 
-  it('shares its commit with the others of a pipeline, in their order', async () => {
+  it('shares its commit with the other commands of a pipeline, in order', async () => {
     const line = 'EVAL return(redis.call("incr","n")) 0; INCR n; GET n'
     assert.equal(await redis.client().say(`${line}; ${line}`), ':1; :2; "2"; :3; :4; "4"')
     assert.equal(redis.commits, 1)
   })
 
-  it('takes no room from the map for the memory that Lua could use', async () => {
+  it('does not count the maximum Lua heap as used memory', async () => {
     const before = processMemory.external()
     assert.equal(await evaluate(redis.client(), 'return 1'), ':1')
     assert.ok(processMemory.external() - before < 32 * 1024 * 1024)
   })
 
-  it('sets a TTL that ends', async () => {
+  it('can set a TTL that expires', async () => {
     const client = redis.client()
     await evaluate(client, "redis.call('incr', 'n') redis.call('pexpire', 'n', 1000)")
     redis.clock.tick(1000)
@@ -92,7 +95,7 @@ describe('a Lua script', function () {
   const BIG = "local big = ('x'):rep(1024):rep(1024) "
   for (const [what, script, error] of [
     [
-      'hoards memory',
+      'exceeds its memory limit',
       `${BIG} local t = {} pcall(function() for i = 1, 99 do t[i] = big .. i end end)`,
       /nothing was written: it needs more than 64 MiB/,
     ],
@@ -122,7 +125,7 @@ describe('a Lua script', function () {
       /at most 10000 strings/,
     ],
     [
-      'swallows the refusal of a long key',
+      'catches the error for an oversized key',
       "redis.pcall('mset', 'a', 1, ('k'):rep(2000), 1) return 1",
       /has 2000 bytes/,
     ],
@@ -136,7 +139,7 @@ describe('a Lua script', function () {
     })
   }
 
-  it('that is stopped takes its transaction with it, and is not run again for a pipeline', async () => {
+  it('that times out aborts its transaction, and is not rerun in the same pipeline', async () => {
     const client = redis.client()
     const sha = (await client.say('SCRIPT LOAD repeat\tuntil\tfalse')).slice(1, -1)
     redis.serverState.scripts.budgetMs = 100
@@ -147,7 +150,7 @@ describe('a Lua script', function () {
     assert.match(replies, /QUEUED; -ERR the script was stopped.* 100 ms; \$-1$/)
   })
 
-  it('draws other numbers than one on another daemon, also after both were given the same seed', async () => {
+  it('gets different random numbers on each daemon and run, even after an earlier script set a seed', async () => {
     const other = redis.anotherServer({})
     const drawn = new Set<string>()
     for (const client of [redis.client(), redis.client(other)]) {
@@ -159,7 +162,7 @@ describe('a Lua script', function () {
     assert.equal(drawn.size, 4)
   })
 
-  it('sees no internal text in an error', async () => {
+  it('sees no internal names in error messages', async () => {
     const client = redis.client()
     for (const call of [
       'pcall()',
@@ -179,11 +182,11 @@ describe('a Lua script', function () {
     assert.match(reply, /^(\*\[){200}-ERR reached lua stack limit\]{200}$/)
   })
 
-  it('gets an error instead of a wrong integer of 8 bytes from struct', async () => {
+  it('gets an error, not a wrong result, from struct.pack for an 8-byte integer', async () => {
     assert.match(await evaluate(redis.client(), "return struct.pack('>I8', 2^40)"), /at most 4 b/)
   })
 
-  it('sees only the globals of Redis, and cannot flush against the setting', async () => {
+  it('sees only the globals of Redis, and cannot bypass redis.allowFlush', async () => {
     const serverState = redis.anotherServer({ allowFlush: false })
     const client = redis.client(serverState)
     const names = 'local t = {} for name in pairs(_G) do t[#t + 1] = name end table.sort(t)'
@@ -194,13 +197,13 @@ describe('a Lua script', function () {
     assert.match(await evaluate(client, "redis.call('flushdb')"), /redis\.allowFlush/)
   })
 
-  it('has its unknown commands and its own lines logged', async () => {
+  it('has its unknown commands and its redis.log output logged', async () => {
     await evaluate(redis.client(), "redis.pcall('geoadd') redis.log(redis.LOG_WARNING, 'odd', 7)")
     redis.log.take('warn', /refused the Redis command GEOADD/)
     redis.log.take('warn', /a Lua script says: odd 7$/)
   })
 
-  it('that was loaded outlives many generated ones, which are dropped', async () => {
+  it('from SCRIPT LOAD stays cached while EVAL scripts are evicted', async () => {
     const client = redis.client()
     const sha = (await client.say('SCRIPT LOAD return(1)')).slice(1, -1)
     redis.serverState.scripts.budgetMs = 30_000

@@ -1,15 +1,15 @@
-/** What commands answer and change, in cases that cannot be compared with redis-server. */
+/** Replies and effects of commands, in cases that cannot be compared with redis-server. */
 import assert from 'node:assert/strict'
 import { HearsayError } from '../../src/errors.ts'
 import type { Fleet } from '../../src/redis/commands/command.ts'
 import { RedisWorld, shown } from '../support/redis.ts'
 import type { WireReply } from '../support/redis.ts'
 
-describe('commands of Redis clients', () => {
+describe('the Redis server', () => {
   const world = new RedisWorld()
   after(() => world.end())
 
-  it('answers in order, and reads see the writes before them', async () => {
+  it('replies in order, and reads see earlier writes', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     const numbers = Array.from({ length: 500 }, (_, at) => at)
@@ -23,7 +23,7 @@ describe('commands of Redis clients', () => {
     assert.deepEqual(replies.map(shown), [...expected, ':1', ':501'])
   })
 
-  it('keeps the order of writes where one needs several commits', async () => {
+  it('keeps the order of writes when one needs several commits', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     const fields = Array.from({ length: 5000 }, (_, at) => [at, at]).flat()
@@ -39,7 +39,7 @@ describe('commands of Redis clients', () => {
     assert.deepEqual(replies.map(shown), [':1', ':1', ':1', ':1', '+OK', '"x"'])
   })
 
-  it('does a transaction that was sent right after a write that is refused', async () => {
+  it('runs a transaction that is pipelined after a rejected write', async () => {
     const { socket } = await world.start()
     const tooLong = 'k'.repeat(2_000)
     const commands = [['SET', tooLong, 'x'], ['MULTI'], ['INCR', 'n'], ['EXEC']]
@@ -47,7 +47,7 @@ describe('commands of Redis clients', () => {
     assert.deepEqual(replies.slice(1).map(shown), ['+OK', '+QUEUED', '*[:1]'])
   })
 
-  it('refuses one of several writes alone, wherever that happens', async () => {
+  it('rejects only the invalid writes of a pipeline', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     const many = Array.from({ length: 2500 }, (_, at) => [at, at]).flat()
@@ -83,7 +83,7 @@ describe('commands of Redis clients', () => {
     assert.equal(await client.say('GET b'), '"1"')
   })
 
-  it('deletes in a full memory, also together with a write that is refused', async () => {
+  it('accepts a delete when memory is full, also in a pipeline with rejected writes', async () => {
     const { socket, driver } = await world.start()
     const client = world.client(socket)
     await client.all([
@@ -103,7 +103,7 @@ describe('commands of Redis clients', () => {
     assert.deepEqual(said, ['-OOM', '-OOM', ':1', '+OK', ':2'])
   })
 
-  it('tells each event once, also when writes that arrived together are refused in part', async () => {
+  it('emits each event once when some pipelined writes are rejected', async () => {
     const { socket } = await world.start()
     const [client, listener] = [world.client(socket), world.client(socket)]
     await listener.say('CONFIG SET notify-keyspace-events KA')
@@ -118,7 +118,7 @@ describe('commands of Redis clients', () => {
     assert.deepEqual(events, ['a" "set"]', 'a" "incrby"]', 'last" "set"]'])
   })
 
-  it('tells what others have changed by its result, and each event once', async () => {
+  it('derives the events for remote changes from their results, once each', async () => {
     const { driver, socket } = await world.start()
     const [here, listener] = [world.client(socket), world.client(socket)]
     await listener.say('CONFIG SET notify-keyspace-events KA')
@@ -169,7 +169,7 @@ describe('commands of Redis clients', () => {
     assert.deepEqual(expired, ['__keyspace@0__:short', '__keyspace@0__:longer'])
   })
 
-  it('does no transaction if a key that it watches has expired meanwhile', async () => {
+  it('aborts a transaction if a watched key has expired', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     // On a busy machine a short TTL is over before the WATCH.
@@ -184,7 +184,7 @@ describe('commands of Redis clients', () => {
     assert.equal(await client.say('EXISTS done'), ':0')
   })
 
-  it('remembers a limited number of scans that nobody continues', async () => {
+  it('keeps a bounded number of abandoned SCAN cursors', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     await client.say('MSET a 1 b 1')
@@ -198,7 +198,7 @@ describe('commands of Redis clients', () => {
     assert.equal(await client.say(`HSCAN h ${cursors[0]}`), '-ERR invalid cursor')
   })
 
-  it('does transactions together, and none whose keys were written meanwhile', async () => {
+  it('runs a transaction past failing commands, and aborts it if a watched key changed', async () => {
     const { socket } = await world.start()
     const [one, two] = [world.client(socket), world.client(socket)]
     assert.deepEqual(
@@ -236,7 +236,7 @@ describe('commands of Redis clients', () => {
     }
   })
 
-  it('has no command with the name of a JavaScript method', async () => {
+  it('does not treat a JavaScript method name as a command', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     assert.equal(
@@ -246,7 +246,7 @@ describe('commands of Redis clients', () => {
     assert.match(await client.say('constructor a b'), /^-ERR unknown command 'constructor'/)
   })
 
-  it('counts exactly with many clients at once', async () => {
+  it('counts exactly under concurrent INCR from many clients', async () => {
     const { socket } = await world.start()
     const clients = Array.from({ length: 20 }, () => world.client(socket))
     await Promise.all(
@@ -259,7 +259,7 @@ describe('commands of Redis clients', () => {
     assert.equal(await clients[0]!.say('GET n'), '"2000"')
   })
 
-  it('answers each client for its own writes, whatever becomes of those of others', async () => {
+  it('gives each client its own replies, even if writes of other clients are rejected', async () => {
     const { socket } = await world.start()
     const fields = Array.from({ length: 1200 }, (_, at) => [at, at]).flat()
     const long = 'x'.repeat(1025)
@@ -297,7 +297,7 @@ describe('commands of Redis clients', () => {
     assert.equal(await clients[0]!.say('GET n'), '"36"')
   })
 
-  it('scans all that stays, whatever is deleted meanwhile', async () => {
+  it('returns every key from SCAN while scanned keys are deleted', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     const names = Array.from({ length: 300 }, (_, at) => `k${at}`)
@@ -315,7 +315,7 @@ describe('commands of Redis clients', () => {
     assert.equal(await client.say('SCAN 123'), '-ERR invalid cursor')
   })
 
-  it('keeps databases apart', async () => {
+  it('isolates databases from each other', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     const commands = [
@@ -334,7 +334,7 @@ describe('commands of Redis clients', () => {
     assert.deepEqual(said, [...expected, '+hash', '+OK', '*["a"]', ':1', '"0"'])
   })
 
-  it('empties a database only where the settings allow it', async () => {
+  it('allows FLUSHDB only with redis.allowFlush', async () => {
     const names = Array.from({ length: 2500 }, (_, at) => ['SET', `k${at}`, at])
     for (const allowFlush of [false, true]) {
       const { socket } = await world.start({ allowFlush })
@@ -355,7 +355,7 @@ describe('commands of Redis clients', () => {
     }
   })
 
-  it('gives a key that has expired no end of its past', async () => {
+  it('does not pass the TTL of an expired key to its successor', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     for (const [begin, write, answer] of [
@@ -374,7 +374,7 @@ describe('commands of Redis clients', () => {
     }
   })
 
-  it('answers with the reason why the state of the fleet is not known', async () => {
+  it('replies with the cause when the fleet status is unavailable', async () => {
     const failed = () => Promise.reject(new HearsayError('STORE_FAILED', 'the disk failed'))
     const waits = { converged: failed } as unknown as Fleet['waits']
     const { socket } = await world.start({}, { fleet: { status: failed, waits } })

@@ -1,4 +1,4 @@
-/** What a client says about itself, and asks about the daemon. */
+/** Connection state and introspection commands. */
 import assert from 'node:assert/strict'
 import { describeAsInRedis, dialogues } from '../support/redis-dialogues.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
@@ -10,7 +10,7 @@ const hello = (protocol: number): string =>
   `["server" "redis" "version" "7.0.15" "proto" :${protocol} "id" :1 "mode" "standalone" "role" "master" "modules" *[]]`
 
 describeAsInRedis('a client', {
-  'learns what is wrong with a command': `
+  'gets an error that names the mistake in a command': `
     pInG; ping hello  +PONG; "hello"
     PING a b          -ERR wrong number of arguments for 'ping' command
     GET a b           -ERR wrong number of arguments for 'get' command
@@ -20,15 +20,15 @@ describeAsInRedis('a client', {
     Foo a b\0c        -ERR unknown command 'Foo', with args beginning with: 'a' 'b'
     SELECT -1         -ERR DB index is out of range
     WAIT 1 -1         -ERR timeout is negative`,
-  'reads only the beginning of a long unknown command': `
+  'gets a truncated error for a long unknown command': `
     FOO a ${'x'.repeat(200)}  -ERR unknown command 'FOO', with args beginning with: 'a' '${'x'.repeat(124)}'
     FOO ${'x'.repeat(125)} b  -ERR unknown command 'FOO', with args beginning with: '${'x'.repeat(125)}'`,
-  'has a name of visible characters': `
+  'can set only a printable ASCII name': `
     CLIENT GETNAME       $-1
     CLIENT SETNAME me    +OK
     CLIENT SETNAME \xe9  ${BAD_NAME}
     CLIENT GETNAME       "me"`,
-  'cannot greet with wrong options': `
+  'gets an error for HELLO with invalid options': `
     HELLO 4               -NOPROTO unsupported protocol version
     HELLO 3 SETNAME       -ERR Syntax error in HELLO option 'SETNAME'
     HELLO 3 AUTH default  -ERR Syntax error in HELLO option 'AUTH'
@@ -58,7 +58,7 @@ describe('the session of a Redis client', () => {
       HELLO                     %${hello(3)}
       GET none; CLIENT GETNAME  _; "me"
       HELLO 2                   *${hello(2)}`,
-    'begins again with RESET': `
+    'returns to its initial state with RESET': `
       HELLO 3 SETNAME me                     %${hello(3)}
       SELECT 1; SET a 1                      +OK; +OK
       SUBSCRIBE news; MULTI                  >["subscribe" "news" :1]; +OK
@@ -67,13 +67,13 @@ describe('the session of a Redis client', () => {
     'changes no setting if a value is missing': `
       CONFIG SET notify-keyspace-events K notify-keyspace-events  -ERR Unknown option or number of arguments for CONFIG SET - 'notify-keyspace-events'
       CONFIG GET notify-*  *["notify-keyspace-events" ""]`,
-    'tells the number of words and the keys of a command': `
+    'reports the arity and key positions of a command': `
       COMMAND INFO GET constructor  *[*["get" :2 *[+readonly] :1 :1 :1 *[] *[] *[] *[]] *-1]
       COMMAND INFO mset             *[*["mset" :-3 *[+write] :1 :-1 :2 *[] *[] *[] *[]]]
       COMMAND INFO ping             *[*["ping" :-1 *[] :0 :0 :0 *[] *[] *[] *[]]]`,
   })
 
-  it('lists all commands if none is named', async () => {
+  it('lists all commands for COMMAND INFO without arguments', async () => {
     const client = redis.client()
     const all = await client.say('COMMAND')
     assert.equal(await client.say('COMMAND INFO'), all)
@@ -81,7 +81,7 @@ describe('the session of a Redis client', () => {
   })
 
   for (const login of ['AUTH secret', 'AUTH default secret', 'HELLO 2 AUTH default secret']) {
-    it(`begins with ${login} where a password is needed`, async () => {
+    it(`authenticates with ${login} when a password is required`, async () => {
       const client = redis.client(redis.anotherServer({ password: 'secret' }))
       assert.equal(await client.say(login.replace('secret', 'wrong')), WRONG_PASSWORD)
       assert.match(await client.say('HELLO'), /^-NOAUTH HELLO must be called/)
@@ -91,7 +91,7 @@ describe('the session of a Redis client', () => {
     })
   }
 
-  it('cannot flush unless the settings allow it', async () => {
+  it('cannot flush without redis.allowFlush', async () => {
     const client = redis.client(redis.anotherServer({ allowFlush: false }))
     assert.match(
       await client.say('SET a 1; FLUSHDB; GET a'),
@@ -126,7 +126,7 @@ describe('the session of a Redis client', () => {
     assert.match(await client.say('INFO server'), /\nuptime_in_seconds:2\r/)
   })
 
-  it('reads with TIME the clock by which keys expire, also after the clock was set', async () => {
+  it('gets the expiry clock from TIME, also after a clock change', async () => {
     redis.clock.setSystemTime(2_000_003_600_250)
     assert.equal(await redis.client().say('TIME'), '*["2000003600" "250000"]')
   })

@@ -1,4 +1,6 @@
-/** Commands that take several commits: how much one commit does, and what others may do between two. */
+/**
+ * Commands that take several commits: the size of each commit, and concurrent writes between them.
+ */
 import assert from 'node:assert/strict'
 import { MemoryRedis } from '../support/redis-memory.ts'
 
@@ -7,7 +9,7 @@ const words = (each: (at: number) => string): string => NUMBERS.map(each).join('
 const SADD = `SADD big ${words((at) => `m${at}`)}`
 const ZADD = `ZADD big ${words((at) => `${at} m${at}`)}`
 
-describe('Redis: large commands in steps', () => {
+describe('Redis: multi-commit commands', () => {
   const redis = MemoryRedis.forEachTest()
 
   for (const [fill, command, left] of [
@@ -18,7 +20,7 @@ describe('Redis: large commands in steps', () => {
     [ZADD, 'ZREMRANGEBYRANK big 0 -1', ':0'],
     [`RPUSH big ${words(String)}`, 'LTRIM big 1 0', ':0'],
   ] as const) {
-    it(`${command} changes at most 750 parts in a commit`, async () => {
+    it(`${command} changes at most 750 elements per commit`, async () => {
       const client = redis.client()
       await client.say(fill)
       const before = redis.commits
@@ -44,7 +46,7 @@ describe('Redis: large commands in steps', () => {
       '*["2999" $-1]',
     ],
   ] as const) {
-    it(`${store} stores its input as it was at the start`, async () => {
+    it(`${store} stores a snapshot of its input`, async () => {
       const [client, other] = [redis.client(), redis.client()]
       await client.say(fill)
       redis.holdDisk()
@@ -63,7 +65,7 @@ describe('Redis: large commands in steps', () => {
     assert.equal(await client.say('ZUNIONSTORE big 2 big more; ZSCORE big m7'), ':3001; "2"')
   })
 
-  it('a flush deletes more keys than it lists in a step, in every database', async () => {
+  it('FLUSHALL deletes more keys than fit in one batch, in every database', async () => {
     const client = redis.client()
     for (const start of ['a', 'b']) await client.say(`MSET ${words((at) => `${start}${at} v`)}`)
     await client.say('SELECT 3; SADD set m')

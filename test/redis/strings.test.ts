@@ -14,7 +14,7 @@ describeAsInRedis('strings', {
     SETNX a 4       :0
     SETNX b 4       :1   set b
     MGET a b c      *["3" "4" $-1]`,
-  'are not set with options that contradict each other': `
+  'are not set with conflicting options': `
     SET a 1 NX XX         -ERR syntax error
     SET a 1 XX NX         -ERR syntax error
     SET a 1 EX 9 PX 9     -ERR syntax error
@@ -41,14 +41,14 @@ describeAsInRedis('strings', {
     GET none     $-1
     SET h 1      +OK
     GET h        "1"`,
-  'are set together, or not at all': `
+  'are set atomically by MSET and MSETNX': `
     MSET a 1 b 2    +OK  set a, set b
     MSET a 1 b      -ERR wrong number of arguments for 'mset' command
     MSETNX a 1 b    -ERR wrong number of arguments for 'msetnx' command
     MSETNX c 3 b 4  :0
     MSETNX c a d b  :1   set c, set d
     MGET a b c d    *["1" "2" "a" "b"]`,
-  'are read in part, from either end': `
+  'are sliced by GETRANGE, from either end': `
     SET a hello            +OK
     GETRANGE a 0 -1        "hello"
     GETRANGE a 0 0         "h"
@@ -62,7 +62,7 @@ describeAsInRedis('strings', {
     GETRANGE a -8 -9       ""
     GETRANGE none 0 -1     ""
     STRLEN a; STRLEN none  :5; :0`,
-  'are overwritten in part, and zero bytes fill a gap': `
+  'are overwritten by SETRANGE, which pads a gap with zero bytes': `
     SETRANGE a 5 ""         :0
     EXISTS a                :0
     SETRANGE a 2 xyz        :5  setrange a
@@ -75,7 +75,7 @@ describeAsInRedis('strings', {
     SET a 1   +OK  set a
     GETDEL a  "1"  del a
     GETDEL a  $-1`,
-  'are read and get another expiry in one step': `
+  'are read and get a new expiry with GETEX': `
     GETEX a EX x             $-1
     SET a 1                  +OK  set a
     GETEX a EXAT 9000000000  "1"  expire a
@@ -101,7 +101,7 @@ describeAsInRedis('strings', {
 })
 
 describe('SETRANGE', () => {
-  it('makes a value of at most 16 MiB', () => {
+  it('produces a value of at most 16 MiB', () => {
     const [most, byte] = [16 * 1024 * 1024, Uint8Array.of(1)]
     assert.equal(overwritten(byte, most - 1, byte).length, most)
     assert.throws(() => overwritten(byte, most, byte), /exceeds maximum allowed size/)

@@ -12,13 +12,13 @@ describeAsInRedis('a transaction', {
     other: GET a                   $-1
     EXEC                           *[+OK ${NO_INTEGER} "x"]  set a
     EXEC                           -ERR EXEC without MULTI`,
-  'changes the database at the place of SELECT': `
+  'switches the database at the position of SELECT': `
     SET a 0; MULTI; GET a; SELECT 1; DBSIZE  +OK; +OK; +QUEUED; +QUEUED; +QUEUED
     EXEC; GET a                              *["0" +OK :0]; $-1`,
   'changes the session in the order of its commands': `
     MULTI; CLIENT GETNAME; CLIENT SETNAME me  +OK; +QUEUED; +QUEUED
     EXEC                                      *[$-1 +OK]`,
-  'answers commands that do not use the map, and does not wait': `
+  'runs commands without keys, and does not block on WAIT': `
     MULTI; ECHO a; WAIT 1 0; WAIT 1 -1  +OK; +QUEUED; +QUEUED; +QUEUED
     EXEC; PING                          *["a" :0 -ERR timeout is negative]; +PONG`,
   'is not nested, and can be discarded': `
@@ -27,13 +27,13 @@ describeAsInRedis('a transaction', {
     WATCH a         -ERR WATCH inside MULTI is not allowed
     DISCARD; GET a  +OK; $-1
     DISCARD         -ERR DISCARD without MULTI`,
-  'does nothing after a command that was refused': `
+  'is aborted after a rejected command': `
     MULTI; SET a 1; GET  +OK; +QUEUED; -ERR wrong number of arguments for 'get' command
     EXEC                 ${ABORTED}
     MULTI; SET a 1       +OK; +QUEUED
     EXEC now             -EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command
     GET a                $-1`,
-  'does nothing after a write to a watched key': `
+  'is aborted after a write to a watched key': `
     SET a 1; WATCH a h             +OK; +OK
     other: SET b 1                 +OK
     MULTI; EXEC                    +OK; *[]
@@ -52,21 +52,21 @@ describeAsInRedis('a transaction', {
 describe('a transaction of a Redis client', () => {
   const redis = MemoryRedis.forEachTest()
   dialogues(redis, {
-    'does nothing after a watched key has expired': `
+    'is aborted after a watched key has expired': `
       SET a 1 PX 100; WATCH a  +OK; +OK
       100 ms later             (nothing)
       MULTI; EXEC              +OK; *-1`,
-    'cannot ask for the state of the fleet': `
+    'cannot contain HEARSAY.STATUS': `
       MULTI; HEARSAY.STATUS  +OK; -ERR Command not allowed inside a transaction
       EXEC                   ${ABORTED}`,
-    'leaves no write, event, message or database behind if the map refuses it': `
+    'rolls back its writes, events, messages and SELECT if its commit is rejected': `
       other: SUBSCRIBE news                     *["subscribe" "news" :1]
       MULTI; SET a 1; SELECT 1; PUBLISH news x  +OK; +QUEUED; +QUEUED; +QUEUED
       SET ${'k'.repeat(1025)} 1                 +QUEUED
       EXEC                                      -ERR the key has 1025 bytes, at most 1024 are possible
       other:                                    (nothing)
       INCR a                                    :1  incrby a`,
-    'has its own messages inside its answer': `
+    'receives its own Pub/Sub messages inside the EXEC reply': `
       MULTI; SUBSCRIBE a; PUBLISH a x  +OK; +QUEUED; +QUEUED
       EXEC                             *[*["subscribe" "a" :1] *["message" "a" "x"]]; :1`,
   })
@@ -80,7 +80,7 @@ describe('a transaction of a Redis client', () => {
       '-EXECABORT Transaction discarded because of: a transaction has at most 67108864 bytes; +PONG',
     ],
   ]) {
-    it(`ends with ${command} when it has become too large`, async () => {
+    it(`can be ended with ${command} after it exceeds the size limit`, async () => {
       const client = redis.client()
       client.send('MULTI')
       // The words alone are below the limit, but each needs some memory besides its bytes.

@@ -1,4 +1,4 @@
-/** A command that MULTI takes is one commit outside of MULTI too. */
+/** A command that fits in a transaction is one commit outside of MULTI too. */
 import assert from 'node:assert/strict'
 import { SETTINGS } from '../support/fleet.ts'
 import { MemoryRedis } from '../support/redis-memory.ts'
@@ -36,7 +36,7 @@ describe('Redis: a command within the limit of a transaction', () => {
     })
   }
 
-  it('takes several commits where MULTI is refused, for its size or for memory', async () => {
+  it('takes several commits where MULTI would reject it, for its size or for memory', async () => {
     const client = redis.client()
     const isSplit = async (command: string): Promise<boolean> => {
       assert.match(await client.say(`MULTI; ${command}; EXEC`), /; -/)
@@ -55,7 +55,7 @@ describe('Redis: a command within the limit of a transaction', () => {
     assert.equal(await client.say('SCARD big; SCARD live'), ':5001; :0')
   })
 
-  it('is one commit behind other commands of a pipeline', async () => {
+  it('is one commit after other commands of a pipeline', async () => {
     const client = redis.client()
     await client.say(SADD)
     const before = redis.commits
@@ -63,7 +63,7 @@ describe('Redis: a command within the limit of a transaction', () => {
     assert.equal(redis.commits - before, 2)
   })
 
-  it('is one commit after a delete in steps has left a tombstone in its key', async () => {
+  it('is one commit after a multi-commit delete has left a tombstone in its key', async () => {
     const client = redis.client()
     await client.say(`HINCRBY big n 1; HSET big ${words(10_100, (at) => `f${at} v`)}`)
     await client.say('DEL big')

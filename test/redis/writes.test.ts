@@ -17,18 +17,18 @@ const TOO_LONG = '-ERR the key has 1025 bytes, at most 1024 are possible'
 describe('writes of a Redis client', () => {
   const redis = MemoryRedis.forEachTest()
   dialogues(redis, {
-    'are done and told once when one among them is refused': `
+    'are applied and notified once when one of them is rejected': `
       SADD s m; MSET a 1 ${LONG} 1; INCR a  :1; ${TOO_LONG}; :1  sadd s, incrby a
       SCARD s; GET a                        :1; "1"
       remote: DEL s a                       :2                   srem s, del s, del a`,
-    'keep their order behind one that is refused': `
+    'keep their order after a rejected one': `
       SET ${LONG} 1; SET n 5; MULTI; INCR n; EXEC  ${TOO_LONG}; +OK; +OK; +QUEUED; *[:6]`,
-    'are all done before the keys are counted': `
+    'are all applied before a later DBSIZE': `
       ${'DEL a; '.repeat(128)}SET ${LONG} 1; SET a 1; DBSIZE  ${':0; '.repeat(128)}${TOO_LONG}; +OK; :1`,
     'delete a large set before the next write begins': `
       SADD s ${MEMBERS}              :${COUNT}
       DEL s; SADD s new; SMEMBERS s  :1; :1; *["new"]`,
-    'are done once beside a large delete, and before the next transaction': `
+    'are applied once around a large delete, and before the next transaction': `
       SADD s ${MEMBERS}                                   :${COUNT}
       INCR n; DEL s; INCR n; MULTI; SCARD s; GET n; EXEC  :1; :1; :2; +OK; +QUEUED; +QUEUED; *[:0 "2"]`,
     'delete a large set within one transaction': `
@@ -44,12 +44,12 @@ describe('writes of a Redis client', () => {
     'copy a large set to a new name': `
       SADD s ${MEMBERS}  :${COUNT}
       COPY s t; SCARD t  :1; :${COUNT}`,
-    'replace a large set by a part of itself': `
+    'replace a large set with a subset of itself': `
       SADD s ${MEMBERS}; SADD t m1  :${COUNT}; :1
       SDIFFSTORE s s t; SCARD s     :${COUNT - 1}; :${COUNT - 1}`,
   })
 
-  it('are answered and shown to others only when they are on the disk', async () => {
+  it('are acknowledged and visible to other clients only once they are durable', async () => {
     const client = redis.client()
     redis.holdDisk()
     assert.equal(await client.say('SET a 1; GET a; PING; DBSIZE; DEL a'), '')
@@ -77,7 +77,7 @@ describe('writes of a Redis client', () => {
     assert.equal(stored, '"2"; *["a" "b"]; *["a"]; :3')
   })
 
-  it('reach the core in groups of 128, with the memory that they need', async () => {
+  it('reach the core in batches of 128, with their memory estimate', async () => {
     const { driver } = redis
     const command = driver.command.bind(driver)
     const sizes: unknown[] = []
@@ -91,7 +91,7 @@ describe('writes of a Redis client', () => {
     assert.deepEqual(sizes, [bytes, bytes])
   })
 
-  it('are refused in a full memory, unless they free some', async () => {
+  it('are rejected when memory is full, unless they free memory', async () => {
     const client = redis.client()
     await client.say('SET a 1')
     const { map } = redis.driver
@@ -107,7 +107,7 @@ describe('writes of a Redis client', () => {
     [`MULTI; SET b ${LONG}; SET c ${LONG}; EXEC`, 1],
     [`EVAL redis.call('set','b','${LONG}') 0`, 1],
   ] as const) {
-    it(`count each refusal of a full memory once: ${line.replaceAll(LONG, 'v')}`, async () => {
+    it(`count each OOM rejection once: ${line.replaceAll(LONG, 'v')}`, async () => {
       const client = redis.client()
       await client.say('SET a 1')
       const { memory, bytes } = redis.driver.map
@@ -122,7 +122,7 @@ describe('writes of a Redis client', () => {
     })
   }
 
-  it('name the length that was given, and the limit for it, if a key is too long', async () => {
+  it('report the actual length and the limit if a key is too long', async () => {
     const key = 'k'.repeat(1_020)
     for (const database of [0, 3]) {
       assert.equal(
@@ -133,14 +133,14 @@ describe('writes of a Redis client', () => {
     }
   })
 
-  it('refuse a score that is too small for a double, as Redis does', async () => {
+  it('reject a score that underflows a double, as Redis does', async () => {
     assert.equal(
       await redis.client().say('ZADD z 1e-400 a; ZADD z 0.0e-400 a 5e-324 b'),
       '-ERR value is not a valid float; :2',
     )
   })
 
-  describe('of a key that takes several commits', () => {
+  describe('to a key that takes several commits', () => {
     /** The monitor of the driver would put the real bounds back. */
     async function filled(room: number) {
       const client = redis.client()
@@ -151,7 +151,7 @@ describe('writes of a Redis client', () => {
       return client
     }
 
-    it('leave both keys as they were if the memory has room for only a part', async () => {
+    it('leave both keys unchanged if only part of the result fits in memory', async () => {
       const client = await filled(0.6)
       assert.match(await client.say('COPY feed copy REPLACE'), /^-OOM /)
       assert.equal(await client.say('LLEN copy'), ':1')
@@ -160,13 +160,13 @@ describe('writes of a Redis client', () => {
       assert.equal(await client.say(`LLEN feed; LLEN ${long}`), ':2500; :0')
     })
 
-    it('count the room that the replaced key frees', async () => {
+    it('count the memory that the replaced key frees', async () => {
       const client = await filled(1.2)
       assert.equal(await client.say('COPY feed copy REPLACE'), ':1')
       assert.equal(await client.say('COPY feed copy REPLACE; LLEN copy'), ':1; :2500')
     })
 
-    it('finish if other writes take the room meanwhile', async () => {
+    it('finish even if other writes use up the memory meanwhile', async () => {
       const client = await filled(1.2)
       redis.holdDisk()
       await client.say('COPY feed copy REPLACE')
@@ -195,7 +195,7 @@ describe('writes of a Redis client', () => {
       })
     }
 
-    it('store a smaller result in a full memory', async () => {
+    it('store a smaller result when memory is full', async () => {
       const client = redis.client()
       await client.say(`SADD s ${MEMBERS} ${NAMES.join('+ ')}; SADD t ${MEMBERS}`)
       const { memory } = redis.driver.map
@@ -204,7 +204,7 @@ describe('writes of a Redis client', () => {
       assert.equal(await client.say('SINTERSTORE s s t; SCARD s'), `:${COUNT}; :${COUNT}`)
     })
 
-    it('rename it whole in a full memory', async () => {
+    it('rename the whole key when memory is full', async () => {
       const client = await filled(-0.1)
       assert.equal(await client.say('RENAME feed past'), '+OK')
       assert.equal(await client.say('LLEN feed; LLEN past'), ':0; :2500')
@@ -228,11 +228,11 @@ describe('writes of a Redis client', () => {
     )
   })
 
-  describe('that are refused together', () => {
+  describe('that fail together', () => {
     const received = async (client: MemoryClient): Promise<string> =>
       (await client.received()).map((one) => one.replace(/^-MISCONF .*/, '-MISCONF')).join('; ')
 
-    it('leave the reads among them their answers, from what is on the disk', async () => {
+    it('still let pipelined reads return the durable data', async () => {
       const client = redis.client()
       await client.say('SET a old')
       redis.holdDisk()
@@ -249,7 +249,7 @@ describe('writes of a Redis client', () => {
       ['', /^\+OK; -ERR full; "1"$/],
       ['SET a 3', /^\+OK; -ERR full; ("1"|-ERR full); \+OK$/],
     ] as const) {
-      it(`show a read the earlier write that still waited, and no later one: ${later}`, async () => {
+      it(`let a read see an earlier pending write, and no later one: ${later}`, async () => {
         const { driver } = redis
         const client = redis.client()
         redis.holdDisk()
@@ -269,7 +269,7 @@ describe('writes of a Redis client', () => {
       ['their next commit', ''],
       ['the commit before their next one', `SET other ${'v'.repeat(5e6)}`],
     ] as const) {
-      it(`keep the replies that were on the disk when ${when} fails`, async () => {
+      it(`keep the replies of committed writes when ${when} fails`, async () => {
         const client = redis.client()
         await client.say(`SADD s ${MEMBERS}`)
         redis.holdDisk()
