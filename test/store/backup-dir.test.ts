@@ -1,4 +1,4 @@
-/** A backup on the disk, without a daemon: what it gives back, and what it refuses. */
+/** Backups on disk, without a daemon: what they restore, and which are rejected. */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
@@ -56,7 +56,7 @@ describe('a backup', () => {
     return Object.fromEntries(found.map((file) => [file, readFileSync(file, 'latin1')]))
   }
 
-  it('gives back every record, large and small, and leaves nothing beside itself', async () => {
+  it('returns every record, large and small, and reading it changes no file', async () => {
     const small = Array.from({ length: 3_000 }, (_, i) => [String(10_000 + i), 'v'] as const)
     const large = ['1', '2', '3'].map((key) => [key, key.repeat(1024 * 1024)] as const)
     const { puts } = put(...([...small, ...large] as [string, string][]))
@@ -72,7 +72,7 @@ describe('a backup', () => {
     assert.deepEqual(await readdir(tmpdir()), [])
   })
 
-  it('has the manifest and the identity that it was given, for their owner alone', async () => {
+  it('stores its manifest and identity key with mode 600', async () => {
     await write(FEW, {}, IDENTITY)
     assert.deepEqual((await mapsOfBackup(directory))[0]!.manifest, manifestOf(FEW))
     assert.deepEqual(await identityOfBackup(directory), IDENTITY)
@@ -103,7 +103,7 @@ describe('a backup', () => {
     })
   }
 
-  it('leaves nothing on the disk if its last file cannot be written, and can then be made again', async () => {
+  it('leaves no files if its manifest cannot be written, and can then be retried', async () => {
     await mkdir(directory)
     const blocked = (async function* () {
       yield { records: FEW }
@@ -118,7 +118,7 @@ describe('a backup', () => {
     assert.equal((await read()).length, FEW.length)
   })
 
-  it('needs a directory of its own', async () => {
+  it('requires an empty directory', async () => {
     await writeFile(directory, 'a file')
     await assert.rejects(write(FEW), isCode('BAD_ARGUMENT', directory, 'cannot be used'))
     await rm(directory)
@@ -133,7 +133,7 @@ describe('a backup', () => {
       () => write(FEW, { records: 4 }),
       ['STORE_DAMAGED', 'has 3 records, but should have 4', 'Use another one'],
     ],
-    'has other contents': [
+    'has a wrong checksum': [
       async () => {
         await write(FEW)
         const file = path.join(directory, 'manifest.json')
@@ -166,7 +166,7 @@ describe('a backup', () => {
     ],
   }
   for (const [what, [make, refusal]] of Object.entries(damages)) {
-    it(`is refused if it ${what}`, async () => {
+    it(`is rejected if it ${what}`, async () => {
       await make()
       await assert.rejects(read(), isCode(...refusal))
       assert.deepEqual(await readdir(tmpdir()), [], 'files are left')
@@ -186,7 +186,7 @@ describe('a backup', () => {
     ['a record of 1 MiB and two small ones', [MiB, 8, 8], 2],
   ]
   for (const [what, sizes, commits] of batches) {
-    it(`limits both its memory and its syncs: ${commits} commits for ${what}`, async () => {
+    it(`is written in bounded batches: ${commits} commits for ${what}`, async () => {
       await write(
         sizes.map((size, i) => ({
           key: Buffer.from(`${1000 + i}`),
@@ -200,7 +200,7 @@ describe('a backup', () => {
     })
   }
 
-  it('gets its manifest only when its store is safe on the disk', async () => {
+  it('gets its manifest only after its store is fsynced', async () => {
     await write(FEW)
     assert.deepEqual(disk.steps(/^(level close|sync backup\/store|rename)/).slice(-3), [
       'level close backup/store',
@@ -209,13 +209,13 @@ describe('a backup', () => {
     ])
   })
 
-  it('is read without a copy of its tables, which may be large', async () => {
+  it('is read without copying its tables, which may be large', async () => {
     await write(FEW)
     await read()
     assert.deepEqual(disk.steps(/^copyFile .*ldb$|^symlink (?!.*ldb$)/), [])
   })
 
-  it('is not called damaged or missing if it cannot be read', async () => {
+  it('reports an I/O or permission error as such, not as damage', async () => {
     await write(FEW, {}, IDENTITY)
     for (const step of [/^readFile backup\/manifest/, /^readdir backup\/store/]) {
       disk.fail(step, 'EACCES')

@@ -35,7 +35,7 @@ describe('data directory', () => {
     return data.identity.publicKey.toString()
   }
 
-  it('begins a new epoch only after a run that showed unsynced commits, and did not store them', async () => {
+  it('starts a new epoch only after a run that exposed unsynced commits and did not persist them', async () => {
     const run = async (showsEarly: boolean, storesAll: boolean): Promise<string> => {
       const data = await openDataDirectory(directory)
       if (showsEarly) await until('the file is empty', () => data.epoch.endsAtCrash())
@@ -50,7 +50,7 @@ describe('data directory', () => {
     assert.equal(new Set([first[0], second[0], await run(false, true)]).size, 3)
   })
 
-  it('is created for its owner alone, and keeps identity and data', async () => {
+  it('is created with owner-only permissions, and keeps its identity and data', async () => {
     const data = await openDataDirectory(directory)
     await data.store.commit(put(['a', '1']), { sync: true })
     const first = data.isNew
@@ -76,7 +76,7 @@ describe('data directory', () => {
     assert.notEqual(await visit(), first)
   })
 
-  it('opens its store again', async () => {
+  it('reopens its store', async () => {
     const data = await openDataDirectory(directory)
     const { store } = data
     await store.commit(put(['a', '1']), { sync: true })
@@ -88,7 +88,7 @@ describe('data directory', () => {
     await data.close()
   })
 
-  it('can open its store again after a failed attempt', async () => {
+  it('can reopen its store after a failed attempt', async () => {
     const data = await openDataDirectory(directory)
     const store = path.join(directory, 'store')
     await data.store.close()
@@ -122,7 +122,7 @@ describe('data directory', () => {
       return content
     }
 
-    it('keeps the old one under another name', async () => {
+    it('keeps the old store under another name', async () => {
       const data = await openDataDirectory(directory)
       const store = await data.replaceStore(replacement, 'store.damaged')
       assert.equal(data.store, store)
@@ -139,7 +139,7 @@ describe('data directory', () => {
       await aside.close()
     })
 
-    it('can be replaced again, also where an attempt was interrupted, and only the last one is kept', async () => {
+    it('can be replaced again, also after an interrupted attempt, and keeps only the last old store', async () => {
       const data = await openDataDirectory(directory)
       await data.replaceStore(replacement, 'store.damaged')
       await mkdir(path.join(directory, 'store.new'))
@@ -159,7 +159,7 @@ describe('data directory', () => {
       ])
     })
 
-    it('is not disturbed by a daemon that tries to start meanwhile', async () => {
+    it('stays locked against another daemon during the replacement', async () => {
       const data = await openDataDirectory(directory)
       const slowly = (async function* () {
         yield* replacement
@@ -170,7 +170,7 @@ describe('data directory', () => {
       assert.deepEqual(await found(), after)
     })
 
-    it('has the old one after a crash before the new one was complete', async () => {
+    it('has the old store after a crash before the new one was complete', async () => {
       const fresh = await openLevelStore(path.join(directory, 'store.new'))
       await fresh.commit(replacement[0]!, { sync: true })
       await fresh.close()
@@ -178,7 +178,7 @@ describe('data directory', () => {
       assert.ok(!(await readdir(directory)).includes('store.new'))
     })
 
-    it('has the new one after a crash between the two moves', async () => {
+    it('has the new store after a crash between the two renames', async () => {
       const fresh = await openLevelStore(path.join(directory, 'store.new'))
       for (const batch of replacement) await fresh.commit(batch, { sync: true })
       await fresh.close()
@@ -186,7 +186,7 @@ describe('data directory', () => {
       assert.deepEqual(await found(), after)
     })
 
-    it('has the old one when the new one cannot be written', async () => {
+    it('keeps the old store when the new one cannot be written', async () => {
       const data = await openDataDirectory(directory)
       const broken = (function* () {
         yield replacement[0]!
@@ -200,7 +200,7 @@ describe('data directory', () => {
     })
   })
 
-  it('refuses a second process and names the first, which may be killed at any time', async () => {
+  it('is locked against a second process, names the holder, and is free once that is killed', async () => {
     const holder = spawn(process.execPath, [CHILD, 'hold', directory], {
       stdio: ['pipe', 'pipe', 'inherit'],
     })
@@ -231,7 +231,7 @@ describe('data directory', () => {
     assert.ok(!(await readdir(directory)).includes('owner.json'))
   })
 
-  it('says that it is locked even if the other process has not written its name', async () => {
+  it('reports the lock even if the owner file is missing or stale', async () => {
     const data = await openDataDirectory(directory)
     const owner = path.join(directory, 'owner.json')
     await rm(owner)
@@ -247,7 +247,7 @@ describe('data directory', () => {
     await data.close()
   })
 
-  it('refuses the format of a later version, untouched', async () => {
+  it('rejects a newer format without modifying it', async () => {
     await visit()
     const format = path.join(directory, 'format')
     await writeFile(format, 'hearsay-data 7\n')
@@ -258,7 +258,7 @@ describe('data directory', () => {
     assert.equal(await readFile(format, 'utf8'), 'hearsay-data 7\n')
   })
 
-  it('refuses an unreadable format file', async () => {
+  it('rejects an unreadable format file', async () => {
     await visit()
     for (const line of ['', 'hearsay-data', 'hearsay-data 0\n', 'hearsay-data 1', 'x'.repeat(99)]) {
       await writeFile(path.join(directory, 'format'), line)
@@ -269,7 +269,7 @@ describe('data directory', () => {
     }
   })
 
-  it('refuses a damaged identity, and makes a new one when it was moved away', async () => {
+  it('rejects a corrupt identity key, and generates a new one once the file is removed', async () => {
     const peer = await visit()
     const file = path.join(directory, 'identity.key')
     const good = await readFile(file)
@@ -308,7 +308,7 @@ describe('data directory', () => {
     assert.equal(await modeOf(), '700')
   })
 
-  it('refuses to take over an open directory with other files in it', async () => {
+  it('rejects a world-readable directory with unrelated files', async () => {
     await mkdir(directory, { recursive: true })
     await chmod(directory, 0o755)
     await writeFile(path.join(directory, 'letters.txt'), 'dear')
@@ -323,7 +323,7 @@ describe('data directory', () => {
     await visit()
   })
 
-  it('removes what interrupted writes left, and nothing else', async () => {
+  it('removes only the temporary files of interrupted writes', async () => {
     await visit()
     for (const name of ['identity.key.tmp-12345', 'owner.json.tmp-1', 'mine.tmp-x', 'tmp-1.txt']) {
       await writeFile(path.join(directory, name), 'half')
@@ -333,7 +333,7 @@ describe('data directory', () => {
     assert.deepEqual(left.sort(), ['mine.tmp-x', 'tmp-1.txt'])
   })
 
-  it('refuses a path that cannot be a directory', async () => {
+  it('rejects a path that cannot be a directory', async () => {
     const file = path.join(parent, 'file')
     await writeFile(file, '')
     for (const at of [file, path.join(file, 'below'), '/proc/replica']) {
@@ -345,7 +345,7 @@ describe('data directory', () => {
   })
 
   for (const name of ['lost+found', 'store', 'format']) {
-    it(`takes over an open directory that has only ${name}`, async () => {
+    it(`adopts a world-readable directory that has only ${name}`, async () => {
       await mkdir(directory, { recursive: true })
       await chmod(directory, 0o755)
       if (name === 'format') await writeFile(path.join(directory, name), 'hearsay-data 1\n')
@@ -355,7 +355,7 @@ describe('data directory', () => {
     })
   }
 
-  it('writes only the name of its owner when it is opened again', async () => {
+  it('rewrites only the owner file when it is reopened', async () => {
     await visit()
     disk.steps(/./)
     await visit()
@@ -364,7 +364,7 @@ describe('data directory', () => {
     ])
   })
 
-  it('leaves the next owner alone after it was closed', async () => {
+  it('does not disturb the next owner after it was closed', async () => {
     const closed = await openDataDirectory(directory)
     await closed.close()
     const next = await openDataDirectory(directory)
@@ -375,7 +375,7 @@ describe('data directory', () => {
     await next.close()
   })
 
-  it('does not replace a file that it cannot read, and gives the advice for the reason', async () => {
+  it('does not replace an unreadable file, and gives advice that fits the error', async () => {
     const peer = await visit()
     disk.fail(/^readFile .*format/, 'EIO')
     await assert.rejects(

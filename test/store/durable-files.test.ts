@@ -1,4 +1,4 @@
-/** What each function for small files has written is there after a power loss. */
+/** The writes of each durable-file function survive a power loss. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import {
@@ -71,7 +71,7 @@ describe('small files', () => {
   const TEMPORARY = `file.tmp-${process.pid}`
   const content = (): string => readFileSync(disk.at('file'), 'utf8')
 
-  it('are synced before they get their name, and do not inherit the mode of a leftover', async () => {
+  it('are fsynced before the rename, and do not inherit the mode of a stale temporary file', async () => {
     writeFileSync(disk.at(TEMPORARY), 'left by a crash', { mode: 0o644 })
     await writeFileAtomic(disk.at('file'), 'new', 0o600)
     assert.deepEqual([disk.names(), content(), disk.mode('file')], [['file'], 'new', '600'])
@@ -82,7 +82,7 @@ describe('small files', () => {
     ])
   })
 
-  it('get the owner that the caller names', async function () {
+  it('get the uid and gid that the caller passes', async function () {
     if (process.getuid?.() !== 0) this.skip()
     await writeFileAtomic(disk.at('file'), 'new', 0o600, { uid: 12, gid: 34 })
     const { uid, gid } = statSync(disk.at('file'))
@@ -98,27 +98,27 @@ describe('small files', () => {
     })
   }
 
-  it('are synced after each addition, and their name after the first', async () => {
+  it('are fsynced after each append, and their directory after the first', async () => {
     for (const part of ['te', 'xt']) await appendDurably(disk.at('file'), part, 0o600)
     assert.deepEqual([content(), disk.mode('file')], ['text', '600'])
     assert.deepEqual(disk.steps(/^sync/), ['sync file', 'sync .', 'sync file'])
   })
 
-  it('get their directories once, each with a synced name', async () => {
+  it('get their directories created once, with an fsync of each parent', async () => {
     const make = (): Promise<boolean> => makeDirectory(disk.at('one/two'), 0o700)
     assert.deepEqual({ first: await make(), again: await make() }, { first: true, again: false })
     assert.deepEqual([disk.mode('one'), disk.mode('one/two')], ['700', '700'])
     assert.deepEqual(disk.steps(/^sync/), ['sync .', 'sync one'])
   })
 
-  it('get no directory in the place of a file, or without permission', async () => {
+  it('fail to create a directory over a file, or without permission', async () => {
     writeFileSync(disk.at('file'), '')
     await assert.rejects(makeDirectory(disk.at('file'), 0o700), { code: 'EEXIST' })
     disk.fail(/^mkdir/, 'EACCES')
     await assert.rejects(makeDirectory(disk.at('one'), 0o700), { code: 'EACCES' })
   })
 
-  it('are swept away only if an interrupted write left them', async () => {
+  it('are swept only if they are temporary files of an interrupted write', async () => {
     for (const name of ['a.tmp-1', '.tmp-2', 'gone.tmp-3', 'b.tmp-x', '20260101'])
       writeFileSync(disk.at(name), '')
     mkdirSync(disk.at('folder.tmp-4'))

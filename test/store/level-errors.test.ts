@@ -1,4 +1,7 @@
-/** What an operator is told when LevelDB fails: the right advice depends on the reason, which is only in its text. */
+/**
+ * The error that an operator sees when LevelDB fails. The advice depends on the cause, which only
+ * the message text reveals.
+ */
 import assert from 'node:assert/strict'
 import type { HearsayError } from '../../src/errors.ts'
 import { commitFailed, openFailed } from '../../src/store/level-errors.ts'
@@ -30,7 +33,7 @@ const OPENING: [text: string, code: HearsayError['code'], advice: RegExp, levelC
 
 describe('an error of LevelDB', () => {
   for (const [text, code, advice, levelCode] of OPENING) {
-    it(`at the start becomes ${code} with its advice: ${text}`, () => {
+    it(`on open becomes ${code} with advice: ${text}`, () => {
       const thrown = failure(text, levelCode)
       const error = openFailed(AT, thrown)
       assert.equal(error.cause, thrown)
@@ -40,7 +43,7 @@ describe('an error of LevelDB', () => {
     })
   }
 
-  it('while it is written to names a full disk, and otherwise the reason', () => {
+  it('on commit reports a full disk, or else the underlying cause', () => {
     const full = commitFailed(AT, failure('000007.log: No space left on device'))
     assert.equal(full.code, 'STORE_FAILED')
     assert.match(full.message, /No space left on device; the disk is full: free some space/)

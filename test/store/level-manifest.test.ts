@@ -41,7 +41,7 @@ function listsOfPrefixes(manifest: Buffer): Set<string> {
   return lists
 }
 
-describe('manifest', () => {
+describe('the LevelDB manifest parser', () => {
   let directory: string
   let manifest: Buffer
   let tables: Map<number, number>
@@ -70,11 +70,11 @@ describe('manifest', () => {
     assert.deepEqual(sorted(tablesIn(manifest)), sorted(tables))
   })
 
-  it('lists the tables of an earlier moment if it is incomplete', () => {
+  it('lists the tables of an earlier state if the file is truncated', () => {
     assert.ok(listsOfPrefixes(manifest).size > FLUSHES)
   })
 
-  it('reports every changed byte, unless LevelDB takes it for the end', () => {
+  it('detects every corrupt byte, unless it looks like the end of the log', () => {
     const once = listsOfPrefixes(manifest)
     let told = 0
     let flips = 0
@@ -117,20 +117,20 @@ describe('a manifest as doc/log_format.md of LevelDB describes it', () => {
       five,
       record(WHOLE, [6, 0, 4]),
     ],
-    'an edit in three parts': [
+    'an edit in three fragments': [
       record(FIRST, added(5).slice(0, 2)),
       record(MIDDLE, added(5).slice(2, 3)),
       record(LAST, added(5).slice(3)),
     ],
-    'an empty last part': [record(FIRST, added(5)), record(LAST, [])],
+    'an empty last fragment': [record(FIRST, added(5)), record(LAST, [])],
     'an abandoned edit before a whole one': [record(FIRST, added(4)), five],
-    'an abandoned edit before one in parts': [
+    'an abandoned edit before a fragmented one': [
       record(FIRST, added(4)),
       record(FIRST, []),
       record(LAST, added(5)),
     ],
-    'a last edit that is cut off': [five, record(WHOLE, added(6)).subarray(0, -1)],
-    'a last header that is cut off': [five, five.subarray(0, 3)],
+    'a truncated last edit': [five, record(WHOLE, added(6)).subarray(0, -1)],
+    'a truncated last header': [five, five.subarray(0, 3)],
     'a full block': [filler(0), five],
     'no room for a header in a block': [filler(6), Buffer.alloc(6), five],
     'room for only a header in a block': [
@@ -151,7 +151,7 @@ describe('a manifest as doc/log_format.md of LevelDB describes it', () => {
     'an edit has the unknown tag 8': [record(WHOLE, [8])],
   }
   for (const [message, parts] of Object.entries(damaged)) {
-    it(`is refused if ${message}`, () =>
+    it(`is rejected if ${message}`, () =>
       assert.throws(() => tablesIn(Buffer.concat(parts)), { message }))
   }
 })

@@ -22,7 +22,7 @@ async function tableWrittenByOpening(directory: string): Promise<string> {
   return written
 }
 
-describe('a level store with damage', () => {
+describe('a damaged LevelDB store', () => {
   const disk = useWatchedDisk()
   let parent: string
   let directory: string
@@ -48,7 +48,7 @@ describe('a level store with damage', () => {
     await again.close()
   }
 
-  it('returns what it finds if CURRENT is missing, and reports it', async () => {
+  it('salvages its records if CURRENT is missing, and reports the damage', async () => {
     await twoFiles()
     await rm(path.join(directory, 'CURRENT'))
     const store = await openLevelStore(directory)
@@ -61,7 +61,7 @@ describe('a level store with damage', () => {
     await store.close()
   })
 
-  it('returns what it finds if its lists are damaged, and reports it', async () => {
+  it('salvages its records if the manifest is corrupt, and reports the damage', async () => {
     await twoFiles()
     const manifest = (await readdir(directory)).find((name) => name.startsWith('MANIFEST'))
     await writeFile(path.join(directory, manifest!), 'nonsense')
@@ -73,7 +73,7 @@ describe('a level store with damage', () => {
   })
 
   for (const hasTables of [false, true]) {
-    it(`takes an empty first manifest for ${hasTables ? 'damage beside a table' : 'an interrupted creation'}`, async () => {
+    it(`treats an empty first manifest as ${hasTables ? 'damage if a table exists' : 'an interrupted creation'}`, async () => {
       await (hasTables ? twoFiles() : mkdir(directory))
       await writeFile(path.join(directory, 'CURRENT'), 'MANIFEST-000001\n')
       for (const name of ['MANIFEST-000001', '000003.log'])
@@ -85,7 +85,7 @@ describe('a level store with damage', () => {
     })
   }
 
-  it('returns what it finds if a table is missing, and reports it', async () => {
+  it('salvages the other records if a table is missing, and reports the damage', async () => {
     await twoFiles()
     const tables = (await readdir(directory)).filter((name) => name.endsWith('.ldb'))
     for (const table of tables) await rm(path.join(directory, table))
@@ -135,7 +135,7 @@ describe('a level store with damage', () => {
     await again.close()
   })
 
-  it('is refused with a message if LevelDB would end the process because of it (damage seed 70053)', async () => {
+  it('is rejected with an error if LevelDB would abort the process (damage seed 70053)', async () => {
     // LevelDB merges tables as soon as there are four, and the fourth is the log of the latest run.
     for (let run = 0; run < 3; run++) {
       const store = await openLevelStore(directory)
@@ -184,7 +184,7 @@ describe('a level store with damage', () => {
     await again.close()
   })
 
-  it('does not report a table whose number LevelDB uses again for one from its log', async () => {
+  it('does not report a partial table whose number LevelDB reuses in log recovery', async () => {
     await committedAndClosed(['a', '1'])
     const copy = path.join(parent, 'copy')
     await cp(directory, copy, { recursive: true })
@@ -197,7 +197,7 @@ describe('a level store with damage', () => {
     await again.close()
   })
 
-  it('does not report a complete table of a merge that was ended by closing', async () => {
+  it('does not report a complete table of a compaction that was interrupted by close', async () => {
     await committedAndClosed(['a', '1'])
     const copy = path.join(parent, 'copy')
     await cp(directory, copy, { recursive: true })
@@ -248,7 +248,7 @@ describe('a level store with damage', () => {
     await again.close()
   })
 
-  it('refuses to open what the disk cannot read', async () => {
+  it('fails to open if a table is unreadable', async () => {
     await twoFiles()
     const [table] = (await readdir(directory)).filter((name) => name.endsWith('.ldb'))
     // The one thing in place of a table that cannot be read and needs no broken disk.
@@ -260,7 +260,7 @@ describe('a level store with damage', () => {
     )
   })
 
-  it('refuses a file in place of its directory', async () => {
+  it('rejects a file in place of its directory', async () => {
     await mkdir(parent, { recursive: true })
     await writeFile(directory, 'a file')
     await assert.rejects(openLevelStore(directory), isCode('DATA_DIR_UNUSABLE', directory))
@@ -273,7 +273,7 @@ describe('a level store with damage', () => {
       level.batch().del(chainKey(1)).put(Uint8Array.of(0, 1), Uint8Array.of(0)).write(),
   }
   for (const [what, harm] of Object.entries(links)) {
-    it(`returns its records if the record of its latest commit ${what}, and reports it`, async () => {
+    it(`returns its records if the marker of its latest commit ${what}, and reports it`, async () => {
       await committedAndClosed(['a', '1'])
       const level = await openLevel(directory)
       await harm(level)
@@ -311,7 +311,7 @@ describe('a level store with damage', () => {
   })
 
   for (const step of [/^readFile .*ldb/, /^level open/]) {
-    it(`does not take missing permissions for damage: ${step.source}`, async () => {
+    it(`does not report missing permissions as damage: ${step.source}`, async () => {
       await committedAndClosed(['a', '1'])
       disk.fail(step, 'EACCES')
       await assert.rejects(

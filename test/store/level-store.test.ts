@@ -16,7 +16,7 @@ import type { Store } from '../../src/store/store.ts'
 import { contentOf, isCode, put, undamaged } from '../contract/store-model.ts'
 import { useWatchedDisk } from '../support/watched-disk.ts'
 
-describe('an open level store', () => {
+describe('an open LevelDB store', () => {
   let store: Store
   afterEach(() => store.close())
   const disk = useWatchedDisk()
@@ -41,7 +41,7 @@ describe('an open level store', () => {
     truncateSync(disk.at('store/ballast'), bytes - (await store.sizeBytes()))
   }
 
-  it('syncs its directory after a change, until the clock of the disk would show another one', async () => {
+  it('fsyncs its directory after a change, until the mtime is old enough to reveal the next change', async () => {
     const clock = FakeTimers.install({ toFake: ['Date'] })
     try {
       for (const [changedAt, now, syncs] of [
@@ -60,12 +60,12 @@ describe('an open level store', () => {
     }
   })
 
-  it('cannot be opened a second time through a link', async () => {
+  it('cannot be opened a second time through a symlink', async () => {
     symlinkSync('store', disk.at('link'))
     await assert.rejects(openLevelStore(disk.at('link')), isCode('DATA_DIR_LOCKED', 'this process'))
   })
 
-  it('keeps 5 MiB of commits in one log, which makes writes in bulk fast', async () => {
+  it('keeps 5 MiB of commits in one log, for fast bulk writes', async () => {
     const logs = files(/\.log$/)
     await store.commit(put(['large', 'v'.repeat(5 * 1024 * 1024)]), { sync: true })
     assert.ok(bytesIn(logs) > 5 * 1024 * 1024, 'the commit was acknowledged before it was written')
@@ -78,7 +78,7 @@ describe('an open level store', () => {
     assert.equal(bytesIn(files(/\.log$/)), 0, 'bytes in the log')
   })
 
-  it('does not write a commit that waited behind a failed one', async () => {
+  it('does not write a commit that was queued behind a failed one', async () => {
     disk.fail(/^sync store/, 'ENOSPC')
     await Promise.all([
       assert.rejects(commit('a'), isCode('STORE_FAILED', 'the disk is full')),
@@ -87,7 +87,7 @@ describe('an open level store', () => {
     assert.deepEqual(await contentOf(store), [['a', 'v']])
   })
 
-  it('says that it is closed, and not that it is damaged', async () => {
+  it('reports use after close as closed, not as damaged', async () => {
     await store.commit(
       put(...Array.from({ length: 2100 }, (_, i): [string, string] => [`${i}`, ''])),
       { sync: true },
@@ -105,7 +105,7 @@ describe('an open level store', () => {
     }
   })
 
-  it('has a size also while a merge removes files, but not if the disk fails', async () => {
+  it('reports its size while a compaction removes files, but fails on an I/O error', async () => {
     disk.fail(/^stat store\/CURRENT/, 'ENOENT')
     assert.equal(await store.sizeBytes(), bytesIn(files(/^(?!CURRENT)/)))
     disk.fail(/^stat store\/CURRENT/, 'EIO')
@@ -121,8 +121,8 @@ describe('an open level store', () => {
     await (await openLevelStore(disk.at('other'))).close()
   })
 
-  describe('that is inspected', () => {
-    it('moves its latest commits into a table, and reads all files that LevelDB reads', async () => {
+  describe('during an integrity check', () => {
+    it('flushes its memtable, and reads every table, the manifest and CURRENT', async () => {
       await commit('a')
       assert.deepEqual(await inspect(), {
         bytes: bytesIn(files(/\.ldb$|^MANIFEST|^CURRENT/)),
@@ -130,7 +130,7 @@ describe('an open level store', () => {
       })
     })
 
-    it('reports a file that cannot be read, but not one that a merge has removed', async () => {
+    it('reports an unreadable file, but not one that a compaction has removed', async () => {
       disk.fail(/^readFile .*ldb/, 'EIO')
       assert.deepEqual((await inspect()).damage, [
         `${files(/ldb$/)[0]} cannot be read: EIO: i/o error`,
@@ -139,7 +139,7 @@ describe('an open level store', () => {
       assert.deepEqual((await inspect()).damage, [])
     })
 
-    it('reports a table that became shorter, also if the list of tables is damaged', async () => {
+    it('reports a truncated table, also if the manifest is corrupt', async () => {
       const [table = '', list = ''] = files(/ldb$|^MANIFEST/)
       const size = bytesIn([table])
       truncateSync(disk.at('store', table), 10)
@@ -155,7 +155,7 @@ describe('an open level store', () => {
   describe('that releases its memory', () => {
     const LARGE = 8 * 1024 * 1024
 
-    it('is opened again only if it is large, and then accepts commits', async () => {
+    it('is reopened only if it is large, and then accepts commits', async () => {
       await commit('a')
       await growTo(LARGE - 1)
       disk.steps(/./)
@@ -167,7 +167,7 @@ describe('an open level store', () => {
       await commit('b')
     })
 
-    it('is opened again in the middle of an exclusive load, which returns every record once', async () => {
+    it('is reopened during an exclusive load, which returns every record once', async () => {
       const value = 'v'.repeat(256 * 1024)
       const keys = Array.from({ length: 300 }, (_, n) => String(1000 + n))
       await store.commit(put(...keys.map((key): [string, string] => [key, value])), { sync: true })
@@ -183,13 +183,13 @@ describe('an open level store', () => {
       }
     })
 
-    it('says why it cannot be opened again', async () => {
+    it('reports why it cannot be reopened', async () => {
       await growTo(LARGE)
       disk.fail(/^level open/, 'ENOSPC')
       await assert.rejects(store.releaseMemory(), isCode('STORE_FAILED', 'the disk is full'))
     })
 
-    it('notices that it was replaced while its lock was free', async () => {
+    it('detects that it was replaced while it was unlocked', async () => {
       await (await openLevelStore(disk.at('other'))).close()
       await commit('a')
       await growTo(LARGE)

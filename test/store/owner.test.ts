@@ -12,7 +12,7 @@ describe('the owner of a data directory', () => {
   const disk = useWatchedDisk()
   const write = (owner: unknown): void => writeFileSync(disk.at('owner'), JSON.stringify(owner))
 
-  it('is named if it is on another host, where nobody can check it', async () => {
+  it('is reported unchecked if it is on another host', async () => {
     write(FAR)
     assert.equal(
       await describeOwner(disk.at('owner')),
@@ -23,10 +23,10 @@ describe('the owner of a data directory', () => {
   const stale = {
     'a process that has ended': { ...FAR, host: hostname() },
     'the process 0': { ...FAR, pid: 0 },
-    'a fraction': { ...FAR, pid: 1.5 },
+    'a fractional pid': { ...FAR, pid: 1.5 },
   }
   for (const [what, owner] of Object.entries(stale)) {
-    it(`gets time to write its name if the file names ${what}`, async () => {
+    it(`is read again after a pause if the owner file names ${what}`, async () => {
       const readAt: number[] = []
       for (const found of [owner, { ...FAR, pid: 7 }]) {
         disk.before(/^readFile/, () => {
@@ -39,7 +39,7 @@ describe('the owner of a data directory', () => {
     })
   }
 
-  it('can be removed twice', async () => {
+  it('is cleared idempotently', async () => {
     write(FAR)
     await removeOwner(disk.at('owner'))
     await removeOwner(disk.at('owner'))

@@ -9,7 +9,7 @@ import { useWatchedDisk } from '../support/watched-disk.ts'
 describe('the key of a peer', () => {
   const disk = useWatchedDisk()
 
-  it('stays the same, and becomes private again', async () => {
+  it('is stable across loads, and its mode is reset to 600', async () => {
     const made = await loadPeerKey(disk.at('key'))
     chmodSync(disk.at('key'), 0o644)
     assert.ok(made.equals(await loadPeerKey(disk.at('key'))), 'the key has changed')
@@ -24,7 +24,7 @@ describe('the key of a peer', () => {
       privateKeyToProtobuf(await generateKeyPair('Ed25519')).fill(0, 4, 36),
   }
   for (const [why, make] of Object.entries(wrong)) {
-    it(`is refused if ${why}`, async () => {
+    it(`is rejected if ${why}`, async () => {
       writeFileSync(disk.at('key'), await make())
       await assert.rejects(loadPeerKey(disk.at('key')), isCode('STORE_DAMAGED', why))
     })

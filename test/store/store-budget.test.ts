@@ -16,7 +16,7 @@ import { turns } from '../support/turns.ts'
 const KiB = 1024
 const MiB = 1024 * KiB
 
-describe('the budget of the stores of named maps', () => {
+describe('the resource budget of the stores of named maps', () => {
   let directory = ''
   const stores: Store[] = []
   beforeEach(() => void (directory = mkdtempSync(path.join(tmpdir(), 'hearsay-budget-'))))
@@ -68,7 +68,7 @@ describe('the budget of the stores of named maps', () => {
     }
   })
 
-  it('lets a memtable follow the size of its map while the store is open', async () => {
+  it('scales the memtable limit with the size of its map while the store is open', async () => {
     let size = MiB
     const store = await open(
       'a',
@@ -97,7 +97,7 @@ describe('the budget of the stores of named maps', () => {
     assert.deepEqual([writesMeanwhile, writes], [1, 2])
   })
 
-  it('queues the commits of named maps behind each other, and not those of default', async () => {
+  it('sends the commits of named maps through one I/O queue, which the default map bypasses', async () => {
     const unshared = await open('default')
     const named = await open(
       'named',
@@ -116,7 +116,7 @@ describe('the budget of the stores of named maps', () => {
     await Promise.all([queued, ...others])
   })
 
-  it('refuses a store that would take the last descriptors, until another is closed', async () => {
+  it('rejects a store that would exhaust the file descriptors, until another is closed', async () => {
     const budget = new StoreBudget(Infinity, FILES_RESERVED + FILES_PER_STORE)
     const share = (): StoreShare => budget.share(() => MiB)
     await assert.rejects(openLevelStore('/proc/nowhere', share()), { code: 'DATA_DIR_UNUSABLE' })

@@ -10,7 +10,7 @@ import { put } from '../contract/store-model.ts'
 const FOOTER_BYTES = 48
 const MAGIC_BYTES = 8
 
-describe('table check', () => {
+describe('the checksum check of a LevelDB table', () => {
   let parent: string
   let tables: Buffer[]
 
@@ -35,7 +35,7 @@ describe('table check', () => {
     for (const table of tables) assert.equal(tableFault(table), undefined)
   })
 
-  it('reports every changed byte, except those between the handles and the magic of the footer', () => {
+  it('detects every corrupt byte, except in the padding of the footer', () => {
     const [largest] = tables.toSorted((a, b) => b.length - a.length)
     const missed: number[] = []
     for (let at = 0; at < largest!.length; at++) {
@@ -47,7 +47,7 @@ describe('table check', () => {
     for (const at of missed) assert.ok(at >= padding.from && at < padding.to, `byte ${at}`)
   })
 
-  it('reports an incomplete table of any length', () => {
+  it('detects a table truncated at any length', () => {
     const [largest] = tables.toSorted((a, b) => b.length - a.length)
     for (let length = 0; length < largest!.length; length++) {
       assert.notEqual(tableFault(largest!.subarray(0, length)), undefined)
