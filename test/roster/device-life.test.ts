@@ -17,7 +17,7 @@ import type { Typing } from '../support/typing.ts'
 import { until } from '../support/waits.ts'
 import { Machine } from './machines.ts'
 
-describe('the life of a device', function () {
+describe('a device', function () {
   this.timeout(120_000)
   const daemons = new EmbeddedDaemons()
   const connections = { ...defaultConfig('').connections, dialBackoffMax: 1_000 }
@@ -63,7 +63,7 @@ describe('the life of a device', function () {
   })
   afterEach(() => daemons.end())
 
-  it('waits for its hub with joinWait, until it joins, is stopped or is refused', async () => {
+  it('with joinWait retries until it joins, is stopped or is rejected', async () => {
     const settings = { join: await ticket('pump --leaf'), joinWait: true }
     await hub.stop()
     const stopping = new AbortController()
@@ -80,7 +80,7 @@ describe('the life of a device', function () {
     await assert.rejects(device('other', settings), /used already/)
   })
 
-  it('waits while the hub lacks its admin key', async () => {
+  it('keeps retrying while the hub lacks its admin key', async () => {
     const join = await ticket('pump --leaf')
     copy('safe', 'admin.key')
     rmSync(daemons.path('hub', 'admin.key'))
@@ -90,7 +90,7 @@ describe('the life of a device', function () {
     await joining
   })
 
-  it('F6: joins at the hub that has replaced its inviter, which keeps the count of uses', async () => {
+  it('F6: joins at the hub that replaced its inviter, which keeps the use count of the ticket', async () => {
     const join = await ticket('pump --leaf --uses 2')
     await device('first', { join })
     copy('successor', 'admin.key', 'roster.json')
@@ -106,7 +106,7 @@ describe('the life of a device', function () {
     await assert.rejects(device('third', { join }), /used already, 2 times/)
   })
 
-  it('F6: joins with a ticket that is newer than the copy of the roster, after --keep-tickets', async () => {
+  it('F6: joins a hub restored from a roster older than its ticket, after --keep-tickets', async () => {
     copy('successor', 'admin.key', 'roster.json')
     const join = await ticket('pump --leaf --uses 3')
     await device('first', { join })
@@ -125,7 +125,7 @@ describe('the life of a device', function () {
     assert.deepEqual(usesLeft(), [1])
   })
 
-  it('gets its name and its map back after it was reflashed, and its batch keeps the ticket', async () => {
+  it('gets its name and map back after a reflash, and the ticket of its batch stays valid', async () => {
     const batch = await ticket('pump --leaf --own-map --size 128KiB --uses 3')
     const before = await device('pump', { join: batch })
     const { name } = await before.status()
@@ -150,7 +150,7 @@ describe('the life of a device', function () {
     await device('another', { join: batch })
   })
 
-  it('resizes and exports the maps of a pattern', async () => {
+  it('has its map resized and exported by a name pattern', async () => {
     for (const words of ['pump-1 --size 1MiB', 'pump-2 --size 8MiB', 'shop --size 1MiB']) {
       printed(await hearsay(`map create ${words}`))
       await hub.map(words.split(' ')[0]!).put(bytes('ä'), bytes(words))
@@ -183,7 +183,7 @@ describe('the life of a device', function () {
     }
   })
 
-  it('holds as many readings as its invitation says', async () => {
+  it('can store as many readings as the invite command estimates', async () => {
     const { out, err } = await hearsay('fleet invite pump --leaf --own-map --size 64KiB')
     const promised = Number(/64KiB holds about (\d+) small readings/.exec(err)?.[1])
     const pump = await device('pump', { join: out.replace('hearsayd --join ', '') })
@@ -201,7 +201,7 @@ describe('the life of a device', function () {
 })
 
 describe('F6: a device that joins', () => {
-  it('refuses a peer that knows the secret, unless the roster names it and lists the device', async function () {
+  it('rejects an inviter that knows the ticket secret, unless the roster names it and lists the device', async function () {
     this.timeout(60_000)
     const hub = await Machine.found()
     const id = await hub.ticket('pump', { uses: 9 })

@@ -97,7 +97,7 @@ class History {
 describe('rosters', function () {
   this.timeout(60_000 + HISTORIES * 1_000)
 
-  it(`end with exactly the right members in ${HISTORIES} random histories`, async () => {
+  it(`converge on the correct members in ${HISTORIES} random histories`, async () => {
     for (let seed = 1; seed <= HISTORIES; seed++) {
       const first = await Machine.found()
       const history = new History(seed, [first, await first.add('second')])

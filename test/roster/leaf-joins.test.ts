@@ -66,7 +66,7 @@ describe('a fleet with leaves and maps', function () {
   })
   afterEach(() => daemons.end())
 
-  it('L2: a leaf joins without the secret, and knows its maps', async () => {
+  it('L2: a leaf joins without the network secret, and knows its maps', async () => {
     printed(await hearsay('fleet grant pump* --read default'))
     const join = await ticket('pump --leaf --own-map --size 2MiB')
     const { config, leafKey, roster } = await open('pump', { join, listen })
@@ -99,7 +99,7 @@ describe('a fleet with leaves and maps', function () {
     assert.match((await hearsay('fleet invite pump --leaf --own-map')).err, /the map pump exists/)
   })
 
-  it('refuses a local map and the settings of a member, before the ticket is used', async () => {
+  it('rejects a leaf with local data or member settings, without consuming the ticket', async () => {
     const join = await ticket('shop --leaf')
     const local = await daemons.start('local', { listen })
     await local.put(Buffer.from('k'), Buffer.from('v'))
@@ -114,7 +114,7 @@ describe('a fleet with leaves and maps', function () {
     assert.deepEqual((await open('shop', { join })).roster.maps(), [])
   })
 
-  it('L3: the first such record raises the data format, and closes the fleet to 0.3.0', async () => {
+  it('L3: the first leaf or map record raises the data format, and locks out 0.3.0', async () => {
     assert.match(await ticket('early'), /^hearsay1-/)
     assert.equal(read('hub', 'format'), 'hearsay-data 3\n')
     printed(await hearsay('map create orders'))
@@ -178,7 +178,7 @@ describe('a fleet with leaves and maps', function () {
 })
 
 describe('the status of a fleet with 500 leaves', () => {
-  it('fits a screen, unless all are asked for', () => {
+  it('is truncated to one screen without --all', () => {
     const names = Array.from({ length: 500 }, (_, at) => `pump-${at}`)
     const view: RosterView = {
       admin: 'label',

@@ -35,7 +35,7 @@ describe('leaves, grants and maps in the roster', function () {
   let first: Machine
   beforeEach(async () => (first = await Machine.found()))
 
-  it('L1: a leaf is no member, and no record of an older type names it or its ticket', async () => {
+  it('L1: a leaf is not a member, and uses only the new record types', async () => {
     const shop = await first.add('shop', LEAF)
     assert.equal(first.roster.standingOf(shop.peer), 'leaf')
     assert.deepEqual([first.names(), shop.names()], [['first'], ['first']])
@@ -43,7 +43,7 @@ describe('leaves, grants and maps in the roster', function () {
     assert.deepEqual(types, ['member', 'inviteLeaf', 'leaf'])
   })
 
-  it('L1: a peer that joins as a member here and as a leaf there is a leaf', async () => {
+  it('L1: a peer that concurrently joins as a member and as a leaf is a leaf', async () => {
     const second = await first.add('second')
     const both = await first.add('both')
     await both.confirm()
@@ -57,7 +57,7 @@ describe('leaves, grants and maps in the roster', function () {
     }
   })
 
-  it('L1: a leaf gets the receipts of members, gives none, and no removal waits for it', async () => {
+  it('L1: a leaf receives the acknowledgements of members, sends none, and no removal waits for it', async () => {
     await first.confirm()
     const [shop, other] = [await first.add('shop', LEAF), await first.add('other', LEAF)]
     assert.notEqual(shop.roster.receiptOf(first.peer), undefined)
@@ -77,7 +77,7 @@ describe('leaves, grants and maps in the roster', function () {
     )
   })
 
-  it('L2: a listed peer never changes sides', async () => {
+  it('L2: a listed peer cannot switch between member and leaf', async () => {
     const [shop, hub] = [await first.add('shop', LEAF), await first.add('hub')]
     const [forMembers, forLeaves] = [
       await first.ticket('m', { uses: 2 }),
@@ -89,7 +89,7 @@ describe('leaves, grants and maps in the roster', function () {
     await assert.rejects(first.ticket('hub', LEAF), /hub is a member/)
   })
 
-  it('grants by name and by prefix, also to later leaves, and says what an undoing leaves', async () => {
+  it('grants by name and by prefix, also to later leaves, and reports what remains after an undo', async () => {
     const [one, other] = [await first.add('shop-1', LEAF), await first.add('kiosk', LEAF)]
     await create(first, 'orders')
     const exact = { pattern: 'shop-1', map: 'orders', access: 'write' } as const
@@ -107,7 +107,7 @@ describe('leaves, grants and maps in the roster', function () {
     assert.deepEqual([accessOf(first, one), first.roster.maps.writersOf('orders')], [{}, []])
   })
 
-  it('lets no leaf write default, whatever is signed', async () => {
+  it('lets no leaf write the default map, even with a signed grant', async () => {
     const shop = await first.add('shop', LEAF)
     const request = { pattern: '*', map: 'default', access: 'write' } as const
     assert.throws(() => toGrant(first.roster, request), /only members write/)
@@ -128,7 +128,7 @@ describe('leaves, grants and maps in the roster', function () {
     assert.deepEqual(accessOf(first, shop), {})
   })
 
-  it('N1: a dropped name is never used again', async () => {
+  it('N1: the name of a dropped map is never reused', async () => {
     const second = await first.add('second')
     const pump = await first.add('pump', OWN)
     await append(first, toDrop(first.roster, 'pump'))
@@ -140,7 +140,7 @@ describe('leaves, grants and maps in the roster', function () {
     assert.throws(() => toResync(first.roster, 'pump'), { code: 'NO_SUCH_MAP' })
   })
 
-  it('N1: a replaced device gets its old own map, which is not created again', async () => {
+  it('N1: a replacement device gets the existing own map, which is not recreated', async () => {
     const old = await first.add('pump', OWN)
     await create(first, 'pump', 2 ** 22)
     await first.remove(old)
@@ -149,14 +149,14 @@ describe('leaves, grants and maps in the roster', function () {
     assert.deepEqual([first.created, first.roster.maps.sizes.get('pump')], [['pump'], 2 ** 22])
   })
 
-  it('gives no device a map by its choice of a peer id', async () => {
+  it('does not let a device claim an existing map by its choice of peer id', async () => {
     const device = await first.outsider()
     await create(first, `pump-${device.peer.slice(-6)}`)
     const ticket = await first.ticket('pump', { ...OWN, uses: 9 })
     await assert.rejects(first.redeem(ticket, device), /is taken/)
   })
 
-  it('F9: a leaf brings its records to a new hub that it has never heard of', async () => {
+  it('F9: a leaf delivers its records to a new hub that it does not know', async () => {
     const pump = await first.add('pump', OWN)
     const hub = await first.outsider()
     await append(hub, [{ type: 'member', peer: hub.peer, name: 'hub' }])
@@ -164,7 +164,7 @@ describe('leaves, grants and maps in the roster', function () {
     assert.deepEqual([accessOf(hub, pump), pump.admits(hub)], [{ pump: 'write' }, true])
   })
 
-  it('takes from a leaf only what the admin key has signed, and not for long', async () => {
+  it('accepts only admin-signed records from a leaf, and limits the exchange', async () => {
     const shop = await first.add('shop', LEAF)
     const digests = ['d'.repeat(43), 'd'.repeat(43)]
     let rounds = 0
@@ -179,7 +179,7 @@ describe('leaves, grants and maps in the roster', function () {
     await assert.rejects(sending([await sign(shop.identity, 'record', own)]), /wrong signature/)
   })
 
-  it('does not tell all leaves of each join, unless the new one may write with them', async () => {
+  it('notifies leaves of a join only if the new leaf may write a shared map', async () => {
     await create(first, 'orders')
     await grant(first, { pattern: 'till*', map: 'orders', access: 'write' })
     const before = first.roster.revisionForLeaves
@@ -189,7 +189,7 @@ describe('leaves, grants and maps in the roster', function () {
     assert.notEqual(first.roster.revisionForLeaves, before)
   })
 
-  it('says the same in any order of arrival, and under a new admin key', () => {
+  it('gives the same state in any order of records, and after re-signing under a new admin key', () => {
     const stateOf = (roster: Roster) => ({
       ...mapsViewOf(roster),
       leaves: new Set(roster.maps.leaves().map((leaf) => ({ ...leaf, joined: false }))),
@@ -223,7 +223,7 @@ describe('leaves, grants and maps in the roster', function () {
     }
   })
 
-  it('has room for 2,000 leaves with own maps beside three members, and says when it is full', async () => {
+  it('fits 2,000 leaves with own maps and three members, and reports when it is full', async () => {
     const pumps = Array.from({ length: 1_999 }, (_, at) => {
       const [peer, name] = [String(at).padEnd(52, 'p'), `pump-${at}`]
       return unsigned({ type: 'leaf', peer, name, ticket: '0'.repeat(16), ownMapBytes: 2 ** 20 })
@@ -237,7 +237,7 @@ describe('leaves, grants and maps in the roster', function () {
     await first.ticket('shop', LEAF)
   })
 
-  it('L3: a ticket with a role has a prefix of its own, and is damaged with the old one', () => {
+  it('L3: a ticket with a role has its own prefix, and is invalid with the old one', () => {
     const hexes = { id: '01'.repeat(8), secret: '02'.repeat(32), cluster: '03'.repeat(16) }
     const rest = { admin: '04'.repeat(8), peer: first.peer, addresses: ['/ip4/127.0.0.1/tcp/1'] }
     for (const role of ['member', 'leaf'] as const) {

@@ -19,7 +19,7 @@ describe('the roster', function () {
   let first: Machine
   beforeEach(async () => (first = await Machine.found()))
 
-  it('F1: a removal survives what another admin machine does meanwhile', async () => {
+  it('F1: a removal wins over a concurrent re-join at another admin machine', async () => {
     const [second, x] = [await first.add('second'), await first.add('x')]
     await meet(first, second)
     await first.remove(x)
@@ -43,7 +43,7 @@ describe('the roster', function () {
     assert.equal(first.admits(next), false)
   })
 
-  it('F4: a member that was away takes records from a newer one, and answers with its own', async () => {
+  it('F4: a returning member exchanges records with a member that joined meanwhile', async () => {
     const away = await first.add('away')
     const newer = await first.add('newer')
     await away.add('other')
@@ -53,7 +53,7 @@ describe('the roster', function () {
       assert.deepEqual(one.names(), ['away', 'first', 'newer', 'other'])
   })
 
-  it('F4: neither an outsider nor a removed member gets records or receipts', async () => {
+  it('F4: neither an outsider nor a removed member gets records or acknowledgements', async () => {
     const x = await first.add('x')
     await first.remove(x)
     await first.confirm()
@@ -83,7 +83,7 @@ describe('the roster', function () {
     await assert.rejects(exchange(first.roster, 'anybody', channel), /too many roster messages/)
   })
 
-  it('F4: no change of a message adds anything but what the admin key has signed', async () => {
+  it('F4: a mutated message adds only records that the admin key has signed', async () => {
     const away = await first.add('away')
     const newer = await first.add('newer')
     const [, sent = []] = await meet(await first.outsider(), newer)
@@ -105,7 +105,7 @@ describe('the roster', function () {
     assert.ok(allOf(away).every(({ body }) => bodies.has(body)))
   })
 
-  it('F5: a later record is not taken without the removal before it', async () => {
+  it('F5: a record is rejected without the removal that precedes it', async () => {
     const [away, x] = [await first.add('away'), await first.add('x')]
     await meet(first, away)
     await first.remove(x)
@@ -163,7 +163,7 @@ describe('the roster', function () {
     for (const { roster } of [first, second]) assert.deepEqual(openTickets(roster, 0), [])
   })
 
-  it('F6: a ticket has one redeemer, also after concurrent handovers', async () => {
+  it('F6: a ticket has one redeeming hub, also after concurrent takeovers', async () => {
     const ticket = await first.ticket('pump', { uses: 5 })
     const [b, c] = [await first.add('b'), await first.add('c')]
     const redeemers = ({ roster }: Machine) =>
@@ -181,7 +181,7 @@ describe('the roster', function () {
     assert.deepEqual(redeemers(b), [first])
   })
 
-  it('F9: two members that have never heard of each other meet', async () => {
+  it('F9: two members that do not know each other admit each other', async () => {
     const first = await Machine.found()
     const second = await first.add('second')
     const [a, b] = [await first.add('a'), await second.add('b')]
@@ -189,7 +189,7 @@ describe('the roster', function () {
     assert.deepEqual([a.admits(b), b.admits(a)], [true, true])
   })
 
-  it('F9: the record of another peer proves nothing, nor that of a removed one', async () => {
+  it('F9: the membership proof of another peer, or of a removed one, is not accepted', async () => {
     const first = await Machine.found()
     const second = await first.add('second')
     const [x, b] = [await first.add('x'), await second.add('b')]
@@ -205,7 +205,7 @@ describe('the roster', function () {
     assert.deepEqual([b.admits(x), x.admits(b), outsider.roster.size], [false, false, 0])
   })
 
-  it('stores and passes on records of a later release', async () => {
+  it('stores and forwards records of a later release', async () => {
     const [x, y] = [await first.add('x'), await first.add('y')]
     const later = await sign(first.admin, 'record', { type: 'group', name: 'grüße', parents: [] })
     await first.roster.mergeRecord(later)
@@ -214,7 +214,7 @@ describe('the roster', function () {
     assert.deepEqual(allOf(y).at(-1), later)
   })
 
-  it('counts a removal as confirmed only by the receipt of the member itself', async () => {
+  it('counts a removal as confirmed only by an acknowledgement that the member itself signed', async () => {
     const [b, c, x] = [await first.add('b'), await first.add('c'), await first.add('x')]
     const missing = () =>
       confirmationsOf(first.roster)
@@ -238,7 +238,7 @@ describe('the roster', function () {
     assert.deepEqual(missing(), [])
   })
 
-  it('does not send all receipts because one is new', async () => {
+  it('does not resend all acknowledgements when one is new', async () => {
     const members: Machine[] = []
     for (let i = 0; i < 30; i++) members.push(await first.add(`m${i}`))
     for (const one of members) {
@@ -264,7 +264,7 @@ describe('the roster', function () {
     assert.equal((await meet(first, x)).flat().length, 2)
   })
 
-  it('reads its own ticket, also wrapped, and notices every changed character', () => {
+  it('parses a ticket, also line-wrapped, and detects any changed character', () => {
     const addresses = [
       '/ip4/10.0.0.1/tcp/4001',
       '/ip6/2001:db8::1/tcp/1',
