@@ -58,7 +58,7 @@ describe('simulated network', () => {
     await world.end()
   })
 
-  it('keeps a link down that was cut, and links again after it', async () => {
+  it('keeps a partitioned link down, and reconnects after healing', async () => {
     const [a, b] = await pair(world)
     const { links, nodes } = world.network
     links.partition(nodes[0]!, nodes[1]!)
@@ -71,7 +71,7 @@ describe('simulated network', () => {
     assert.equal(b.messages.length, 0)
   })
 
-  it('ends a link that is deaf in one direction, after some time', async () => {
+  it('times out a link that drops traffic in one direction', async () => {
     const [a, b] = await pair(world)
     const { links, nodes } = world.network
     links.deafen(nodes[0]!, nodes[1]!)
@@ -100,7 +100,7 @@ describe('simulated network', () => {
     assert.deepEqual(b.messages[0]?.bytes, pattern(20))
   })
 
-  it('loses, repeats and reorders gossip, but nothing else', async () => {
+  it('drops, duplicates and reorders gossip, but not link messages', async () => {
     const [a, b] = await pair(world)
     Object.assign(world.network.faults, {
       gossipLoss: 0.3,
@@ -154,7 +154,7 @@ describe('simulated network', () => {
     assert.notEqual(await run(8), first)
   })
 
-  it('keeps the order of a lane, however the delay varies', async () => {
+  it('keeps the message order within a lane, however the delay varies', async () => {
     const [a, b] = await pair(world)
     world.network.faults.linkDelay = [0, 500]
     for (let i = 0; i < 200; i++) {
