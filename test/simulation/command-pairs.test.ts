@@ -69,10 +69,10 @@ function waitOf(cell: string): number {
 }
 
 describe('the table of concurrent commands', () => {
-  it('has its rows', () => assert.ok(rows.length >= 40))
+  it('has at least 40 rows', () => assert.ok(rows.length >= 40))
 
   for (const [before = '', one = '', other = '', value = '', ttl = '', later = ''] of rows) {
-    it(`${before}; ${one} beside ${other}`, () => {
+    it(`${before}; ${one} concurrent with ${other}`, () => {
       const values = new Set<string>()
       for (const trial of [new Trial(before, one, other), new Trial(before, other, one)]) {
         const now = trial.outcome()

@@ -10,7 +10,7 @@ function pass(ledger: Ledger, stretch: Stretch): void {
   ledger.passed(stretch, runStretch(stretch).tally)
 }
 
-describe('ledger of a search', () => {
+describe('the ledger of a seed search', () => {
   let directory: string
   let file: string
 
@@ -21,7 +21,7 @@ describe('ledger of a search', () => {
 
   afterEach(() => rmSync(directory, { recursive: true }))
 
-  it('continues where it was stopped, also after an incomplete line', () => {
+  it('resumes where it stopped, also after a truncated line', () => {
     const first = new Ledger(file, 'code')
     assert.deepEqual(first.rest({ from: 1, count: 9 }), [{ from: 1, count: 9 }])
     pass(first, { from: 3, count: 2 })
@@ -39,7 +39,7 @@ describe('ledger of a search', () => {
     assert.equal(new Ledger(file, 'code').tally.runs, 3)
   })
 
-  it('begins again if the code has changed', () => {
+  it('starts over if the code has changed', () => {
     pass(new Ledger(file, 'code'), { from: 3, count: 2 })
     const other = new Ledger(file, 'other code')
     assert.deepEqual(other.rest({ from: 3, count: 2 }), [{ from: 3, count: 2 }])
