@@ -1,6 +1,7 @@
 /** Checks of leaves and named maps. A leaf that is offline is no problem of a member. */
 import type { Completeness, MapProblem, Status } from '../../api/daemon.ts'
 import { MAP_RULES } from '../../api/map-health.ts'
+import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { MapProblemKind } from '../../api/problems.ts'
 import { leafProblemWords } from '../../text/leaves.ts'
 import { count, instant, number, placeOf, span } from '../../text/quantities.ts'
@@ -192,9 +193,11 @@ const OF_NO_OTHER_CHECK = new Set(['not-held', 'resynced'])
 export function mapChecks({ maps, map, leaf }: Status): Check[] {
   if (maps === undefined) return []
   const isOffline = leaf !== undefined && leaf.member === undefined
+  // Without leaves or named maps, a status does not name its map.
+  const own = map?.name ?? DEFAULT_MAP
   const problems = maps.problems.filter(
     ({ kind, count: many, names }) =>
-      !(many === 1 && names[0] === map?.name && !OF_NO_OTHER_CHECK.has(kind)) &&
+      !(many === 1 && names[0] === own && !OF_NO_OTHER_CHECK.has(kind)) &&
       !(isOffline && (kind === 'incomplete' || kind === 'clock-in-doubt')),
   )
   return [allMaps, ...problems.map(problemCheck), ...(maps.openFiles ? [openFiles] : [])]
