@@ -3,10 +3,15 @@ import assert from 'node:assert/strict'
 import { request } from 'node:http'
 import { connect } from 'node:net'
 import { REQUESTS_MAX } from '../../src/control/format/limits.ts'
-import { coded, openControl, until, utf8, type Control, type Raw } from '../support/control.ts'
+import { defaultConfig } from '../../src/config/config.ts'
+import { VERSION } from '../../src/version.ts'
+import { coded, utf8, type Raw } from '../support/control.ts'
+import { describeOneMap, watcherCount } from '../support/each-map.ts'
+import type { ControlSocket, ServedMap } from '../support/each-map.ts'
+import { until } from '../support/waits.ts'
 
 /** Whether a small put is refused. If it is, the code must be OVERLOADED. */
-async function refusesOne({ raw }: Control): Promise<boolean> {
+async function refusesOne({ raw }: ControlSocket): Promise<boolean> {
   const { status, body } = await raw('PUT', '/v1/keys/more', { body: 'v' })
   if (status === 200) return false
   assert.equal(status, 503)
@@ -14,12 +19,13 @@ async function refusesOne({ raw }: Control): Promise<boolean> {
   return true
 }
 
-describe('control: requests that are too large or too many', () => {
-  let control: Control
-  beforeEach(async () => {
-    control = await openControl()
-  })
-  afterEach(() => control.close())
+describeOneMap('control: requests that are too large or too many', bounds, {
+  settings: () => ({ limits: { ...defaultConfig('').limits, watchersMax: REQUESTS_MAX } }),
+})
+
+function bounds(served: ServedMap): void {
+  let control: ControlSocket
+  beforeEach(async () => (control = await served.listen()))
 
   it('are answered when the headers are too large', async () => {
     const answer = await control.raw('GET', '/v1/status', {
@@ -27,7 +33,7 @@ describe('control: requests that are too large or too many', () => {
     })
     assert.equal(answer.status, 431)
     assert.equal((JSON.parse(String(answer.body)) as { code: string }).code, 'BAD_REQUEST')
-    assert.equal(answer.headers['hearsay-version'], '9.9.9-test')
+    assert.equal(answer.headers['hearsay-version'], VERSION)
   })
 
   it('may have large headers, and connections that stay open for a while', async () => {
@@ -80,7 +86,7 @@ describe('control: requests that are too large or too many', () => {
     const socket = connect(control.socketPath)
     // One after the other on one connection. The first never ends, so the others wait.
     socket.write('GET /v1/watch HTTP/1.1\r\nhost: x\r\n\r\n'.repeat(REQUESTS_MAX))
-    const { raw, daemon } = control
+    const { raw } = control
     const statusIs = async (expected: number): Promise<Raw> => {
       for (const deadline = Date.now() + 10_000; ;) {
         const answer = await raw('GET', '/v1/ready')
@@ -92,6 +98,6 @@ describe('control: requests that are too large or too many', () => {
     assert.equal((JSON.parse(String(body)) as { code: string }).code, 'OVERLOADED')
     socket.destroy()
     await statusIs(200)
-    await until('the daemon has let go of every watch', () => daemon.watchers.size === 0)
+    await until('the end of every watch', async () => (await watcherCount(served)) === 0)
   })
-})
+}

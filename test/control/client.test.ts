@@ -8,10 +8,10 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { ControlClient } from '../../src/control/client/client.ts'
 import type { HearsayError } from '../../src/errors.ts'
-import { startControlServer } from '../../src/control/server/server.ts'
+import { defaultConfig } from '../../src/config/config.ts'
 import { VERSION } from '../../src/version.ts'
-import { collect, silent, until, utf8 } from '../support/control.ts'
-import { MapDaemon } from '../support/map-daemon.ts'
+import { collect, until, utf8 } from '../support/control.ts'
+import { EmbeddedDaemons } from '../support/embedded.ts'
 
 const EMPTY = { 'hearsay-version': '1', 'hearsay-completeness': 'complete' }
 const ANSWER = 'HTTP/1.1 200 OK\r\nhearsay-version: 1\r\ncontent-length: 2\r\n\r\n{}'
@@ -21,6 +21,8 @@ describe('control: connections of a client', () => {
   let socketPath: string
   let client: ControlClient
   const servers: Server[] = []
+  const daemons = new EmbeddedDaemons()
+  after(() => daemons.end())
 
   beforeEach(async () => {
     directory = await mkdtemp(path.join(tmpdir(), 'hearsay-client-'))
@@ -99,12 +101,13 @@ describe('control: connections of a client', () => {
 
   it('are opened again to a restarted daemon', async () => {
     for (let run = 0; run < 3; run++) {
-      const daemon = new MapDaemon()
-      const server = await startControlServer({ daemon, socketPath, version: '1', log: silent })
+      const daemon = await daemons.start('a', {
+        socket: { ...defaultConfig('').socket, path: socketPath },
+      })
       await client.put(utf8('k'), utf8(`v${run}`))
       const found = await client.get(utf8('k'))
       assert.ok(found.found && Buffer.from(found.value).toString() === `v${run}`)
-      await server.close()
+      await daemon.stop()
     }
   })
 

@@ -6,7 +6,8 @@ import { Import } from '../../src/import/import-run.ts'
 import { LeftOut } from '../../src/import/file-key.ts'
 import { readKeys } from '../../src/import/read-file.ts'
 import type { Mutation } from '../../src/api/daemon.ts'
-import { collect, openControl, type Control } from '../support/control.ts'
+import { collect } from '../support/control.ts'
+import { clear, describeEachMap } from '../support/each-map.ts'
 
 const bytes = fc.oneof(
   fc.uint8Array({ maxLength: 20 }),
@@ -26,48 +27,38 @@ const map = fc.uniqueArray(
   { selector: ({ key }) => Buffer.from(key).toString('latin1'), maxLength: 8 },
 )
 
-describe('export, then import', () => {
-  let from: Control
-  let to: Control
-  before(async () => {
-    from = await openControl()
-    to = await openControl()
-  })
-  after(() => Promise.all([from.close(), to.close()]))
-
-  async function clear({ client }: Control): Promise<void> {
-    for (const { key } of await collect(await client.list())) await client.delete(key)
-  }
-
-  async function exported({ client }: Control): Promise<string[]> {
+describeEachMap('export, then import', (served) => {
+  async function exported(): Promise<string[]> {
+    const { client } = served
     const lines = await collect(await client.export())
     return lines.map((line) => line.replaceAll(/,"time":\{.*?"writer":"[^"]*"/g, ''))
   }
 
   it('gives the same map', async () => {
+    const { client } = served
     await fc.assert(
       fc.asyncProperty(map, fc.integer({ min: 1, max: 300 }), async (entries, size) => {
-        await clear(from)
-        await clear(to)
+        await clear(served)
         for (const { key, values } of entries) {
           // All with the same token: none has seen another.
-          const { token } = await from.client.delete(key)
+          const { token } = await client.delete(key)
           const puts = values.map((one): Mutation => ({ op: 'put', key, token, ...one }))
-          for (const answer of await collect(from.client.write(puts))) assert('written' in answer)
+          for (const answer of await collect(client.write(puts))) assert('written' in answer)
         }
-        const lines = await exported(from)
+        const lines = await exported()
         assert.equal(lines.length, entries.length)
 
-        const text = Buffer.from((await collect(await from.client.export())).join('\n'))
+        const text = Buffer.from((await collect(await client.export())).join('\n'))
         async function* file(): AsyncGenerator<Buffer> {
           for (let at = 0; at < text.length; at += size) yield text.subarray(at, at + size)
         }
+        await clear(served)
         const leftOut = new LeftOut()
         const { keys } = await readKeys(file(), leftOut)
-        const written = await new Import(to.client, 'x', { lines: true }).run(keys, () => undefined)
+        const written = await new Import(client, 'x', { lines: true }).run(keys, () => undefined)
         assert.equal(written, entries.length)
         assert.deepEqual([...leftOut.counts], [])
-        assert.deepEqual(await exported(to), lines)
+        assert.deepEqual(await exported(), lines)
       }),
       { seed: 26, numRuns: 40 },
     )

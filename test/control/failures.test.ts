@@ -2,7 +2,10 @@
 import assert from 'node:assert/strict'
 import { ERROR_CODES, HearsayError } from '../../src/errors.ts'
 import type { ErrorCode } from '../../src/errors.ts'
-import { openControl, silent, type Control } from '../support/control.ts'
+import { silent } from '../support/control.ts'
+import { describeOneMap } from '../support/each-map.ts'
+import type { ControlSocket } from '../support/each-map.ts'
+import { useReplacements } from '../support/replacements.ts'
 
 /** Programs decide by them whether to try again, so they never change. */
 const CODES_BY_STATUS: Record<number, readonly ErrorCode[]> = {
@@ -50,22 +53,22 @@ const CODES_BY_STATUS: Record<number, readonly ErrorCode[]> = {
   507: ['STORE_FAILED', 'MEMORY_FULL'],
 }
 
-describe('control: a failed request', () => {
+describeOneMap('control: a failed request', (served) => {
+  const replace = useReplacements()
   const logged: unknown[][] = []
-  let control: Control
+  let control: ControlSocket
 
-  before(async () => {
-    control = await openControl({
+  beforeEach(async () => {
+    logged.splice(0)
+    control = await served.listen({
       log: { ...silent, error: (...line: unknown[]) => void logged.push(line) },
     })
   })
-  beforeEach(() => void logged.splice(0))
-  after(() => control.close())
 
   async function fail(error: Error): Promise<{ status: number; code: string }> {
-    control.daemon.get = () => {
+    replace(served.map, 'get', () => {
       throw error
-    }
+    })
     const { status, body } = await control.raw('GET', '/v1/keys/some')
     return { status, code: (JSON.parse(body.toString()) as { code: string }).code }
   }

@@ -3,32 +3,33 @@ import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 import { percentEncode } from '../../src/control/format/percent.ts'
 import type { Completeness, Written } from '../../src/api/daemon.ts'
-import { coded, collect, openControl, utf8, type Control } from '../support/control.ts'
+import { VERSION } from '../../src/version.ts'
+import { coded, collect, plain, utf8 } from '../support/control.ts'
+import { clear, describeEachMap } from '../support/each-map.ts'
+import { useReplacements } from '../support/replacements.ts'
+import type { ReplaceTyped } from '../support/replacements.ts'
 
-describe('control: keys', () => {
-  let control: Control
-  beforeEach(async () => {
-    control = await openControl()
-  })
-  afterEach(() => control.close())
+describeEachMap('control: keys', (control) => {
+  const replace: ReplaceTyped = useReplacements()
+  beforeEach(() => clear(control))
 
   it('writes, reads and deletes, with the version token as ETag', async () => {
     const { client, raw } = control
     const written = await client.put(utf8('colour'), utf8('blue'))
     assert.equal(written.superseded, 0)
-    assert.equal(written.dot?.counter, 1)
+    assert.deepEqual(written.dot, control.map.get(utf8('colour'))?.siblings[0]?.dot)
     const found = await client.get(utf8('colour'))
     assert.ok(found.found)
     assert.deepEqual(Buffer.from(found.value), Buffer.from('blue'))
     assert.equal(found.token, written.token)
     assert.deepEqual(found.dot, written.dot)
     assert.equal(found.writer, control.daemon.peerId)
-    assert.deepEqual(found.time, control.daemon.get(utf8('colour'))?.siblings[0]?.time)
+    assert.deepEqual(found.time, control.map.get(utf8('colour'))?.siblings[0]?.time)
     assert.equal(found.kind, 'register')
     const answer = await raw('GET', '/v1/keys/colour')
     assert.equal(answer.headers.etag, `"${written.token}"`)
     assert.equal(answer.headers['content-type'], 'application/octet-stream')
-    assert.equal(answer.headers['hearsay-version'], '9.9.9-test')
+    assert.equal(answer.headers['hearsay-version'], VERSION)
     const head = await raw('HEAD', '/v1/keys/colour')
     assert.equal(head.headers.etag, `"${written.token}"`)
     assert.equal(head.headers['content-length'], '4')
@@ -47,7 +48,7 @@ describe('control: keys', () => {
       '2',
       '3',
     ])
-    assert.deepEqual(all.entry, control.daemon.get(utf8('k')))
+    assert.deepEqual(plain(all.entry), plain(control.map.get(utf8('k'))))
     assert.equal((await raw('GET', '/v1/keys/k')).headers['hearsay-siblings'], '2')
     // Without quotes, as people type it.
     const merged = await raw('PUT', '/v1/keys/k', {
@@ -75,7 +76,7 @@ describe('control: keys', () => {
     }
     await assert.rejects(
       control.client.delete(utf8('k'), { token: 'nonsense' }),
-      coded('BAD_TOKEN', /nonsense/),
+      coded('BAD_TOKEN', /not made for this key/),
     )
   })
 
@@ -99,14 +100,14 @@ describe('control: keys', () => {
   })
 
   it('says with a write that expires why the clock may be wrong, also if the write waits in vain', async () => {
-    const { client, daemon, raw } = control
-    const put = daemon.put.bind(daemon)
+    const { client, map, raw } = control
+    const put = map.put.bind(map)
     const clockDoubt = 'peers are an hour ahead'
-    daemon.put = async (...args) => ({ ...(await put(...args)), clockDoubt })
+    replace(map, 'put', async (...args) => ({ ...(await put(...args)), clockDoubt }))
     const answer = await raw('PUT', '/v1/keys/k?ttl=60000', { body: 'v' })
     assert.equal(answer.headers['hearsay-clock-doubt'], clockDoubt, 'no header says so')
     assert.equal((JSON.parse(String(answer.body)) as Written).clockDoubt, clockDoubt)
-    const inVain = client.put(utf8('k'), utf8('v'), { ttlMs: 60_000, wait: 1, timeoutMs: 1 })
+    const inVain = client.put(utf8('k'), utf8('v'), { ttlMs: 60_000, wait: 2, timeoutMs: 1 })
     await assert.rejects(inVain, coded('TOO_FEW_PEERS', /peers are an hour ahead/))
   })
 
@@ -134,8 +135,10 @@ describe('control: keys', () => {
       ],
       [{ state: 'syncing' }, 'syncing', /still syncing: the key may still arrive/],
     ]
+    const status = await control.map.status()
     for (const [completeness, header, message] of states) {
-      control.daemon.completenessNow = completeness
+      replace(control.map, 'completeness', () => completeness)
+      replace(control.map, 'status', async () => ({ ...status, completeness }))
       await control.client.put(utf8('here'), utf8('v'))
       const requests: [string, string, string?][] = [
         ['GET', '/v1/keys/here'],
@@ -153,7 +156,7 @@ describe('control: keys', () => {
       for (const [method, target, body] of requests) {
         const answer = await control.raw(method, target, body === undefined ? {} : { body })
         assert.equal(answer.headers['hearsay-completeness'], header, `${method} ${target}`)
-        assert.equal(answer.headers['hearsay-version'], '9.9.9-test', `${method} ${target}`)
+        assert.equal(answer.headers['hearsay-version'], VERSION, `${method} ${target}`)
       }
       const found = await control.client.get(utf8('absent'))
       assert.ok(!found.found)
@@ -172,7 +175,7 @@ describe('control: keys', () => {
           const { client } = control
           const written = await client.put(name, value)
           assert.deepEqual(
-            Buffer.from(control.daemon.get(name)?.siblings[0]?.value ?? 'none'),
+            Buffer.from(control.map.get(name)?.siblings[0]?.value ?? 'none'),
             Buffer.from(value),
           )
           const found = await client.get(name)
@@ -185,14 +188,14 @@ describe('control: keys', () => {
           assert.deepEqual(Buffer.from(listed?.key ?? ''), Buffer.from(name))
           assert.deepEqual(Buffer.from(listed?.value ?? 'none'), Buffer.from(value))
           await client.delete(name)
-          assert.equal(control.daemon.get(name), undefined)
+          assert.equal(control.map.get(name), undefined)
         }),
         { numRuns: 100 },
       )
     })
 
     it('may be written with or without escapes, in upper or lower case', async () => {
-      const { raw, daemon } = control
+      const { raw, map } = control
       const spellings: [string, Buffer][] = [
         ['a/b', Buffer.from('a/b')],
         ['a%2Fb', Buffer.from('a/b')],
@@ -209,7 +212,7 @@ describe('control: keys', () => {
       for (const [spelling, bytes] of spellings) {
         const answer = await raw('PUT', `/v1/keys/${spelling}`, { body: spelling })
         assert.equal(answer.status, 200, spelling)
-        assert.equal(String(Buffer.from(daemon.get(bytes)?.siblings[0]?.value ?? '')), spelling)
+        assert.equal(String(Buffer.from(map.get(bytes)?.siblings[0]?.value ?? '')), spelling)
         assert.equal(String((await raw('GET', `/v1/keys/${percentEncode(bytes)}`)).body), spelling)
       }
     })

@@ -1,28 +1,26 @@
 /** Lists and exports of many keys. */
 import assert from 'node:assert/strict'
-import { ControlClient } from '../../src/control/client/client.ts'
-import { collect, openControl, rawRequest, utf8, type Control } from '../support/control.ts'
-import { daemonWorld } from '../support/control-worlds.ts'
+import { blind, collect, utf8 } from '../support/control.ts'
+import { clear, describeEachMap } from '../support/each-map.ts'
 import { WireClient } from '../support/redis.ts'
 
-describe('control: listing', () => {
-  let control: Control
-  beforeEach(async () => {
-    control = await openControl()
-  })
-  afterEach(() => control.close())
+describeEachMap('control: listing', (control) => {
+  beforeEach(() => clear(control))
 
   it('honours prefix, after, limit and values', async () => {
-    const { client, daemon } = control
-    for (let n = 0; n < 1000; n++)
-      await daemon.put(utf8(`k${String(n).padStart(4, '0')}`), utf8(`v${n}`))
-    await daemon.put(utf8('other'), utf8('v'))
+    const { client, map } = control
+    await Promise.all(
+      Array.from({ length: 1000 }, (_, n) =>
+        map.put(utf8(`k${String(n).padStart(4, '0')}`), utf8(`v${n}`)),
+      ),
+    )
+    await map.put(utf8('other'), utf8('v'))
     const keys = async (options: Parameters<typeof client.list>[0]): Promise<string[]> =>
       (await collect(await client.list(options))).map(({ key }) => Buffer.from(key).toString())
     const all = await keys({})
     assert.deepEqual(
       all,
-      daemon.scan({ limit: 2000 }).map(({ key }) => Buffer.from(key).toString()),
+      map.scan({ limit: 2000 }).map(({ key }) => Buffer.from(key).toString()),
     )
     assert.equal(all.length, 1001)
     assert.equal((await keys({ prefix: utf8('k00') })).length, 100)
@@ -33,7 +31,7 @@ describe('control: listing', () => {
     assert.equal(bare?.value, undefined)
     assert.equal(bare?.siblingCount, 1)
     // The name of a parameter may be escaped too, and `+` is a space.
-    await daemon.put(utf8('a b'), utf8('v'))
+    await map.put(utf8('a b'), utf8('v'))
     assert.equal(
       String((await control.raw('GET', '/v1/keys?pre%66ix=a+b')).body)
         .trim()
@@ -43,12 +41,12 @@ describe('control: listing', () => {
   })
 
   it('exports every sibling and its expiry', async () => {
-    const { client, daemon } = control
+    const { client, map } = control
     const expiresAt = Date.now() + 3_600_000
-    const first = await daemon.put(utf8('k'), utf8('1'), { expiresAt })
-    await daemon.put(utf8('k'), Buffer.from([255]), { token: '0' })
+    const first = await map.put(utf8('k'), utf8('1'), { expiresAt })
+    await map.put(utf8('k'), Buffer.from([255]), blind(utf8('k')))
     assert.ok(first.dot)
-    await daemon.put(Buffer.from([0, 255]), utf8('v'))
+    await map.put(Buffer.from([0, 255]), utf8('v'))
     const lines = await collect(await client.export())
     assert.equal(lines.length, 2)
     const [odd, k] = lines.map((line) => JSON.parse(line) as Record<string, unknown>)
@@ -63,12 +61,12 @@ describe('control: listing', () => {
   })
 
   it('sends keys whose values are larger than a chunk', async () => {
-    const { client, daemon } = control
+    const { client, map } = control
     const large = Buffer.alloc(300_000, 'x')
     for (const name of ['a', 'b', 'c']) {
-      await daemon.put(utf8(name), large)
-      await daemon.put(utf8(name), large, { token: '0' })
-      await daemon.put(utf8(`${name}-small`), utf8('s'))
+      await map.put(utf8(name), large)
+      await map.put(utf8(name), large, blind(utf8(name)))
+      await map.put(utf8(`${name}-small`), utf8('s'))
     }
     const listed = await collect(await client.list({ values: true }))
     assert.deepEqual(
@@ -88,33 +86,26 @@ describe('control: listing', () => {
       [300_000, 300_000],
     )
   })
-})
 
-describe('control: databases of Redis clients', () => {
-  it('are listed one by one, and exported all together', async () => {
-    const world = await daemonWorld()
-    try {
-      const { daemon, socketPath } = world
-      const visitor = new WireClient(socketPath.replace(/\.socket$/, '-redis.sock'))
-      for (const line of ['SET a 0', 'SELECT 3', 'MSET a 3 b 3 c 3', 'SELECT 4', 'SET a 4'])
-        await visitor.say(line)
-      visitor.end()
-      const keys = async (query: string): Promise<string[]> => {
-        const { body } = await rawRequest(socketPath, 'GET', `/v1/keys?values=true&${query}`)
-        const lines = String(body).split('\n').filter(Boolean)
-        const listed = lines.map((line) => JSON.parse(line) as { key: string; value: string })
-        return listed.map(({ key, value }) => `${key}=${value}`)
-      }
-      assert.deepEqual(await keys(''), ['a=0'])
-      assert.deepEqual(await keys('database=3'), ['a=3', 'b=3', 'c=3'])
-      assert.deepEqual(await keys('database=3&after=a&limit=1'), ['b=3'])
-      assert.deepEqual(await keys('database=4&prefix=a'), ['a=4'])
-      assert.deepEqual(await keys('database=5'), [])
-      const exported = await collect(await new ControlClient({ socketPath }).export())
-      assert.equal(exported.length, 5, 'an export has all of them')
-      assert.equal(daemon.scan({ limit: 10 }).length, 1)
-    } finally {
-      await world.close()
+  it('lists the databases of Redis clients one by one, and exports them all together', async () => {
+    const { client, map, raw } = control
+    const visitor = new WireClient(control.redisSocket)
+    for (const line of ['SET a 0', 'SELECT 3', 'MSET a 3 b 3 c 3', 'SELECT 4', 'SET a 4'])
+      await visitor.say(line)
+    visitor.end()
+    const keys = async (query: string): Promise<string[]> => {
+      const { body } = await raw('GET', `/v1/keys?values=true&${query}`)
+      const lines = String(body).split('\n').filter(Boolean)
+      const listed = lines.map((line) => JSON.parse(line) as { key: string; value: string })
+      return listed.map(({ key, value }) => `${key}=${value}`)
     }
+    assert.deepEqual(await keys(''), ['a=0'])
+    assert.deepEqual(await keys('database=3'), ['a=3', 'b=3', 'c=3'])
+    assert.deepEqual(await keys('database=3&after=a&limit=1'), ['b=3'])
+    assert.deepEqual(await keys('database=4&prefix=a'), ['a=4'])
+    assert.deepEqual(await keys('database=5'), [])
+    const exported = await collect(await client.export())
+    assert.equal(exported.length, 5, 'an export has all of them')
+    assert.equal(map.scan({ limit: 10 }).length, 1)
   })
 })

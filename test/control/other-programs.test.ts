@@ -12,6 +12,8 @@ import { generate } from 'openapi-typescript-codegen'
 import type { DaemonConfig, Operation } from '../../src/index.ts'
 import { rawRequest, utf8 } from '../support/control.ts'
 import { freePort, PROJECT_ROOT } from '../support/daemons.ts'
+import { describeEachMap } from '../support/each-map.ts'
+import type { ServedMap } from '../support/each-map.ts'
 import { MapFleet } from '../support/map-fleet.ts'
 
 const TOKEN = 't'.repeat(40)
@@ -45,46 +47,47 @@ export async function run(BASE: string, TOKEN: string) {
   return { pages, error: error instanceof ApiError && [error.status, (error.body as ErrorBody).code] }
 }`
 
-describe('control: other programs', function () {
-  this.timeout(120_000)
-  const fleet = new MapFleet()
-  let settings: Partial<DaemonConfig>
+const put = (key: string, value = 'v'): Operation => ({
+  op: 'put',
+  key: utf8(key),
+  value: utf8(value),
+})
+
+/** Settings for an HTTP port on which `TOKEN` may write this map. */
+async function withPort(fleet: MapFleet, map: string): Promise<Partial<DaemonConfig>> {
+  const file = fleet.path('token')
+  writeFileSync(file, TOKEN, { mode: 0o600 })
+  const listen = `127.0.0.1:${await freePort()}`
+  return { http: { listen, tokens: [{ file, map, access: 'write' }] } }
+}
+
+async function pagesAt(socketPath: string, target: string): Promise<Page[]> {
+  const pages: Page[] = []
+  for (let cursor: string | undefined = ''; cursor !== undefined; cursor = pages.at(-1)!.next) {
+    const { status, headers, body } = await rawRequest(
+      socketPath,
+      'GET',
+      `${target}&cursor=${cursor}`,
+    )
+    assert.equal(status, 200, String(body))
+    assert.match(headers['content-type']!, /^application\/json/)
+    assert.ok(pages.push(JSON.parse(String(body)) as Page) < 20, 'the pages do not end')
+  }
+  return pages
+}
+
+describeEachMap('control: other programs', ordinaryClients, { settings: withPort })
+
+function ordinaryClients(served: ServedMap): void {
+  const raw = (target: string) => served.raw('GET', target)
   let url: string
-
-  const raw = (target: string) => rawRequest(fleet.path('hub', 'hearsay.sock'), 'GET', target)
-  const put = (key: string, value = 'v'): Operation => ({
-    op: 'put',
-    key: utf8(key),
-    value: utf8(value),
-  })
-
-  before(async () => {
-    const file = fleet.path('token')
-    writeFileSync(file, TOKEN, { mode: 0o600 })
-    const listen = `127.0.0.1:${await freePort()}`
-    url = `http://${listen}`
-    const tokens = ['default', 'orders'].map((map) => ({ file, map, access: 'write' as const }))
-    settings = { http: { listen, tokens }, drainTimeout: 0 }
-    await fleet.found(settings)
-    for (const name of ['orders', 'pump-2', 'pump-10', 'pump-3'])
-      await fleet.admin.createMap({ name })
-  })
-  after(() => fleet.end())
+  before(async () => (url = (await served.daemon.status()).http!.url))
 
   describe('in pages', () => {
-    async function pagesOf(target: string): Promise<Page[]> {
-      const pages: Page[] = []
-      for (let cursor: string | undefined = ''; cursor !== undefined; cursor = pages.at(-1)!.next) {
-        const { status, headers, body } = await raw(`${target}&cursor=${cursor}`)
-        assert.equal(status, 200, String(body))
-        assert.match(headers['content-type']!, /^application\/json/)
-        assert.ok(pages.push(JSON.parse(String(body)) as Page) < 20, 'the pages do not end')
-      }
-      return pages
-    }
+    const pagesOf = (target: string) => pagesAt(served.socketPath, target)
 
     before(async () => {
-      await fleet.hub.write([
+      await served.map.write([
         ...['p/a', 'p/d/1', 'p/d/2', 'p/e/1', 'p/line\nfeed'].map((key) => put(key, 'a\n"b"')),
         put('p/large', 'x'.repeat(100_000)),
         { op: 'put', key: Buffer.from('p/\xff', 'latin1'), value: Buffer.from([0xfe]) },
@@ -92,8 +95,6 @@ describe('control: other programs', function () {
           return { op: 'hset', key: utf8(key), field: utf8('f'), value: utf8('1') }
         }),
       ])
-      for (const map of ['pump-2', 'pump-3'])
-        await fleet.hub.map(map).write([put('p/1'), put('p/2')])
     })
 
     it('get the items of the listing, for each kind of query and size of page', async () => {
@@ -118,21 +119,9 @@ describe('control: other programs', function () {
       }
     })
 
-    it('go through all maps of a pattern', async () => {
-      for (const limit of [1, 2, 3]) {
-        const pages = await pagesOf(`/v1/maps/pump-*/page?limit=${limit}`)
-        const items = pages.flatMap((page) => page.items) as { map: string; key: string }[]
-        assert.deepEqual(
-          items.map(({ map, key }) => `${map} ${key}`),
-          ['pump-2 p/1', 'pump-2 p/2', 'pump-3 p/1', 'pump-3 p/2'],
-        )
-        assert.equal(pages[0]!.count, limit)
-      }
-    })
-
     it('are bounded without a limit, by items and by bytes; a count is not', async () => {
-      await fleet.hub.write(Array.from({ length: 1001 }, (_, n) => put(`many/${n}`)))
-      for (const key of 'abc') await fleet.hub.write([put(`huge/${key}`, 'x'.repeat(3_000_000))])
+      await served.map.write(Array.from({ length: 1001 }, (_, n) => put(`many/${n}`)))
+      for (const key of 'abc') await served.map.write([put(`huge/${key}`, 'x'.repeat(3_000_000))])
       const sizes = async (query: string) =>
         (await pagesOf(`/v1/page?${query}`)).map(({ items }) => items.length)
       assert.deepEqual(await sizes('prefix=many/'), [1000, 1])
@@ -148,26 +137,6 @@ describe('control: other programs', function () {
         const { status, body } = await raw(`/v1/page?cursor=${cursor}`)
         assert.match(`${status} ${String(body)}`, /^400 .*cursor: expected/)
       }
-    })
-  })
-
-  it('a client generated from the description writes, pages and reads an error', async () => {
-    const description = JSON.parse(String((await raw('/v1/openapi.json')).body)) as object
-    const [output, program, outfile] = ['generated', 'program.ts', 'program.mjs'].map((name) =>
-      fleet.path(name),
-    ) as [string, string, string]
-    await generate({ input: description, output, clientName: 'Hearsay', useOptions: true })
-    writeFileSync(program, PROGRAM)
-    const tsc = path.join(PROJECT_ROOT, 'node_modules/.bin/tsc')
-    const flags = ['--noEmit', '--strict', '--module', 'preserve']
-    await promisify(execFile)(process.execPath, [tsc, ...flags, program], { cwd: fleet.path() })
-    await build({ entryPoints: [program], bundle: true, format: 'esm', outfile })
-    const { run } = (await import(pathToFileURL(outfile).href)) as {
-      run: (url: string, token: string) => Promise<unknown>
-    }
-    assert.deepEqual(await run(url, TOKEN), {
-      pages: [['MADE/A', 'MADE/B C'], ['MADE/Ü']],
-      error: [404, 'NOT_FOUND'],
     })
   })
 
@@ -219,7 +188,7 @@ describe('control: other programs', function () {
     })
 
     it('get every key again if they resume within the first listing', async () => {
-      await fleet.hub.write([put('first/a')])
+      await served.map.write([put('first/a')])
       const accept = 'text/event-stream'
       const first = await begin('/v1/watch?prefix=first/&after=', { accept })
       const id = /^id: (.+)$/m.exec(first)![1]!
@@ -231,22 +200,67 @@ describe('control: other programs', function () {
     })
 
     it('resume by Last-Event-ID after a restart, and miss nothing', async () => {
-      await fleet.hub.write([put('sse/old')])
+      await served.map.write([put('sse/old')])
       let restarted: Promise<unknown>
       const [fromNow, withAll] = ['', '&after='].map((after) =>
         watch(`prefix=sse/${after}`, () => restarted),
       )
       await fromNow!('caught-up')
       await withAll!('anew', 'message sse/old', 'caught-up')
-      await fleet.hub.write([put('sse/a', 'two\n\nlines')])
+      await served.map.write([put('sse/a', 'two\n\nlines')])
       for (const expect of [fromNow!, withAll!]) await expect('message sse/a')
-      restarted = fleet.hub.stop().then(async () => {
-        fleet.hub = await fleet.restart('hub', { ...settings, networkKey: fleet.path('fleet.key') })
-        await fleet.hub.write([put('sse/missed')])
-      })
+      restarted = served.restart().then(() => served.map.write([put('sse/missed')]))
       await restarted
       for (const expect of [fromNow!, withAll!])
         await expect('failure STOPPING', 'message sse/missed', 'caught-up')
+    })
+  })
+}
+
+describe('control: other programs that name maps', function () {
+  this.timeout(120_000)
+  const fleet = new MapFleet()
+  const socketPath = (): string => fleet.path('hub', 'hearsay.sock')
+  let url: string
+
+  before(async () => {
+    const hub = await fleet.found(await withPort(fleet, 'orders'))
+    url = (await hub.status()).http!.url
+    for (const name of ['orders', 'pump-2', 'pump-10', 'pump-3'])
+      await fleet.admin.createMap({ name })
+    for (const map of ['pump-2', 'pump-3']) await fleet.hub.map(map).write([put('p/1'), put('p/2')])
+  })
+  after(() => fleet.end())
+
+  it('page through all maps of a pattern', async () => {
+    for (const limit of [1, 2, 3]) {
+      const pages = await pagesAt(socketPath(), `/v1/maps/pump-*/page?limit=${limit}`)
+      const items = pages.flatMap((page) => page.items) as { map: string; key: string }[]
+      assert.deepEqual(
+        items.map(({ map, key }) => `${map} ${key}`),
+        ['pump-2 p/1', 'pump-2 p/2', 'pump-3 p/1', 'pump-3 p/2'],
+      )
+      assert.equal(pages[0]!.count, limit)
+    }
+  })
+
+  it('a client generated from the description writes, pages and reads an error', async () => {
+    const description = await fleet.client('hub').openapi()
+    const [output, program, outfile] = ['generated', 'program.ts', 'program.mjs'].map((name) =>
+      fleet.path(name),
+    ) as [string, string, string]
+    await generate({ input: description, output, clientName: 'Hearsay', useOptions: true })
+    writeFileSync(program, PROGRAM)
+    const tsc = path.join(PROJECT_ROOT, 'node_modules/.bin/tsc')
+    const flags = ['--noEmit', '--strict', '--module', 'preserve']
+    await promisify(execFile)(process.execPath, [tsc, ...flags, program], { cwd: fleet.path() })
+    await build({ entryPoints: [program], bundle: true, format: 'esm', outfile })
+    const { run } = (await import(pathToFileURL(outfile).href)) as {
+      run: (url: string, token: string) => Promise<unknown>
+    }
+    assert.deepEqual(await run(url, TOKEN), {
+      pages: [['MADE/A', 'MADE/B C'], ['MADE/Ü']],
+      error: [404, 'NOT_FOUND'],
     })
   })
 })

@@ -1,15 +1,16 @@
 /** Random queries of a real daemon have the answers of a sorted array, and read little more than they return. */
 import assert from 'node:assert/strict'
-import type { Daemon, Operation, ScanOptions } from '../../src/api/daemon.ts'
+import type { Operation, ScanOptions } from '../../src/api/daemon.ts'
 import { COLLECTIONS } from '../../src/api/data-types.ts'
-import { ControlClient } from '../../src/control/client/client.ts'
 import { Requests } from '../../src/control/client/requests.ts'
 import { queryOf } from '../../src/control/format/percent.ts'
 import { DATABASES, prefixOf } from '../../src/core/data-types/index.ts'
 import { fromBinary as bytes, toBinary } from '../../src/core/dots/bytes.ts'
 import { Replica } from '../../src/core/map/replica.ts'
 import { collect } from '../support/control.ts'
-import { EmbeddedDaemons } from '../support/embedded.ts'
+import { clear, describeEachMap } from '../support/each-map.ts'
+import type { ServedMap } from '../support/each-map.ts'
+import { objectsOf } from '../support/entry-views.ts'
 import { useReplacements } from '../support/replacements.ts'
 import { Seeded } from '../support/seeded.ts'
 
@@ -123,29 +124,13 @@ function plainLine(line: Record<string, unknown>): object {
   return { key: textIn(line, 'key'), fields: pairs && (Object.fromEntries(pairs) as Fields) }
 }
 
-describe('queries', function () {
-  this.timeout(60_000)
-  const daemons = new EmbeddedDaemons()
+async function ask({ socketPath }: ServedMap, path: string): Promise<Record<string, unknown>[]> {
+  return objectsOf(String(await new Requests({ socketPath }).text({ method: 'GET', path })))
+}
+
+/** A test moves the clock, so each has daemons of its own. */
+function randomQueries(served: ServedMap): void {
   const replace = useReplacements()
-  let daemon: Daemon
-  let client: ControlClient
-  let requests: Requests
-
-  beforeEach(async () => {
-    daemon = await daemons.start('a')
-    const socketPath = daemons.path('a', 'hearsay.sock')
-    client = new ControlClient({ socketPath })
-    requests = new Requests({ socketPath })
-  })
-  afterEach(() => daemons.end())
-
-  async function ask(path: string): Promise<Record<string, unknown>[]> {
-    const text = (await requests.text({ method: 'GET', path })).toString()
-    return text
-      .split('\n')
-      .slice(0, -1)
-      .map((line) => JSON.parse(line) as Record<string, unknown>)
-  }
 
   /** Writes keys, of which some are deleted or have expired. Returns the visible ones of each database. */
   async function fill(random: Seeded, hasLookalikes: boolean) {
@@ -172,7 +157,7 @@ describe('queries', function () {
       all.push({ op: 'put', key: bytes('\0\xffaaaaa'), value: bytes('1') })
       maps[0]!.set('\0\xffaaaaa', undefined)
     }
-    await daemon.write(all)
+    await served.map.write(all)
     replace(Date, 'now', () => now + 2 * HOUR_MS)
     return maps
   }
@@ -192,14 +177,14 @@ describe('queries', function () {
         const all = { database, prefix, from, before, after, delimiter, limit, reverse }
         const path = `/v1/keys${queryOf({ ...all, where: conditions })}`
         const expected = expectedLines(maps[database]!, query)
-        const lines = await ask(`${path}&fields=true`)
+        const lines = await ask(served, `${path}&fields=true`)
         if (where.length > 0) assert.equal(lines.pop()?.count, expected.length, path)
         assert.deepEqual(lines.map(plainLine), expected, path)
         found += expected.length
         if (n % 4 !== 0) continue
-        assert.equal((await ask(`${path}&count=true`))[0]?.count, expected.length, path)
+        assert.equal((await ask(served, `${path}&count=true`))[0]?.count, expected.length, path)
         if (database !== 0 || (query.prefix === '' && from === undefined)) continue
-        const exported = await ask(`/v1/export${queryOf({ prefix, from, before })}`)
+        const exported = await ask(served, `/v1/export${queryOf({ prefix, from, before })}`)
         assert.deepEqual(
           exported.map((line) => textIn(line, 'key')),
           inRange(maps[0]!, query),
@@ -208,11 +193,18 @@ describe('queries', function () {
       }
       assert.ok(found > 500, `only ${found} lines were compared`)
       assert.deepEqual(
-        daemon.scan({ from: bytes(DATABASES), before: bytes(`${DATABASES}\xff`), limit: 1 }),
+        served.map.scan({ from: bytes(DATABASES), before: bytes(`${DATABASES}\xff`), limit: 1 }),
         [],
       )
     })
   }
+}
+
+describeEachMap('random queries', randomQueries, { isIsolated: true })
+
+describeEachMap('queries', (served) => {
+  const replace = useReplacements()
+  beforeEach(() => clear(served))
 
   it('of scores equal those of a sorted array', async () => {
     const random = new Seeded(3)
@@ -220,7 +212,9 @@ describe('queries', function () {
     const score = (): number =>
       random.pick([-Infinity, Infinity, 0.5, random.int(-9, 9), random.int(-9, 9)])
     const all = Array.from({ length: 60 }, (_, n) => ({ member: String(100 + n), score: score() }))
-    await daemon.write(all.map((one) => ({ op: 'zadd', key, ...one, member: bytes(one.member) })))
+    await served.map.write(
+      all.map((one) => ({ op: 'zadd', key, ...one, member: bytes(one.member) })),
+    )
     all.sort((a, b) => Math.sign(a.score - b.score) || 0)
     for (let n = 0; n < 60; n++) {
       const bounds = {
@@ -231,7 +225,7 @@ describe('queries', function () {
       const { from = -Infinity, before = NaN, reverse, start } = range
       const some = all.filter((one) => one.score >= from && !(one.score >= before))
       assert.deepEqual(
-        (await collect(await client.kinds.lines(key, COLLECTIONS.zset, range))).map(
+        (await collect(await served.client.kinds.lines(key, COLLECTIONS.zset, range))).map(
           ({ member }) => member,
         ),
         (reverse ? some.reverse() : some).slice(start).map(({ member }) => member),
@@ -241,19 +235,27 @@ describe('queries', function () {
   })
 
   it('search the index as often in a large map as in a small one', async () => {
-    let searches = 0
+    let [searches, isScanning] = [0, false]
+    // Replication searches too, and another daemon in this process has the same class.
+    const scan = served.map.scan.bind(served.map)
+    replace(served.map, 'scan', (options: ScanOptions) => {
+      isScanning = true
+      const entries = scan(options)
+      isScanning = false
+      return entries
+    })
     for (const name of ['fromKey', 'rankOfName', 'siblings'] as const) {
       const search: (key: string) => unknown = Replica.prototype[name]
       replace(Replica.prototype, name, function (this: Replica, key: string) {
-        searches++
+        if (isScanning) searches++
         return search.call(this, key) as never
       })
     }
     const [field, value] = [bytes('f'), bytes('v')]
-    await daemon.put(bytes(`${prefixOf(1)}key`), value)
+    await served.map.put(bytes(`${prefixOf(1)}key`), value)
     const costs = async (first: number, end: number): Promise<number[]> => {
       const names = Array.from({ length: end - first }, (_, n) => 10_000 + first + n)
-      await daemon.write(
+      await served.map.write(
         names.flatMap((n): Operation[] => [
           { op: 'hset', key: bytes(`a/${n}`), field, value },
           { op: 'put', key: bytes(`b/${n}`), value },
@@ -269,7 +271,8 @@ describe('queries', function () {
         'database=1',
       ]) {
         searches = 0
-        assert.notEqual((await ask(`/v1/keys?${query}`)).length, 0)
+        assert.notEqual((await ask(served, `/v1/keys?${query}`)).length, 0)
+        assert.notEqual(searches, 0)
         all.push(searches)
       }
       return all
@@ -279,16 +282,16 @@ describe('queries', function () {
 
   it('that filter let other work run, and say how many keys they read', async () => {
     const keys = Array.from({ length: 1000 }, (_, n) => bytes(String(1000 + n)))
-    await daemon.write(keys.map((key) => ({ op: 'hset', key, field: bytes('n'), value: key })))
-    const scan = daemon.scan.bind(daemon)
+    await served.map.write(keys.map((key) => ({ op: 'hset', key, field: bytes('n'), value: key })))
+    const scan = served.map.scan.bind(served.map)
     let [inTurn, most] = [0, 0]
-    replace(daemon, 'scan', (options: ScanOptions) => {
+    replace(served.map, 'scan', (options: ScanOptions) => {
       const entries = scan(options)
       most = Math.max(most, (inTurn += entries.length))
       setImmediate(() => (inTurn = 0))
       return entries
     })
-    const listing = await client.list({ where: ['n>=1900'], limit: 2 })
+    const listing = await served.client.list({ where: ['n>=1900'], limit: 2 })
     assert.equal((await collect(listing)).length, 2)
     assert.deepEqual(listing.summary, { count: 2, scanned: 902 })
     assert.ok(most > 0 && most < 500, `${most} keys in one turn`)

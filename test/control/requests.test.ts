@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { openControl, rawRequest, utf8, type Control, type RawOptions } from '../support/control.ts'
+import { rawRequest, utf8, type RawOptions } from '../support/control.ts'
+import { clear, describeEachMap } from '../support/each-map.ts'
 
 interface Operation {
   parameters?: { name: string; in: 'path' | 'query' | 'header' }[]
@@ -36,13 +37,11 @@ function generated(socketPath: string, paths: Paths, method: string, route: stri
   }
 }
 
-describe('control: requests', () => {
-  let control: Control
-  before(async () => (control = await openControl()))
-  after(() => control.close())
+describeEachMap('control: requests', (control) => {
+  beforeEach(() => clear(control))
 
   const textOf = (key: string): string | undefined => {
-    const value = control.daemon.get(utf8(key))?.siblings[0]?.value
+    const value = control.map.get(utf8(key))?.siblings[0]?.value
     return value === undefined ? undefined : Buffer.from(value).toString()
   }
 
@@ -222,7 +221,7 @@ describe('control: requests', () => {
     assert.equal(await curl(`${base}/keys/greeting`), 'hello')
     assert.match(await curl('-i', `${base}/keys/greeting`), /etag: "/i)
     assert.match(await curl(`${base}/keys?values=true`), /"value":"hello"/)
-    assert.match(await curl('-d', '{"address":"nonsense"}', `${base}/peers`), /BAD_ADDRESS/)
+    assert.match(await curl('-d', '{"peer":"nobody"}', `${base}/repair`), /UNKNOWN_PEER/)
     const lines = '{"op":"put","key":"a","value":"1"}\n{"op":"delete","key":"greeting"}\n'
     const answers = await curl('--data-binary', lines, `${base}/write`)
     assert.deepEqual(

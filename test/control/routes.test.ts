@@ -1,17 +1,28 @@
 /** What the routes pass on between a caller and its daemon, and how they explain a wrong request. */
 import assert from 'node:assert/strict'
-import type { Daemon, EntryView } from '../../src/api/daemon.ts'
+import type { Completeness, EntryView, Operation, SnapshotPart } from '../../src/api/daemon.ts'
 import { HearsayError } from '../../src/errors.ts'
-import { collect, openControl, utf8, type Control } from '../support/control.ts'
-import { entry, objectsOf, sibling, STAMP } from '../support/entry-views.ts'
+import { blind, collect, plain, utf8 } from '../support/control.ts'
+import { clear, describeEachMap, describeOneMap } from '../support/each-map.ts'
+import type { ServedMap } from '../support/each-map.ts'
+import { objectsOf, sibling, STAMP } from '../support/entry-views.ts'
+import { useReplacements } from '../support/replacements.ts'
+import type { ReplaceTyped } from '../support/replacements.ts'
 
 const [key, name] = [utf8('k'), utf8('f')]
 const expiresAt = Date.UTC(2100, 0)
-const HASH = entry('k', sibling('', { kind: 'hash', size: 1, expiresAt }))
-const SET = entry('k', sibling('', { kind: 'set', size: 1 }))
-const STRING = entry('k', sibling('v'), sibling('', { kind: 'hash', size: 1 }))
-const FIELD = { name, siblings: [sibling('new'), sibling('old')] }
-const FOUND = { found: true, completeness: { state: 'complete' }, token: 'TOKEN', ...STAMP }
+const HASH: Operation[] = [
+  { op: 'hset', key, field: name, value: utf8('new') },
+  { op: 'hset', key, field: name, value: utf8('old'), beside: true },
+  { op: 'expire', key, expiresAt },
+]
+const SET: Operation[] = [{ op: 'sadd', key, member: name }]
+const STRING: Operation[] = ['hidden', 'v'].map((text) => ({
+  op: 'put',
+  key,
+  value: utf8(text),
+  ...blind(key),
+}))
 const ALL = 'GET /v1/openapi.json describes all requests'
 
 const REFUSED: [request: string, status: number, message: string | RegExp][] = [
@@ -45,34 +56,28 @@ const REFUSED: [request: string, status: number, message: string | RegExp][] = [
   ['PUT /v1/status', 405, '/v1/status does not accept PUT; it accepts GET'],
 ]
 
-describe('control: routes', () => {
-  let control: Control
-  /** Each test sets the methods that it needs. */
-  let daemon: Daemon
-  before(async () => {
-    control = await openControl()
-    daemon = control.daemon
-    daemon.kinds.parts = (_key, kind) => [kind === 'hash' ? FIELD : { ...FIELD, siblings: [] }]
-    daemon.kinds.has = (_key, member) => Buffer.compare(member, name) === 0
-    daemon.kinds.field = (_key, field) => (daemon.kinds.has(key, field) ? FIELD : undefined)
-  })
-  after(() => control.close())
+function stampOf({ siblings }: Pick<EntryView, 'siblings'>) {
+  const { dot, time, writer } = siblings[0]!
+  return { dot, time, writer }
+}
 
-  function show(view: EntryView): void {
-    daemon.get = () => view
-    daemon.scan = ({ after }) => (after === undefined ? [view] : [])
-  }
-
-  async function lines(request: string, headers = {}): Promise<unknown[]> {
+const linesAt =
+  (control: ServedMap) =>
+  async (request: string, headers = {}): Promise<unknown[]> => {
     const [method = '', target = '', body = ''] = request.split(' ')
     return objectsOf(String((await control.raw(method, target, { body, headers })).body))
   }
 
-  /** A method that fails, and has its arguments in the message. */
-  function echo(...given: unknown[]): never {
-    throw new HearsayError('BUSY', JSON.stringify(given))
+describeEachMap('control: routes', (control) => {
+  const replace: ReplaceTyped = useReplacements()
+  const lines = linesAt(control)
+
+  /** Replaces all keys. Returns the entry as the map itself has it. */
+  async function hold(writes: Operation[]) {
+    await clear(control)
+    for (const write of writes) await control.map.write([write])
+    return control.map.get(key)!
   }
-  const echoed = (...given: unknown[]) => [{ code: 'BUSY', message: JSON.stringify(given) }]
 
   for (const [request, status, message] of REFUSED) {
     it(`refuse ${request}`, async () => {
@@ -86,13 +91,15 @@ describe('control: routes', () => {
   }
 
   it('give a hash as its fields, and each field with its own headers', async () => {
-    show(HASH)
+    const held = await hold(HASH)
+    const found = { found: true, completeness: { state: 'complete' }, token: held.token }
     const { kinds } = control.client
     assert.deepEqual(await lines('GET /v1/keys/k'), [
       { field: 'f', siblingCount: 2, kind: 'register', value: 'new' },
     ])
     assert.deepEqual(await kinds.about(key), {
-      ...FOUND,
+      ...found,
+      ...stampOf(held),
       kind: 'hash',
       size: 1,
       expiresAt,
@@ -100,70 +107,109 @@ describe('control: routes', () => {
       value: utf8(''),
     })
     assert.deepEqual(await kinds.field(key, name), {
-      ...FOUND,
+      ...found,
+      ...stampOf(control.map.kinds.field(key, name)!),
       kind: 'register',
       siblingCount: 2,
       value: utf8('new'),
     })
-    assert.deepEqual((await control.client.getAll(key)).entry, HASH)
+    assert.deepEqual(plain((await control.client.getAll(key)).entry), plain(held))
   })
 
   it('give a set as its members, and say whether it has one', async () => {
-    show(SET)
+    const { token } = await hold(SET)
     assert.deepEqual(await lines('GET /v1/keys/k?parts=members'), [{ member: 'f' }])
     const { headers, body } = await control.raw('GET', '/v1/keys/k?member=f')
-    assert.deepEqual([headers.etag, headers['hearsay-kind'], String(body)], ['"TOKEN"', 'set', ''])
+    assert.deepEqual(
+      [headers.etag, headers['hearsay-kind'], String(body)],
+      [`"${token}"`, 'set', ''],
+    )
     assert.deepEqual(await lines('GET /v1/keys/k?member=x'), [
       { code: 'NOT_FOUND', message: 'the set does not have this member' },
     ])
   })
 
   it('name both kinds if a request is for another kind', async () => {
-    for (const [view, query, found, wanted] of [
+    for (const [writes, query, found, wanted] of [
       [STRING, 'field=f', 'string', 'hash'],
       [STRING, 'parts=fields', 'string', 'hash'],
       [HASH, 'member=f', 'hash', 'set'],
       [HASH, 'parts=members', 'hash', 'set'],
     ] as const) {
-      show(view)
+      await hold(writes)
       const message = `the key is a ${found}, and this is for a ${wanted}`
       assert.deepEqual(await lines(`GET /v1/keys/k?${query}`), [{ code: 'WRONG_KIND', message }])
     }
   })
 
   it('give the fields that a string hides if the caller asks for all', async () => {
-    show(STRING)
-    assert.deepEqual(await collect(await control.client.kinds.fieldsWithAll(key)), [FIELD])
+    const hash = await hold(HASH)
+    // Only concurrent writes on two daemons give a key both kinds.
+    replace(control.map, 'get', () => ({ ...hash, siblings: [sibling('v'), ...hash.siblings] }))
+    const fields = await collect(await control.client.kinds.fieldsWithAll(key))
+    assert.deepEqual(plain(fields), plain([control.map.kinds.field(key, name)]))
+    assert.deepEqual(plain(fields[0]?.siblings.map(({ value }) => value)), ['new', 'old'])
   })
 
   it('list the kind of a key unless it is a string', async () => {
-    const listed = { key, token: 'TOKEN', ...STAMP }
-    show(HASH)
+    const listed = (held: EntryView) => ({ key, token: held.token, ...stampOf(held) })
+    const hash = listed(await hold(HASH))
     assert.deepEqual(await collect(await control.client.list()), [
-      { ...listed, siblingCount: 1, kind: 'hash', size: 1, expiresAt },
+      { ...hash, siblingCount: 1, kind: 'hash', size: 1, expiresAt },
     ])
-    show(STRING)
+    const string = listed(await hold(STRING))
     assert.deepEqual(await collect(await control.client.list({ values: true })), [
-      { ...listed, siblingCount: 2, value: utf8('v') },
+      { ...string, siblingCount: 2, value: utf8('v') },
     ])
   })
 
+  it('pass on the records of a snapshot unchanged, and then its manifest', async () => {
+    await hold(HASH)
+    const parts = await collect(control.map.snapshot())
+    replace(control.map, 'snapshot', async function* () {
+      yield* parts
+    })
+    const flat = (all: SnapshotPart[]) =>
+      plain(all.flatMap((part): unknown[] => ('records' in part ? part.records : [part])))
+    assert.deepEqual(flat(await collect(await control.client.snapshot())), flat(parts))
+  })
+})
+
+describeOneMap('control: routes with given answers', (control) => {
+  const replace: ReplaceTyped = useReplacements()
+  const lines = linesAt(control)
+
+  /** A method that fails, and has its arguments in the message. */
+  function echo(...given: unknown[]): never {
+    throw new HearsayError('BUSY', JSON.stringify(given))
+  }
+  const echoed = (...given: unknown[]) => [{ code: 'BUSY', message: JSON.stringify(given) }]
+
   it('say how complete the daemon is after a wait, not before', async () => {
-    show(STRING)
-    control.daemon.completenessNow = { state: 'syncing' }
-    daemon.waits.arrival = async () => {
-      control.daemon.completenessNow = { state: 'complete' }
+    await control.map.put(key, utf8('v'))
+    let now: Completeness = { state: 'syncing' }
+    replace(control.map, 'completeness', () => now)
+    replace(control.map.waits, 'arrival', async () => {
+      now = { state: 'complete' }
       return 1
-    }
+    })
     const { completeness } = await control.client.get(key, { after: 'TOKEN' })
     assert.deepEqual(completeness, { state: 'complete' })
   })
 
+  it('pass on the bound on staleness', async () => {
+    replace(control.map.waits, 'freshen', echo)
+    assert.deepEqual(
+      await lines('GET /v1/keys/k?max-staleness=499&timeout=7'),
+      echoed({ staleMs: 499, timeoutMs: 7 }),
+    )
+  })
+
   it('pass on the prefix and the cursor of a watch, and its notices', async () => {
-    daemon.watch = async function* (prefix, _signal, cursor = 'none') {
+    replace(control.map, 'watch', async function* (prefix, _signal, cursor = 'none') {
       yield { key: prefix, cursor }
       yield { key: utf8(''), notice: 'caught-up' }
-    }
+    })
     assert.deepEqual(await collect(await control.client.watch(key, { after: 'C' })), [
       { key, cursor: 'C' },
       { key: utf8(''), notice: 'caught-up' },
@@ -173,8 +219,10 @@ describe('control: routes', () => {
   it('wait for the last write of a batch that changed something', async () => {
     const nothing = { token: 'TOKEN', superseded: 0 }
     const done = [{ ...nothing, dot: STAMP.dot }, { ...nothing, dot: STAMP.dot }, nothing]
-    daemon.write = () => Promise.resolve(done)
-    daemon.waits.confirm = (of) => Promise.resolve([`has ${Buffer.from(of).toString()}`])
+    replace(control.map, 'write', () => Promise.resolve(done))
+    replace(control.map.waits, 'confirm', (of) =>
+      Promise.resolve([`has ${Buffer.from(of).toString()}`]),
+    )
     const body = ['a', 'b', 'c'].map((one) => `{"op":"delete","key":"${one}"}\n`).join('')
     assert.deepEqual(
       await lines(`POST /v1/batch?wait=1 ${body}`),
@@ -184,17 +232,18 @@ describe('control: routes', () => {
 
   it('say who has confirmed a write, or that nobody has', async () => {
     const written = { token: 'TOKEN', superseded: 0, dot: STAMP.dot }
-    daemon.write = () => Promise.resolve([written])
-    daemon.waits.confirm = () => Promise.resolve(['far'])
+    replace(control.map, 'write', () => Promise.resolve([written]))
+    replace(control.map.waits, 'confirm', () => Promise.resolve(['far']))
     assert.deepEqual(await lines('PUT /v1/keys/k?wait=1'), [{ ...written, durableOn: ['far'] }])
-    daemon.waits.confirm = () => Promise.resolve([])
+    replace(control.map.waits, 'confirm', () => Promise.resolve([]))
     const message =
       'saved here, but only 0 of 1 peers confirmed it within 10000 ms; it will still reach the others by itself'
     assert.deepEqual(await lines('PUT /v1/keys/k?wait=1'), [{ code: 'TOO_FEW_PEERS', message }])
   })
 
   it('wait for convergence as long as the caller says, or by default', async () => {
-    daemon.waits.converged = daemon.waits.convergedFleet = echo
+    replace(control.map.waits, 'converged', echo)
+    replace(control.map.waits, 'convergedFleet', echo)
     for (const [rest, timeoutMs] of [
       ['', 5000],
       ['?timeout=7', 7],
@@ -206,14 +255,14 @@ describe('control: routes', () => {
   })
 
   it('pass on each change of the allow list', async () => {
-    daemon.membership.changeAllowList = echo
+    replace(control.daemon.membership, 'changeAllowList', echo)
     const change = { add: ['a'], addLinked: true, remove: ['b'], force: true }
     assert.deepEqual(await lines(`POST /v1/allow ${JSON.stringify(change)}`), echoed(change))
     assert.deepEqual(await lines('DELETE /v1/allow'), echoed({ off: true }))
   })
 
   it('take the address of a peer as host and port, too', async () => {
-    daemon.connect = echo
+    replace(control.daemon, 'connect', echo)
     assert.deepEqual(
       await lines('POST /v1/peers {"address":"127.0.0.1:4001"}'),
       echoed('/ip4/127.0.0.1/tcp/4001'),
@@ -221,7 +270,9 @@ describe('control: routes', () => {
   })
 
   it('take as many peers as an allow list may have in one request', async () => {
-    daemon.membership.changeAllowList = (change) => echo('add' in change && change.add?.length)
+    replace(control.daemon.membership, 'changeAllowList', (change) =>
+      echo('add' in change && change.add?.length),
+    )
     const add = Array.from({ length: 4096 }, (_, i) => String(i).padEnd(52, 'x'))
     assert.deepEqual(await lines(`POST /v1/allow ${JSON.stringify({ add })}`), echoed(4096))
   })
@@ -233,16 +284,8 @@ describe('control: routes', () => {
   })
 
   it('pass on a field that the description does not have', async () => {
-    const hour = { ...daemon.lastHour(), more: 1 }
-    daemon.lastHour = () => hour
+    const hour = { ...control.daemon.lastHour(), more: 1 }
+    replace(control.daemon, 'lastHour', () => hour)
     assert.deepEqual(await lines('GET /v1/last-hour'), [hour])
-  })
-
-  it('pass on the records of a snapshot unchanged, and then its manifest', async () => {
-    const parts = await collect(daemon.snapshot())
-    daemon.snapshot = async function* () {
-      yield* parts
-    }
-    assert.deepEqual(await collect(await control.client.snapshot()), parts)
   })
 })

@@ -11,9 +11,10 @@ import { ControlClient } from '../../src/control/client/client.ts'
 import { listenOnSocket, SOCKET_PATH_BYTES_MAX } from '../../src/listeners/socket-file.ts'
 import { startControlServer, type ControlServer } from '../../src/control/server/server.ts'
 import { HearsayError, type ErrorCode } from '../../src/errors.ts'
-import { collect, openControl, rawRequest, silent, until, utf8 } from '../support/control.ts'
+import { collect, rawRequest, silent, until, utf8 } from '../support/control.ts'
 import { within } from '../support/daemons.ts'
-import { MapDaemon } from '../support/map-daemon.ts'
+import { describeOneMap } from '../support/each-map.ts'
+import { useReplacements } from '../support/replacements.ts'
 
 function refused(code: ErrorCode, ...patterns: (string | RegExp)[]) {
   return (error: unknown): true => {
@@ -27,7 +28,8 @@ function refused(code: ErrorCode, ...patterns: (string | RegExp)[]) {
   }
 }
 
-describe('control: socket', () => {
+describeOneMap('control: socket', (served) => {
+  const replace = useReplacements()
   let directory: string
   let socketPath: string
   const servers: (ControlServer | Server)[] = []
@@ -45,9 +47,8 @@ describe('control: socket', () => {
     options: { mode?: number; group?: string; at?: string } = {},
   ): Promise<ControlServer> {
     const { at = socketPath, ...rest } = options
-    const daemon = new MapDaemon()
     const server = await startControlServer({
-      daemon,
+      daemon: served.daemon,
       socketPath: at,
       version: '1',
       log: silent,
@@ -240,45 +241,39 @@ describe('control: socket', () => {
   })
 
   it('gives up a body that has stopped arriving, but not a slow one', async () => {
-    const control = await openControl({ bodyStallMs: 2_000 })
+    const control = await served.listen({ bodyStallMs: 2_000 })
     const head =
       'PUT /v1/keys/k HTTP/1.1\r\nhost: l\r\nconnection: close\r\ncontent-length: 8\r\n\r\n'
-    try {
-      const stalled = connect(control.socketPath)
-      stalled.write(`${head}half`)
-      const slow = connect(control.socketPath)
-      slow.write(head)
-      const sent = (async () => {
-        for (const letter of 'complete') {
-          slow.write(letter)
-          await new Promise((resolve) => setTimeout(resolve, 300))
-        }
-      })()
-      const answers = await Promise.all(
-        [stalled, slow].map(async (socket) =>
-          Buffer.concat(await collect(socket as AsyncIterable<Buffer>)).toString(),
-        ),
-      )
-      await sent
-      assert.match(
-        answers[0]!,
-        /^HTTP\/1\.1 408 .*nothing more of the request body arrived for 2 s/s,
-      )
-      assert.match(answers[1]!, /^HTTP\/1\.1 200 /)
-    } finally {
-      await control.close()
-    }
+    const stalled = connect(control.socketPath)
+    stalled.write(`${head}half`)
+    const slow = connect(control.socketPath)
+    slow.write(head)
+    const sent = (async () => {
+      for (const letter of 'complete') {
+        slow.write(letter)
+        await new Promise((resolve) => setTimeout(resolve, 300))
+      }
+    })()
+    const answers = await Promise.all(
+      [stalled, slow].map(async (socket) =>
+        Buffer.concat(await collect(socket as AsyncIterable<Buffer>)).toString(),
+      ),
+    )
+    await sent
+    assert.match(answers[0]!, /^HTTP\/1\.1 408 .*nothing more of the request body arrived for 2 s/s)
+    assert.match(answers[1]!, /^HTTP\/1\.1 200 /)
   })
 
   it('refuses new requests while it closes, and does not wait for a body that has stopped', async () => {
-    const control = await openControl({ bodyStallMs: 600_000 })
-    const { daemon, client } = control
+    const control = await served.listen({ bodyStallMs: 600_000 })
+    const { client } = control
+    const { daemon } = served
     const completeness = daemon.completeness.bind(daemon)
     let begun = 0
-    daemon.completeness = () => {
+    replace(daemon, 'completeness', () => {
       begun++
       return completeness()
-    }
+    })
     const [stalled, late] = [connect(control.socketPath), connect(control.socketPath)]
     const [, answer] = [stalled, late].map((socket) => collect(socket as AsyncIterable<Buffer>))
     stalled.write('PUT /v1/keys/k HTTP/1.1\r\nhost: l\r\ncontent-length: 8\r\n\r\nhalf')
@@ -292,18 +287,14 @@ describe('control: socket', () => {
   })
 
   it('answers input that is not HTTP, and continues', async () => {
-    const control = await openControl()
-    try {
-      const socket = connect(control.socketPath)
-      socket.end('hello?\r\n\r\n')
-      const answer = Buffer.concat(await collect(socket as AsyncIterable<Buffer>)).toString()
-      assert.match(answer, /^HTTP\/1\.1 400 /)
-      assert.match(answer, /hearsay-version: 9\.9\.9-test/)
-      assert.match(answer, /\{"code":"BAD_REQUEST","message":"not HTTP/)
-      assert.equal((await rawRequest(control.socketPath, 'GET', '/v1/ready')).status, 200)
-    } finally {
-      await control.close()
-    }
+    const control = await served.listen({ version: '9.9.9-test' })
+    const socket = connect(control.socketPath)
+    socket.end('hello?\r\n\r\n')
+    const answer = Buffer.concat(await collect(socket as AsyncIterable<Buffer>)).toString()
+    assert.match(answer, /^HTTP\/1\.1 400 /)
+    assert.match(answer, /hearsay-version: 9\.9\.9-test/)
+    assert.match(answer, /\{"code":"BAD_REQUEST","message":"not HTTP/)
+    assert.equal((await rawRequest(control.socketPath, 'GET', '/v1/ready')).status, 200)
   })
 })
 

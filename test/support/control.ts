@@ -6,10 +6,15 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { ControlClient } from '../../src/control/client/client.ts'
 import { startControlServer, type ControlServerOptions } from '../../src/control/server/server.ts'
+import { toBinary } from '../../src/core/dots/bytes.ts'
+import { encodeToken } from '../../src/daemon/data/token.ts'
 import { HearsayError } from '../../src/errors.ts'
 import { MapDaemon, type MapDaemonOptions } from './map-daemon.ts'
 
 export const utf8 = (text: string): Uint8Array => Buffer.from(text)
+
+/** The option of a write that has seen no value of its key, and so is concurrent with all. */
+export const blind = (key: Uint8Array) => ({ token: encodeToken(toBinary(key), []) })
 
 export const silent = { info() {}, error() {} }
 
@@ -102,4 +107,12 @@ export async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   const all: T[] = []
   for await (const item of items) all.push(item)
   return all
+}
+
+/** With bytes as text, so that a Buffer equals a Uint8Array. */
+export function plain(value: unknown): unknown {
+  if (value instanceof Uint8Array) return Buffer.from(value).toString('latin1')
+  if (Array.isArray(value)) return value.map(plain)
+  if (typeof value !== 'object' || value === null) return value
+  return Object.fromEntries(Object.entries(value).map(([field, one]) => [field, plain(one)]))
 }

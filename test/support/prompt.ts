@@ -3,12 +3,8 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { startControlServer } from '../../src/control/server/server.ts'
-import type { Daemon } from '../../src/api/daemon.ts'
-import { VERSION } from '../../src/version.ts'
-import { silent } from './control.ts'
+import { clear } from './each-map.ts'
 import type { ServedMap } from './each-map.ts'
-import { MapDaemon } from './map-daemon.ts'
 import { NOW } from './status-fixture.ts'
 import { useReplacements } from './replacements.ts'
 import type { ReplaceTyped } from './replacements.ts'
@@ -54,28 +50,15 @@ export function prompt(socket?: () => string) {
   }
 }
 
-/** For states that a real daemon is seldom in: a test replaces the answers of this one. The time is always `NOW`. */
-export function promptAtMap() {
-  const daemon: Daemon = new MapDaemon()
-  let server: { close(): Promise<void> }
-  after(() => server.close())
-  const at = prompt()
-  before(async () => {
-    server = await startControlServer({
-      daemon,
-      socketPath: at.file('socket'),
-      version: VERSION,
-      log: silent,
-    })
-  })
+/** For states that a daemon is seldom in: a test replaces its answers. The time is always `NOW`. */
+export function promptAtStubs(served: ServedMap) {
+  const at = prompt(() => served.socketPath)
   beforeEach(() => at.replace(Date, 'now', () => NOW))
-  return { ...at, daemon }
+  return { ...at, daemon: () => served.daemon }
 }
 
-/** A real daemon. Its map is empty when a test begins. */
+/** The map is empty when a test begins. */
 export function promptAtDaemon(served: ServedMap) {
-  beforeEach(() =>
-    Promise.all(served.map.scan({ limit: 1000 }).map(({ key }) => served.map.delete(key))),
-  )
+  beforeEach(() => clear(served))
   return { ...prompt(() => served.socketPath), daemon: () => served.map }
 }

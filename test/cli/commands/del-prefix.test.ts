@@ -1,18 +1,24 @@
 /** What `hearsay del --prefix` deletes, and what it refuses. */
 import assert from 'node:assert/strict'
 import { utf8 } from '../../support/control.ts'
-import { ended, useFileCommands } from '../../support/file-commands.ts'
+import { describeEachMap } from '../../support/each-map.ts'
+import { ended } from '../../support/file-commands.ts'
+import { promptAtDaemon } from '../../support/prompt.ts'
 
-describe('hearsay del --prefix', () => {
-  const { hearsay, map, control } = useFileCommands()
-  const put = (key: string) => control().daemon.put(utf8(key), utf8('1'))
+describeEachMap('hearsay del --prefix', (served) => {
+  const { type: hearsay, daemon } = promptAtDaemon(served)
+  const put = (key: string) => daemon().put(utf8(key), utf8('1'))
+  const keys = () =>
+    daemon()
+      .scan({ limit: Infinity })
+      .map(({ key }) => Buffer.from(key).toString())
   const KEYS = ['old', 'old/a', 'old/b', 'old0']
   beforeEach(() => Promise.all(KEYS.map(put)))
 
   it('deletes all keys with the prefix, and no other', async () => {
     await Promise.all(Array.from({ length: 1001 }, (_, n) => put(`old/${n}`)))
     assert.deepEqual(await hearsay('del --prefix old/'), ended(0, 'deleted 1,003 keys'))
-    assert.deepEqual(Object.keys(map()), ['old', 'old0'])
+    assert.deepEqual(keys(), ['old', 'old0'])
   })
 
   it('only prints them with --dry-run', async () => {
@@ -21,7 +27,7 @@ describe('hearsay del --prefix', () => {
       out: 'old/a\nold/b\n',
     })
     const { out } = await hearsay('del --prefix old/a --dry-run --json')
-    assert.deepEqual([out, Object.keys(map())], ['{"key":"old/a"}\n', KEYS])
+    assert.deepEqual([out, keys()], ['{"key":"old/a"}\n', KEYS])
   })
 
   const refused: [line: string, code: number, message: RegExp][] = [
@@ -36,7 +42,7 @@ describe('hearsay del --prefix', () => {
     it(`${line} deletes nothing`, async () => {
       const shown = await hearsay(line)
       assert.match(shown.err, message)
-      assert.deepEqual([shown.code, Object.keys(map())], [code, KEYS])
+      assert.deepEqual([shown.code, keys()], [code, KEYS])
     })
   }
 })

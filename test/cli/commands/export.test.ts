@@ -3,13 +3,29 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { KeyCounter } from '../../../src/cli/commands/export.ts'
 import { utf8 } from '../../support/control.ts'
-import { ended, useFileCommands } from '../../support/file-commands.ts'
-import { printed } from '../../support/typing.ts'
+import { clear, describeEachMap } from '../../support/each-map.ts'
+import { ended } from '../../support/file-commands.ts'
+import { expectSignalsReleased } from '../../support/hang-up.ts'
+import { useReplacements } from '../../support/replacements.ts'
+import { printed, typingAt } from '../../support/typing.ts'
+import type { Shown } from '../../support/typing.ts'
+import { useWatchedDisk } from '../../support/watched-disk.ts'
 
-describe('hearsay export', () => {
-  const { disk, hearsay, control } = useFileCommands()
+describeEachMap('hearsay export', (served) => {
+  const disk = useWatchedDisk()
+  const replace = useReplacements()
+  expectSignalsReleased()
+
+  /** In a command and in its messages, `~` stands for the directory. */
+  async function hearsay(line: string, { terminal = false } = {}): Promise<Shown> {
+    const typing = typingAt(served.socketPath)
+    const shown = await (terminal ? typing.onTerminal : typing)(line.replace('~', disk.at()))
+    return { ...shown, err: shown.err.replaceAll(disk.at(), '~') }
+  }
+
   beforeEach(async () => {
-    for (const key of ['a', 'b']) await control().daemon.put(utf8(key), utf8('two\nlines'))
+    await clear(served)
+    for (const key of ['a', 'b']) await served.map.put(utf8(key), utf8('two\nlines'))
   })
 
   it('writes one line for each key, to standard output or to a file', async () => {
@@ -22,7 +38,7 @@ describe('hearsay export', () => {
   it('writes only the keys with --prefix, however long their lines are', async () => {
     const keys = ['o', 'p"/1', 'p"/2', 'p"/\xff', 'p"0', `p"/${'\0'.repeat(1020)}`]
     for (const key of keys) {
-      await control().daemon.put(Buffer.from(key, 'latin1'), utf8('x'.repeat(100_000)))
+      await served.map.put(Buffer.from(key, 'latin1'), utf8('x'.repeat(100_000)))
     }
     const all = printed(await hearsay('export')).split(/(?<=\n)/)
     assert.equal(printed(await hearsay('export --prefix p"/')), all.slice(3, 7).join(''))
@@ -30,17 +46,6 @@ describe('hearsay export', () => {
       await hearsay('export --prefix z ~/file'),
       ended(0, 'exported 0 keys to ~/file'),
     )
-  })
-
-  it('counts a key once that takes several lines', async () => {
-    const line = (key: string, end = '') => `{"key":"${key}","members":[]${end}}\n`
-    const more = line('a', ',"continued":true')
-    const bytes = Buffer.from(line('a') + more + more + line('b'))
-    for (const size of [1, 7, bytes.length]) {
-      const counter = new KeyCounter()
-      for (let at = 0; at < bytes.length; at += size) counter.add(bytes.subarray(at, at + size))
-      assert.equal(counter.keys, 2)
-    }
   })
 
   it('leaves no file on a full disk', async () => {
@@ -53,7 +58,7 @@ describe('hearsay export', () => {
   })
 
   it('warns if keys may be missing', async () => {
-    control().daemon.completenessNow = { state: 'syncing' }
+    replace(served.map, 'completeness', () => ({ state: 'syncing' }))
     assert.match((await hearsay('export')).err, /still syncing/)
   })
 
@@ -63,5 +68,18 @@ describe('hearsay export', () => {
     // The command has not asked the daemon yet, and its end restores the stream.
     process.stdout.isTTY = false
     assert.match((await intoPipe).err, /exporting \[=+\] 100% {2}2 keys/)
+  })
+})
+
+describe('the key counter of hearsay export', () => {
+  it('counts a key once that takes several lines', async () => {
+    const line = (key: string, end = '') => `{"key":"${key}","members":[]${end}}\n`
+    const more = line('a', ',"continued":true')
+    const bytes = Buffer.from(line('a') + more + more + line('b'))
+    for (const size of [1, 7, bytes.length]) {
+      const counter = new KeyCounter()
+      for (let at = 0; at < bytes.length; at += size) counter.add(bytes.subarray(at, at + size))
+      assert.equal(counter.keys, 2)
+    }
   })
 })

@@ -1,9 +1,10 @@
 /** How `get` and the other commands that read one key show it. */
 import assert from 'node:assert/strict'
-import type { SiblingView } from '../../../src/api/daemon.ts'
-import { utf8 } from '../../support/control.ts'
+import type { Operation, PartView, SiblingView } from '../../../src/api/daemon.ts'
+import { blind, utf8 } from '../../support/control.ts'
+import { describeEachMap, describeOneMap } from '../../support/each-map.ts'
 import { ACTOR, entry, sibling } from '../../support/entry-views.ts'
-import { lines, promptAtMap, said, SYNCING } from '../../support/prompt.ts'
+import { lines, promptAtDaemon, promptAtStubs, said, SYNCING } from '../../support/prompt.ts'
 import { HOUR_MS, NOW } from '../../support/status-fixture.ts'
 
 const HASH = sibling('', { kind: 'hash', size: 1 })
@@ -13,17 +14,22 @@ const JUST_NOW = '2026-01-02T03:00:00.000Z (0ms ago)'
 const block = (value: string, written = `${JUST_NOW} by WRITER`, ...more: string[]): string =>
   lines(`value    ${value}`, `written  ${written}`, `dot      ${ACTOR}:7`, ...more, '')
 
-describe('reading one key', () => {
-  const { daemon, replace, type, shows, showsPeople, json } = promptAtMap()
-  const holds = (...siblings: SiblingView[]) =>
-    replace(daemon, 'get', () => entry('k', ...siblings))
+const key = utf8('k')
+/** Each is concurrent with the ones before it. */
+const strings = (...values: (string | Uint8Array)[]): Operation[] =>
+  values.map((value) => ({ op: 'put', key, value: Buffer.from(value), ...blind(key) }))
+const cities = (...names: string[]): Operation[] =>
+  names.map((name) => ({ op: 'hset', key, field: utf8('city'), value: utf8(name), beside: true }))
+const member = (name: string): Operation => ({ op: 'sadd', key, member: utf8(name) })
 
-  function hasParts(...cities: string[]): void {
-    const city = { name: utf8('city'), siblings: cities.map((name) => sibling(name)) }
-    replace(daemon.kinds, 'field', () => city)
-    replace(daemon.kinds, 'parts', (_key, kind, { after }) =>
-      after ? [] : kind === 'hash' ? [city] : [{ name: utf8('anna'), siblings: [] }],
-    )
+const PARTS = Array.from({ length: 140 }, (_, i) => `part${100 + i}`.padEnd(1000, 'x'))
+
+describeEachMap('reading one key', (served) => {
+  const { daemon, replace, type, shows, showsPeople, json } = promptAtDaemon(served)
+
+  async function holds(writes: Operation[]) {
+    for (const write of writes) await daemon().write([write])
+    return daemon().get(key)!
   }
 
   describe('get', () => {
@@ -38,21 +44,21 @@ describe('reading one key', () => {
     ]
     for (const [value, out, err] of values) {
       it(`gives ${JSON.stringify(value)} unchanged to a pipe, and readable to people`, async () => {
-        holds(sibling(value))
+        await holds(strings(value))
         await shows('get k', { out: value })
         await showsPeople('get k', { out, err })
       })
     }
 
     it('prints bytes in the form in which the key was typed', async () => {
-      holds(sibling(Uint8Array.of(0xff)))
+      await holds(strings(Uint8Array.of(0xff)))
       await shows('get --hex 6b', { out: 'ff\n' })
       await shows('get --base64 aw==', { out: '/w==\n' })
       await showsPeople('get k', { out: "$'\\xff'\n", err: escaped })
     })
 
     it('prints the latest of concurrent values, and says that there are more', async () => {
-      holds(sibling('new'), sibling('old'))
+      await holds(strings('old', 'new'))
       await shows('get k', {
         out: 'new',
         err: said('2 concurrent values; this is the latest; --all shows all'),
@@ -71,11 +77,11 @@ describe('reading one key', () => {
     })
 
     it('prints the entry and its completeness as JSON', async () => {
-      holds(sibling('new'), sibling('old'))
+      const { token, siblings } = await holds(strings('old', 'new'))
       assert.deepEqual(await json('get k'), {
         key: 'k',
-        token: 'TOKEN',
-        siblings: ['new', 'old'].map((value) => ({ ...sibling(''), value })),
+        token,
+        siblings: ['new', 'old'].map((value, at) => ({ ...siblings[at], value })),
         completeness: { state: 'complete' },
       })
     })
@@ -87,6 +93,103 @@ describe('reading one key', () => {
         err: lines('{"error":{"code":"NOT_FOUND","message":"the key is not in the map"}}'),
       }))
   })
+
+  it('get --all prints each value with its writer and dot, and the token', async () => {
+    const { siblings, token } = await holds(strings('old', 'new'))
+    const blocks = ['new', 'old'].map((value, at) => {
+      const { dot, time } = siblings[at]!
+      const written = `${new Date(time.ms).toISOString()} by ${served.daemon.peerId}`
+      return lines(
+        `value    ${value}`,
+        `written  ${written}`,
+        `dot      ${dot.actor}:${dot.counter}`,
+        '',
+      )
+    })
+    const { out, ...rest } = await type('get k --all')
+    assert.deepEqual(
+      { ...rest, out: out.replaceAll(/ \(.*\)/g, '') },
+      { code: 0, err: '', out: blocks.join('') + lines(`token    ${token}`) },
+    )
+  })
+
+  it('hget says that a field has concurrent values', async () => {
+    await holds(cities('Bern', 'Oslo'))
+    await shows('hget k city', {
+      out: 'Bern',
+      err: said('2 concurrent values; this is the latest; "get --all" shows all'),
+    })
+  })
+
+  it('ttl prints when the key expires', async () => {
+    const expiresAt = Date.now() + 10.5 * HOUR_MS
+    await daemon().put(key, utf8('v'), { expiresAt })
+    assert.match((await type('ttl k')).out, /^10h \d+m\n$/)
+    assert.equal((await json<{ expiresAt: number }>('ttl k')).expiresAt, expiresAt)
+  })
+
+  for (const line of ['get k', 'get k --all', 'hgetall k', 'smembers k']) {
+    it(`${line} prints all of a large key to a slow reader`, async () => {
+      const field = (name: string): Operation => ({
+        op: 'hset',
+        key,
+        field: utf8(name),
+        value: key,
+      })
+      await daemon().write(PARTS.map(line === 'smembers k' ? member : field))
+      assert.deepEqual((await type(line)).out.match(/part\w+/g), PARTS)
+    })
+  }
+
+  describe('while the daemon is syncing', () => {
+    beforeEach(() => replace(daemon(), 'completeness', () => ({ state: 'syncing' })))
+
+    const reads: [line: string, held: Operation[], out: RegExp][] = [
+      ['get k', strings('v'), /^v$/],
+      ['get k --all', strings('v'), /^value +v\nwritten .*\ndot .*\n\ntoken .*\n$/],
+      ['hget k city', cities('Bern'), /^Bern$/],
+      ['hgetall k', cities('Bern'), /^city\tBern\n$/],
+      ['smembers k', [member('anna')], /^anna\n$/],
+    ]
+    for (const [line, held, expected] of reads) {
+      it(`${line} warns`, async () => {
+        await holds(held)
+        const { out, ...rest } = await type(line)
+        assert.match(out, expected)
+        assert.deepEqual(rest, { code: 0, err: said(SYNCING) })
+      })
+    }
+
+    it('sismember warns only with a no', async () => {
+      await holds([member('ben')])
+      await shows('sismember k anna', { code: 3, out: 'no\n', err: said(SYNCING) })
+      await shows('sismember k ben', { out: 'yes\n' })
+    })
+
+    it('type and ttl warn that a missing key may still arrive', async () => {
+      const missing = { code: 3, err: said(SYNCING, 'the key is not there (NOT_FOUND)') }
+      await shows('type k', missing)
+      await shows('ttl k', missing)
+    })
+  })
+})
+
+describeOneMap('showing a given key', (served) => {
+  const { daemon, replace, type, shows, showsPeople, json } = promptAtStubs(served)
+  const holds = (...siblings: SiblingView[]) =>
+    replace(daemon(), 'get', () => entry('k', ...siblings))
+
+  function hasParts(fields: PartView[], members: string[]): void {
+    const { views, kinds } = daemon()
+    replace(views, 'pin', () => kinds)
+    replace(kinds, 'parts', (_key, kind, { after }) =>
+      after
+        ? []
+        : kind === 'hash'
+          ? fields
+          : members.map((name) => ({ name: utf8(name), siblings: [] })),
+    )
+  }
 
   describe('get --all', () => {
     const TOKEN = lines('token    TOKEN')
@@ -106,7 +209,7 @@ describe('reading one key', () => {
 
     it('gives people the name of the writer and the exact value, and a pipe the peer id', async () => {
       holds(sibling('a\nb'))
-      replace(daemon.membership, 'members', () => [
+      replace(daemon().membership, 'members', () => [
         { peer: 'WRITER', name: 'edge', state: 'linked', addresses: [] },
       ])
       await showsPeople('get k --all', { out: block("$'a\\nb'", `${JUST_NOW} by edge`) + TOKEN })
@@ -121,7 +224,7 @@ describe('reading one key', () => {
 
     it('prints fields and members that a value of another kind hides', async () => {
       holds(sibling('?', { kind: 'unknown' }), HASH, SET)
-      hasParts('Bern', 'Oslo')
+      hasParts([{ name: utf8('city'), siblings: [sibling('Bern'), sibling('Oslo')] }], ['anna'])
       await shows('get k --all', {
         out:
           block('(this version does not know its type)') +
@@ -131,14 +234,14 @@ describe('reading one key', () => {
           TOKEN,
       })
     })
-  })
 
-  it('hget says that a field has concurrent values', async () => {
-    holds(HASH)
-    hasParts('Bern', 'Oslo')
-    await shows('hget k city', {
-      out: 'Bern',
-      err: said('2 concurrent values; this is the latest; "get --all" shows all'),
+    it('prints all parts of two large kinds to a slow reader', async () => {
+      holds(HASH, SET)
+      hasParts(
+        PARTS.map((name) => ({ name: utf8(name), siblings: [sibling('v')] })),
+        PARTS,
+      )
+      assert.deepEqual((await type('get k --all')).out.match(/part\w+/g), [...PARTS, ...PARTS])
     })
   })
 
@@ -146,53 +249,5 @@ describe('reading one key', () => {
     holds(sibling('v', { expiresAt: NOW + 90_000 }))
     await shows('ttl k', { out: '1m 30s\n' })
     assert.deepEqual(await json('ttl k'), { ttlMs: 90_000, expiresAt: NOW + 90_000 })
-  })
-
-  for (const line of ['get k', 'get k --all', 'hgetall k', 'smembers k']) {
-    it(`${line} prints all of a large key to a slow reader`, async () => {
-      const names = Array.from({ length: 140 }, (_, i) => `part${i}`.padEnd(1000, 'x'))
-      const parts = names.map((name) => ({ name: utf8(name), siblings: [sibling('v')] }))
-      const kinds = line.endsWith('--all') ? [HASH, SET] : [line === 'smembers k' ? SET : HASH]
-      holds(...kinds)
-      replace(daemon.kinds, 'parts', (_key, kind, { after }) =>
-        after ? [] : parts.map((part) => (kind === 'hash' ? part : { ...part, siblings: [] })),
-      )
-      assert.deepEqual(
-        (await type(line)).out.match(/part\w+/g),
-        kinds.flatMap(() => names),
-      )
-    })
-  }
-
-  describe('while the daemon is syncing', () => {
-    beforeEach(() => replace(daemon, 'completeness', () => ({ state: 'syncing' })))
-
-    const reads: [line: string, held: SiblingView, out: string][] = [
-      ['get k', sibling('v'), 'v'],
-      ['get k --all', sibling('v'), `${block('v')}token    TOKEN\n`],
-      ['hget k city', HASH, 'Bern'],
-      ['hgetall k', HASH, 'city\tBern\n'],
-      ['smembers k', SET, 'anna\n'],
-    ]
-    for (const [line, held, out] of reads) {
-      it(`${line} warns`, async () => {
-        holds(held)
-        hasParts('Bern')
-        await shows(line, { out, err: said(SYNCING) })
-      })
-    }
-
-    it('sismember warns only with a no', async () => {
-      holds(SET)
-      await shows('sismember k anna', { code: 3, out: 'no\n', err: said(SYNCING) })
-      replace(daemon.kinds, 'has', () => true)
-      await shows('sismember k anna', { out: 'yes\n' })
-    })
-
-    it('type and ttl warn that a missing key may still arrive', async () => {
-      const missing = { code: 3, err: said(SYNCING, 'the key is not there (NOT_FOUND)') }
-      await shows('type k', missing)
-      await shows('ttl k', missing)
-    })
   })
 })

@@ -1,21 +1,19 @@
 /** What `list` selects, and how it shows keys to people and to programs. */
 import assert from 'node:assert/strict'
 import { prefixOf } from '../../../src/core/data-types/cells/databases.ts'
-import type { EntryView } from '../../../src/api/daemon.ts'
-import { utf8 } from '../../support/control.ts'
-import { entry, sibling } from '../../support/entry-views.ts'
-import { lines, promptAtMap, said } from '../../support/prompt.ts'
+import { blind, utf8 } from '../../support/control.ts'
+import { describeEachMap } from '../../support/each-map.ts'
+import { lines, promptAtDaemon, said } from '../../support/prompt.ts'
 
-describe('list', () => {
-  const { daemon, replace, shows, showsPeople, json } = promptAtMap()
-  const holds = (...all: EntryView[]) =>
-    replace(daemon, 'scan', ({ after }) =>
-      all.filter(({ key }) => !after || Buffer.compare(key, after) > 0),
-    )
+describeEachMap('list', (served) => {
+  const { daemon, shows, showsPeople, json } = promptAtDaemon(served)
+  /** A second value of a key is concurrent with the first. */
+  const add = (key: string, value: string | Uint8Array) =>
+    daemon().put(utf8(key), Buffer.from(value), blind(utf8(key)))
 
   it('selects within a database of Redis clients, and prints the keys as they wrote them', async () => {
     for (const key of ['a1', 'a2', 'a3', 'b']) {
-      await daemon.put(Buffer.from(prefixOf(15) + key, 'latin1'), utf8('v'))
+      await daemon().put(Buffer.from(prefixOf(15) + key, 'latin1'), utf8('v'))
     }
     await shows('list --database 15 a', { out: lines('a1', 'a2', 'a3') })
     await shows('list --database 15 --after a1 --limit 1', { out: lines('a2') })
@@ -28,7 +26,6 @@ describe('list', () => {
     }))
 
   it('tells only people why it prints nothing', async () => {
-    holds()
     await showsPeople('list', { err: said('there is no key') })
     await showsPeople('list a --after ab', {
       err: said('there is no key with the prefix a after that one'),
@@ -42,7 +39,8 @@ describe('list', () => {
   })
 
   it('marks concurrent values only for people', async () => {
-    holds(entry('a', sibling('1')), entry('b', sibling('2'), sibling('3')))
+    await add('a', '1')
+    for (const value of ['3', '2']) await add('b', value)
     await showsPeople('list --values', { out: lines('a\t1', 'b\t2  (2 concurrent values)') })
     await shows('list --values', { out: lines('a\t1', 'b\t2') })
   })
@@ -60,20 +58,20 @@ describe('list', () => {
   ]
   for (const [what, value, shown] of values) {
     it(`shows people ${what}`, async () => {
-      holds(entry('k', sibling(value)))
+      await add('k', value)
       await showsPeople('list --values', { out: `k\t${shown}\n` })
     })
   }
 
   it('gives a pipe whole values', async () => {
-    holds(entry('a', sibling(x(70_000))), entry('b', sibling(x(70_000))))
+    for (const key of ['a', 'b']) await add(key, x(70_000))
     await shows('list --values', { out: lines(`a\t${x(70_000)}`, `b\t${x(70_000)}`) })
   })
 
   it('prints JSON, with the value only if it is asked for', async () => {
-    holds(entry('k', sibling('v')))
-    const { dot, time, writer } = sibling('v')
-    const listed = { key: 'k', siblingCount: 1, token: 'TOKEN', dot, time, writer }
+    const { token } = await add('k', 'v')
+    const { dot, time, writer } = daemon().get(utf8('k'))!.siblings[0]!
+    const listed = { key: 'k', siblingCount: 1, token, dot, time, writer }
     assert.deepEqual(await json('list'), listed)
     assert.deepEqual(await json('list --values'), { ...listed, value: 'v' })
   })

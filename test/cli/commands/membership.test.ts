@@ -2,7 +2,9 @@
 import assert from 'node:assert/strict'
 import type { AllowView, Member } from '../../../src/api/membership.ts'
 import type { AllowChange } from '../../../src/api/requests.ts'
-import { lines, promptAtMap, said } from '../../support/prompt.ts'
+import { HearsayError } from '../../../src/errors.ts'
+import { describeOneMap } from '../../support/each-map.ts'
+import { lines, promptAtStubs, said } from '../../support/prompt.ts'
 import { HOUR_MS, NOW, peer, status } from '../../support/status-fixture.ts'
 import { printed } from '../../support/typing.ts'
 
@@ -24,9 +26,9 @@ const MEMBERS: Member[] = [
   { peer: idOf('e'), name: 'emil', state: 'refused', addresses: [], lastSeen: NOW - 9 * HOUR_MS },
 ]
 
-describe('commands for members', () => {
-  const { daemon, replace, type, shows, showsPeople, json } = promptAtMap()
-  beforeEach(() => replace(daemon.membership, 'members', () => MEMBERS))
+describeOneMap('commands for members', (served) => {
+  const { daemon, replace, type, shows, showsPeople, json } = promptAtStubs(served)
+  beforeEach(() => replace(daemon().membership, 'members', () => MEMBERS))
 
   describe('allow', () => {
     const view: AllowView = {
@@ -40,7 +42,7 @@ describe('commands for members', () => {
     const summary = '2 peers may connect, and no others'
 
     it('lists peers with their names, and says what the configuration has', async () => {
-      replace(daemon.membership, 'allowList', () => view)
+      replace(daemon().membership, 'allowList', () => view)
       await shows('allow list', {
         out: lines(`${ANNA}  anna`, `${OUTSIDER}  (configuration)`),
         err: said(summary, `in the configuration, but removed with "hearsay allow remove": ${BEN}`),
@@ -52,7 +54,7 @@ describe('commands for members', () => {
       await shows('allow list', {
         err: said('there is no allow list: every peer that has the network key may connect'),
       })
-      replace(daemon.membership, 'allowList', () => ({ inForce: true, peers: [], removed: [] }))
+      replace(daemon().membership, 'allowList', () => ({ inForce: true, peers: [], removed: [] }))
       await shows('allow list', { err: said('the allow list is empty: no peer may connect') })
     })
 
@@ -67,7 +69,7 @@ describe('commands for members', () => {
     for (const [words, change] of changes) {
       it(`${words} asks for exactly this change, and reports the result`, async () => {
         const asked: AllowChange[] = []
-        replace(daemon.membership, 'changeAllowList', async (one) => {
+        replace(daemon().membership, 'changeAllowList', async (one) => {
           asked.push(one)
           return { ...view, hungUp: [BEN] }
         })
@@ -85,7 +87,7 @@ describe('commands for members', () => {
 
     function forgotten(): string[] {
       const peers: string[] = []
-      replace(daemon.membership, 'forget', (one) => void peers.push(one))
+      replace(daemon().membership, 'forget', (one) => void peers.push(one))
       return peers
     }
 
@@ -109,7 +111,7 @@ describe('commands for members', () => {
 
     it('is what "remove" does, on every member', async () => {
       const calls: unknown[] = []
-      replace(daemon.membership, 'forget', (...args) => void calls.push(args))
+      replace(daemon().membership, 'forget', (...args) => void calls.push(args))
       await shows('remove anna', { out: 'forgot anna\n' })
       await shows('remove --away 3h', { out: 'forgot carla\n' })
       assert.deepEqual(calls, [
@@ -119,6 +121,9 @@ describe('commands for members', () => {
     })
 
     it('reports no success if the daemon refuses', async () => {
+      replace(daemon().membership, 'forget', () => {
+        throw new HearsayError('UNKNOWN_PEER', 'it is not known')
+      })
       const refused = { code: 1, err: said('it is not known (UNKNOWN_PEER)') }
       await shows('forget ben', refused)
       await shows('forget --away 3h', refused)
@@ -126,20 +131,20 @@ describe('commands for members', () => {
   })
 
   it('connect prints the peer id, and the name if it is known', async () => {
-    replace(daemon, 'connect', async () => ANNA)
+    replace(daemon(), 'connect', async () => ANNA)
     await shows(`connect ${ADDRESS}`, { out: `connected to anna (${ANNA})\n` })
-    replace(daemon, 'connect', async () => OUTSIDER)
+    replace(daemon(), 'connect', async () => OUTSIDER)
     await shows(`connect ${ADDRESS}`, { out: `connected to ${OUTSIDER}\n` })
   })
 
   it('JSON is one line for a pipe, and indented for people', async () => {
-    replace(daemon, 'connect', async () => ANNA)
+    replace(daemon(), 'connect', async () => ANNA)
     await shows(`connect ${ADDRESS} --json`, { out: `{"peer":"${ANNA}"}\n` })
     await showsPeople(`connect ${ADDRESS} --json`, { out: `{\n  "peer": "${ANNA}"\n}\n` })
   })
 
   it('members and peers print a table, or JSON', async () => {
-    replace(daemon, 'peers', () => [peer])
+    replace(daemon(), 'peers', () => [peer])
     assert.match(printed(await type('members')), /^NAME .*\nanna +connected .*\nben +away for 2h /)
     assert.match(printed(await type('peers')), /^PEER .*\nedge-8 .*\n$/)
     assert.deepEqual(await json('members'), MEMBERS)
@@ -147,12 +152,12 @@ describe('commands for members', () => {
   })
 
   it('peers shows the end of the id while the name is unknown', async () => {
-    replace(daemon, 'peers', () => [{ ...peer, name: '' }])
+    replace(daemon(), 'peers', () => [{ ...peer, name: '' }])
     assert.match(printed(await type('peers')), /^PEER .*\n…BBBBBBBB /)
   })
 
   it('peers --known begins with the daemon that was seen last', async () => {
-    replace(daemon.membership, 'known', () => [
+    replace(daemon().membership, 'known', () => [
       { peer: 'old', addresses: ['/a', '/b'], lastSeen: NOW - HOUR_MS, linked: false },
       { peer: 'new', addresses: [], lastSeen: NOW, linked: true },
     ])
@@ -162,7 +167,7 @@ describe('commands for members', () => {
   })
 
   it('id prints the peer id, the addresses, or all as JSON', async () => {
-    replace(daemon, 'status', async () => status)
+    replace(daemon(), 'status', async () => status)
     const { peerId, name, version, addresses, cluster } = status
     await shows('id', { out: lines(peerId) })
     await shows('id --addresses', { out: lines(...addresses) })

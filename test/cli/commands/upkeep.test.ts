@@ -2,14 +2,15 @@
 import assert from 'node:assert/strict'
 import type { RepairReceipt, StoreCheck } from '../../../src/api/daemon.ts'
 import { utf8 } from '../../support/control.ts'
-import { lines, promptAtMap, said } from '../../support/prompt.ts'
+import { describeOneMap } from '../../support/each-map.ts'
+import { lines, promptAtStubs, said } from '../../support/prompt.ts'
 import { HOUR_MS, NOW, status } from '../../support/status-fixture.ts'
 import { printed } from '../../support/typing.ts'
 
-describe('commands for upkeep', () => {
-  const { daemon, replace, type, shows, json } = promptAtMap()
+describeOneMap('commands for upkeep', (served) => {
+  const { daemon, replace, type, shows, json } = promptAtStubs(served)
   beforeEach(() =>
-    replace(daemon.membership, 'members', () => [
+    replace(daemon().membership, 'members', () => [
       { peer: 'A', name: 'anna', state: 'linked', addresses: [] },
     ]),
   )
@@ -28,7 +29,7 @@ describe('commands for upkeep', () => {
     }
     const done = '1 key changed, 2 items received, 3 items removed, 4 bytes, 5 rounds, 6ms'
     const ends = (...all: Partial<RepairReceipt>[]) =>
-      replace(daemon, 'repair', async () => all.map((one) => ({ ...receipt, ...one })))
+      replace(daemon(), 'repair', async () => all.map((one) => ({ ...receipt, ...one })))
     const undone = 'repairs were not done; they are retried automatically'
 
     it('says what it did with each peer', async () => {
@@ -43,7 +44,7 @@ describe('commands for upkeep', () => {
     })
 
     it('asks only the peer that is named', async () => {
-      replace(daemon, 'repair', async (peer = 'all') => [{ ...receipt, peer }])
+      replace(daemon(), 'repair', async (peer = 'all') => [{ ...receipt, peer }])
       assert.deepEqual(await json('repair anna'), [receipt])
     })
 
@@ -78,7 +79,7 @@ describe('commands for upkeep', () => {
     const read = '27 records, 2.0 KiB, read in 5ms'
 
     it('says how much it has checked', async () => {
-      replace(daemon, 'verify', async () => check)
+      replace(daemon(), 'verify', async () => check)
       await shows('verify', { out: `OK: ${read}\n` })
       assert.deepEqual(await json('verify'), check)
     })
@@ -97,7 +98,7 @@ describe('commands for upkeep', () => {
     ]
     for (const [what, outcome, advice] of outcomes) {
       it(`lists the damage, fails, and says ${what}`, async () => {
-        replace(daemon, 'verify', async () => ({ ...check, damage: ['a wrong sum'], ...outcome }))
+        replace(daemon(), 'verify', async () => ({ ...check, damage: ['a wrong sum'], ...outcome }))
         const { err, ...rest } = await type('verify')
         assert.deepEqual(rest, { code: 1, out: lines(`DAMAGED: ${read}`, '  a wrong sum') })
         assert.match(err, advice)
@@ -108,7 +109,7 @@ describe('commands for upkeep', () => {
   describe('removals', () => {
     const about = { peer: 'A', since: NOW - HOUR_MS, siblings: 1 }
     const holdsBack = (held: number) =>
-      replace(daemon, 'removals', () => ({
+      replace(daemon(), 'removals', () => ({
         held,
         keys: Array.from({ length: held }, () => ({ key: utf8('k'), ...about })),
       }))
@@ -137,7 +138,7 @@ describe('commands for upkeep', () => {
     })
 
     it('says what follows from a decision', async () => {
-      replace(daemon, 'decideRemovals', (decision) => (decision === 'approve' ? 2 : 3))
+      replace(daemon(), 'decideRemovals', (decision) => (decision === 'approve' ? 2 : 3))
       await shows('removals approve', { out: '2 keys being deleted\n' })
       await shows('removals refuse', {
         out: lines(
@@ -152,6 +153,7 @@ describe('commands for upkeep', () => {
     const yes = { converged: true, asOf: NOW, durationMs: 0, peers: [], unlinked: [] }
 
     it('succeeds with a yes', async () => {
+      replace(daemon().waits, 'converged', async () => yes)
       await shows('converged', {
         out: 'yes: no other daemon is known (as of 2026-01-02T03:00:00.000Z)\n',
       })
@@ -159,7 +161,7 @@ describe('commands for upkeep', () => {
     })
 
     it('fails with a no, and says how long it has waited', async () => {
-      replace(daemon.waits, 'converged', async () => ({ ...yes, converged: false }))
+      replace(daemon().waits, 'converged', async () => ({ ...yes, converged: false }))
       const no = { code: 1, out: 'no, as of 2026-01-02T03:00:00.000Z\n' }
       await shows('converged', { ...no, err: said('not converged (NOT_CONVERGED)') })
       for (const flag of ['--timeout', '--wait']) {
@@ -171,18 +173,26 @@ describe('commands for upkeep', () => {
     })
 
     it('asks the whole fleet with --fleet', async () => {
+      const laggards = [{ peer: 'p', name: '', why: 'behind', lacking: 3, missingMs: 5 }]
+      const counted = { count: 1, members: ['A'], laggards, unreached: [] }
+      replace(daemon().waits, 'convergedFleet', async () => ({
+        converged: false,
+        asOf: NOW,
+        durationMs: 0,
+        ...counted,
+      }))
       assert.match((await type('converged --fleet')).out, /^no, as of .*; 1 daemon answered\n/)
     })
   })
 
   it('status prints text, or JSON', async () => {
-    replace(daemon, 'status', async () => status)
+    replace(daemon(), 'status', async () => status)
     assert.match(printed(await type('status')), /^[^{\n]*edge-7/)
     assert.deepEqual(await json('status'), status)
   })
 
   it('metrics leaves out those that node_exporter has itself', async () => {
-    replace(daemon, 'metrics', async () => lines('process_open_fds 9', 'hearsay_keys 3'))
+    replace(daemon(), 'metrics', async () => lines('process_open_fds 9', 'hearsay_keys 3'))
     await shows('metrics', { out: 'hearsay_keys 3\n' })
   })
 })

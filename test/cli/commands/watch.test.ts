@@ -2,28 +2,55 @@
 import assert from 'node:assert/strict'
 import type { WatchEvent } from '../../../src/api/daemon.ts'
 import { HearsayError } from '../../../src/errors.ts'
-import { utf8 } from '../../support/control.ts'
+import { blind, utf8 } from '../../support/control.ts'
+import { describeEachMap, watcherCount } from '../../support/each-map.ts'
 import { entry, sibling } from '../../support/entry-views.ts'
-import { lines, promptAtMap, said, SYNCING } from '../../support/prompt.ts'
+import { lines, promptAtDaemon, said, SYNCING } from '../../support/prompt.ts'
+import { until } from '../../support/waits.ts'
 
 const CAUGHT_UP: WatchEvent = { key: utf8(''), notice: 'caught-up', cursor: 'c1' }
 const ANEW: WatchEvent = { key: utf8(''), notice: 'anew' }
 const GONE: WatchEvent = { key: utf8('gone'), cursor: 'c2' }
 const END = 'the end (WATCH_OVERFLOW)'
 
-describe('watch', () => {
-  const { daemon, replace, type, shows } = promptAtMap()
+describeEachMap('watch', (served) => {
+  const { daemon, replace, type, shows } = promptAtDaemon(served)
 
   /** The daemon restarts between two runs. An error after the last one ends the command. Returns what the command asks for. */
   function sends(...runs: WatchEvent[][]): string[] {
     const asked: string[] = []
-    replace(daemon, 'watch', async function* (prefix, _signal, after) {
+    replace(daemon(), 'watch', async function* (prefix, _signal, after) {
       asked.push(`"${Buffer.from(prefix).toString()}" after ${after}`)
       yield* runs.shift() ?? []
       throw new HearsayError(runs.length > 0 ? 'STOPPING' : 'WATCH_OVERFLOW', 'the end')
     })
     return asked
   }
+
+  it('prints the writes and deletes under its prefix', async () => {
+    const map = daemon()
+    const put = (key: string, value: string) => map.put(utf8(key), utf8(value))
+    for (const key of ['p/gone', 'p/twice']) await put(key, '1')
+    const watch = map.watch.bind(map)
+    replace(map, 'watch', async function* (...args) {
+      for await (const event of watch(...args)) {
+        if (String(Buffer.from(event.key)) === 'p/end')
+          throw new HearsayError('WATCH_OVERFLOW', 'the end')
+        yield event
+      }
+    })
+    const shown = shows('watch p/', {
+      code: 1,
+      out: lines('+ p/new\t1', '+ p/twice\t2\t(2 concurrent values)', '- p/gone'),
+      err: said('watching keys with the prefix p/', END),
+    })
+    await until('the watch to begin', async () => (await watcherCount(served)) === 1)
+    for (const key of ['other', 'p/new']) await put(key, '1')
+    await map.put(utf8('p/twice'), utf8('2'), blind(utf8('p/twice')))
+    await map.delete(utf8('p/gone'))
+    await put('p/end', '1')
+    await shown
+  })
 
   it('says once that it has begun, and prints a line for each change', async () => {
     const entries = [entry('a', sibling('1')), entry('b', sibling('2'), sibling('3'))]
@@ -57,7 +84,7 @@ describe('watch', () => {
   })
 
   it('says when the daemon is syncing, and when it prints all keys again', async () => {
-    replace(daemon, 'completeness', () => ({ state: 'syncing' }))
+    replace(daemon(), 'completeness', () => ({ state: 'syncing' }))
     const asked = sends([CAUGHT_UP, ANEW, CAUGHT_UP])
     const watching = 'watching keys with the prefix g'
     const anew = 'the daemon does not know where this watch was; printing keys with the prefix g'
