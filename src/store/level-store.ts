@@ -367,6 +367,10 @@ class LevelStore implements Store {
     return Math.min(this.#committedBytes, 2 * this.#share.memtableBytesMax())
   }
 
+  get progressAt(): number {
+    return this.#share.progressAt()
+  }
+
   async sizeBytes(): Promise<number> {
     let bytes = 0
     for (const name of await readdir(this.#directory)) {

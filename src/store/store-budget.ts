@@ -8,7 +8,7 @@
  * near the limit. Above the limit, commits stall until a flush has made room.
  */
 import { HearsayError } from '../errors.ts'
-import { queueIo, queueIoFirst } from './io-threads.ts'
+import { lastIoAt, queueIo, queueIoFirst } from './io-threads.ts'
 import type { IoQueue } from './io-threads.ts'
 import { LEVEL_OPTIONS } from './level-open.ts'
 import { FILES_PER_STORE, FILES_RESERVED, openFilesLimit } from './open-files.ts'
@@ -32,6 +32,8 @@ export interface StoreShare {
   readonly io: IoQueue
   /** Runs the write of a batch that takes `bytes` of the memtable. `flush` empties that. */
   commit(write: () => Promise<void>, bytes: number, flush: () => Promise<void>): Promise<void>
+  /** See `Store.progressAt`. */
+  progressAt(): number
   /** The most that the memtable holds between two flushes. */
   memtableBytesMax(): number
   /** The store is closed. */
@@ -43,6 +45,7 @@ export const UNSHARED: StoreShare = {
   writeBufferBytes: MEMTABLE_BYTES.most,
   io: (task) => task(),
   commit: (write) => write(),
+  progressAt: () => 0,
   memtableBytesMax: () => MEMTABLE_BYTES.most,
   release: () => undefined,
 }
@@ -83,13 +86,21 @@ export class StoreBudget {
     const bytesMax = (): number => Math.min(Math.max(MAP_SHARE * mapBytesMax(), least), most)
     const memtable: Memtable = { bytes: 0, bytesMax, flush: () => Promise.resolve() }
     this.#memtables.add(memtable)
+    /** When the latest commit left the queue; undefined while it waits there. */
+    let dequeuedAt: number | undefined = 0
     return {
       writeBufferBytes: TOTAL_BYTES_MAX,
       io: queueIo,
       commit: (write, bytes, flush) => {
         memtable.flush = flush
-        return this.#commit(memtable, write, bytes)
+        dequeuedAt = undefined
+        const timedWrite = (): Promise<void> => {
+          dequeuedAt = performance.now()
+          return write()
+        }
+        return this.#commit(memtable, timedWrite, bytes)
       },
+      progressAt: () => dequeuedAt ?? lastIoAt(),
       memtableBytesMax: bytesMax,
       release: () => {
         this.#memtables.delete(memtable)

@@ -22,11 +22,13 @@ describe('the store writer', () => {
     writer = new StoreWriter({
       data: {
         get store() {
-          events.push('given')
           return data.store
         },
         epoch: data.epoch,
-        inFormat: (format, write) => data.inFormat(format, write),
+        inFormat: (format, write) => {
+          events.push('given')
+          return data.inFormat(format, write)
+        },
       },
       committed: () => void events.push('committed'),
       failed: () => void events.push('failed'),

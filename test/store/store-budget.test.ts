@@ -4,6 +4,9 @@ import { EventEmitter, once } from 'node:events'
 import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
+import { mock } from 'node:test'
+import { StoreWriter } from '../../src/daemon/engine/store-writer.ts'
+import type { StoreWriterHost } from '../../src/daemon/engine/store-writer.ts'
 import { queueIo } from '../../src/store/io-threads.ts'
 import { openLevelStore } from '../../src/store/level-store.ts'
 import { FILES_PER_STORE, FILES_RESERVED } from '../../src/store/open-files.ts'
@@ -114,6 +117,40 @@ describe('the resource budget of the stores of named maps', () => {
       disk.emit('synced')
     }
     await Promise.all([queued, ...others])
+  })
+
+  it('counts the wait of a commit behind other maps as a stall only while their I/O stands still', async () => {
+    const store = await open(
+      'named',
+      new StoreBudget(Infinity).share(() => MiB),
+    )
+    const data = { store, inFormat: <T>(_: number, write: () => Promise<T>) => write() }
+    const done = new EventEmitter()
+    const writer = new StoreWriter({
+      data: data as StoreWriterHost['data'],
+      committed: () => done.emit('committed'),
+      failed: (error) => done.emit('error', error),
+    })
+    const disk = new EventEmitter()
+    const [first, rest] = [once(disk, 'first'), once(disk, 'rest')]
+    const others = Array.from({ length: 1025 }, (_, n) => queueIo(() => (n === 0 ? first : rest)))
+    let now = performance.now()
+    const clock = mock.method(performance, 'now', () => now)
+    try {
+      writer.commit({ puts: [], deletes: [Uint8Array.of(1)] }, true, 2)
+      await turns()
+      now += 60_000
+      assert.equal(writer.commitMs, 60_000)
+      disk.emit('first')
+      await turns()
+      now += 7
+      assert.equal(writer.commitMs, 7)
+    } finally {
+      clock.mock.restore()
+      disk.emit('first')
+      disk.emit('rest')
+      await Promise.all([once(done, 'committed'), ...others])
+    }
   })
 
   it('rejects a store that would exhaust the file descriptors, until another is closed', async () => {
