@@ -37,7 +37,7 @@ function settledFleet(): Fleet {
 describe('digest comparisons', function () {
   this.timeout(60_000)
 
-  it('involve about four peers per interval, whatever the size of the fleet', () => {
+  it('involve about four of eleven peers per interval', () => {
     const fleet = settledFleet()
     const counts = countMessages(fleet)
     fleet.pass(INTERVALS * SETTINGS.repair.interval)

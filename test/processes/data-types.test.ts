@@ -112,7 +112,7 @@ describe('counters, hashes and sets, with processes', function () {
     await ok(a, 'hset', '--hex', '0061ff', '00ff', 'cafe')
     assert.equal(await ok(a, 'hgetall', '--hex', '0061ff'), '00ff\tcafe\n')
     const shown = (await ok(a, 'list')).trim()
-    assert.equal(await ok(a, 'hget', shown, String.raw`$'\x00\xff'`, '--hex').catch(() => ''), '')
+    assert.equal(await ok(a, 'hget', '--hex', '0061ff', '00ff'), 'cafe\n')
     assert.equal(await ok(a, 'hgetall', shown), String.raw`$'\x00\xff'` + '\t\\xca\\xfe\n')
     const [line] = (await ok(a, 'hgetall', shown, '--json')).trim().split('\n')
     assert.deepEqual(JSON.parse(line!), {

@@ -34,6 +34,6 @@ describe('an upgrade under a running daemon', function () {
     await assert.rejects(daemon.client.openapi(), { code: 'PROGRAM_REPLACED' })
     const key = Buffer.from('key')
     await daemon.client.put(key, Buffer.from('value'))
-    assert.ok(await daemon.client.get(key))
+    assert.ok((await daemon.client.get(key)).found)
   })
 })

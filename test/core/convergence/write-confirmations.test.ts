@@ -183,11 +183,12 @@ describe('waiting for writes', () => {
   })
 
   it('returns no confirmations for a request with too many dots', () => {
-    const world = new World({ nodes: 1 })
+    const world = new World()
     const [a] = world.fleet.nodes
-    const actor = 'x'.repeat(16)
-    const dots = Array.from({ length: 2_000 }, (_, i) => ({ actor, counter: i + 1 }))
-    assert.deepEqual(world.confirm(a!, { dots, gone: [] }, 1), [])
+    const [dot] = world.write(a!, put('x')).dots
+    const confirmations = (times: number): number =>
+      world.confirm(a!, { dots: Array.from({ length: times }, () => dot!), gone: [] }, 2).length
+    assert.deepEqual([confirmations(1_000), confirmations(2_000)], [2, 0])
   })
 })
 
