@@ -178,6 +178,31 @@ describe('behind nginx', function () {
     assert.match(await answer.text(), /"superseded":1/)
   })
 
+  it('below a path, a key that nginx normalizes is rejected, and no other key is written', async () => {
+    const nginx = await startNginx('location /kv/ { proxy_pass http://127.0.0.1:7480/; }')
+    const client = new ControlClient({ url: `${nginx.url}/kv`, tokenFile })
+    for (const key of ['/below/a', 'below//a', 'x/../below/a']) {
+      const changed = coded('BAD_REQUEST', /a proxy has changed the key/)
+      await assert.rejects(client.put(bytes(key), bytes('wrong')), changed)
+    }
+    assert.equal((await client.get(bytes('below/a'))).found, false)
+    await client.put(bytes('below/ä b'), bytes('right'))
+    assert.equal((await daemon.client.get(bytes('below/ä b'))).found, true)
+    const misled = new ControlClient({ url: `${nginx.url}/kv/v1`, tokenFile })
+    await assert.rejects(misled.get(bytes('k')), coded('DAEMON_FAILED', /URL ends in \/v1/))
+  })
+
+  it('a command of several requests passes a rate limit without a burst', async () => {
+    const zone = 'limit_req_zone $server_port zone=all:1m rate=2r/s; limit_req_status 429;'
+    const nginx = await startNginx(`location / { limit_req zone=all; ${PASS} }`, zone)
+    const file = path.join(fleet.dir, 'limited.ndjson')
+    writeFileSync(file, '{"key":"imported","value":"1"}\n')
+    const { err } = await shownBy(() =>
+      run(['--url', nginx.url, '--token-file', tokenFile, 'import', file]),
+    )
+    assert.match(err, /imported 1 key/)
+  })
+
   it('every write is repeated after 429, and is applied once', async () => {
     const zone = 'limit_req_zone $server_port zone=all:1m rate=5r/s; limit_req_status 429;'
     const nginx = await startNginx(`location / { limit_req zone=all; ${PASS} }`, zone)

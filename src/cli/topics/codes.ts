@@ -91,7 +91,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   NO_DAEMON:
     'Nothing answers on the socket. Is hearsayd running (systemctl status hearsayd)? Does it use another socket (--socket, HEARSAY_SOCKET)? May you open it? With --url or HEARSAY_URL: does the daemon have http.listen, and can you reach that address?',
   DAEMON_FAILED:
-    'The answer was not valid: the daemon crashed or has a bug, or another program uses the socket. Its log says more.',
+    'The answer was not valid: the daemon crashed or has a bug, another program uses the socket, or a proxy sent an error page. Their logs say more.',
   TLS_FAILED:
     'The port at the URL has no TLS, or its certificate is expired, is for another host, or comes from an unknown authority (--ca-file, HEARSAY_CA_FILE). The token was not sent.',
   LISTEN_FAILED:

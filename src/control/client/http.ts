@@ -6,6 +6,7 @@ import type {
   IncomingMessage,
   OutgoingHttpHeaders,
 } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { ERROR_CODES, HearsayError, type ErrorCode } from '../../errors.ts'
 import {
   COMPLETENESS_HEADER,
@@ -17,10 +18,12 @@ import type { JsonObject } from '../format/json.ts'
 import { ANSWER_BYTES_MAX, STREAM_SILENCE_MS } from '../format/limits.ts'
 import { LineSplitter, type Line } from '../format/lines.ts'
 import { VERSION } from '../../version.ts'
-import { ProxyError } from './proxy-error.ts'
+import { isRateLimited, ProxyError } from './proxy-error.ts'
 
 /** How often a remote stream is checked for silence, milliseconds. */
 const SILENCE_CHECK_MS = 5000
+/** Enough for a command of several requests under a limit of one request a second. */
+const RATE_LIMIT_BACKOFFS_MS = [250, 500, 1000]
 
 export interface Outgoing {
   method: string
@@ -73,9 +76,21 @@ interface Sent {
 
 /**
  * Sends a request, and resolves when the headers of the response have arrived. It reuses a connection of `kept`, if that is
- * given.
+ * given. No daemon has seen a request that a proxy rejects for its rate, so that is retried.
  */
 export async function openAnswer(endpoint: Endpoint, call: Call, kept?: Agent): Promise<Answer> {
+  for (const backoffMs of RATE_LIMIT_BACKOFFS_MS) {
+    try {
+      return await attempt(endpoint, call, kept)
+    } catch (error) {
+      if (!isRateLimited(error)) throw error
+    }
+    await sleep(backoffMs, undefined, { signal: call.signal })
+  }
+  return attempt(endpoint, call, kept)
+}
+
+async function attempt(endpoint: Endpoint, call: Call, kept?: Agent): Promise<Answer> {
   const first = sendWithBody(endpoint, call, kept)
   try {
     return await first.answered
@@ -308,7 +323,7 @@ export function errorOfJson(value: unknown): HearsayError {
 function timedOut(endpoint: Endpoint, timeoutMs: number): HearsayError {
   return new HearsayError(
     'TIMEOUT',
-    `the daemon at ${endpoint.name} did not answer within ${timeoutMs / 1000} s; is it stopped or overloaded?`,
+    `the daemon at ${endpoint.name} did not answer within ${timeoutMs / 1000} s; is it stopped or overloaded? If this was a write, it may be done or not`,
   )
 }
 

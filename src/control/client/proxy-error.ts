@@ -7,6 +7,7 @@ const GATEWAY_STATUSES = [502, 503, 504]
 const UNKNOWN_OUTCOME = 'If this was a write, it may be done or not'
 
 const ADVICE: Record<number, string> = {
+  400: 'if that port uses TLS, use https://. If not, see its log',
   404: 'check the path of the URL, and that the proxy passes /v1/ on',
   413: 'raise its limit of the request body, in nginx client_max_body_size',
   [TOO_MANY_REQUESTS]: 'it limits the rate of requests; ask again in a moment',

@@ -7,7 +7,7 @@ import type { AtUrl } from '../../config/find-daemon.ts'
 import { readTokens, tokenFileFault } from '../../config/token-file.ts'
 import { HearsayError } from '../../errors.ts'
 import { trusting, USER_AGENT } from '../../outbound.ts'
-import { END_MARKER_HEADER } from '../format/headers.ts'
+import { END_MARKER_HEADER, SENT_PATH_HEADER } from '../format/headers.ts'
 import type { Endpoint, Outgoing } from './http.ts'
 import { isLoopbackHost } from '../../text/addresses.ts'
 
@@ -55,6 +55,7 @@ export class UrlEndpoint implements Endpoint {
         ...headers,
         ...USER_AGENT,
         [END_MARKER_HEADER]: 'true',
+        ...(path.includes('/keys/') && { [SENT_PATH_HEADER]: path.split('?', 1)[0] }),
         authorization: `Bearer ${this.#latestToken()}`,
       },
       ...trusting(this.#ca),

@@ -38,6 +38,12 @@ export const CLOCK_DOUBT_HEADER = 'hearsay-clock-doubt'
 export const END_MARKER_HEADER = 'hearsay-end-marker'
 export const END_MARKER = '\x04'
 
+/**
+ * The path of a request as its client has sent it. A proxy that normalizes paths turns the key
+ * `a/../b` into `b`; with this header, the daemon rejects such a request.
+ */
+export const SENT_PATH_HEADER = 'hearsay-path'
+
 /** On a stream whose reader waits for each line. By default nginx would fill a buffer first. */
 export const UNBUFFERED = { 'x-accel-buffering': 'no' }
 

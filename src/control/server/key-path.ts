@@ -10,6 +10,7 @@ import { countedLength } from '../../core/map/key-length.ts'
 import { HearsayError } from '../../errors.ts'
 import { latin1Of } from '../../latin1.ts'
 import { KEY_BYTES_MAX } from '../../api/limits.ts'
+import { SENT_PATH_HEADER } from '../format/headers.ts'
 import { splitMapPath } from '../format/map-path.ts'
 import { percentDecode } from '../format/percent.ts'
 
@@ -45,10 +46,22 @@ function keyIn(target: string): string | undefined {
   return plain === KEYS ? key : undefined
 }
 
+function decodeKey(url: string): Uint8Array {
+  const [path = ''] = splitMapPath(pathOf(url)).path.split('?', 1)
+  return percentDecode(keyIn(path) ?? '', 'key')
+}
+
 /** The key that the path of a request names. Throws EMPTY_KEY, KEY_TOO_LARGE, BAD_REQUEST. */
 export function keyOf(request: FastifyRequest): Uint8Array {
-  const [path = ''] = splitMapPath(pathOf(request.originalUrl)).path.split('?', 1)
-  const key = percentDecode(keyIn(path) ?? '', 'key')
+  const key = decodeKey(request.originalUrl)
+  const sentPath = request.headers[SENT_PATH_HEADER]
+  // Normalization only shortens a key. A proxy may add a prefix on purpose.
+  if (typeof sentPath === 'string' && key.length < decodeKey(sentPath).length) {
+    throw new HearsayError(
+      'BAD_REQUEST',
+      'a proxy has changed the key by normalizing the path. In nginx, give proxy_pass no path',
+    )
+  }
   if (key.length === 0) {
     throw new HearsayError('EMPTY_KEY', 'the key is empty; a key has at least one byte')
   }
