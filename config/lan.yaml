@@ -1,7 +1,7 @@
 # Machines in one network: a rack, a hall, an office. Latency below a few milliseconds, 1 Gbit/s or more, clocks by NTP.
 #
-# Copy it to /etc/hearsay/hearsay.yaml, and put the key file next to it. Start one daemon of a new fleet with --first, once. The
-# others find it. This file has only settings that differ from the defaults, with the reason. "hearsay help config" has all.
+# Copy it to /etc/hearsay/hearsay.yaml, and put the key file next to it. Start one daemon of a new fleet with --first or "first: true",
+# once. The others find it. This file has only settings that differ from the defaults, with the reason. "hearsay help config" has all.
 
 # Every address of this machine. The port is fixed, so that others find it again and a firewall can open it.
 listen:
