@@ -296,6 +296,9 @@ connections:
   pingAfter: 15s
   # true: this daemon is on a metered link. Its peers then compare with it no more often than its own repair.interval says.
   metered: false
+  # Pulls are compressed on each link whose two ends allow it. false: no link of this daemon is compressed, in either direction.
+  # Choose that if the size of the encrypted traffic must reveal nothing about the contents (docs/fleets.md).
+  compression: true
 
 # The copy of the map on the disk. The daemon also has the whole map in memory, and answers from there.
 store:

@@ -161,6 +161,8 @@ export interface DaemonConfig extends CoreSettings {
     pingAfter?: number
     /** Whether peers are asked to compare no more often than this daemon does. */
     metered?: boolean
+    /** Whether pulls are compressed on links to peers that allow it too. If absent, true. */
+    compression?: boolean
   }
   store: {
     /** Time between two checks of the whole store in the background; 0 for none. */
@@ -307,6 +309,7 @@ export function defaultConfig(data?: string, at: Surroundings = surroundings()):
       dialBackoffMax: MINUTE_MS,
       pingAfter: PING_AFTER_MS,
       metered: false,
+      compression: true,
     },
     store: { scrubInterval: 24 * HOUR_MS },
   }

@@ -406,6 +406,7 @@ export function settingsSchema(base: PathBase) {
       dialBackoffMax: duration('1m', SECOND, HOUR),
       pingAfter: duration('15s', SECOND, HOUR),
       metered: flag(),
+      compression: flag(),
     }),
     store: section({
       scrubInterval: duration('24h', 0, 30 * DAY),

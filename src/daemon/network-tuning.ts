@@ -21,6 +21,7 @@ type Settable =
   | 'linksMax'
   | 'dialBackoffMaxMs'
   | 'pingAfterMs'
+  | 'compression'
   | 'forgetAfterMs'
   | 'leavesMax'
   | 'leafBacklogBytes'
@@ -29,7 +30,14 @@ export function networkTuning({
   gossip,
   members,
   repair,
-  connections: { max, wanted, leaves = LEAVES_MAX, dialBackoffMax, pingAfter = PING_AFTER_MS },
+  connections: {
+    max,
+    wanted,
+    leaves = LEAVES_MAX,
+    dialBackoffMax,
+    pingAfter = PING_AFTER_MS,
+    compression = true,
+  },
 }: Pick<DaemonConfig, 'gossip' | 'members' | 'connections' | 'repair'>): Pick<
   Libp2pTransportTuning,
   Settable
@@ -45,6 +53,7 @@ export function networkTuning({
     linksMax: Math.min(max, Math.ceil(linksWanted * LINKS_MAX_FACTOR)),
     dialBackoffMaxMs: dialBackoffMax,
     pingAfterMs: pingAfter,
+    compression,
     // The member list removes addresses earlier, if the setting says so.
     forgetAfterMs: Math.max(members?.forgetAfter ?? 0, FORGET_AFTER_MS),
   }

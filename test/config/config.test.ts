@@ -257,6 +257,7 @@ describe('config', () => {
         'connections.dialBackoffMax': ['1s', '2s', 2000],
         'connections.pingAfter': ['1s', '2s', 2000],
         'connections.metered': ['false', 'true', true],
+        'connections.compression': ['true', 'false', false],
         'store.scrubInterval': ['1h', '0s', 0],
       }
       assert.deepEqual(
@@ -374,7 +375,7 @@ describe('config', () => {
       ],
       'a key like no other': [
         ['connections:', '  colour: red'],
-        'x.yaml:2: connections.colour: unknown key; known here: wanted, max, leaves, dialBackoffMax, pingAfter, metered',
+        'x.yaml:2: connections.colour: unknown key; known here: wanted, max, leaves, dialBackoffMax, pingAfter, metered, compression',
       ],
       'a file that is a list': [
         ['- a', '- b'],

@@ -47,6 +47,7 @@ const ELSEWHERE: Record<string, string> = {
   'connections.leaves': 'test/net/leaves.test.ts',
   'connections.pingAfter': 'test/processes/changing-networks.test.ts',
   'connections.metered': 'test/long/changing-fleets.test.ts',
+  'connections.compression': 'test/processes/compression.test.ts',
   'order.wait': 'test/core/order/order.test.ts',
   'expiry.evict': 'test/core/expiry/collector.test.ts',
   'upgrade.format': 'test/processes/formats.test.ts',

@@ -5,7 +5,7 @@
  * behind it. So the window follows the delay, as in LEDBAT: it doubles in each round trip while acknowledgements come
  * nearly as fast as on an idle link, and shrinks while they come later.
  *
- * Positions count the bytes of all frames of one direction, without their length prefixes. Times are monotonic.
+ * Positions count the bytes of all frames of one direction as they are on the wire, without their length prefixes. Times are monotonic.
  */
 import { PIECE_BYTES } from './frames.ts'
 

@@ -12,10 +12,13 @@
  *
  * With flow control (`link.ts`) a piece may be shorter, down to PIECE_BYTES_MIN, and there is one more frame:
  *
- *     varint length of what follows | 4 | varint position | varint pingAfterMs
+ *     varint length of what follows | 4 | varint position | varint pingAfterMs | features, 1 byte, optional
  *
  * It acknowledges everything up to the position (`flow-control.ts`). Unless `pingAfterMs` is 0 it is also a ping, which is
- * acknowledged at once.
+ * acknowledged at once. Only the first acknowledgement of a link has features, and releases up to 0.4.0 ignore them.
+ *
+ * Feature bit 0 says that the sender accepts deflated pieces (`compression.ts`). Bit 3 of a header then marks such a piece. All
+ * limits of pieces and messages apply to the inflated size.
  *
  * A frame that breaks these rules is a PROTOCOL_VIOLATION. After it nobody can tell where the next frame begins, so the link
  * ends.
@@ -26,6 +29,7 @@ import { Uint8ArrayList } from 'uint8arraylist'
 import { HearsayError } from '../../errors.ts'
 import { MESSAGE_BYTES_MAX } from '../transport.ts'
 import type { Lane } from '../transport.ts'
+import { inflatePiece } from './compression.ts'
 
 /**
  * Largest frame without its length prefix, bytes. Small enough that a control message waits only some milliseconds behind a
@@ -42,6 +46,8 @@ const PREFIX_BYTES_MAX = 3
 const BULK_BIT = 1
 const LAST_BIT = 2
 const ACK_HEADER = 4
+const DEFLATED_BIT = 8
+const INFLATES_FEATURE = 1
 
 type Bytes = Uint8Array | Uint8ArrayList
 
@@ -51,8 +57,14 @@ export interface Message {
 }
 
 /** One frame with its length prefix. The piece is not copied. */
-export function encodeFrame(lane: Lane, last: boolean, piece: Uint8Array): Uint8ArrayList {
-  const header = (lane === 'bulk' ? BULK_BIT : 0) | (last ? LAST_BIT : 0)
+export function encodeFrame(
+  lane: Lane,
+  last: boolean,
+  piece: Uint8Array,
+  isDeflated = false,
+): Uint8ArrayList {
+  const header =
+    (lane === 'bulk' ? BULK_BIT : 0) | (last ? LAST_BIT : 0) | (isDeflated ? DEFLATED_BIT : 0)
   const frame = new Uint8ArrayList(Uint8Array.of(header), piece)
   return encode.single(frame, { maxDataLength: FRAME_BYTES_MAX })
 }
@@ -60,11 +72,17 @@ export function encodeFrame(lane: Lane, last: boolean, piece: Uint8Array): Uint8
 export interface Ack {
   position: number
   pingAfterMs: number
+  /** The sender accepts deflated pieces from now on. */
+  inflates?: boolean
 }
 
 /** The frame with its length prefix, and its length without. */
-export function encodeAck({ position, pingAfterMs }: Ack): { bytes: Uint8ArrayList; size: number } {
+export function encodeAck({ position, pingAfterMs, inflates }: Ack): {
+  bytes: Uint8ArrayList
+  size: number
+} {
   const parts = [Uint8Array.of(ACK_HEADER), varint.encode(position), varint.encode(pingAfterMs)]
+  if (inflates === true) parts.push(Uint8Array.of(INFLATES_FEATURE))
   const frame = new Uint8ArrayList(...parts)
   return { bytes: encode.single(frame), size: frame.byteLength }
 }
@@ -74,8 +92,11 @@ export function decodeAck(frame: Uint8ArrayList): Ack | undefined {
   if (frame.byteLength === 0 || frame.get(0) !== ACK_HEADER) return undefined
   try {
     const position = varint.decode(frame, HEADER_BYTES)
-    const pingAfterMs = varint.decode(frame, HEADER_BYTES + varint.encodingLength(position))
-    return { position, pingAfterMs }
+    const pingAt = HEADER_BYTES + varint.encodingLength(position)
+    const pingAfterMs = varint.decode(frame, pingAt)
+    const featuresAt = pingAt + varint.encodingLength(pingAfterMs)
+    const features = featuresAt < frame.byteLength ? frame.get(featuresAt) : 0
+    return { position, pingAfterMs, inflates: (features & INFLATES_FEATURE) !== 0 }
   } catch {
     throw violation('a malformed acknowledgement')
   }
@@ -94,6 +115,8 @@ export function splitFrames(
 
 /** Joins the pieces of one direction of a link. */
 export class FrameAssembler {
+  /** The output of zlib so far. */
+  inflatedBytes = 0
   readonly #unfinished: Record<Lane, { pieces: Uint8Array[]; size: number }> = {
     control: { pieces: [], size: 0 },
     bulk: { pieces: [], size: 0 },
@@ -101,8 +124,14 @@ export class FrameAssembler {
 
   readonly #pieceBytesMin: number
   readonly #limits: { messageBytesMax: number }
+  readonly #knownBits: number
 
-  constructor(pieceBytesMin = PIECE_BYTES, limits = { messageBytesMax: MESSAGE_BYTES_MAX }) {
+  constructor(
+    pieceBytesMin = PIECE_BYTES,
+    limits = { messageBytesMax: MESSAGE_BYTES_MAX },
+    inflates = false,
+  ) {
+    this.#knownBits = BULK_BIT | LAST_BIT | (inflates ? DEFLATED_BIT : 0)
     this.#pieceBytesMin = pieceBytesMin
     this.#limits = limits
   }
@@ -117,10 +146,11 @@ export class FrameAssembler {
     if (frame.byteLength < HEADER_BYTES) throw violation('an empty frame')
     const bytes = frame.subarray()
     const header = bytes[0] ?? 0
-    if ((header & ~(BULK_BIT | LAST_BIT)) !== 0) throw violation(`unknown frame header ${header}`)
+    if ((header & ~this.#knownBits) !== 0) throw violation(`unknown frame header ${header}`)
     const lane: Lane = (header & BULK_BIT) === 0 ? 'control' : 'bulk'
-    const piece = bytes.subarray(HEADER_BYTES)
     const unfinished = this.#unfinished[lane]
+    const body = bytes.subarray(HEADER_BYTES)
+    const piece = (header & DEFLATED_BIT) === 0 ? body : this.#inflate(body, unfinished.pieces)
     if ((header & LAST_BIT) === 0) {
       if (piece.byteLength < this.#pieceBytesMin || piece.byteLength > PIECE_BYTES) {
         throw violation(`a piece of ${piece.byteLength} bytes that is not its message's last`)
@@ -137,6 +167,15 @@ export class FrameAssembler {
     unfinished.pieces.push(isCopied ? new Uint8Array(piece) : piece)
     unfinished.size += piece.byteLength
     return (header & LAST_BIT) === 0 ? undefined : this.#finish(lane)
+  }
+
+  #inflate(deflated: Uint8Array, earlier: readonly Uint8Array[]): Uint8Array {
+    const piece = inflatePiece(deflated, earlier, PIECE_BYTES)
+    if (piece === 'malformed') throw violation('a piece that cannot be inflated')
+    if (piece === 'too-large')
+      throw violation(`a piece that inflates to more than ${PIECE_BYTES} bytes`)
+    this.inflatedBytes += piece.byteLength
+    return piece
   }
 
   #finish(lane: Lane): Message {

@@ -8,19 +8,23 @@
  *
  * If both ends speak ACKED_LINK_PROTOCOL, frames are acknowledged. That gives flow control (`flow-control.ts`, and
  * `gossip-window.ts` for gossip) and cheap pings (`failure-detector.ts`). Versions up to 0.2.0 speak only LINK_PROTOCOL.
+ *
+ * The first acknowledgement offers compression (`compression.ts`). A link uses it only if both ends have offered it.
  */
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { pipe } from 'it-pipe'
 import type { Connection, MessageStream, Stream } from '@libp2p/interface'
 import type { Uint8ArrayList } from 'uint8arraylist'
 import { HearsayError } from '../../errors.ts'
 import { FailureDetector } from '../failure-detection/failure-detector.ts'
+import { Compressor } from './compression.ts'
 import { FlowControl } from './flow-control.ts'
 import {
   decodeAck,
   encodeAck,
   FRAME_BYTES_MAX,
   FrameAssembler,
-  HEADER_BYTES,
+  PIECE_BYTES,
   PIECE_BYTES_MIN,
   splitFrames,
   violation as badFrame,
@@ -48,6 +52,8 @@ export const LINK_STREAMS_MAX = 4
 const PROGRESS_MS = 250
 /** Two seconds at 64 kbit/s. */
 const QUEUED_GOSSIP_BYTES_MAX = 16 * 1024
+/** After so many uncompressed bytes through zlib, some milliseconds, a link yields to the event loop. A window may hold a thousand times its size. */
+const ZLIB_BYTES_PER_TURN = 256 * 1024
 
 /** What the peer can cost this daemon. */
 export interface LinkLimits {
@@ -77,6 +83,8 @@ export interface LinkTuning {
   sendStallMs: number
   /** If nothing arrives on a connection for this long, it is pinged. It is closed if nothing comes for as long again. */
   pingAfterMs: number
+  /** Whether compression is offered to the peer. */
+  compression?: boolean
 }
 
 export interface LinkEvents {
@@ -115,6 +123,10 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   #inbound: Duplex | undefined
   #assembler: FrameAssembler | undefined
   #received: ReturnType<typeof read> | undefined
+  /** Absent unless both ends have offered compression. */
+  #compressor: Compressor | undefined
+  /** Its `processedBytes` when the writer last yielded. */
+  #deflatedAtYield = 0
   #writing = false
   #queuedThisTick = false
   #upAt = 0
@@ -181,6 +193,10 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   /** Whether it finds out by itself that the peer is gone. `checkLiveness` must then be called regularly. */
   get hasDetector(): boolean {
     return this.#acks !== undefined
+  }
+
+  get #offersCompression(): boolean {
+    return this.#acks !== undefined && this.#tuning.compression === true
   }
 
   get hasInbound(): boolean {
@@ -276,20 +292,28 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#acks = { flow, detector, gossip }
     this.#frameAt = this.#receivedAt = performance.now()
     // Tells the peer how often to ping, and measures the idle round-trip time.
-    this.#acknowledge(flow, pingAfterMs)
+    this.#acknowledge(flow, pingAfterMs, this.#offersCompression)
   }
 
   async #receive(source: ReturnType<typeof read>): Promise<void> {
-    const assembler = new FrameAssembler(this.#acks && PIECE_BYTES_MIN, this.#limits)
+    const assembler = new FrameAssembler(
+      this.#acks && PIECE_BYTES_MIN,
+      this.#limits,
+      this.#offersCompression,
+    )
     this.#assembler = assembler
     const rate = this.#limits.readBytesPerSecond
     await pipe(
       source,
-      (bytes) => (rate === undefined ? splitFrames(bytes) : pacedFrames(bytes, rate)),
+      (bytes) => (rate === undefined ? splitFrames(bytes) : pacedFrames(bytes, rate, assembler)),
       async (frames) => {
+        let inflatedAtYield = 0
         for await (const frame of frames) {
           if (this.#state === 'down') return
           this.#onFrame(frame, assembler)
+          if (assembler.inflatedBytes < inflatedAtYield + ZLIB_BYTES_PER_TURN) continue
+          inflatedAtYield = assembler.inflatedBytes
+          await nextTurn()
         }
       },
     )
@@ -313,6 +337,8 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   #trackAcks(frame: Uint8ArrayList, ack: Ack | undefined, { flow, detector, gossip }: Acks): void {
     if (flow.received(frame.byteLength) || (ack?.pingAfterMs ?? 0) > 0) this.#acknowledge(flow, 0)
     if (ack === undefined) return
+    if (ack.inflates === true && this.#offersCompression)
+      this.#compressor ??= new Compressor(PIECE_BYTES)
     const hasAdvanced = ack.position > flow.acked
     if (!flow.acknowledged(ack.position, this.#frameAt)) {
       throw badFrame('an acknowledgement of more than was sent')
@@ -327,10 +353,10 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   /** Sends an acknowledgement, which is also a ping unless `pingAfterMs` is 0. Returns the position after it. */
-  #acknowledge(flow: FlowControl, pingAfterMs: number): number {
+  #acknowledge(flow: FlowControl, pingAfterMs: number, inflates = false): number {
     const stream = this.#outbound
     if (stream?.writeStatus !== 'writable') return flow.sent
-    const { bytes, size } = encodeAck({ position: flow.acknowledge(), pingAfterMs })
+    const { bytes, size } = encodeAck({ position: flow.acknowledge(), pingAfterMs, inflates })
     flow.sending(size, performance.now())
     stream.send(bytes)
     if (stream.writeBufferLength > this.#limits.unreadBytesMax) this.end('the peer reads nothing')
@@ -409,13 +435,18 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#writing = true
     while (this.#state !== 'down') {
       const now = performance.now()
-      const chunk = this.#queue.take(this.#isLeaving() ? undefined : flow?.allowance(now))
+      const allowance = this.#isLeaving() ? undefined : flow?.allowance(now)
+      const chunk = this.#queue.take(allowance, this.#compressor)
       if (chunk === undefined) break
-      flow?.sending(chunk.payloadBytes + chunk.frames * HEADER_BYTES, now)
+      flow?.sending(chunk.frameBytes, now)
       await send(stream, chunk.bytes, stallMs)
       this.#counters.messagesSent += chunk.messages
       this.#counters.bytesSent += chunk.payloadBytes
       if (this.#carriesGossip && this.#state === 'up') this.#acks?.gossip.sendWaiting()
+      const deflated = this.#compressor?.processedBytes ?? 0
+      if (deflated < this.#deflatedAtYield + ZLIB_BYTES_PER_TURN) continue
+      this.#deflatedAtYield = deflated
+      await nextTurn()
     }
     this.#writing = false
     // The peer closes its side when it has read everything.

@@ -12,22 +12,28 @@ const BURST_MS = 100
 export const PACKET_COST_BYTES = 1024
 const FRAME_COST_BYTES = 3 * 1024
 
-/** As `splitFrames`, at no more than this rate. */
+/** As `splitFrames`, at no more than this rate. A deflated frame costs what it adds to `inflatedBytes` of its reader. */
 export function pacedFrames(
   packets: AsyncIterable<Uint8Array | Uint8ArrayList>,
   bytesPerSecond: number,
+  reader: { readonly inflatedBytes: number },
 ): AsyncIterable<Uint8ArrayList> {
   /** Monotonic time when all that was read is paid for. */
   let paidAt = -Infinity
   async function* paced<T>(parts: AsyncIterable<T>, costOf: (part: T) => number) {
     for await (const part of parts) {
-      const bytes = costOf(part)
       yield part
+      const bytes = costOf(part)
       const now = performance.now()
       paidAt = Math.max(paidAt, now) + (1000 * bytes) / bytesPerSecond
       if (paidAt > now + BURST_MS) await sleep(paidAt - now - BURST_MS / 2)
     }
   }
   const frames = splitFrames(paced(packets, () => PACKET_COST_BYTES))
-  return paced(frames, (frame) => FRAME_COST_BYTES + frame.byteLength)
+  let paidInflatedBytes = 0
+  return paced(frames, (frame) => {
+    const inflated = reader.inflatedBytes - paidInflatedBytes
+    paidInflatedBytes = reader.inflatedBytes
+    return FRAME_COST_BYTES + Math.max(frame.byteLength, inflated)
+  })
 }

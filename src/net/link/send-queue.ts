@@ -5,9 +5,14 @@
  * that a large pull never pushes out the small messages that steer it.
  *
  * A message belongs to a *flow*, such as the channel of one map. The flows of a lane take turns, message by message.
+ *
+ * A piece is compressed when it is taken, so the limit counts uncompressed bytes. Only bulk messages are compressed: control messages
+ * must not wait for zlib, and a hub would compress one gossip payload again for each of its leaves.
  */
 import { Uint8ArrayList } from 'uint8arraylist'
-import { encodeFrame, FRAME_BYTES_MAX, PIECE_BYTES } from './frames.ts'
+import { plainPiece } from './compression.ts'
+import type { Compressor } from './compression.ts'
+import { encodeFrame, FRAME_BYTES_MAX, HEADER_BYTES, PIECE_BYTES } from './frames.ts'
 import { SEND_QUEUE_BYTES_MAX } from '../transport.ts'
 import type { Lane } from '../transport.ts'
 
@@ -28,11 +33,12 @@ const CHUNK_BYTES = FRAME_BYTES_MAX / 2
 /** One or more frames. */
 export interface Chunk {
   bytes: Uint8ArrayList
-  /** Payload bytes in it. */
+  /** Payload bytes in it, before compression. */
   payloadBytes: number
+  /** Its frames on the wire, without their length prefixes. */
+  frameBytes: number
   /** Messages that are complete with it. */
   messages: number
-  frames: number
 }
 
 export class SendQueue {
@@ -81,27 +87,37 @@ export class SendQueue {
    * The next chunk to send. A message counts towards the limit until its last piece is taken. While the window is not open,
    * only control messages of one piece are taken.
    */
-  take({ isOpen = true, pieceBytes = PIECE_BYTES } = {}): Chunk | undefined {
-    const chunk: Chunk = { bytes: new Uint8ArrayList(), payloadBytes: 0, messages: 0, frames: 0 }
+  take(
+    { isOpen = true, pieceBytes = PIECE_BYTES } = {},
+    compressor?: Compressor,
+  ): Chunk | undefined {
+    const chunk: Chunk = {
+      bytes: new Uint8ArrayList(),
+      payloadBytes: 0,
+      frameBytes: 0,
+      messages: 0,
+    }
     const mayGo = (): boolean =>
       isOpen ? this.messages > 0 : (this.#lanes.control.first?.byteLength ?? Infinity) <= pieceBytes
-    while (chunk.bytes.byteLength < Math.min(CHUNK_BYTES, pieceBytes) && mayGo()) {
-      this.#takeFrame(chunk, pieceBytes)
-    }
-    return chunk.frames === 0 ? undefined : chunk
+    const hasRoom = (): boolean =>
+      chunk.bytes.byteLength < Math.min(CHUNK_BYTES, pieceBytes) && chunk.payloadBytes < PIECE_BYTES
+    while (hasRoom() && mayGo()) this.#takeFrame(chunk, pieceBytes, compressor)
+    return chunk.frameBytes === 0 ? undefined : chunk
   }
 
-  #takeFrame(chunk: Chunk, pieceBytes: number): void {
+  #takeFrame(chunk: Chunk, pieceBytes: number, compressor: Compressor | undefined): void {
     const lane: Lane = this.#lanes.control.length > 0 ? 'control' : 'bulk'
     const flows = this.#lanes[lane]
     const message = flows.first
     if (message === undefined) return
-    const end = Math.min(flows.offset + pieceBytes, message.byteLength)
-    const piece = message.subarray(flows.offset, end)
+    const { bytes, end, isDeflated } =
+      lane === 'bulk' && compressor !== undefined
+        ? compressor.piece(flows.firstFlow, message, flows.offset, pieceBytes)
+        : plainPiece(message, flows.offset, pieceBytes)
     const last = end === message.byteLength
-    chunk.bytes.append(encodeFrame(lane, last, piece))
-    chunk.payloadBytes += piece.byteLength
-    chunk.frames++
+    chunk.bytes.append(encodeFrame(lane, last, bytes, isDeflated))
+    chunk.payloadBytes += end - flows.offset
+    chunk.frameBytes += HEADER_BYTES + bytes.byteLength
     if (last) {
       flows.shift()
       chunk.messages++
@@ -124,6 +140,10 @@ class Flows {
 
   get first(): Uint8Array | undefined {
     return this.#flows.values().next().value?.first
+  }
+
+  get firstFlow(): number {
+    return this.#flows.keys().next().value ?? 0
   }
 
   keys(): Iterable<number> {
