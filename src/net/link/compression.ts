@@ -2,14 +2,14 @@
  * Compression of the pieces of a message (`frames.ts`).
  *
  * Each piece is one raw deflate stream. Its dictionary is the 32 KiB of the same message before it. So no state spans two messages,
- * or two maps, and one call of zlib handles at most one piece: about a millisecond, whatever the size of the message.
+ * or two maps, and one call of zlib handles at most one piece: a few milliseconds, whatever the size of the message.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib'
 
 /** The window of deflate. */
 const DICTIONARY_BYTES = 32 * 1024
-/** The fastest level. On JSON, level 6 saves only 6 % more. */
-const LEVEL = 1
+/** On JSON it saves 6 % more than level 1, and zlib remains a small part of the CPU time of a pull. */
+const LEVEL = 6
 /** A smaller message fits in one packet anyway. */
 const MESSAGE_BYTES_MIN = 1024
 /** A piece that compresses less is sent as it is. */
