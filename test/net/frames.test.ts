@@ -199,7 +199,7 @@ describe('send queue', () => {
     for (const bytes of all.slice(0, 64)) queue.push('bulk', bytes)
     for (let at = 0; at < all.length; at += 32) {
       const { bytes, ...counts } = queue.take()!
-      assert.deepEqual(counts, { messages: 32, frames: 32, payloadBytes: 32 * 1_021 })
+      assert.deepEqual(counts, { messages: 32, frameBytes: 32 * 1_022, payloadBytes: 32 * 1_021 })
       const got = Buffer.concat(assembled([bytes.slice()]).map((message) => message.bytes))
       assert.ok(
         got.equals(Buffer.concat(all.slice(at, at + 32))),
