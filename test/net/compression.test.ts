@@ -121,7 +121,11 @@ describe('compression on a link', () => {
     sender.link.send('bulk', documents(1_200_000))
     for (let second = 0; second < 40; second++) {
       if (second === 8) sender.link.send('control', Buffer.from('small'))
-      if (second === 12) assert.deepEqual(receiver.messages.map(({ length }) => length), [5])
+      if (second === 12)
+        assert.deepEqual(
+          receiver.messages.map(({ length }) => length),
+          [5],
+        )
       await time.pass(1_000)
     }
     assert.ok(receiver.messages[1]?.equals(documents(1_200_000)))

@@ -10,6 +10,8 @@ import { deflateRawSync, inflateRawSync } from 'node:zlib'
 const DICTIONARY_BYTES = 32 * 1024
 /** On JSON it saves 6 % more than level 1, and zlib remains a small part of the CPU time of a pull. */
 const LEVEL = 6
+/** Below the default, zlib makes shorter blocks. The binary lists at the end of a chunk then get their own Huffman codes: 2 % less. */
+const MEM_LEVEL = 6
 /** A smaller message fits in one packet anyway. */
 const MESSAGE_BYTES_MIN = 1024
 /** A piece that compresses less is sent as it is. */
@@ -67,7 +69,7 @@ export class Compressor {
     const stretched = Math.floor(pieceBytes * Math.min(history.ratio, STRETCH_MAX))
     const input = message.subarray(offset, offset + Math.min(stretched, this.#inflatedBytesMax))
     const dictionary = message.subarray(Math.max(offset - DICTIONARY_BYTES, 0), offset)
-    const bytes = deflateRawSync(input, { level: LEVEL, dictionary })
+    const bytes = deflateRawSync(input, { level: LEVEL, memLevel: MEM_LEVEL, dictionary })
     this.processedBytes += input.byteLength
     const ratio = input.byteLength / bytes.byteLength
     if (ratio >= RATIO_MIN) {
