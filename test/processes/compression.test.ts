@@ -15,7 +15,10 @@ describe('compression of pulls', function () {
   this.timeout(4 * WAIT_MS)
   const fleet = new MapFleet()
   let proxy: Proxy
-  afterEach(() => fleet.end().finally(() => proxy.close()))
+  afterEach(async () => {
+    await fleet.end()
+    await proxy.close()
+  })
 
   /** A hub that is reached only through the proxy. */
   async function found(suffix: string, settings: Partial<DaemonConfig> = {}): Promise<Daemon> {
