@@ -7,6 +7,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import * as z from 'zod'
+import type { HearsayError } from '../errors.ts'
 import type { Collection, KindMutation, KindWritten, ValueKind } from './data-types.ts'
 import { count, hex32, text, texts, wallClock } from './fields.ts'
 import type { HeldMap, Resynced } from './held-maps.ts'
@@ -127,6 +128,13 @@ export const WriteResult = z.strictObject({
     .exactOptional(),
 })
 export interface Written extends z.infer<typeof WriteResult>, KindWritten {}
+
+export interface BlockWritten {
+  /** For each write: whether it has changed anything, or why it was refused. */
+  outcomes: (boolean | HearsayError)[]
+  /** As in `Written`, for any of the writes. */
+  clockDoubt?: string
+}
 
 /** A change of one key, as the state after it. `entry` is absent if the key has no visible value any more. */
 export interface WatchEvent {
@@ -314,6 +322,11 @@ export interface DaemonMap {
    * unless they are given the same object as `stream`.
    */
   write(operations: readonly Operation[], stream?: object): Promise<Written[]>
+  /**
+   * Independent writes in their order, for bulk work: a refused one does not stop the others, and
+   * none gets a token. Resolves when all are on disk. After STORE_FAILED, some of them may be.
+   */
+  writeBlock(operations: readonly Operation[], stream?: object): Promise<BlockWritten>
   /** Writes a value, as `write` does. Without a token it replaces all values that this daemon has of the key. */
   put(key: Uint8Array, value: Uint8Array, options?: WriteOptions): Promise<Written>
   /** Deletes a key of any type, as `write` does. */

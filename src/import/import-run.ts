@@ -1,6 +1,6 @@
 /**
  * Import: each key of a file becomes mutations in one streaming write request. Many are sent before the first is answered,
- * so that many share one commit. Memory holds the unanswered mutations and what the reader of the file holds.
+ * so that they share transactions and commits. Memory holds the unanswered mutations and what the reader of the file holds.
  *
  * A key replaces the value that the map has. A key with several values must end up with them as siblings. So only the first
  * replaces what is there. The others are written with a version token that was taken before: then no value replaces another.
@@ -12,6 +12,7 @@
  * so they are counted too.
  */
 import type { ControlClient } from '../control/client/client.ts'
+import type { BlockAnswer } from '../control/client/streaming-writes.ts'
 import type { ImportedKey } from '../control/format/import-json.ts'
 import type { Operation } from '../api/daemon.ts'
 import { HearsayError } from '../errors.ts'
@@ -114,16 +115,9 @@ export class Import {
     progressed: (keys: number) => void,
   ): Promise<number> {
     try {
-      for await (const answer of this.#client.write(this.#mutations(keys), { anySiblings: true })) {
-        const sent = this.#inFlight.get(answer.line)
-        this.#inFlight.delete(answer.line)
-        if (sent === undefined)
-          throw new HearsayError('DAEMON_FAILED', 'the daemon answered a write that was not sent')
-        if ('error' in answer) this.#fail({ ...sent, error: answer.error })
-        else {
-          this.#clockDoubt ??= answer.written.clockDoubt
-          if (sent.lastOfKey) this.#count(sent.line)
-        }
+      const answers = this.#client.writeBlocks(this.#mutations(keys), { anySiblings: true })
+      for await (const answer of answers) {
+        this.#settle(answer)
         if (this.#inFlight.size === 0) this.#whenIdle?.()
         progressed(this.#keys)
       }
@@ -137,6 +131,23 @@ export class Import {
     throw new HearsayError(code, `${this.#source}: ${message}; ${this.soFar}`, {
       cause: this.#readError,
     })
+  }
+
+  #settle(answer: BlockAnswer): void {
+    if ('error' in answer) return this.#fail({ ...this.#take(answer.line), error: answer.error })
+    this.#clockDoubt ??= answer.clockDoubt
+    for (let number = answer.line - answer.writes + 1; number <= answer.line; number++) {
+      const { line, lastOfKey } = this.#take(number)
+      if (lastOfKey) this.#count(line)
+    }
+  }
+
+  #take(number: number): Sent {
+    const sent = this.#inFlight.get(number)
+    if (sent === undefined)
+      throw new HearsayError('DAEMON_FAILED', 'the daemon answered a write that was not sent')
+    this.#inFlight.delete(number)
+    return sent
   }
 
   #count(line: number): void {

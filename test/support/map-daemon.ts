@@ -5,6 +5,7 @@
  */
 import { createHash, randomBytes } from 'node:crypto'
 import type {
+  BlockWritten,
   Completeness,
   Converged,
   ConvergedFleet,
@@ -144,6 +145,16 @@ export class MapDaemon implements Daemon {
     await committed
     this.#writesUnderWay -= 1
     return mutations.map((mutation) => this.#apply(mutation))
+  }
+
+  async writeBlock(mutations: Mutation[]): Promise<BlockWritten> {
+    const all = await Promise.allSettled(mutations.map((one) => this.write([one])))
+    const results = all.map((one) =>
+      'value' in one ? one.value[0]! : (one.reason as HearsayError),
+    )
+    const [clockDoubt] = results.flatMap((one) => ('token' in one && one.clockDoubt) || [])
+    const outcomes = results.map((one) => ('token' in one ? one.dot !== undefined : one))
+    return { outcomes, ...(clockDoubt !== undefined && { clockDoubt }) }
   }
 
   async put(key: Uint8Array, value: Uint8Array, options: WriteOptions = {}): Promise<Written> {

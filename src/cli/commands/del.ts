@@ -143,10 +143,22 @@ async function deleteRange(client: ControlClient, range: KeyRange, options: Opti
     for await (const { key } of await client.list({ ...range, limit: PAGE_KEYS, ...position }))
       keys.push(key)
     if (keys.length === 0) break
-    deleted += keys.length - (await deleteEach(client, keys, options)).missing.length
+    deleted += await deletePage(client, keys, options)
     position = { after: keys.at(-1) }
   }
   if (deleted > 0 && options.json !== true) say(`deleted ${count(deleted, 'key')}`)
+  return deleted
+}
+
+/** Returns how many of the keys were still there. `--json` and `--wait` need an answer for each key. */
+async function deletePage(client: ControlClient, keys: Uint8Array[], options: Options) {
+  if (options.json === true || confirmOptions(options).wait !== undefined)
+    return keys.length - (await deleteEach(client, keys, options)).missing.length
+  let deleted = 0
+  for await (const answer of client.writeBlocks(keys.map((key) => ({ op: 'delete', key })))) {
+    if ('error' in answer) throw answer.error
+    deleted += answer.changed
+  }
   return deleted
 }
 

@@ -17,8 +17,8 @@ import { bodyLines, connectionBroke } from './http.ts'
 import { isGatewayError, isRateLimited, ProxyError } from './proxy-error.ts'
 import type { Requests } from './requests.ts'
 import { hasCode, isIdempotent, retry, wasNotAccepted } from './retries.ts'
-import { answerOfLine, writePath } from './streaming-writes.ts'
-import type { WriteAnswer, WritesOptions } from './streaming-writes.ts'
+import { writePath } from './streaming-writes.ts'
+import type { BlockAnswer, WriteAnswer, WriteCall } from './streaming-writes.ts'
 
 type Mutations = AsyncIterable<Operation> | Iterable<Operation>
 
@@ -27,49 +27,49 @@ interface Line {
   isIdempotent: boolean
 }
 
-export async function* boundedWrites(
+export async function* boundedWrites<A extends WriteAnswer | BlockAnswer>(
   requests: Requests,
   timeoutMs: number,
   mutations: Mutations,
-  options: WritesOptions,
-): AsyncGenerator<WriteAnswer> {
+  call: WriteCall<A>,
+): AsyncGenerator<A> {
   /** Sends the lines that have no answer yet, and adds their answers. */
-  async function send(block: Line[], answers: WriteAnswer[]): Promise<void> {
-    const lines = block.slice(answers.length).map(({ text }) => text)
+  async function send(block: Line[], answers: A[]): Promise<void> {
+    const lines = unanswered(block, answers).map(({ text }) => text)
     const answer = await requests.open({
       method: 'POST',
-      path: writePath(options),
+      path: writePath(call),
       headers: { 'content-type': NDJSON },
       body: lines.join(''),
       timeoutMs,
     })
     try {
-      for await (const text of bodyLines(answer)) answers.push(answerOfLine(text))
+      for await (const text of bodyLines(answer)) answers.push(call.decode(text))
     } catch (error) {
-      if (answers.length < block.length || block.length === 0) throw error
+      if (unanswered(block, answers).length > 0 || block.length === 0) throw error
     }
     // A proxy that speaks HTTP/1.0 to the daemon takes a crash for the end of the response.
-    if (answers.length < block.length) throw connectionBroke(undefined)
+    if (unanswered(block, answers).length > 0) throw connectionBroke(undefined)
   }
 
   // An empty request comes first: if writing is refused, no mutation has been taken yet.
   await retry(requests.timeoutMs, isRateLimited, () => send([], []))
   // With `wait`, all lines of a block wait for their peers at once, so one timeout covers them.
-  const linesMax = options.wait === undefined ? WRITE_BLOCK_LINES : WRITE_LINES_IN_FLIGHT_MAX
+  const linesMax = call.wait === undefined ? WRITE_BLOCK_LINES : WRITE_LINES_IN_FLIGHT_MAX
   const blocks = new Blocks(mutations, linesMax)
   let line = 0
   try {
     for (let block = await blocks.take(); block.length > 0; block = await blocks.take()) {
-      const answers: WriteAnswer[] = []
+      const answers: A[] = []
       try {
         await retry(
           requests.timeoutMs,
-          (error) => mayRepeat(error, block.slice(answers.length)),
+          (error) => mayRepeat(error, unanswered(block, answers)),
           () => send(block, answers),
         )
       } finally {
         // Also before an error, so that the caller knows how far the write came.
-        for (const answer of answers) yield { ...answer, line: ++line }
+        for (const answer of answers) yield { ...answer, line: (line += linesOf(answer)) }
       }
     }
   } finally {
@@ -77,11 +77,19 @@ export async function* boundedWrites(
   }
 }
 
-function mayRepeat(error: unknown, unanswered: Line[]): boolean {
+function linesOf(answer: WriteAnswer | BlockAnswer): number {
+  return 'writes' in answer ? answer.writes : 1
+}
+
+function unanswered(block: Line[], answers: (WriteAnswer | BlockAnswer)[]): Line[] {
+  return block.slice(answers.reduce((sum, answer) => sum + linesOf(answer), 0))
+}
+
+function mayRepeat(error: unknown, lines: Line[]): boolean {
   if (wasNotAccepted(error) || hasCode(error, 'OVERLOADED')) return true
   const isAnswerLost =
     error instanceof ProxyError ? isGatewayError(error) : hasCode(error, 'DAEMON_FAILED')
-  return isAnswerLost && unanswered.every((line) => line.isIdempotent)
+  return isAnswerLost && lines.every((line) => line.isIdempotent)
 }
 
 /** Reads mutations ahead, up to one block. A line above WRITE_BLOCK_BYTES is a block of its own. */

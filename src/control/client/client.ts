@@ -32,8 +32,8 @@ import type { Answer } from './http.ts'
 import { KindsClient } from './data-types-client.ts'
 import { completenessOf, parseAnswer, Requests } from './requests.ts'
 import type { Call, ClientOptions, Found, Stream } from './requests.ts'
-import { streamWrites } from './streaming-writes.ts'
-import type { WriteAnswer, WritesOptions } from './streaming-writes.ts'
+import { answerOfLine, blockAnswerOfLine, streamWrites } from './streaming-writes.ts'
+import type { BlockAnswer, WriteAnswer, WriteCall, WritesOptions } from './streaming-writes.ts'
 import { bodyOfValues } from '../format/append.ts'
 import type { Appended } from '../format/append.ts'
 import { entryOfJson, listingLineOfJson } from '../format/entry-json.ts'
@@ -388,12 +388,27 @@ export class ControlClient extends DaemonClient {
     mutations: AsyncIterable<Operation> | Iterable<Operation>,
     options: WritesOptions = {},
   ): AsyncIterable<WriteAnswer> {
+    return this.#write(mutations, { ...options, decode: answerOfLine })
+  }
+
+  /** As `write`, but faster: a run of written mutations gets one answer, without tokens. */
+  writeBlocks(
+    mutations: AsyncIterable<Operation> | Iterable<Operation>,
+    options: Pick<WritesOptions, 'anySiblings'> = {},
+  ): AsyncIterable<BlockAnswer> {
+    return this.#write(mutations, { ...options, blocks: true, decode: blockAnswerOfLine })
+  }
+
+  #write<A extends WriteAnswer | BlockAnswer>(
+    mutations: AsyncIterable<Operation> | Iterable<Operation>,
+    call: WriteCall<A>,
+  ): AsyncIterable<A> {
     const timeoutMs =
-      options.wait === undefined ? this.#requests.timeoutMs : this.#requests.waitMs(options)
+      call.wait === undefined ? this.#requests.timeoutMs : this.#requests.waitMs(call)
     const { endpoint } = this.#requests
     return endpoint.isRemote
-      ? boundedWrites(this.#requests, timeoutMs, mutations, options)
-      : streamWrites(endpoint, timeoutMs, mutations, options)
+      ? boundedWrites(this.#requests, timeoutMs, mutations, call)
+      : streamWrites(endpoint, timeoutMs, mutations, call)
   }
 
   #keyCall(key: Uint8Array, options: GetOptions, all = false): Call {

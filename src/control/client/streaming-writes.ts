@@ -4,6 +4,7 @@ import type { Operation, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { errorOfJson, connectionError, bodyLines, send } from './http.ts'
 import type { Endpoint } from './http.ts'
+import type { WrittenRun } from '../format/block-answers.ts'
 import { NDJSON } from '../format/headers.ts'
 import { parseObject } from '../format/json.ts'
 import { CHUNK_BYTES } from '../format/limits.ts'
@@ -12,6 +13,9 @@ import { queryOf } from '../format/percent.ts'
 
 /** The result of one mutation. `line` counts the mutations from 1. */
 export type WriteAnswer = { line: number; written: Written } | { line: number; error: HearsayError }
+
+/** The result of a run of written mutations, or of a refused one. */
+export type BlockAnswer = WrittenRun | { line: number; error: HearsayError }
 
 export interface WritesOptions {
   /** Writes keys back as they were, with any number of concurrent values: `limits.siblings` does not apply. */
@@ -22,20 +26,27 @@ export interface WritesOptions {
   timeoutMs?: number
 }
 
-export function writePath({ anySiblings, wait, timeoutMs: timeout }: WritesOptions): string {
-  return `/v1/write${queryOf({ 'any-siblings': anySiblings, wait, timeout })}`
+/** What a bulk write asks for, and how its answers are read. */
+export interface WriteCall<A> extends WritesOptions {
+  blocks?: true
+  decode: (line: string) => A
 }
 
-export async function* streamWrites(
+export function writePath(call: WriteCall<unknown>): string {
+  const { anySiblings, wait, timeoutMs: timeout, blocks } = call
+  return `/v1/write${queryOf({ 'any-siblings': anySiblings, wait, timeout, blocks })}`
+}
+
+export async function* streamWrites<A>(
   endpoint: Endpoint,
   timeoutMs: number,
   mutations: AsyncIterable<Operation> | Iterable<Operation>,
-  options: WritesOptions,
-): AsyncGenerator<WriteAnswer> {
+  call: WriteCall<A>,
+): AsyncGenerator<A> {
   const headers = { 'content-type': NDJSON, 'transfer-encoding': 'chunked' }
   const { sent, answered } = send(endpoint, {
     method: 'POST',
-    path: writePath(options),
+    path: writePath(call),
     headers,
     timeoutMs,
     stream: true,
@@ -50,7 +61,7 @@ export async function* streamWrites(
       sourceError = error
       sent.destroy()
     })
-    for await (const text of bodyLines(answer)) yield answerOfLine(text)
+    for await (const text of bodyLines(answer)) yield call.decode(text)
     await sending
     if (sourceError !== undefined) throw sourceError
   } catch (error) {
@@ -68,6 +79,17 @@ export function answerOfLine(text: string): WriteAnswer {
   const line = object.line as number
   if (object.error !== undefined) return { line, error: errorOfJson(object.error) }
   return { line, written: object.written as Written }
+}
+
+/** Daemons up to 0.4.0 answer each line, which is a run of one. */
+export function blockAnswerOfLine(text: string): BlockAnswer {
+  const object = parseObject(text)
+  const line = object.line as number
+  if (object.error !== undefined) return { line, error: errorOfJson(object.error) }
+  if (object.written === undefined) return object as unknown as WrittenRun
+  const { dot, clockDoubt } = object.written as Written
+  const changed = dot === undefined ? 0 : 1
+  return { line, writes: 1, changed, ...(clockDoubt !== undefined && { clockDoubt }) }
 }
 
 /** Lines are collected until the next turn of the event loop, so that many small ones share a chunk and none waits long. */

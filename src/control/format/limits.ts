@@ -37,6 +37,12 @@ export const WRITE_LINES_IN_FLIGHT_MAX = 1024
 /** Bytes of the unanswered lines of one write request. One line is always accepted, whatever its size. */
 export const WRITE_BYTES_IN_FLIGHT_MAX = 4 * 1024 * 1024
 
+/** Lines that share a transaction in a write request with `blocks`. The last block in flight may exceed the two limits above. */
+export const TRANSACTION_LINES_MAX = 256
+
+/** Bytes of such lines. A longer line is a transaction of its own. */
+export const TRANSACTION_BYTES_MAX = 128 * 1024
+
 /** Unread answers of one write request, bytes: those of about 250,000 lines. */
 export const WRITE_BACKLOG_BYTES_MAX = 32 * 1024 * 1024
 

@@ -5,6 +5,8 @@
  * - Each line is a separate write. A refused line gets {"line":N,"error":{code,message}}, and the next lines continue.
  * - With `wait`, each line is answered when so many peers have it on disk. If too few have in time, its answer is TOO_FEW_PEERS,
  *   and it is still durable here.
+ * - With `blocks`, lines that arrive together share a transaction, and a run of written lines gets one answer
+ *   (`block-answers.ts`). Daemons up to 0.4.0 ignore the parameter, and answer each line.
  * - Many lines are in progress at once: the daemon commits them in groups, in the order of the lines.
  *   At most WRITE_LINES_IN_FLIGHT_MAX lines and WRITE_BYTES_IN_FLIGHT_MAX bytes wait for theirs.
  * - A chunked request is answered while it arrives. One with a Content-Length is answered once its
@@ -17,6 +19,7 @@
 import * as z from 'zod'
 import { flag } from '../../api/fields.ts'
 import { NDJSON, UNBUFFERED, VERSION_HEADER, mapHeaders } from '../format/headers.ts'
+import { badRequest } from '../format/json.ts'
 import type { App } from '../schemas/openapi.ts'
 import { WaitQuery } from '../schemas/parameters.ts'
 import { COMPLETENESS_HEADERS, lines, named } from '../schemas/responses.ts'
@@ -47,16 +50,25 @@ export function writeRoute(app: App, context: ControlContext): void {
               'write back keys as they were, with any number of concurrent values: limits.siblings does not apply',
             )
             .exactOptional(),
+          blocks: flag
+            .describe(
+              'faster: one answer without tokens for each run of written lines; not with wait',
+            )
+            .exactOptional(),
         }),
-        description: 'Request lines are Mutation objects, answer lines WriteAnswer objects.',
+        description:
+          'Request lines are Mutation objects, answer lines WriteAnswer objects; with `blocks` also WrittenRun objects.',
         response: lines(
           'one line for each mutation, in order',
-          named('WriteAnswer'),
+          (all) => z.union([all.WriteAnswer, all.WrittenRun]),
           COMPLETENESS_HEADERS,
         ),
       },
     },
     (request, reply) => {
+      const { 'any-siblings': anySiblings = false, blocks = false, ...waiting } = request.query
+      if (blocks && waiting.wait !== undefined)
+        throw badRequest('blocks and wait are both given; give one')
       const map = context.mapOf(request)
       const signal = context.streamSignal(reply)
       reply.hijack()
@@ -70,12 +82,12 @@ export function writeRoute(app: App, context: ControlContext): void {
       // A streaming client may wait for the headers before it sends its first line.
       if (!isBounded) reply.raw.flushHeaders()
       const { input } = context
-      const { 'any-siblings': anySiblings = false, ...waiting } = request.query
       new WriteSession({
         map,
         input,
         signal,
         anySiblings,
+        inBlocks: blocks,
         waiting,
         isBounded,
         memory: context.reservation(reply),

@@ -47,6 +47,7 @@ import {
   Whole,
   WriteAnswer,
   Written,
+  WrittenRun,
 } from './entries.ts'
 
 const Members = z.strictObject({
@@ -143,6 +144,7 @@ export const COMPONENTS = {
   Failure,
   Written,
   WriteAnswer,
+  WrittenRun,
   Appended,
   Mutation,
   Part,

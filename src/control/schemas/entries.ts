@@ -212,6 +212,15 @@ export const Written = WriteResult.extend({
     .exactOptional(),
 }) satisfies z.ZodType<WrittenType>
 
+export const WrittenRun = z.strictObject({
+  line: count.describe('the last line of the run'),
+  writes: count.describe('how many mutations the run has; all are on disk'),
+  changed: count.describe('how many of them changed anything'),
+  clockDoubt: text
+    .describe('after a write with an expiry: why the clock of this machine may be wrong')
+    .exactOptional(),
+})
+
 export const WriteAnswer = z.xor([
   z.strictObject({ line: count, written: Written }),
   z.strictObject({ line: count, error: ErrorBody }),

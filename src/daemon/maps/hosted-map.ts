@@ -1,5 +1,6 @@
 /** One map in a running daemon: its engine, store and transport, and what clients ask of it. */
 import type {
+  BlockWritten,
   Completeness,
   DaemonMap,
   EntryView,
@@ -42,6 +43,7 @@ import type { Views } from '../data/views.ts'
 import { ReadViews } from '../data/read-views.ts'
 import { Waits } from '../data/waits.ts'
 import { Watchers } from '../data/watchers.ts'
+import { writeBlock } from '../data/write-block.ts'
 import { writeAll } from '../data/writes.ts'
 import type { Cluster } from '../engine/cluster.ts'
 import { CoreDriver, stopping } from '../engine/core-driver.ts'
@@ -223,6 +225,12 @@ export class HostedMap implements DaemonMap {
     if (this.#host.isStopping()) return Promise.reject(stopping())
     const { limits } = this.#parts.options.settings
     return writeAll(this.driver, operations, limits, this.waits, stream)
+  }
+
+  writeBlock(operations: readonly Operation[], stream?: object): Promise<BlockWritten> {
+    if (this.#host.isStopping()) return Promise.reject(stopping())
+    const { limits } = this.#parts.options.settings
+    return writeBlock(this.driver, operations, limits, this.waits, stream)
   }
 
   async put(key: Uint8Array, value: Uint8Array, options: WriteOptions = {}): Promise<Written> {

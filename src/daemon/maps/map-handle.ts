@@ -3,6 +3,7 @@
  * its map up at each call, and never answers from one that was closed.
  */
 import type {
+  BlockWritten,
   Completeness,
   DaemonMap,
   EntryView,
@@ -43,6 +44,10 @@ export abstract class MapHandle implements DaemonMap {
 
   async write(operations: readonly Operation[], stream?: object): Promise<Written[]> {
     return this.held().write(operations, stream)
+  }
+
+  async writeBlock(operations: readonly Operation[], stream?: object): Promise<BlockWritten> {
+    return this.held().writeBlock(operations, stream)
   }
 
   async put(key: Uint8Array, value: Uint8Array, options?: WriteOptions): Promise<Written> {

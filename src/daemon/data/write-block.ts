@@ -1,0 +1,113 @@
+/**
+ * A block: independent writes that share a transaction, because a transaction and a version token
+ * for each would cost as much as the write itself.
+ *
+ * Each write ends as it would alone. A savepoint follows it, so a refused one is rolled back alone.
+ * One that reaches a limit of the transaction behind others is rolled back, and begins the next commit.
+ */
+import type { BlockWritten, Operation } from '../../api/daemon.ts'
+import {
+  NoRequestMemory,
+  Operations,
+  RefusedWrite,
+  runStep,
+  UNFINISHED,
+} from '../../core/data-types/index.ts'
+import type { LocalOperation, WriteTransaction } from '../../core/data-types/index.ts'
+import type { Dot } from '../../core/map/item.ts'
+import type { Refusal, WriteLimits } from '../../core/map/refusal.ts'
+import { HearsayError } from '../../errors.ts'
+import type { CoreDriver } from '../engine/core-driver.ts'
+import { nowOfProcess } from '../now.ts'
+import type { Waits } from './waits.ts'
+import { hasTtl, toCoreOperation } from './writes.ts'
+
+/** Implements `DaemonMap.writeBlock`. */
+export async function writeBlock(
+  driver: CoreDriver,
+  requested: readonly Operation[],
+  limits: WriteLimits,
+  waits: Waits,
+  stream?: object,
+): Promise<BlockWritten> {
+  const checked = requested.map(toCoreOrError)
+  const local = checked.filter((one): one is LocalOperation => !(one instanceof HearsayError))
+  const block = new Block(local, limits)
+  if (local.length > 0) {
+    const options = { ...new Operations(local).request(stream), isWhole: false }
+    await waits.tokens.inTurn(local, stream, () => driver.command((txn) => block.run(txn), options))
+  }
+  let next = 0
+  const outcomes = checked.map((one) => {
+    if (one instanceof HearsayError) return one
+    const outcome = block.outcomes[next++]!
+    return typeof outcome === 'boolean' ? outcome : driver.errorOf(outcome)
+  })
+  const expires = requested.some((one, at) => typeof outcomes[at] === 'boolean' && hasTtl(one))
+  const clockDoubt = expires ? driver.view.clockObjection(nowOfProcess()) : undefined
+  return { outcomes, ...(clockDoubt !== undefined && { clockDoubt }) }
+}
+
+function toCoreOrError(operation: Operation): LocalOperation | HearsayError {
+  try {
+    return toCoreOperation(operation)
+  } catch (error) {
+    if (error instanceof HearsayError) return error
+    throw error
+  }
+}
+
+class Block {
+  /** For each write that has ended: whether it has changed anything, or why it was refused. */
+  readonly outcomes: (boolean | Refusal)[] = []
+  readonly #all: readonly LocalOperation[]
+  readonly #limits: WriteLimits
+  /** The write that continues in the next commit, and its latest dot. */
+  #unfinished: { write: Operations; dots: Dot[] } | undefined
+
+  constructor(all: readonly LocalOperation[], limits: WriteLimits) {
+    this.#all = all
+    this.#limits = limits
+  }
+
+  /** Runs as many writes as one commit allows. The core calls it again when that is on disk. */
+  run(txn: WriteTransaction): typeof UNFINISHED | undefined {
+    for (let isFirst = true; this.outcomes.length < this.#all.length; isFirst = false) {
+      const outcome = this.#runNext(txn, isFirst)
+      if (outcome === UNFINISHED) return UNFINISHED
+      this.outcomes.push(outcome)
+      txn.step.allowSplit()
+    }
+    return undefined
+  }
+
+  #runNext(txn: WriteTransaction, isFirst: boolean): boolean | Refusal | typeof UNFINISHED {
+    const { write, dots } = this.#unfinished ?? {
+      write: new Operations([this.#all[this.outcomes.length]!]),
+      dots: [],
+    }
+    this.#unfinished = undefined
+    const refusal = write.refusal(this.#limits)
+    if (refusal !== undefined) return refusal
+    const mark = txn.mutations.length
+    try {
+      const isDone = runStep(() => write.run(txn), txn) !== UNFINISHED
+      if (!isDone && !isFirst) return postpone(txn)
+      txn.savepoint()
+      if (txn.mutations.length > mark) dots[0] = txn.mutations.at(-1)!.dot
+      if (isDone) return write.results({ dots, removed: [] })[0]!.dot !== undefined
+      this.#unfinished = { write, dots }
+      return UNFINISHED
+    } catch (error) {
+      if (!(error instanceof RefusedWrite)) throw error
+      if (error instanceof NoRequestMemory && !isFirst) return postpone(txn)
+      txn.rollBack()
+      return error.refusal
+    }
+  }
+}
+
+function postpone(txn: WriteTransaction): typeof UNFINISHED {
+  txn.rollBack()
+  return UNFINISHED
+}
