@@ -273,8 +273,13 @@ export interface ScanOptions extends KeyRange {
   limit: number
 }
 
+export type CountOptions = Omit<ScanOptions, 'limit'>
+
 /** The reads that a map and a view of it share. */
-export type MapReader = Pick<DaemonMap, 'get' | 'scan' | 'kinds' | 'completeness' | 'order'>
+export type MapReader = Pick<
+  DaemonMap,
+  'get' | 'scan' | 'quickCount' | 'kinds' | 'completeness' | 'order'
+>
 
 /**
  * The map as it was when the view was opened. Reads throw VIEW_ENDED after `close`, after two
@@ -337,6 +342,8 @@ export interface DaemonMap {
   readonly kinds: Kinds
   /** Visible keys in byte order, at most `limit` of them. */
   scan(options: ScanOptions): EntryView[]
+  /** How many keys `scan` has, without reading them. Undefined if the indexes cannot tell. A view lacks it. */
+  quickCount?(options: CountOptions): number | undefined
   /**
    * Changes of keys under `prefix` from now on, until `signal` aborts. They have the order of the writes. A slow reader
    * gets several changes of a key as one, in the place of the latest. A reader that is too far behind ends with WATCH_OVERFLOW, and must read

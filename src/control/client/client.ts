@@ -278,7 +278,7 @@ export class ControlClient extends DaemonClient {
     return this.#list(options, false)
   }
 
-  /** How many keys and folders `list` would give. The daemon reads each of them. */
+  /** How many keys and folders `list` would give. With a filter or a delimiter, the daemon reads each of them. */
   async count(
     options: Partial<FolderOptions> = {},
   ): Promise<ListingSummary & { completeness: Completeness }> {

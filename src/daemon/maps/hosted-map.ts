@@ -2,6 +2,7 @@
 import type {
   BlockWritten,
   Completeness,
+  CountOptions,
   DaemonMap,
   EntryView,
   HeldMap,
@@ -249,6 +250,10 @@ export class HostedMap implements DaemonMap {
 
   scan(options: ScanOptions): EntryView[] {
     return [...this.#host.views.scan(this.driver.read(), options, Date.now())]
+  }
+
+  quickCount(options: CountOptions): number | undefined {
+    return this.#host.views.count(this.driver.read(), options, Date.now())
   }
 
   watch(

@@ -5,6 +5,7 @@
 import type {
   BlockWritten,
   Completeness,
+  CountOptions,
   DaemonMap,
   EntryView,
   HeldRemovals,
@@ -64,6 +65,10 @@ export abstract class MapHandle implements DaemonMap {
 
   scan(options: ScanOptions): EntryView[] {
     return this.held().scan(options)
+  }
+
+  quickCount(options: CountOptions): number | undefined {
+    return this.held().quickCount?.(options)
   }
 
   watch(

@@ -1,7 +1,13 @@
 /** What a replica counts without reading must be what a reader finds. */
 import { PART_TAGS } from '../../../src/api/data-types.ts'
 import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
-import { entriesOf, kindOf, sizeOfKey, viewOf } from '../../../src/core/data-types/index.ts'
+import {
+  countKeys,
+  entriesOf,
+  kindOf,
+  sizeOfKey,
+  viewOf,
+} from '../../../src/core/data-types/index.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'
 import { CheckFailure } from '../../support/checks/check-failure.ts'
 
@@ -13,6 +19,11 @@ export function checkCounts(replica: Replica, keys: Iterable<string>, wall: numb
   }
   const visible = [...keys].filter((key) => kindOf(view, key, wall) !== undefined)
   same('DBSIZE', replica.keyCounts.visible(0, wall), visible.length)
+  for (const from of ['', ...visible.slice(0, 2)]) {
+    const { length } = visible.filter((key) => key >= from)
+    const counted = countKeys(replica, { prefix: '', from, before: '\u0100' }, wall)
+    same(`the keys from ${from}`, counted ?? length, length)
+  }
   for (const key of visible) {
     for (const tag of PART_TAGS) {
       const { length } = [...entriesOf(view, key, tag, wall)]

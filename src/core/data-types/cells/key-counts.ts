@@ -11,9 +11,12 @@ import type { Item } from '../../map/item.ts'
 import { RangeIndex } from '../../map/range-index.ts'
 import { isCell, isOfKinds, keyOfCell } from './cells.ts'
 import { DATABASE_COUNT, databaseOf } from './databases.ts'
+import { KeyRanks } from './key-ranks.ts'
 
 /** The average TTL is exact up to this many keys. Above, it is that of so many, evenly spread. */
 const SAMPLES_MAX = 100
+/** Expired keys that a count of a range may look at. That takes some milliseconds. */
+const ENDED_MAX = 50_000
 /** The index that stands for keys that begin like a cell, which no Redis client sees. */
 const RESERVED = DATABASE_COUNT
 
@@ -36,6 +39,7 @@ function placeOf(key: string): number {
 export class KeyCounts {
   /** Keys whose end may have changed in this commit. */
   readonly touched = new Set<string>()
+  readonly ranks = new KeyRanks()
   readonly #heldInAll: () => number
   readonly #generationOf: (item: Item) => End | undefined
   /** How many keys with held items each database has, except database 0. */
@@ -99,6 +103,24 @@ export class KeyCounts {
         ? this.#held.reduce((rest, keys) => rest - keys, this.#heldInAll())
         : this.#held[database]!
     return held - this.#ended(database, wallMs)
+  }
+
+  /** How many held keys have ended. Ends are not ordered by key, so a range costs O(ended): undefined above `ENDED_MAX`. */
+  ended(
+    database: number,
+    wallMs: number,
+    range?: { from: string; before: string },
+  ): number | undefined {
+    const all = this.#ended(database, wallMs)
+    if (range === undefined || all === 0) return all
+    if (all > ENDED_MAX) return undefined
+    const ends = this.#ends[database]!.from()
+    let found = 0
+    for (let left = all; left > 0; left--) {
+      const { key } = ends.take()!
+      if (key >= range.from && key < range.before) found++
+    }
+    return found
   }
 
   /** How many visible keys have a TTL. */

@@ -20,9 +20,9 @@ import {
   viewOf,
 } from '../read/reading.ts'
 
-const CELLS = cellPrefix('').slice(0, 2)
+export const CELLS = cellPrefix('').slice(0, 2)
 /** Sorts after every cell. */
-const AFTER_CELLS = '\x01'
+export const AFTER_CELLS = '\x01'
 /** Sorts after every key of another database. */
 const AFTER_DATABASES = `${CELLS}\0e`
 

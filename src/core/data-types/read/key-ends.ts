@@ -20,6 +20,8 @@ export function completeIndexes(replica: Replica, wallMs: number, checkMemory?: 
   for (const key of keyCounts.touched) {
     const strings = replica.findSiblings(key)
     keyCounts.setEnd(key, endOf(replica, key, strings, wallMs), strings)
+    const hasString = strings.length > 0 && !replica.hasOnlyTombstones(key)
+    keyCounts.ranks.update(key, strings, hasString || replica.cellCounts.of(key) !== undefined)
     if (++count % LOAD_STEP_ITEMS === 0) checkMemory?.()
   }
   keyCounts.touched.clear()

@@ -1,0 +1,51 @@
+/** How many keys a listing has, from the indexes: the held keys of its range, minus those that have ended. */
+import type { Replica } from '../../map/replica.ts'
+import { DATABASE_COUNT, DATABASES, databaseOf, prefixOf } from '../cells/databases.ts'
+import { AFTER_CELLS, CELLS, keysIn } from '../cells/user-keys.ts'
+import type { KeyInterval } from '../cells/user-keys.ts'
+
+/** Sorts after every byte. */
+const END = '\u0100'
+
+/** Undefined if the indexes cannot tell, so that the keys must be read. */
+export function countKeys(
+  replica: Replica,
+  range: KeyInterval,
+  wallMs: number,
+): number | undefined {
+  const { prefix } = range
+  const from = greater(range.from, prefix)
+  const before = lesser(range.before, prefix + END)
+  if (from >= before) return 0
+  const { keyCounts } = replica
+  if (keyCounts.ranks.hasUnknown) return undefined
+  const database = databaseOf(prefix)
+  if (prefix.startsWith(DATABASES) && !(database > 0 && database < DATABASE_COUNT)) return undefined
+  // Old releases allowed keys that begin like a cell. The indexes do not tell them from cells.
+  if (database === 0 && !keysIn(replica, { prefix: CELLS, from, before }, false).next().done)
+    return undefined
+  const isWhole = from === prefixOf(database) && before === from + END
+  const ended = keyCounts.ended(database, wallMs, isWhole ? undefined : { from, before })
+  if (ended === undefined) return undefined
+  const held =
+    database === 0
+      ? heldIn(replica, from, lesser(before, CELLS)) +
+        heldIn(replica, greater(from, AFTER_CELLS), before)
+      : heldIn(replica, from, before)
+  return held - ended
+}
+
+/** The range must not include the names of cells. */
+function heldIn(replica: Replica, from: string, before: string): number {
+  const rank = (name: string): number =>
+    replica.rankOfName(name) + replica.keyCounts.ranks.correctionBefore(name)
+  return from < before ? rank(before) - rank(from) : 0
+}
+
+function lesser(a: string, b: string): string {
+  return a < b ? a : b
+}
+
+function greater(a: string, b: string): string {
+  return a > b ? a : b
+}
