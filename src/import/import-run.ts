@@ -168,7 +168,10 @@ export class Import {
       if (key.continued !== true || firstLine === 0) firstLine = line
       // A push that is repeated adds its element twice. So a list resumes at its first line, which empties it.
       const isPush = key.operations?.some(({ op }) => op === 'rpush') === true
-      yield* this.#keyMutations(isPush ? firstLine : line, key)
+      const hasSiblings = key.operations === undefined && key.siblings.length > 1
+      const token = hasSiblings ? await this.#tokenBefore(key.key) : undefined
+      // `yield*` would add promises for each mutation.
+      for (const one of this.#keyMutations(isPush ? firstLine : line, key, token)) yield one
     }
   }
 
@@ -183,10 +186,11 @@ export class Import {
     }
   }
 
-  async *#keyMutations(
+  *#keyMutations(
     line: number,
     { key, siblings, operations, continued }: ImportedKey,
-  ): AsyncGenerator<Operation> {
+    token: string | undefined,
+  ): Generator<Operation> {
     if (operations !== undefined) {
       for (const [i, operation] of operations.entries()) {
         if (this.#failure !== undefined) return
@@ -196,7 +200,6 @@ export class Import {
       }
       return
     }
-    const token = siblings.length > 1 ? await this.#tokenBefore(key) : undefined
     for (const [i, { value, expiresAt, fixed }] of siblings.toReversed().entries()) {
       if (this.#failure !== undefined) return
       this.#inFlight.set(++this.#sent, { line, key, lastOfKey: i === siblings.length - 1 })

@@ -92,7 +92,8 @@ export async function loadFiles(
     for (const key of snapshot === undefined ? [] : keysOfSnapshot(snapshot)) {
       if (++position % KEYS_PER_TURN === 0) await setImmediate()
       const database = named.has(key.name) ? undefined : replay.databaseOf(key.database)
-      if (database !== undefined) yield* converter.convert({ ...key, database }, position)
+      if (database === undefined) continue
+      for (const one of converter.convert({ ...key, database }, position)) yield one
     }
     for (const { key } of replay.keys()) yield* converter.convert(key, ++position)
   }
