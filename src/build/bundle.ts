@@ -13,11 +13,16 @@
  * What is imported dynamically stays in separate files, and is loaded when it is needed. Machine code cannot be bundled:
  * classic-level, crc32 and Lua come from `node_modules`. Programs that use hearsay as a library load `dist/src` and their own
  * packages.
+ *
+ * `hearsay` is one file with the commands for keys (`cli/key-program.ts`), because each chunk takes a millisecond or two
+ * to load. Its other commands share their chunks with the daemon.
  */
 import { readdir, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { build } from 'esbuild'
+import type { BuildOptions } from 'esbuild'
 import { HELP_DIR } from '../cli/topics/index.ts'
+import { externalDynamicImports, requiredBuiltins, withoutSideEffects } from './bundle-plugins.ts'
 import { writeHelpTopics } from './help-topics.ts'
 import { bundlePage } from './page.ts'
 import { removeStale } from './stale.ts'
@@ -27,21 +32,15 @@ import { UNBUNDLED } from './unbundled.ts'
 const DIST = path.resolve(import.meta.dirname, '../..')
 const OUT = path.join(DIST, 'program')
 /** `store/level-salvage.ts` starts the last one, so it must be beside its starter in both forms. */
-const PROGRAMS = ['cli/hearsayd', 'cli/hearsay', 'store/level-trial']
+const PROGRAMS = ['cli/hearsayd', 'store/level-trial']
 
 /** Packages in CommonJS load Node's modules with `require`, which does not exist in an ES module. */
 const REQUIRE =
   "import { createRequire as __createRequire } from 'node:module'; const require = __createRequire(import.meta.url);"
 
-removeStale(path.dirname(DIST), DIST)
-const { metafile } = await build({
-  entryPoints: PROGRAMS.map((name) => ({
-    in: path.join(DIST, 'src', `${name}.js`),
-    out: path.basename(name),
-  })),
+const OPTIONS = {
   outdir: OUT,
   bundle: true,
-  splitting: true,
   format: 'esm',
   platform: 'node',
   target: 'node20.19',
@@ -56,11 +55,38 @@ const { metafile } = await build({
   sourcesContent: false,
   logLevel: 'warning',
   metafile: true,
+} satisfies BuildOptions
+
+/** Returns the files that it has written. */
+async function bundle(
+  entries: string[],
+  options: Pick<BuildOptions, 'splitting' | 'plugins'>,
+): Promise<string[]> {
+  const entryPoints = entries.map((file) => ({ in: file, out: path.basename(file, '.js') }))
+  const { metafile } = await build({ ...OPTIONS, ...options, entryPoints })
+  return Object.keys(metafile.outputs).map((file) => path.resolve(file))
+}
+
+const compiled = (name: string): string => path.join(DIST, 'src', `${name}.js`)
+
+removeStale(path.dirname(DIST), DIST)
+const lazy = new Set<string>()
+const ofCommand = await bundle([compiled('cli/hearsay')], {
+  plugins: [
+    requiredBuiltins(/^node:/),
+    externalDynamicImports(lazy),
+    withoutSideEffects(path.join(DIST, 'src', 'core')),
+  ],
+})
+const shared = await bundle([...PROGRAMS.map(compiled), ...[...lazy].sort()], {
+  splitting: true,
+  // Each module that is loaded like this is a chunk.
+  plugins: [requiredBuiltins(/^node:http$/)],
 })
 
 // The name of a file depends on its content, so files of an earlier build must be removed. They are removed last, and
 // unchanged files stay: a daemon that runs from this directory still finds what it has not loaded yet.
-const written = new Set(Object.keys(metafile.outputs).map((file) => path.resolve(file)))
+const written = new Set([...ofCommand, ...shared])
 for (const name of await readdir(OUT)) {
   const file = path.join(OUT, name)
   if (!written.has(file)) await rm(file)

@@ -1,7 +1,6 @@
 /** All commands of `hearsay`, as the help lists them. They are in `commands/`. */
-import { Command } from 'commander'
+import type { Command } from 'commander'
 
-import { VERSION } from '../version.ts'
 import { allowCommand } from './commands/allow.ts'
 import { appendCommand } from './commands/append.ts'
 import { backupCommand } from './commands/backup.ts'
@@ -45,7 +44,10 @@ import { topCommand } from './commands/top.ts'
 import { verifyCommand } from './commands/verify.ts'
 import { watchCommand } from './commands/watch.ts'
 import { webCommand } from './commands/web.ts'
-import { explainWrongUsage, warnOfRepeatedOptions } from './usage.ts'
+import { execute } from './execute.ts'
+import { addCommand, rootCommand } from './root-command.ts'
+import { topicText } from './topics/index.ts'
+import { explainWrongUsage } from './usage.ts'
 
 const COMMANDS: Record<string, (() => Command)[]> = {
   'Commands:': [
@@ -94,26 +96,14 @@ const COMMANDS: Record<string, (() => Command)[]> = {
   'Other:': [networkKeyCommand, completionCommand, helpCommand],
 }
 
+export function runProgram(args: readonly string[]): Promise<number> {
+  return execute(program(), args)
+}
+
 export function program(): Command {
-  const hearsay = new Command('hearsay')
-    .description(
-      'Reads and writes a leaderless, eventually consistent key-value map, through the hearsayd on this machine or at a URL.',
-    )
-    .version(VERSION, '-v, --version', 'print the version')
-    .helpOption('-h, --help', 'explain, with examples')
-    .helpCommand(false)
-    .option('--data <dir>', 'use the daemon with this data directory (or HEARSAY_DATA)')
-    .option('--socket <path>', 'use the daemon at this socket (or HEARSAY_SOCKET)')
-    .option('--url <url>', 'use the daemon at this HTTP port (or HEARSAY_URL)')
-    .option('--token-file <file>', 'the token for --url (or HEARSAY_TOKEN_FILE)')
-    .option('--ca-file <file>', 'the CA to trust for --url (or HEARSAY_CA_FILE)')
-    .option('--plain-http', 'allow an http:// URL of another machine')
-    .option('--map <name>', 'use this map instead of default (or HEARSAY_MAP)')
-    .option('--json', 'write JSON, for programs')
-    .configureHelp({ showGlobalOptions: true, subcommandTerm: shortUsage })
-    .addHelpText(
-      'after',
-      `
+  const hearsay = rootCommand().addHelpText(
+    'after',
+    `
 Keys and values are bytes, typed and shown as text unless --hex or --base64 says
 otherwise. A key that is no plain text is shown in quotes, $'job\\n', and can be
 typed like that.
@@ -129,27 +119,11 @@ Examples:
   hearsay watch services/
   hearsay status
   hearsay --data /tmp/second status`,
-    )
+  )
   for (const [heading, makes] of Object.entries(COMMANDS)) {
     hearsay.commandsGroup(heading)
-    for (const make of makes) {
-      const command = make().copyInheritedSettings(hearsay)
-      for (const part of command.commands) part.copyInheritedSettings(command)
-      hearsay.addCommand(command, { hidden: make === olderForgetCommand })
-    }
+    for (const make of makes) addCommand(hearsay, make(), { hidden: make === olderForgetCommand })
   }
-  explainWrongUsage(hearsay)
-  hearsay.commands.forEach(warnOfRepeatedOptions)
+  explainWrongUsage(hearsay, (name) => topicText(name) !== undefined)
   return hearsay
-}
-
-/** The name and the arguments of a command, without options and aliases, so that most fit on one line. */
-function shortUsage(command: Command): string {
-  // The command after `--` would widen the whole column.
-  const own = command.registeredArguments.filter((argument) => argument.name() !== 'command')
-  const names = own.map((argument) => {
-    const name = `${argument.name()}${argument.variadic ? '...' : ''}`
-    return argument.required ? `<${name}>` : `[${name}]`
-  })
-  return [command.name(), ...names].join(' ')
 }

@@ -1,37 +1,14 @@
-/** Runs one command of `hearsay`, and says why it was refused. */
-import { CommanderError } from 'commander'
-
-import { HearsayError } from '../errors.ts'
-import { EXIT, exitCodeOf, refusalText } from './exit.ts'
-import { rejectFlagsAsValues } from './options/flag-values.ts'
-import { say } from './output/output.ts'
-import { program } from './program.ts'
+/** Runs one command of `hearsay`. */
+import { execute } from './execute.ts'
+import { keyProgram } from './key-program.ts'
 
 /**
  * @param args as typed after `hearsay`
  * @returns the exit code
  */
 export async function run(args: readonly string[]): Promise<number> {
-  const hearsay = program()
-  try {
-    rejectFlagsAsValues(hearsay, args)
-    await hearsay.parseAsync(args, { from: 'user' })
-    return Number(process.exitCode ?? EXIT.done)
-  } catch (error) {
-    report(error, hearsay.opts<{ json?: boolean }>().json === true)
-    return exitCodeOf(error)
-  }
-}
-
-function report(error: unknown, json: boolean): void {
-  // Commander has printed the message already.
-  if (error instanceof CommanderError) return
-  if (!(error instanceof HearsayError)) {
-    say(
-      `a bug in hearsay: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`,
-    )
-  } else if (json) {
-    const { code, message } = error
-    process.stderr.write(`${JSON.stringify({ error: { code, message } })}\n`)
-  } else say(refusalText(error))
+  const hearsay = keyProgram(args)
+  if (hearsay !== undefined) return execute(hearsay, args)
+  // Bundled, it has its own error classes, so it must report its errors itself.
+  return (await import('./program.ts')).runProgram(args)
 }

@@ -2,7 +2,6 @@
 import type { Command, CommanderError } from 'commander'
 
 import { say } from './output/output.ts'
-import { topicText } from './topics/index.ts'
 
 const STOPPING =
   'Ctrl-C stops a daemon that runs on a terminal, and "systemctl stop hearsayd" one of the system'
@@ -24,8 +23,12 @@ const ELSEWHERE = new Map([
   ['version', '"hearsay --version" prints it'],
 ])
 
+/** Whether `hearsay help` explains a word. */
+type IsTopic = (name: string) => boolean
+type Hint = (command: Command, message: string, isTopic?: IsTopic) => string | undefined
+
 /** Hints for a wrong command line, by the error codes of the parser. */
-const HINTS: Record<string, (command: Command, message: string) => string | undefined> = {
+const HINTS: Record<string, Hint> = {
   'commander.excessArguments': (command) =>
     command.name() === 'put' ? 'a value with spaces needs quotes around it' : undefined,
   'commander.missingArgument': (command, message) => {
@@ -42,9 +45,9 @@ const HINTS: Record<string, (command: Command, message: string) => string | unde
       ? `write text that begins with a dash after --: ${command.name()} -- …`
       : undefined
   },
-  'commander.unknownCommand': (_command, message) => {
+  'commander.unknownCommand': (_command, message, isTopic) => {
     const name = /'(.*?)'/.exec(message)?.[1] ?? ''
-    const explained = topicText(name) !== undefined
+    const explained = isTopic?.(name) === true
     return (
       ELSEWHERE.get(name) ?? (explained ? `"hearsay help ${name}" explains ${name}` : undefined)
     )
@@ -52,13 +55,13 @@ const HINTS: Record<string, (command: Command, message: string) => string | unde
 }
 
 /** Makes `command` and its subcommands explain every wrong command line. */
-export function explainWrongUsage(command: Command): void {
+export function explainWrongUsage(command: Command, isTopic?: IsTopic): void {
   command.configureOutput({ outputError: () => undefined }).exitOverride((error) => {
     // Exit code 0 is for --help. A command without its subcommand prints its help too.
-    if (error.exitCode !== 0 && error.code !== 'commander.help') explain(command, error)
+    if (error.exitCode !== 0 && error.code !== 'commander.help') explain(command, error, isTopic)
     throw error
   })
-  command.commands.forEach(explainWrongUsage)
+  for (const part of command.commands) explainWrongUsage(part, isTopic)
 }
 
 /** Warns of an option that is given twice, because only the last value counts. It is no error: a script may override on purpose. */
@@ -75,8 +78,8 @@ export function warnOfRepeatedOptions(command: Command): void {
   command.commands.forEach(warnOfRepeatedOptions)
 }
 
-function explain(command: Command, { code, message }: CommanderError): void {
-  const hint = HINTS[code]?.(command, message)
+function explain(command: Command, { code, message }: CommanderError, isTopic?: IsTopic): void {
+  const hint = HINTS[code]?.(command, message, isTopic)
   const lines = [
     // A hint is better than the parser's proposal of a name with similar letters.
     (hint === undefined ? message : message.replace(/\n\(Did you mean .*/, ''))

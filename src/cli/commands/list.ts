@@ -3,8 +3,8 @@ import { Command, Option } from 'commander'
 import { bytesField } from '../../control/format/json.ts'
 import { partJson } from '../../control/format/parts.ts'
 import { COLLECTIONS } from '../../api/data-types.ts'
-import { fromBinary } from '../../core/dots/bytes.ts'
 import { HearsayError } from '../../errors.ts'
+import { bytesOfLatin1 } from '../../latin1.ts'
 import { DATABASE_COUNT, prefixOf } from '../../core/data-types/cells/databases.ts'
 import type {
   ControlClient,
@@ -188,7 +188,7 @@ function databaseOf(text = '0'): Uint8Array {
     const message = `--database: expected a number from 0 to ${DATABASE_COUNT - 1}, got ${JSON.stringify(text)}`
     throw new HearsayError('BAD_ARGUMENT', message)
   }
-  return fromBinary(prefixOf(Number(text)))
+  return bytesOfLatin1(prefixOf(Number(text)))
 }
 
 /** A listed key in the JSON of the HTTP API. */

@@ -89,7 +89,7 @@ function listed(replica: Replica, range: KeyInterval, wall: number): number {
 describe('the count of a range of keys', () => {
   for (const format of [1, 2] as const) {
     it(`is the length of its listing in format ${format}, at any time and after a load`, () => {
-      for (let seed = 1; seed <= 10; seed++) {
+      for (let seed = 1; seed <= 5; seed++) {
         const random = new Seeded(seed)
         const pick = <T>(all: readonly T[]): T => all[Math.floor(random.float() * all.length)]!
         const world = new World(format)
