@@ -75,7 +75,7 @@ describeEachMap('writes in blocks', (served) => {
     const property = fc.asyncProperty(writes, async (all) => {
       const [alone, together] = [`alone${++run}/`, `together${run}/`]
       const under = (prefix: string) =>
-        all.map(([key, one]) => ({ ...one, key: utf8(prefix + key) }) as Operation)
+        all.map(([key, one]) => ({ ...one, key: utf8(prefix + key) }))
       const answers = await collect(client().write(under(alone)))
       assert.deepEqual(await summary(client().writeBlocks(under(together))), {
         lines: all.length,
