@@ -3,7 +3,9 @@
  * its map up at each call, and never answers from one that was closed.
  */
 import type {
+  BlockWritten,
   Completeness,
+  CountOptions,
   DaemonMap,
   EntryView,
   HeldRemovals,
@@ -45,6 +47,10 @@ export abstract class MapHandle implements DaemonMap {
     return this.held().write(operations, stream)
   }
 
+  async writeBlock(operations: readonly Operation[], stream?: object): Promise<BlockWritten> {
+    return this.held().writeBlock(operations, stream)
+  }
+
   async put(key: Uint8Array, value: Uint8Array, options?: WriteOptions): Promise<Written> {
     return this.held().put(key, value, options)
   }
@@ -59,6 +65,10 @@ export abstract class MapHandle implements DaemonMap {
 
   scan(options: ScanOptions): EntryView[] {
     return this.held().scan(options)
+  }
+
+  quickCount(options: CountOptions): number | undefined {
+    return this.held().quickCount?.(options)
   }
 
   watch(
