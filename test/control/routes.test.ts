@@ -12,8 +12,8 @@ import type { ReplaceTyped } from '../support/replacements.ts'
 const [key, name] = [utf8('k'), utf8('f')]
 const expiresAt = Date.UTC(2100, 0)
 const HASH: Operation[] = [
-  { op: 'hset', key, field: name, value: utf8('new') },
-  { op: 'hset', key, field: name, value: utf8('old'), beside: true },
+  { op: 'hset', key, field: name, value: utf8('old') },
+  { op: 'hset', key, field: name, value: utf8('new'), beside: true },
   { op: 'expire', key, expiresAt },
 ]
 const SET: Operation[] = [{ op: 'sadd', key, member: name }]

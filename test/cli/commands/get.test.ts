@@ -114,7 +114,7 @@ describeEachMap('reading one key', (served) => {
   })
 
   it('hget says that a field has concurrent values', async () => {
-    await holds(cities('Bern', 'Oslo'))
+    await holds(cities('Oslo', 'Bern'))
     await shows('hget k city', {
       out: 'Bern',
       err: said('2 concurrent values; this is the latest; "get --all" shows all'),
