@@ -162,13 +162,10 @@ export function completenessOf(answer: Answer): Completeness {
   const text = answer.header(header.COMPLETENESS_HEADER)
   const completeness = header.completenessOfHeader(text)
   if (completeness !== undefined) return completeness
-  if (answer.status === 404) {
-    const message = 'the daemon has no such route; if its URL ends in /v1, leave that out'
-    throw new HearsayError('DAEMON_FAILED', message)
-  }
+  const hint = answer.status === 404 ? ' If its URL ends in /v1, leave that out' : ''
   throw new HearsayError(
     'DAEMON_FAILED',
-    `the daemon's answer does not say how complete it is (${header.COMPLETENESS_HEADER}: ${text}); are client and daemon of the same version?`,
+    `the daemon's answer does not say how complete it is (${header.COMPLETENESS_HEADER}: ${text}); are client and daemon of the same version?${hint}`,
   )
 }
 
