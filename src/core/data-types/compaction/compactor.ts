@@ -5,6 +5,8 @@
  * items with counts are scanned about once an hour, and soon after startup. When another daemon
  * extends a key's TTL, that key is checked soon, because its fields and members may expire within
  * seconds. Scans are jittered, so that daemons do not all make the same writes at once.
+ *
+ * Rules: docs/internals/data-types.md#the-rules
  */
 import { cellName, isCell, keyOfCell, parseCell, sumByTag } from '../cells/cells.ts'
 import type { Command } from '../write/transaction.ts'
