@@ -217,7 +217,8 @@ export class PowerLoss {
     const [from, to] = this.#paths(call)
     const [directory, name] = this.#place(from!)
     const [target, newName] = this.#place(to!)
-    assert.equal(directory, target, `a name moved to another directory: ${call.text}`)
+    // `assert.equal` would diff two trees of file contents byte by byte, in quadratic memory.
+    assert.ok(directory === target, `a name moved to another directory: ${call.text}`)
     const node = directory.now.get(name)
     assert.ok(node !== undefined, call.text)
     this.#rename(directory, call, (names) => {
