@@ -47,3 +47,10 @@ Mocha.Runnable.prototype.run = function (done) {
     done(error)
   })
 }
+
+// Mocha knows which file a crashed worker was running, but its reporter omits that.
+const uncaught = Reflect.get(Mocha.Runner.prototype, '_uncaught') as (error: unknown) => void
+Reflect.set(Mocha.Runner.prototype, '_uncaught', function (this: unknown, error: unknown) {
+  const isCrash = error instanceof Error && 'file' in error
+  uncaught.call(this, isCrash ? new Error(`in ${String(error.file)}: ${error.message}`) : error)
+})
