@@ -1,5 +1,6 @@
 /** Gossip streams over libp2p, peers that break the protocol, and what a transport leaves behind. */
 import assert from 'node:assert/strict'
+import { setImmediate } from 'node:timers/promises'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import type { Stream } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
@@ -12,6 +13,7 @@ import type { FleetPeer } from '../net/libp2p-fixture.ts'
 import { keyThat } from '../net/libp2p-support.ts'
 import { notingLog, SECRET, until } from '../contract/libp2p-world.ts'
 import { isUp, pattern, startNoting } from '../contract/transport.ts'
+import { liveBytes } from '../support/live-memory.ts'
 
 function isGossip({ protocol }: Stream): boolean {
   return protocol.startsWith('/meshsub/')
@@ -190,23 +192,21 @@ describe('libp2p transport', () => {
       back.pause()
       await until('the link', () => isUp(a, raw.self))
       const message = pattern(1024 * 1024)
-      const before = process.memoryUsage().rss
+      const offered = (8 * SEND_QUEUE_BYTES_MAX) / message.byteLength
+      const before = liveBytes()
       let taken = 0
-      let refused = 0
-      await until('the end of the link', () => {
-        for (let i = 0; i < 10; i++) {
-          // Each payload is a separate copy. Only then would the test notice that they are kept.
-          if (a.transport.send(raw.self, 'bulk', message.slice())) taken++
-          else refused++
-        }
-        return !isUp(a, raw.self)
-      })
-      assert.match(a.reasons[0] ?? '', /took nothing for 1 seconds/)
-      assert.ok(refused > 0, 'everything was taken')
+      for (let i = 0; i < offered; i++) {
+        // Each payload is a separate copy. Only then would the test notice that they are kept.
+        if (a.transport.send(raw.self, 'bulk', message.slice())) taken++
+        await setImmediate()
+      }
+      const refused = offered - taken
       // The window of the stream and the buffers of the kernel hold some more.
       assert.ok(taken * message.byteLength <= SEND_QUEUE_BYTES_MAX + 16 * 1024 * 1024, `${taken}`)
-      const grown = process.memoryUsage().rss - before
-      assert.ok(grown < 4 * SEND_QUEUE_BYTES_MAX, `memory grew by ${grown} bytes`)
+      const grown = liveBytes() - before
+      assert.ok(grown < 3 * SEND_QUEUE_BYTES_MAX, `memory grew by ${grown} bytes`)
+      await until('the end of the link', () => !isUp(a, raw.self))
+      assert.match(a.reasons[0] ?? '', /took nothing for 1 seconds/)
       // Every message is counted once: as refused, as lost with the connection, or as sent.
       const { messagesDropped, messagesSent } = a.transport.counters()
       assert.ok(messagesDropped >= refused)

@@ -1,8 +1,6 @@
 /** When `hearsay top` asks the daemon, and what it shows meanwhile. */
 import assert from 'node:assert/strict'
 import { stripVTControlCharacters } from 'node:util'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 
 import { run } from '../../../src/cli/run.ts'
 import { ControlClient } from '../../../src/control/client/client.ts'
@@ -13,6 +11,7 @@ import { PretendedProcess } from '../../support/pretended-process.ts'
 import { useReplacements } from '../../support/replacements.ts'
 import { useStoppedTime } from '../../support/stopped-time.ts'
 import { status } from '../../support/status-fixture.ts'
+import { collectGarbage } from '../../support/live-memory.ts'
 
 describe('the command top', () => {
   const replace = useReplacements()
@@ -113,8 +112,7 @@ describe('the command top', () => {
         return Promise.resolve(fresh)
       }
       await pass(20_000)
-      setFlagsFromString('--expose-gc')
-      runInNewContext('gc()')
+      collectGarbage()
       const kept = answers.filter((one) => one.deref() !== undefined).length
       assert.ok(kept < 10, `${kept} of ${answers.length} answers are kept`)
     }))

@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
-import { setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
 import * as fc from 'fast-check'
 import { toBinary, toHex } from '../../../src/core/dots/bytes.ts'
 import type { ActorId } from '../../../src/core/dots/bytes.ts'
@@ -9,6 +7,7 @@ import { bucketOf, BUCKETS, Context } from '../../../src/core/dots/context.ts'
 import type { ContextView } from '../../../src/core/dots/context.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
+import { liveBytes } from '../../support/live-memory.ts'
 
 /** Any good hash will do. A daemon's hash has a key. */
 const hash = (bytes: Uint8Array): Uint8Array => createHash('md5').update(bytes).digest()
@@ -314,7 +313,7 @@ describe('the causal context', () => {
     const count = 1_000_000
     // Only the memory matters here. Expensive hashes would take most of the time.
     const context = new Context((bytes) => bytes.slice(0, 16))
-    const before = memoryBytes()
+    const before = liveBytes()
     const id = new DataView(new ArrayBuffer(16))
     for (let n = 0; n < count; n++) {
       // Actors of a thousand peers: the first half of the id is the peer's, the second half belongs to the run.
@@ -322,18 +321,8 @@ describe('the causal context', () => {
       id.setUint32(8, Math.imul(n, 0x85ebca6b) >>> 0)
       context.add(toBinary(new Uint8Array(id.buffer)), [1, n + 1])
     }
-    const perActor = (memoryBytes() - before) / count
+    const perActor = (liveBytes() - before) / count
     assert.equal(context.actors, count)
     assert.ok(perActor <= 32, `${perActor.toFixed(1)} bytes per closed actor`)
   })
 })
-
-function memoryBytes(): number {
-  setFlagsFromString('--expose-gc')
-  const collect = runInNewContext('gc') as () => void
-  // Array buffers that the first collection frees are counted only when the second begins.
-  collect()
-  collect()
-  const { heapUsed, arrayBuffers } = process.memoryUsage()
-  return heapUsed + arrayBuffers
-}
