@@ -50,7 +50,9 @@ export const LeavesStatus = z.strictObject({
     .array(
       z.strictObject({
         kind: text.describe(`One of ${LEAF_PROBLEMS.join(', ')}. Later releases may add more.`),
-        count: count.describe('How many leaves of the whole fleet have it.'),
+        count: count.describe(
+          'How many leaves have it: of the whole fleet, or of those that hold a named map.',
+        ),
         names: texts.describe('The first few of them.'),
       }),
     )

@@ -35,5 +35,5 @@ export interface Fleet {
   leaves(filter?: LeafFilter): LeafList
   /** What the leaves of other members have of a map. */
   askLeavesElsewhere(map: string, withinMs: number): Promise<LeafStanding[]>
-  status(): Partial<Status>
+  status(map: string): Partial<Status>
 }

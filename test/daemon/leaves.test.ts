@@ -72,6 +72,8 @@ describe('the leaves of another member', () => {
     assert.doesNotMatch(hinted, /^silent/m)
     await shows('leaves --silent 5', 2, /--silent: expected a duration/)
     await shows('doctor', 1, /!! +leaves full +1 leaf, full: a map is full/)
+    await shows('--map full doctor', 1, /!! +leaves full +1 leaf, full: a map is full/)
+    assert.deepEqual((await second.map('well').status()).leaves?.problems, [])
     const metrics = await second.metrics()
     assert.match(metrics, /^hearsay_leaf_problem\{name="full",peer="\w+",problem="full"\} 1$/m)
     assert.deepEqual(metrics.match(/(?<=^hearsay_leaf_silent_seconds\{name=")\w+/gm), ['silent'])

@@ -9,6 +9,7 @@ import type {
   RosterLeaf,
   Status,
 } from '../../api/daemon.ts'
+import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { isDismissed } from '../../core/members/member-list.ts'
 import type { MemberEntry } from '../../core/members/member-list.ts'
@@ -19,7 +20,7 @@ import type { FleetTransport } from '../../net/fleet-transport.ts'
 import { someOf } from '../../text/some-of.ts'
 import { everySecond } from '../every-second.ts'
 import type { Fleet, FleetHost } from '../fleet.ts'
-import { listLeaves } from '../leaves/leaf-list.ts'
+import { listLeaves, summariseProblems } from '../leaves/leaf-list.ts'
 import type { LeafSources } from '../leaves/leaf-list.ts'
 import type { LeafTracker } from '../leaves/leaf-tracker.ts'
 import type { LeafStanding } from '../leaves/messages.ts'
@@ -113,9 +114,13 @@ export class MemberFleet implements Fleet {
   }
 
   leaves(filter?: LeafFilter): LeafList {
+    return this.#list(this.membership.roster?.leaves() ?? [], filter)
+  }
+
+  #list(listed: LeafSources['listed'], filter?: LeafFilter): LeafList {
     const tracker = this.#tracker
     const sources: LeafSources = {
-      listed: this.membership.roster?.leaves() ?? [],
+      listed,
       members: this.membership.members(),
       recordOf: (leaf) => tracker.records.get(leaf),
       isConnectedHere: (leaf) => tracker.isConnectedHere(leaf),
@@ -182,17 +187,23 @@ export class MemberFleet implements Fleet {
     return peer
   }
 
-  status(): Partial<Status> {
+  status(map: string): Partial<Status> {
     const members = this.membership.summary(this.#default.driver.map.hasKinds)
     const formation = this.#formation()
     const roster = this.membership.roster?.summary()
-    const leaves = this.hasMaps() && { leaves: this.#leaves(roster?.counts.leaves ?? 0) }
+    const leaves = this.hasMaps() && { leaves: this.#leavesStatus(map) }
     return { members, ...(formation && { formation }), ...(roster && { roster }), ...leaves }
   }
 
-  #leaves(listed: number): LeavesStatus {
+  /** `default` reports the problems of all leaves, a named map those of the leaves that hold it. */
+  #leavesStatus(map: string): LeavesStatus {
+    const all = this.membership.roster?.leaves() ?? []
+    const peers =
+      map === DEFAULT_MAP ? undefined : new Set(this.leavesOf(map).map((one) => one.peer))
+    const holders = all.filter(({ peer }) => peers?.has(peer) ?? true)
     return {
-      listed,
+      listed: all.length,
+      problems: summariseProblems(this.#list(holders).leaves),
       connected: this.#transport.leaves().length,
       connectedMax: networkTuning(this.#config).leavesMax,
       olderMembers: this.#withoutMaps().flatMap(({ record, ...member }) =>
