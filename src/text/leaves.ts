@@ -10,8 +10,8 @@ const ASK = 'Run "hearsay doctor" on the leaf.'
 
 const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: string]>> = {
   cloned: [
-    'a copy of its data directory has run on another machine',
-    'Let the copy join with an empty data directory and a ticket of its own.',
+    'two processes have run on copies of its data directory',
+    'The one that started later was stopped, and may be the original: see "hearsay help leaves".',
   ],
   'clock-skew': [
     'its clock is wrong',
@@ -32,7 +32,7 @@ const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: string]>>
     'a map is full, or nearly so',
     'Delete keys, or raise its size: "hearsay map create MAP --size SIZE".',
   ],
-  'disk-low': ['its disk is nearly full', 'Make room before its store fails.'],
+  'disk-low': ['its disk is full, or nearly so', 'Free some space on it.'],
   silent: [
     'no member has seen it for long',
     'If it will not return: "hearsay remove --revoke NAME", with --keep-tickets if other devices need its ticket.',

@@ -258,7 +258,7 @@ export async function revoke(
   throw new HearsayError(
     'TOO_FEW_PEERS',
     `not confirmed yet by ${namesOf(names)}, where ${removed?.name} may still connect. A member that has joined learns of the ` +
-      `removal as soon as it meets one that knows. To wait again: "hearsay remove --revoke ${removed?.peer}"`,
+      `removal as soon as it meets one that knows. To wait again: "hearsay remove --revoke ${keepTickets ? '--keep-tickets ' : ''}${removed?.peer}"`,
   )
 }
 

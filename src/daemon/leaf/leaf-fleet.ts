@@ -134,7 +134,7 @@ export class LeafFleet implements Fleet {
   #duplicateIdentity(member: PeerId): HearsayError {
     return new HearsayError(
       'DUPLICATE_IDENTITY',
-      `the member ${this.#nameOf(member)} says that another process, which has run for longer, has this leaf's peer id ${this.self}: one data directory is a copy of the other. The data in ${this.#parts.config.data} is kept. Let the copy join with an empty data directory and a ticket`,
+      `the member ${this.#nameOf(member)} says that another process, which has run for longer, has this leaf's peer id ${this.self}: one data directory is a copy of the other. This one may be the original, and ${this.#parts.config.data} is kept, since it may hold unsent writes. If it is the original, stop the copy and start this one again. If it is the copy, export its writes while it is offline, and join with an empty data directory and a ticket`,
     )
   }
 

@@ -59,7 +59,7 @@ export const MemberMessage = z.discriminatedUnion('type', [
 export type MemberMessage = z.infer<typeof MemberMessage>
 
 export function clip(long: string): string {
-  return long.slice(0, TEXT_MAX)
+  return long.length <= TEXT_MAX ? long : `${long.slice(0, TEXT_MAX - 1)}…`
 }
 
 export function encode(message: LeafReport | MemberMessage): Uint8Array {
