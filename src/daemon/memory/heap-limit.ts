@@ -32,7 +32,7 @@ function defaultSemiSpace(): number {
 }
 
 /** The value of a size option of Node, in bytes. The last one counts, and 0 means the default. */
-function sizeOption(name: string): number | undefined {
+export function sizeOption(name: string): number | undefined {
   const options = [process.env['NODE_OPTIONS'], ...process.execArgv].join(' ').replaceAll('_', '-')
   const last = [...options.matchAll(new RegExp(`--${name}="?(\\d+)`, 'g'))].at(-1)
   return Number(last?.[1] ?? 0) * MiB || undefined
