@@ -10,7 +10,7 @@
 #
 #   depends_on: { hearsay-1: { condition: service_healthy } }
 #
-# Keep the secrets outside of the project: config/ is copied into the image. docs/deploy.md explains the settings.
+# Keep the secrets outside of the project: config/ is copied into the image. docs/operating/deploy.md explains the settings.
 name: hearsay
 
 x-daemon: &daemon

@@ -24,10 +24,10 @@ socket:
   mode: 0600
   # Name or number of the group that owns the socket file. Default: the daemon's own group.
   group:
-  # The map of requests that name none, and of Redis clients (docs/maps.md). own: the own map of a leaf. Default: default.
+  # The map of requests that name none, and of Redis clients (docs/concepts/maps.md). own: the own map of a leaf. Default: default.
   map:
 
-# More unix sockets, at most 16, for programs that may only read or are in another group (docs/deploy.md). In a variable, use JSON.
+# More unix sockets, at most 16, for programs that may only read or are in another group (docs/operating/deploy.md). In a variable, use JSON.
 #   - path: /run/hearsay/read.sock
 #     access: read       # or full
 #     protocol: http     # or redis. Default: http
@@ -36,7 +36,7 @@ socket:
 #     map: orders        # It serves only this map, and no administration. Default: default, or the map in a path
 extraSockets: []
 
-# The HTTP API for other machines and containers (docs/remote.md). Administration stays on the unix socket.
+# The HTTP API for other machines and containers (docs/guides/remote.md). Administration stays on the unix socket.
 http:
   # TCP address, such as 0.0.0.0:7480. It needs tokens, and TLS unless it is on loopback. Default: none.
   listen:
@@ -55,7 +55,7 @@ http:
   # Origins of browser pages that may use the port, such as https://app.example. They need a token too.
   allowOrigins: []
 
-# Clients that speak the Redis protocol (docs/redis.md).
+# Clients that speak the Redis protocol (docs/reference/redis.md).
 redis:
   # Their unix socket, with the mode and the group of the socket above. off: none.
   # Default: beside the socket above, for example hearsay-redis.sock beside hearsay.sock.      Flag: --redis-socket PATH
@@ -144,7 +144,7 @@ allow:
 # Name of this daemon in status and logs. Two daemons may have the same. Default: the host name.   Flag: --name NAME
 name:
 
-# true: this is the first daemon of a new fleet. Set it on exactly one daemon (docs/operating.md).
+# true: this is the first daemon of a new fleet. Set it on exactly one daemon (docs/operating/setup.md).
 # On later starts it has no effect.                                                                   Flag: --first
 first: false
 
@@ -158,7 +158,7 @@ bootstrapExpect:
 # The rest of this time may be used to write an image of a large map, which makes the next start faster.
 drainTimeout: 20s
 
-# Who is expected to be running (docs/fleets.md).
+# Who is expected to be running (docs/operating/networks.md).
 members:
   # true: every stop is a "hearsay leave", so the others do not wait for this daemon's return. For ephemeral disks.
   leaveOnStop: false
@@ -170,7 +170,7 @@ members:
 # The format of data and messages.
 upgrade:
   # auto: the fleet switches to format 2 when all members can read it, and then refuses older daemons. 1: stay in the format of
-  # 0.2.0, so that daemons can be rolled back. Set it before the upgrade; one member is enough (docs/upgrade.md).
+  # 0.2.0, so that daemons can be rolled back. Set it before the upgrade; one member is enough (docs/operating/upgrade.md).
   format: auto
 
 log:
@@ -218,7 +218,7 @@ repair:
   # different data, and somebody can decide. From 1m to 30d.
   removalHold: 6h
 
-# The writes of each other daemon show whole and in their order (docs/order.md).
+# The writes of each other daemon show whole and in their order (docs/concepts/order.md).
 order:
   # How long a write waits for earlier ones of a daemon that is alive, such as a large value on a slow link. Then it is shown out of
   # order, and the status says so. A catch-up that takes longer is shown as it arrives. From 0s to 1d.
@@ -256,7 +256,7 @@ limits:
   watchersMax: 256
 
 # An expired value is hidden at once. It is deleted when all members have confirmed that none of them has extended its TTL
-# (docs/expiry.md).
+# (docs/concepts/expiry.md).
 expiry:
   # Largest normal clock skew in the fleet. If a peer differs by more, "hearsay peers" shows it. A member
   # whose clock is further behind counts as absent when expired values are deleted.
@@ -297,7 +297,7 @@ connections:
   # true: this daemon is on a metered link. Its peers then compare with it no more often than its own repair.interval says.
   metered: false
   # Pulls are compressed on each link whose two ends allow it. false: no link of this daemon is compressed, in either direction.
-  # Choose that if the size of the encrypted traffic must reveal nothing about the contents (docs/fleets.md).
+  # Choose that if the size of the encrypted traffic must reveal nothing about the contents (docs/operating/networks.md).
   compression: true
 
 # The copy of the map on the disk. The daemon also has the whole map in memory, and answers from there.

@@ -1,7 +1,7 @@
 # An application with a daemon in each of its pods: it reads and writes through a unix socket, also during a partition. The daemons
 # join the fleet of statefulset.yaml, which keeps the map while no such pod runs. Needs Kubernetes 1.29.
 #
-# Replace the container "app" with your own. docs/deploy.md explains the settings.
+# Replace the container "app" with your own. docs/operating/deploy.md explains the settings.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -3,7 +3,7 @@
  *
  * Each line has its own key, which begins with its time. So a line that arrives late is still in its place. It expires after a day.
  * The TTL is fixed, so freeing it waits for no machine.
- * To collect lines in a database, write without a TTL and forward them: see docs/forward.md.
+ * To collect lines in a database, write without a TTL and forward them: see docs/guides/forward.md.
  */
 import { randomUUID } from 'node:crypto'
 import { connect } from 'hearsay/client'

@@ -3,7 +3,7 @@
  *
  * A device writes to its local daemon, with or without a network. Each reading has its own key, so nothing is overwritten.
  * It expires everywhere after 30 days. The TTL is fixed, so freeing it waits for no device.
- * For a longer history, write without a TTL and forward to a database: see docs/forward.md.
+ * For a longer history, write without a TTL and forward to a database: see docs/guides/forward.md.
  *
  * Each device has a map of its own. It passes `client.map('own')`, and a reader on a hub passes `client.map(device)`.
  */

@@ -248,7 +248,7 @@ interface AnySiblings {
 
 /**
  * One change of a counter or a collection, or of the TTL of any key. Each creates its key if it is absent, where that makes
- * sense. docs/data-types.md says how they merge.
+ * sense. docs/concepts/data-types.md says how they merge.
  */
 export type KindMutation = {
   [Op in OperationName]: Flat<

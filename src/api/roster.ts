@@ -1,4 +1,4 @@
-/** The roster: which daemons may connect, and how programs next to a running daemon change that. See docs/roster.md. */
+/** The roster: which daemons may connect, and how programs next to a running daemon change that. See docs/operating/roster.md. */
 import * as z from 'zod'
 import { count, flag, text, texts, wallClock } from './fields.ts'
 import type { GrantRequest, InviteRequest, MapRequest, RemoveRequest } from './requests.ts'

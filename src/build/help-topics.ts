@@ -21,7 +21,7 @@ interface Section {
 }
 
 export function writeHelpTopics(manual: string, out: string): void {
-  const sections = readdirSync(manual)
+  const sections = readdirSync(manual, { encoding: 'utf8', recursive: true })
     .filter((page) => page.endsWith('.md'))
     .flatMap((page) => markedSections(page, readFileSync(path.join(manual, page), 'utf8')))
   for (const { page, topics } of sections) {
@@ -61,7 +61,9 @@ export function markedSections(page: string, markdown: string): Section[] {
     const topics = MARK.exec(mark?.raw ?? '')?.[1]?.split(', ')
     if (heading === undefined || topics === undefined) return []
     const source = body.map(({ raw }) => raw).join('')
-    const linkedPages = [...source.matchAll(/\]\(([\w-]+\.md)[#)]/g)].map((link) => link[1]!)
+    const linkedPages = [...source.matchAll(/\]\(([\w./-]+\.md)[#)]/g)]
+      .map((link) => path.join(path.dirname(page), link[1]!))
+      .filter((linked) => !linked.startsWith('../'))
     return [{ page, topics, text: [heading, ...body].map(block).join('\n\n'), linkedPages }]
   })
 }

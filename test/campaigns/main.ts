@@ -29,7 +29,10 @@ const FILES = new Map<string, string>([
   ['package-check', '../package/package.js'],
 ])
 
-const [name] = program('npm run campaign --', 'Runs a campaign. docs/testing.md describes each.')
+const [name] = program(
+  'npm run campaign --',
+  'Runs a campaign. docs/internals/testing.md describes each.',
+)
   .addArgument(new Argument('<name>', 'NAME --help lists its options').choices([...FILES.keys()]))
   .parse(process.argv.slice(0, 3)).args
 

@@ -1,6 +1,6 @@
 /**
  * `npm run campaign -- proxied`: a device that can reach only an HTTP proxy joins by ticket through nginx, as a member and as a leaf.
- * nginx has the lines of docs/fleets.md. Needs root, openssl, nginx and tinyproxy.
+ * nginx has the lines of docs/operating/networks.md. Needs root, openssl, nginx and tinyproxy.
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
@@ -53,7 +53,9 @@ class Site {
 
   startNginx(): Promise<() => Promise<void>> {
     const { dir } = this.#fleet
-    const manual = blocksOf('docs/fleets.md').find(({ language }) => language === 'nginx')!
+    const manual = blocksOf('docs/operating/networks.md').find(
+      ({ language }) => language === 'nginx',
+    )!
     const lines = manual.lines.join('\n').replaceAll('/etc/ssl/', `${dir}/`)
     const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
       .map((name) => `${name}_temp_path ${dir}/nginx-${name};`)

@@ -1,4 +1,4 @@
-/** `npm run campaign -- vm`: the packages and the image under a real systemd, as docs/deploy.md deploys them. */
+/** `npm run campaign -- vm`: the packages and the image under a real systemd, as docs/operating/deploy.md deploys them. */
 // First, because `waits.ts` reads the variable when it is loaded.
 import './vm/timeouts.ts'
 import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync } from 'node:fs'

@@ -15,13 +15,13 @@ const shown = (...lines: string[]): string[] =>
 describe('help topics from the manual', () => {
   it('have a marked section up to the next heading, and know where its links lead', () => {
     const page =
-      '# Page\n\nNo.\n\n## Set a TTL\n\n<!-- help: a, b -->\n\nSee [this](api.md#http).\n\n### More\n\nNo.'
-    assert.deepEqual(markedSections('page.md', page), [
+      '# Page\n\nNo.\n\n## Set a TTL\n\n<!-- help: a, b -->\n\nSee [this](../reference/http.md#keys), [it](near.md), [that](../../README.md).\n\n### More\n\nNo.'
+    assert.deepEqual(markedSections('guides/page.md', page), [
       {
-        page: 'page.md',
+        page: 'guides/page.md',
         topics: ['a', 'b'],
-        text: 'SET A TTL\n\nSee this.',
-        linkedPages: ['api.md'],
+        text: 'SET A TTL\n\nSee this, it, that.',
+        linkedPages: ['reference/http.md', 'guides/near.md'],
       },
     ])
   })

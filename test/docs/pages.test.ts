@@ -112,7 +112,7 @@ describe('pages', () => {
     const root = program()
     const help = root.createHelp()
     const unlisted: string[] = []
-    for (const page of pages.filter((name) => name !== 'docs/upgrade.md')) {
+    for (const page of pages.filter((name) => name !== 'docs/operating/upgrade.md')) {
       for (const [line, typed = ''] of read(page).matchAll(/(?:^|`|\$ )hearsay ([^`|#\n]+)/gm)) {
         // What follows " -- " is the command line of another program.
         const words = typed.split(' -- ')[0]!.split(' ')

@@ -86,7 +86,7 @@ function pack(): string {
     'config/hearsayd.service',
     'config/hearsay-forward@.service',
     'config/alerts.yaml',
-    'docs/operating.md',
+    'docs/operating/setup.md',
     'README.md',
     'LICENSE',
   ]) {

@@ -18,7 +18,7 @@ import { printed, shownBy } from '../support/typing.ts'
 const TOKEN = 't'.repeat(40)
 const authorization = `Bearer ${TOKEN}`
 const PASS = 'proxy_pass http://127.0.0.1:7480;'
-const MANUAL = blocksOf('docs/remote.md').find(({ language }) => language === 'nginx')!
+const MANUAL = blocksOf('docs/guides/remote.md').find(({ language }) => language === 'nginx')!
 
 describe('behind nginx', function () {
   this.timeout(180_000)

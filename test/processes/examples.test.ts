@@ -1,4 +1,4 @@
-/** Runs `npm run example -- NAME` for each recipe in docs/recipes.md, and each recipe's file alone. */
+/** Runs `npm run example -- NAME` for each recipe in docs/guides/recipes.md, and each recipe's file alone. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
@@ -75,13 +75,13 @@ const ALONE: Record<string, RegExp> = {
 describe('examples', function () {
   this.timeout(180_000)
 
-  it('each has a section in docs/recipes.md and a test', () => {
+  it('each has a section in docs/guides/recipes.md and a test', () => {
     const files = readdirSync(path.join(PROJECT_ROOT, 'docs/examples')).filter((file) =>
       file.endsWith('.ts'),
     )
     const names = files.map((file) => path.basename(file, '.ts'))
     assert.deepEqual(names.sort(), Object.keys(SHOWN).sort())
-    const page = readFileSync(path.join(PROJECT_ROOT, 'docs/recipes.md'), 'utf8')
+    const page = readFileSync(path.join(PROJECT_ROOT, 'docs/guides/recipes.md'), 'utf8')
     for (const name of names) {
       assert.ok(page.includes(`npm run example -- ${name}\n`), name)
       assert.ok(page.includes(`](examples/${name}.ts)`), name)

@@ -84,7 +84,9 @@ describe('hearsay forward into PostgreSQL', function () {
   })
 
   it('deduplicates in the partitioned table of the manual, and keeps a key whose row violates a constraint', async () => {
-    const [, schema] = /```sql\n(create table readings[^]*?)```/.exec(read('docs/forward.md'))!
+    const [, schema] = /```sql\n(create table readings[^]*?)```/.exec(
+      read('docs/guides/forward.md'),
+    )!
     await postgres.query(`${schema!}; alter table readings add check (value <> 'bad')`)
     const { token } = await put('a')
     // The bad sibling keeps the key, so each run delivers the good one again.
@@ -123,7 +125,7 @@ describe('hearsay forward into PostgreSQL', function () {
   })
 
   it('loads with the psql command of the manual, which deletes nothing after an error', async () => {
-    const page = read('docs/forward.md')
+    const page = read('docs/guides/forward.md')
     writeFileSync(home.path('load.sql'), /```sql\n(create temp[^]*?)```/.exec(page)![1]!)
     const [, line] = /forward out\/ -- psql (.*)/.exec(page)!
     const words = ['--', path.join(postgresBin()!, 'psql'), ...line!.split(' '), postgres.url]

@@ -1,5 +1,5 @@
 /**
- * The catalogue and the sensors of docs/recipes.md, with the commands of docs/maps.md. Each daemon has a network namespace.
+ * The catalogue and the sensors of docs/guides/recipes.md, with the commands of docs/concepts/maps.md. Each daemon has a network namespace.
  * The firewall of the first leaf lets only WebSockets through.
  */
 import assert from 'node:assert/strict'

@@ -45,7 +45,7 @@ describe('a deployed daemon', function () {
   })
 
   it('is explained by "hearsay help kubernetes"', async () => {
-    assert.match(await home.ok('help', 'kubernetes'), /docs\/deploy\.md/)
+    assert.match(await home.ok('help', 'kubernetes'), /docs\/operating\/deploy\.md/)
   })
 
   it(`is scraped by Prometheus${lack}`, async function () {

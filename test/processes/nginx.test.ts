@@ -1,4 +1,4 @@
-/** Runs the commands of the nginx recipe in docs/recipes.md, with a real nginx and three daemons. */
+/** Runs the commands of the nginx recipe in docs/guides/recipes.md, with a real nginx and three daemons. */
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -20,7 +20,7 @@ const PATH = [
 ].join(':')
 
 function commandsWith(word: string): string {
-  const blocks = blocksOf('docs/recipes.md').filter(({ language }) => language === 'sh')
+  const blocks = blocksOf('docs/guides/recipes.md').filter(({ language }) => language === 'sh')
   return blocks.map(({ lines }) => lines.join('\n')).find((block) => block.includes(word))!
 }
 

@@ -10,10 +10,12 @@ import { routesOf } from '../support/description.ts'
 /** The languages of the blocks that are run. */
 const RUN = ['console', 'ts', 'python']
 /** Their commands need machines of their own, which `roster.test.ts` and `npm run campaign -- remote` have. */
-const RUN_ELSEWHERE = ['docs/roster.md', 'docs/remote.md']
+const RUN_ELSEWHERE = ['docs/operating/roster.md', 'docs/guides/remote.md']
 const PAGES = [
   'README.md',
-  ...readdirSync(path.join(PROJECT_ROOT, 'docs')).map((name) => `docs/${name}`),
+  ...readdirSync(path.join(PROJECT_ROOT, 'docs'), { encoding: 'utf8', recursive: true }).map(
+    (name) => `docs/${name}`,
+  ),
 ].filter(
   (page) =>
     page.endsWith('.md') &&
@@ -54,13 +56,13 @@ describe('pages', function () {
     assert.equal(out.trim(), 'hello')
   })
 
-  it('docs/api.md names every request that the daemon answers', async function () {
+  it('docs/reference/http.md names every request that the daemon answers', async function () {
     if (spawnSync('curl', ['--version']).status !== 0) skipBecause(this, 'needs curl')
     terminals = await Terminals.open()
     const asked = 'curl --silent --unix-socket a/hearsay.sock http://localhost/v1/openapi.json'
     const out = await terminals.printed(['hearsayd --data a', asked])
     const { paths } = JSON.parse(out) as { paths: Record<string, object> }
-    const page = textOf('docs/api.md')
+    const page = textOf('docs/reference/http.md')
     const missing = routesOf(paths).flatMap(([path]) => (page.includes(path) ? [] : [path]))
     assert.ok(Object.keys(paths).length > 10)
     assert.deepEqual(missing, [])

@@ -22,7 +22,7 @@ describe('Redis client libraries', () => {
 
   it('the example in the manual runs', async () => {
     const { socket } = await world.start()
-    const page = readFileSync(path.join(PROJECT_ROOT, 'docs/redis.md'), 'utf8')
+    const page = readFileSync(path.join(PROJECT_ROOT, 'docs/reference/redis.md'), 'utf8')
     const [, example = ''] = /^```js\n(.*?)^```$/ms.exec(page) ?? []
     const { stdout } = await run(process.execPath, ['--input-type=module', '-e', example], {
       cwd: PROJECT_ROOT,

@@ -1,4 +1,4 @@
-/** Runs each row of the table in docs/expiry-pairs.md. */
+/** Runs each row of the table in docs/reference/concurrent-commands.md. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
@@ -12,7 +12,7 @@ const KEY = 'k'
 /** Longer than every TTL of the table. */
 const END_S = 200
 
-const rows = readFileSync(path.join(PROJECT_ROOT, 'docs/expiry-pairs.md'), 'utf8')
+const rows = readFileSync(path.join(PROJECT_ROOT, 'docs/reference/concurrent-commands.md'), 'utf8')
   .split('\n')
   .filter((line) => line.startsWith('|'))
   .slice(2)

@@ -28,7 +28,7 @@ const IN_FLIGHT_MS = 30_000
 /** What one direction of an idle link may carry in an interval: a few digests. */
 const IDLE_BYTES = 600
 
-/** Faults within all bounds of docs/order.md, under which no node may ever leave order. */
+/** Faults within all bounds of docs/concepts/order.md, under which no node may ever leave order. */
 const ORDINARY: ReadonlySet<FaultKind> = new Set<FaultKind>([
   'loss',
   'duplication',

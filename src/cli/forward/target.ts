@@ -1,4 +1,4 @@
-/** What `hearsay forward` delivers, and the contract of its targets. docs/forward.md has the rules. */
+/** What `hearsay forward` delivers, and the contract of its targets. docs/guides/forward.md has the rules. */
 import { bytesField } from '../../control/format/json.ts'
 
 /** One sibling of a key. */

@@ -24,7 +24,7 @@ interface Topic {
 export const TOPICS: Record<string, Topic> = {
   consistency: {
     about: 'eventual consistency: what reads and writes guarantee',
-    source: ['consistency.md'],
+    source: ['concepts/consistency.md'],
     seeAlso: ['partitions', 'crdt', 'siblings', 'completeness', 'deletes', 'repair'],
     words: [
       'consistent',
@@ -39,13 +39,13 @@ export const TOPICS: Record<string, Topic> = {
   },
   siblings: {
     about: 'conflicts: concurrent values of one key',
-    source: ['consistency.md'],
+    source: ['concepts/consistency.md'],
     seeAlso: ['consistency', 'crdt', 'clocks', 'get', 'put'],
     words: ['sibling', 'concurrent', 'conflict', 'conflicts', 'merge'],
   },
   crdt: {
     about: 'data types, and how they merge',
-    source: ['data-types.md'],
+    source: ['concepts/data-types.md'],
     seeAlso: ['siblings', 'deletes', 'expiry', 'incr', 'hset', 'sadd', 'zadd', 'rpush', 'batch'],
     words: [
       'crdts',
@@ -61,25 +61,25 @@ export const TOPICS: Record<string, Topic> = {
   },
   partitions: {
     about: 'during and after a network partition',
-    source: ['consistency.md'],
+    source: ['concepts/consistency.md'],
     seeAlso: ['consistency', 'crdt', 'siblings', 'repair'],
     words: ['partition', 'split-brain', 'netsplit', 'offline', 'cap', 'availability'],
   },
   completeness: {
     about: 'why a missing key may still exist',
-    source: ['consistency.md'],
+    source: ['concepts/consistency.md'],
     seeAlso: ['consistency', 'status', 'ready'],
     words: ['complete', 'syncing', 'missing'],
   },
   expiry: {
     about: 'TTLs: leases, presence, caches',
-    source: ['expiry.md'],
+    source: ['concepts/expiry.md'],
     seeAlso: ['put', 'expire', 'register', 'watch', 'clocks'],
     words: ['ttl', 'expire', 'expires', 'expired', 'expiration', 'lease', 'leases'],
   },
   deletes: {
     about: 'deletes, corruption, backups',
-    source: ['consistency.md', 'operating.md', 'store.md'],
+    source: ['concepts/consistency.md', 'operating/setup.md', 'operating/storage.md'],
     seeAlso: ['consistency', 'del', 'backup', 'restore', 'verify', 'removals'],
     words: [
       'deleted',
@@ -95,43 +95,43 @@ export const TOPICS: Record<string, Topic> = {
   },
   clocks: {
     about: 'timestamps, expiry, clock skew',
-    source: ['consistency.md'],
+    source: ['concepts/consistency.md'],
     seeAlso: ['siblings', 'expiry', 'config'],
     words: ['clock', 'time', 'timestamp', 'timestamps', 'ntp', 'skew'],
   },
   repair: {
     about: 'gossip and anti-entropy',
-    source: ['operating.md'],
+    source: ['operating/setup.md'],
     seeAlso: ['consistency', 'monitoring', 'config'],
     words: ['sync', 'gossip', 'anti-entropy', 'antientropy', 'replication', 'merkle'],
   },
   redis: {
     about: 'Redis clients',
-    source: ['redis.md'],
+    source: ['reference/redis.md'],
     seeAlso: ['consistency', 'crdt', 'config', 'import'],
     words: ['valkey', 'resp', 'redis-cli', 'lua', 'pubsub', 'pub/sub'],
   },
   join: {
     about: 'add a machine to a fleet',
-    source: ['operating.md'],
+    source: ['operating/setup.md'],
     seeAlso: ['fleet', 'security', 'connect', 'members', 'remove'],
     words: ['joining', 'fleet', 'cluster', 'bootstrap', 'machine', 'machines', 'node', 'peer'],
   },
   upgrade: {
     about: 'rolling upgrades and rollback',
-    source: ['upgrade.md'],
+    source: ['operating/upgrade.md'],
     seeAlso: ['backup', 'remove', 'config'],
     words: ['upgrades', 'upgrading', 'update', 'rollback', 'downgrade'],
   },
   containers: {
     about: 'Docker, Compose, Kubernetes',
-    source: ['deploy.md'],
+    source: ['operating/deploy.md'],
     seeAlso: ['join', 'monitoring', 'config', 'upgrade'],
     words: ['container', 'docker', 'podman', 'compose', 'kubernetes', 'k8s', 'sidecar', 'deploy'],
   },
   security: {
     about: 'who may join, read and write',
-    source: ['operating.md'],
+    source: ['operating/setup.md'],
     seeAlso: ['config', 'fleet', 'remove', 'network-key', 'allow'],
     words: ['secret', 'password', 'permissions', 'access', 'auth', 'encryption', 'tls'],
   },
@@ -143,7 +143,7 @@ export const TOPICS: Record<string, Topic> = {
   },
   monitoring: {
     about: 'status, top, doctor, Prometheus, systemd',
-    source: ['operating.md', 'deploy.md'],
+    source: ['operating/setup.md', 'operating/deploy.md'],
     seeAlso: ['members', 'top', 'doctor', 'status', 'metrics', 'containers'],
     words: ['monitor', 'prometheus', 'systemd', 'health', 'log', 'logs', 'alerts'],
   },

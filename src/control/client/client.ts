@@ -53,7 +53,7 @@ export type { FollowEvent, FollowOptions } from './follow.ts'
 export type { Found } from './requests.ts'
 export type { ListedFolder, ListedKey, ListingSummary } from '../format/entry-json.ts'
 
-/** docs/queries.md explains the options. A daemon of an earlier release refuses those that it does not know, with BAD_REQUEST. */
+/** docs/guides/queries.md explains the options. A daemon of an earlier release refuses those that it does not know, with BAD_REQUEST. */
 export interface ListOptions extends KeyRange {
   /** The greatest key first. */
   reverse?: boolean | undefined
@@ -106,7 +106,7 @@ export interface AppendRequest {
   fixed?: boolean | undefined
   /** If the map is full, delete the oldest appended keys of the prefix. */
   dropOldest?: boolean | undefined
-  /** A unique id of the sender. With `sequence`, it makes a retry idempotent: see docs/append.md. */
+  /** A unique id of the sender. With `sequence`, it makes a retry idempotent: see docs/guides/append.md. */
   producer?: string
   sequence?: number
 }

@@ -2,7 +2,7 @@
  * The filter of a listing. A condition is a name, an operator and an operand. The name ends at the first operator, so an operand
  * needs no escapes. Numbers are compared exactly, as decimals.
  *
- * `where` names a field of a hash, and `where-json` a path in a string that is JSON. docs/queries.md has the rules.
+ * `where` names a field of a hash, and `where-json` a path in a string that is JSON. docs/guides/queries.md has the rules.
  */
 import { Big } from 'big.js'
 import type { EntryView, Kinds } from '../../api/daemon.ts'

@@ -48,7 +48,7 @@ export class UnknownCommand extends Refusal {
   constructor(
     command: string,
     message: string,
-    reason = 'hearsay does not have it. docs/redis.md says what to use instead',
+    reason = 'hearsay does not have it. docs/reference/redis.md says what to use instead',
   ) {
     super(message, reason)
     this.command = command

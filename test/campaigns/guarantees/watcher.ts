@@ -1,4 +1,4 @@
-/** A program that keeps a copy of the strings by a watch, as docs/api.md#resume-a-watch says. */
+/** A program that keeps a copy of the strings by a watch, as docs/reference/http.md#resume-a-watch says. */
 import { bytes } from '../../support/daemons.ts'
 import type { Client } from './client.ts'
 import { STRINGS_PREFIX, viewOfStrings } from './commands.ts'

@@ -1,4 +1,4 @@
-/** The template `hearsay-forward@.service` as docs/forward.md sets it up, with a PostgreSQL on the host. */
+/** The template `hearsay-forward@.service` as docs/guides/forward.md sets it up, with a PostgreSQL on the host. */
 import assert from 'node:assert/strict'
 import { bytes, until } from '../../support/daemons.ts'
 import { Postgres } from '../../support/postgres.ts'
@@ -17,7 +17,7 @@ export async function forward({ vm, hub }: Site): Promise<void> {
     const pump = hub.client.map('pump-1')
     await pump.put(bytes('out/1'), bytes('21.5'))
 
-    const setup = fromManual(`enable --now ${UNIT}`, 'docs/forward.md')
+    const setup = fromManual(`enable --now ${UNIT}`, 'docs/guides/forward.md')
     await vm.run(setup.replace('@db/', `@${HOST_ADDRESS}:${postgres.port}/`))
     await until('the delete to reach the hub', async () => (await pump.count()).count === 0)
     assert.deepEqual(await postgres.query('select map, key, value from hearsay', 'plant'), [

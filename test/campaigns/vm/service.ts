@@ -77,7 +77,7 @@ export async function fullDisk(site: Site): Promise<void> {
   const { vm } = site
   const write = `head -c 500000 /dev/urandom | ${REDIS} -x SET large`
   const pid = await property(vm, 'MainPID')
-  // Not as root, which would also use up the blocks that ext4 reserves for it (docs/store.md).
+  // Not as root, which would also use up the blocks that ext4 reserves for it (docs/operating/storage.md).
   await vm.run(`runuser -u nobody -- fallocate -l 4G ${FILLER} || sync`)
   await vm.until('a refused write', `[ "$(${write})" != OK ]`)
   const since = Number(await property(vm, 'WatchdogTimestampMonotonic'))

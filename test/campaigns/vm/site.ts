@@ -18,7 +18,7 @@ export const REDIS = 'redis-cli -s /run/hearsay/hearsay-redis.sock'
 export const CURL = 'curl -sf --unix-socket /run/hearsay/hearsay.sock'
 
 /** The code block of `page` that contains `text`. */
-export function fromManual(text: string, page = 'docs/deploy.md'): string {
+export function fromManual(text: string, page = 'docs/operating/deploy.md'): string {
   const blocks = blocksOf(page).map(({ lines }) => lines.join('\n'))
   const block = blocks.find((one) => one.includes(text))
   assert.ok(block !== undefined, `${page} has no block with "${text}"`)

@@ -1,4 +1,4 @@
-/** Garbage collection in simulated fleets: what is freed, when, and what it waits for (docs/expiry.md). */
+/** Garbage collection in simulated fleets: what is freed, when, and what it waits for (docs/concepts/expiry.md). */
 import assert from 'node:assert/strict'
 import type { Generation } from '../../../src/core/expiry/generation-index.ts'
 import { decodeLink } from '../../../src/core/wire/link.ts'

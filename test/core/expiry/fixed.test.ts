@@ -1,4 +1,4 @@
-/** Fixed TTLs in simulated fleets (docs/expiry.md#fixed-ttls). Keys that begin with `f` get one. */
+/** Fixed TTLs in simulated fleets (docs/concepts/expiry.md#fixed-ttls). Keys that begin with `f` get one. */
 import assert from 'node:assert/strict'
 import { checkCounts } from '../../simulation/checkers/counts.ts'
 import { SKEW_MS } from '../../support/redis-fleet.ts'

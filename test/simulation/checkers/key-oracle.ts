@@ -1,5 +1,5 @@
 /**
- * What clients may see of one key, given what they were told. It knows the promises of docs/expiry.md, and nothing of items.
+ * What clients may see of one key, given what they were told. It knows the promises of docs/concepts/expiry.md, and nothing of items.
  *
  * Every value and every increment is another power of four, perhaps with a fraction, so a number that is read names the writes in it.
  * Where it is not

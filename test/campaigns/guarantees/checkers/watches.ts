@@ -1,4 +1,4 @@
-/** The guarantees of docs/api.md#order-and-checkpoints. */
+/** The guarantees of docs/reference/http.md#order-and-checkpoints. */
 import type { Event, History } from '../history.ts'
 import { entryOf, findDisorder, STRING_PLACES } from '../model.ts'
 import type { View } from '../model.ts'
