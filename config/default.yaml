@@ -27,7 +27,7 @@ socket:
   # The map of requests that name none, and of Redis clients (docs/concepts/maps.md). own: the own map of a leaf. Default: default.
   map:
 
-# More unix sockets, at most 16, for programs that may only read or are in another group (docs/operating/deploy.md). In a variable, use JSON.
+# More unix sockets, at most 16, for programs that may only read or are in another group (docs/operating/security.md). In a variable, use JSON.
 #   - path: /run/hearsay/read.sock
 #     access: read       # or full
 #     protocol: http     # or redis. Default: http
@@ -158,7 +158,7 @@ bootstrapExpect:
 # The rest of this time may be used to write an image of a large map, which makes the next start faster.
 drainTimeout: 20s
 
-# Who is expected to be running (docs/operating/networks.md).
+# Who is expected to be running (docs/operating/membership.md).
 members:
   # true: every stop is a "hearsay leave", so the others do not wait for this daemon's return. For ephemeral disks.
   leaveOnStop: false

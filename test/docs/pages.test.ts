@@ -132,8 +132,27 @@ describe('pages', () => {
     assert.deepEqual(unlisted, [])
   })
 
+  it('exist under each path that the source code and the configuration name', () => {
+    const files = [
+      ...filesOf('src', '.ts'),
+      ...['.yaml', '.service'].flatMap((ending) => filesOf('config', ending)),
+    ]
+    const missing = files.flatMap((file) =>
+      [...read(file).matchAll(/\b(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)]
+        .filter(
+          ([, page = '', anchor]) =>
+            !pages.includes(page) || (anchor !== undefined && !anchorsOf(page).has(anchor)),
+        )
+        .map(([named]) => `${file}: ${named}`),
+    )
+    assert.deepEqual(missing, [])
+  })
+
   it('README.md leads to every page', () => {
     const readme = read('README.md')
-    for (const page of filesOf('docs', '.md')) assert.ok(readme.includes(`](${page})`), page)
+    // These only point to the new places of two pages.
+    const redirects = ['docs/redis.md', 'docs/store.md']
+    for (const page of filesOf('docs', '.md').filter((name) => !redirects.includes(name)))
+      assert.ok(readme.includes(`](${page})`), page)
   })
 })

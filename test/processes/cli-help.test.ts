@@ -206,9 +206,9 @@ describe('help on the command line', function () {
     })
 
     it('that there are none of are wrong usage', async () => {
-      const { code, out, err } = await home.hearsay('help', 'quorums')
+      const { code, out, err } = await home.hearsay('help', 'byzantine')
       assert.deepEqual([code, out], [2, ''])
-      assert.match(err, /no command and no topic quorums; topics: consistency, siblings/)
+      assert.match(err, /no command and no topic byzantine; topics: consistency, siblings/)
       const near = await home.hearsay('help', 'sibblings')
       assert.match(near.err, /did you mean "hearsay help siblings"\?/)
     })

@@ -11,6 +11,12 @@ import { routesOf } from '../support/description.ts'
 const RUN = ['console', 'ts', 'python']
 /** Their commands need machines of their own, which `roster.test.ts` and `npm run campaign -- remote` have. */
 const RUN_ELSEWHERE = ['docs/operating/roster.md', 'docs/guides/remote.md']
+/** These pages use the fleet that another page has started, so they run after it, in this order. */
+const CONTINUED_BY: Record<string, string[]> = {
+  'docs/operating/setup.md': ['membership', 'security', 'backup', 'monitoring'].map(
+    (name) => `docs/operating/${name}.md`,
+  ),
+}
 const PAGES = [
   'README.md',
   ...readdirSync(path.join(PROJECT_ROOT, 'docs'), { encoding: 'utf8', recursive: true }).map(
@@ -20,6 +26,7 @@ const PAGES = [
   (page) =>
     page.endsWith('.md') &&
     !RUN_ELSEWHERE.includes(page) &&
+    !Object.values(CONTINUED_BY).flat().includes(page) &&
     blocksOf(page).some(({ language }) => RUN.includes(language)),
 )
 
@@ -39,7 +46,7 @@ describe('pages', function () {
         if (spawnSync(program, ['--version']).status !== 0) skipBecause(this, `needs ${program}`)
       }
       terminals = await Terminals.open()
-      for (const block of blocksOf(page)) {
+      for (const block of [page, ...(CONTINUED_BY[page] ?? [])].flatMap(blocksOf)) {
         if (block.language === 'console') await terminals.run(block)
         if (block.language === 'ts') await terminals.runProgram(block)
         if (block.language === 'python') await terminals.runPython(block)

@@ -71,6 +71,12 @@ export const TOPICS: Record<string, Topic> = {
     seeAlso: ['consistency', 'status', 'ready'],
     words: ['complete', 'syncing', 'missing'],
   },
+  order: {
+    about: 'whole writes in their order, and the exceptions',
+    source: ['concepts/order.md'],
+    seeAlso: ['consistency', 'batch', 'watch'],
+    words: ['ordering', 'atomic', 'atomicity', 'catching-up'],
+  },
   expiry: {
     about: 'TTLs: leases, presence, caches',
     source: ['concepts/expiry.md'],
@@ -79,7 +85,7 @@ export const TOPICS: Record<string, Topic> = {
   },
   deletes: {
     about: 'deletes, corruption, backups',
-    source: ['concepts/consistency.md', 'operating/setup.md', 'operating/storage.md'],
+    source: ['concepts/consistency.md', 'operating/backup.md', 'operating/storage.md'],
     seeAlso: ['consistency', 'del', 'backup', 'restore', 'verify', 'removals'],
     words: [
       'deleted',
@@ -90,7 +96,6 @@ export const TOPICS: Record<string, Topic> = {
       'tombstones',
       'damage',
       'corruption',
-      'backups',
     ],
   },
   clocks: {
@@ -101,9 +106,39 @@ export const TOPICS: Record<string, Topic> = {
   },
   repair: {
     about: 'gossip and anti-entropy',
-    source: ['operating/setup.md'],
+    source: ['concepts/consistency.md', 'operating/monitoring.md'],
     seeAlso: ['consistency', 'monitoring', 'config'],
     words: ['sync', 'gossip', 'anti-entropy', 'antientropy', 'replication', 'merkle'],
+  },
+  leaves: {
+    about: 'devices that hold only the maps that they are granted',
+    source: ['concepts/maps.md', 'operating/troubleshooting.md'],
+    seeAlso: ['maps', 'roster', 'membership', 'append', 'forward'],
+    words: ['leaf', 'device', 'devices', 'edge'],
+  },
+  maps: {
+    about: 'named maps: how to choose one, grants, sizes',
+    source: ['concepts/maps.md'],
+    seeAlso: ['leaves', 'map', 'fleet', 'capacity'],
+    words: ['named-maps', 'grant', 'grants', 'namespace', 'namespaces'],
+  },
+  queries: {
+    about: 'ranges, folders and filters of listings',
+    source: ['guides/queries.md'],
+    seeAlso: ['list', 'zrange', 'export'],
+    words: ['query', 'filter', 'filters', 'range', 'pagination'],
+  },
+  append: {
+    about: 'log lines and readings: one key for each',
+    source: ['guides/append.md'],
+    seeAlso: ['forward', 'leaves', 'queries'],
+    words: ['readings'],
+  },
+  forward: {
+    about: 'deliver an outbox to PostgreSQL, a URL or a command',
+    source: ['guides/forward.md'],
+    seeAlso: ['append', 'leaves', 'maps'],
+    words: ['forwarding', 'outbox', 'postgres', 'postgresql'],
   },
   redis: {
     about: 'Redis clients',
@@ -113,15 +148,51 @@ export const TOPICS: Record<string, Topic> = {
   },
   join: {
     about: 'add a machine to a fleet',
-    source: ['operating/setup.md'],
-    seeAlso: ['fleet', 'security', 'connect', 'members', 'remove'],
+    source: ['operating/setup.md', 'operating/membership.md'],
+    seeAlso: ['roster', 'membership', 'networks', 'security', 'connect', 'members', 'remove'],
     words: ['joining', 'fleet', 'cluster', 'bootstrap', 'machine', 'machines', 'node', 'peer'],
+  },
+  roster: {
+    about: 'signed membership: tickets and the admin key',
+    source: ['operating/roster.md'],
+    seeAlso: ['fleet', 'join', 'membership', 'leaves'],
+    words: ['ticket', 'tickets', 'invite', 'admin-key'],
+  },
+  membership: {
+    about: 'add, remove and replace machines',
+    source: ['operating/membership.md'],
+    seeAlso: ['members', 'leave', 'remove', 'roster', 'backup'],
+    words: ['replace', 'revoke', 'decommission'],
+  },
+  networks: {
+    about: 'addresses, NAT, hubs, slow links',
+    source: ['operating/networks.md'],
+    seeAlso: ['join', 'connect', 'troubleshooting'],
+    words: ['network', 'nat', 'firewall', 'hub', 'hubs', 'metered'],
+  },
+  backup: {
+    about: 'backups, lost disks, deleted keys',
+    source: ['operating/backup.md'],
+    seeAlso: ['restore', 'verify', 'membership', 'deletes'],
+    words: ['backups', 'snapshot'],
+  },
+  capacity: {
+    about: 'memory and disk, and what happens when they are full',
+    source: ['operating/capacity.md'],
+    seeAlso: ['maps', 'expiry', 'config'],
+    words: ['memory', 'disk', 'sizing'],
   },
   upgrade: {
     about: 'rolling upgrades and rollback',
     source: ['operating/upgrade.md'],
     seeAlso: ['backup', 'remove', 'config'],
     words: ['upgrades', 'upgrading', 'update', 'rollback', 'downgrade'],
+  },
+  systemd: {
+    about: 'run the daemon as a service',
+    source: ['operating/deploy.md'],
+    seeAlso: ['join', 'monitoring', 'containers'],
+    words: ['service', 'systemctl'],
   },
   containers: {
     about: 'Docker, Compose, Kubernetes',
@@ -131,7 +202,7 @@ export const TOPICS: Record<string, Topic> = {
   },
   security: {
     about: 'who may join, read and write',
-    source: ['operating/setup.md'],
+    source: ['operating/security.md'],
     seeAlso: ['config', 'fleet', 'remove', 'network-key', 'allow'],
     words: ['secret', 'password', 'permissions', 'access', 'auth', 'encryption', 'tls'],
   },
@@ -142,10 +213,22 @@ export const TOPICS: Record<string, Topic> = {
     words: ['configuration', 'settings', 'environment', 'defaults', 'profiles', 'yaml'],
   },
   monitoring: {
-    about: 'status, top, doctor, Prometheus, systemd',
-    source: ['operating/setup.md', 'operating/deploy.md'],
-    seeAlso: ['members', 'top', 'doctor', 'status', 'metrics', 'containers'],
-    words: ['monitor', 'prometheus', 'systemd', 'health', 'log', 'logs', 'alerts'],
+    about: 'status, top, doctor, Prometheus, probes, logs',
+    source: ['operating/monitoring.md'],
+    seeAlso: ['members', 'leaves', 'top', 'doctor', 'status', 'metrics', 'troubleshooting'],
+    words: ['monitor', 'prometheus', 'probes', 'health', 'log', 'logs', 'alerts'],
+  },
+  troubleshooting: {
+    about: 'symptoms, causes and remedies',
+    source: ['operating/troubleshooting.md'],
+    seeAlso: ['doctor', 'monitoring', 'codes'],
+    words: ['troubleshoot', 'problems'],
+  },
+  glossary: {
+    about: 'the terms of hearsay',
+    source: ['concepts/glossary.md'],
+    seeAlso: ['consistency', 'leaves', 'maps'],
+    words: ['terms', 'terminology'],
   },
   metrics: { about: 'every metric', source: metrics, seeAlso: ['monitoring'], words: ['metric'] },
   codes: {

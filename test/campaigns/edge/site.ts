@@ -73,7 +73,7 @@ export class Site {
     await this.hubs[0]!.start()
   }
 
-  /** As for a lost disk in docs/operating/roster.md. The new machine has the address of the old one. */
+  /** As for a lost disk in docs/operating/backup.md. The new machine has the address of the old one. */
   async replaceHub(): Promise<void> {
     console.log('hub-b is replaced')
     const dead = this.hubs[1]!

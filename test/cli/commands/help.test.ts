@@ -39,6 +39,19 @@ describe('help', () => {
       kubernetes: /statefulset\.yaml/,
       docker: /--stop-timeout/,
       upgrade: /one daemon at a time/,
+      leaves: /--own-map[^]*clock-skew/,
+      maps: /CHOOSE A MAP/,
+      roster: /hearsay2-/,
+      membership: /REPLACE A DEVICE/,
+      order: /whole\sor\snot\sat\sall/,
+      queries: /where-json/,
+      monitoring: /\/readyz/,
+      backup: /LOST DISKS/,
+      append: /RECEIPTS/,
+      forward: /at\sleast\sonce/,
+      systemd: /--join TICKET --service/,
+      troubleshooting: /OTHER_MAP/,
+      glossary: /^ {2}own map$/m,
     }
     for (const [term, answer] of Object.entries(expected))
       assert.match(await text(`help ${term}`), answer)
