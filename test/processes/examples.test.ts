@@ -84,7 +84,7 @@ describe('examples', function () {
     const page = readFileSync(path.join(PROJECT_ROOT, 'docs/guides/recipes.md'), 'utf8')
     for (const name of names) {
       assert.ok(page.includes(`npm run example -- ${name}\n`), name)
-      assert.ok(page.includes(`](examples/${name}.ts)`), name)
+      assert.ok(page.includes(`](../examples/${name}.ts)`), name)
     }
   })
 
