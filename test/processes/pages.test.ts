@@ -10,14 +10,23 @@ import { routesOf } from '../support/description.ts'
 /** The languages of the blocks that are run. */
 const RUN = ['console', 'ts', 'python']
 /** Their commands need machines of their own, which `roster.test.ts` and `npm run campaign -- remote` have. */
-const RUN_ELSEWHERE = ['docs/roster.md', 'docs/remote.md']
+const RUN_ELSEWHERE = ['docs/operating/roster.md', 'docs/guides/remote.md']
+/** These pages use the fleet that another page has started, so they run after it, in this order. */
+const CONTINUED_BY: Record<string, string[]> = {
+  'docs/operating/setup.md': ['membership', 'security', 'backup', 'monitoring'].map(
+    (name) => `docs/operating/${name}.md`,
+  ),
+}
 const PAGES = [
   'README.md',
-  ...readdirSync(path.join(PROJECT_ROOT, 'docs')).map((name) => `docs/${name}`),
+  ...readdirSync(path.join(PROJECT_ROOT, 'docs'), { encoding: 'utf8', recursive: true }).map(
+    (name) => `docs/${name}`,
+  ),
 ].filter(
   (page) =>
     page.endsWith('.md') &&
     !RUN_ELSEWHERE.includes(page) &&
+    !Object.values(CONTINUED_BY).flat().includes(page) &&
     blocksOf(page).some(({ language }) => RUN.includes(language)),
 )
 
@@ -37,7 +46,7 @@ describe('pages', function () {
         if (spawnSync(program, ['--version']).status !== 0) skipBecause(this, `needs ${program}`)
       }
       terminals = await Terminals.open()
-      for (const block of blocksOf(page)) {
+      for (const block of [page, ...(CONTINUED_BY[page] ?? [])].flatMap(blocksOf)) {
         if (block.language === 'console') await terminals.run(block)
         if (block.language === 'ts') await terminals.runProgram(block)
         if (block.language === 'python') await terminals.runPython(block)
@@ -54,13 +63,13 @@ describe('pages', function () {
     assert.equal(out.trim(), 'hello')
   })
 
-  it('docs/api.md names every request that the daemon answers', async function () {
+  it('docs/reference/http.md names every request that the daemon answers', async function () {
     if (spawnSync('curl', ['--version']).status !== 0) skipBecause(this, 'needs curl')
     terminals = await Terminals.open()
     const asked = 'curl --silent --unix-socket a/hearsay.sock http://localhost/v1/openapi.json'
     const out = await terminals.printed(['hearsayd --data a', asked])
     const { paths } = JSON.parse(out) as { paths: Record<string, object> }
-    const page = textOf('docs/api.md')
+    const page = textOf('docs/reference/http.md')
     const missing = routesOf(paths).flatMap(([path]) => (page.includes(path) ? [] : [path]))
     assert.ok(Object.keys(paths).length > 10)
     assert.deepEqual(missing, [])
