@@ -119,7 +119,7 @@ const MEANINGS: Record<ErrorCode, string> = {
   UNKNOWN_VERSION:
     'One daemon has switched to a format that the other does not offer. Upgrade the older one, or remove its setting upgrade.format.',
   DUPLICATE_IDENTITY:
-    'Two daemons run on copies of one data directory, for example on a cloned machine. The one that was started later has exited, and has kept its data: start it with an empty data directory, and a leaf with a ticket.',
+    'Two daemons run on copies of one data directory, for example on a cloned machine. The one that was started later has exited, and has kept its data. It may be the original, or hold unsent writes: see "hearsay help troubleshooting".',
   PROTOCOL_VIOLATION:
     'A peer broke the protocol and was disconnected. Its log or version may say why.',
   TIMEOUT: 'There was no answer in time. The request may have been carried out or not.',
