@@ -1,18 +1,28 @@
-/** Constructs the parts of an engine, and wires them together. */
+/** Constructs the parts of an engine, wires them together, and orders the calls of their hooks. */
+import { Questions } from './convergence/questions.ts'
 import { toBinary } from './dots/bytes.ts'
 import { Broadcasts } from './gossip/broadcasts.ts'
 import type { EngineHost } from './host.ts'
 import type { Command } from './data-types/write/transaction.ts'
 import { ExpiredArrivals } from './expiry/expired-arrivals.ts'
+import { Collector } from './expiry/gc/collector.ts'
 import { KeyDeadlines } from './expiry/key-deadlines.ts'
 import { Compactor } from './data-types/compaction/compactor.ts'
 import { completeIndexes } from './data-types/read/key-ends.ts'
+import { LifeCycle } from './life-cycle.ts'
 import { LocalWrites } from './local-writes.ts'
 import { Purge } from './map/purge.ts'
 import { NO_HISTORY } from './map/records/record-layout.ts'
 import type { Meta } from './map/records/record-layout.ts'
 import type { Replica } from './map/replica.ts'
+import { MemberGossip } from './members/member-gossip.ts'
+import type { Now } from './now.ts'
 import { PeerLinks } from './peer-links.ts'
+import { LinkSender } from './peers/link-sender.ts'
+import { NeighbourTracker } from './peers/neighbours.ts'
+import type { Peer } from './peers/peer.ts'
+import { Schedule } from './peers/schedule.ts'
+import { Sessions } from './peers/sessions.ts'
 import { ClockMonitor } from './self/clock.ts'
 import { CompletenessTracker } from './self/completeness.ts'
 import { FormatSwitch } from './self/format.ts'
@@ -23,6 +33,7 @@ import type { EngineOptions } from './settings.ts'
 import { Trust } from './trust/trust.ts'
 import { barrier } from './work.ts'
 import { HoldBack } from './order/hold-back.ts'
+import { OrderKeeper } from './order/order-keeper.ts'
 import { Staging } from './order/staging.ts'
 import { Divergence } from './readers/divergence.ts'
 import { EarlyRemovals } from './readers/early-removals.ts'
@@ -31,6 +42,7 @@ import { collectEveryMs } from './pace.ts'
 import { ReportLimit } from './report-limit.ts'
 
 export interface EngineParts {
+  lifeCycle: LifeCycle
   replica: Replica
   clock: ClockMonitor
   completeness: CompletenessTracker
@@ -42,11 +54,18 @@ export interface EngineParts {
   identity: MapIdentity | undefined
   writes: LocalWrites
   format: FormatSwitch
-  compactor: Compactor
   keyDeadlines: KeyDeadlines
   purge: Purge
   expiredArrivals: ExpiredArrivals
+  sender: LinkSender
   links: PeerLinks
+  sessions: Sessions
+  neighbours: NeighbourTracker
+  questions: Questions
+  order: OrderKeeper
+  collector: Collector
+  /** Absent if the shell keeps no member list. */
+  members: MemberGossip | undefined
   loss: LossTracker
   own: OwnState
   /** Absent unless this replica is a reader. */
@@ -58,13 +77,19 @@ export function connectParts(
   replica: Replica,
   meta: Meta,
   host: EngineHost,
+  notifyWatchers: (keys: ReadonlySet<string>) => void,
 ): EngineParts {
   const { settings, random, hasPeers } = options
   const { now, emit, submit, count, commits } = host
   replica.memory.isConfined = options.members?.hasHolders === true
   if (replica.memory.isConfined) host.reportLimit = new ReportLimit(replica.memory)
   completeIndexes(replica, now().wall)
-  const shared = { now, emit, submit, count }
+  const lifeCycle = new LifeCycle()
+  const peers = new Map<string, Peer>()
+  const sender = new LinkSender(host.unsynced, emit)
+  const shared = { options, replica, peers, now, emit, submit, count, send: sender.send }
+
+  // The replica's own state, and the path of writes.
   const clock = new ClockMonitor(settings.expiry.skew, hasPeers, now(), meta.clock)
   const isEmpty = replica.context.dots === 0
   const completeness = new CompletenessTracker(options, meta, isEmpty, now())
@@ -72,9 +97,8 @@ export function connectParts(
   const holdBack: HoldBack = new HoldBack({
     ...shared,
     settings,
-    replica,
     staging,
-    pull: (author) => links.pullMissing(author),
+    pull: (author) => schedule.pullMissing(author),
     countUnexplainedMutations: (mutations) => trust.countUnexplainedMutations(mutations),
   })
   const broadcasts = new Broadcasts({
@@ -83,20 +107,19 @@ export function connectParts(
     holdBack,
     mayPublish: () => links.mayGossip && !format.isProvisional,
     bufferBytes: () => replica.memory.bufferBytes,
-    otherMembers: () => Math.max(links.peers.size, (options.members?.size ?? 0) - 1),
+    otherMembers: () => Math.max(peers.size, (options.members?.size ?? 0) - 1),
   })
   const wasComplete = (): boolean => completeness.wasEverComplete
-  const trust = new Trust({ ...shared, replica, settings, wasComplete })
+  const trust = new Trust({ ...shared, settings, wasComplete })
+  const clockInDoubt = (): boolean => clock.state(now()).doubt
   const identity = options.keyless === true ? newIdentity() : undefined
   const writes = new LocalWrites({
     ...shared,
-    options,
-    replica,
-    clockInDoubt: () => clock.state(now()).doubt,
+    clockInDoubt,
     committedAt: () => own.meta.clock,
     storeFailed: () => commits.failure,
     submitFirst: (works) => commits.submitFirst(works),
-    waitsForMemory: (bytes) => links.collector.mustWaitForMemory(bytes),
+    waitsForMemory: (bytes) => collector.mustWaitForMemory(bytes),
     broadcast: (deltas) => broadcasts.add(deltas),
   })
   // This needs an fsync: peers rely on the format and the garbage collection high-water mark that
@@ -105,13 +128,11 @@ export function connectParts(
   const format: FormatSwitch = new FormatSwitch(
     {
       ...shared,
-      options,
-      replica,
       store,
-      peers: () => links.peers.values(),
+      peers: () => peers.values(),
       isComplete: wasComplete,
       isIdle: () => commits.idle,
-      knowsMembers: () => links.members?.isSettled === true,
+      knowsMembers: () => members?.isSettled === true,
       switched: () => links.announceFormat(),
       runExclusively: (command, done) => writes.runExclusively(command, done),
     },
@@ -126,41 +147,104 @@ export function connectParts(
     submit: (command: Command<unknown>) => writes.internalWrite(command),
   }
   const compactor = new Compactor(compactorHost, now())
-  const reader =
+
+  // Links, and the protocols that run on them.
+  const readerState =
     options.role === 'reader'
       ? { divergence: new Divergence(shared), earlyRemovals: new EarlyRemovals(replica, submit) }
       : undefined
-  const links: PeerLinks = new PeerLinks({
+  const questions = new Questions({
     ...shared,
-    reader,
-    identity,
+    self: { peer: options.peerId, name: options.name },
+    randomBytes: (length) => random.bytes(length),
+    hasLoss: () => loss.since > 0,
+    standingOfReader: () => readerState?.divergence.standing,
+    isNew: () => !wasComplete() && !writes.mayHaveWritten,
+    compare: (peer) => {
+      if (peer.hello !== undefined && peer.session === undefined) sessions.compare(peer)
+    },
+  })
+  const { proofs } = questions
+  const schedule = new Schedule(peers, replica.context, options, now)
+  const order = new OrderKeeper({ ...shared, isAlone: () => !hasPeers || completeness.isLast })
+  const forwardsGossip = (options.role ?? 'member') === 'member'
+  const neighbours = new NeighbourTracker({ ...shared, forwardsGossip })
+  const sessionsHost = {
+    ...shared,
+    reader: readerState,
     trust,
-    options,
-    replica,
     staging,
-    recent: broadcasts.recent,
-    unsynced: host.unsynced,
+    clock,
+    completeness,
+    writer: () => writes.writer,
+    complete: wasComplete,
+    lossAt: () => loss.since,
+    storeFailed: () => commits.failure !== undefined,
+    retireActor: (reason: string) => writes.retireActor(reason),
+  }
+  const sessions: Sessions = new Sessions(sessionsHost, {
+    ...shared,
+    schedule,
+    order,
+    proofs,
+    completeness: () => links.completeness(now()),
+  })
+  const links: PeerLinks = new PeerLinks({
+    ...sessionsHost,
+    lifeCycle,
+    sender,
+    schedule,
+    sessions,
+    neighbours,
+    identity,
     format,
-    collecting: {
-      history,
+    recent: broadcasts.recent,
+    isIdle: () => commits.idle,
+  })
+  const members =
+    options.members &&
+    new MemberGossip(options.members, {
+      ...shared,
+      hash: options.hash,
+      isNew: () => !wasComplete(),
+    })
+  const reader = readerState && {
+    ...readerState,
+    resync: new Resync({ ...shared, ...readerState, completeness, proofs }),
+  }
+
+  // Expiry and garbage collection.
+  const collector: Collector = new Collector(
+    {
+      ...shared,
+      clock,
+      proofs,
       store,
+      isComplete: wasComplete,
+      lastDot: () => writes.writer && { actor: writes.writer.actor, counter: writes.writer.head },
       write: (command, done) => writes.internalWrite(command, done),
       release: () => writes.resume(),
       queuedBytes: () => writes.queuedBytes,
     },
-    clock,
-    completeness,
-    writer: () => writes.writer,
-    mayHaveWritten: () => writes.mayHaveWritten,
-    complete: wasComplete,
-    lossAt: () => loss.since,
-    storeFailed: () => commits.failure !== undefined,
-    isIdle: () => commits.idle,
-    retireActor: (reason) => writes.retireActor(reason),
+    history,
+  )
+  const keyDeadlines = new KeyDeadlines(replica, now(), notifyWatchers)
+  const purge = new Purge(replica, settings.expiry, now(), {
+    submit,
+    clockInDoubt,
+    changed: notifyWatchers,
+    mono: () => now().mono,
+    everyMs: () => collectEveryMs(options),
+    keeps: (item) => compactor.keeps(item, now()),
+    purgeTime: (at) => clock.purgeTime(at),
+    isTentative: () => collector.isTentative,
   })
-  const loss = new LossTracker(meta.lossAt, {
+  const expiredArrivals = new ExpiredArrivals(toBinary(options.peerHash), count, wasComplete)
+
+  // The metadata that every commit stores.
+  const loss: LossTracker = new LossTracker(meta.lossAt, {
     replica,
-    peers: links.peers,
+    peers,
     hasPeers: () =>
       options.members?.hasHolders === true
         ? options.members.hasOthers
@@ -171,28 +255,60 @@ export function connectParts(
     ...history,
     isShared: !format.isProvisional,
   })
-  const own: OwnState = new OwnState({ ...meta }, { ...shared, ...stored, options, format2 })
+  const own: OwnState = new OwnState({ ...meta }, { ...shared, ...stored, format2 })
+
+  // Every hook is called in this order, which is also the order of the work in a commit.
+  lifeCycle.register([
+    broadcasts,
+    holdBack,
+    host.unsynced,
+    trust,
+    links,
+    links.readers,
+    links.pulls,
+    reader?.earlyRemovals,
+    reader?.resync,
+    compactor,
+    keyDeadlines,
+    purge,
+    { advance: claimCompleteness },
+    members,
+    questions,
+    format,
+    collector,
+    expiredArrivals,
+    sessions,
+    order,
+    neighbours,
+    own,
+  ])
   return {
     ...stored,
+    lifeCycle,
     broadcasts,
     holdBack,
     staging,
     trust,
     writes,
     format,
-    compactor,
-    keyDeadlines: new KeyDeadlines(replica, now()),
-    purge: new Purge(replica, settings.expiry, now(), () => collectEveryMs(options)),
-    expiredArrivals: new ExpiredArrivals(toBinary(options.peerHash), count),
+    keyDeadlines,
+    purge,
+    expiredArrivals,
+    sender,
     links,
+    sessions,
+    neighbours,
+    questions,
+    order,
+    collector,
+    members,
     own,
-    reader: reader && { ...reader, resync: newResync(reader.divergence) },
+    reader,
   }
 
-  function newResync(divergence: Divergence): Resync {
-    const { peers, questions } = links
-    const { proofs } = questions
-    return new Resync({ ...shared, replica, completeness, divergence, peers, proofs })
+  function claimCompleteness({ wall, mono }: Now): void {
+    const mayClaim = completeness.mayAssumeComplete(() => links.isCaughtUpWithAnyPeer())
+    if (mayClaim && !links.isCatchingUp()) completeness.assumeComplete(wall, mono)
   }
 
   function newIdentity(): MapIdentity {

@@ -1,7 +1,7 @@
 /**
- * The links to peers. Dispatches each link event and message to its handler: the hello handshake,
- * the anti-entropy sessions and their schedule (`peers/`), the anti-entropy responder
- * (`anti-entropy/answerer.ts`), convergence checks, the member list, or garbage collection.
+ * The links to peers. Handles link events, the hello handshake and the anti-entropy messages of
+ * both sides. The other parts get link events and their messages through their hooks
+ * (`life-cycle.ts`).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -9,54 +9,32 @@ import type { MapRole } from '../api/maps.ts'
 import { Answerer } from './anti-entropy/answerer.ts'
 import { PullScheduler } from './anti-entropy/pull/pull-scheduler.ts'
 import { TokenBucket } from './anti-entropy/pull/token-bucket.ts'
-import { Questions } from './convergence/questions.ts'
 import { toBinary } from './dots/bytes.ts'
-import type { CoreEffect } from './events.ts'
-import { Collector } from './expiry/gc/collector.ts'
-import type { CollectorHost } from './expiry/gc/collector.ts'
 import type { RecentDots } from './gossip/recent-dots.ts'
+import type { LifeCycle, Part } from './life-cycle.ts'
+import type { Change } from './map/change.ts'
 import type { Delta } from './map/delta.ts'
 import { isFollowed } from './map/item.ts'
-import type { Dot } from './map/item.ts'
-import type { RoundHistory } from './map/records/record-layout.ts'
-import { MemberGossip } from './members/member-gossip.ts'
 import type { Now } from './now.ts'
-import { OrderKeeper } from './order/order-keeper.ts'
 import { compareEveryMs } from './pace.ts'
 import { CatchUp } from './peers/catch-up.ts'
 import { countLostDots } from './peers/gaps.ts'
 import { Greeting, HELLO_TIMEOUT_MS, REFUSED_RETRY_MS } from './peers/greeting.ts'
 import { LeafGuard } from './peers/leaf-guard.ts'
-import { NeighbourTracker } from './peers/neighbours.ts'
+import type { LinkSender } from './peers/link-sender.ts'
+import type { NeighbourTracker } from './peers/neighbours.ts'
 import { isSentToNeighbour } from './peers/parallel-pulls.ts'
 import { Peer } from './peers/peer.ts'
-import { Schedule } from './peers/schedule.ts'
-import { Sessions } from './peers/sessions.ts'
-import type { SessionsHost } from './peers/sessions.ts'
+import type { Schedule } from './peers/schedule.ts'
+import type { Sessions, SessionsHost } from './peers/sessions.ts'
 import { ReaderLinks } from './readers/reader-links.ts'
 import type { ReaderLinksHost } from './readers/reader-links.ts'
 import type { Completeness } from './self/completeness.ts'
 import type { FormatSwitch } from './self/format.ts'
 import type { MapIdentity } from './self/map-identity.ts'
-import type { Unsynced } from './unsynced.ts'
-import { decodeLink, encodeLink, isForAsker } from './wire/link.ts'
-import type { LinkBodies, LinkMessage, LinkType } from './wire/link.ts'
+import { decodeLink, isForAsker } from './wire/link.ts'
+import type { LinkBodies, LinkMessage } from './wire/link.ts'
 
-/**
- * Message types that need not wait for an fsync (R18), because they reveal no unsynced state of the
- * map.
- */
-const SENT_AT_ONCE: ReadonlySet<LinkType> = new Set([
-  'hello',
-  'refused',
-  'neighbours',
-  'memberDigest',
-  'memberUpdates',
-  'coverAsk',
-  'coverAnswer',
-])
-/** The limit of messages per peer that wait for an fsync. Only a stalled disk reaches it. */
-const UNSENT_MAX = 4096
 /**
  * A replica counts as complete if a complete peer has confirmed it within this many repair
  * intervals.
@@ -64,76 +42,41 @@ const UNSENT_MAX = 4096
 const CONFIRMED_INTERVALS = 3
 
 export interface PeerLinksHost extends SessionsHost {
+  /** The linked peers by id. Only `PeerLinks` adds and removes them. */
+  peers: Map<string, Peer>
+  lifeCycle: LifeCycle
+  sender: LinkSender
+  schedule: Schedule
+  sessions: Sessions
+  neighbours: NeighbourTracker
   recent: RecentDots
-  unsynced: Unsynced
   /** Absent if there is a network key, which already identifies the map. */
   identity: MapIdentity | undefined
   format: FormatSwitch
-  collecting: Pick<CollectorHost, 'write' | 'release' | 'queuedBytes' | 'store'> & {
-    history: RoundHistory
-  }
-  mayHaveWritten(): boolean
   /** Whether the commit queue is idle. */
   isIdle(): boolean
 }
 
-export class PeerLinks {
-  readonly peers = new Map<string, Peer>()
+export class PeerLinks implements Part {
+  readonly peers: Map<string, Peer>
   readonly readers: ReaderLinks
   readonly greeting: Greeting
-  readonly questions: Questions
   readonly pulls: PullScheduler
-  readonly sessions: Sessions
-  readonly collector: Collector
-  readonly order: OrderKeeper
   readonly leafGuard: LeafGuard
-  /** Absent if the shell keeps no member list. */
-  readonly members: MemberGossip | undefined
   /** The shortest comparison interval that any linked member has requested in its hello. */
   #idleMs = 0
   readonly #host: PeerLinksHost
-  readonly #schedule: Schedule
-  readonly #neighbours = new NeighbourTracker(this.peers)
   readonly #catchUp: CatchUp
-  /** By peer id, the outgoing messages that are buffered until the next fsync (R18). */
-  readonly #unsent = new Map<string, CoreEffect[]>()
 
   constructor(host: PeerLinksHost) {
     const { options, replica } = host
     const { repair } = options.settings
-    const send = this.#send.bind(this)
-    const now = (): Now => host.now()
+    const { send } = host.sender
+    const { mono } = host.now()
     this.#host = host
+    this.peers = host.peers
     this.leafGuard = new LeafGuard(host)
-    this.#catchUp = new CatchUp(this.peers, replica.hearsay.any ? now().mono : undefined)
-    this.questions = new Questions({
-      self: { peer: options.peerId, name: options.name },
-      randomBytes: (count) => options.random.bytes(count),
-      replica,
-      peers: this.peers,
-      now,
-      hasLoss: () => host.lossAt() > 0,
-      standingOfReader: () => host.reader?.divergence.standing,
-      isNew: () => !host.complete() && !host.mayHaveWritten(),
-      emit: (effect) => host.emit(effect),
-      submit: (work) => host.submit(work),
-      send,
-      compare: (peer) => {
-        if (peer.hello !== undefined && peer.session === undefined) this.sessions.compare(peer)
-      },
-    })
-    this.#schedule = new Schedule(this.peers, replica.context, options, now)
-    const isAlone = (): boolean => !options.hasPeers || host.completeness.isLast
-    this.order = new OrderKeeper({ ...host, peers: this.peers, isAlone })
-    const { proofs } = this.questions
-    this.sessions = new Sessions(host, {
-      peers: this.peers,
-      schedule: this.#schedule,
-      order: this.order,
-      completeness: () => this.completeness(now()),
-      proofs,
-      send,
-    })
+    this.#catchUp = new CatchUp(this.peers, replica.hearsay.any ? mono : undefined)
     this.greeting = new Greeting(options, host.identity, {
       emit: (effect) => host.emit(effect),
       count: (name, by) => host.count(name, by),
@@ -144,28 +87,9 @@ export class PeerLinks {
       disconnect: (peer, reason, retryMs) => this.#disconnect(peer, reason, retryMs),
       violation: (peer, what) => this.#closeForViolation(peer, what),
     })
-    const isNew = (): boolean => !host.complete()
-    const { peers } = this
-    this.members =
-      options.members &&
-      new MemberGossip(options.members, { peers, hash: options.hash, now, isNew, send })
-    const lastDot = (): Dot | undefined => {
-      const writer = host.writer()
-      return writer && { actor: writer.actor, counter: writer.head }
-    }
-    const collecting = {
-      ...host,
-      ...host.collecting,
-      peers,
-      proofs,
-      send,
-      lastDot,
-      isComplete: () => host.complete(),
-    }
-    this.collector = new Collector(collecting, host.collecting.history)
     const answerers = (): Answerer[] => [...this.peers.values()].map(({ answerer }) => answerer)
     this.pulls = new PullScheduler(
-      new TokenBucket(repair, now().mono),
+      new TokenBucket(repair, mono),
       repair.sessionsMax,
       answerers,
       () => this.readers.answerers(),
@@ -176,7 +100,7 @@ export class PeerLinks {
       send,
       answering: this.#answererDependencies(),
       hello: () => this.greeting.hello(),
-      digest: (clock) => this.sessions.digest(clock),
+      digest: (clock) => host.sessions.digest(clock),
       isProvisional: () => host.format.isProvisional,
     })
   }
@@ -188,26 +112,27 @@ export class PeerLinks {
   get mayGossip(): boolean {
     if (this.peers.size + this.readers.size === 0) return false
     if (this.#host.replica.tentative.entries.size === 0) return true
-    return ![...this.peers.values()].some((peer) => this.sessions.tentative.withholdsFrom(peer))
+    return ![...this.peers.values()].some((peer) =>
+      this.#host.sessions.tentative.withholdsFrom(peer),
+    )
   }
 
   // Events.
 
   up(id: string, dialled: boolean, role: MapRole = 'member'): void {
     this.down(id)
-    this.#unsent.delete(id)
     if (role === 'reader') return this.readers.up(id)
     this.readers.down(id)
     const { mono } = this.#host.now()
     const peer = new Peer(id, this.#createAnswerer(id), {
       linkedAt: mono,
-      nextDigestAt: this.#schedule.firstAt(id),
+      nextDigestAt: this.#host.schedule.firstAt(id),
       helloBy: mono + HELLO_TIMEOUT_MS,
     })
     peer.dialled = dialled
     peer.isLeaf = role === 'writer'
     this.peers.set(id, peer)
-    this.collector.linkUp(id)
+    this.#host.lifeCycle.linkUp(peer)
     this.greeting.sendHello(peer)
   }
 
@@ -223,17 +148,15 @@ export class PeerLinks {
 
   /** Releases all state of a closed link. `silentMs`: how long the peer had been silent. */
   down(id: string, silentMs = 0): void {
-    this.#unsent.delete(id)
+    this.#host.sender.discard(id)
     const peer = this.peers.get(id)
     if (peer === undefined) return
     this.peers.delete(id)
     this.greeting.answerWaiters(peer, false)
     this.#catchUp.left(peer, this.#host.replica.context)
     peer.session?.fail('the link was lost', this.#host.now())
-    this.members?.linkLost(peer, silentMs)
-    this.questions.linkLost(peer)
-    this.collector.linkLost(peer)
-    this.#onPeersChanged()
+    this.#host.lifeCycle.linkLost(peer, silentMs)
+    this.#updateIdleMs()
     this.#host.clock.peerGone(id)
   }
 
@@ -247,20 +170,19 @@ export class PeerLinks {
 
   gossipSkipped(id: string): void {
     const peer = this.peers.get(id)
-    if (peer !== undefined) this.#schedule.gossipSkipped(peer)
+    if (peer !== undefined) this.#host.schedule.gossipSkipped(peer)
   }
 
   suspect(id: string, isSuspect: boolean): void {
     const peer = this.peers.get(id)
     if (peer === undefined) return
     peer.isSuspect = isSuspect
-    this.#neighbours.changed(this.#host.now().mono)
+    this.#host.neighbours.changed()
   }
 
-  message(id: string, bytes: Uint8Array): void {
-    if ((this.#unsent.get(id)?.length ?? 0) > UNSENT_MAX) {
+  receive(id: string, bytes: Uint8Array): void {
+    if (this.#host.sender.isOverLimit(id))
       return this.#disconnect({ id }, 'the disk does not answer')
-    }
     const peer = this.peers.get(id)
     if (peer === undefined) return
     peer.unansweredSince = undefined
@@ -281,22 +203,11 @@ export class PeerLinks {
     if (message.type === 'refused') return this.greeting.onRefused(peer, message.body)
     if (peer.hello === undefined)
       return this.#closeForViolation(peer, `${message.type} before hello`)
-    if (message.type === 'neighbours') {
-      if (this.#neighbours.reported(peer, message.body.nonces)) return
-      return this.#closeForViolation(peer, 'malformed neighbours')
-    }
-    if (message.type === 'memberUpdates') return this.members?.onUpdates(peer, message.body)
-    if (message.type === 'memberDigest') {
-      if (this.members?.onDigest(peer, message.body) !== false) return
-      return this.#closeForViolation(peer, 'a malformed digest of members')
-    }
-    let question = this.questions.message(peer, message)
-    if (question === 'unknown') question = this.collector.message(peer, message)
-    if (question === 'malformed')
-      return this.#closeForViolation(peer, `a malformed ${message.type}`)
-    if (question === 'done') return
+    const outcome = this.#host.lifeCycle.message(peer, message)
+    if (outcome === 'malformed') return this.#closeForViolation(peer, `a malformed ${message.type}`)
+    if (outcome === 'done') return
     if (message.type === 'digestAsk') {
-      if (this.sessions.answer(peer, message.body)) return
+      if (this.#host.sessions.answer(peer, message.body)) return
       return this.#closeForViolation(peer, 'a malformed digest')
     }
     if (isForAsker(message)) {
@@ -308,13 +219,6 @@ export class PeerLinks {
     peer.answerer.handle(message)
   }
 
-  /** Flushes the buffered messages once no commit is unsynced. */
-  flushIfSynced(): void {
-    if (this.#host.unsynced.any || this.#unsent.size === 0) return
-    for (const effects of this.#unsent.values()) effects.forEach((one) => this.#host.emit(one))
-    this.#unsent.clear()
-  }
-
   /** Inspects deltas from gossip. A gap or an announced item may need an early pull. */
   gossip(author: string, deltas: readonly Delta[]): void {
     const writer = this.#host.writer()
@@ -324,21 +228,12 @@ export class PeerLinks {
         this.#host.retireActor('another process wrote under it')
       }
       if (announcedBytes > 0 && !this.#host.replica.context.covers(dot.actor, dot.counter)) {
-        this.#schedule.pullAnnounced(author)
+        this.#host.schedule.pullAnnounced(author)
       }
     }
   }
 
-  /**
-   * Pulls the predecessors of a held-back write: from its author if that is given and linked,
-   * otherwise from any peer.
-   */
-  pullMissing(author: string | undefined): void {
-    this.#schedule.pullMissing(author)
-  }
-
-  tick(): void {
-    const now = this.#host.now()
+  tick(now: Now): void {
     const { sessionTimeout } = this.#host.options.settings.repair
     for (const peer of this.peers.values()) {
       if (peer.hello === undefined) {
@@ -350,15 +245,13 @@ export class PeerLinks {
         const isStuck = now.mono - peer.session.progressAt >= sessionTimeout
         if (isStuck) peer.session.fail('no progress', now)
       } else if (now.mono >= peer.nextDigestAt) {
-        this.sessions.compare(peer)
+        this.#host.sessions.compare(peer)
       }
     }
-    this.readers.tick()
-    if (now.mono >= this.pulls.dueAt()) this.pulls.serve(now.mono)
-    this.questions.tick()
-    const peer = this.#schedule.pickPeerForGap()
-    if (peer !== undefined) this.sessions.compare(peer)
-    if (now.mono >= this.#neighbours.announceAt) this.#announceNeighbours()
+  }
+
+  committed(change: Change): void {
+    for (const { answerer } of this.peers.values()) answerer.committed(change)
   }
 
   /**
@@ -372,18 +265,11 @@ export class PeerLinks {
       peer.restartTimeouts(mono)
     }
     this.readers.restartTimeouts()
-    this.sessions.noteStall()
+    this.#host.sessions.noteStall()
   }
 
   deadline(): number {
-    const others = Math.min(
-      this.questions.deadline(),
-      this.pulls.dueAt(),
-      this.readers.deadline(),
-      this.collector.deadline(),
-      this.members?.deadline() ?? Infinity,
-    )
-    let deadline = Math.min(this.#schedule.deadline(), this.#neighbours.announceAt, others)
+    let deadline = Infinity
     for (const peer of this.peers.values()) {
       if (peer.hello === undefined) {
         deadline = Math.min(deadline, peer.helloBy)
@@ -395,11 +281,6 @@ export class PeerLinks {
       deadline = Math.min(deadline, at, peer.answerer.expiresAt)
     }
     return deadline
-  }
-
-  /** Whether a gossip payload of `author` may be new for one of this daemon's neighbours. */
-  needsForwarding(author: string): boolean {
-    return !this.#isLeaf && this.#neighbours.needsForwarding(author)
   }
 
   completeness(now: Now): Completeness {
@@ -449,35 +330,20 @@ export class PeerLinks {
   #onHello(peer: Peer, hello: LinkBodies['hello']): void {
     if (!this.greeting.onHello(peer, hello)) return
     this.#host.completeness.peerSeen()
-    this.members?.linked(peer)
-    this.questions.linked(peer)
-    this.collector.linked(peer)
-    this.#onPeersChanged()
+    this.#host.lifeCycle.linked(peer)
+    this.#updateIdleMs()
     const now = this.#host.now()
     const isDue = now.mono >= peer.nextDigestAt || peer.proofs.length > 0
-    if (isDue && peer.session === undefined) this.sessions.compare(peer)
-  }
-
-  get #isLeaf(): boolean {
-    return (this.#host.options.role ?? 'member') !== 'member'
+    if (isDue && peer.session === undefined) this.#host.sessions.compare(peer)
   }
 
   #greetedPeers(): Peer[] {
     return [...this.peers.values()].filter(({ hello }) => hello !== undefined)
   }
 
-  #onPeersChanged(): void {
-    this.order.peersChanged()
-    this.#neighbours.changed(this.#host.now().mono)
+  #updateIdleMs(): void {
     const wanted = this.#greetedPeers().flatMap(({ isLeaf, idleMs }) => (isLeaf ? [] : [idleMs]))
     this.#idleMs = wanted.length === 0 ? 0 : Math.min(...wanted)
-  }
-
-  #announceNeighbours(): void {
-    const message = this.#neighbours.take()
-    if (this.#isLeaf) return
-    for (const peer of this.#greetedPeers())
-      if (!peer.isLeaf) this.#send(peer, 'neighbours', message)
   }
 
   #closeForViolation(peer: Peer, what: string): void {
@@ -496,12 +362,12 @@ export class PeerLinks {
       ...this.#answererDependencies(),
       send: (type, body) => {
         const peer = peerOf()
-        return peer === undefined ? 0 : this.#send(peer, type, body)
+        return peer === undefined ? 0 : this.#host.sender.send(peer, type, body)
       },
       mayPull: () => this.pulls.mayBegin(this.#host.now().mono),
       withholdsRemovals: () => {
         const peer = peerOf()
-        return peer !== undefined && this.sessions.tentative.withholdsFrom(peer)
+        return peer !== undefined && this.#host.sessions.tentative.withholdsFrom(peer)
       },
       isSentToNeighbour: (transfer) => {
         const peer = peerOf()
@@ -530,19 +396,5 @@ export class PeerLinks {
       keepsHearsay: () => this.keepsHearsay(),
       serve: () => this.pulls.serve(this.#host.now().mono),
     }
-  }
-
-  #send<T extends LinkType>(peer: { id: string }, type: T, body: LinkBodies[T]): number {
-    const bytes = encodeLink(type, body)
-    const lane = type === 'chunk' || type === 'pullEnd' || type === 'pullOpen' ? 'bulk' : 'control'
-    const effect: CoreEffect = { type: 'send', peer: peer.id, lane, bytes }
-    const { unsynced } = this.#host
-    if (unsynced.any && !SENT_AT_ONCE.has(type)) {
-      const unsent = this.#unsent.get(peer.id) ?? []
-      this.#unsent.set(peer.id, unsent)
-      unsent.push(effect)
-      unsynced.requestSync()
-    } else this.#host.emit(effect)
-    return bytes.length
   }
 }

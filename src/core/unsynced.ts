@@ -7,6 +7,7 @@
  */
 import type { Change } from './map/change.ts'
 import { sizeOf } from './map/item.ts'
+import type { Now } from './now.ts'
 import { MUTATION_OVERHEAD_BYTES } from './work.ts'
 import type { Work } from './work.ts'
 
@@ -33,6 +34,10 @@ export class Unsynced {
 
   deadline(): number {
     return this.#syncAt
+  }
+
+  tick({ mono }: Now): void {
+    if (mono >= this.#syncAt) this.requestSync()
   }
 
   /**

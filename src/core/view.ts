@@ -90,7 +90,7 @@ export class EngineView {
   }
 
   get rolledBack(): CoreStatus['rolledBack'] {
-    return this.#parts.links.sessions.rollback.found
+    return this.#parts.sessions.rollback.found
   }
 
   expiredArrivals(): ExpiredArrival[] {
@@ -112,7 +112,7 @@ export class EngineView {
 
   /** Whether this replica shows the writes of other daemons whole and in order. */
   order(now: Now): OrderStatus {
-    return this.#parts.links.order.status(now)
+    return this.#parts.order.status(now)
   }
 
   clock(now: Now): ClockState {
@@ -147,7 +147,7 @@ export class EngineView {
 
   /** What garbage collection has not deleted yet. */
   garbage(wall: number): GarbageState {
-    return this.#parts.links.collector.state(wall)
+    return this.#parts.collector.state(wall)
   }
 
   /** Wall clock when lost records were found that are not all back yet; 0 if there are none. */
@@ -179,7 +179,7 @@ export class EngineView {
 
   /** Whether a gossip payload of `author` may be new for one of this daemon's neighbours. */
   needsForwarding(author: string): boolean {
-    return this.#parts.links.needsForwarding(author)
+    return this.#parts.neighbours.needsForwarding(author)
   }
 
   /** The current position of watchers. */

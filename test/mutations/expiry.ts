@@ -339,8 +339,8 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     name: 'E12 deadline',
     what: 'watchers are not told when a generation expires',
     world,
-    file: 'engine.js',
-    find: `if (over.size > 0)`,
+    file: 'expiry/key-deadlines.js',
+    find: `if (keys.size > 0)`,
     replace: `if (false)`,
   },
   {

@@ -234,7 +234,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     features: ['leases', 'format 1', 'jump of ten years'],
     what: 'expired items are purged also while the clock is in doubt',
     file: 'map/purge.js',
-    find: `        if (clockInDoubt)
+    find: `        if (host.clockInDoubt())
             return;`,
     replace: ``,
   },
@@ -393,7 +393,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R18 peers',
     what: 'digests and answers to pulls do not wait for the sync of what they say',
-    file: 'peer-links.js',
+    file: 'peers/link-sender.js',
     find: `if (unsynced.any && !SENT_AT_ONCE.has(type))`,
     replace: `if (false)`,
   },

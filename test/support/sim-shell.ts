@@ -365,7 +365,7 @@ export class SimShell {
       return 'reject'
     }
     this.dispatch(node, { type: 'gossip', author: author.id, deltas, bytes: bytes.length })
-    return node.engine?.links.needsForwarding(author.id) === true ? 'forward' : 'ignore'
+    return node.engine?.needsForwarding(author.id) === true ? 'forward' : 'ignore'
   }
 
   #decoded(payload: Payload<SimNode>): Delta[] | undefined {

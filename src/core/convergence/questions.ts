@@ -9,6 +9,7 @@ import { WriteConfirmations } from './write-confirmations.ts'
 import { FleetConverge } from './fleet-converge.ts'
 import type { FleetConvergeHost } from './fleet-converge.ts'
 import { Freshness } from './freshness.ts'
+import type { Dispatched } from '../life-cycle.ts'
 import type { Peer } from '../peers/peer.ts'
 import { Proofs } from '../peers/proofs.ts'
 import type { ProofsHost } from '../peers/proofs.ts'
@@ -35,7 +36,7 @@ export class Questions {
   }
 
   /** Dispatches a message. Returns `unknown` if its type belongs to none of these parts. */
-  message(peer: Peer, message: LinkMessage): 'done' | 'malformed' | 'unknown' {
+  message(peer: Peer, message: LinkMessage): Dispatched {
     if (message.type === 'convergeAsk') this.converge.onAsk(peer, message.body)
     else if (message.type === 'convergeAnswer') {
       this.converge.onAnswer(peer, message.body)

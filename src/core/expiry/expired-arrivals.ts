@@ -25,15 +25,23 @@ export interface ExpiredArrival {
 export class ExpiredArrivals {
   readonly #self: string
   readonly #count: (name: string, by: number) => void
+  readonly #wasComplete: () => boolean
   readonly #byWriter = new Map<string, ExpiredArrival>()
 
-  constructor(peerHash: string, count: (name: string, by: number) => void) {
+  constructor(
+    peerHash: string,
+    count: (name: string, by: number) => void,
+    wasComplete: () => boolean,
+  ) {
+    this.#wasComplete = wasComplete
     this.#self = peerHash
     this.#count = count
   }
 
   /** Call it after `Change.apply`: the generation index then has the deadlines of the new items. */
   committed({ added, replica, wall }: Change): void {
+    // Skip the initial sync, which also copies the expired items of its source.
+    if (!this.#wasComplete()) return
     for (const item of added) {
       const deadline = item.expiry || (replica.generations.of(item)?.deadline ?? NEVER)
       if (deadline > wall || item.actor.endsWith(this.#self)) continue

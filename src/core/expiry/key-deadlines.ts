@@ -14,8 +14,6 @@ import { viewOf } from '../data-types/cells/map-view.ts'
 /** The number of expired keys that are reported in one batch. */
 const KEYS_PER_STEP = 10_000
 
-const NONE: ReadonlySet<string> = new Set()
-
 interface End {
   key: string
   /** Wall-clock milliseconds. */
@@ -24,6 +22,7 @@ interface End {
 
 export class KeyDeadlines {
   readonly #replica: Replica
+  readonly #changed: (keys: ReadonlySet<string>) => void
   /**
    * The format 1 deadline of every key with a TTL in its `t` cell. An expired key stays until its
    * cells are deleted.
@@ -35,7 +34,8 @@ export class KeyDeadlines {
   /** Watchers have been notified of exactly the expirations up to this wall-clock time, in ms. */
   #notifiedUntil: number
 
-  constructor(replica: Replica, { wall }: Now) {
+  constructor(replica: Replica, { wall }: Now, changed: (keys: ReadonlySet<string>) => void) {
+    this.#changed = changed
     this.#replica = replica
     this.#notifiedUntil = Math.floor(wall)
     for (const key of replica.cellCounts.names()) this.#refresh(key)
@@ -67,15 +67,15 @@ export class KeyDeadlines {
     }
   }
 
-  /** Returns the next batch of keys that have expired since the last call. */
-  takeExpired({ wall }: Now): ReadonlySet<string> {
+  /** Notifies watchers of the next batch of keys that have expired since the last call. */
+  advance({ wall }: Now): void {
     const now = Math.floor(wall)
     // Fast path: this runs on every event, often many times per millisecond.
     if (this.#ends.size === 0 && !this.#replica.generations.expires) this.#notifiedUntil = now
-    if (now === this.#notifiedUntil) return NONE
+    if (now === this.#notifiedUntil) return
     const { keys, until } = this.between(this.#notifiedUntil, now)
     this.#notifiedUntil = until
-    return keys
+    if (keys.size > 0) this.#changed(keys)
   }
 
   /**

@@ -46,6 +46,10 @@ export class Broadcasts {
     return this.#outbox.deadline()
   }
 
+  tick(): void {
+    this.publishDue()
+  }
+
   /** Queues the deltas of a committed local write. A peer that connects later gets them by pull. */
   add(deltas: readonly Delta[]): void {
     if (!this.#host.mayPublish()) return

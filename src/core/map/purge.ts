@@ -32,6 +32,9 @@ const EXPIRIES_PER_STEP = 10_000
 
 interface PurgeHost {
   mono(): number
+  clockInDoubt(): boolean
+  /** The purge interval while the map has free memory. */
+  everyMs(): number
   submit(work: Work): void
   /**
    * Whether the item must not be purged yet, because it hides others
@@ -46,6 +49,7 @@ interface PurgeHost {
 }
 
 export class Purge {
+  readonly #host: PurgeHost
   readonly #replica: Replica
   readonly #settings: CoreSettings['expiry']
   /** Watchers have been notified of exactly the expiries before this bound. */
@@ -56,19 +60,11 @@ export class Purge {
    * item once and terminates. Those items are retried after the usual interval.
    */
   #purgeFrom = FIRST
-  /**
-   * The purge interval while the map has free memory, and the monotonic time of the latest purge.
-   */
-  readonly #everyMs: () => number
+  /** Monotonic time of the latest purge. */
   #purgedAt = -Infinity
 
-  constructor(
-    replica: Replica,
-    settings: CoreSettings['expiry'],
-    now: Now,
-    everyMs = (): number => 0,
-  ) {
-    this.#everyMs = everyMs
+  constructor(replica: Replica, settings: CoreSettings['expiry'], now: Now, host: PurgeHost) {
+    this.#host = host
     this.#replica = replica
     this.#settings = settings
     this.#notifiedBefore = afterExpiry(now.wall)
@@ -96,7 +92,8 @@ export class Purge {
     return this.#notifiedBefore.ms - 1
   }
 
-  run(now: Now, clockInDoubt: boolean, host: PurgeHost): void {
+  advance(now: Now): void {
+    const host = this.#host
     const until = afterExpiry(now.wall)
     // Skip the scan within the same millisecond: this method runs on every event.
     if (!this.#replica.expires) this.#notifiedBefore = until
@@ -107,7 +104,7 @@ export class Purge {
     }
     if (now.mono < this.#nextPurgeAt) return
     this.#nextPurgeAt = now.mono + this.#settings.purgeInterval
-    if (clockInDoubt) return
+    if (host.clockInDoubt()) return
     if (this.#mayDefer(now.mono)) return
     this.#purgedAt = now.mono
     const wall = host.purgeTime(now)
@@ -138,7 +135,7 @@ export class Purge {
   /** Purge less often while a map with leaves is under half full, to save commits (N5). */
   #mayDefer(mono: number): boolean {
     const { bytes, memory } = this.#replica
-    const everyMs = this.#everyMs()
+    const everyMs = this.#host.everyMs()
     if (everyMs <= this.#settings.purgeInterval || this.#purgeFrom !== FIRST) return false
     return mono < this.#purgedAt + everyMs && bytes < memory.capacity / 2
   }

@@ -7,10 +7,11 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import type { Dispatched } from '../life-cycle.ts'
 import type { Hash } from '../map/item.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { Now } from '../now.ts'
-import type { LinkBodies, LinkType } from '../wire/link.ts'
+import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
 import type { About, MemberEntry, MemberList } from './member-list.ts'
 import { decodeRecord, isNewer } from './record.ts'
 
@@ -79,8 +80,15 @@ export class MemberGossip {
     )
   }
 
+  message(peer: Peer, { type, body }: LinkMessage): Dispatched {
+    if (type === 'memberDigest') return this.#onDigest(peer, body) ? 'done' : 'malformed'
+    if (type !== 'memberUpdates') return 'unknown'
+    this.#onUpdates(peer, body)
+    return 'done'
+  }
+
   /** Responds with the records in the buckets that differ. Returns false for a malformed digest. */
-  onDigest(peer: Peer, { buckets }: LinkBodies['memberDigest']): boolean {
+  #onDigest(peer: Peer, { buckets }: LinkBodies['memberDigest']): boolean {
     if (buckets.length !== BUCKETS * BUCKET_HASH_BYTES) return false
     const differing = new Set<number>()
     for (const [at, byte] of this.#digest().entries()) {
@@ -92,7 +100,7 @@ export class MemberGossip {
   }
 
   /** Merges the records from a peer. Malformed records are skipped (R16). */
-  onUpdates(peer: Peer, { updates, endsSync }: LinkBodies['memberUpdates']): void {
+  #onUpdates(peer: Peer, { updates, endsSync }: LinkBodies['memberUpdates']): void {
     const exchange = this.#exchanges.get(peer)
     if (exchange === undefined) return
     this.#collectChanges()

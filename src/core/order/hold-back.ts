@@ -284,7 +284,7 @@ export class HoldBack {
    * Delivers the messages whose writes are now visible, and closes finished queues. Called after
    * each commit, also an empty one.
    */
-  committed(): void {
+  deliverMessages(): void {
     const { watermarks } = this.#host.replica
     for (const [actor, queue] of this.#queues) {
       const { applied, exposed } = watermarks.of(actor)

@@ -77,7 +77,11 @@ export class OrderKeeper {
     return this.#host.options.role === 'reader'
   }
 
-  peersChanged(): void {
+  linked(): void {
+    this.#revision = -1
+  }
+
+  linkLost(): void {
     this.#revision = -1
   }
 

@@ -12,6 +12,9 @@
  * Leaves are excluded: they forward nothing, and their member sends them every payload (N2).
  */
 import { fromBinary, toBinary } from '../dots/bytes.ts'
+import type { Dispatched, Part } from '../life-cycle.ts'
+import type { Now } from '../now.ts'
+import type { LinkBodies, LinkMessage } from '../wire/link.ts'
 import type { Peer } from './peer.ts'
 
 export const NONCE_BYTES = 8
@@ -20,35 +23,59 @@ const ANNOUNCE_DELAY_MS = 200
 /** The limit of neighbours in one message; more than any daemon has. */
 const NEIGHBOURS_MAX = 4096
 
-export class NeighbourTracker {
-  readonly #peers: ReadonlyMap<string, Peer>
+interface NeighbourHost {
+  peers: ReadonlyMap<string, Peer>
+  /** False on a leaf. */
+  forwardsGossip: boolean
+  now(): Now
+  send(peer: Peer, type: 'neighbours', body: LinkBodies['neighbours']): void
+}
+
+export class NeighbourTracker implements Part {
+  readonly #host: NeighbourHost
   /** Monotonic time when the links are announced to the neighbours. */
-  announceAt = Infinity
+  #announceAt = Infinity
 
-  constructor(peers: ReadonlyMap<string, Peer>) {
-    this.#peers = peers
+  constructor(host: NeighbourHost) {
+    this.#host = host
   }
 
-  changed(mono: number): void {
-    this.announceAt = Math.min(this.announceAt, mono + ANNOUNCE_DELAY_MS)
+  /** Schedules an announcement of this daemon's links. */
+  changed(): void {
+    this.#announceAt = Math.min(this.#announceAt, this.#host.now().mono + ANNOUNCE_DELAY_MS)
   }
 
-  /**
-   * Builds the announcement of the current links, and clears the timer until the next `changed`.
-   */
-  take(): { nonces: Uint8Array<ArrayBuffer> } {
-    this.announceAt = Infinity
-    const nonces = [...this.#peers.values()]
-      .map(({ hello, isSuspect, isLeaf }) => (isSuspect || isLeaf ? '' : (hello?.nonce ?? '')))
-      .join('')
-    return { nonces: fromBinary(nonces) }
+  linked(): void {
+    this.changed()
   }
 
-  /** Records a peer's announcement. Returns false if it is malformed. */
-  reported(peer: Peer, nonces: Uint8Array): boolean {
-    if (peer.isLeaf) return true
+  linkLost(): void {
+    this.changed()
+  }
+
+  deadline(): number {
+    return this.#announceAt
+  }
+
+  tick({ mono }: Now): void {
+    if (mono < this.#announceAt) return
+    this.#announceAt = Infinity
+    if (!this.#host.forwardsGossip) return
+    const members = [...this.#host.peers.values()].filter(
+      ({ hello, isLeaf }) => hello !== undefined && !isLeaf,
+    )
+    const text = members.map(({ hello, isSuspect }) => (isSuspect ? '' : hello!.nonce)).join('')
+    const nonces = fromBinary(text)
+    for (const peer of members) this.#host.send(peer, 'neighbours', { nonces })
+  }
+
+  /** Records a peer's announcement. */
+  message(peer: Peer, { type, body }: LinkMessage): Dispatched {
+    if (type !== 'neighbours') return 'unknown'
+    if (peer.isLeaf) return 'done'
+    const { nonces } = body
     if (nonces.length % NONCE_BYTES !== 0 || nonces.length > NEIGHBOURS_MAX * NONCE_BYTES) {
-      return false
+      return 'malformed'
     }
     const text = toBinary(nonces)
     const neighbours = new Set<string>()
@@ -56,14 +83,15 @@ export class NeighbourTracker {
       neighbours.add(text.slice(at, at + NONCE_BYTES))
     }
     peer.neighbours = neighbours
-    return true
+    return 'done'
   }
 
   /** Whether a payload of this author may be new for one of our neighbours. */
   needsForwarding(author: string): boolean {
-    const publisher = this.#peers.get(author)
+    if (!this.#host.forwardsGossip) return false
+    const publisher = this.#host.peers.get(author)
     if (publisher === undefined) return true
-    for (const peer of this.#peers.values()) {
+    for (const peer of this.#host.peers.values()) {
       if (peer === publisher || peer.isLeaf) continue
       if (peer.hello === undefined || !publisher.neighbours.has(peer.hello.nonce)) return true
     }

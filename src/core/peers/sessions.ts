@@ -14,6 +14,7 @@ import type { ContextPart } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Writer } from '../dots/writer.ts'
 import type { CoreEffect } from '../events.ts'
+import type { Change } from '../map/change.ts'
 import type { Replica } from '../map/replica.ts'
 import { MEMBERS_MAX } from '../members/record.ts'
 import type { Now } from '../now.ts'
@@ -119,8 +120,19 @@ export class Sessions {
     this.#initiate(peer, false)
   }
 
-  /** Called after a commit has removed items. Pulls the skipped items if the map has room again. */
-  pullSkippedIfRoom(): void {
+  deadline(): number {
+    return this.#parts.schedule.deadline()
+  }
+
+  /** Pulls the gaps from one peer, if that is due. */
+  tick(): void {
+    const peer = this.#parts.schedule.pickPeerForGap()
+    if (peer !== undefined) this.compare(peer)
+  }
+
+  /** Pulls the skipped items if a commit's removals have made room for them. */
+  committed({ removed }: Change): void {
+    if (removed.size === 0) return
     const { memory, bytes, context } = this.#host.replica
     if (memory.room(bytes) === 0 || !memory.hasRoomForSkipped(bytes)) return
     const peer = [...this.#parts.peers.values()].find((one) => one.hasMore(context))

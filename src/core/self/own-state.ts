@@ -79,7 +79,7 @@ export class OwnState {
    * Requests a commit if the persisted metadata is stale. Every batch stores the metadata, so this
    * is needed only while no other commit comes.
    */
-  commitIfStale(): void {
+  advance(): void {
     this.#endLoss()
     const { completeness, options } = this.#host
     const intervalMs =

@@ -8,6 +8,7 @@
 import { toHex } from '../dots/bytes.ts'
 import type { CoreEffect } from '../events.ts'
 import { FarRanges } from './far-ranges.ts'
+import type { Change } from '../map/change.ts'
 import type { Dot, Item } from '../map/item.ts'
 import { RemovalGuard } from './removal-guard.ts'
 import type { Claim, HeldBackKey } from './removal-guard.ts'
@@ -77,9 +78,8 @@ export class Trust {
     return this.#guard.heldBack(most)
   }
 
-  /** Called with the items that a commit has removed. */
-  removed(items: Iterable<Item>): void {
-    this.#guard.removed(items)
+  committed({ removed }: Change): void {
+    this.#guard.removed(removed)
     if (!this.#countsFirstSync || this.#host.replica.watermarks.outOfOrder.length > 0) return
     this.#countsFirstSync = false
     this.#guard.forgetUnexplainedMutations()

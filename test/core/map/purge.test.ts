@@ -14,8 +14,23 @@ const ITEMS = 1_000
 class Expired {
   readonly replica = new Replica(hash)
   readonly now: Now = { wall: 1_000_000, mono: 0 }
-  readonly purge = new Purge(this.replica, SETTINGS, this.now)
+  readonly purge = new Purge(this.replica, SETTINGS, this.now, {
+    clockInDoubt: () => false,
+    everyMs: () => 0,
+    mono: () => this.now.mono,
+    keeps: (item) => this.#keeps(item.counter),
+    changed: () => undefined,
+    isTentative: () => false,
+    purgeTime: ({ wall }: { wall: number }) => wall,
+    submit: (work) => {
+      const change = new Change(this.replica)
+      work.run(change)
+      change.apply()
+      work.done(true)
+    },
+  })
   passes = 0
+  #keeps: (counter: number) => boolean = () => false
 
   constructor() {
     const change = new Change(this.replica)
@@ -31,6 +46,7 @@ class Expired {
 
   /** Lets the time pass, and runs whatever is due in it. */
   pass(ms: number, keeps: (counter: number) => boolean): void {
+    this.#keeps = keeps
     const end = this.now.mono + ms
     for (;;) {
       const at = this.purge.deadline(this.now)
@@ -38,19 +54,7 @@ class Expired {
       this.#advance(at)
       this.passes++
       assert.ok(this.passes <= ITEMS, 'it runs again and again')
-      this.purge.run(this.now, false, {
-        mono: () => this.now.mono,
-        keeps: (item) => keeps(item.counter),
-        changed: () => undefined,
-        isTentative: () => false,
-        purgeTime: ({ wall }: { wall: number }) => wall,
-        submit: (work) => {
-          const change = new Change(this.replica)
-          work.run(change)
-          change.apply()
-          work.done(true)
-        },
-      })
+      this.purge.advance(this.now)
     }
     this.#advance(end)
   }

@@ -11,6 +11,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import type { Now } from '../../now.ts'
 import type { Answerer } from '../answerer.ts'
 import type { TokenBucket } from './token-bucket.ts'
 
@@ -78,10 +79,14 @@ export class PullScheduler {
   }
 
   /** Monotonic time when a peer can be served; infinite if none waits. */
-  dueAt(): number {
+  deadline(): number {
     if (this.#next() === undefined) return Infinity
     const hasClients = this.#servedAt < this.#clientAt + CLIENT_ACTIVE_MS
     return Math.max(this.#budget.readyAt(), hasClients ? this.#servedAt + this.#pauseMs : -Infinity)
+  }
+
+  tick({ mono }: Now): void {
+    if (mono >= this.deadline()) this.serve(mono)
   }
 
   #next(): Answerer | undefined {

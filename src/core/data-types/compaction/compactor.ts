@@ -113,7 +113,7 @@ export class Compactor {
       this.#enqueueTtlCheck(key, mono)
   }
 
-  run(now: Now): void {
+  advance(now: Now): void {
     // Fast path: this method runs on every event.
     if (now.mono < this.deadline()) return
     const names = this.#checkTtls(now)

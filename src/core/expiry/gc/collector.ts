@@ -12,6 +12,7 @@
 import { ECHO_ID_BYTES } from '../../convergence/echo.ts'
 import { sameBytes, toBinary } from '../../dots/bytes.ts'
 import type { Dot } from '../../dots/dot.ts'
+import type { Dispatched } from '../../life-cycle.ts'
 import type { Change } from '../../map/change.ts'
 import type { RoundHistory } from '../../map/records/record-layout.ts'
 import { boundAt } from '../../map/replica.ts'
@@ -150,7 +151,7 @@ export class Collector {
 
   // Links.
 
-  linkUp(id: string): void {
+  linkUp({ id }: Peer): void {
     this.#fence.linked(id)
   }
 
@@ -169,7 +170,7 @@ export class Collector {
   }
 
   /** Dispatches a message. Returns `unknown` if its type does not belong to garbage collection. */
-  message(peer: Peer, { type, body }: LinkMessage): 'done' | 'malformed' | 'unknown' {
+  message(peer: Peer, { type, body }: LinkMessage): Dispatched {
     if (type === 'roundAsk') return this.#rounds.onAsk(peer, body) ? 'done' : 'malformed'
     if (type === 'roundReport') this.#rounds.onReport(peer, body)
     else if (type === 'roundFence') this.#rounds.fence(toBinary(body.round), body.members, peer)

@@ -1,0 +1,75 @@
+/** The hooks of the engine's parts. `parts.ts` lists the parts in the order of their calls. */
+import type { Change } from './map/change.ts'
+import type { Now } from './now.ts'
+import type { Peer } from './peers/peer.ts'
+import type { LinkMessage } from './wire/link.ts'
+
+/** `unknown`: the message's type belongs to another part. `malformed` closes the link. */
+export type Dispatched = 'done' | 'malformed' | 'unknown'
+
+export interface Part {
+  /** Monotonic time when this part next needs a `tick` or an `advance`. */
+  deadline?(now: Now): number
+  /** Called on the event `tick`, which may be due for another part. */
+  tick?(now: Now): void
+  /** Called after every batch of events, before the next commit begins. */
+  advance?(now: Now): void
+  /** Called when a change is stored and applied, before its writes get their responses. */
+  committed?(change: Change, now: Now): void
+  /** Called when a peer's link opens. */
+  linkUp?(peer: Peer): void
+  /** Called when a peer's hello has arrived. */
+  linked?(peer: Peer): void
+  /** Offers a message from a peer whose hello has arrived. */
+  message?(peer: Peer, message: LinkMessage): Dispatched
+  /** Called when a peer's link has closed. `silentMs`: how long the peer had been silent. */
+  linkLost?(peer: Peer, silentMs: number): void
+}
+
+/** Calls a hook on each part that has it, in order. */
+export class LifeCycle implements Required<Part> {
+  readonly #parts: Part[] = []
+
+  /** Appends parts. One that this replica lacks is undefined. */
+  register(parts: readonly (Part | undefined)[]): void {
+    this.#parts.push(...parts.filter((part) => part !== undefined))
+  }
+
+  deadline(now: Now): number {
+    let deadline = Infinity
+    for (const part of this.#parts) deadline = Math.min(deadline, part.deadline?.(now) ?? Infinity)
+    return deadline
+  }
+
+  tick(now: Now): void {
+    for (const part of this.#parts) part.tick?.(now)
+  }
+
+  advance(now: Now): void {
+    for (const part of this.#parts) part.advance?.(now)
+  }
+
+  committed(change: Change, now: Now): void {
+    for (const part of this.#parts) part.committed?.(change, now)
+  }
+
+  linkUp(peer: Peer): void {
+    for (const part of this.#parts) part.linkUp?.(peer)
+  }
+
+  linked(peer: Peer): void {
+    for (const part of this.#parts) part.linked?.(peer)
+  }
+
+  message(peer: Peer, message: LinkMessage): Dispatched {
+    for (const part of this.#parts) {
+      const outcome = part.message?.(peer, message) ?? 'unknown'
+      if (outcome !== 'unknown') return outcome
+    }
+    return 'unknown'
+  }
+
+  linkLost(peer: Peer, silentMs: number): void {
+    for (const part of this.#parts) part.linkLost?.(peer, silentMs)
+  }
+}
