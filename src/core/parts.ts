@@ -23,12 +23,15 @@ import { NeighbourTracker } from './peers/neighbours.ts'
 import type { Peer } from './peers/peer.ts'
 import { Schedule } from './peers/schedule.ts'
 import { Sessions } from './peers/sessions.ts'
+import { policyOf } from './policy.ts'
+import type { MapPolicy } from './policy.ts'
 import { ClockMonitor } from './self/clock.ts'
 import { CompletenessTracker } from './self/completeness.ts'
 import { FormatSwitch } from './self/format.ts'
 import { LossTracker } from './self/loss.ts'
 import { MapIdentity } from './self/map-identity.ts'
 import { OwnState } from './self/own-state.ts'
+import { readerOptions } from './settings.ts'
 import type { EngineOptions } from './settings.ts'
 import { Trust } from './trust/trust.ts'
 import { barrier } from './work.ts'
@@ -42,6 +45,7 @@ import { collectEveryMs } from './pace.ts'
 import { ReportLimit } from './report-limit.ts'
 
 export interface EngineParts {
+  policy: MapPolicy
   lifeCycle: LifeCycle
   replica: Replica
   clock: ClockMonitor
@@ -73,21 +77,23 @@ export interface EngineParts {
 }
 
 export function connectParts(
-  options: EngineOptions,
+  given: EngineOptions,
   replica: Replica,
   meta: Meta,
   host: EngineHost,
   notifyWatchers: (keys: ReadonlySet<string>) => void,
 ): EngineParts {
+  const policy = policyOf(given)
+  const options = policy.followsMember ? readerOptions(given) : given
   const { settings, random, hasPeers } = options
   const { now, emit, submit, count, commits } = host
-  replica.memory.isConfined = options.members?.hasHolders === true
-  if (replica.memory.isConfined) host.reportLimit = new ReportLimit(replica.memory)
+  replica.memory.isConfined = policy.isNamedMap
+  if (policy.isNamedMap) host.reportLimit = new ReportLimit(replica.memory)
   completeIndexes(replica, now().wall)
   const lifeCycle = new LifeCycle()
   const peers = new Map<string, Peer>()
   const sender = new LinkSender(host.unsynced, emit)
-  const shared = { options, replica, peers, now, emit, submit, count, send: sender.send }
+  const shared = { options, policy, replica, peers, now, emit, submit, count, send: sender.send }
 
   // The replica's own state, and the path of writes.
   const clock = new ClockMonitor(settings.expiry.skew, hasPeers, now(), meta.clock)
@@ -149,10 +155,9 @@ export function connectParts(
   const compactor = new Compactor(compactorHost, now())
 
   // Links, and the protocols that run on them.
-  const readerState =
-    options.role === 'reader'
-      ? { divergence: new Divergence(shared), earlyRemovals: new EarlyRemovals(replica, submit) }
-      : undefined
+  const readerState = policy.followsMember
+    ? { divergence: new Divergence(shared), earlyRemovals: new EarlyRemovals(replica, submit) }
+    : undefined
   const questions = new Questions({
     ...shared,
     self: { peer: options.peerId, name: options.name },
@@ -167,8 +172,7 @@ export function connectParts(
   const { proofs } = questions
   const schedule = new Schedule(peers, replica.context, options, now)
   const order = new OrderKeeper({ ...shared, isAlone: () => !hasPeers || completeness.isLast })
-  const forwardsGossip = (options.role ?? 'member') === 'member'
-  const neighbours = new NeighbourTracker({ ...shared, forwardsGossip })
+  const neighbours = new NeighbourTracker(shared)
   const sessionsHost = {
     ...shared,
     reader: readerState,
@@ -246,9 +250,7 @@ export function connectParts(
     replica,
     peers,
     hasPeers: () =>
-      options.members?.hasHolders === true
-        ? options.members.hasOthers
-        : hasPeers && !completeness.isLast,
+      policy.isNamedMap ? options.members!.hasOthers : hasPeers && !completeness.isLast,
   })
   const stored = { replica, clock, completeness, loss, identity }
   const format2 = (): NonNullable<Meta['format2']> => ({
@@ -284,6 +286,7 @@ export function connectParts(
   ])
   return {
     ...stored,
+    policy,
     lifeCycle,
     broadcasts,
     holdBack,

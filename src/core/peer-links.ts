@@ -126,7 +126,7 @@ export class PeerLinks implements Part {
     const { mono } = this.#host.now()
     const peer = new Peer(id, this.#createAnswerer(id), {
       linkedAt: mono,
-      nextDigestAt: this.#host.schedule.firstAt(id),
+      nextDigestAt: this.#host.schedule.firstAt(id, this.#host.policy),
       helloBy: mono + HELLO_TIMEOUT_MS,
     })
     peer.dialled = dialled
@@ -284,13 +284,13 @@ export class PeerLinks implements Part {
   }
 
   completeness(now: Now): Completeness {
-    const { clock, completeness, options, reader, replica } = this.#host
+    const { clock, completeness, options, policy, reader, replica } = this.#host
     const { asOf } = completeness
     if (asOf > 0 && replica.memory.leavesOut) return { state: 'complete-as-of', asOf }
     // If all linked members are metered, they confirm completeness only at their own interval.
     const confirmedMs = CONFIRMED_INTERVALS * Math.max(compareEveryMs(options), this.#idleMs)
     // A writing leaf compares rarely, so losing its only link must take effect at once.
-    const isCutOff = options.role === 'writer' && this.peers.size === 0
+    const isCutOff = policy.isWritingLeaf && this.peers.size === 0
     const isInvalidated = clock.hasSlept(now) || isCutOff || reader?.divergence.isDiverged === true
     return completeness.state(now.mono, isInvalidated ? -Infinity : confirmedMs)
   }

@@ -14,7 +14,7 @@ const MUTATIONS: readonly Mutation[] = [
     what: 'a reader writes by itself, as a peer does',
     file: 'engine.js',
     find: `reader?.earlyRemovals.keep(change);`,
-    replace: `const reader = undefined;`,
+    replace: `const policy = { isReadOnly: false };`,
   },
   {
     name: 'L7',

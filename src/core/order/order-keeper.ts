@@ -13,6 +13,7 @@ import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
 import { PERSISTENT_MS } from '../peers/peer.ts'
 import type { Peer } from '../peers/peer.ts'
+import type { MapPolicy } from '../policy.ts'
 import type { EngineOptions } from '../settings.ts'
 import type { Work } from '../work.ts'
 import { presumedMarks } from './watermarks.ts'
@@ -38,6 +39,7 @@ export interface OrderStatus {
 
 export interface OrderKeeperHost {
   options: EngineOptions
+  policy: MapPolicy
   replica: Replica
   peers: ReadonlyMap<string, Peer>
   /** Whether there is no other member that could verify this replica. */
@@ -69,14 +71,6 @@ export class OrderKeeper {
     this.#host = host
   }
 
-  /**
-   * A reader sees only one member, which may be behind. So a reader never presumes order or writes
-   * off lost writes; it follows its member.
-   */
-  get #isReader(): boolean {
-    return this.#host.options.role === 'reader'
-  }
-
   linked(): void {
     this.#revision = -1
   }
@@ -104,7 +98,7 @@ export class OrderKeeper {
   mayVerify(peer: Peer): boolean {
     if (this.#host.replica.watermarks.isOff || !peer.complete) return false
     if (peer.watermarks?.isVerified === true) return true
-    if (this.#isReader) return false
+    if (this.#host.policy.followsMember) return false
     return [...this.#host.peers.values()].every(
       ({ watermarks }) => watermarks?.isVerified === false,
     )
@@ -170,7 +164,7 @@ export class OrderKeeper {
    * nothing, because a pull can take hours.
    */
   #writeOffLost(): void {
-    if (this.#isReader) return
+    if (this.#host.policy.followsMember) return
     const { mono } = this.#host.now()
     for (const [actor, since] of this.#stuckSince) {
       if (mono - since < PERSISTENT_MS) continue

@@ -14,6 +14,7 @@
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { Dispatched, Part } from '../life-cycle.ts'
 import type { Now } from '../now.ts'
+import type { MapPolicy } from '../policy.ts'
 import type { LinkBodies, LinkMessage } from '../wire/link.ts'
 import type { Peer } from './peer.ts'
 
@@ -25,8 +26,7 @@ const NEIGHBOURS_MAX = 4096
 
 interface NeighbourHost {
   peers: ReadonlyMap<string, Peer>
-  /** False on a leaf. */
-  forwardsGossip: boolean
+  policy: MapPolicy
   now(): Now
   send(peer: Peer, type: 'neighbours', body: LinkBodies['neighbours']): void
 }
@@ -60,7 +60,7 @@ export class NeighbourTracker implements Part {
   tick({ mono }: Now): void {
     if (mono < this.#announceAt) return
     this.#announceAt = Infinity
-    if (!this.#host.forwardsGossip) return
+    if (!this.#host.policy.forwardsGossip) return
     const members = [...this.#host.peers.values()].filter(
       ({ hello, isLeaf }) => hello !== undefined && !isLeaf,
     )
@@ -88,7 +88,7 @@ export class NeighbourTracker implements Part {
 
   /** Whether a payload of this author may be new for one of our neighbours. */
   needsForwarding(author: string): boolean {
-    if (!this.#host.forwardsGossip) return false
+    if (!this.#host.policy.forwardsGossip) return false
     const publisher = this.#host.peers.get(author)
     if (publisher === undefined) return true
     for (const peer of this.#host.peers.values()) {

@@ -10,6 +10,7 @@
 import type { Context } from '../dots/context.ts'
 import type { Receipt } from '../anti-entropy/receipt.ts'
 import type { Now } from '../now.ts'
+import type { MapPolicy } from '../policy.ts'
 import type { EngineOptions } from '../settings.ts'
 import { GapTracker } from './gaps.ts'
 import type { Peer } from './peer.ts'
@@ -45,8 +46,8 @@ export class Schedule {
   }
 
   /** Monotonic time of the first comparison on a new link. */
-  firstAt(peer: string): number {
-    const asksFirst = this.#options.role === 'reader' || this.#options.peerId < peer
+  firstAt(peer: string, { followsMember }: MapPolicy): number {
+    const asksFirst = followsMember || this.#options.peerId < peer
     return this.#now().mono + (asksFirst ? 0 : SECOND_ASK_MS)
   }
 

@@ -24,6 +24,7 @@ import type { Divergence } from '../readers/divergence.ts'
 import type { ClockMonitor } from '../self/clock.ts'
 import type { Completeness, CompletenessTracker, Moment } from '../self/completeness.ts'
 import { RollbackDetector } from '../self/rollback.ts'
+import type { MapPolicy } from '../policy.ts'
 import { orderWaitOf } from '../settings.ts'
 import type { EngineOptions } from '../settings.ts'
 import type { Trust } from '../trust/trust.ts'
@@ -41,6 +42,7 @@ const BUFFERED_MS = 1_000
 
 export interface SessionsHost {
   options: EngineOptions
+  policy: MapPolicy
   replica: Replica
   clock: ClockMonitor
   completeness: CompletenessTracker
@@ -173,7 +175,7 @@ export class Sessions {
       session.isOutdated = now.mono < this.#stalledAt + BUFFERED_MS
       session.askFrom(theirs, mine, theirs.clock)
     } else if (
-      (peer.session.pull?.isSlow(now.mono) === true || this.#host.reader !== undefined) &&
+      (peer.session.pull?.isSlow(now.mono) === true || this.#host.policy.followsMember) &&
       theirs.dots > (peer.dots?.seen ?? 0)
     ) {
       // These dots are newer than the running pull, and gossip on a slow link may be dropped.
@@ -211,7 +213,7 @@ export class Sessions {
     const head = actor === undefined ? 0 : intervals.head(this.#host.replica.context.get(actor))
     const writer = actor === undefined || head === 0 ? undefined : { actor, head }
     const isDiverged = this.#host.reader?.divergence.isDiverged === true
-    const isLeafLink = peer?.isLeaf !== false || this.#host.options.role === 'writer'
+    const isLeafLink = peer?.isLeaf !== false || this.#host.policy.isWritingLeaf
     return { writer, complete, isDiverged, age: isLeafLink ? this.#age() : undefined }
   }
 
@@ -280,7 +282,8 @@ export class Sessions {
       ...trust.forPeer(peer.id),
       // A reader has no second peer to confirm a far range (R15). A false range harms only the
       // reader, and is detected as divergence.
-      ...(reader !== undefined && !this.#host.complete() && { believed: (range) => range }),
+      ...(this.#host.policy.followsMember &&
+        !this.#host.complete() && { believed: (range) => range }),
       onFinished: (receipt) => this.#onFinished(peer, receipt),
     }
   }
@@ -332,7 +335,7 @@ export class Sessions {
    * loss detected at startup (R8), which is already reported.
    */
   #detectRollback(peer: Peer, lacked: ContextPart): void {
-    if (this.#host.lossAt() > 0 || this.#host.reader !== undefined) return
+    if (this.#host.lossAt() > 0 || this.#host.policy.isReadOnly) return
     const { wall } = this.#host.now()
     if (!this.rollback.detect(lacked, this.#host.writer()?.actor, wall)) return
     this.#host.count('storeRolledBack', 1)

@@ -18,6 +18,7 @@ import type { RoundHistory } from '../../map/records/record-layout.ts'
 import { boundAt } from '../../map/replica.ts'
 import { collectEveryMs } from '../../pace.ts'
 import type { Peer } from '../../peers/peer.ts'
+import type { MapPolicy } from '../../policy.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
 import type { Garbage } from '../generation-index.ts'
@@ -53,6 +54,7 @@ const NO_ROUND = '\0'.repeat(ECHO_ID_BYTES)
 
 export interface CollectorHost
   extends EvictorHost, Pick<RoundsHost, 'peers' | 'proofs' | 'submit' | 'send'> {
+  policy: MapPolicy
   /** The latest dot of this run's actor. */
   lastDot(): Dot | undefined
   /** Requests a commit, which persists the `RoundHistory`. */
@@ -144,8 +146,8 @@ export class Collector {
    * (E19).
    */
   get isTentative(): boolean {
-    const { clock, options } = this.#host
-    if (clock.isConfirmed || options.role === 'reader') return false
+    const { clock, options, policy } = this.#host
+    if (clock.isConfirmed || policy.followsMember) return false
     return options.hasPeers || this.history.hadFleet || this.#memberIds().size > 1
   }
 
@@ -304,7 +306,7 @@ export class Collector {
     if (changes.hasLost) this.#confirmations.onMemberGone()
     // Skip this on a leaf: it relearns who is gone after each restart, and its members have already
     // raised the mark.
-    if (changes.hasForgotten && replica.format > 1 && options.role !== 'writer') {
+    if (changes.hasForgotten && replica.format > 1 && !this.#host.policy.isWritingLeaf) {
       // A writer with a fast clock may have given a value a future timestamp.
       const held = replica.rank(boundAt(1, 0))
       this.#mark.raise(Math.max(wall, held === 0 ? 0 : replica.atRank(held - 1)!.ms))
@@ -454,7 +456,7 @@ export class Collector {
     const others = [...members!.entries()].filter((entry) => entry !== members!.self)
     const haveLeft = others.every(({ record, isForgotten }) => record.isGone || isForgotten)
     if (members!.silent().length > 0) return true
-    if (members!.hasHolders) return !haveLeft
+    if (this.#host.policy.isNamedMap) return !haveLeft
     if (others.length === 0 || !haveLeft) return this.history.hadFleet || hasPeers
     this.#setHadFleet(false)
     return false
