@@ -22,6 +22,14 @@ describe('the layers of the core', () => {
     assert.deepEqual(matchesIn(isReplication, OF_DATA_TYPES), [])
   })
 
+  it('format 1 is imported only through its index, and its TTL codec by ttl-cell.ts', () => {
+    const internals = /format1\/(?!index\.ts)[\w-]+\.ts(?=')/g
+    assert.deepEqual(
+      matchesIn(() => true, internals),
+      ['data-types/cells/ttl-cell.ts: format1/expiry.ts'],
+    )
+  })
+
   it("only policy.ts reads the replica's role", () => {
     const ownRole = /(?<!event)\.role\b|\{[^{}\n]*\brole\b[^{}\n]*\} =/g
     assert.deepEqual(

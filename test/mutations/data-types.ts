@@ -129,7 +129,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'cells whose writers did not know of the end of their key stay',
     world,
     file: 'data-types/format1/expiry-writes.js',
-    find: `(isVisible(item, txn.wall) && !isInGenerations(item, names))`,
+    find: `(isVisible(item, wall) && !isInGenerations(item, names))`,
     replace: `false`,
   },
   {

@@ -13,7 +13,7 @@ export { keysFrom, keysIn, mergedNames, sizeOfKey, snapshotOfSet } from './cells
 export type { KeyInterval } from './cells/user-keys.ts'
 export { parseDecimal } from './counter/decimals.ts'
 export { isTombstone } from './counter/item-counts.ts'
-export { isOver, keyTtlOf, keyTtlState, isInGenerations } from './format1/expiry.ts'
+export { isInGenerations, isOver, keyTtlOf, keyTtlState } from './cells/ttl-cell.ts'
 export { countKeys } from './read/key-count.ts'
 export { completeIndexes } from './read/key-ends.ts'
 export { PastView } from './read/past-view.ts'

@@ -5,7 +5,7 @@
  */
 import { NEVER } from '../map/item.ts'
 import type { Item } from '../map/item.ts'
-import { isHiddenBy, keyTtlOf, keyTtlState } from '../data-types/format1/expiry.ts'
+import { isHiddenBy, keyTtlOf, keyTtlState } from '../data-types/cells/ttl-cell.ts'
 import {
   CellCounts,
   followsGeneration,

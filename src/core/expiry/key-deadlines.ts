@@ -8,7 +8,7 @@ import type { Cursor } from '../map/range-index.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
 import { isCell, parseCell } from '../data-types/cells/cells.ts'
-import { keyTtlOf } from '../data-types/format1/expiry.ts'
+import { keyTtlOf } from '../data-types/cells/ttl-cell.ts'
 import { viewOf } from '../data-types/cells/map-view.ts'
 
 /** The number of expired keys that are reported in one batch. */

@@ -14,7 +14,7 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { CoreEffect } from '../events.ts'
-import { revertingToFormat1 } from '../data-types/format1/converting.ts'
+import { revertingToFormat1 } from '../data-types/format1/index.ts'
 import type { Command } from '../data-types/write/transaction.ts'
 import type { Format } from '../map/item.ts'
 import type { Meta } from '../map/records/record-layout.ts'

@@ -9,7 +9,7 @@ import {
   readCell,
   viewOf,
 } from '../../../src/core/data-types/read/reading.ts'
-import { keyTtlOf } from '../../../src/core/data-types/format1/expiry.ts'
+import { keyTtlOf } from '../../../src/core/data-types/cells/ttl-cell.ts'
 import type { WriteTransaction } from '../../../src/core/data-types/write/transaction.ts'
 import { shardId, RETENTION_MS, NO_SHARDS } from '../../../src/core/data-types/counter/shards.ts'
 import type { Shard } from '../../../src/core/data-types/counter/shards.ts'

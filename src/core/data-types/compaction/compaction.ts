@@ -20,7 +20,7 @@ import type { Item } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { unexpiredIn } from '../../expiry/expiring.ts'
-import { keyTtlOf } from '../format1/expiry.ts'
+import { keyTtlOf } from '../cells/ttl-cell.ts'
 import { itemsToMerge } from '../counter/own-counts.ts'
 import { countsOf, isTombstone, isVisible } from '../read/reading.ts'
 import {

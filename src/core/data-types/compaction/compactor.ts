@@ -8,14 +8,14 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { cellName, isCell, keyOfCell, parseCell, sumByTag } from '../cells/cells.ts'
+import { isCell, keyOfCell, parseCell, sumByTag } from '../cells/cells.ts'
 import type { Command } from '../write/transaction.ts'
-import { isOver, keyTtlOf, generationsIn, namesOf, isInGenerations } from '../format1/expiry.ts'
-import { isTombstone, isVisible, kindOf, viewOf } from '../read/reading.ts'
+import { keyTtlOf } from '../cells/ttl-cell.ts'
+import { kindOf, viewOf } from '../read/reading.ts'
 import { peerOf } from '../../dots/dot.ts'
 import { compactCell } from './compaction.ts'
 import { cellsAfter } from '../cells/cell-items.ts'
-import { retireTtlCell, removeOrphanTtl } from '../format1/expiry-writes.ts'
+import { hidesCells, removeOrphanTtl, retireTtlCell } from '../format1/index.ts'
 import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
 import { boundAt, boundOf } from '../../map/replica.ts'
@@ -221,8 +221,7 @@ export class Compactor {
     const cell = isCell(item.key) ? parseCell(item.key) : undefined
     if (cell?.tag !== 't') return false
     const { key } = cell
-    if (generationsIn([item], wall).over.length === 0 && !this.#hasLeftoverCells(key, wall))
-      return false
+    if (!hidesCells(viewOf(this.#host.replica), key, item, wall)) return false
     if (!this.#pendingSweeps.has(key)) {
       this.#pendingSweeps.add(key)
       this.#host.submit((txn) => {
@@ -231,24 +230,6 @@ export class Compactor {
       })
     }
     return true
-  }
-
-  /** Whether an expired key still has cells written by daemons that did not know its TTL. */
-  #hasLeftoverCells(key: string, wall: number): boolean {
-    const view = viewOf(this.#host.replica)
-    // Another TTL or a new generation may have replaced the expired one.
-    if (!isOver(view, key, wall)) return false
-    const { goesOn, over } = generationsIn(view.siblings(cellName(key, 't')), wall)
-    const names = namesOf([...goesOn, ...over])
-    const isLeft = (one: Item): boolean =>
-      one.generation === undefined &&
-      isVisible(one, wall) &&
-      !isInGenerations(one, names) &&
-      !isTombstone(one)
-    for (const name of cellsAfter(view, key, undefined, isLeft)) {
-      if (view.siblings(name).some(isLeft)) return true
-    }
-    return false
   }
 
   #jittered(ms: number): number {

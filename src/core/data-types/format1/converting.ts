@@ -18,8 +18,8 @@ import { isVisible } from '../read/reading.ts'
 import { renew } from '../write/renewing.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
 import { removeKeyTtl, generationsOf, writeTtlCell } from './expiry-writes.ts'
-import { isHiddenBy, keyTtlOf, keyTtlState } from './expiry.ts'
-import type { Format1Progress } from './progress.ts'
+import { isHiddenBy, keyTtlOf, keyTtlState } from '../cells/ttl-cell.ts'
+import type { Format1Progress } from '../write/progress.ts'
 
 /**
  * An expiry record cannot extend a format 1 TTL. So the first EXPIRE or PERSIST of such a key

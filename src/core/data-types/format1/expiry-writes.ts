@@ -8,18 +8,17 @@ import { KIND_PART } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { cellsAfter, tombstoneExpiry } from '../cells/cell-items.ts'
 import { cellName } from '../cells/cells.ts'
+import type { MapView } from '../cells/map-view.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import {
   encodeKeyTtl,
-  isOver,
   lastMoment,
-  keyTtlOf,
   GENERATIONS_MAX,
   generationsIn,
   momentFor,
   namesOf,
-  isInGenerations,
 } from './expiry.ts'
+import { hasTtlCell, isInGenerations, isOver, keyTtlOf } from '../cells/ttl-cell.ts'
 import type { KeyTtl, Generations } from './expiry.ts'
 import { isVisible, kindOf } from '../read/reading.ts'
 import { renew } from '../write/renewing.ts'
@@ -92,12 +91,16 @@ export function removeOrphanTtl(txn: WriteTransaction, key: string): void {
   if (kindOf(txn, key, txn.wall) === undefined) removeKeyTtl(txn, key)
 }
 
-export function hasTtlCell(txn: WriteTransaction, key: string): boolean {
-  return txn.hasKinds && txn.siblings(cellName(key, 't')).length > 0
-}
-
 export function generationsOf(txn: WriteTransaction, key: string): Generations {
   return generationsIn(txn.siblings(cellName(key, 't')), txn.wall)
+}
+
+/**
+ * The first expiry at or after `until` that the key's TTL cell does not hide. It hides items by the
+ * last digits of their expiry.
+ */
+export function visibleExpiry(txn: WriteTransaction, key: string, until: number): number {
+  return momentFor(until, undefined, generationsOf(txn, key).over)
 }
 
 /** Replaces the TTL cell of a key. `expiry` is that of the key's cells. */
@@ -116,18 +119,35 @@ export function writeTtlCell(txn: WriteTransaction, key: string, end: KeyTtl, ex
  * did not know the TTL. With `all`, deletes the key's other format 1 cells too.
  */
 export function sweep(txn: WriteTransaction, key: string, all = false): void {
-  const { goesOn, over } = generationsOf(txn, key)
-  const names = namesOf([...goesOn, ...over])
-  const isLeft = (item: Item): boolean =>
-    item.generation === undefined &&
-    (all || (isVisible(item, txn.wall) && !isInGenerations(item, names))) &&
-    !isTombstone(item)
+  const isLeft = leftovers(txn, key, txn.wall, all)
   for (const name of cellsAfter(txn, key, undefined, isLeft)) {
     const left = txn.siblings(name).filter(isLeft)
     if (left.length === 0) continue
     txn.step.yieldIfFull()
     txn.mutate(name, left)
   }
+}
+
+/** Returns a filter for the items that `sweep` deletes. */
+function leftovers(view: MapView, key: string, wall: number, all = false): (item: Item) => boolean {
+  const { goesOn, over } = generationsIn(view.siblings(cellName(key, 't')), wall)
+  const names = namesOf([...goesOn, ...over])
+  return (item) =>
+    item.generation === undefined &&
+    (all || (isVisible(item, wall) && !isInGenerations(item, names))) &&
+    !isTombstone(item)
+}
+
+/** Whether the expired TTL item `end` still hides cells, so that `retireTtlCell` must run. */
+export function hidesCells(view: MapView, key: string, end: Item, wall: number): boolean {
+  if (generationsIn([end], wall).over.length > 0) return true
+  // Another TTL or a new generation may have replaced the expired one.
+  if (!isOver(view, key, wall)) return false
+  const isLeft = leftovers(view, key, wall)
+  for (const name of cellsAfter(view, key, undefined, isLeft)) {
+    if (view.siblings(name).some(isLeft)) return true
+  }
+  return false
 }
 
 /**

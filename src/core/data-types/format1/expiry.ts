@@ -16,9 +16,6 @@
  * own expiry is that of the current cells, so neither list repeats it.
  */
 import type { Item } from '../../map/item.ts'
-import { cellName } from '../cells/cells.ts'
-import type { MapView } from '../cells/map-view.ts'
-import { isTombstone } from '../counter/item-counts.ts'
 
 const NAMES = 10_000
 /**
@@ -32,8 +29,6 @@ export const GENERATIONS_MAX = 64
  */
 const TEXT_BYTES_MAX = 4_096
 const TEXT = /^(\d{1,16})?(?:;([\d,]*))?(?:;([\d,]*))?$/
-const NONE: ReadonlySet<number> = new Set()
-const WITHOUT_TTL = { isOver: false, hidden: NONE }
 /** The latest expiry that can be encoded, whatever name its generation gets. */
 export const EXPIRY_MAX = Number.MAX_SAFE_INTEGER - NAMES
 
@@ -52,15 +47,10 @@ export interface KeyTtl extends Generations {
 }
 
 /**
- * Returns the key's deadline and the TTL item that sets it. Among concurrent TTLs the latest
- * deadline wins, so that no daemon's fields or members expire early by another's TTL. Undefined if
- * no command has set or removed the key's TTL.
+ * Among concurrent TTLs the latest deadline wins, so that no daemon's fields or members expire early
+ * by another's TTL.
  */
-export function keyTtlOf(view: MapView, key: string): { item: Item; until: number } | undefined {
-  return view.hasKinds ? findLatestTtl(view.siblings(cellName(key, 't'))) : undefined
-}
-
-function findLatestTtl(ends: readonly Item[]): { item: Item; until: number } | undefined {
+export function findLatestTtl(ends: readonly Item[]): { item: Item; until: number } | undefined {
   let latest: { item: Item; until: number } | undefined
   for (const item of ends) {
     const { until } = decodeKeyTtl(item)
@@ -70,42 +60,6 @@ function findLatestTtl(ends: readonly Item[]): { item: Item; until: number } | u
     }
   }
   return latest
-}
-
-/**
- * The deadlines of all concurrent TTLs of a key. At each of them a generation may become hidden.
- */
-export function ttlEndsOf(view: MapView, key: string): number[] {
-  const ends = view.hasKinds ? view.siblings(cellName(key, 't')) : []
-  return ends.map((item) => decodeKeyTtl(item).until ?? 0)
-}
-
-export function isOver(view: MapView, key: string, wallMs: number): boolean {
-  return keyTtlState(view, key, wallMs).isOver
-}
-
-/** Whether the key has expired, and the names of its earlier generations. */
-interface TtlState {
-  isOver: boolean
-  hidden: ReadonlySet<number>
-}
-
-/**
- * Whether the key's TTL hides a format 1 item. Tombstones apply to all generations, so they are
- * never hidden.
- */
-export function isHiddenBy({ isOver: hasEnded, hidden }: TtlState, item: Item): boolean {
-  return (hasEnded || isInGenerations(item, hidden)) && !isTombstone(item)
-}
-
-export function keyTtlState(view: MapView, key: string, wallMs: number): TtlState {
-  if (!view.hasKinds) return WITHOUT_TTL
-  const ends = view.siblings(cellName(key, 't'))
-  if (ends.length === 0) return WITHOUT_TTL
-  const { until = 0 } = findLatestTtl(ends) ?? {}
-  const { over } = generationsIn(ends, wallMs)
-  const hidden = over.length === 0 ? NONE : namesOf(over)
-  return { isOver: until !== 0 && until <= wallMs, hidden }
 }
 
 /**
@@ -141,25 +95,8 @@ export function lastMoment(ends: readonly Item[]): number {
   return Math.max(0, ...moments)
 }
 
-/**
- * Filters out the items of hidden generations. Tombstones stay, because they apply to all
- * generations.
- */
-export function ofThisGeneration(
-  items: readonly Item[],
-  hidden: ReadonlySet<number>,
-): readonly Item[] {
-  if (hidden.size === 0 || items.length === 0) return items
-  return items.filter((item) => !isInGenerations(item, hidden) || isTombstone(item))
-}
-
-/** Whether an item belongs to one of these generations. */
-export function isInGenerations({ expiry }: Item, names: ReadonlySet<number>): boolean {
-  return isExpiryOfGenerations(expiry, names)
-}
-
 export function isExpiryOfGenerations(expiry: number, names: ReadonlySet<number>): boolean {
-  return names.size > 0 && expiry !== 0 && names.has(nameOf(expiry))
+  return expiry !== 0 && names.has(nameOf(expiry))
 }
 
 export function namesOf(expiries: readonly number[]): ReadonlySet<number> {
@@ -206,7 +143,7 @@ export function encodeKeyTtl({ until, goesOn, over }: KeyTtl, expiry: number): U
   return new TextEncoder().encode(text)
 }
 
-function decodeKeyTtl(item: Item): KeyTtl {
+export function decodeKeyTtl(item: Item): KeyTtl {
   const value = item.value()
   const text = value.length > TEXT_BYTES_MAX ? null : TEXT.exec(String.fromCharCode(...value))
   const [, until, goesOn, over] = text ?? ['', '0']

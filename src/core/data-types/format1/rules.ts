@@ -8,7 +8,7 @@ import { isPartOf } from '../cells/cell-items.ts'
 import { expiryOf, kindOf } from '../read/reading.ts'
 import type { FormatRules } from '../write/format-rules.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { isOver } from './expiry.ts'
+import { isOver } from '../cells/ttl-cell.ts'
 import * as writing from './writing.ts'
 
 export const FORMAT_1: FormatRules<WriteTransaction> = {

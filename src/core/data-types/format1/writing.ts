@@ -19,23 +19,13 @@ import { countsOf, isTombstone } from '../counter/item-counts.ts'
 import {
   removeKeyTtl,
   removeOrphanTtl,
-  hasTtlCell,
   ttlForWrite,
   generationsOf,
   writeTtlCell,
 } from './expiry-writes.ts'
-import {
-  EXPIRY_MAX,
-  isExpiryOfGenerations,
-  isOver,
-  keyTtlOf,
-  GENERATIONS_MAX,
-  momentFor,
-  namesOf,
-  ofThisGeneration,
-  keyTtlState,
-} from './expiry.ts'
-import type { Format1Progress } from './progress.ts'
+import { isInGenerations, hasTtlCell, isOver, keyTtlOf, keyTtlState } from '../cells/ttl-cell.ts'
+import { EXPIRY_MAX, isExpiryOfGenerations, GENERATIONS_MAX, momentFor, namesOf } from './expiry.ts'
+import type { Format1Progress } from '../write/progress.ts'
 
 /** The held items of a cell, without those of earlier generations of its key. */
 export function itemsOf(txn: WriteTransaction, name: string): readonly Item[] {
@@ -277,4 +267,13 @@ function expiryOfRegister(items: readonly Item[]): number {
 function cellExpiry(txn: WriteTransaction, until: number): number {
   const later = Math.ceil(until + Math.max(0, until - txn.wall) / 2)
   return Math.min(EXPIRY_MAX, later)
+}
+
+/**
+ * Filters out the items of hidden generations. Tombstones stay, because they apply to all
+ * generations.
+ */
+function ofThisGeneration(items: readonly Item[], hidden: ReadonlySet<number>): readonly Item[] {
+  if (hidden.size === 0 || items.length === 0) return items
+  return items.filter((item) => !isInGenerations(item, hidden) || isTombstone(item))
 }

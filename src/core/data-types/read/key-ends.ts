@@ -9,7 +9,7 @@ import type { MapView } from '../cells/map-view.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { updateOrders } from './ordered.ts'
 import { expiryOf, isTombstone, kindOf } from './reading.ts'
-import { ttlEndsOf } from '../format1/expiry.ts'
+import { ttlEndsOf } from '../cells/ttl-cell.ts'
 
 /** Updates the indexes that read whole keys: the ranks, and when the touched keys stop being visible. It runs after a commit and after loading. */
 export function completeIndexes(replica: Replica, wallMs: number, checkMemory?: MemoryCheck): void {

@@ -7,7 +7,7 @@ import { runStep, UNFINISHED } from './step-limit.ts'
 import { WriteTransaction } from './transaction.ts'
 import type { Command, TransactionHost } from './transaction.ts'
 import { FORMAT_2 } from './format2.ts'
-import { FORMAT_1 } from '../format1/rules.ts'
+import { FORMAT_1 } from '../format1/index.ts'
 
 /** The result of one step: refused, done, or to be continued in the next commit. */
 export type Attempt<T> =

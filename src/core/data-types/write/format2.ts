@@ -17,9 +17,8 @@ import { currentItems, isPartOf } from '../cells/cell-items.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 import { leaveTombstones } from '../counter/resets.ts'
 import { itemsToMerge } from '../counter/own-counts.ts'
-import { convertTimed } from '../format1/converting.ts'
-import { generationsOf, hasTtlCell, removeKeyTtl } from '../format1/expiry-writes.ts'
-import { momentFor } from '../format1/expiry.ts'
+import { hasTtlCell } from '../cells/ttl-cell.ts'
+import { convertTimed, removeKeyTtl, visibleExpiry } from '../format1/index.ts'
 import { hasValue, kindOf, readCellOf, shownGenerations } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
@@ -77,11 +76,7 @@ function putFixedString(
   until: number,
   observed?: readonly Item[],
 ): Dot {
-  // A leftover format 1 TTL cell hides items by the last digits of their expiry, so avoid those
-  // digits.
-  const expiry = hasTtlCell(txn, key)
-    ? momentFor(until, undefined, generationsOf(txn, key).over)
-    : until
+  const expiry = hasTtlCell(txn, key) ? visibleExpiry(txn, key, until) : until
   return put(txn, key, { value, expiry, isFixed: true }, observed)
 }
 
@@ -206,7 +201,7 @@ function clearCells(txn: WriteTransaction, key: string): void {
     }
     if (cleared !== undefined) cellCounts.stoppedClearing(key, undefined)
   }
-  removeKeyTtl(txn, key)
+  if (hasTtlCell(txn, key)) removeKeyTtl(txn, key)
 }
 
 /** Removes the parts with one tag, after the cell `after`. It may yield. */

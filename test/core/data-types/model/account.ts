@@ -8,7 +8,7 @@ import {
   readCell,
   viewOf,
 } from '../../../../src/core/data-types/read/reading.ts'
-import { isOver, keyTtlOf } from '../../../../src/core/data-types/format1/expiry.ts'
+import { isOver, keyTtlOf } from '../../../../src/core/data-types/cells/ttl-cell.ts'
 import { mergeCounts } from '../../../../src/core/data-types/counter/shards.ts'
 import { peerOf } from '../../../../src/core/dots/dot.ts'
 import type { Shards } from '../../../../src/core/data-types/counter/shards.ts'

@@ -6,7 +6,7 @@ import { beginTransaction } from '../../../../src/core/data-types/write/attempt.
 import { keyOfCell } from '../../../../src/core/data-types/cells/cells.ts'
 import { readCellOf, viewOf } from '../../../../src/core/data-types/read/reading.ts'
 import { scoreOf } from '../../../../src/core/data-types/read/scores.ts'
-import { isOver, keyTtlOf } from '../../../../src/core/data-types/format1/expiry.ts'
+import { isOver, keyTtlOf } from '../../../../src/core/data-types/cells/ttl-cell.ts'
 import { RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
 import { compactCell } from '../../../../src/core/data-types/compaction/compaction.ts'
 import {

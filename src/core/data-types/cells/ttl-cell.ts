@@ -1,0 +1,72 @@
+/**
+ * Reads a key's TTL cell, which only format 1 creates. A key keeps that cell after the fleet has
+ * switched, so reads in both formats consult it. A key without one never reaches `format1/`.
+ */
+import type { Item } from '../../map/item.ts'
+import { isTombstone } from '../counter/item-counts.ts'
+import {
+  decodeKeyTtl,
+  findLatestTtl,
+  generationsIn,
+  isExpiryOfGenerations,
+  namesOf,
+} from '../format1/expiry.ts'
+import { cellName } from './cells.ts'
+import type { MapView } from './map-view.ts'
+
+/** Whether the key has expired, and the names of its earlier generations. */
+interface TtlState {
+  isOver: boolean
+  hidden: ReadonlySet<number>
+}
+
+const NO_ITEMS: readonly Item[] = []
+const WITHOUT_TTL: TtlState = { isOver: false, hidden: new Set() }
+
+function ttlItemsOf(view: MapView, key: string): readonly Item[] {
+  return view.hasKinds ? view.siblings(cellName(key, 't')) : NO_ITEMS
+}
+
+export function hasTtlCell(view: MapView, key: string): boolean {
+  return ttlItemsOf(view, key).length > 0
+}
+
+/**
+ * Returns the key's deadline and the TTL item that sets it. Undefined if no command has set or
+ * removed the key's TTL.
+ */
+export function keyTtlOf(view: MapView, key: string): { item: Item; until: number } | undefined {
+  const items = ttlItemsOf(view, key)
+  return items.length === 0 ? undefined : findLatestTtl(items)
+}
+
+/** The deadlines of all concurrent TTLs of a key. At each a generation may become hidden. */
+export function ttlEndsOf(view: MapView, key: string): number[] {
+  return ttlItemsOf(view, key).map((item) => decodeKeyTtl(item).until ?? 0)
+}
+
+export function keyTtlState(view: MapView, key: string, wallMs: number): TtlState {
+  const items = ttlItemsOf(view, key)
+  if (items.length === 0) return WITHOUT_TTL
+  const { until = 0 } = findLatestTtl(items) ?? {}
+  const { over } = generationsIn(items, wallMs)
+  const hidden = over.length === 0 ? WITHOUT_TTL.hidden : namesOf(over)
+  return { isOver: until !== 0 && until <= wallMs, hidden }
+}
+
+export function isOver(view: MapView, key: string, wallMs: number): boolean {
+  return keyTtlState(view, key, wallMs).isOver
+}
+
+/**
+ * Whether the key's TTL hides a format 1 item. Tombstones apply to all generations, so they are
+ * never hidden.
+ */
+export function isHiddenBy({ isOver: hasEnded, hidden }: TtlState, item: Item): boolean {
+  return (hasEnded || isInGenerations(item, hidden)) && !isTombstone(item)
+}
+
+/** Whether an item belongs to one of these generations. */
+export function isInGenerations({ expiry }: Item, names: ReadonlySet<number>): boolean {
+  return names.size > 0 && isExpiryOfGenerations(expiry, names)
+}

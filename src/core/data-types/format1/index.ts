@@ -1,0 +1,14 @@
+/**
+ * The interface of format 1. Code outside this folder imports only this file, and reads TTL cells
+ * through `cells/ttl-cell.ts`.
+ */
+export { FORMAT_1 } from './rules.ts'
+export { convertTimed, revertingToFormat1 } from './converting.ts'
+// For keys that still have a TTL cell, in either format.
+export {
+  hidesCells,
+  removeKeyTtl,
+  removeOrphanTtl,
+  retireTtlCell,
+  visibleExpiry,
+} from './expiry-writes.ts'
