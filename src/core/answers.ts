@@ -11,7 +11,7 @@ export type ProofOutcome =
   | 'has-all'
   /** Some of the peer's dots are still missing. */
   | 'behind'
-  /** The peer reports that it is holding back removals (R13). */
+  /** The peer reports that it is holding back removals (R13 removal-guard). */
   | 'held-removals'
   /** A difference was found that one session could not repair. */
   | 'unsettled'
@@ -27,11 +27,11 @@ export type Standing =
   /** The peer has not answered yet. */
   | 'no-answer'
   | 'not-asked'
-  /** This side's store lost records, and has not recovered all of them yet (R8). */
+  /** This side's store lost records, and has not recovered all of them yet (R8 loss-detection). */
   | 'loss'
   | 'store-failed'
   | 'busy'
-  /** A reader has diverged from its member, and needs a resync (L8). */
+  /** A reader has diverged from its member, and needs a resync (L8 reader-divergence). */
   | 'diverged'
   /** An unknown reason, sent by a newer release. */
   | 'other'

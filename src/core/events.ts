@@ -63,7 +63,7 @@ export type CoreEvent =
   | { type: 'fleetConverged'; id: number; withinMs: number }
   /** Checks whether the linked readers have all local changes. Response: `readerConvergence`. */
   | { type: 'readersConverged'; id: number; withinMs: number }
-  /** Resyncs this reader from its member (L8). Response: `resynced`. */
+  /** Resyncs this reader from its member (L8 reader-divergence). Response: `resynced`. */
   | { type: 'resync'; id: number; withinMs: number }
   /** The shell's response to `dropping`: the file with the items, or undefined if saving failed. */
   | { type: 'saved'; file: string | undefined }
@@ -86,7 +86,7 @@ export type CoreEvent =
    * data or at the timeout.
    */
   | { type: 'drain'; id: number; withinMs: number; leaves: boolean }
-  /** An operator's decision about removals that are held back (R13). */
+  /** An operator's decision about removals that are held back (R13 removal-guard). */
   | { type: 'removals'; decision: 'approve' | 'refuse' }
   /**
    * Peer discovery has finished: each address known at startup was dialled once, successfully or
@@ -94,8 +94,8 @@ export type CoreEvent =
    */
   | { type: 'searched' }
   /**
-   * Marks this replica as the first, and so complete, copy of a named map (N1). Response:
-   * `founded`, once that is durable.
+   * Marks this replica as the first, and so complete, copy of a named map (N1 map-creation).
+   * Response: `founded`, once that is durable.
    */
   | { type: 'found'; id: number }
   /** Reports whether this daemon is the only remaining member. */
@@ -151,8 +151,8 @@ export type CoreEffect =
   | { type: 'drained'; id: number; result: DrainResult }
   | { type: 'founded'; id: number; isComplete: boolean }
   /**
-   * A dot conflict (R14): two items had the same dot, and `lost` was discarded. The shell must log
-   * it for operators.
+   * A dot conflict (R14 dot-conflict): two items had the same dot, and `lost` was discarded. The
+   * shell must log it for operators.
    */
   | { type: 'twin'; peer: string; kept: Item; lost: Item }
   /** This process must exit. */

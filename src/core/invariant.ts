@@ -4,7 +4,12 @@
  * must stop because it could lose data.
  */
 
-type Rule = 'R3' | 'R6' | 'R7' | 'R9' | 'R12' | 'R14' | 'L7'
+type Rule =
+  | 'R3 whole-ranges'
+  | 'R6 durable-before-visible'
+  | 'R7 actor-per-run'
+  | 'R14 dot-conflict'
+  | 'L7 defer-early-removals'
 
 export function invariant(holds: boolean, rule: Rule, what: string): asserts holds {
   if (!holds) throw new Error(`${rule} is broken: ${what}`)

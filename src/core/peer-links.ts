@@ -107,7 +107,7 @@ export class PeerLinks implements Part {
 
   /**
    * Whether there is a peer or reader to gossip to, and no peer from which tentative removals must
-   * be withheld (E19).
+   * be withheld (E19 tentative-removal).
    */
   get mayGossip(): boolean {
     if (this.peers.size + this.readers.size === 0) return false
@@ -321,7 +321,8 @@ export class PeerLinks implements Part {
 
   /**
    * Whether hearsay removals (known only from a peer's report) must not be passed on where they
-   * would empty a key, because the replacement values may not have arrived here yet (R5).
+   * would empty a key, because the replacement values may not have arrived here yet
+   * (R5 atomic-replacement).
    */
   keepsHearsay(): boolean {
     return this.#catchUp.mayLackSuccessors(this.#host.replica.context, this.#host.now().mono)

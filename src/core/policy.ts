@@ -7,14 +7,19 @@ import type { MapRole } from '../api/maps.ts'
 import type { EngineOptions } from './settings.ts'
 
 interface RolePolicy {
-  /** Whether it creates no dots, neither for clients nor for its own maintenance (L6). */
+  /**
+   * Whether it creates no dots, neither for clients nor for its own maintenance
+   * (L6 no-reader-dots).
+   */
   isReadOnly: boolean
   /**
    * Whether it mirrors one member, which may be behind. It then starts the first session itself,
    * and leaves to that member every verdict on completeness, order and the clock.
    */
   followsMember: boolean
-  /** Whether it forwards gossip, and announces its neighbours for that purpose (N2). */
+  /**
+   * Whether it forwards gossip, and announces its neighbours for that purpose (N2 map-channels).
+   */
   forwardsGossip: boolean
   /** Whether it is a peer of its member, but has no other link and stores no member list. */
   isWritingLeaf: boolean

@@ -1,6 +1,6 @@
 /**
  * Rate-limits a named map's log lines and its entries in the conflicts file, because a leaf can
- * trigger both at will (N4). The counters still count every occurrence.
+ * trigger both at will (N4 map-isolation). The counters still count every occurrence.
  *
  * Rules: docs/internals/maps.md#writers
  */

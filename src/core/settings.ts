@@ -126,8 +126,8 @@ export interface EngineOptions {
   /** The highest format that this daemon offers. Default: 1. Switching formats needs `members`. */
   formatMax?: Format
   /**
-   * Whether format 2 is final, regardless of the formats that members offer (L3). When this becomes
-   * true, the shell sends a `tick`.
+   * Whether format 2 is final, regardless of the formats that members offer
+   * (L3 leaf-prerequisites). When this becomes true, the shell sends a `tick`.
    */
   isFormatFinal?: () => boolean
   /**
@@ -147,7 +147,7 @@ export interface EngineOptions {
 
 /**
  * Returns the options for a named map. Such a map starts in format 2, and only the event `found`
- * makes its first copy complete (N1).
+ * makes its first copy complete (N1 map-creation).
  */
 export function ofNamedMap<T extends Partial<EngineOptions>>(options: T): T {
   const founding = { hasPeers: true, first: false, searches: false, expectsFleet: false }

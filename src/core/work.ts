@@ -12,7 +12,7 @@ export interface Work {
   bytes: number
   /**
    * Whether `done` must wait until this work and all earlier work is durable. Only gossip becomes
-   * visible before the fsync (R18).
+   * visible before the fsync (R18 sync-before-send).
    */
   needsSync: boolean
   /** Adds this work to the change. It must not fail: all validation happens beforehand. */

@@ -12,15 +12,17 @@ const filesOf = (folder: string, ending: string): string[] =>
     .filter((name) => name.endsWith(ending))
     .map((name) => path.join(folder, name))
 
-/** As GitHub makes them of headings. */
+/** As GitHub makes them of headings. The heading of a rule has an explicit one. */
 function anchorsOf(page: string): Set<string> {
   const headings = [...read(page).matchAll(/^#+ (.+)$/gm)].map(([, heading = '']) => heading)
   return new Set(
-    headings.map((heading) =>
-      heading
-        .toLowerCase()
-        .replaceAll(/[^\p{L}\p{N} _-]/gu, '')
-        .replaceAll(' ', '-'),
+    headings.map(
+      (heading) =>
+        /^<a id="(\w+)">/.exec(heading)?.[1] ??
+        heading
+          .toLowerCase()
+          .replaceAll(/[^\p{L}\p{N} _-]/gu, '')
+          .replaceAll(' ', '-'),
     ),
   )
 }
@@ -80,6 +82,20 @@ describe('pages', () => {
     assert.ok(cited.size >= 15, 'found too few rules to be right')
     assert.deepEqual(
       [...cited].filter((rule) => !entries.has(rule.toLowerCase())),
+      [],
+    )
+  })
+
+  it('give each rule one name, and the code cites it by that name', () => {
+    const namedRulesIn = (files: string[]): Set<string> =>
+      new Set(files.flatMap((file) => read(file).match(/\b[RKEOLN]\d+ [a-z]+(?:-[a-z]+)+/g) ?? []))
+    const defined = namedRulesIn(filesOf('docs/internals', '.md'))
+    const numbers = new Set([...defined].map((rule) => rule.split(' ')[0]))
+    assert.equal(numbers.size, defined.size, 'a rule has two names')
+    const cited = [...namedRulesIn(filesOf('src', '.ts'))]
+    assert.ok(cited.length >= 50, 'found too few rules to be right')
+    assert.deepEqual(
+      cited.filter((rule) => !defined.has(rule)),
       [],
     )
   })

@@ -188,8 +188,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     features: ['disk rolled back'],
     what: 'the same, beginning where the store ends',
     file: 'local-writes.js',
-    find: `        invariant(this.#host.replica.context.get(actor).length === 0, 'R7', 'an actor restarts');
-        return { actor, head: 0 };`,
+    find: `        return { actor, head: 0 };`,
     replace: `        const same = 's'.repeat(8) + actor.slice(8);
         const seen = this.#host.replica.context.get(same);
         return { actor: same, head: seen.at(-1) ?? 0 };`,

@@ -66,8 +66,8 @@ export interface ConvergeHost {
   /** Whether the store has lost records that are not all recovered yet. */
   hasLoss(): boolean
   /**
-   * On a reader, whether it also equals its member, beyond having all its changes (L8). Undefined
-   * on other daemons.
+   * On a reader, whether it also equals its member, beyond having all its changes
+   * (L8 reader-divergence). Undefined on other daemons.
    */
   standingOfReader(): Standing | undefined
   emit(effect: CoreEffect): void

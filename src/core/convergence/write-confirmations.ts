@@ -9,9 +9,9 @@
  * - *Await*: a client waits until this daemon has a write that it made on another daemon.
  *
  * A daemon has a write when it has applied that write and all earlier ones of the same writer
- * (O10), and no longer holds the items that the write removed. While a daemon does not preserve
- * order, it can check only the last condition. A write that gossip does not deliver quickly is
- * pulled.
+ * (O10 confirm-when-applied), and no longer holds the items that the write removed. While a daemon
+ * does not preserve order, it can check only the last condition. A write that gossip does not
+ * deliver quickly is pulled.
  *
  * Limits: concurrent waits, waits per peer, dots per request, and the timeout of each.
  *
@@ -221,7 +221,7 @@ export class WriteConfirmations {
     return true
   }
 
-  /** The memory used by a peer's pending and relayed requests (N4). */
+  /** The memory used by a peer's pending and relayed requests (N4 map-isolation). */
   #pendingBytes(peer: Peer): number {
     let bytes = 0
     for (const wait of this.#waits) if (wait.peer === peer) bytes += bytesOf(wait.target)

@@ -1,8 +1,8 @@
 /**
  * The causal context: every dot that this replica has seen. It is a version vector with gaps:
  * intervals of counters for each actor. It only grows, because a replica that forgot a dot would
- * mistake a removed item for a new one. The exceptions are a resync (L8) and a revoked expiry
- * (E19), which need exactly that.
+ * mistake a removed item for a new one. The exceptions are a resync (L8 reader-divergence) and a
+ * revoked expiry (E19 tentative-removal), which need exactly that.
  *
  * To save memory it has two tiers. `open` holds the actors that changed recently or have gaps.
  * Actors whose dots are exactly 1..head move in batches to `packed`, an immutable table that is

@@ -9,7 +9,7 @@ export interface Writer {
   actor: ActorId
   /** The greatest counter used so far. */
   head: number
-  /** For each cell, the counter of this run's latest increment (K7). */
+  /** For each cell, the counter of this run's latest increment (K7 shard-continuity). */
   counted?: Map<string, number>
   /** Total length of the cell names in `counted`. */
   countedBytes?: number

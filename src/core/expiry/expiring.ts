@@ -1,5 +1,6 @@
 /**
- * Decides which items have expired (E3), in a view that may include uncommitted writes.
+ * Decides which items have expired (E3 latest-deadline), in a view that may include uncommitted
+ * writes.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */

@@ -1,6 +1,7 @@
 /**
  * An index of a replica's generations (`generation.ts`), by key and by deadline. With it, commands,
- * watchers and garbage collection find the deadline of a key without scanning its members (E3).
+ * watchers and garbage collection find the deadline of a key without scanning its members
+ * (E3 latest-deadline).
  *
  * A plain string without a TTL has no entry until another item joins its generation.
  *

@@ -1,14 +1,14 @@
 /**
  * A generation is one lifetime of a key: from its creation until it is replaced, deleted or
- * expires. A TTL belongs to a generation, so it can never expire a later key of the same name (E1).
- * The id of a generation is the dot of the write that created it.
+ * expires. A TTL belongs to a generation, so it can never expire a later key of the same name
+ * (E1 generation-per-value). The id of a generation is the dot of the write that created it.
  *
  * Each value stores its generation and the deadline that its writer knew. EXPIRE and PERSIST write
- * an expiry record, which overrides these deadlines (E2, E3).
+ * an expiry record, which overrides these deadlines (E2 expiry-record, E3 latest-deadline).
  *
- * Items of format 1 store no generation (E14). A plain string without a TTL is its own generation,
- * and format 2 encodes such strings in the same way. All other items of format 1 are in generation
- * zero.
+ * Items of format 1 store no generation (E14 generation-zero). A plain string without a TTL is its
+ * own generation, and format 2 encodes such strings in the same way. All other items of format 1
+ * are in generation zero.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -69,7 +69,7 @@ export function recordName(key: string, generation: string): string {
   return record.name
 }
 
-/** The latest deadline of some items (E3). */
+/** The latest deadline of some items (E3 latest-deadline). */
 export function latestDeadline(items: readonly Item[]): number {
   return items.reduce((latest, item) => Math.max(latest, item.deadline()), 0)
 }

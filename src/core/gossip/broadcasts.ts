@@ -98,7 +98,7 @@ export class Broadcasts {
 
 /**
  * The dots of the deltas, and the dots that they supersede. Pulls must omit both together, because
- * no replica may see a removal before its replacement (R5).
+ * no replica may see a removal before its replacement (R5 atomic-replacement).
  */
 function dotsOf(deltas: readonly Delta[]): Dot[] {
   // The deltas' own dots come first: they are consecutive, and so form one interval.

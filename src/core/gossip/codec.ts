@@ -2,8 +2,8 @@
  * Encodes and decodes gossip payloads, each with the deltas of one or more mutations.
  *
  * The causal context of a delta is exactly its own dot and the dots that it supersedes, never a
- * version vector (R1). A receiver that marked more dots as seen would treat values that it has not
- * received yet as removed.
+ * version vector (R1 exact-delta). A receiver that marked more dots as seen would treat values that
+ * it has not received yet as removed.
  *
  * An item above the inline limit is only announced, and receivers pull it.
  *
@@ -79,7 +79,7 @@ function toWire(delta: Delta, inlineBytesMax: number, table: ActorTable): WireDe
 
 /**
  * Decodes a payload. Returns undefined if any part is malformed; the whole payload is then rejected
- * and not forwarded (R16).
+ * and not forwarded (R16 fault-containment).
  */
 export function decodeGossip(bytes: Uint8Array, hash: Hash): Delta[] | undefined {
   let gossip: Gossip

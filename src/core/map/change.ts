@@ -32,8 +32,8 @@ export class Change {
   readonly added = new Set<Item>()
   readonly removed = new Set<Item>()
   /**
-   * The cause of each removal, where known (E17): a local or remote command, or a peer's garbage
-   * collection.
+   * The cause of each removal, where known (E17 lost-extension-alarm): a local or remote command,
+   * or a peer's garbage collection.
    */
   readonly removers = new Map<Item, 'command' | 'collector'>()
   readonly #seen = new GrowingDots()
@@ -58,7 +58,9 @@ export class Change {
   #forgetsDeadDots = false
   /** Set inside `admitTogether` when the whole write or pull has passed the memory check. */
   #hasRoom = false
-  /** Whether a held item was replaced by a conflicting item with the same dot (R14). */
+  /**
+   * Whether a held item was replaced by a conflicting item with the same dot (R14 dot-conflict).
+   */
   #hasDotConflict = false
   #seenAfter: ReadonlyMap<ActorId, Intervals> | undefined
   #renewed: ReadonlySet<string> | undefined
@@ -129,7 +131,10 @@ export class Change {
     return this.#hasRoom || this.replica.memory.admits(this, item, replaced, replaceable)
   }
 
-  /** Whether a peer's item exceeds the hard limit of a named map and must be skipped (N4). */
+  /**
+   * Whether a peer's item exceeds the hard limit of a named map and must be skipped
+   * (N4 map-isolation).
+   */
   isBeyondCeiling(item: Item): boolean {
     const { replica } = this
     if (!replica.memory.isConfined) return false
@@ -148,7 +153,7 @@ export class Change {
     this.#hasRoom = false
   }
 
-  /** Marks dots as seen. This alone removes nothing (R3). */
+  /** Marks dots as seen. This alone removes nothing (R3 whole-ranges). */
   markSeen(actor: ActorId, from: number, to = from): void {
     this.#seen.addRange(actor, from, to)
   }
@@ -173,7 +178,7 @@ export class Change {
     )
     if (this.#forgotten === undefined) return after
     // Keep the dots of held items: held implies seen, and a conflicting item may have revived a
-    // dead dot (R14).
+    // dead dot (R14 dot-conflict).
     const items = [...this.replica.heldOf(this.#forgotten), ...this.added]
     const held = gather(items.filter((item) => !this.removed.has(item)).map(rangeOf))
     for (const [actor, dots] of this.#forgotten) {
@@ -183,7 +188,10 @@ export class Change {
     return after
   }
 
-  /** Takes dead dots out of the context, so that peers send their items again (E19). */
+  /**
+   * Takes dead dots out of the context, so that peers send their items again
+   * (E19 tentative-removal).
+   */
   forget(actor: ActorId, dots: Intervals): void {
     this.#forgotten ??= new Map()
     this.#forgotten.set(actor, intervals.union(intervalsIn(this.#forgotten, actor), dots))
@@ -193,7 +201,7 @@ export class Change {
 
   /**
    * Resets the context to exactly the dots of the held items, so that peers resend everything else
-   * (L8).
+   * (L8 reader-divergence).
    */
   forgetDeadDots(): void {
     this.#forgetsDeadDots = this.#touched = true
@@ -221,14 +229,18 @@ export class Change {
     return this.#seen.missingOf(actor, rest)
   }
 
-  /** Marks dots as dead on a peer's word alone (R13). */
+  /** Marks dots as dead on a peer's word alone (R13 removal-guard). */
   addHearsay(actor: ActorId, dots: Intervals): void {
     for (const { from, to } of intervals.rangesOf(dots)) this.hearsay.addRange(actor, from, to)
   }
 
   /** Adds an item whose dot is not covered, and marks the dot as seen: held implies seen. */
   add(item: Item): void {
-    invariant(!this.covers(item.actor, item.counter), 'R3', 'a dot that was seen is added')
+    invariant(
+      !this.covers(item.actor, item.counter),
+      'R3 whole-ranges',
+      'a dot that was seen is added',
+    )
     this.#insert(item)
     this.markSeen(item.actor, item.counter)
   }
@@ -260,17 +272,25 @@ export class Change {
     this.#addedByDot.get(item.actor)!.delete(item.counter)
   }
 
-  /** Undoes the removal of an item that the replica holds (L7). */
+  /** Undoes the removal of an item that the replica holds (L7 defer-early-removals). */
   restore(item: Item): void {
-    invariant(this.removed.delete(item), 'L7', 'an item is restored that was not removed')
+    invariant(
+      this.removed.delete(item),
+      'L7 defer-early-removals',
+      'an item is restored that was not removed',
+    )
     this.#growth += sizeOf(item)
     this.cells.add(item)
     this.#dropped.delete(item)
   }
 
-  /** Replaces a held item with a conflicting item that has the same dot (R14). */
+  /** Replaces a held item with a conflicting item that has the same dot (R14 dot-conflict). */
   replace(own: Item, other: Item): void {
-    invariant(own.actor === other.actor && own.counter === other.counter, 'R14', 'two dots')
+    invariant(
+      own.actor === other.actor && own.counter === other.counter,
+      'R14 dot-conflict',
+      'two dots',
+    )
     this.#hasDotConflict = true
     this.remove(own)
     this.#insert(other)
@@ -293,10 +313,14 @@ export class Change {
 
   /**
    * Inserts an item whose dot is already dead, because this item or a conflicting one was dropped
-   * (R14).
+   * (R14 dot-conflict).
    */
   readmit(item: Item): void {
-    invariant(this.held(item.actor, item.counter) === undefined, 'R14', 'two contents are held')
+    invariant(
+      this.held(item.actor, item.counter) === undefined,
+      'R14 dot-conflict',
+      'two contents are held',
+    )
     this.#insert(item)
     this.#readmitted.add(item)
   }

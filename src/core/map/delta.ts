@@ -17,11 +17,11 @@ export interface Delta {
   supersedes: readonly Dot[]
   /** Size of the envelope of an announced item, bytes; 0 if nothing is announced. */
   announcedBytes: number
-  /** A delete by garbage collection, not by a client (E17). */
+  /** A delete by garbage collection, not by a client (E17 lost-extension-alarm). */
   isCollected?: boolean
   /** The write that this delta belongs to. Absent if the writer's release has no write ordering. */
   write?: WriteSpan | undefined
-  /** In the first delta of a run: the last dot of the daemon's previous run (O3). */
+  /** In the first delta of a run: the last dot of the daemon's previous run (O3 run-chaining). */
   follows?: Dot | undefined
 }
 
@@ -55,13 +55,14 @@ export function applyDeltas(
  * Merges a delta received by gossip. The merge is commutative and idempotent.
  *
  * Returns the change in the number of unexplained mutations: those whose dot is seen but whose
- * effect is not applied (R13). Each superseded write that never arrived adds one, because it may
- * itself have superseded an item that is still held. If this delta is such a write arriving late,
- * it subtracts one.
+ * effect is not applied (R13 removal-guard). Each superseded write that never arrived adds one,
+ * because it may itself have superseded an item that is still held. If this delta is such a write
+ * arriving late, it subtracts one.
  */
 export function applyDelta(change: Change, delta: Delta): number {
   // An announcement changes nothing: otherwise the superseded values would disappear before their
-  // replacement arrives (R5). A pull fetches the item together with its removals.
+  // replacement arrives (R5 atomic-replacement). A pull fetches the item together with its
+  // removals.
   if (delta.announcedBytes > 0) return 0
   const { dot, item } = delta
   if (item !== undefined && !hasRoomFor(change, item, delta.supersedes)) return 0
@@ -89,7 +90,7 @@ export function applyDelta(change: Change, delta: Delta): number {
 
 /**
  * A delta that does not fit has no effect: the superseded items stay until anti-entropy fetches the
- * item and its removals together (R5).
+ * item and its removals together (R5 atomic-replacement).
  */
 function hasRoomFor(change: Change, item: Item, supersedes: readonly Dot[]): boolean {
   if (change.covers(item.actor, item.counter)) return true

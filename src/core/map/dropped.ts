@@ -2,10 +2,10 @@
  * A cache of recently dropped items: those that expired, and those whose dot a peer has seen
  * without holding an item for it under that key.
  *
- * It detects dot conflicts across keys (R14). If the peer holds a different item with the same dot
- * under another key, a per-key comparison shows neither side the other's item, and each would
- * silently count as removed. While the dropped item is cached, the conflict is detected as soon as
- * the other item arrives.
+ * It detects dot conflicts across keys (R14 dot-conflict). If the peer holds a different item with
+ * the same dot under another key, a per-key comparison shows neither side the other's item, and
+ * each would silently count as removed. While the dropped item is cached, the conflict is detected
+ * as soon as the other item arrives.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

@@ -8,13 +8,13 @@
  * There are two limits. Above the first, local writes that grow the map are rejected. Deletes still
  * work, and so do overwrites that are no larger. Writes from peers were already acknowledged
  * elsewhere, so they are accepted up to the second limit. Above that, a peer's item that grows the
- * map is skipped, and its dot stays unseen. So the items that it supersedes stay (R5), nothing
- * looks removed, and anti-entropy fetches the item when there is room (R19). Removals are always
- * accepted.
+ * map is skipped, and its dot stays unseen. So the items that it supersedes stay
+ * (R5 atomic-replacement), nothing looks removed, and anti-entropy fetches the item when there is
+ * room (R19 skip-when-full). Removals are always accepted.
  *
  * A malicious leaf can make any item look exempt, or like an overwrite. So a named map is
  * *confined*: it has a hard limit of twice the second limit, above which it accepts no item at all,
- * and its buffers are bounded in proportion to its size (N4).
+ * and its buffers are bounded in proportion to its size (N4 map-isolation).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

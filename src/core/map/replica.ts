@@ -7,9 +7,10 @@
  * indexes, which belong to the data types.
  *
  * Invariants
- * - All state is committed: a `Change` is applied only when its batch is in the store (R18 exempts
- *   batches of only gossip). So every read, digest and response to a peer contains only durable
- *   local mutations (R6), and a consistent view of items and context (R2, R4).
+ * - All state is committed: a `Change` is applied only when its batch is in the store
+ *   (R18 sync-before-send exempts batches of only gossip). So every read, digest and response to a
+ *   peer contains only durable local mutations (R6 durable-before-visible), and a consistent view
+ *   of items and context (R2 context-before-items, R4 seen-before-removed).
  * - The dot of every held item is in the context. If a dot is in the context and its item is not
  *   held, the item was removed.
  * - A removal leaves no tombstone: its dot in the context distinguishes removed from never seen.

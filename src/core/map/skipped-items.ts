@@ -1,7 +1,7 @@
 /**
- * The skip list: the dots of peers' items that a full map had no room for (R19). Pull requests
- * include it, so that peers do not resend those items. Dots are grouped in batches, so that freeing
- * a little memory triggers only a little traffic.
+ * The skip list: the dots of peers' items that a full map had no room for (R19 skip-when-full).
+ * Pull requests include it, so that peers do not resend those items. Dots are grouped in batches,
+ * so that freeing a little memory triggers only a little traffic.
  *
  * This is only a cache: an item that is missing from it is just sent again.
  *
@@ -27,7 +27,8 @@ export interface Skip {
   /** The free memory that the item needs in order to be accepted. */
   roomNeeded: number
   /**
-   * Whether a hard limit skipped it regardless of kind, so that it may be an expiry record (N4).
+   * Whether a hard limit skipped it regardless of kind, so that it may be an expiry record
+   * (N4 map-isolation).
    */
   isAnyKind: boolean
 }

@@ -1,6 +1,7 @@
 /**
  * The log of tentative removals: the dots of items that were freed as expired while no peer had
- * confirmed the clock (E19). `peers/tentative-review.ts` later finalizes or revokes them.
+ * confirmed the clock (E19 tentative-removal). `peers/tentative-review.ts` later finalizes or
+ * revokes them.
  *
  * Each entry is a record of the store, in the same batch as its removals.
  *

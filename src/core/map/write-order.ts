@@ -16,8 +16,8 @@ export interface CellMutation extends Dot {
 
 /**
  * Groups mutations by actor, and sorts each group by counter. Of two runs of one daemon, the later
- * one cannot be in `before`, the context before the commit (O3), so known actors come first. New
- * actors are ordered by timestamp.
+ * one cannot be in `before`, the context before the commit (O3 run-chaining), so known actors come
+ * first. New actors are ordered by timestamp.
  */
 export function inWriteOrder(mutations: CellMutation[], before: Context): CellMutation[] {
   mutations.sort((a, b) => a.counter - b.counter)

@@ -99,7 +99,7 @@ export class MemberGossip {
     return true
   }
 
-  /** Merges the records from a peer. Malformed records are skipped (R16). */
+  /** Merges the records from a peer. Malformed records are skipped (R16 fault-containment). */
   #onUpdates(peer: Peer, { updates, endsSync }: LinkBodies['memberUpdates']): void {
     const exchange = this.#exchanges.get(peer)
     if (exchange === undefined) return
@@ -109,7 +109,7 @@ export class MemberGossip {
       if (peer.isLeaf && bytes.length > LEAF_RECORD_BYTES_MAX) continue
       const record = decodeRecord(bytes, this.#host.hash)
       if (record === undefined || ![knownMs, silentMs].every(isAge)) continue
-      // A leaf speaks only for itself (N3).
+      // A leaf speaks only for itself (N3 holder-list).
       if (peer.isLeaf && record.peer !== peer.id) continue
       this.#list.merge(record, { knownMs, silentMs: peer.isLeaf ? 0 : silentMs }, this.#host.now())
       const kept = this.#list.get(record.peer)?.record

@@ -15,8 +15,8 @@
  * *silent*, because silence does not prove that it is gone.
  *
  * The list of a named map contains exactly its *holders*: the members and writing leaves that the
- * roster names (N3). It need not be persisted, because a holder is expected even before its record
- * arrives. No path leads through a leaf.
+ * roster names (N3 holder-list). It need not be persisted, because a holder is expected even before
+ * its record arrives. No path leads through a leaf.
  *
  * The list outlives an engine, and the shell persists it. `member-gossip.ts` replicates it.
  */

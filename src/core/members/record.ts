@@ -40,7 +40,7 @@ export interface MemberFields {
   isNew: boolean
   /** The member preserves the order of writes (`order/`). */
   isOrdered: boolean
-  /** The member can hold named maps and serve leaves (L3). */
+  /** The member can hold named maps and serve leaves (L3 leaf-prerequisites). */
   holdsMaps: boolean
   /** The highest format that the member offers (`self/format.ts`). */
   format: number

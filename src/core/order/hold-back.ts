@@ -1,14 +1,14 @@
 /**
  * The hold-back queue: a write from gossip waits until all its deltas have arrived, and its
- * predecessors are applied (O1 to O3).
+ * predecessors are applied (O1 whole-write, O2 hold-back, O3 run-chaining).
  *
  * The queue is volatile and not part of the causal context, so any write that it drops is pulled
  * later. A waiting write indicates a gap, and triggers a pull. Pub/Sub messages also wait here, for
- * the last write before them (O10).
+ * the last write before them (O10 confirm-when-applied).
  *
  * A write *passes*, that is, is applied out of order, if its actor is already out of order, or if
- * it has waited for `order.wait` and its writer is still alive (O8). It then stays in the queue, so
- * that `applied` can advance over it once its predecessors have arrived.
+ * it has waited for `order.wait` and its writer is still alive (O8 bounded-wait). It then stays in
+ * the queue, so that `applied` can advance over it once its predecessors have arrived.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -46,7 +46,10 @@ export interface HoldBackHost {
   now(): Now
   /** Starts a pull from the author, or from any other peer. */
   pull(author: string | undefined): void
-  /** Counts mutations that were seen without their effect. They raise the removal limit (R13). */
+  /**
+   * Counts mutations that were seen without their effect. They raise the removal limit
+   * (R13 removal-guard).
+   */
   countUnexplainedMutations(mutations: number): void
   submit(work: Work): void
   emit(effect: CoreEffect): void
@@ -150,7 +153,8 @@ export class HoldBack {
     const queue = this.#getOrCreateQueue(change, author, { actor: dot.actor, counter: span.last })
     if (delta.announcedBytes > 0) return
     const write = queue.writes.get(span.first) ?? { span, deltas: new Map(), bytes: 0 }
-    // Two processes that write under one actor (R14) can disagree about where a write ends.
+    // Two processes that write under one actor (R14 dot-conflict) can disagree about where a write
+    // ends.
     if (write.span.last !== span.last || write.deltas.has(dot.counter)) return
     queue.writes.set(span.first, write)
     write.deltas.set(dot.counter, delta)

@@ -160,8 +160,8 @@ export class OrderKeeper {
 
   /**
    * Gives up on lost writes. Writes are lost if every linked peer was asked after the last offer
-   * and lacks them, and their writer is one of those peers or gone (O9). A timeout alone proves
-   * nothing, because a pull can take hours.
+   * and lacks them, and their writer is one of those peers or gone (O9 order-recovery). A timeout
+   * alone proves nothing, because a pull can take hours.
    */
   #writeOffLost(): void {
     if (this.#host.policy.followsMember) return

@@ -4,9 +4,9 @@
  *
  * A pull transfers items and dead dots, but does not say which of the initiator's items the missing
  * mutations removed. This log does, so a pull's removals can be committed together with its items
- * (O5). Each entry is a field of a change log entry, and shares its limits and storage. Purges and
- * the results of range reconciliation are never logged, so the log is proof of every removal in it
- * (R13).
+ * (O5 superseded-log). Each entry is a field of a change log entry, and shares its limits and
+ * storage. Purges and the results of range reconciliation are never logged, so the log is proof of
+ * every removal in it (R13 removal-guard).
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -71,8 +71,8 @@ export function supersededBy(
 }
 
 /**
- * Whether all these dots are seen and none is held. The log bypasses the removal guard (R13), so
- * this check keeps a corrupt entry from removing live items.
+ * Whether all these dots are seen and none is held. The log bypasses the removal guard
+ * (R13 removal-guard), so this check keeps a corrupt entry from removing live items.
  */
 function areAllRemoved(replica: Replica, dots: ContextPart): boolean {
   const isSeen = [...dots].every(

@@ -4,7 +4,7 @@
  *
  * Every dot that enters the causal context raises `exposed` implicitly. So code that does not call
  * `applyWrite` or `advance` marks its actors as out of order, and cannot silently break the
- * guarantee (O6).
+ * guarantee (O6 exact-watermarks).
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -36,7 +36,10 @@ export class WatermarkChange {
   readonly #commit: Commit
   /** Marks that this commit has changed. Their `exposed` may be below the head of the context. */
   readonly #marks = new Map<ActorId, Mark>()
-  /** This commit's entry in the log of superseded dots: mutations, and what they removed (O5). */
+  /**
+   * This commit's entry in the log of superseded dots: mutations, and what they removed
+   * (O5 superseded-log).
+   */
   readonly #logged = new Map<ActorId, Intervals>()
   readonly #superseded: DotRange[] = []
   #isVerified: boolean

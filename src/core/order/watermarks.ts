@@ -10,7 +10,8 @@
  * store and on the wire.
  *
  * A replica that does not know the watermarks of all its actors is *unverified*. It has no marks,
- * and makes no ordering guarantee until it has proved that it has all changes of a peer (O9).
+ * and makes no ordering guarantee until it has proved that it has all changes of a peer
+ * (O9 order-recovery).
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -50,7 +51,7 @@ export interface OrderState {
   isVerified: boolean
   /**
    * Whether the store has lost records since the last verification. The replica then does not even
-   * know what its own writes removed (R8).
+   * know what its own writes removed (R8 loss-detection).
    */
   isDamaged: boolean
   /** The actor of this daemon's latest write, in this run or an earlier one. */
@@ -63,7 +64,10 @@ export class Watermarks {
   #outOfOrder: ActorId[] = []
   /** Whether the current state is persisted. */
   isStored = false
-  /** Whether ordering is off, because a reachable member runs a release without it (O11). */
+  /**
+   * Whether ordering is off, because a reachable member runs a release without it
+   * (O11 off-with-old-members).
+   */
   isOff = false
 
   constructor(context: ContextView) {

@@ -3,9 +3,9 @@
  * or has not reported yet.
  *
  * If a removal is hearsay (known only from a peer's report), the replacement value may be among the
- * missing dots (R5). The dots of a peer that has since disconnected still count. The wait for a dot
- * times out (R16). The missing dots are not persisted, so after a restart any dot may be missing,
- * for the length of that timeout.
+ * missing dots (R5 atomic-replacement). The dots of a peer that has since disconnected still count.
+ * The wait for a dot times out (R16 fault-containment). The missing dots are not persisted, so
+ * after a restart any dot may be missing, for the length of that timeout.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -30,7 +30,8 @@ export class CatchUp {
 
   left(peer: Peer, context: Context): void {
     if (!peer.hasMore(context)) return
-    // Keep one entry per leaf: it can reconnect at will, and each report takes memory (N4).
+    // Keep one entry per leaf: it can reconnect at will, and each report takes memory
+    // (N4 map-isolation).
     for (const one of this.#disconnected)
       if (peer.isLeaf && one.id === peer.id) this.#disconnected.delete(one)
     this.#disconnected.add(peer)

@@ -1,5 +1,5 @@
 /**
- * The limits that a member enforces on the messages of a writing leaf (N4).
+ * The limits that a member enforces on the messages of a writing leaf (N4 map-isolation).
  *
  * Members trust each other to respect flow control and to report only real dots. A leaf may do
  * neither. A causal context never shrinks, so the worst-case growth from a message is estimated

@@ -1,6 +1,6 @@
 /**
  * Sends messages to peers and readers. While a commit is unsynced, a message that could reveal it
- * is buffered until the next fsync (R18).
+ * is buffered until the next fsync (R18 sync-before-send).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

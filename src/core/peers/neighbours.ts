@@ -9,7 +9,8 @@
  * A suspect link is not reported, so the other neighbours route around it before it is declared
  * dead.
  *
- * Leaves are excluded: they forward nothing, and their member sends them every payload (N2).
+ * Leaves are excluded: they forward nothing, and their member sends them every payload
+ * (N2 map-channels).
  */
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { Dispatched, Part } from '../life-cycle.ts'

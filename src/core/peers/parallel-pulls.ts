@@ -1,6 +1,6 @@
 /**
  * Decides which pulls may run concurrently. A slow link must not block other peers, and no item
- * should cross it twice (R17).
+ * should cross it twice (R17 slow-link-isolation).
  *
  * An initiator starts a second pull only when the first has run for a while, and starts it as a
  * probe: it requests only the opening message. That shows whether the two pulls overlap, and

@@ -32,7 +32,7 @@ export interface ProofRequest {
 export const PERSISTENT_MS = 2 * 60_000
 /**
  * Only a pull longer than this extends the wait for missing dots. Shorter pulls may be retries for
- * dots that never arrive (R16).
+ * dots that never arrive (R16 fault-containment).
  */
 const LONG_PULL_MS = 2_000
 /** The minimum interval between range reconciliations with one peer. */
@@ -75,7 +75,10 @@ export class Peer {
   readonly answerer: Answerer
   /** Whether this side opened the connection. */
   dialled = false
-  /** Whether the peer is a writing leaf. A leaf is untrusted, and speaks only for itself (N4). */
+  /**
+   * Whether the peer is a writing leaf. A leaf is untrusted, and speaks only for itself
+   * (N4 map-isolation).
+   */
   isLeaf = false
   hello: Hello | undefined
   /** Ids of the `greet` requests that wait for the hello. */
@@ -96,7 +99,8 @@ export class Peer {
   /** From the hello: whether the peer preserves the order of writes. */
   isOrdered = false
   /**
-   * From the hello: whether the peer omits the items that a pull request lists as skipped (R19).
+   * From the hello: whether the peer omits the items that a pull request lists as skipped
+   * (R19 skip-when-full).
    */
   omitsSkipped = false
   readonly standstill = new Standstill()
@@ -136,13 +140,13 @@ export class Peer {
   /** Whether a pull from this peer was postponed because of a pull from another peer. */
   postponed = false
   /**
-   * Whether the latest session found only removals that were already held back (R13). Every range
-   * reconciliation will find them again.
+   * Whether the latest session found only removals that were already held back (R13 removal-guard).
+   * Every range reconciliation will find them again.
    */
   onlyHeldBack = false
   /**
    * Whether this replica is a reader that differs from the peer beyond what a session can repair
-   * (L8).
+   * (L8 reader-divergence).
    */
   isDiverging = false
   lastDigest: { at: number; agreed: boolean } | undefined
@@ -319,7 +323,8 @@ export class Peer {
 
   /**
    * Whether the peer has dots that are still in flight to this replica, or may have some because it
-   * has not reported yet. The wait for a dot times out after `PERSISTENT_MS` (R16).
+   * has not reported yet. The wait for a dot times out after `PERSISTENT_MS`
+   * (R16 fault-containment).
    */
   isAhead(context: Context, mono: number): boolean {
     const since = this.#aheadSince(context)

@@ -80,7 +80,8 @@ export class Sessions {
   #nextSession = 1
   #stalledAt = -Infinity
   /**
-   * By peer id, the time spent on atomic pulls that were then aborted. It outlives the link (O8).
+   * By peer id, the time spent on atomic pulls that were then aborted. It outlives the link
+   * (O8 bounded-wait).
    */
   readonly #abortedMs = new Map<string, number>()
 
@@ -205,7 +206,7 @@ export class Sessions {
 
   /**
    * This daemon's own fields of a digest. The head comes from the causal context, because higher
-   * counters belong to writes that are not durable yet (R6).
+   * counters belong to writes that are not durable yet (R6 durable-before-visible).
    */
   #ownDigestFields(peer: Peer | undefined): Self {
     const complete = this.#host.complete()
@@ -280,8 +281,8 @@ export class Sessions {
       rangesBegin: () => peer.rangesBegin(this.#host.now().mono),
       itemsRefused: (count) => this.#host.count('itemsRefused', count),
       ...trust.forPeer(peer.id),
-      // A reader has no second peer to confirm a far range (R15). A false range harms only the
-      // reader, and is detected as divergence.
+      // A reader has no second peer to confirm a far range (R15 far-range). A false range harms
+      // only the reader, and is detected as divergence.
       ...(this.#host.policy.followsMember &&
         !this.#host.complete() && { believed: (range) => range }),
       onFinished: (receipt) => this.#onFinished(peer, receipt),
@@ -318,7 +319,8 @@ export class Sessions {
   /**
    * The time as of which this replica is complete once it has all dots that the peer reports in
    * this session; undefined if the peer cannot confirm completeness. After the initial sync, a leaf
-   * cannot, and neither can a member from which this reader may have diverged (L8).
+   * cannot, and neither can a member from which this reader may have diverged
+   * (L8 reader-divergence).
    */
   #confirmedAsOf({ complete, isLeaf, age, session }: Peer, began: Now): Moment | undefined {
     const isSuspected = this.#host.reader?.divergence.isSuspected === true
@@ -332,7 +334,7 @@ export class Sessions {
 
   /**
    * Logs an error if a peer has writes of this daemon that the local store lacks. Skipped after a
-   * loss detected at startup (R8), which is already reported.
+   * loss detected at startup (R8 loss-detection), which is already reported.
    */
   #detectRollback(peer: Peer, lacked: ContextPart): void {
     if (this.#host.lossAt() > 0 || this.#host.policy.isReadOnly) return

@@ -1,5 +1,6 @@
 /**
- * Checks tentative removals (`map/tentative-log.ts`) against the clocks of peers (E19).
+ * Checks tentative removals (`map/tentative-log.ts`) against the clocks of peers
+ * (E19 tentative-removal).
  *
  * If the items have also expired by a peer's clock, their removal is final. Otherwise it is
  * revoked: the dots leave the causal context, so this replica no longer reports them as removed,
@@ -132,7 +133,7 @@ function applyVerdicts(change: Change, verdictOn: (entry: TentativeEntry) => Ver
 function markDead(change: Change, dots: ContextPart): void {
   for (const [actor, set] of dots)
     for (const { from, to } of intervals.rangesOf(set)) change.markSeen(actor, from, to)
-  // The watermarks stopped at these gaps, so a proof must re-establish them (O9).
+  // The watermarks stopped at these gaps, so a proof must re-establish them (O9 order-recovery).
   const { context, watermarks } = change.replica
   if (!watermarks.isKept || !context.includes(dots)) change.watermarks.markUnverified()
 }

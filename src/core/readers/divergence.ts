@@ -1,7 +1,7 @@
 /**
- * Detects that a reader has diverged (L8): it has dots that its member lacks, or the member holds
- * items that the reader will never accept. Between peers, a pull in the other direction repairs
- * both cases, but no daemon pulls from a reader.
+ * Detects that a reader has diverged (L8 reader-divergence): it has dots that its member lacks, or
+ * the member holds items that the reader will never accept. Between peers, a pull in the other
+ * direction repairs both cases, but no daemon pulls from a reader.
  *
  * Changes in flight, or a lagging member, look the same for a while. So a difference counts only by
  * how long the same dots have differed, and only against a complete member.
@@ -72,7 +72,10 @@ class Difference {
 export class Divergence {
   /** Dots that the member lacks. */
   readonly ahead = new Difference()
-  /** Dots of the member's items that are removed here, or have different content here (R14). */
+  /**
+   * Dots of the member's items that are removed here, or have different content here
+   * (R14 dot-conflict).
+   */
   readonly unmatched = new Difference()
   readonly #host: { now(): Now; emit(effect: CoreEffect): void }
   #wasDiverged = false

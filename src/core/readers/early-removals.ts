@@ -1,7 +1,8 @@
 /**
  * A member's changes can remove an expiry record before its values, or the tombstone of a counter
- * reset before a part that it cancels. A peer rewrites such an item (E9, K19). A reader creates no
- * dots, so it retains the item for as long as it is needed (L7).
+ * reset before a part that it cancels. A peer rewrites such an item (E9 keep-last-record,
+ * K19 keep-needed-tombstone). A reader creates no dots, so it retains the item for as long as it is
+ * needed (L7 defer-early-removals).
  *
  * Retained items are in `replica.kept`, and are excluded from digests and removals. After a restart
  * they are ordinary items until anti-entropy removes them again.
@@ -41,7 +42,7 @@ export class EarlyRemovals {
       for (const item of this.#byKey.get(keyOfCell(name)) ?? []) change.remove(item)
     }
     for (const item of [...recordsRemovedEarly(change), ...resetsRemovedEarly(change)]) {
-      // Do not restore an item that has lost a dot conflict (R14).
+      // Do not restore an item that has lost a dot conflict (R14 dot-conflict).
       if (released.has(item) || change.held(item.actor, item.counter) !== undefined) continue
       change.restore(item)
       if (this.#kept.has(item)) continue

@@ -1,6 +1,7 @@
 /**
- * A member's links to its readers (L5). A reader is not a peer: it only gets a hello, and responses
- * to its anti-entropy requests. Nothing that it sends reaches any other part of the engine.
+ * A member's links to its readers (L5 reader-is-no-peer). A reader is not a peer: it only gets a
+ * hello, and responses to its anti-entropy requests. Nothing that it sends reaches any other part
+ * of the engine.
  *
  * A reader has one request at a time, and is rate-limited: each request is followed by a pause that
  * grows with its cost, and an earlier request waits until the pause ends. Its pulls are served

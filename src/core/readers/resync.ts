@@ -1,11 +1,11 @@
 /**
- * Resync: repairs a reader that has diverged (L8).
+ * Resync: repairs a reader that has diverged (L8 reader-divergence).
  *
  * 1. A proof against the member finds the current differences. The member must be complete.
  * 2. The shell saves the items that the member lacks, because a former writer may hold the only
- *    copies (L9).
+ *    copies (L9 fixed-role).
  * 3. One commit drops those items, and resets the causal context to exactly the dots of the
- *    remaining items, as after a loss of records (R8).
+ *    remaining items, as after a loss of records (R8 loss-detection).
  * 4. A second proof pulls the missing items. If it is interrupted, later sessions continue.
  *
  * Rules: docs/internals/maps.md#readers

@@ -1,5 +1,6 @@
 /**
- * Decides whether this daemon's wall clock can be trusted enough to purge expired items (R12).
+ * Decides whether this daemon's wall clock can be trusted enough to purge expired items
+ * (R12 deferred-purge).
  *
  * Hiding an expired item is harmless: a wrong clock hides it only locally, and only until the clock
  * is corrected. Purging is not: a purged item counts as removed for every peer that pulls. So
@@ -118,7 +119,7 @@ export class ClockMonitor {
 
   /**
    * Records a leaf's clock offset. Devices often have wrong clocks, so a leaf can confirm a
-   * member's clock, but never put it in doubt (N4).
+   * member's clock, but never put it in doubt (N4 map-isolation).
    */
   leafClock(peer: string, offset: number): void {
     if (Math.abs(offset) <= this.#skew) return this.peerClock(peer, offset)
@@ -129,7 +130,7 @@ export class ClockMonitor {
 
   /**
    * The time to use for purging. Until the clock is confirmed, this is no later than the slowest
-   * leaf's clock, because that leaf would revoke the purge (E19).
+   * leaf's clock, because that leaf would revoke the purge (E19 tentative-removal).
    */
   purgeTime({ wall, mono }: Now): number {
     return this.#agreed ? wall : Math.min(wall, mono + this.#slowestLeaf)

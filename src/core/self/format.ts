@@ -1,5 +1,6 @@
 /**
- * Decides which data format this daemon writes, and when a fleet switches to the next one (E13).
+ * Decides which data format this daemon writes, and when a fleet switches to the next one
+ * (E13 format-switch).
  *
  * Each member offers a format in its member record. A complete daemon switches when all members,
  * including absent ones, have offered the format. The others follow any peer that has switched.
@@ -9,7 +10,7 @@
  * node of an old fleet, with a new disk. If its first peer has not switched, it rewrites its values
  * in the old format before it sends any.
  *
- * Leaves and named maps require format 2, so with them the format is final (L3).
+ * Leaves and named maps require format 2, so with them the format is final (L3 leaf-prerequisites).
  *
  * Rules: docs/internals/expiry.md#the-rules
  */

@@ -1,5 +1,5 @@
 /**
- * Tracks recovery after the store has lost records (R8).
+ * Tracks recovery after the store has lost records (R8 loss-detection).
  *
  * The replica then holds the intact items, and its causal context has only their dots. So it
  * reports nothing as removed, and is not complete. Recovery ends when each connected peer has sent

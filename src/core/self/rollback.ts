@@ -1,9 +1,9 @@
 /**
  * Detects a rolled-back store: the disk was reverted, or the store was replaced by a backup or a
  * copy. Such a store is intact, so no local check can detect it. But no mutation is sent before it
- * is durable here (R6). So if a peer has a mutation from an earlier run of this daemon that is
- * missing here, the store has lost it. Peers send back what they have, but changes that no peer had
- * received are lost, so operators must be warned.
+ * is durable here (R6 durable-before-visible). So if a peer has a mutation from an earlier run of
+ * this daemon that is missing here, the store has lost it. Peers send back what they have, but
+ * changes that no peer had received are lost, so operators must be warned.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

@@ -1,5 +1,5 @@
 /**
- * Guards against reports of dots that their actor may never have written (R15).
+ * Guards against reports of dots that their actor may never have written (R15 far-range).
  *
  * A range of dead dots has no contents to validate. If a flipped bit made a peer report dots far
  * beyond its actor's real counter, a daemon that accepted them would treat the actor's next writes

@@ -1,5 +1,5 @@
 /**
- * Applies the held-back removals that an operator has approved (R13).
+ * Applies the held-back removals that an operator has approved (R13 removal-guard).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

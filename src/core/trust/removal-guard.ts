@@ -1,5 +1,6 @@
 /**
- * Guards against mass deletion by a peer that has lost records without noticing (R13).
+ * Guards against mass deletion by a peer that has lost records without noticing
+ * (R13 removal-guard).
  *
  * A peer that has a dot in its causal context but no item for it reports the item as removed. One
  * damaged replica that did so for every item would empty the fleet. So removals with no evidence

@@ -1,7 +1,7 @@
 /**
- * The checks on reports that come from a single peer: mass removals (R13), dots far beyond their
- * actor's known head (R15), and two different contents for one dot (R14). Every case is counted and
- * logged.
+ * The checks on reports that come from a single peer: mass removals (R13 removal-guard), dots far
+ * beyond their actor's known head (R15 far-range), and two different contents for one dot
+ * (R14 dot-conflict). Every case is counted and logged.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -39,7 +39,9 @@ export interface Doubts {
 /** The checks that an anti-entropy session applies to its peer's reports. */
 export interface TrustInPeer {
   mayGo(items: readonly Item[], vouched: (item: Item) => boolean): 'hold' | 'heard' | 'confirmed'
-  /** The part of a range to accept, given the actor's highest locally known counter (R15). */
+  /**
+   * The part of a range to accept, given the actor's highest locally known counter (R15 far-range).
+   */
   believed(range: DotRange, seen: number): DotRange | undefined
   /** Reports a dot conflict: of two items with the same dot, `kept` stays and `lost` is dropped. */
   dotConflict(kept: Item, lost: Item): void
@@ -47,7 +49,7 @@ export interface TrustInPeer {
   countUnexplainedMutations(mutations: number): void
   /**
    * The keys with held-back removals from other peers that this peer has not been asked about yet
-   * (R13).
+   * (R13 removal-guard).
    */
   keysToAsk(): Iterable<string>
   /** The number of items whose removal is held back, from all peers. */

@@ -3,13 +3,13 @@
  * three cases:
  *
  * - The tombstone of a counter reset expires after some days. A counter part that has not absorbed
- *   the reset would then count again (K3). So the part's owner soon rewrites it with the reset
- *   included. The owner may be gone, so any other daemon does this once half of the tombstone's
- *   retention has passed.
+ *   the reset would then count again (K3 repeat-resets). So the part's owner soon rewrites it with
+ *   the reset included. The owner may be gone, so any other daemon does this once half of the
+ *   tombstone's retention has passed.
  * - In format 1, a field or member would expire before its key if another daemon extended the key's
  *   TTL. Its writer rewrites it with the later expiry.
  * - Increments made while the clock was in doubt get a timestamp, so that their shards can be
- *   folded into the past (K6).
+ *   folded into the past (K6 delayed-compaction).
  *
  * A daemon does not compact while its clock is in doubt.
  *

@@ -172,7 +172,10 @@ export class Compactor {
     this.#undatedBytes += name.length
   }
 
-  /** Once the clock is trusted, timestamps the increments made while it was in doubt (K6). */
+  /**
+   * Once the clock is trusted, timestamps the increments made while it was in doubt
+   * (K6 delayed-compaction).
+   */
   #timestampUndated({ mono }: Now): void {
     if (this.#undated === undefined || this.#undated.size === 0 || mono < this.#dateAt) return
     this.#dateAt = mono + this.#jittered(DATE_EVERY_MS)

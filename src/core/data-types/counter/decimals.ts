@@ -1,6 +1,7 @@
 /**
  * Exact decimal arithmetic on strings. Floating-point addition depends on order, and a reset would
- * lose small increments after large ones. Decimal sums are the same on every daemon (K11).
+ * lose small increments after large ones. Decimal sums are the same on every daemon
+ * (K11 exact-decimals).
  */
 import { Big } from 'big.js'
 

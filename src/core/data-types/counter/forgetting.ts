@@ -1,5 +1,6 @@
 /**
- * Evicts the tombstones of counter resets before they expire (K18), and keeps that safe (K19).
+ * Evicts the tombstones of counter resets before they expire (K18 tombstone-limit), and keeps that
+ * safe (K19 keep-needed-tombstone).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -59,8 +60,8 @@ export function forgettingResets(bytes: number, whose: 'own' | 'all'): Command<n
 }
 
 /**
- * Merges a tombstone into the counter's parts (K3), then deletes it. Parts that are fully reset are
- * deleted too.
+ * Merges a tombstone into the counter's parts (K3 repeat-resets), then deletes it. Parts that are
+ * fully reset are deleted too.
  */
 function forget(txn: WriteTransaction, tombstone: Item): void {
   const name = tombstone.key
@@ -85,7 +86,8 @@ function missingShards(known: Shards, shards: Shards): [string, Shard][] {
 
 /**
  * A peer's removal of a tombstone can arrive before that of the stale part that it cancels. Returns
- * a command that rewrites such tombstones in the same commit (K19), or undefined if there are none.
+ * a command that rewrites such tombstones in the same commit (K19 keep-needed-tombstone), or
+ * undefined if there are none.
  */
 export function keepingResets(change: Change): Command<void> | undefined {
   if (change.format === 1) return undefined

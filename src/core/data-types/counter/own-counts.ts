@@ -23,8 +23,8 @@ import { countsOf, isTombstone } from './item-counts.ts'
 /**
  * Selects the items of a cell whose counts are merged into this daemon's new part. Its parts in
  * other generations are excluded, because a peer's TTL or reset for such a generation must still
- * apply to them (E5). The exception is a past: it covers all older shards of its daemon (K6), so
- * then all parts are merged.
+ * apply to them (E5 standalone-tombstone). The exception is a past: it covers all older shards of
+ * its daemon (K6 delayed-compaction), so then all parts are merged.
  */
 export function itemsToMerge(txn: WriteTransaction, items: Item[], generation: string): Item[] {
   const isOfOtherGeneration = (item: Item): boolean =>
@@ -36,7 +36,10 @@ export function itemsToMerge(txn: WriteTransaction, items: Item[], generation: s
 
 export type Increment = Pick<Shard, 'sum' | 'decimal'>
 
-/** Returns this daemon's shards with the increment applied, together with their resets (K3). */
+/**
+ * Returns this daemon's shards with the increment applied, together with their resets
+ * (K3 repeat-resets).
+ */
 export function withIncrement(
   txn: WriteTransaction,
   name: string,
@@ -44,7 +47,8 @@ export function withIncrement(
   by: Increment,
 ): Counts {
   const { actor, peer, nextCounter, wall, clockInDoubt } = txn
-  // Never earlier than the past's cutoff: older shards count as already folded into it (K6).
+  // Never earlier than the past's cutoff: older shards count as already folded into it
+  // (K6 delayed-compaction).
   const now = Math.max(wall, pastOf(counts.plus, peer)?.at ?? 0)
   const known = findOpenShard(txn, name, counts.plus)
   // A shard that has a timestamp must not lose it, so it is not continued while the clock is in
@@ -69,8 +73,8 @@ export function withIncrement(
 
 /**
  * Finds the shard that this run may continue: one that still has the total that the run wrote last
- * (K7). If the writer's cache has evicted the cell, the part that wrote the total proves this,
- * because a later increment would have replaced that part.
+ * (K7 shard-continuity). If the writer's cache has evicted the cell, the part that wrote the total
+ * proves this, because a later increment would have replaced that part.
  */
 function findOpenShard(txn: WriteTransaction, name: string, plus: Shards): Shard | undefined {
   const { actor, peer } = txn

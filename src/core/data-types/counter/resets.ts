@@ -1,10 +1,11 @@
 /**
- * Writes the tombstones with which a put or a delete resets a counter (K1, E5).
+ * Writes the tombstones with which a put or a delete resets a counter (K1 observed-reset,
+ * E5 standalone-tombstone).
  *
  * The tombstone of visible counts belongs to no generation. It must outlive the new value, and a
- * counter that is reset every second then keeps one tombstone per incrementing daemon (K18), not
- * one per generation. The tombstone of expired counts matters only if their generation is revived,
- * so it belongs to that generation and is garbage collected with it.
+ * counter that is reset every second then keeps one tombstone per incrementing daemon
+ * (K18 tombstone-limit), not one per generation. The tombstone of expired counts matters only if
+ * their generation is revived, so it belongs to that generation and is garbage collected with it.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -21,7 +22,7 @@ import { countsOf, isTombstone } from './item-counts.ts'
 /**
  * Maximum shards per run in a tombstone. A run starts a new shard whenever the key has expired, so
  * without a limit the tombstone would grow with every reset. The parts have long since absorbed the
- * resets of earlier shards (K3).
+ * resets of earlier shards (K3 repeat-resets).
  */
 const RUN_SHARDS_MAX = 8
 
@@ -57,7 +58,7 @@ export function leaveTombstones(
 
 /**
  * Writes one tombstone per daemon whose counts are reset, so that each daemon can evict its own
- * early (K18).
+ * early (K18 tombstone-limit).
  */
 function writeTombstones(txn: WriteTransaction, name: string, items: readonly Item[]): void {
   const { plus } = mergeCounts(items.map(countsOf))

@@ -175,7 +175,8 @@ export function shardsOfPeer(shards: Shards, peer: string): Shards {
  * in `plus`, so that both age out together.
  */
 export function compactShards({ plus, minus }: Counts, peer: string, wallMs: number): Counts {
-  // Never earlier than the past's cutoff: older shards count as already folded into it (K6).
+  // Never earlier than the past's cutoff: older shards count as already folded into it
+  // (K6 delayed-compaction).
   const now = Math.max(wallMs, pastOf(plus, peer)?.at ?? 0)
   const timed = mapShards(plus, (shard) => (lacksTimestamp(shard) ? { ...shard, ms: now } : shard))
   const timedMinus = mapShards(minus, (shard) =>
@@ -205,7 +206,10 @@ function mapShards(shards: Shards, change: (shard: Shard) => Shard): Shards {
   return new Map(Array.from(shards, ([id, shard]) => [id, change(shard)]))
 }
 
-/** Folds one daemon's old shards into its past, unless the sum would overflow (K6). */
+/**
+ * Folds one daemon's old shards into its past, unless the sum would overflow
+ * (K6 delayed-compaction).
+ */
 function foldIntoPast(shards: Shards, peer: string, wallMs: number): Shards {
   const before = wallMs - PAST_AFTER_MS
   const old = [...shards.values()].filter((shard) => isPast(shard) || shard.ms < before)

@@ -23,7 +23,7 @@ import type { Format1Progress } from '../write/progress.ts'
 
 /**
  * An expiry record cannot extend a format 1 TTL. So the first EXPIRE or PERSIST of such a key
- * rewrites its values in format 2, once (E14).
+ * rewrites its values in format 2, once (E14 generation-zero).
  */
 export function convertTimed(
   txn: WriteTransaction,
@@ -59,8 +59,9 @@ export function convertTimed(
 }
 
 /**
- * A command that rewrites all format 2 data in format 1 (E13), and deletes expired data. No peer
- * has seen that data, so the new dots race with nothing. Clients must not write meanwhile.
+ * A command that rewrites all format 2 data in format 1 (E13 format-switch), and deletes expired
+ * data. No peer has seen that data, so the new dots race with nothing. Clients must not write
+ * meanwhile.
  *
  * If format 1 cannot represent some key, the command changes nothing and calls `blocked` with that
  * key.

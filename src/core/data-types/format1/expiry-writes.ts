@@ -44,8 +44,8 @@ export function ttlForWrite(
 
 /**
  * Starts a new generation of an expired key. Its old cells are hidden, not removed, because a peer
- * may have extended the TTL (K9). Cells written without knowledge of the TTL get an expiry. It is
- * far in the future, because the extension may arrive after them.
+ * may have extended the TTL (K9 hide-expired-cells). Cells written without knowledge of the TTL get
+ * an expiry. It is far in the future, because the extension may arrive after them.
  */
 function beginGeneration(txn: WriteTransaction, key: string): void {
   const { over } = generationsOf(txn, key)
@@ -86,7 +86,8 @@ export function removeKeyTtl(txn: WriteTransaction, key: string): void {
 
 /** Removes the TTL of a key that has lost its last value, field or member. */
 export function removeOrphanTtl(txn: WriteTransaction, key: string): void {
-  // The cells of an expired key may still be live on a peer that extended its TTL (K9).
+  // The cells of an expired key may still be live on a peer that extended its TTL
+  // (K9 hide-expired-cells).
   if (!hasTtlCell(txn, key) || isOver(txn, key, txn.wall)) return
   if (kindOf(txn, key, txn.wall) === undefined) removeKeyTtl(txn, key)
 }

@@ -12,7 +12,8 @@ import { isOver } from '../cells/ttl-cell.ts'
 import * as writing from './writing.ts'
 
 export const FORMAT_1: FormatRules<WriteTransaction> = {
-  // The cells of an expired key may still be live on a peer that extended its TTL (K9).
+  // The cells of an expired key may still be live on a peer that extended its TTL
+  // (K9 hide-expired-cells).
   removesExpired: false,
   mayCompact: (txn, key) => !isOver(txn, key, txn.wall),
 

@@ -49,7 +49,7 @@ export function beginIncrement(
 
 /**
  * Replaces `observed`, or all string values of the key, with a new string that also records the
- * counter reset (K1). Returns its dot.
+ * counter reset (K1 observed-reset). Returns its dot.
  */
 export function replaceString(
   txn: WriteTransaction,
@@ -96,7 +96,10 @@ export function setField(
   return isNew
 }
 
-/** SADD of one member. An existing member gets a new dot too (K8). Returns whether it is new. */
+/**
+ * SADD of one member. An existing member gets a new dot too (K8 add-wins). Returns whether it is
+ * new.
+ */
 export function addMember(txn: WriteTransaction, key: string, name: string): boolean {
   const { expiry } = ttlForWrite(txn, key)
   const isNew = readCell(visible(txn, name), txn.wall) === undefined
@@ -119,7 +122,7 @@ export function removeCell(txn: WriteTransaction, key: string, name: string): bo
  * cells. A very large key takes several commits.
  *
  * An expired key is left alone: its cells expire by themselves, and may still be live on a peer
- * (K9).
+ * (K9 hide-expired-cells).
  */
 export function removeKey(txn: WriteTransaction, key: string): boolean {
   if (isOver(txn, key, txn.wall)) return false
@@ -162,7 +165,7 @@ export function clearCell(
  * The TTL cell holds the key's deadline. The other cells have their own, somewhat later expiry, so
  * they are purged without a mutation. Extending the TTL rewrites only the cells that would expire
  * too early. PERSIST rewrites all cells, because a concurrent EXPIRE on a peer may be giving an
- * expiry to cells that have none here (K10).
+ * expiry to cells that have none here (K10 persist-rewrites-cells).
  */
 export function setExpiry(
   txn: WriteTransaction,

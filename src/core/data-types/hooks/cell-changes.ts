@@ -62,7 +62,7 @@ export class CellChanges {
 
   /**
    * Whether readers can observe the removal of a committed item. They were already notified of
-   * expiries up to `expiredUntil`, so removing such items is silent (E12).
+   * expiries up to `expiredUntil`, so removing such items is silent (E12 events-follow-visibility).
    */
   isRemovalVisible(item: Item, expiredUntil: number): boolean {
     if (item.isFixed) return item.expiry > expiredUntil

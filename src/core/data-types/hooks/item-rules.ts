@@ -21,8 +21,9 @@ export function isMetadata({ key }: Item): boolean {
 
 /**
  * Whether a full replica must still accept a peer's item, which supersedes `replaced`. Expiry
- * records are exempt, because without one a generation would expire at the wrong time (E11). So is
- * a tombstone that supersedes something, because it deletes a counter.
+ * records are exempt, because without one a generation would expire at the wrong time
+ * (E11 collect-then-evict). So is a tombstone that supersedes something, because it deletes a
+ * counter.
  */
 export function isExemptFromMemoryLimit(item: Item, replaced: () => readonly Item[]): boolean {
   return item.kind === KIND_RECORD || (isTombstone(item) && replaced().length > 0)

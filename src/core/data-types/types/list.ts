@@ -6,8 +6,8 @@
  *
  * The position of a right push is the current time, or the last element's position plus one if that
  * is greater. A left push mirrors this below zero. So concurrent pushes all survive, ordered by
- * time, and the elements of one push stay adjacent (K15). A pop or a trim removes the elements that
- * it observes, so two daemons can pop the same element (K16).
+ * time, and the elements of one push stay adjacent (K15 stable-position). A pop or a trim removes
+ * the elements that it observes, so two daemons can pop the same element (K16 observed-pop).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */

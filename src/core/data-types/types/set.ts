@@ -16,7 +16,10 @@ export const SET_OPERATIONS: Operations<'sadd' | 'srem'> = {
   srem: (txn, key, { member }) => ({ foundNothing: !removePart(txn, key, 'm', toBinary(member)) }),
 }
 
-/** SADD of one member. An existing member gets a new dot too (K8). Returns whether it is new. */
+/**
+ * SADD of one member. An existing member gets a new dot too (K8 add-wins). Returns whether it is
+ * new.
+ */
 export function addMember(txn: WriteTransaction, key: string, member: string): boolean {
   const exists = checkKind(txn, key, ['set'])
   return txn.rules.addPart(txn, { key, name: cellName(key, 'm', member), exists }, 'set')

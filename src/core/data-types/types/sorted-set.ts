@@ -51,7 +51,10 @@ export function scoreAt(
   return cell && scoreOf(cell)
 }
 
-/** ZADD of one member. Without `keep`, it gets a new dot even if it has this score already (K8). */
+/**
+ * ZADD of one member. Without `keep`, it gets a new dot even if it has this score already
+ * (K8 add-wins).
+ */
 export function setScore(
   txn: WriteTransaction,
   key: string,

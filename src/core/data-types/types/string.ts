@@ -18,10 +18,10 @@ import { nameInDatabase } from '../cells/databases.ts'
 export type Until = number | 'keep' | { fixed: number }
 
 /**
- * SET: writes a register that replaces all of the key's items, including expired ones (E4). The
- * string is written first, so that it hides a large collection while that is being deleted. A
- * string with a TTL is written last: after a crash between commits, the remaining cells would
- * reappear when it expires.
+ * SET: writes a register that replaces all of the key's items, including expired ones
+ * (E4 delete-includes-expired). The string is written first, so that it hides a large collection
+ * while that is being deleted. A string with a TTL is written last: after a crash between commits,
+ * the remaining cells would reappear when it expires.
  */
 export function setString(
   txn: WriteTransaction,

@@ -38,7 +38,7 @@ export interface IncrementBase {
 
 /** `Txn` is `WriteTransaction`. It is a type parameter to avoid an import cycle. */
 export interface FormatRules<Txn> {
-  /** Whether a delete also removes expired items (E4). */
+  /** Whether a delete also removes expired items (E4 delete-includes-expired). */
   readonly removesExpired: boolean
   /** Whether SET with a TTL removes the key's collection cells before it writes the string. */
   readonly writesExpiringStringLast: boolean
@@ -54,7 +54,7 @@ export interface FormatRules<Txn> {
     until: number | 'keep',
     observed?: readonly Item[],
   ): Dot
-  /** Writes a string as `putString` does, with a fixed TTL (E18). */
+  /** Writes a string as `putString` does, with a fixed TTL (E18 fixed-ttl). */
   putFixedString(
     txn: Txn,
     key: string,

@@ -68,7 +68,7 @@ function putString(
   return put(txn, key, isPlain ? { value } : { value, lifetime }, observed)
 }
 
-/** A fixed TTL is an expiry of the item itself, which is in no generation (E18). */
+/** A fixed TTL is an expiry of the item itself, which is in no generation (E18 fixed-ttl). */
 function putFixedString(
   txn: WriteTransaction,
   key: string,
@@ -106,7 +106,7 @@ function addPart(
 
 /**
  * The generation that a write joins: the visible one with the latest deadline, or a new one if the
- * key does not exist (E1).
+ * key does not exist (E1 generation-per-value).
  */
 export function lifetimeToJoin(txn: WriteTransaction, key: string, exists: boolean): Lifetime {
   let best = { generation: OWN_GENERATION, deadline: 0 }
@@ -120,7 +120,7 @@ export function lifetimeToJoin(txn: WriteTransaction, key: string, exists: boole
 
 /**
  * The items of a cell that a new part supersedes. Expired items stay, because a peer may have
- * extended their TTL (E1).
+ * extended their TTL (E1 generation-per-value).
  */
 function unexpiredItems(txn: WriteTransaction, key: string, name: string): readonly Item[] {
   const items = txn.siblings(name)
@@ -167,7 +167,8 @@ function putResult(
 function beginIncrement(txn: WriteTransaction, { key, name, exists }: Target): IncrementBase {
   const lifetime = lifetimeToJoin(txn, key, exists)
   const items = itemsToMerge(txn, currentItems(txn, key, name), lifetime.generation)
-  // Keep tombstones: a reset must outlive the generation of this increment (E5).
+  // Keep tombstones: a reset must outlive the generation of this increment
+  // (E5 standalone-tombstone).
   const gone = items.filter((item) => isPartOf(item, txn.peer) && !isTombstone(item))
   return { items, gone, ttl: { lifetime } }
 }
@@ -238,7 +239,7 @@ export function clearCell(
   if (gone.length > 0) txn.mutate(name, gone)
 }
 
-/** Writes one record for each visible generation, and no value (E2). */
+/** Writes one record for each visible generation, and no value (E2 expiry-record). */
 function setExpiry(txn: WriteTransaction, key: string, until: number, progress: Progress): boolean {
   const deadline = until === 0 ? NEVER : until
   if (progress.hasRecords !== true) {

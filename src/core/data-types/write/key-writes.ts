@@ -19,7 +19,10 @@ import { STEP_MUTATIONS_MAX } from './step-limit.ts'
 import { clearCell, latestPart } from './format2.ts'
 import type { Progress } from './progress.ts'
 
-/** Removes one part of a collection, even an expired one (E4). Returns whether it was visible. */
+/**
+ * Removes one part of a collection, even an expired one (E4 delete-includes-expired). Returns
+ * whether it was visible.
+ */
 export function removePart(
   txn: WriteTransaction,
   key: string,
@@ -58,8 +61,8 @@ export function removeRanked(
 }
 
 /**
- * DEL, including expired items (E4). Returns whether the key existed. A very large key takes
- * several commits.
+ * DEL, including expired items (E4 delete-includes-expired). Returns whether the key existed. A
+ * very large key takes several commits.
  */
 export function removeKey(txn: WriteTransaction, key: string): boolean {
   return txn.rules.removeKey(txn, key)
@@ -77,7 +80,9 @@ export function setExpiry(
   return txn.rules.setExpiry(txn, key, until, progress)
 }
 
-/** Rejects a write that would change a fixed TTL, or carry it over to a new value (E18). */
+/**
+ * Rejects a write that would change a fixed TTL, or carry it over to a new value (E18 fixed-ttl).
+ */
 export function refuseIfFixedTtl(txn: WriteTransaction, key: string): void {
   if (!hasFixedTtl(txn, key, txn.wall)) return
   throw new RefusedWrite('FIXED_TTL', 'the key has a fixed TTL: it can only be replaced or deleted')

@@ -36,8 +36,8 @@ export interface Progress extends Format1Progress {
   /** The dot of the string that a put has written. */
   written?: Dot
   /**
-   * Whether a delete found nothing visible. It still removes expired items (E4), but reports the
-   * key as missing.
+   * Whether a delete found nothing visible. It still removes expired items
+   * (E4 delete-includes-expired), but reports the key as missing.
    */
   foundNothing?: boolean
   /** Whether EXPIRE has written its expiry records, or has turned into a delete. */

@@ -72,7 +72,7 @@ function isFromNewerRelease({ field }: Item): boolean {
 
 /**
  * Replaces or deletes the strings that a version token lists. The new value inherits the counter's
- * reset tombstones (K1).
+ * reset tombstones (K1 observed-reset).
  */
 function writeWithToken(
   txn: WriteTransaction,

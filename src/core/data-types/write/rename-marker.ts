@@ -1,5 +1,5 @@
 /**
- * The marker of a RENAME that has moved only part of its key (K20).
+ * The marker of a RENAME that has moved only part of its key (K20 rename-marker).
  *
  * When a client retries the RENAME after a crash, the destination must not be cleared, because it
  * holds the only copy of the moved part. The marker distinguishes such a retry from an ordinary

@@ -50,7 +50,7 @@ export function renew(
   txn.mutate(name, copies, { ...cell, ...(lifetime && { lifetime }) })
 }
 
-/** The lifetime that keeps a copy in the same generation as `item` (E1). */
+/** The lifetime that keeps a copy in the same generation as `item` (E1 generation-per-value). */
 export function lifetimeOf(txn: WriteTransaction, item: Item): Lifetime | undefined {
   const isImplied =
     item.generation === undefined && txn.rules.generationOf(item) === GENERATION_ZERO
@@ -80,8 +80,8 @@ function copiesOf(txn: WriteTransaction, item: Item, held: readonly Item[]): Ite
 
 /**
  * A command that renews items. No peer has seen the new dots, so none can report them as removed
- * (R13). It skips items that were removed in the meantime, and items of a kind unknown to this
- * release.
+ * (R13 removal-guard). It skips items that were removed in the meantime, and items of a kind
+ * unknown to this release.
  */
 export function renewing(items: readonly Item[]): Command<void> {
   let at = 0

@@ -2,8 +2,9 @@
  * Replaces a key with a new set or sorted set, over several commits if necessary.
  *
  * The key may be an input of its own result. So new members are written first and old ones are
- * removed last, and a member in both the old and the new value is present in every commit (K17).
- * The new members start a generation, so the old TTL does not apply to them (E1).
+ * removed last, and a member in both the old and the new value is present in every commit
+ * (K17 write-before-remove). The new members start a generation, so the old TTL does not apply to
+ * them (E1 generation-per-value).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */

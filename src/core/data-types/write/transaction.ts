@@ -65,7 +65,9 @@ export interface TransactionHost {
   fixedPrefixes?: readonly string[]
   /** Whether the write must fit in one commit. */
   isWhole: boolean
-  /** Set on a read-only replica, where transactions and scripts may only read (L6). */
+  /**
+   * Set on a read-only replica, where transactions and scripts may only read (L6 no-reader-dots).
+   */
   isReadOnly?: boolean
 }
 
@@ -79,7 +81,7 @@ export interface NewItem {
   /** Absent for an item of format 1. */
   lifetime?: Lifetime
   counts?: Counts
-  /** Whether `counts` has a new increment of this run (K7). */
+  /** Whether `counts` has a new increment of this run (K7 shard-continuity). */
   isIncrement?: boolean
   /** Gives the new item the timestamp just after this one, instead of the current time. */
   stampAfter?: Stamp
@@ -104,9 +106,12 @@ export class WriteTransaction extends Overlay {
   readonly rules: FormatRules<WriteTransaction>
   readonly budget: WriteBudget
   readonly step: StepLimit
-  /** Whether this transaction's deletes are garbage collection (E17). */
+  /** Whether this transaction's deletes are garbage collection (E17 lost-extension-alarm). */
   isCollecting = false
-  /** If its deletes are tentative (E19): the wall-clock time at which their items had expired. */
+  /**
+   * If its deletes are tentative (E19 tentative-removal): the wall-clock time at which their items
+   * had expired.
+   */
   tentativeExpiry: number | undefined
   /**
    * A cache of `putPart`'s lookups for the latest part. Valid while `nextCounter` equals `next`.

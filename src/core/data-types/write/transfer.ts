@@ -1,8 +1,9 @@
 /**
  * RENAME and COPY: transfers the contents of one key to another, over several commits if necessary.
  *
- * Each part is read just before it is copied, and a move removes it in the same commit (K17). So a
- * write to the source between commits is never lost: it either stays there or moves with the rest.
+ * Each part is read just before it is copied, and a move removes it in the same commit
+ * (K17 write-before-remove). So a write to the source between commits is never lost: it either
+ * stays there or moves with the rest.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */

@@ -106,7 +106,8 @@ export class Collector {
     const { options, replica } = host
     this.#host = host
     this.history = history
-    // A restored backup may lack a TTL extension that this daemon made later (E17).
+    // A restored backup may lack a TTL extension that this daemon made later
+    // (E17 lost-extension-alarm).
     history.forcedAt = Math.max(history.forcedAt, options.restoredAt ?? 0)
     replica.memory.waitsFor = () =>
       this.state(host.now().wall).waitsFor.map(({ peer, name }) => name || peer)
@@ -143,7 +144,7 @@ export class Collector {
 
   /**
    * Whether removals based on the local clock are tentative until a peer's clock confirms them
-   * (E19).
+   * (E19 tentative-removal).
    */
   get isTentative(): boolean {
     const { clock, options, policy } = this.#host
@@ -233,7 +234,7 @@ export class Collector {
     )
   }
 
-  /** Whether a write of this size should wait for memory (E11). */
+  /** Whether a write of this size should wait for memory (E11 collect-then-evict). */
   mustWaitForMemory(bytes: number): boolean {
     const waits = this.#evictor.holds(bytes)
     this.#wantsEarlyRound ||= waits
@@ -314,7 +315,8 @@ export class Collector {
     if (changes.returned.length === 0 || options.metered === true) return
     if (replica.generations.garbage(wall).items === 0) return
     // The current collector may go offline with its confirmations. So each neighbour of a returned
-    // member, and each daemon with inbound links, runs a round of its own (E6).
+    // member, and each daemon with inbound links, runs a round of its own
+    // (E6 confirm-before-collect).
     const isVisited =
       changes.returned.some((peer) => peers.has(peer)) ||
       [...peers.values()].some(({ dialled }) => !dialled)
@@ -432,7 +434,8 @@ export class Collector {
     const ids = this.#memberIds()
     const hash = this.#hashOf(ids)
     for (const { peer, clock, members } of present) {
-      // Use the earlier clock: a fast one may be corrected later, and show the key again (E16).
+      // Use the earlier clock: a fast one may be corrected later, and show the key again
+      // (E16 exact-confirmation).
       const earlier = Math.min(clock, present[0]!.clock)
       this.#confirmations.add(peer, { version, clock: earlier, isExact: sameBytes(members, hash) })
     }

@@ -1,6 +1,6 @@
 /**
  * Each member's latest confirmation in this daemon's rounds, so that members need not be online at
- * the same time (E6).
+ * the same time (E6 confirm-before-collect).
  *
  * Confirmations are not persisted. A restart only delays collection.
  *
@@ -18,7 +18,7 @@ export interface Confirmation {
   clock: number
   /**
    * Whether the member expected the same members as the collector, and none has gone since.
-   * Otherwise the confirmation counts only towards a quorum (E16).
+   * Otherwise the confirmation counts only towards a quorum (E16 exact-confirmation).
    */
   isExact: boolean
 }

@@ -68,7 +68,7 @@ export function deletingItems(items: readonly Item[]): Command<number> {
 
 /**
  * Uses one dot per item, because a returning member accepts as many removals as it has missed
- * mutations (E10).
+ * mutations (E10 dot-per-collected-item).
  */
 function remove(txn: WriteTransaction, name: string, items: readonly Item[]): number {
   for (const item of items) txn.mutate(name, [item])
@@ -77,7 +77,8 @@ function remove(txn: WriteTransaction, name: string, items: readonly Item[]): nu
 
 /**
  * Returns a command that rewrites the expiry records and tombstones that a change removes while
- * they are still needed (E9, K19). Undefined if there are none.
+ * they are still needed (E9 keep-last-record, K19 keep-needed-tombstone). Undefined if there are
+ * none.
  */
 export function rewritingEarlyRemovals(change: Change): Command<void> | undefined {
   if (!change.cells.hasKinds) return undefined
@@ -93,7 +94,7 @@ export function rewritingEarlyRemovals(change: Change): Command<void> | undefine
 /**
  * Anti-entropy can remove the last expiry record of a generation before its values. The values
  * would then reappear with their original TTL, so the returned command rewrites the record in the
- * same commit (E9). Undefined if the change removes no such record.
+ * same commit (E9 keep-last-record). Undefined if the change removes no such record.
  */
 function rewritingRecords(change: Change): Command<void> | undefined {
   const lost = new Map<string, Item[]>()

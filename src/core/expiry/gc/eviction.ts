@@ -1,7 +1,8 @@
 /**
- * Frees memory on a full daemon (E11). Local writes wait for a round of garbage collection. If that
- * frees too little, the daemon evicts expired keys without confirmation. It also evicts while it is
- * skipping values from peers, so that a hub without local writes does not stay full.
+ * Frees memory on a full daemon (E11 collect-then-evict). Local writes wait for a round of garbage
+ * collection. If that frees too little, the daemon evicts expired keys without confirmation. It
+ * also evicts while it is skipping values from peers, so that a hub without local writes does not
+ * stay full.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -42,7 +43,7 @@ export interface EvictorHost extends TombstoneLimitHost {
 }
 
 interface Host extends EvictorHost {
-  /** Whether removals based on the local clock are tentative (E19). */
+  /** Whether removals based on the local clock are tentative (E19 tentative-removal). */
   isTentative(): boolean
 }
 
@@ -196,7 +197,8 @@ export class Evictor {
   }
 
   /**
-   * The last resort: deletes the tombstones of all daemons, if they are large enough to help (K18).
+   * The last resort: deletes the tombstones of all daemons, if they are large enough to help
+   * (K18 tombstone-limit).
    */
   #evictResets(_scope: EvictionScope, done: (count: number) => void): void {
     const { tombstones, memory } = this.#host.replica
@@ -248,7 +250,7 @@ function generationsToEvict(
 
 /**
  * Selects about `bytes` of strings whose fixed TTL has expired. A fixed TTL cannot be extended, so
- * the oldest go first (E18).
+ * the oldest go first (E18 fixed-ttl).
  */
 function fixedToEvict(
   replica: Replica,

@@ -1,5 +1,5 @@
 /**
- * Tracks which of this daemon's generations the absent members cannot know (E7).
+ * Tracks which of this daemon's generations the absent members cannot know (E7 collection-fence).
  *
  * A round sets a fence around its participants. The fence is intact while none of them has a link
  * to a daemon outside it. A generation created inside an intact fence cannot have reached another

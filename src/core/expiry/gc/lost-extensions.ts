@@ -1,7 +1,7 @@
 /**
  * Detects lost TTL extensions. If garbage is collected without some member, a key whose TTL that
  * member has extended is deleted anyway. A daemon that knows the extension counts and logs such
- * keys (E17).
+ * keys (E17 lost-extension-alarm).
  *
  * Anti-entropy does not say why a value was removed, so a key that a client deleted elsewhere can
  * be a false positive.

@@ -1,6 +1,6 @@
 /**
  * The high-water mark: values up to this timestamp may have been deleted without the confirmation
- * of some member (E17).
+ * of some member (E17 lost-extension-alarm).
  *
  * The mark merges by maximum. It is sent whenever it rises and after each hello, so on every link
  * it precedes the removals that it explains.

@@ -1,6 +1,6 @@
 /**
- * A round of garbage collection consults the fleet before anything is deleted (E6). It is one pass
- * of the echo algorithm (`convergence/echo.ts`):
+ * A round of garbage collection consults the fleet before anything is deleted
+ * (E6 confirm-before-collect). It is one pass of the echo algorithm (`convergence/echo.ts`):
  *
  * 1. Down the tree, each daemon pulls all changes of its parent, including removals. So it cannot
  *    extend a TTL that the collector knows to be superseded.
@@ -118,7 +118,7 @@ export class Rounds {
 
   /**
    * Rate-limits the rounds of a leaf. Each round takes memory on every replica of the map until it
-   * times out (N4).
+   * times out (N4 map-isolation).
    */
   #admitLeafRound(leaf: Peer): boolean {
     const { mono } = this.#host.now()
@@ -184,7 +184,7 @@ export class Rounds {
 
   /**
    * Whether a proof suffices for a round. A full daemon skips values, but accepts every expiry
-   * record (E11).
+   * record (E11 collect-then-evict).
    */
   #hasItems(outcome: ProofOutcome): boolean {
     if (outcome === 'behind') return this.#host.leavesOut()
@@ -250,7 +250,7 @@ export class Rounds {
 
 /**
  * Sanitizes a leaf's report: a leaf confirms only for itself, and may delay the next round no
- * longer than the interval in its hello (N4).
+ * longer than the interval in its hello (N4 map-isolation).
  */
 function sanitizeLeafReport(leaf: Peer, [own]: readonly Participant[]): Participant[] {
   if (own?.peer !== leaf.id) return []

@@ -1,6 +1,6 @@
 /**
  * Limits the memory of the tombstones of counter resets, by deleting them before their seven days
- * of retention are over (K18).
+ * of retention are over (K18 tombstone-limit).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -61,7 +61,7 @@ export class TombstoneLimit {
     const { replica } = this.#host
     // A daemon in its initial sync may lack the counter parts that must repeat the resets. But a
     // full daemon would never receive those parts, and peers that hold them rewrite the tombstone
-    // (K19).
+    // (K19 keep-needed-tombstone).
     const mayForget = this.#host.isComplete() || replica.memory.leavesOut
     if (replica.format === 1 || replica.tombstones.items === 0 || !mayForget) return done(0)
     this.#host.write(forgettingResets(bytes, whose), (count = 0) => {

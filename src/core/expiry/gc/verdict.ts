@@ -1,5 +1,6 @@
 /**
- * Which generations a round may delete (E6 to E8).
+ * Which generations a round may delete (E6 confirm-before-collect, E7 collection-fence,
+ * E8 quorum-and-hold).
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -46,8 +47,8 @@ export interface Attendance {
 
 /**
  * Yields the garbage of a replica. If the replica lacks items, an expiry record without values may
- * belong to them, and the peers that hold them would rewrite it at once (E9). So such a record
- * waits for `ORPHAN_RETRY_MS`, unless its deadline has passed since it was written.
+ * belong to them, and the peers that hold them would rewrite it at once (E9 keep-last-record). So
+ * such a record waits for `ORPHAN_RETRY_MS`, unless its deadline has passed since it was written.
  */
 export function* garbageOf(replica: Replica, wall: number): Generator<Candidate> {
   const lacksItems = replica.memory.leavesOut || replica.context.gapCount > 0
@@ -75,7 +76,7 @@ export function withoutSlowClocks(
 
 /**
  * Each actor's last counter before the fence. Undefined unless the fence is intact and all its
- * members are present (E7).
+ * members are present (E7 collection-fence).
  */
 export function fenceOf(present: readonly Participant[]): Map<string, number> | undefined {
   const rounds = new Set(present.map(({ fence }) => toBinary(fence)))

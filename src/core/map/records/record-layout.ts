@@ -16,8 +16,8 @@
  *
  * Every batch writes `m`, the metadata record, so a lost, stale or modified record causes a
  * checksum mismatch. Detection is essential: a missing item whose dot is in the context looks
- * exactly like a removed one (R8). And with a spurious or missing dot in the context, the replica
- * would never accept that mutation, or mistake an old one for new.
+ * exactly like a removed one (R8 loss-detection). And with a spurious or missing dot in the
+ * context, the replica would never accept that mutation, or mistake an old one for new.
  *
  * A corrupt store therefore loads as the intact items, with exactly their dots as the context. Such
  * a replica reports nothing as removed, so its responses stay safe, and peers resend the rest.
