@@ -28,6 +28,11 @@ export class CommitQueue {
     return this.#current?.change
   }
 
+  /** Whether the commit in progress has work that must be durable before its `done`. */
+  get needsSync(): boolean {
+    return this.#current?.works.some((work) => work.needsSync) === true
+  }
+
   /** Queues work for a later commit. */
   submit(work: Work): void {
     if (this.failure === undefined) this.#waiting.push(work)
@@ -51,7 +56,7 @@ export class CommitQueue {
     added?.run(change)
     if (added !== undefined) works.push(added)
     this.#current = { change, works }
-    return works.some((work) => work.needsSync)
+    return this.needsSync
   }
 
   #takeBatch(): Work[] {

@@ -9,6 +9,8 @@ type Rule =
   | 'R6 durable-before-visible'
   | 'R7 actor-per-run'
   | 'R14 dot-conflict'
+  | 'R18 sync-before-send'
+  | 'L6 no-reader-dots'
   | 'L7 defer-early-removals'
 
 export function invariant(holds: boolean, rule: Rule, what: string): asserts holds {
