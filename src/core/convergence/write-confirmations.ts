@@ -17,6 +17,7 @@
  *
  * Rules: docs/internals/order.md#the-rules
  */
+import { evictOldest } from '../evict-oldest.ts'
 import type { Target } from '../answers.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Peer } from '../peers/peer.ts'
@@ -147,8 +148,7 @@ export class WriteConfirmations {
   #rememberRelay(relay: string): boolean {
     if (this.#relayed.has(relay)) return false
     this.#relayed.add(relay)
-    const [oldest] = this.#relayed
-    if (this.#relayed.size > RELAYS_KEPT) this.#relayed.delete(oldest!)
+    evictOldest(this.#relayed, RELAYS_KEPT)
     return true
   }
 

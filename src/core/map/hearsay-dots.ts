@@ -12,6 +12,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import { evictOldest } from '../evict-oldest.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
@@ -56,10 +57,9 @@ export class HearsayDots implements Iterable<[ActorId, Intervals]> {
     const set = this.with(actor, dots)
     this.#byActor.delete(actor)
     this.#byActor.set(actor, set)
-    if (this.#byActor.size <= ACTORS_MAX) return
-    const [oldest] = this.#byActor.keys()
-    this.#byActor.delete(oldest!)
-    const bit = bitOf(oldest!)
+    const oldest = evictOldest(this.#byActor, ACTORS_MAX)
+    if (oldest === undefined) return
+    const bit = bitOf(oldest)
     this.#evicted ??= new Uint32Array(BITS / 32)
     this.#evicted[bit >>> 5]! |= 1 << (bit & 31)
   }

@@ -20,6 +20,7 @@
  *
  * The list outlives an engine, and the shell persists it. `member-gossip.ts` replicates it.
  */
+import { evictOldest } from '../evict-oldest.ts'
 import type { Hash } from '../map/item.ts'
 import type { Now } from '../now.ts'
 import { blankFields, decodeRecord, isNewer, makeRecord, MEMBERS_MAX, shortId } from './record.ts'
@@ -536,8 +537,7 @@ export class MemberList {
 
   #noteSilent(member: SilentMember): void {
     this.#silent.set(member.record.peer, member)
-    const [oldest = ''] = this.#silent.keys()
-    if (this.#silent.size > SILENT_MAX) this.#silent.delete(oldest)
+    evictOldest(this.#silent, SILENT_MAX)
   }
 }
 

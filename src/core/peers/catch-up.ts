@@ -9,6 +9,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import { evictOldest } from '../evict-oldest.ts'
 import type { Context } from '../dots/context.ts'
 import { PERSISTENT_MS } from './peer.ts'
 import type { Peer } from './peer.ts'
@@ -35,8 +36,7 @@ export class CatchUp {
     for (const one of this.#disconnected)
       if (peer.isLeaf && one.id === peer.id) this.#disconnected.delete(one)
     this.#disconnected.add(peer)
-    const [oldest] = this.#disconnected
-    if (this.#disconnected.size > DISCONNECTED_MAX) this.#disconnected.delete(oldest!)
+    evictOldest(this.#disconnected, DISCONNECTED_MAX)
   }
 
   /** Whether the value that replaced a hearsay removal may still be missing here. */

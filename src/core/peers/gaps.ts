@@ -4,6 +4,7 @@
  * backoff. If every linked peer has the same gap, the dot is lost rather than late: only its
  * writer's disk had it.
  */
+import { backoff } from '../backoff.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { intervalsIn } from '../dots/context.ts'
 import type { Context, ContextPart } from '../dots/context.ts'
@@ -75,7 +76,7 @@ export class GapTracker {
 
   asked(mono: number): void {
     this.#tries++
-    this.#askAt = mono + Math.min(this.#delay * 2 ** this.#tries, RETRY_MAX_MS)
+    this.#askAt = mono + backoff(this.#delay, this.#tries, RETRY_MAX_MS)
   }
 
   #check(mono: number): void {

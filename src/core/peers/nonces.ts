@@ -8,6 +8,7 @@
  * nonces. Otherwise both would exit. The process with the greater nonce exits. A nonce begins with
  * the start time (`net/admission/start-nonce.ts`), so that is the younger process.
  */
+import { evictOldest } from '../evict-oldest.ts'
 import { toBinary } from '../dots/bytes.ts'
 
 /**
@@ -50,8 +51,7 @@ export class Nonces {
     const known = this.#byPeer.get(peer) ?? { seen: [], refused: new Set() }
     this.#byPeer.delete(peer)
     this.#byPeer.set(peer, known)
-    const oldest = this.#byPeer.keys().next()
-    if (this.#byPeer.size > PEERS_MAX) this.#byPeer.delete(oldest.value ?? '')
+    evictOldest(this.#byPeer, PEERS_MAX)
     return known
   }
 }

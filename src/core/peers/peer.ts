@@ -3,6 +3,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import { backoff } from '../backoff.ts'
 import type { ProofOutcome } from '../answers.ts'
 import type { Answerer } from '../anti-entropy/answerer.ts'
 import type { Comparison, Digest } from '../anti-entropy/digest.ts'
@@ -370,7 +371,7 @@ export class Peer {
     // One persistent difference proves nothing yet. The second starts range reconciliation.
     if (this.#settledDiffers > 0) return Math.min(PROVISIONAL_RETRY_MS, interval)
     if (this.#backoffAttempts === 0) return interval
-    return Math.min(PROVISIONAL_RETRY_MS * 2 ** (this.#backoffAttempts - 1), interval)
+    return backoff(PROVISIONAL_RETRY_MS, this.#backoffAttempts - 1, interval)
   }
 }
 

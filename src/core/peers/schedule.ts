@@ -7,6 +7,7 @@
  * - soon after a gap appears;
  * - soon after a comparison that differed, so that `status` is quickly up to date again.
  */
+import { backoff } from '../backoff.ts'
 import type { Context } from '../dots/context.ts'
 import type { Receipt } from '../anti-entropy/receipt.ts'
 import type { Now } from '../now.ts'
@@ -110,7 +111,7 @@ export class Schedule {
     const { jitter } = settings.repair
     const interval = compareEveryMs(this.#options)
     if (receipt.outcome === 'busy' || receipt.outcome === 'failed') {
-      const wait = Math.min(RETRY_BASE_MS * 2 ** peer.failures++, RETRY_MAX_MS)
+      const wait = backoff(RETRY_BASE_MS, peer.failures++, RETRY_MAX_MS)
       return wait * (0.5 + random.float())
     }
     peer.failures = 0

@@ -5,6 +5,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import { backoff } from '../backoff.ts'
 import type { Digest } from '../anti-entropy/digest.ts'
 import type { Replica } from '../map/replica.ts'
 
@@ -25,7 +26,7 @@ export class Standstill {
   /** A signature of both replicas at the last comparison. Expiry alone does not change it. */
   #states: string | undefined
   #searchAt = -Infinity
-  #retryMs = RETRY_MS_MIN
+  #searches = 0
 
   compared(theirs: Digest, { memory, context, bytes }: Replica, mono: number): void {
     const isFull = memory.leavesOut ? !memory.hasRoomForSkipped(bytes) : theirs.isFull === true
@@ -39,12 +40,12 @@ export class Standstill {
     this.phase = isFull ? 'moving' : 'none'
     this.#states = states
     this.#searchAt = -Infinity
-    this.#retryMs = RETRY_MS_MIN
+    this.#searches = 0
   }
 
   /** Records that the search after the last comparison changed nothing. */
   searched(isConclusive: boolean, mono: number): void {
-    this.#searchAt = isConclusive ? Infinity : mono + this.#retryMs
-    this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX)
+    const retryMs = backoff(RETRY_MS_MIN, this.#searches++, RETRY_MS_MAX)
+    this.#searchAt = isConclusive ? Infinity : mono + retryMs
   }
 }

@@ -11,6 +11,7 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
+import { evictOldest } from '../../evict-oldest.ts'
 import type { ProofOutcome } from '../../answers.ts'
 import { Echo, ECHO_ID_BYTES, ECHOES_MAX } from '../../convergence/echo.ts'
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
@@ -202,8 +203,7 @@ export class Rounds {
       participants: [],
     }
     this.#rounds.set(round.id, round)
-    const [oldest] = this.#rounds.keys()
-    if (this.#rounds.size > ECHOES_MAX) this.#rounds.delete(oldest!)
+    evictOldest(this.#rounds, ECHOES_MAX)
     return round
   }
 
