@@ -29,15 +29,23 @@ export interface Part {
 /** Calls a hook on each part that has it, in order. */
 export class LifeCycle implements Required<Part> {
   readonly #parts: Part[] = []
+  /** These two hooks run after every batch of events, so they are looked up only once. */
+  readonly #deadlines: ((now: Now) => number)[] = []
+  readonly #advances: ((now: Now) => void)[] = []
 
   /** Appends parts. One that this replica lacks is undefined. */
   register(parts: readonly (Part | undefined)[]): void {
-    this.#parts.push(...parts.filter((part) => part !== undefined))
+    for (const part of parts) {
+      if (part === undefined) continue
+      this.#parts.push(part)
+      if (part.deadline !== undefined) this.#deadlines.push(part.deadline.bind(part))
+      if (part.advance !== undefined) this.#advances.push(part.advance.bind(part))
+    }
   }
 
   deadline(now: Now): number {
     let deadline = Infinity
-    for (const part of this.#parts) deadline = Math.min(deadline, part.deadline?.(now) ?? Infinity)
+    for (const deadlineOf of this.#deadlines) deadline = Math.min(deadline, deadlineOf(now))
     return deadline
   }
 
@@ -46,7 +54,7 @@ export class LifeCycle implements Required<Part> {
   }
 
   advance(now: Now): void {
-    for (const part of this.#parts) part.advance?.(now)
+    for (const advance of this.#advances) advance(now)
   }
 
   committed(change: Change, now: Now): void {
