@@ -1,12 +1,13 @@
 /**
- * Tracks commits that are visible to reads but not yet fsynced (R18). They contain only gossip,
- * which is durable at its writer. The next synced commit makes them durable. One is requested when
- * they exceed an age or size limit, or when an outgoing message waits for them.
+ * Tracks commits that are visible to reads but not yet fsynced (R18 sync-before-send). They contain
+ * only gossip, which is durable at its writer. The next synced commit makes them durable. One is
+ * requested when they exceed an age or size limit, or when an outgoing message waits for them.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Change } from './map/change.ts'
 import { sizeOf } from './map/item.ts'
+import type { Now } from './now.ts'
 import { MUTATION_OVERHEAD_BYTES } from './work.ts'
 import type { Work } from './work.ts'
 
@@ -33,6 +34,10 @@ export class Unsynced {
 
   deadline(): number {
     return this.#syncAt
+  }
+
+  tick({ mono }: Now): void {
+    if (mono >= this.#syncAt) this.requestSync()
   }
 
   /**

@@ -188,8 +188,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     features: ['disk rolled back'],
     what: 'the same, beginning where the store ends',
     file: 'local-writes.js',
-    find: `        invariant(this.#host.replica.context.get(actor).length === 0, 'R7', 'an actor restarts');
-        return { actor, head: 0 };`,
+    find: `        return { actor, head: 0 };`,
     replace: `        const same = 's'.repeat(8) + actor.slice(8);
         const seen = this.#host.replica.context.get(same);
         return { actor: same, head: seen.at(-1) ?? 0 };`,
@@ -234,7 +233,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     features: ['leases', 'format 1', 'jump of ten years'],
     what: 'expired items are purged also while the clock is in doubt',
     file: 'map/purge.js',
-    find: `        if (clockInDoubt)
+    find: `        if (host.clockInDoubt())
             return;`,
     replace: ``,
   },
@@ -393,7 +392,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'R18 peers',
     what: 'digests and answers to pulls do not wait for the sync of what they say',
-    file: 'peer-links.js',
+    file: 'peers/link-sender.js',
     find: `if (unsynced.any && !SENT_AT_ONCE.has(type))`,
     replace: `if (false)`,
   },

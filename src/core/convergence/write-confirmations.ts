@@ -9,14 +9,15 @@
  * - *Await*: a client waits until this daemon has a write that it made on another daemon.
  *
  * A daemon has a write when it has applied that write and all earlier ones of the same writer
- * (O10), and no longer holds the items that the write removed. While a daemon does not preserve
- * order, it can check only the last condition. A write that gossip does not deliver quickly is
- * pulled.
+ * (O10 confirm-when-applied), and no longer holds the items that the write removed. While a daemon
+ * does not preserve order, it can check only the last condition. A write that gossip does not
+ * deliver quickly is pulled.
  *
  * Limits: concurrent waits, waits per peer, dots per request, and the timeout of each.
  *
  * Rules: docs/internals/order.md#the-rules
  */
+import { evictOldest } from '../evict-oldest.ts'
 import type { Target } from '../answers.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Peer } from '../peers/peer.ts'
@@ -147,8 +148,7 @@ export class WriteConfirmations {
   #rememberRelay(relay: string): boolean {
     if (this.#relayed.has(relay)) return false
     this.#relayed.add(relay)
-    const [oldest] = this.#relayed
-    if (this.#relayed.size > RELAYS_KEPT) this.#relayed.delete(oldest!)
+    evictOldest(this.#relayed, RELAYS_KEPT)
     return true
   }
 
@@ -221,7 +221,7 @@ export class WriteConfirmations {
     return true
   }
 
-  /** The memory used by a peer's pending and relayed requests (N4). */
+  /** The memory used by a peer's pending and relayed requests (N4 map-isolation). */
   #pendingBytes(peer: Peer): number {
     let bytes = 0
     for (const wait of this.#waits) if (wait.peer === peer) bytes += bytesOf(wait.target)

@@ -1,11 +1,12 @@
 /**
- * Decides which items have expired (E3), in a view that may include uncommitted writes.
+ * Decides which items have expired (E3 latest-deadline), in a view that may include uncommitted
+ * writes.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
 import { NEVER } from '../map/item.ts'
 import type { Item } from '../map/item.ts'
-import { isHiddenBy, keyTtlOf, keyTtlState } from '../data-types/format1/expiry.ts'
+import { isHiddenBy, keyTtlOf, keyTtlState } from '../data-types/cells/ttl-cell.ts'
 import {
   CellCounts,
   followsGeneration,

@@ -46,6 +46,10 @@ export class Broadcasts {
     return this.#outbox.deadline()
   }
 
+  tick(): void {
+    this.publishDue()
+  }
+
   /** Queues the deltas of a committed local write. A peer that connects later gets them by pull. */
   add(deltas: readonly Delta[]): void {
     if (!this.#host.mayPublish()) return
@@ -94,7 +98,7 @@ export class Broadcasts {
 
 /**
  * The dots of the deltas, and the dots that they supersede. Pulls must omit both together, because
- * no replica may see a removal before its replacement (R5).
+ * no replica may see a removal before its replacement (R5 atomic-replacement).
  */
 function dotsOf(deltas: readonly Delta[]): Dot[] {
   // The deltas' own dots come first: they are consecutive, and so form one interval.

@@ -1,7 +1,8 @@
 /**
  * Hearsay dots: dots known to be dead only from a peer's report. This replica saw neither their
  * items nor the mutations that removed them. So it is no independent witness when another replica
- * asks it to confirm such a removal: the peer under suspicion may be the source (R13).
+ * asks it to confirm such a removal: the peer under suspicion may be the source
+ * (R13 removal-guard).
  *
  * Every replica has very many of these, since they include everything removed before it joined. So
  * the set is approximate, with false positives but no false negatives. Each actor has a bounded
@@ -11,6 +12,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import { evictOldest } from '../evict-oldest.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
@@ -55,10 +57,9 @@ export class HearsayDots implements Iterable<[ActorId, Intervals]> {
     const set = this.with(actor, dots)
     this.#byActor.delete(actor)
     this.#byActor.set(actor, set)
-    if (this.#byActor.size <= ACTORS_MAX) return
-    const [oldest] = this.#byActor.keys()
-    this.#byActor.delete(oldest!)
-    const bit = bitOf(oldest!)
+    const oldest = evictOldest(this.#byActor, ACTORS_MAX)
+    if (oldest === undefined) return
+    const bit = bitOf(oldest)
     this.#evicted ??= new Uint32Array(BITS / 32)
     this.#evicted[bit >>> 5]! |= 1 << (bit & 31)
   }

@@ -1,8 +1,9 @@
 /**
  * Purges expired items. An item is hidden as soon as it expires. It is purged only after its expiry
  * plus the allowed clock skew plus a grace period (a minute for a fixed TTL), and never while the
- * clock is in doubt (R12). A purge takes no dot, because every replica applies the same rule.
- * Digests exclude expired items, so replicas that purge at different times still compare equal.
+ * clock is in doubt (R12 deferred-purge). A purge takes no dot, because every replica applies the
+ * same rule. Digests exclude expired items, so replicas that purge at different times still compare
+ * equal.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -23,8 +24,8 @@ const PAUSE_MS = 5
 /** The lower bound of all items that have an expiry. */
 const FIRST = boundAt(1, 0)
 /**
- * The grace period of a fixed TTL (E18). Digests include items that expire after the current
- * minute.
+ * The grace period of a fixed TTL (E18 fixed-ttl). Digests include items that expire after the
+ * current minute.
  */
 const FIXED_GRACE_MS = 60_000
 /** Expiries that one step reports to watchers. */
@@ -32,6 +33,9 @@ const EXPIRIES_PER_STEP = 10_000
 
 interface PurgeHost {
   mono(): number
+  clockInDoubt(): boolean
+  /** The purge interval while the map has free memory. */
+  everyMs(): number
   submit(work: Work): void
   /**
    * Whether the item must not be purged yet, because it hides others
@@ -39,13 +43,17 @@ interface PurgeHost {
    */
   keeps(item: Item): boolean
   changed(keys: Set<string>): void
-  /** Whether purges are tentative, because no peer has confirmed the local clock (E19). */
+  /**
+   * Whether purges are tentative, because no peer has confirmed the local clock
+   * (E19 tentative-removal).
+   */
   isTentative(): boolean
   /** The wall-clock time against which expiries are compared. */
   purgeTime(now: Now): number
 }
 
 export class Purge {
+  readonly #host: PurgeHost
   readonly #replica: Replica
   readonly #settings: CoreSettings['expiry']
   /** Watchers have been notified of exactly the expiries before this bound. */
@@ -56,19 +64,11 @@ export class Purge {
    * item once and terminates. Those items are retried after the usual interval.
    */
   #purgeFrom = FIRST
-  /**
-   * The purge interval while the map has free memory, and the monotonic time of the latest purge.
-   */
-  readonly #everyMs: () => number
+  /** Monotonic time of the latest purge. */
   #purgedAt = -Infinity
 
-  constructor(
-    replica: Replica,
-    settings: CoreSettings['expiry'],
-    now: Now,
-    everyMs = (): number => 0,
-  ) {
-    this.#everyMs = everyMs
+  constructor(replica: Replica, settings: CoreSettings['expiry'], now: Now, host: PurgeHost) {
+    this.#host = host
     this.#replica = replica
     this.#settings = settings
     this.#notifiedBefore = afterExpiry(now.wall)
@@ -96,7 +96,8 @@ export class Purge {
     return this.#notifiedBefore.ms - 1
   }
 
-  run(now: Now, clockInDoubt: boolean, host: PurgeHost): void {
+  advance(now: Now): void {
+    const host = this.#host
     const until = afterExpiry(now.wall)
     // Skip the scan within the same millisecond: this method runs on every event.
     if (!this.#replica.expires) this.#notifiedBefore = until
@@ -107,7 +108,7 @@ export class Purge {
     }
     if (now.mono < this.#nextPurgeAt) return
     this.#nextPurgeAt = now.mono + this.#settings.purgeInterval
-    if (clockInDoubt) return
+    if (host.clockInDoubt()) return
     if (this.#mayDefer(now.mono)) return
     this.#purgedAt = now.mono
     const wall = host.purgeTime(now)
@@ -135,10 +136,12 @@ export class Purge {
     })
   }
 
-  /** Purge less often while a map with leaves is under half full, to save commits (N5). */
+  /**
+   * Purge less often while a map with leaves is under half full, to save commits (N5 leaf-pacing).
+   */
   #mayDefer(mono: number): boolean {
     const { bytes, memory } = this.#replica
-    const everyMs = this.#everyMs()
+    const everyMs = this.#host.everyMs()
     if (everyMs <= this.#settings.purgeInterval || this.#purgeFrom !== FIRST) return false
     return mono < this.#purgedAt + everyMs && bytes < memory.capacity / 2
   }

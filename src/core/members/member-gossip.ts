@@ -7,10 +7,11 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
+import type { Dispatched } from '../life-cycle.ts'
 import type { Hash } from '../map/item.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { Now } from '../now.ts'
-import type { LinkBodies, LinkType } from '../wire/link.ts'
+import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
 import type { About, MemberEntry, MemberList } from './member-list.ts'
 import { decodeRecord, isNewer } from './record.ts'
 
@@ -79,8 +80,15 @@ export class MemberGossip {
     )
   }
 
+  message(peer: Peer, { type, body }: LinkMessage): Dispatched {
+    if (type === 'memberDigest') return this.#onDigest(peer, body) ? 'done' : 'malformed'
+    if (type !== 'memberUpdates') return 'unknown'
+    this.#onUpdates(peer, body)
+    return 'done'
+  }
+
   /** Responds with the records in the buckets that differ. Returns false for a malformed digest. */
-  onDigest(peer: Peer, { buckets }: LinkBodies['memberDigest']): boolean {
+  #onDigest(peer: Peer, { buckets }: LinkBodies['memberDigest']): boolean {
     if (buckets.length !== BUCKETS * BUCKET_HASH_BYTES) return false
     const differing = new Set<number>()
     for (const [at, byte] of this.#digest().entries()) {
@@ -91,8 +99,8 @@ export class MemberGossip {
     return true
   }
 
-  /** Merges the records from a peer. Malformed records are skipped (R16). */
-  onUpdates(peer: Peer, { updates, endsSync }: LinkBodies['memberUpdates']): void {
+  /** Merges the records from a peer. Malformed records are skipped (R16 fault-containment). */
+  #onUpdates(peer: Peer, { updates, endsSync }: LinkBodies['memberUpdates']): void {
     const exchange = this.#exchanges.get(peer)
     if (exchange === undefined) return
     this.#collectChanges()
@@ -101,7 +109,7 @@ export class MemberGossip {
       if (peer.isLeaf && bytes.length > LEAF_RECORD_BYTES_MAX) continue
       const record = decodeRecord(bytes, this.#host.hash)
       if (record === undefined || ![knownMs, silentMs].every(isAge)) continue
-      // A leaf speaks only for itself (N3).
+      // A leaf speaks only for itself (N3 holder-list).
       if (peer.isLeaf && record.peer !== peer.id) continue
       this.#list.merge(record, { knownMs, silentMs: peer.isLeaf ? 0 : silentMs }, this.#host.now())
       const kept = this.#list.get(record.peer)?.record

@@ -7,9 +7,11 @@
  * - soon after a gap appears;
  * - soon after a comparison that differed, so that `status` is quickly up to date again.
  */
+import { backoff } from '../backoff.ts'
 import type { Context } from '../dots/context.ts'
 import type { Receipt } from '../anti-entropy/receipt.ts'
 import type { Now } from '../now.ts'
+import type { MapPolicy } from '../policy.ts'
 import type { EngineOptions } from '../settings.ts'
 import { GapTracker } from './gaps.ts'
 import type { Peer } from './peer.ts'
@@ -45,8 +47,8 @@ export class Schedule {
   }
 
   /** Monotonic time of the first comparison on a new link. */
-  firstAt(peer: string): number {
-    const asksFirst = this.#options.role === 'reader' || this.#options.peerId < peer
+  firstAt(peer: string, { followsMember }: MapPolicy): number {
+    const asksFirst = followsMember || this.#options.peerId < peer
     return this.#now().mono + (asksFirst ? 0 : SECOND_ASK_MS)
   }
 
@@ -109,7 +111,7 @@ export class Schedule {
     const { jitter } = settings.repair
     const interval = compareEveryMs(this.#options)
     if (receipt.outcome === 'busy' || receipt.outcome === 'failed') {
-      const wait = Math.min(RETRY_BASE_MS * 2 ** peer.failures++, RETRY_MAX_MS)
+      const wait = backoff(RETRY_BASE_MS, peer.failures++, RETRY_MAX_MS)
       return wait * (0.5 + random.float())
     }
     peer.failures = 0

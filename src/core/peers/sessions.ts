@@ -14,6 +14,7 @@ import type { ContextPart } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Writer } from '../dots/writer.ts'
 import type { CoreEffect } from '../events.ts'
+import type { Change } from '../map/change.ts'
 import type { Replica } from '../map/replica.ts'
 import { MEMBERS_MAX } from '../members/record.ts'
 import type { Now } from '../now.ts'
@@ -23,6 +24,7 @@ import type { Divergence } from '../readers/divergence.ts'
 import type { ClockMonitor } from '../self/clock.ts'
 import type { Completeness, CompletenessTracker, Moment } from '../self/completeness.ts'
 import { RollbackDetector } from '../self/rollback.ts'
+import type { MapPolicy } from '../policy.ts'
 import { orderWaitOf } from '../settings.ts'
 import type { EngineOptions } from '../settings.ts'
 import type { Trust } from '../trust/trust.ts'
@@ -40,6 +42,7 @@ const BUFFERED_MS = 1_000
 
 export interface SessionsHost {
   options: EngineOptions
+  policy: MapPolicy
   replica: Replica
   clock: ClockMonitor
   completeness: CompletenessTracker
@@ -77,7 +80,8 @@ export class Sessions {
   #nextSession = 1
   #stalledAt = -Infinity
   /**
-   * By peer id, the time spent on atomic pulls that were then aborted. It outlives the link (O8).
+   * By peer id, the time spent on atomic pulls that were then aborted. It outlives the link
+   * (O8 bounded-wait).
    */
   readonly #abortedMs = new Map<string, number>()
 
@@ -119,8 +123,19 @@ export class Sessions {
     this.#initiate(peer, false)
   }
 
-  /** Called after a commit has removed items. Pulls the skipped items if the map has room again. */
-  pullSkippedIfRoom(): void {
+  deadline(): number {
+    return this.#parts.schedule.deadline()
+  }
+
+  /** Pulls the gaps from one peer, if that is due. */
+  tick(): void {
+    const peer = this.#parts.schedule.pickPeerForGap()
+    if (peer !== undefined) this.compare(peer)
+  }
+
+  /** Pulls the skipped items if a commit's removals have made room for them. */
+  committed({ removed }: Change): void {
+    if (removed.size === 0) return
     const { memory, bytes, context } = this.#host.replica
     if (memory.room(bytes) === 0 || !memory.hasRoomForSkipped(bytes)) return
     const peer = [...this.#parts.peers.values()].find((one) => one.hasMore(context))
@@ -161,7 +176,7 @@ export class Sessions {
       session.isOutdated = now.mono < this.#stalledAt + BUFFERED_MS
       session.askFrom(theirs, mine, theirs.clock)
     } else if (
-      (peer.session.pull?.isSlow(now.mono) === true || this.#host.reader !== undefined) &&
+      (peer.session.pull?.isSlow(now.mono) === true || this.#host.policy.followsMember) &&
       theirs.dots > (peer.dots?.seen ?? 0)
     ) {
       // These dots are newer than the running pull, and gossip on a slow link may be dropped.
@@ -191,7 +206,7 @@ export class Sessions {
 
   /**
    * This daemon's own fields of a digest. The head comes from the causal context, because higher
-   * counters belong to writes that are not durable yet (R6).
+   * counters belong to writes that are not durable yet (R6 durable-before-visible).
    */
   #ownDigestFields(peer: Peer | undefined): Self {
     const complete = this.#host.complete()
@@ -199,7 +214,7 @@ export class Sessions {
     const head = actor === undefined ? 0 : intervals.head(this.#host.replica.context.get(actor))
     const writer = actor === undefined || head === 0 ? undefined : { actor, head }
     const isDiverged = this.#host.reader?.divergence.isDiverged === true
-    const isLeafLink = peer?.isLeaf !== false || this.#host.options.role === 'writer'
+    const isLeafLink = peer?.isLeaf !== false || this.#host.policy.isWritingLeaf
     return { writer, complete, isDiverged, age: isLeafLink ? this.#age() : undefined }
   }
 
@@ -266,9 +281,10 @@ export class Sessions {
       rangesBegin: () => peer.rangesBegin(this.#host.now().mono),
       itemsRefused: (count) => this.#host.count('itemsRefused', count),
       ...trust.forPeer(peer.id),
-      // A reader has no second peer to confirm a far range (R15). A false range harms only the
-      // reader, and is detected as divergence.
-      ...(reader !== undefined && !this.#host.complete() && { believed: (range) => range }),
+      // A reader has no second peer to confirm a far range (R15 far-range). A false range harms
+      // only the reader, and is detected as divergence.
+      ...(this.#host.policy.followsMember &&
+        !this.#host.complete() && { believed: (range) => range }),
       onFinished: (receipt) => this.#onFinished(peer, receipt),
     }
   }
@@ -303,7 +319,8 @@ export class Sessions {
   /**
    * The time as of which this replica is complete once it has all dots that the peer reports in
    * this session; undefined if the peer cannot confirm completeness. After the initial sync, a leaf
-   * cannot, and neither can a member from which this reader may have diverged (L8).
+   * cannot, and neither can a member from which this reader may have diverged
+   * (L8 reader-divergence).
    */
   #confirmedAsOf({ complete, isLeaf, age, session }: Peer, began: Now): Moment | undefined {
     const isSuspected = this.#host.reader?.divergence.isSuspected === true
@@ -317,10 +334,10 @@ export class Sessions {
 
   /**
    * Logs an error if a peer has writes of this daemon that the local store lacks. Skipped after a
-   * loss detected at startup (R8), which is already reported.
+   * loss detected at startup (R8 loss-detection), which is already reported.
    */
   #detectRollback(peer: Peer, lacked: ContextPart): void {
-    if (this.#host.lossAt() > 0 || this.#host.reader !== undefined) return
+    if (this.#host.lossAt() > 0 || this.#host.policy.isReadOnly) return
     const { wall } = this.#host.now()
     if (!this.rollback.detect(lacked, this.#host.writer()?.actor, wall)) return
     this.#host.count('storeRolledBack', 1)

@@ -8,11 +8,12 @@ import { isPartOf } from '../cells/cell-items.ts'
 import { expiryOf, kindOf } from '../read/reading.ts'
 import type { FormatRules } from '../write/format-rules.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { isOver } from './expiry.ts'
+import { isOver } from '../cells/ttl-cell.ts'
 import * as writing from './writing.ts'
 
 export const FORMAT_1: FormatRules<WriteTransaction> = {
-  // The cells of an expired key may still be live on a peer that extended its TTL (K9).
+  // The cells of an expired key may still be live on a peer that extended its TTL
+  // (K9 hide-expired-cells).
   removesExpired: false,
   mayCompact: (txn, key) => !isOver(txn, key, txn.wall),
 

@@ -19,23 +19,13 @@ import { countsOf, isTombstone } from '../counter/item-counts.ts'
 import {
   removeKeyTtl,
   removeOrphanTtl,
-  hasTtlCell,
   ttlForWrite,
   generationsOf,
   writeTtlCell,
 } from './expiry-writes.ts'
-import {
-  EXPIRY_MAX,
-  isExpiryOfGenerations,
-  isOver,
-  keyTtlOf,
-  GENERATIONS_MAX,
-  momentFor,
-  namesOf,
-  ofThisGeneration,
-  keyTtlState,
-} from './expiry.ts'
-import type { Format1Progress } from './progress.ts'
+import { isInGenerations, hasTtlCell, isOver, keyTtlOf, keyTtlState } from '../cells/ttl-cell.ts'
+import { EXPIRY_MAX, isExpiryOfGenerations, GENERATIONS_MAX, momentFor, namesOf } from './expiry.ts'
+import type { Format1Progress } from '../write/progress.ts'
 
 /** The held items of a cell, without those of earlier generations of its key. */
 export function itemsOf(txn: WriteTransaction, name: string): readonly Item[] {
@@ -59,7 +49,7 @@ export function beginIncrement(
 
 /**
  * Replaces `observed`, or all string values of the key, with a new string that also records the
- * counter reset (K1). Returns its dot.
+ * counter reset (K1 observed-reset). Returns its dot.
  */
 export function replaceString(
   txn: WriteTransaction,
@@ -106,7 +96,10 @@ export function setField(
   return isNew
 }
 
-/** SADD of one member. An existing member gets a new dot too (K8). Returns whether it is new. */
+/**
+ * SADD of one member. An existing member gets a new dot too (K8 add-wins). Returns whether it is
+ * new.
+ */
 export function addMember(txn: WriteTransaction, key: string, name: string): boolean {
   const { expiry } = ttlForWrite(txn, key)
   const isNew = readCell(visible(txn, name), txn.wall) === undefined
@@ -129,7 +122,7 @@ export function removeCell(txn: WriteTransaction, key: string, name: string): bo
  * cells. A very large key takes several commits.
  *
  * An expired key is left alone: its cells expire by themselves, and may still be live on a peer
- * (K9).
+ * (K9 hide-expired-cells).
  */
 export function removeKey(txn: WriteTransaction, key: string): boolean {
   if (isOver(txn, key, txn.wall)) return false
@@ -172,7 +165,7 @@ export function clearCell(
  * The TTL cell holds the key's deadline. The other cells have their own, somewhat later expiry, so
  * they are purged without a mutation. Extending the TTL rewrites only the cells that would expire
  * too early. PERSIST rewrites all cells, because a concurrent EXPIRE on a peer may be giving an
- * expiry to cells that have none here (K10).
+ * expiry to cells that have none here (K10 persist-rewrites-cells).
  */
 export function setExpiry(
   txn: WriteTransaction,
@@ -277,4 +270,13 @@ function expiryOfRegister(items: readonly Item[]): number {
 function cellExpiry(txn: WriteTransaction, until: number): number {
   const later = Math.ceil(until + Math.max(0, until - txn.wall) / 2)
   return Math.min(EXPIRY_MAX, later)
+}
+
+/**
+ * Filters out the items of hidden generations. Tombstones stay, because they apply to all
+ * generations.
+ */
+function ofThisGeneration(items: readonly Item[], hidden: ReadonlySet<number>): readonly Item[] {
+  if (hidden.size === 0 || items.length === 0) return items
+  return items.filter((item) => !isInGenerations(item, hidden) || isTombstone(item))
 }

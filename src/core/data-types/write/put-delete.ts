@@ -13,7 +13,7 @@ import { compareDots, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import { isCounted, mergeCounts } from '../counter/shards.ts'
-import { removeOrphanTtl } from '../format1/expiry-writes.ts'
+import { removeOrphanTtl } from '../format1/index.ts'
 import { countsOf, entriesOf, isVisible, kindOf } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { replaceString, setString } from '../types/string.ts'
@@ -72,7 +72,7 @@ function isFromNewerRelease({ field }: Item): boolean {
 
 /**
  * Replaces or deletes the strings that a version token lists. The new value inherits the counter's
- * reset tombstones (K1).
+ * reset tombstones (K1 observed-reset).
  */
 function writeWithToken(
   txn: WriteTransaction,

@@ -8,7 +8,7 @@ import { KIND_PART, KIND_RECORD, KIND_REGISTER } from '../../map/item.ts'
 import type { Item, Lifetime } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import type { NewItem, Command, WriteTransaction } from './transaction.ts'
-import { keyTtlState, isInGenerations } from '../format1/expiry.ts'
+import { isInGenerations, keyTtlState } from '../cells/ttl-cell.ts'
 import { GENERATION_ZERO, generationOf } from '../../expiry/generation.ts'
 import type { Counts } from '../counter/shards.ts'
 import { countsOf } from '../counter/item-counts.ts'
@@ -50,7 +50,7 @@ export function renew(
   txn.mutate(name, copies, { ...cell, ...(lifetime && { lifetime }) })
 }
 
-/** The lifetime that keeps a copy in the same generation as `item` (E1). */
+/** The lifetime that keeps a copy in the same generation as `item` (E1 generation-per-value). */
 export function lifetimeOf(txn: WriteTransaction, item: Item): Lifetime | undefined {
   const isImplied =
     item.generation === undefined && txn.rules.generationOf(item) === GENERATION_ZERO
@@ -80,8 +80,8 @@ function copiesOf(txn: WriteTransaction, item: Item, held: readonly Item[]): Ite
 
 /**
  * A command that renews items. No peer has seen the new dots, so none can report them as removed
- * (R13). It skips items that were removed in the meantime, and items of a kind unknown to this
- * release.
+ * (R13 removal-guard). It skips items that were removed in the meantime, and items of a kind
+ * unknown to this release.
  */
 export function renewing(items: readonly Item[]): Command<void> {
   let at = 0

@@ -12,11 +12,13 @@
 import { ECHO_ID_BYTES } from '../../convergence/echo.ts'
 import { sameBytes, toBinary } from '../../dots/bytes.ts'
 import type { Dot } from '../../dots/dot.ts'
+import type { Dispatched } from '../../life-cycle.ts'
 import type { Change } from '../../map/change.ts'
 import type { RoundHistory } from '../../map/records/record-layout.ts'
 import { boundAt } from '../../map/replica.ts'
 import { collectEveryMs } from '../../pace.ts'
 import type { Peer } from '../../peers/peer.ts'
+import type { MapPolicy } from '../../policy.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
 import type { Garbage } from '../generation-index.ts'
@@ -52,6 +54,7 @@ const NO_ROUND = '\0'.repeat(ECHO_ID_BYTES)
 
 export interface CollectorHost
   extends EvictorHost, Pick<RoundsHost, 'peers' | 'proofs' | 'submit' | 'send'> {
+  policy: MapPolicy
   /** The latest dot of this run's actor. */
   lastDot(): Dot | undefined
   /** Requests a commit, which persists the `RoundHistory`. */
@@ -103,7 +106,8 @@ export class Collector {
     const { options, replica } = host
     this.#host = host
     this.history = history
-    // A restored backup may lack a TTL extension that this daemon made later (E17).
+    // A restored backup may lack a TTL extension that this daemon made later
+    // (E17 lost-extension-alarm).
     history.forcedAt = Math.max(history.forcedAt, options.restoredAt ?? 0)
     replica.memory.waitsFor = () =>
       this.state(host.now().wall).waitsFor.map(({ peer, name }) => name || peer)
@@ -140,17 +144,17 @@ export class Collector {
 
   /**
    * Whether removals based on the local clock are tentative until a peer's clock confirms them
-   * (E19).
+   * (E19 tentative-removal).
    */
   get isTentative(): boolean {
-    const { clock, options } = this.#host
-    if (clock.isConfirmed || options.role === 'reader') return false
+    const { clock, options, policy } = this.#host
+    if (clock.isConfirmed || policy.followsMember) return false
     return options.hasPeers || this.history.hadFleet || this.#memberIds().size > 1
   }
 
   // Links.
 
-  linkUp(id: string): void {
+  linkUp({ id }: Peer): void {
     this.#fence.linked(id)
   }
 
@@ -169,7 +173,7 @@ export class Collector {
   }
 
   /** Dispatches a message. Returns `unknown` if its type does not belong to garbage collection. */
-  message(peer: Peer, { type, body }: LinkMessage): 'done' | 'malformed' | 'unknown' {
+  message(peer: Peer, { type, body }: LinkMessage): Dispatched {
     if (type === 'roundAsk') return this.#rounds.onAsk(peer, body) ? 'done' : 'malformed'
     if (type === 'roundReport') this.#rounds.onReport(peer, body)
     else if (type === 'roundFence') this.#rounds.fence(toBinary(body.round), body.members, peer)
@@ -230,7 +234,7 @@ export class Collector {
     )
   }
 
-  /** Whether a write of this size should wait for memory (E11). */
+  /** Whether a write of this size should wait for memory (E11 collect-then-evict). */
   mustWaitForMemory(bytes: number): boolean {
     const waits = this.#evictor.holds(bytes)
     this.#wantsEarlyRound ||= waits
@@ -303,7 +307,7 @@ export class Collector {
     if (changes.hasLost) this.#confirmations.onMemberGone()
     // Skip this on a leaf: it relearns who is gone after each restart, and its members have already
     // raised the mark.
-    if (changes.hasForgotten && replica.format > 1 && options.role !== 'writer') {
+    if (changes.hasForgotten && replica.format > 1 && !this.#host.policy.isWritingLeaf) {
       // A writer with a fast clock may have given a value a future timestamp.
       const held = replica.rank(boundAt(1, 0))
       this.#mark.raise(Math.max(wall, held === 0 ? 0 : replica.atRank(held - 1)!.ms))
@@ -311,7 +315,8 @@ export class Collector {
     if (changes.returned.length === 0 || options.metered === true) return
     if (replica.generations.garbage(wall).items === 0) return
     // The current collector may go offline with its confirmations. So each neighbour of a returned
-    // member, and each daemon with inbound links, runs a round of its own (E6).
+    // member, and each daemon with inbound links, runs a round of its own
+    // (E6 confirm-before-collect).
     const isVisited =
       changes.returned.some((peer) => peers.has(peer)) ||
       [...peers.values()].some(({ dialled }) => !dialled)
@@ -429,7 +434,8 @@ export class Collector {
     const ids = this.#memberIds()
     const hash = this.#hashOf(ids)
     for (const { peer, clock, members } of present) {
-      // Use the earlier clock: a fast one may be corrected later, and show the key again (E16).
+      // Use the earlier clock: a fast one may be corrected later, and show the key again
+      // (E16 exact-confirmation).
       const earlier = Math.min(clock, present[0]!.clock)
       this.#confirmations.add(peer, { version, clock: earlier, isExact: sameBytes(members, hash) })
     }
@@ -453,7 +459,7 @@ export class Collector {
     const others = [...members!.entries()].filter((entry) => entry !== members!.self)
     const haveLeft = others.every(({ record, isForgotten }) => record.isGone || isForgotten)
     if (members!.silent().length > 0) return true
-    if (members!.hasHolders) return !haveLeft
+    if (this.#host.policy.isNamedMap) return !haveLeft
     if (others.length === 0 || !haveLeft) return this.history.hadFleet || hasPeers
     this.#setHadFleet(false)
     return false

@@ -1,6 +1,6 @@
 /**
- * A round of garbage collection consults the fleet before anything is deleted (E6). It is one pass
- * of the echo algorithm (`convergence/echo.ts`):
+ * A round of garbage collection consults the fleet before anything is deleted
+ * (E6 confirm-before-collect). It is one pass of the echo algorithm (`convergence/echo.ts`):
  *
  * 1. Down the tree, each daemon pulls all changes of its parent, including removals. So it cannot
  *    extend a TTL that the collector knows to be superseded.
@@ -11,6 +11,7 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
+import { evictOldest } from '../../evict-oldest.ts'
 import type { ProofOutcome } from '../../answers.ts'
 import { Echo, ECHO_ID_BYTES, ECHOES_MAX } from '../../convergence/echo.ts'
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
@@ -118,7 +119,7 @@ export class Rounds {
 
   /**
    * Rate-limits the rounds of a leaf. Each round takes memory on every replica of the map until it
-   * times out (N4).
+   * times out (N4 map-isolation).
    */
   #admitLeafRound(leaf: Peer): boolean {
     const { mono } = this.#host.now()
@@ -184,7 +185,7 @@ export class Rounds {
 
   /**
    * Whether a proof suffices for a round. A full daemon skips values, but accepts every expiry
-   * record (E11).
+   * record (E11 collect-then-evict).
    */
   #hasItems(outcome: ProofOutcome): boolean {
     if (outcome === 'behind') return this.#host.leavesOut()
@@ -202,8 +203,7 @@ export class Rounds {
       participants: [],
     }
     this.#rounds.set(round.id, round)
-    const [oldest] = this.#rounds.keys()
-    if (this.#rounds.size > ECHOES_MAX) this.#rounds.delete(oldest!)
+    evictOldest(this.#rounds, ECHOES_MAX)
     return round
   }
 
@@ -250,7 +250,7 @@ export class Rounds {
 
 /**
  * Sanitizes a leaf's report: a leaf confirms only for itself, and may delay the next round no
- * longer than the interval in its hello (N4).
+ * longer than the interval in its hello (N4 map-isolation).
  */
 function sanitizeLeafReport(leaf: Peer, [own]: readonly Participant[]): Participant[] {
   if (own?.peer !== leaf.id) return []
