@@ -1,4 +1,4 @@
-/** What a shell may read of an engine between events. All answers are copies. */
+/** The engine's read-only interface, for use between events. All results are copies. */
 import type { ActorId } from './dots/bytes.ts'
 import type { ExpiredArrival } from './expiry/expired-arrivals.ts'
 import type { GarbageState } from './expiry/gc/collector.ts'
@@ -74,7 +74,7 @@ export class EngineView {
     )
   }
 
-  /** The linked readers, which are not among the peers. */
+  /** The linked read-only replicas, which `peers` does not include. */
   readers(): ReaderState[] {
     return this.#parts.links.readers.states()
   }
@@ -84,7 +84,7 @@ export class EngineView {
     return this.#parts.reader?.divergence.state()
   }
 
-  /** Dots in gaps that no peer has. */
+  /** The number of missing dots that no peer has either. */
   get dotsLost(): number {
     return this.#parts.links.dotsLost()
   }
@@ -105,12 +105,15 @@ export class EngineView {
     return this.#parts.writes.writer?.actor
   }
 
-  /** The completeness as of `now`, not of the latest event: a replica that is partitioned may have none for long. */
+  /**
+   * The completeness as of `now`, not of the latest event: a partitioned replica may get no event
+   * for a long time.
+   */
   completeness(now: Now): Completeness {
     return this.#parts.links.completeness(now)
   }
 
-  /** Whether this replica shows the writes of other daemons whole and in order. */
+  /** Whether this replica applies the writes of other daemons atomically and in order. */
   order(now: Now): OrderStatus {
     return this.#parts.links.order.status(now)
   }
@@ -128,17 +131,17 @@ export class EngineView {
     return this.#host.counters()
   }
 
-  /** Claims of peers that are not believed, or not yet. */
+  /** Claims of peers that were rejected as implausible, or that await confirmation. */
   doubts(): Doubts {
     return this.#parts.trust.doubts()
   }
 
-  /** Keys whose removal is held back, the longest held first, at most this many. */
+  /** Up to `most` keys whose removal is held back, oldest first. */
   removalsHeld(most: number): HeldBackKey[] {
     return this.#parts.trust.heldBack(most).map((one) => ({ ...one, items: [...one.items] }))
   }
 
-  /** Held items that are hidden because they have expired, and expiry records that nothing needs any more. */
+  /** Counts the stored items that have expired, and the obsolete expiry records. */
   itemsExpired(wall: number): number {
     const { replica } = this.#parts
     const ofFormat1 = replica.sum(boundAt(1, 0), boundAt(1, Math.floor(wall) + 1)).count
@@ -150,12 +153,12 @@ export class EngineView {
     return this.#parts.links.collector.state(wall)
   }
 
-  /** Wall clock when lost records were found that are not all back yet; 0 if there are none. */
+  /** Wall-clock time when a loss of records was detected; 0 if there is none, or it is repaired. */
   get lossAt(): number {
     return this.#parts.loss.since
   }
 
-  /** What the latest batch wrote, or the next one will write. */
+  /** The metadata record, as the latest commit wrote it or the next one will. */
   get meta(): Meta {
     return this.#parts.own.meta
   }
@@ -164,14 +167,14 @@ export class EngineView {
     return this.#host.commits.failure
   }
 
-  /** Nothing waits for the store. */
+  /** Whether no commit is queued or in progress. */
   get idle(): boolean {
     return this.#host.commits.idle
   }
 
   /**
-   * Whether gossip that a connected peer passes on belongs to this map. This is known when the two have greeted each other.
-   * The comparison after that brings what was ignored before.
+   * Whether a peer has completed the handshake, which shows that its gossip belongs to this map.
+   * Earlier gossip is ignored, and the first anti-entropy session recovers it.
    */
   isGreeted(peer: string): boolean {
     return this.#parts.links.peers.get(peer)?.hello !== undefined
@@ -182,19 +185,20 @@ export class EngineView {
     return this.#parts.links.needsForwarding(author)
   }
 
-  /** The current position of watchers. */
+  /** The position from which a watcher can resume. */
   get watchPosition(): WatchPosition {
     const { purge, keyDeadlines, replica } = this.#parts
     const { wall } = this.#host.now()
     const items = purge.notifiedBefore
     const keys = boundAt(1, keyDeadlines.notifiedUntil + 1)
-    // Both advance in steps. The one that is further from now counts: a change may be delivered twice, but none is skipped.
+    // Both cursors advance in batches. Use the one that lags more: a change may then be delivered
+    // twice, but none is skipped.
     const clockWentBack = Math.max(items.ms, keys.ms) > Math.floor(wall) + 1
     const expiredBefore = compareBounds(keys, items) < 0 === clockWentBack ? items : keys
     return { state: replica.changes.state, expiredBefore }
   }
 
-  /** Some of the changes since a position; undefined if they are not known, or not any more. */
+  /** A batch of the changes since a position; undefined if the change log does not cover it. */
   missedSince(position: WatchPosition): Missed | undefined {
     return missedSince(this.#parts.replica, this.#parts.keyDeadlines, position, this.watchPosition)
   }

@@ -1,9 +1,9 @@
 /**
- * The answering side of anti-entropy for one peer. It has no state except the one pull that it sends.
+ * The responder side of anti-entropy for one peer. Its only state is the one pull that it serves.
  *
- * Pulls are limited by the credit of the asker (`pull/transfer.ts`), by the daemon's rate limit in bytes per
- * second, and by the number of pulls that are answered at a time. If there are too many, the answer is "busy", with the
- * time after which to ask again.
+ * Pulls are limited by the initiator's flow-control credit (`pull/transfer.ts`), by the daemon's
+ * rate limit in bytes per second, and by the number of concurrent pulls. A request over that number
+ * is rejected as `BUSY`, with a retry delay.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -31,36 +31,36 @@ import { Transfer } from './pull/transfer.ts'
 
 const BUCKET_HASH_BYTES = 8
 const NOTHING: ContextPart = new Map()
-/** How long a refused asker should wait, milliseconds, before jitter. */
+/** Retry delay for a rejected initiator, before jitter. */
 const BUSY_RETRY_MS = 1_000
-/** A transfer without progress for this long may never arrive. */
+/** A transfer without progress for this long counts as stalled, and may never complete. */
 const STALLED_MS = 10_000
 
 export interface AnswererHost {
   replica: Replica
-  /** The hash of this daemon's peer id, as in its actors. */
+  /** The hash of this daemon's peer id, which is part of each of its actor ids. */
   peerHash: string
   sizes: RepairSizes
   windowBytes: number
   timeoutMs: number
   mono(): number
   send<T extends LinkType>(type: T, body: LinkBodies[T]): number
-  /** Dots that are too recent to be missed yet. */
+  /** Dots younger than the pull delay, which gossip may still deliver. */
   recent(): ContextPart
-  /** Whether one more pull may be answered now. */
+  /** Whether there is capacity to serve another pull. */
   mayPull(): boolean
-  /** Whether the asker must not learn of removals now (E19). */
+  /** Whether removals must be withheld from the initiator for now (E19). */
   withholdsRemovals?(): boolean
-  /** Whether this daemon's own link is known to be slow. */
+  /** Whether this daemon's own link is metered, and so assumed to be slow. */
   isMetered: boolean
-  /** Whether the asker is a reader. */
+  /** Whether the initiator is a read-only replica. */
   isReader?: boolean
-  /** Whether the asker can get some of these dots from a peer to which they are on their way (R17). */
+  /** Whether some of these dots are already in flight to a neighbour of the initiator (R17). */
   isSentToNeighbour(transfer: Transfer): boolean
   complete(): boolean
-  /** Whether a peer has, or may have, something that is in flight to this replica. */
+  /** Whether this replica is, or may be, still receiving changes from a peer. */
   isCatchingUp(): boolean
-  /** Whether dots that are dead here by hearsay must not empty a key elsewhere. */
+  /** Whether to withhold second-hand removals that could leave a key empty at the initiator. */
   keepsHearsay(): boolean
   /** Lets the `PullScheduler` send the next chunk. */
   serve(): void
@@ -70,20 +70,22 @@ export interface AnswererHost {
 export class Answerer {
   readonly #host: AnswererHost
   #pull: PullAnswer | undefined
-  /** The transfer of the latest pull. It outlives the pull, whose last chunks are still in flight. */
+  /**
+   * The transfer of the latest pull. It outlives the pull, whose last chunks are still in flight.
+   */
   #transfer: Transfer | undefined
-  /** Whether the link was slow when that was last seen. */
+  /** Whether the link was slow at the last measurement. */
   #isSlow = false
-  /** Gossip for the peer was dropped, so its next pull must leave nothing to gossip. */
+  /** Gossip to the peer was dropped, so its next pull must include recent dots too. */
   hasSkippedGossip = false
-  /** Removals since the latest session began. They are kept until that session times out. */
+  /** Dots removed since the latest session began. They are kept until that session times out. */
   #removed: RemovedSince | undefined
-  /** Until the next request: the context when buckets were compared, and those that differed. */
+  /** The context at the bucket comparison, and the differing buckets, for the next request. */
   #compared: { context: ContextSnapshot; differing: readonly number[] } | undefined
-  /** The dots for whose items the asker of the latest pull has no room (R19). */
+  /** Dots whose items the initiator of the latest pull has skipped for lack of memory (R19). */
   #skipped: { session: number; dots: ContextPart } | undefined
   #progressAt = 0
-  /** The number of this asker's latest turn in the `PullScheduler`; 0 before the first. */
+  /** Sequence number of this peer's latest turn in the `PullScheduler`; 0 before the first. */
   lastTurn = 0
 
   constructor(host: AnswererHost) {
@@ -94,7 +96,10 @@ export class Answerer {
     return this.#pull !== undefined
   }
 
-  /** Whether it sends a pull that takes one of `repair.sessionsMax` slots. One that waits for a slow link does not. */
+  /**
+   * Whether its pull occupies one of the `repair.sessionsMax` slots. A pull that is blocked on a
+   * slow link does not.
+   */
   get holdsSlot(): boolean {
     return this.pulling && this.#transfer?.isSlow(this.#host.mono()) !== true
   }
@@ -105,22 +110,22 @@ export class Answerer {
     return isAlive && (this.pulling || this.#transfer?.isInFlight) ? this.#transfer : undefined
   }
 
-  /** Monotonic time when the current pull times out, unless the asker sends something. */
+  /** Monotonic time when the current pull times out, unless the initiator sends a message. */
   get expiresAt(): number {
     return this.#pull === undefined ? Infinity : this.#progressAt + this.#host.timeoutMs
   }
 
-  /** The session for which it keeps something, if there is one. */
+  /** The id of the session for which state is kept, if any. */
   get session(): number | undefined {
     return this.#removed?.session
   }
 
-  /** Whether the asker has sent nothing for as long as a session may wait. */
+  /** Whether the initiator has been silent for longer than the session timeout. */
   get isSilent(): boolean {
     return this.#host.mono() > this.#progressAt + this.#host.timeoutMs
   }
 
-  /** Drops all that it keeps for a session, and tells the asker to come again. */
+  /** Discards the session's state, and tells the initiator to retry. */
   endSession(): void {
     const { session } = this
     if (session !== undefined && (this.pulling || !this.isSilent)) this.#refuse(session)
@@ -131,7 +136,7 @@ export class Answerer {
     this.#pull = undefined
   }
 
-  /** Restarts the timeout for the asker. */
+  /** Restarts the session timeout. */
   restartTimeouts(): void {
     this.#progressAt = this.#host.mono()
   }
@@ -154,18 +159,18 @@ export class Answerer {
     this.#pull = this.#transfer = this.#removed = this.#compared = this.#skipped = undefined
   }
 
-  /** Records what a commit has removed, for the session in progress. */
+  /** Records the dots that a commit has removed, for the session in progress. */
   committed(change: Change): void {
     if (!this.pulling && this.isSilent) this.#removed = this.#compared = undefined
     this.#removed?.add(change.removed, change.watermarks.touched())
   }
 
-  /** Whether there is something to send, and the asker has room for it. */
+  /** Whether a chunk is pending, and the send window has room for it. */
   get isReadyToSend(): boolean {
     return this.#pull !== undefined && !this.#pull.done && this.#transfer!.isOpen
   }
 
-  /** Sends the next chunk to a waiting asker, and returns its size. */
+  /** Sends the next chunk, and returns its size in bytes and in keys. */
   sendChunk(): { bytes: number; keys: number } {
     const pull = this.#pull!
     const chunk = pull.nextChunk()
@@ -179,7 +184,7 @@ export class Answerer {
     const pull = this.#pull
     if (pull?.done !== true) return
     this.#pull = undefined
-    // A search may follow that is answered as of this pull (O7).
+    // Keep the removals of an ordered pull: a range step may follow as of this pull (O7).
     if (pull.isWhole && this.#removed?.isOrdered !== true) this.#removed = undefined
     this.#host.send('pullEnd', { session: pull.session, complete: this.#host.complete() })
   }
@@ -205,7 +210,7 @@ export class Answerer {
     const { replica, sizes } = this.#host
     const { session } = wire
     if (this.#removed?.session !== session) {
-      // The changes since the buckets were compared are no longer known.
+      // The removals since the bucket comparison are no longer known, so the session must restart.
       if (buckets !== undefined) return this.#refuse(session)
       this.#removed = new RemovedSince(session)
     }
@@ -228,11 +233,12 @@ export class Answerer {
     }
     this.#host.send('pullOpen', { ...pull.opening(), ...(order && { order }) })
     this.#endIfDone()
-    // Most pulls have one chunk. It is sent in the same step as the opening, so nothing is removed between the two.
+    // Most pulls have one chunk. Send it in the same step as `pullOpen`, so that no item is removed
+    // between the two.
     this.#host.serve()
   }
 
-  /** Plans the answer to a request. `asker` is present if the pull keeps order. */
+  /** Plans the response to a pull request. `asker` is present if the pull preserves write order. */
   #plan(
     { session, fresh, order }: PullRequest,
     scope: PullScope,
@@ -251,17 +257,21 @@ export class Answerer {
         isFresh ? NOTHING : this.#host.recent(),
         sizes,
       )
-      // If all that is missing is left to gossip, the pull is empty. Otherwise order needs all of it (O4).
+      // An ordered pull must include recent dots (O4), unless only recent dots are missing: then it
+      // is empty, and gossip delivers them.
       if (!context || pull.done) return { pull }
     }
-    // It covers all actors, so nothing that was removed before it matters.
+    // This pull covers all actors, so earlier removals no longer need tracking.
     this.#removed = new RemovedSince(session, true)
     const whole = { ...scope, theirs: context, buckets: undefined }
     const asker = { context, marks, isVerified: order.isVerified }
     return { pull: new PullAnswer(replica, this.#removed, whole, NOTHING, sizes), asker }
   }
 
-  /** The asker's context, if all of it is known: in the buckets that were equal, it is this replica's of that moment. */
+  /**
+   * Reconstructs the initiator's full context, if possible. In the buckets that matched, it equals
+   * this replica's context at the time of the comparison.
+   */
   #wholeContext({ theirs, buckets }: PullScope): ContextPart | undefined {
     if (buckets === undefined) return theirs
     const compared = this.#compared

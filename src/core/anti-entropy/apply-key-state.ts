@@ -1,9 +1,10 @@
 /**
- * What the asker does with a key as the answerer sees it.
+ * Merges the responder's state of one key into the initiator's replica.
  *
- * It removes a sibling of its own only if the answerer knows it (`isDead`) and does not hold it, and only in a batch after
- * which it covers every dot of `held`. So the removals of a key and its remaining values are applied together (R5). If an
- * item was left out because of its size, or refused as malformed, the values that it replaces stay.
+ * A local sibling is removed only if the responder has seen it (`isDead`) and no longer holds it,
+ * and only in a commit that covers every dot of `held`. So a key's removals and its surviving
+ * values are applied atomically (R5). If an item was omitted for its size or rejected as malformed,
+ * the values that it supersedes stay.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -16,39 +17,43 @@ import type { KeyState } from './key-state.ts'
 
 export type BareVerdict = 'ask' | 'hold' | 'heard' | 'confirmed'
 
-/** What the asker itself knows, which is checked before something is removed. */
+/** The checks that the initiator makes before it removes a sibling. */
 export interface KeyStateJudge {
-  /** Whether the answerer knows this sibling. If it knows it and does not hold it, the sibling was removed. */
+  /**
+   * Whether the responder has seen this dot. If it has, and does not hold the item, the item was
+   * removed.
+   */
   isDead(dot: Dot): boolean
   /**
-   * Whether these may be removed although only a context shows it (R13). `vouched`: whether the answerer itself knows it.
-   * `ask`: not because of what the answerer has said so far.
+   * Whether items may be removed when the only evidence is the responder's context (R13). `vouched`
+   * tells whether the responder knows of a removal first-hand. The verdict `ask` means that the
+   * responder must be queried first.
    */
   mayGo(items: readonly Item[], vouched: (item: Item) => boolean): BareVerdict
-  /** Whether the answerer is still receiving changes from its other peers. */
+  /** Whether the responder is still receiving changes from its other peers. */
   catchingUp: boolean
-  /** Whether an item has expired by the answerer's clock. */
+  /** Whether an item has expired by the responder's clock. */
   hasExpired(item: Item): boolean
 }
 
 export interface Applied {
   itemsAdded: number
   itemsRemoved: number
-  /** Skipped because memory is short. The items that they replace stay, too (R5). */
+  /** Items skipped for lack of memory. The items that they supersede stay (R5). */
   itemsLeftOut: number
-  /** Dots of `held` that are still uncovered, because their items did not arrive. */
+  /** Dots of `held` that the context still lacks, because their items did not arrive. */
   missing: Dot[]
-  /** Pairs of items with the same dot: the one that is kept from now on, and the other one (R14). */
+  /** Dot conflicts: two different items with the same dot, as winner and loser (R14). */
   conflicts: { kept: Item; lost: Item }[]
-  /** Removals of the key are held back. */
+  /** Whether unproven removals of this key were held back (R13). */
   heldBack: boolean
-  /** The peer must be asked about removals of the key. */
+  /** Whether the resolve step must query the peer about removals of this key. */
   toAsk: boolean
-  /** Items that stay until they have expired by this replica's own clock. */
+  /** Items that expired at the responder, and stay until they expire by the local clock. */
   leftToExpire: Item[]
 }
 
-/** Applies what the answerer says about one key to `change`. */
+/** Applies the responder's state of one key to `change`. */
 export function applyKeyState(change: Change, state: KeyState, judge: KeyStateJudge): Applied {
   const applied: Applied = {
     itemsAdded: 0,
@@ -75,7 +80,7 @@ export function applyKeyState(change: Change, state: KeyState, judge: KeyStateJu
 /** The items whose dots are not among `dots`. */
 function without(items: readonly Item[], dots: readonly Dot[]): Item[] {
   const [only] = dots
-  // Nearly always there is one, and a new replica asks about every key.
+  // Fast path: a key nearly always has one dot, and an initial sync runs this for every key.
   if (dots.length === 1) return items.filter((item) => compareDots(item, only!) !== 0)
   const texts = new Set(dots.map(dotText))
   return items.filter((item) => !texts.has(dotText(item)))
@@ -83,21 +88,22 @@ function without(items: readonly Item[], dots: readonly Dot[]): Item[] {
 
 interface KeyComparison {
   state: KeyState
-  /** Items that both hold now. */
+  /** The siblings that both replicas hold now. */
   shown: readonly Item[]
   judge: KeyStateJudge
   applied: Applied
 }
 
 /**
- * If the answerer's removal log has the delete that removed an item, that is certain. If the answerer shows a later value,
- * that has replaced the item, as far as anybody can see: perhaps through others that are gone everywhere. For all other
- * items there is only the answerer's context.
+ * Removes the siblings that the responder no longer holds. A removal is proven if the responder's
+ * removal log has the delete. An item also counts as superseded if the responder holds a later
+ * value, perhaps through intermediate values that no replica holds any more. For all other items
+ * the only evidence is the responder's context.
  *
- * But not if they have expired there: then the answerer has purged them, and a purge is no delete. It means nothing for a
- * replica whose clock is earlier. If it counted as a removal, a replica with a slow clock would see very many removals
- * without proof (R13), and clocks that run ahead together would delete expiring items everywhere (R12). So each replica
- * removes them by its own clock.
+ * Items that have expired at the responder are an exception: it has purged them, and a purge is not
+ * a delete. Each replica purges them by its own clock. Otherwise a replica with a slow clock would
+ * see a flood of unproven removals (R13), and a group of fast clocks would delete expiring items
+ * everywhere (R12).
  */
 function removeGone(change: Change, gone: readonly Item[], comparison: KeyComparison): void {
   const { state, shown, judge, applied } = comparison
@@ -119,8 +125,8 @@ function removeGone(change: Change, gone: readonly Item[], comparison: KeyCompar
     }
   }
   if (bare.length === 0) return
-  // The answerer shows an item that is removed here. It does not know of that yet, and may not know the replacement of
-  // these either (R5).
+  // The responder still holds an item that is removed here. It is behind on this key, so it may
+  // also lack the value that superseded these siblings (R5).
   const empties = state.held.length > 0 && change.siblings(state.key).length === bare.length
   applied.toAsk = empties && judge.catchingUp
   if (applied.toAsk) return
@@ -137,7 +143,7 @@ function removeGone(change: Change, gone: readonly Item[], comparison: KeyCompar
   }
 }
 
-/** Removes an item, and records that only the answerer's context shows the removal. */
+/** Removes an item, and records the removal as hearsay: known only from a peer's context. */
 function dropOnHearsay(change: Change, item: Item): void {
   change.drop(item)
   change.addHearsay(item.actor, [item.counter, item.counter])
@@ -154,7 +160,8 @@ function applyItem(change: Change, item: Item, { held }: KeyState, applied: Appl
     applied.itemsAdded++
     return
   }
-  // Of two contents of one dot, every replica keeps the same. What is dead here stays dead, unless it was another content.
+  // If one dot has two different items, every replica keeps the same one. A removed dot stays
+  // removed, unless the removed item differs from this one.
   const own = change.held(item.actor, item.counter)
   if (own === undefined) return resolveDroppedConflict(change, item, applied)
   if (hashPrefix(own) >= hashPrefix(item) || change.isBeyondCeiling(item)) return
@@ -163,7 +170,10 @@ function applyItem(change: Change, item: Item, { held }: KeyState, applied: Appl
   applied.itemsAdded++
 }
 
-/** A dot that is dead here arrives with another content than the removed one. One of the two is held from now on (R14). */
+/**
+ * Handles an item whose dot was removed here with different content. The winner of the two is
+ * stored again (R14).
+ */
 function resolveDroppedConflict(change: Change, item: Item, applied: Applied): void {
   const dropped = change.replica.dropped.withOtherContent(item, hashPrefix(item))
   if (dropped === undefined || change.isBeyondCeiling(item)) return

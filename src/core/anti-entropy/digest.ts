@@ -1,15 +1,16 @@
 /**
- * Anti-entropy digests. With them two replicas find out whether they agree, in less than a hundred bytes in each direction.
+ * Anti-entropy digests. Two replicas exchange them to check whether they agree, in less than a
+ * hundred bytes each way.
  *
- * The asker's clock decides for both sides what is compared:
- * - the *horizon*: the clock rounded down to the minute. Items that expire at or before it are left out, so that replicas
- *   that purge at different moments do not differ forever.
- * - the *settled bound*, some seconds earlier. Items without expiry and with an older timestamp are settled. Newer ones may
- *   differ only because gossip is still in flight.
+ * The initiator's clock sets the scope of the comparison for both sides:
+ * - the *horizon*: that clock, rounded down to the minute. Items that expire at or before it are
+ *   excluded, so that replicas that purge at different times do not differ forever.
+ * - the *settled bound*: a few seconds before that clock. Items without expiry that are older are
+ *   settled. Newer ones may differ only because gossip is still in flight.
  *
- * Contexts show which side lacks which mutations, and a pull brings those. Fingerprints show whether the same mutations
- * left the same items. If the contexts agree and the fingerprints do not, a removal was missed or data was damaged, and the
- * range step searches for it.
+ * The contexts show which side lacks which mutations, and a pull fetches those. The fingerprints
+ * show whether the same mutations produced the same items. If the contexts match and the
+ * fingerprints do not, a removal was missed or data is corrupt, and the range step locates it.
  */
 import { toBinary, fromBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
@@ -22,12 +23,15 @@ import type { Digest as WireDigest } from '../wire/messages.ts'
 import type { Sum } from '../map/range-index.ts'
 
 const MINUTE_MS = 60_000
-/** If gossip takes longer than this, it was lost. */
+/** Gossip that has not arrived after this long counts as lost. */
 const SETTLED_MS = 5_000
-/** Bytes of the settled fingerprint: enough to notice a difference. The full fingerprint makes sure. */
+/**
+ * Length of the settled fingerprint: enough to detect a difference. Only the full fingerprint
+ * confirms equality.
+ */
 const SETTLED_BYTES = 8
 
-/** A replica is complete as of `ms` ago. If `isStale`, it says `complete-as-of` for that. */
+/** Staleness: the replica was complete `ms` ago. If `isStale`, it reports `complete-as-of`. */
 export interface Age {
   ms: number
   isStale: boolean
@@ -43,7 +47,7 @@ export interface Digest {
   writer: { actor: ActorId; head: number } | undefined
   clock: number
   complete: boolean
-  /** The sender is a reader that has diverged (L8). */
+  /** The sender is a read-only replica that has diverged from its member (L8). */
   isDiverged?: true
   /** The sender skips items for lack of memory (R19). */
   isFull?: true
@@ -51,7 +55,10 @@ export interface Digest {
   age?: Age
 }
 
-/** The two parts of the order that a digest covers, and where the settled part of the first one ends. */
+/**
+ * The two key ranges of the range index that a digest covers (persistent and expiring items), and
+ * the end of the settled prefix of the first.
+ */
 export interface Scope {
   settledEnd: Bound
   persistentEnd: Bound
@@ -73,7 +80,7 @@ export interface Self {
   age?: Age | undefined
 }
 
-/** The digest of this replica for the asker's `scopeClock`; `clock` is the sender's own. */
+/** Computes this replica's digest for the initiator's `scopeClock`. `clock` is the local one. */
 export function makeDigest(
   replica: Replica,
   self: Self,
@@ -87,7 +94,7 @@ export function makeDigest(
   const lanes = persistent.lanes.map((value, index) => (value + expiring.lanes[index]!) | 0)
   return {
     contextHash: toBinary(replica.context.hash()),
-    // A peer can report any number of dead dots. The digest must stay well-formed.
+    // A peer can claim any number of dead dots, so clamp the count to keep the digest valid.
     dots: Math.min(replica.context.dots, Number.MAX_SAFE_INTEGER),
     fingerprint: toBinary(lanesToBytes(lanes)),
     items: persistent.count + expiring.count,
@@ -101,7 +108,7 @@ export function makeDigest(
   }
 }
 
-/** The sum of a range, without the items that a reader only keeps (L7). */
+/** The hash sum of a range, excluding the items that a reader retains only locally (L7). */
 function sumOf(replica: Replica, lower: Bound | undefined, upper: Bound | undefined): Sum {
   const all = replica.sum(lower, upper)
   const sum = { count: all.count, lanes: [...all.lanes] as [...Sum['lanes']] }
@@ -158,7 +165,7 @@ export function decodeDigest(wire: WireDigest): Digest | undefined {
 
 export interface Comparison {
   contextsEqual: boolean
-  /** How many dots fewer the peer has. */
+  /** The local dot count minus the peer's. */
   behind: number
   fingerprintsEqual: boolean
   settledEqual: boolean

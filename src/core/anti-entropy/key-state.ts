@@ -1,16 +1,19 @@
 /**
- * One key as the answerer sees it at one moment, in a message. `apply-key-state.ts` says what the asker does with it.
+ * Wire encoding of a key state: a snapshot of one key at the responder. `apply-key-state.ts` merges
+ * it at the initiator.
  *
- * `held` is the complete list of the answerer's held dots of the key. `items` are those that the asker lacks, as far as
- * they fit.
+ * `held` lists all dots that the responder holds for the key. `items` are those that the initiator
+ * lacks, as far as they fit.
  *
- * Each item is sent with a part of the hash that its sender calculated when it received or made the item, perhaps weeks
- * ago. The envelopes of the whole map are in memory. If a bit flips there, the wrong value could still be decoded, would
- * spread to every replica that lacks the item, and would be as likely to stay as the right one (R14). The receiver
- * calculates the hash in any case, so this costs only four bytes. If it does not match, the item is refused as if it could
- * not be decoded. Broadcasts have no such check: an item is sent a moment after it was made, and is forwarded in exactly
- * the bytes that arrived. Whole frames have none either: between encoder and decoder the link authenticates every byte, and
- * damage by bad memory before that would be in the checksum as well. Contexts are protected by other rules (R13, R15).
+ * Each item carries a checksum: a prefix of the hash that its sender computed when it received or
+ * created the item, perhaps weeks ago. All envelopes live in memory. After a bit flip there, the
+ * corrupt value could still decode, would spread to every replica that lacks the item, and would be
+ * as likely to win as the correct one (R14). The receiver hashes the item anyway, so the check
+ * costs only four bytes. An item that fails it is rejected like a malformed one.
+ *
+ * Broadcasts need no checksum: an item is sent just after it is created, and is forwarded byte for
+ * byte. Nor do frames: the link authenticates every byte between encoder and decoder, and a frame
+ * checksum would include any earlier memory corruption. Other rules protect contexts (R13, R15).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -23,7 +26,7 @@ import type { Dot, Hash, Item } from '../map/item.ts'
 import type { Arena } from '../wire/arena.ts'
 import type { KeyState as WireKeyState } from '../wire/messages.ts'
 
-/** A delete that the answerer's removal log remembers, and one of the dots that it removed. */
+/** An entry of the responder's removal log: a delete, and one of the dots that it removed. */
 export interface LoggedRemoval {
   mutation: Dot
   removed: Dot
@@ -33,12 +36,12 @@ export interface KeyState {
   key: string
   held: readonly Dot[]
   items: readonly Item[]
-  /** Dots of the asker that the answerer calls removed; only in answers to `resolve`. */
+  /** The initiator's dots that the responder reports as removed. Only in responses to `resolve`. */
   removed: readonly Dot[]
   logged: readonly LoggedRemoval[]
   /**
-   * Dots of the asker that are dead at the answerer only because a peer said so. It does not vouch for those that are not
-   * in `removed`.
+   * The initiator's dots whose removal the responder knows only second-hand, from a peer. It does
+   * not vouch for those that are not also in `removed`.
    */
   hearsay: readonly Dot[]
   /** Items that could not be decoded, or that exceed a limit. */
@@ -55,7 +58,7 @@ export interface KeyStateParts {
 }
 
 export const CHECK_BYTES = 4
-/** How many bytes a key can add to a message, and each of its dots, and each of its items besides the envelope. */
+/** Upper bounds of the encoding overhead per key, per dot, and per item (without its envelope). */
 const STATE_BYTES = 24
 const DOT_BYTES = 9
 const ITEM_BYTES = 6 + CHECK_BYTES
@@ -90,7 +93,7 @@ export function checksOf(items: readonly Item[], arena: Arena): Uint8Array<Array
   return checks
 }
 
-/** How many bytes a key can add to a message, without the actors of the table. */
+/** Upper bound of a key state's encoded size, excluding the actor table. */
 export function keyStateBytes(parts: KeyStateParts): number {
   const { held, removed = NONE, logged = NONE, hearsay = NONE } = parts
   const dots = held.length + removed.length + 2 * logged.length + hearsay.length
@@ -99,12 +102,15 @@ export function keyStateBytes(parts: KeyStateParts): number {
   return bytes
 }
 
-/** How many bytes a key with only this item can add to a message. */
+/** Upper bound of the encoded size of a key that has only this item. */
 export function loneItemBytes({ key, envelopeBytes }: Item): number {
   return STATE_BYTES + key.length + DOT_BYTES + ITEM_BYTES + envelopeBytes
 }
 
-/** Returns undefined if the frame is malformed. A single bad item is skipped and counted instead (R16). */
+/**
+ * Returns undefined if the frame is malformed. A single bad item is skipped and counted instead
+ * (R16).
+ */
 export function decodeKeyState(
   wire: WireKeyState,
   actors: readonly ActorId[],
@@ -131,7 +137,7 @@ export function decodeKeyState(
   return { key, held, items, removed, logged, hearsay, itemsRefused }
 }
 
-/** Decodes an item. Returns undefined if that fails, or if it does not match its sender's check. */
+/** Decodes an item. Returns undefined if it is malformed or fails its checksum. */
 export function decodeChecked(
   bytes: Uint8Array,
   checks: Uint8Array | undefined,
@@ -150,12 +156,18 @@ function decodeLogged(wire: WireKeyState, actors: readonly ActorId[]): LoggedRem
   return proved.map((removed, index) => ({ mutation: mutations[index]!, removed }))
 }
 
-/** The state of a key whose name, or whose every item, is malformed. Nothing is applied, and its dots stay uncovered. */
+/**
+ * The state of a key whose name or items are all malformed. Applying it changes nothing, so its
+ * dots stay out of the context.
+ */
 export function refusedWhole(held: readonly Dot[], itemsRefused: number): KeyState {
   return { key: '', held, items: [], removed: [], logged: [], hearsay: [], itemsRefused }
 }
 
-/** Filters, but returns the same array if all match, as they nearly always do. A new array would reserve room for seventeen elements. */
+/**
+ * Like `filter`, but returns the same array if all elements match, as they nearly always do. V8
+ * would allocate a new array with room for 17 elements.
+ */
 function filterOrSame<T, U extends T>(all: readonly T[], is: (one: T) => one is U): readonly U[] {
   return all.every(is) ? all : all.filter(is)
 }

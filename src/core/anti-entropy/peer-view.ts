@@ -1,5 +1,6 @@
 /**
- * The peer as a session sees it: its context, its clock, and how much of what it reports is believed.
+ * What a session knows about its peer: its context, its clock, and whether its claims are
+ * plausible.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -17,13 +18,13 @@ export class PeerView {
   readonly #host: SessionHost
   /** The finished pulls of this session. They show which dots the peer has seen. */
   readonly #pulls: PullAsk[] = []
-  /** The greatest counters that the peer reports of actors in which the two differ. */
+  /** The peer's highest counter for each actor in which the two contexts differ. */
   readonly #heads = new Map<ActorId, number>()
   /** Whether the peer reports an implausibly high counter for some actor (R15). */
   #hasImplausibleContext = false
-  /** This replica's context when the peer's was found to be the same. */
+  /** A snapshot of the local context, taken when the digests showed the peer's to be equal. */
   equalContext: ContextSnapshot | undefined
-  /** The peer's wall clock minus this replica's monotonic time, which does not jump meanwhile. */
+  /** The peer's wall clock minus local monotonic time, so that local clock jumps do not matter. */
   clockAhead = 0
 
   constructor(host: SessionHost) {
@@ -38,7 +39,7 @@ export class PeerView {
     this.#pulls.push(pull)
   }
 
-  /** The dots of this replica that the pulls showed the peer to lack. */
+  /** The local dots that the peer lacks, according to this session's pulls. */
   ahead(): ContextPart {
     return new Map(this.#pulls.flatMap((pull) => [...pull.ahead()]))
   }
@@ -50,16 +51,18 @@ export class PeerView {
   }
 
   /**
-   * Whether the peer's context had a dot when this session learned of it. If the peer calls a dot removed that was not in
-   * it then, the next session decides: nobody has checked what the context reports since (R15).
+   * Whether the peer's context had a dot when this session read that context. The removal of a
+   * newer dot is left to the next session, because the context's later claims have not been checked
+   * for plausibility (R15).
    */
   hadSeen(dot: Dot): boolean {
     return this.hasSeen(dot) ?? this.equalContext?.covers(dot.actor, dot.counter) ?? true
   }
 
   /**
-   * Whether the peer's greatest counter for an actor is plausible. If not, it may take the actor's next writes for removed (R15).
-   * The whole report counts: one of its ranges may be the gap before something that arrived meanwhile.
+   * Whether the peer's highest counter for an actor is plausible. If it is not, the peer may treat
+   * the actor's future writes as removed (R15). The check uses the whole reported context, not a
+   * single range, which may be just the gap below a dot that has arrived since.
    */
   isPlausible(change: Change, actor: ActorId): boolean {
     const to = this.#heads.get(actor) ?? 0
@@ -70,7 +73,10 @@ export class PeerView {
     return isPlausible
   }
 
-  /** Decides on removals without proof. An implausible context allows none: their replacements may belong to its false part. */
+  /**
+   * Decides whether unproven removals may be applied. An implausible context allows none, because
+   * the superseding writes may lie in its bogus part.
+   */
   mayGo(items: readonly Item[], vouched: (item: Item) => boolean): BareVerdict {
     return this.#hasImplausibleContext ? 'ask' : this.#host.mayGo(items, vouched)
   }

@@ -1,8 +1,8 @@
 /** The result of an anti-entropy session. */
 export interface Receipt {
   /**
-   * `postponed`: this daemon is pulling from another peer, or cannot store anything now. `busy`: the peer answers too many
-   * others.
+   * `postponed`: this daemon is pulling from another peer, or cannot commit now. `busy`: the peer
+   * is serving too many other pulls.
    */
   outcome: 'equal' | 'repaired' | 'postponed' | 'busy' | 'failed'
   /** Present when `failed`. */
@@ -14,11 +14,11 @@ export interface Receipt {
   messageBytes: number
   rounds: number
   durationMs: number
-  /** Keys that were found by comparing fingerprints: both sides had seen the same changes, but had different values. */
+  /** Keys found by comparing fingerprints: the contexts were equal, but the values differed. */
   keysByRangeStep: number
 }
 
-/** For a session that has done nothing yet. */
+/** The initial result of a session, with all counters at zero. */
 export function emptyReceipt(): Receipt {
   return {
     outcome: 'equal',

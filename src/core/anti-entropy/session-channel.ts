@@ -1,5 +1,6 @@
 /**
- * What all steps of an anti-entropy session share: its messages, its commits, and its end.
+ * State shared by all steps of an anti-entropy session. It sends the session's messages, submits
+ * its commits, and ends it.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -17,11 +18,11 @@ export class SessionChannel {
   readonly receipt = emptyReceipt()
   /** Monotonic time when the session began. */
   readonly startedAt: number
-  /** When the peer last sent something, or the session was aborted. */
+  /** The time of the peer's latest message, or of the abort. */
   now: Now
   /** Monotonic time of the latest message or commit. */
   progressAt: number
-  /** Of two contents of one dot, the one that is kept and the other one (R14), until that is committed. */
+  /** Dot conflicts (R14), as winner and loser. They are reported once their commit is done. */
   readonly conflicts: { kept: Item; lost: Item }[] = []
   #commitsUnderWay = 0
   #next: (() => void) | undefined
@@ -45,7 +46,9 @@ export class SessionChannel {
     this.send(type, body)
   }
 
-  /** Submits work for a commit. `after` runs when it is stored, unless the session is over. */
+  /**
+   * Submits work for a commit. `after` is called once it is durable, unless the session has ended.
+   */
   commit(bytes: number, run: (change: Change) => void, after?: () => void): void {
     this.#commitsUnderWay++
     this.host.submit({
@@ -65,7 +68,7 @@ export class SessionChannel {
     })
   }
 
-  /** The next step begins when everything that has arrived is on disk. */
+  /** Calls `next` once all pending commits of the session are on disk. */
   whenCommitted(next: () => void): void {
     this.#next = next
     this.#runNextStep()
@@ -83,7 +86,7 @@ export class SessionChannel {
     this.end('failed', `malformed ${what}`)
   }
 
-  /** Ends a pull that has begun, because it is not needed now. */
+  /** Aborts a pull in progress that is not needed now. */
   postpone(reason: string): void {
     this.#abort('POSTPONED')
     this.end('postponed', reason)

@@ -1,4 +1,4 @@
-/** What an anti-entropy session needs of the daemon that runs it. */
+/** The interface through which an anti-entropy session reaches the rest of the engine. */
 import type { ActorId } from '../dots/bytes.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import type { Hash } from '../map/item.ts'
@@ -13,19 +13,22 @@ import type { Staging } from '../order/staging.ts'
 import type { ContextPart } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
 
-/** What to do after a comparison. This depends on the history of the peer, not on the session. */
+/** The steps to run after a digest comparison. They depend on earlier sessions with this peer. */
 export interface Plan {
   pull: boolean
   ranges: 'none' | 'settled' | 'all'
-  /** This replica has no room for what the peer has, so not even its watermarks are of use. */
+  /** This replica has no memory for the peer's items, so even a pull for watermarks is useless. */
   isFutile?: boolean
 }
 
-/** What the sessions of a reader find that its member will never pull (L8). */
+/**
+ * Callbacks by which a reader's sessions report divergence. Its member never pulls from it, so only
+ * the reader can detect that (L8).
+ */
 export interface ReaderFindings {
-  /** A pull has ended. The member lacks these dots. */
+  /** A pull has ended. `ahead` has the local dots that the member lacks. */
   pulled(ahead: ContextPart): void
-  /** A range step has ended; see `Candidates.unmatched`. `isWhole`: it has compared everything. */
+  /** A range step has ended; see `Candidates.unmatched`. `isWhole`: it compared all items. */
   searched(unmatched: readonly Dot[], isWhole: boolean): void
 }
 
@@ -33,10 +36,10 @@ export interface SessionHost extends TrustInPeer {
   replica: Replica
   sizes: RepairSizes
   hash: Hash
-  /** The hash of this daemon's peer id, as in its actors. */
+  /** The hash of this daemon's peer id, which is part of each of its actor ids. */
   peerHash: string
   staging: Staging
-  /** For how long an atomic pull may stage its chunks. Below 0, it commits them as they come. */
+  /** How long an atomic pull may buffer its chunks. If negative, each is committed on arrival. */
   stagingMs: number
   /** Absent unless this replica is a reader, and the peer is complete. */
   readonly reader: ReaderFindings | undefined
@@ -45,21 +48,29 @@ export interface SessionHost extends TrustInPeer {
   send<T extends LinkType>(type: T, body: LinkBodies[T]): number
   submit(work: Work): void
   compared(theirs: Digest, comparison: Comparison): Plan
-  /** Whether a pull may begin (`peers/parallel-pulls.ts`). `isUrgent`: a proof waits for it, and it is small. */
+  /**
+   * Whether a pull may begin (`peers/parallel-pulls.ts`). `isUrgent`: the pull is small, and a
+   * convergence proof is waiting for it.
+   */
   pullStart(isUrgent: boolean): 'now' | 'probe' | 'later'
-  /** Whether a probe may go on, now that its opening has arrived. */
+  /** Whether a probe (a paused pull) may proceed, now that its `pullOpen` has arrived. */
   mayContinue(): boolean
-  /** A pull has opened. `part` is what this replica lacks, of the answerer's whole context or of some buckets. */
+  /**
+   * A pull has opened. `part` has the dots that this replica lacks, out of the responder's whole
+   * context or out of some buckets.
+   */
   onOpened(part: Map<ActorId, Intervals>, wholeContext: boolean): void
-  /** A pull has ended, and is committed. `complete`: whether the answerer's replica is complete. */
+  /**
+   * A pull has ended, and is committed. `complete`: whether the responder's replica is complete.
+   */
   onPulled(complete: boolean): void
-  /** The answerer has sent its watermarks. It has more of these actors than this replica. */
+  /** The responder has sent its watermarks. `offered`: the actors in which it is ahead. */
   onWatermarks(isVerified: boolean, offered: Iterable<ActorId>): void
-  /** Whether a proof against this peer would make an unverified replica verified. */
+  /** Whether a full comparison with this peer may mark the local watermarks as verified. */
   mayVerify(): boolean
-  /** A proof against this peer has made the replica verified. */
+  /** A full comparison with this peer has verified the local watermarks. */
   onVerified(): void
-  /** Whether a range step that was not planned may run. */
+  /** Whether an unplanned range step may run. */
   maySearch(): boolean
   rangesBegin(): void
   itemsRefused(count: number): void

@@ -1,5 +1,5 @@
 /**
- * The results of a session so far: what it has applied, key by key, and what it could not decide.
+ * Applies key states for a session, and tracks what was changed and what remains unresolved.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -15,7 +15,7 @@ import type { Candidates } from './ranges/ranges.ts'
 export class SessionProgress {
   readonly #channel: SessionChannel
   readonly #view: PeerView
-  /** Larger items are not sent by gossip. */
+  /** The size limit of items that gossip carries inline. */
   readonly #inlineBytes: number
   readonly #heldBackBefore: number
   readonly #keys = new Set<string>()
@@ -25,13 +25,16 @@ export class SessionProgress {
   receivedChanges = false
   /** An item that was too large for gossip has arrived. */
   receivedLargeItem = false
-  /** Removals were held back, so the peer will report them again. */
+  /** Unproven removals were held back, so the peer will report them again. */
   heldBack = false
-  /** Some items have expired by the peer's clock, but not by this replica's. The peer will report them again. */
+  /**
+   * Some items have expired by the peer's clock, but not by this replica's. The peer will report
+   * them again.
+   */
   #leftToExpire = false
-  /** Something that the peer named was not decided. */
+  /** A difference that the peer reported is still unresolved. */
   isUndecided = false
-  /** The peer holds an item for which there is no room here. */
+  /** An item of the peer was skipped for lack of memory. */
   hasSkipped = false
 
   constructor(channel: SessionChannel, view: PeerView, inlineBytes: number) {
@@ -47,14 +50,20 @@ export class SessionProgress {
     return itemsReceived + itemsRemoved
   }
 
-  /** Whether the session found only removals that were already held back, so that another one would find the same. */
+  /**
+   * Whether the session found only removals that were already held back, so that a retry would
+   * change nothing.
+   */
   get onlyHeldBack(): boolean {
     const isMore = this.#channel.host.itemsHeldBack() > this.#heldBackBefore
     const isRepeated = this.heldBack || this.#leftToExpire
     return isRepeated && this.#channel.receipt.itemsRemoved === 0 && !isMore
   }
 
-  /** Applies the peer's state of a key, and returns the dots whose items did not arrive. `judge` comes from `withPlausibilityCheck`. */
+  /**
+   * Applies the peer's state of a key, and returns the dots whose items did not arrive. `judge`
+   * comes from `withPlausibilityCheck`.
+   */
   applyKey(change: Change, state: KeyState, judge: KeyStateJudge): Dot[] {
     const applied = applyKeyState(change, state, judge)
     const { receipt, now, host, conflicts } = this.#channel
@@ -63,7 +72,7 @@ export class SessionProgress {
     if (applied.toAsk) this.candidates.keys.add(state.key)
     if (applied.leftToExpire.length > 0) {
       this.#leftToExpire = true
-      // If readers still see an item here and not there, the two do not agree.
+      // The replicas disagree while an item is still visible here and has expired there.
       if (applied.leftToExpire.some(({ expiry }) => expiry > now.wall)) this.isUndecided = true
     }
     receipt.itemsReceived += applied.itemsAdded
@@ -83,7 +92,7 @@ export class SessionProgress {
     return applied.missing
   }
 
-  /** Some dots of the peer's items, without those for which there is no room (R19). */
+  /** Filters out the dots whose items were skipped for lack of memory (R19). */
   withoutSkipped(dots: Dot[]): Dot[] {
     const { skipped } = this.#channel.host.replica.memory
     if (skipped.isEmpty) return dots
@@ -92,7 +101,7 @@ export class SessionProgress {
     return wanted
   }
 
-  /** Counts items that were removed because the peer's log names them. */
+  /** Counts items that were removed because the peer's change log lists them as superseded. */
   countRemoved(items: readonly Item[]): void {
     const { receipt } = this.#channel
     for (const { key } of items) this.#keys.add(key)
@@ -100,7 +109,10 @@ export class SessionProgress {
     receipt.keysChanged = this.#keys.size
   }
 
-  /** Wraps a judge, so that it calls no dot dead if the peer reports an implausible counter for its actor (R15). */
+  /**
+   * Wraps `judge` so that it ignores removals in any actor for which the peer reports an
+   * implausible counter (R15).
+   */
   withPlausibilityCheck(change: Change, judge: KeyStateJudge): KeyStateJudge {
     const isDead = (dot: Dot): boolean => {
       if (!judge.isDead(dot)) return false

@@ -1,25 +1,30 @@
 /**
- * The asking side of anti-entropy ("repair" in commands and settings): one session with one peer, from the first digest to a receipt.
+ * The initiator side of anti-entropy ("repair" in commands and settings): one session with one
+ * peer, from the first digest to its result.
  *
  *     digest ── contexts differ ──> pull (── by buckets ──> pull …) ──┐
  *        │                                                            ├──> done
  *        └── fingerprints differ ──> ranges (… rounds) ──> resolve ──┘
  *
  * Invariants
- * - The context grows only by ranges that a chunk has fully brought or called dead, in the same batch as their items. An
- *   interrupted session adds nothing more (R3). A range alone removes nothing.
- * - If the answerer holds a dot and its item did not arrive, the dot is left out of its range.
- * - A sibling is removed only because of what the answerer says: `ctx0` covers it, or `resolved` lists it as removed (R4).
- * - Partial progress is kept: everything that was committed stays, and the next session asks for the rest.
+ * - The context grows only by ranges whose dots a chunk has all delivered or reported dead, in the
+ *   same commit as their items. An interrupted session adds nothing more (R3). A range alone
+ *   removes nothing.
+ * - If the responder holds a dot and its item did not arrive, the dot is excluded from its range.
+ * - A sibling is removed only on evidence from the responder: its context at the start of the pull
+ *   (`ctx0`) covers it, or `resolved` lists it as removed (R4).
+ * - Partial progress is kept: what was committed stays, and the next session requests the rest.
  *
- * A session that must *prove* agreement ends when this replica has everything that the answerer had at the beginning of
- * the session. Equal digests show it at once. Otherwise the pull leaves nothing to gossip, and the range step compares
- * everything. The pull comes first: a dot that is covered and not held will never be held again, so what the range step
- * finds removed stays removed. To cover `ctx0` alone proves nothing about removals: a range alone removes nothing, and
- * neither does a dot that is seen only because a later mutation replaces it.
+ * A session that must *prove* agreement ends when this replica has everything that the responder
+ * had at the start of the session. Equal digests prove that at once. Otherwise the pull includes
+ * recent dots, and the range step compares all items. The pull comes first: a dot that is covered
+ * and not held is never held again, so the removals that the range step finds are final. Covering
+ * `ctx0` proves nothing about removals: a range alone removes nothing, and neither does a dot that
+ * is known only because a later mutation supersedes it.
  *
- * A replica that keeps order pulls before every search, which is then answered as of that pull (O7). It also pulls while it is out of
- * order, to learn the peer's watermarks, and searches if the peer's log does not say what was removed (O9).
+ * A replica that preserves write order pulls before every range step, which is then answered as of
+ * that pull (O7). While it is out of order, it also pulls to learn the peer's watermarks, and runs
+ * the range step if the peer's log does not list the removals (O9).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -37,20 +42,25 @@ import { SessionProgress } from './session-progress.ts'
 import type { Change } from '../map/change.ts'
 import type { PullOrder } from './pull/pull-order.ts'
 
-/** A proof may pull this many dots even during another pull: getting some of them twice costs less than waiting. */
+/**
+ * A proof may pull this many dots in parallel with another pull: duplicates cost less than waiting.
+ */
 const PROOF_PULL_DOTS_MAX = 4096
 
 export interface SessionOptions {
   id: number
-  /** Whether the pull includes the dots that gossip may still deliver, as in the first session on a link. */
+  /**
+   * Whether the pull includes the dots that gossip may still deliver, as in the first session on a
+   * link.
+   */
   includeRecent: boolean
-  /** An operator asked: compare again at the end, and run the range step without waiting. */
+  /** An operator requested it: compare digests again at the end, and run the range step at once. */
   isManual: boolean
-  /** Find out whether this replica has everything that the peer has now, removals included. */
+  /** Prove that this replica has everything that the peer has now, including removals. */
   prove: boolean
   /** The proof need not cover removals, so the pull is enough. */
   itemsOnly?: boolean
-  /** Larger items are not sent by gossip. */
+  /** The size limit of items that gossip carries inline. */
   inlineBytes: number
 }
 
@@ -63,17 +73,17 @@ export class RepairSession {
   /** A message that belongs to another phase is ignored. */
   #phase: 'digest' | 'pull' | 'ranges' | 'resolve' = 'digest'
   #digestsAsked = 0
-  /** Wall clock that fixes what the digests and the range step compare. */
+  /** The wall-clock time that sets the scope of the digests and of the range step. */
   #scopeClock = 0
   #plan: Plan = { pull: false, ranges: 'none' }
   #pull: PullStep | undefined
   #ranges: RangeStep | undefined
   readonly #resolve: ResolveStep
-  /** This replica has everything that the peer had when the session began. */
+  /** Whether this replica is known to have everything that the peer had when the session began. */
   proven = false
-  /** Present if a search of all items has changed nothing and held nothing back. */
+  /** Present if a range step over all items changed nothing and held back no removal. */
   emptySearch: { isConclusive: boolean } | undefined
-  /** The machine slept since the session began, or its clock was set: nobody knows any more when that was. */
+  /** The machine was suspended or its clock was set during the session, so its age is unknown. */
   isOutdated = false
 
   constructor(host: SessionHost, options: SessionOptions, now: Now) {
@@ -95,22 +105,22 @@ export class RepairSession {
     return this.#channel.startedAt
   }
 
-  /** Monotonic time when the peer last sent something. */
+  /** Monotonic time of the session's latest message or commit. */
   get progressAt(): number {
     return this.#channel.progressAt
   }
 
-  /** Restarts the timeout for the peer. */
+  /** Restarts the session timeout. */
   set progressAt(mono: number) {
     this.#channel.progressAt = mono
   }
 
-  /** The pull that is under way. */
+  /** The pull in progress, if any. */
   get pull(): PullStep | undefined {
     return this.#pull?.isUnderWay === true ? this.#pull : undefined
   }
 
-  // `SessionProgress` explains these results.
+  // This getter and the next three are documented in `SessionProgress`.
 
   get receivedChanges(): boolean {
     return this.#progress.receivedChanges
@@ -128,7 +138,7 @@ export class RepairSession {
     return this.#progress.onlyHeldBack
   }
 
-  /** Begins by asking for the peer's digest. */
+  /** Starts the session by requesting the peer's digest. */
   ask(): void {
     const { host, now } = this.#channel
     this.#phase = 'digest'
@@ -138,7 +148,9 @@ export class RepairSession {
     this.#channel.ask('digestAsk', encodeDigest(digest, this.id))
   }
 
-  /** Begins with a digest that the peer sent when it asked. `clock` is the one that fixed its scope. */
+  /**
+   * Starts the session from the digest in the peer's own request. `clock` set that digest's scope.
+   */
   askFrom(theirs: Digest, mine: Digest, clock: number): void {
     this.#scopeClock = clock
     this.#compare(theirs, mine)
@@ -158,17 +170,17 @@ export class RepairSession {
     else if (message.type === 'digestAnswer') this.#onDigest(message.body)
   }
 
-  /** A part of a large message has arrived. */
+  /** Called when a fragment of a large message has arrived. */
   progress(): void {
     this.#pull?.progress()
   }
 
-  /** Frees the staged chunks of a session that has ended. Returns for how long they had been arriving. */
+  /** Frees the buffered chunks after the session has ended. Returns how long buffering lasted. */
   dropStaged(): number {
     return this.#pull?.dropStaged() ?? 0
   }
 
-  /** Ends a slow pull whose dots have all arrived another way. */
+  /** Aborts a slow pull whose dots have all arrived from other sources. */
   endIfOvertaken(now: Now): void {
     const { pull } = this
     if (pull === undefined || pull.missing.size === 0 || !pull.isSlow(now.mono) || pull.isBehind)
@@ -196,24 +208,25 @@ export class RepairSession {
     const comparison = compareDigests(theirs, mine)
     const { contextsEqual, fingerprintsEqual } = comparison
     this.#view.clockAhead = theirs.clock - now.mono
-    // An answer from before the machine slept makes no replica complete as of now.
+    // A digest from before a suspend is stale, and must not mark this replica as complete now.
     const reported = this.isOutdated ? { ...theirs, complete: false } : theirs
     this.#plan = host.compared(reported, comparison)
     if (this.isManual && contextsEqual && !fingerprintsEqual) {
       this.#plan = { pull: false, ranges: 'all' }
     }
     if (this.isManual && !contextsEqual) this.#plan = { pull: true, ranges: this.#plan.ranges }
-    // Nobody knows the age of a digest that the peer sent by itself.
+    // An unsolicited digest has an unknown age, so it proves nothing.
     this.proven = this.#digestsAsked > 0 && contextsEqual && fingerprintsEqual
     if (prove)
       this.#plan = { pull: !contextsEqual, ranges: this.proven || itemsOnly ? 'none' : 'all' }
-    // Only for the range step, because the next write after a snapshot must copy.
+    // Take a snapshot only if the range step needs it: it forces a copy on the next write.
     if (contextsEqual && this.#plan.ranges !== 'none') {
       this.#view.equalContext = host.replica.context.snapshot()
     }
     if (this.#plan.isFutile === true) return this.#afterPull()
     if (!this.#plan.pull) return this.#needsWatermarks ? this.#startPull() : this.#afterPull()
-    // A full replica lacks many dots, and must still get the expiry records among them (E11).
+    // A replica at its memory limit lacks many dots, but must still fetch the expiry records among
+    // them (E11).
     const small =
       prove && (theirs.dots - mine.dots <= PROOF_PULL_DOTS_MAX || host.replica.memory.leavesOut)
     const start = this.isManual ? 'now' : host.pullStart(small)
@@ -242,7 +255,8 @@ export class RepairSession {
     }
     const failsToProve = this.#options.prove && this.#pull?.isBehind === true
     if (this.#plan.ranges === 'none' || failsToProve) return this.#startResolve()
-    // A peer's fast clock must not hide from a proof what readers still see here.
+    // Use the earlier clock, so that a peer's fast clock cannot exclude items that are still
+    // visible here from a proof.
     const clock = Math.min(this.#scopeClock, this.#channel.now.wall)
     const scope = { clock, isAll: this.#plan.ranges === 'all' }
     const done = (): void => this.#startResolve()

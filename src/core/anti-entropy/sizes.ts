@@ -1,42 +1,44 @@
 /**
- * Batch sizes of anti-entropy. The sender chooses these sizes, well within what a receiver accepts. Daemons use
- * `SIZES`. Simulations pick small ones, so that full messages also happen in small worlds.
+ * Batch sizes of anti-entropy. The sender chooses them, well within the receiver's limits. Daemons
+ * use `SIZES`. Simulations use small values, so that small maps also fill their messages.
  */
 export interface RepairSizes {
   /**
-   * Bytes of a chunk. Small enough that building one does not block the daemon, and large enough that the frames cost
-   * almost nothing.
+   * Size of a chunk: small enough that building one does not block the event loop, and large enough
+   * to make the framing overhead negligible.
    */
   chunkBytes: number
-  /** Ranges in one chunk. */
+  /** The maximum number of dot ranges in a chunk. */
   chunkRanges: number
   /** The largest atomic pull; `ATOMIC` if absent. */
   atomic?: typeof ATOMIC
   /** With more actors than this, a pull first compares buckets of actors. */
   actorsInline: number
-  /** Actors that one pull covers. This limits its first message. */
+  /** The maximum number of actors in one pull. This bounds the size of `pullOpen`. */
   actorsPerPull: number
   /** A range with at most this many items is listed, not split. */
   listed: number
   /**
-   * Own items that are compared with the lists of one message, in total. If the peer has almost nothing in a range, because
-   * it has just begun to fill, this replica may have a million items there.
+   * The maximum number of local items that are compared with the item lists of one message. A range
+   * that is almost empty at a new peer may have a million items here.
    */
   compared: number
   /**
-   * If a peer lacks this many dots, and has received as many since the range step was last planned, it is filling, and the
-   * step does not run. It would find everything that is in flight to the peer, and compare it for nothing.
+   * The range step is skipped if the peer lacks this many dots, and has received as many since the
+   * step was last planned. Such a peer is in a bulk sync, and the step would find only items that
+   * are already in flight to it.
    */
   fill: number
-  /** Keys, and dots, in one `resolve`. */
+  /** The maximum number of keys, and of dots, in one `resolve` request. */
   candidates: number
-  /** An answer to `resolve` stops after the key with which it exceeds this many bytes. */
+  /** Soft size limit of a `resolved` response: it ends with the key that exceeds the limit. */
   resolvedBytes: number
 }
 
 /**
- * The asker commits an atomic pull at once. `items` counts deletes too. It is above the 10,000 changes of the largest write, and low
- * enough that the commit does not block the daemon for long. `bytes` is twice the largest value.
+ * Limits of an atomic pull, which the initiator applies in one commit. `items` counts deletes too.
+ * It is above the 10,000 changes of the largest write, and low enough that the commit does not
+ * block the event loop for long. `bytes` is twice the largest value.
  */
 export const ATOMIC = { items: 16_384, bytes: 32 * 1024 * 1024 }
 
@@ -44,10 +46,10 @@ export const SIZES: RepairSizes = {
   chunkBytes: 32 * 1024,
   chunkRanges: 4096,
   actorsInline: 256,
-  // The first message of a pull has some 100 KiB then.
+  // Keeps the first message of a pull at about 100 KiB.
   actorsPerPull: 4096,
   listed: 24,
-  // Comparing this many takes some milliseconds.
+  // Comparing this many items takes a few milliseconds.
   compared: 8192,
   fill: 4096,
   candidates: 512,

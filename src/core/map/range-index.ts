@@ -1,16 +1,18 @@
 /**
- * An ordered index of items by reference, with O(log n) counts and sums of hashes over any range.
+ * An ordered index of items by reference, with O(log n) counts and hash sums over any range.
  *
- * It is a B+ tree. The slots of a leaf are items in ascending order. The slots of an inner node are the least items of its
- * children. Every node has the number of items below it. In a tree with lanes it also has the sum of their 128-bit hashes,
- * modulo 2^32 for each lane. So the fingerprint of a range is the difference of two walks from the root.
+ * It is an augmented B+ tree. The slots of a leaf are items in ascending order. The slots of an
+ * inner node are the least items of its children. Every node stores the number of items in its
+ * subtree. With `lanes`, it also stores the sum of their 128-bit hashes, as four 32-bit lanes that
+ * each wrap around. So the fingerprint of a range is the difference of two prefix sums.
  *
- * Bounds are functions: `bound(item)` is negative for items below the bound, 0 at it, and positive above it. It must agree
- * with the order of the tree. If the tree is ordered by several fields, a bound may look at only the first of them.
+ * Bounds are functions: `bound(item)` is negative for items below the bound, 0 at it, and positive
+ * above it. It must agree with the order of the tree. If the tree is ordered by several fields, a
+ * bound may compare only a prefix of them.
  *
  * Invariants
- * - Items are strictly ascending, all leaves have the same depth, and all nodes except the root are at least a quarter
- *   full. So the memory after deletes is in proportion to the remaining items.
+ * - Items are strictly ascending, all leaves have the same depth, and all nodes except the root are
+ *   at least a quarter full. So memory stays proportional to the number of items after deletes.
  * - The fields that order an item, and its lanes, do not change while it is in the tree.
  * - A cursor is valid until the tree next changes.
  */
@@ -30,20 +32,20 @@ export interface Sum {
 
 export interface RangeIndexOptions<T> {
   compare: (a: T, b: T) => number
-  /** Most items are inserted at the end, so an insert looks there first. */
+  /** Set if most inserts are appends: an insert then checks the end of each node first. */
   isMostlyAppended?: boolean
-  /** Keep sums of the items' lanes. */
+  /** Whether to maintain sums of the items' hashes. */
   lanes?: T extends Laned ? boolean : false
 }
 
 export type ItemBound<T> = (item: T) => number
 
-/** Slots of a node. By measurement, 64 needs 2 more bytes per item, and neither is faster. */
+/** The capacity of a node. 64 was measured to need 2 more bytes per item, at the same speed. */
 const NODE_SLOTS = 128
 const NODE_SLOTS_MIN = NODE_SLOTS / 4
-/** When the tree is built at once, nodes leave room for the first inserts. */
+/** A bulk load fills nodes only this far, to leave room for inserts. */
 const NODE_SLOTS_BULK = (NODE_SLOTS * 7) / 8
-/** Slots grow by this many at a time. By default arrays grow by half and waste most of it. */
+/** Slot arrays grow in steps of this size. V8's default growth by half would waste memory. */
 const SLOTS_STEP = 8
 
 const EMPTY_SUM: Sum = { count: 0, lanes: [0, 0, 0, 0] }
@@ -56,14 +58,16 @@ class Totals implements Laned {
   lane3 = 0
 }
 
-/** Its aggregate counts the items in or below it. */
+/** A tree node. The inherited totals cover all items in its subtree. */
 class Node<T> extends Totals {
-  /** Items of a leaf, or the least items of an inner node's children. The first `length` are in use. */
+  /**
+   * Items of a leaf, or the least items of an inner node's children. The first `length` are in use.
+   */
   slots: T[]
   /** Undefined in a leaf. */
   children: Node<T>[] | undefined
   length: number
-  /** The leaf to the right of this leaf. */
+  /** The next leaf, for iteration. */
   next: Node<T> | undefined = undefined
 
   constructor(slots: T[], children: Node<T>[] | undefined, length: number) {
@@ -89,7 +93,7 @@ export class Cursor<T> implements IterableIterator<T> {
     return value === undefined ? { done: true, value: undefined } : { done: false, value }
   }
 
-  /** The next item without a result object, for code where that matters; `undefined` at the end. */
+  /** Like `next`, but allocates no result object, for hot paths. Returns undefined at the end. */
   take(): T | undefined {
     let leaf = this.#leaf
     if (leaf !== undefined && this.#at >= leaf.length) {
@@ -155,7 +159,10 @@ export class RangeIndex<T> implements Iterable<T> {
     return this.at(this.size - 1)
   }
 
-  /** False if there is an equal item; that one stays. `meet` gets the items just before and after it. */
+  /**
+   * Inserts an item. Returns false, and changes nothing, if an equal one exists. `meet` is called
+   * with the new item's predecessor and successor.
+   */
   insert(item: T, meet?: (neighbour: T) => void): boolean {
     if (!this.#insert(this.root, item, meet)) return false
     if (this.root.length === NODE_SLOTS) {
@@ -176,7 +183,10 @@ export class RangeIndex<T> implements Iterable<T> {
     return true
   }
 
-  /** Puts `item` in the place of another one. No third item may be between them in the order. False if the other is not here. */
+  /**
+   * Replaces `old` in place. No other item may sort between the two. Returns false if `old` is
+   * absent.
+   */
   replace(old: T, item: T): boolean {
     return this.#replace(this.root, old, item)
   }
@@ -195,7 +205,10 @@ export class RangeIndex<T> implements Iterable<T> {
     return this.get(probe) !== undefined
   }
 
-  /** Items in ascending order, from the first one at the bound (without `inclusive`: above it). */
+  /**
+   * Iterates in ascending order, from the first item at the bound; above it if `inclusive` is
+   * false.
+   */
   from(bound?: ItemBound<T>, options?: { inclusive?: boolean }): Cursor<T> {
     const limit = options?.inclusive === false ? 1 : 0
     let node = this.root
@@ -228,7 +241,7 @@ export class RangeIndex<T> implements Iterable<T> {
     return node.slots[left]
   }
 
-  /** Count and lanes of the items at or above `lower` and below `upper`. */
+  /** The count and hash sum of the items in the half-open range [`lower`, `upper`). */
   sum(lower?: ItemBound<T>, upper?: ItemBound<T>): Sum {
     const high = upper === undefined ? this.root : this.#below(upper)
     const low = lower === undefined ? new Totals() : this.#below(lower)
@@ -245,14 +258,14 @@ export class RangeIndex<T> implements Iterable<T> {
     }
   }
 
-  /** Count and lanes of the items below the bound. */
+  /** The prefix sum: count and hash sum of the items below the bound. */
   #below(bound: ItemBound<T>): Totals {
     const totals = new Totals()
     let node = this.root
     for (;;) {
       const below = countBelow(node, bound, 0)
       const at = node.children === undefined ? below : Math.max(below - 1, 0)
-      // From the nearer end of the node.
+      // Sum from the nearer end of the node.
       if (at <= node.length / 2) {
         for (let i = 0; i < at; i++) this.#addSlot(totals, node, i)
       } else {
@@ -350,19 +363,25 @@ export class RangeIndex<T> implements Iterable<T> {
     return removed
   }
 
-  /** The slot of a leaf that equals `probe`; negative if none does. A search visits items, and waits for their memory. */
+  /**
+   * The slot of a leaf that equals `probe`; negative if none does. It tries identity first, because
+   * a binary search dereferences items and causes cache misses.
+   */
   #find(leaf: Node<T>, probe: T): number {
     const same = leaf.slots.indexOf(probe)
     return same < 0 ? this.#search(leaf, probe) : same
   }
 
-  /** The child of an inner node that has the place of `item`. */
+  /** The index of the child whose subtree covers `item`. */
   #childFor(node: Node<T>, item: T): number {
     const found = this.#search(node, item)
     return found < 0 ? Math.max(~found - 1, 0) : found
   }
 
-  /** The slot that equals `item`, or the complement of the slot before which it belongs. */
+  /**
+   * Binary search: the index of the slot that equals `item`, or the complement of its insertion
+   * point.
+   */
   #search(node: Node<T>, item: T): number {
     const { slots } = node
     let low = 0
@@ -379,7 +398,7 @@ export class RangeIndex<T> implements Iterable<T> {
 
   #split(parent: Node<T>, at: number): void {
     const left = parent.children![at]!
-    // Ascending inserts always fill the last child. So the left half keeps more items, and the tree is filled better.
+    // Ascending inserts always go to the last child, so split it unevenly for a better fill factor.
     const splitAt = at === parent.length - 1 ? NODE_SLOTS - NODE_SLOTS_MIN : NODE_SLOTS / 2
     const right = new Node(
       left.slots.slice(splitAt, left.length),
@@ -400,7 +419,10 @@ export class RangeIndex<T> implements Iterable<T> {
     parent.length++
   }
 
-  /** Merges the child at `at`, which is too small, with a neighbour, or distributes their slots. */
+  /**
+   * Rebalances the underfull child at `at`: merges it with a neighbour, or redistributes their
+   * slots.
+   */
   #refill(parent: Node<T>, at: number): void {
     const children = parent.children!
     const first = at + 1 < parent.length ? at : at - 1
@@ -452,7 +474,10 @@ function countBelow<T>(node: Node<T>, bound: ItemBound<T>, limit: 0 | 1): number
   return low
 }
 
-/** The items on both sides of a place in a leaf. Only the first leaf has a place before all of its items. */
+/**
+ * Calls `meet` with the items on both sides of an insertion point. Only in the first leaf can that
+ * point precede all items.
+ */
 function meetAt<T>(leaf: Node<T>, at: number, meet: (neighbour: T) => void): void {
   const before = leaf.slots[at - 1]
   const after = at < leaf.length ? leaf.slots[at] : leaf.next?.slots[0]
@@ -460,7 +485,10 @@ function meetAt<T>(leaf: Node<T>, at: number, meet: (neighbour: T) => void): voi
   if (after !== undefined) meet(after)
 }
 
-/** The array, or a larger one, with `entry` at `at`. `length` places were in use. */
+/**
+ * Inserts `entry` at `at` into an array with `length` used slots. Returns the array, or a grown
+ * copy.
+ */
 function withEntry<E>(array: E[], length: number, at: number, entry: E): E[] {
   let grown = array
   if (length === array.length) {
@@ -472,10 +500,13 @@ function withEntry<E>(array: E[], length: number, at: number, entry: E): E[] {
   return grown
 }
 
-/** The array, or a smaller one, without the entry at `at`. `length` places were in use. */
+/**
+ * Removes the entry at `at` from an array with `length` used slots. Returns the array, or a shrunk
+ * copy.
+ */
 function withoutEntry<E>(array: E[], length: number, at: number): E[] {
   for (let i = at + 1; i < length; i++) array[i - 1] = array[i]!
-  // An unused place must not keep an item in memory.
+  // Clear the unused slot, so that its item can be garbage-collected.
   array[length - 1] = undefined as E
   return array.length - length < 2 * SLOTS_STEP ? array : array.slice(0, length)
 }

@@ -1,6 +1,7 @@
 /**
- * Memory for the many small arrays of one message. Each array is a view of a shared buffer, which needs half the memory of
- * an array with its own buffer. All of them stay in memory while one of them is used.
+ * An arena allocator for the many small arrays of one message. Each array is a view of a shared
+ * buffer, which takes half the memory of an array with its own buffer. One live view keeps its
+ * whole buffer alive.
  */
 const BUFFER_BYTES = 2048
 
@@ -8,7 +9,7 @@ export class Arena {
   #buffer = new ArrayBuffer(0)
   #used = 0
 
-  /** `length` bytes, all zero. */
+  /** Allocates `length` zeroed bytes. */
   take(length: number): Uint8Array<ArrayBuffer> {
     if (this.#used + length > this.#buffer.byteLength) {
       this.#buffer = new ArrayBuffer(Math.max(length, BUFFER_BYTES))

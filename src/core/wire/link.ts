@@ -1,41 +1,41 @@
 /**
  * Messages on a link: one type byte, then a protobuf message (`messages.proto`).
  *
- * | type           | from     | meaning                                                                    |
- * |----------------|----------|----------------------------------------------------------------------------|
- * | hello          | both     | first message each way: versions, map, nonce of this start                 |
- * | refused        | both     | this link ends, and why                                                    |
- * | neighbours     | both     | to whom the sender is linked; after each change                            |
- * | digestAsk      | asker    | the asker's digest; its clock fixes horizon and settled bound for both     |
- * | digestAnswer   | answerer | the answerer's digest for that clock                                       |
- * | pullRequest    | asker    | the asker's context, or its bucket hashes when it knows hundreds of actors |
- * | pullBuckets    | answerer | to bucket hashes: which buckets differ                                     |
- * | pullOpen       | answerer | its intervals of every actor in which the contexts differ: fixes `ctx0`    |
- * | chunk          | answerer | a piece of `ctx0` minus the asker's context                                |
- * | credit         | asker    | so many bytes of chunks are committed: send more                           |
- * | pullEnd        | answerer | all sent                                                                   |
- * | sessionEnd     | both     | this session ends early: busy, aborted                                     |
- * | rangesAsk      | asker    | fingerprints of ranges of held items                                       |
- * | rangesAnswer   | answerer | those that differ, split or listed                                         |
- * | resolve        | asker    | its dots of keys that may differ                                           |
- * | resolved       | answerer | per key: items to take, dots that are removed                              |
- * | convergeAsk    | both     | "have you all that I have now?"                                            |
- * | convergeAnswer | both     | the answer, or how much is missing (`converge.ts`)                         |
- * | coverAsk       | both     | "tell me when these dots are on your disk"                                 |
- * | coverAnswer    | both     | they are (`write-confirmations.ts`)                                        |
- * | tourAsk        | both     | has the whole fleet converged? (`fleet-converge.ts`)                           |
- * | tourSpread     | both     | now come to have what I have, and then those behind you                    |
- * | tourReport     | both     | already asked; gathered; done, and who lags                                |
- * | stopping       | both     | the sender drains, or has drained (`drain.ts`)                             |
- * | memberDigest   | both     | after hello: hashes of the member list (`member-gossip.ts`)                |
- * | memberUpdates  | both     | records of members that differ, or have changed                            |
- * | roundAsk       | both     | take part in a round of garbage collection (`expiry/gc/round.ts`)             |
- * | roundReport    | both     | those that took part, and their clocks                                     |
- * | roundFence     | both     | the participants, who set a fence                                          |
- * | roundHistory   | both     | up to which timestamp values were collected without some members           |
+ * | type           | from      | meaning                                                           |
+ * |----------------|-----------|-------------------------------------------------------------------|
+ * | hello          | both      | the handshake: protocol versions, map id, nonce of this process   |
+ * | refused        | both      | closes the link, with the reason                                  |
+ * | neighbours     | both      | the sender's linked peers; sent after each change                 |
+ * | digestAsk      | initiator | a digest; its clock sets the horizon and settled bound for both   |
+ * | digestAnswer   | responder | the responder's digest for that clock                             |
+ * | pullRequest    | initiator | its context, or its bucket hashes if it has hundreds of actors    |
+ * | pullBuckets    | responder | the response to bucket hashes: the buckets that differ            |
+ * | pullOpen       | responder | its intervals for each actor that differs, which define `ctx0`    |
+ * | chunk          | responder | a part of `ctx0` minus the initiator's context                    |
+ * | credit         | initiator | flow control: acknowledges this many bytes of chunks              |
+ * | pullEnd        | responder | all chunks are sent                                               |
+ * | sessionEnd     | both      | ends a session early: busy, or aborted                            |
+ * | rangesAsk      | initiator | fingerprints of ranges of held items                              |
+ * | rangesAnswer   | responder | the ranges that differ, split or listed                           |
+ * | resolve        | initiator | its dots for the keys that may differ                             |
+ * | resolved       | responder | per key: the items to add, and the dots that are removed          |
+ * | convergeAsk    | both      | asks whether the receiver has all that the sender has now         |
+ * | convergeAnswer | both      | the result, or how much is missing (`converge.ts`)                |
+ * | coverAsk       | both      | requests an acknowledgement once these dots are on disk           |
+ * | coverAnswer    | both      | the acknowledgement (`write-confirmations.ts`)                    |
+ * | tourAsk        | both      | starts a fleet-wide convergence check (`fleet-converge.ts`)       |
+ * | tourSpread     | both      | tells the receiver, then its subtree, to catch up with the sender |
+ * | tourReport     | both      | progress: already visited, gathered, or done (with laggards)      |
+ * | stopping       | both      | the sender is draining, or has drained (`drain.ts`)               |
+ * | memberDigest   | both      | after hello: hashes of the member list (`member-gossip.ts`)       |
+ * | memberUpdates  | both      | member records that differ, or have changed                       |
+ * | roundAsk       | both      | starts a round of garbage collection (`expiry/gc/round.ts`)       |
+ * | roundReport    | both      | the participants, and their clocks                                |
+ * | roundFence     | both      | tells the participants to set a fence                             |
+ * | roundHistory   | both      | up to which timestamp collection ran without some members         |
  *
- * An unknown type is ignored, because it comes from a later version. If a known one cannot be decoded, this is a protocol
- * violation.
+ * An unknown type is ignored, because it comes from a later release. A known type that cannot be
+ * decoded is a protocol violation.
  */
 import type { Codec } from 'protons-runtime'
 import { reader, writer } from 'protons-runtime'
@@ -77,7 +77,7 @@ export interface LinkBodies {
 export type LinkType = keyof LinkBodies
 export type LinkMessage = { [T in LinkType]: { type: T; body: LinkBodies[T] } }[LinkType]
 
-/** Largest number of entries in a repeated field of a message. Real ones have a few thousand at most. */
+/** The maximum number of entries in a repeated field. Real messages have a few thousand at most. */
 const ENTRIES_MAX = 65_536
 
 const CODECS: { [T in LinkType]: { byte: number; codec: Codec<LinkBodies[T]> } } = {
@@ -152,7 +152,7 @@ export function decodeLink(bytes: Uint8Array): LinkMessage | 'unknown' | 'malfor
 
 type AskerMessage = Extract<LinkMessage, { body: { session: number } }>
 
-/** Answers in anti-entropy. */
+/** The message types that a responder sends in anti-entropy. */
 const FOR_ASKER: ReadonlySet<LinkType> = new Set<LinkType>([
   'digestAnswer',
   'pullBuckets',
@@ -163,7 +163,7 @@ const FOR_ASKER: ReadonlySet<LinkType> = new Set<LinkType>([
   'resolved',
 ])
 
-/** Whether it is for the side that began the session. */
+/** Whether a message is addressed to the initiator of its session. */
 export function isForAsker(message: LinkMessage): message is AskerMessage {
   if (message.type === 'sessionEnd') return !message.body.fromAsker
   return FOR_ASKER.has(message.type)

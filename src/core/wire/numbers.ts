@@ -2,9 +2,10 @@
 import { decodeUint8Array, encodeUint8Array, encodingLength } from 'uint8-varint'
 import type { Arena } from './arena.ts'
 
-/** In its own array, unless there is an arena. */
+/** Encodes numbers as varints, into `arena` if given, and otherwise into a new array. */
 export function packNumbers(numbers: ArrayLike<number>, arena?: Arena): Uint8Array<ArrayBuffer> {
-  // By index: here `for of` would leave an object for each number, and this runs for every key of an answer.
+  // Indexed loops: `for of` would allocate an object per number, and this runs for every key of a
+  // response.
   let length = 0
   for (let i = 0; i < numbers.length; i++) length += encodingLength(numbers[i]!)
   const bytes = arena === undefined ? new Uint8Array(length) : arena.take(length)
@@ -16,9 +17,9 @@ export function packNumbers(numbers: ArrayLike<number>, arena?: Arena): Uint8Arr
   return bytes
 }
 
-/** `undefined` if the bytes are not such a list, or have more than `countMax` numbers. */
+/** Decodes varints. Returns undefined if they are malformed, or more than `countMax`. */
 export function unpackNumbers(bytes: Uint8Array, countMax: number): number[] | undefined {
-  // The last byte of a number lacks the bit that says that more follow.
+  // Count the numbers: the last byte of each varint has no continuation bit.
   let count = 0
   for (const byte of bytes) if (byte < 0x80) count++
   if (count > countMax) return undefined
@@ -30,7 +31,7 @@ export function unpackNumbers(bytes: Uint8Array, countMax: number): number[] | u
       if (!Number.isSafeInteger(number)) return undefined
       numbers[i] = number
       at += encodingLength(number)
-      // A number that is longer than necessary has such a bit where its shortest form ends.
+      // Reject overlong encodings: they have a continuation bit where the shortest form ends.
       if (bytes[at - 1]! >= 0x80) return undefined
     }
   } catch {

@@ -1,7 +1,8 @@
 /**
- * Key states that consist of one item, which is the only one held of its key. Nearly everything that a pull brings is of
- * this kind. A message has their envelopes one after the other, and lists of lengths, dots and checks. One state for each,
- * as for other keys (`key-state.ts`), would mean the same, but leave several times as much garbage at the answerer.
+ * Compact encoding of lone items: keys that have exactly one sibling, as nearly all keys in a pull
+ * do. A chunk has their envelopes concatenated, with parallel lists of lengths, dots and checksums.
+ * One `KeyState` each (`key-state.ts`) would be equivalent, but would allocate several times as
+ * much at the responder.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -41,7 +42,9 @@ export function joinEnvelopes(envelopes: readonly Uint8Array[]): Envelopes {
   return { items, lengths: packNumbers(lengths) }
 }
 
-/** Views of the envelopes; `undefined` if the lengths do not match them. */
+/**
+ * Splits concatenated envelopes without copying. Returns undefined if the lengths do not add up.
+ */
 export function splitEnvelopes({ items, lengths }: Envelopes): Uint8Array[] | undefined {
   const each = unpackNumbers(lengths, DOTS_MAX)
   if (each === undefined) return undefined
@@ -50,7 +53,9 @@ export function splitEnvelopes({ items, lengths }: Envelopes): Uint8Array[] | un
   return at === items.length ? envelopes : undefined
 }
 
-/** `undefined` if the lists do not match. A bad item is counted in its state instead (R16). */
+/**
+ * Returns undefined if the lists differ in length. A bad item is only counted as rejected (R16).
+ */
 export function decodeLoneItems(
   wire: LoneItems,
   actors: readonly ActorId[],

@@ -1,19 +1,21 @@
 /**
- * The answering side of one pull.
+ * The responder side of one pull.
  *
- * `ctx0`, the answerer's context, is fixed when the request arrives, and never changes (R2). The dots that the asker lacks
- * of it are then sent in chunks. Each chunk is built in one synchronous step from the items that are held at that moment.
- * It says three things: which dots it covers (ranges); which of these are held (their keys are named, with the complete
- * list of the key's held dots); and so, which are dead (all others). A held dot is always named in the chunk whose range
- * has it. So if the asker could not accept the item, it knows that it must leave the dot out.
+ * `ctx0` is a snapshot of the responder's context, taken when the request arrives (R2). The dots of
+ * `ctx0` that the initiator lacks are sent in chunks. Each chunk is built synchronously from the
+ * items held at that moment. It states which dots it covers (ranges), and which of them are held
+ * (their keys, each with all its held dots). All other dots in its ranges are dead. A held dot is
+ * always listed in the chunk whose range contains it, so an initiator that rejects the item knows
+ * to exclude the dot from its context.
  *
- * Dots whose items are removed during the session are left out of the ranges. The next pull reports them
- * (`removed-since.ts`).
+ * Dots whose items are removed during the session are excluded from the ranges. The next pull
+ * reports them (`removed-since.ts`).
  *
- * Dots younger than the pull delay are left to gossip, unless the asker says that its link is new.
+ * Dots younger than the pull delay are left to gossip, unless the initiator's link is new.
  *
- * A small pull for an asker that keeps order is *atomic* (O4): all its chunks are planned at the opening, so together they are this
- * replica at one moment. They are encoded when they are sent, and until then only refer to the items.
+ * A small pull is *atomic* if the initiator preserves write order (O4): all its chunks are planned
+ * when it opens, so together they are a consistent snapshot. They only reference their items until
+ * they are encoded and sent.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -37,15 +39,15 @@ import type { RemovedSince } from './removed-since.ts'
 import type { RepairSizes } from '../sizes.ts'
 import { ATOMIC } from '../sizes.ts'
 
-/** How many bytes one more logged removal can add to a chunk. */
+/** Upper bound of the encoded size of one logged removal. */
 const LOGGED_BYTES = 18
 
 export interface PullScope {
-  /** The asker's intervals of the actors in scope. An actor that is missing has none. */
+  /** The initiator's context for the actors in scope. An absent actor has no dots. */
   theirs: ContextPart
   /** Buckets in scope; all if absent. */
   buckets: ReadonlySet<number> | undefined
-  /** Dots for whose items the asker has no room (R19). */
+  /** Dots whose items the initiator has skipped for lack of memory (R19). */
   skipped?: ContextPart
 }
 
@@ -54,12 +56,15 @@ export class PullAnswer {
   readonly #replica: Replica
   readonly #scope: PullScope
   readonly #differing = new Map<ActorId, Intervals>()
-  /** The skipped dots that are still held. They are in no range, so that they do not look dead. */
+  /**
+   * The skipped dots that are still held. They are excluded from the ranges, or they would look
+   * dead.
+   */
   readonly #omitted: ContextPart
   #todo: DotRange[] = []
   readonly #removed: RemovedSince
   readonly #sizes: RepairSizes
-  /** The planned chunks of an atomic pull, the last one first. */
+  /** The planned chunks of an atomic pull, in reverse order. */
   #planned: ChunkBuilder[] = []
 
   constructor(
@@ -87,7 +92,7 @@ export class PullAnswer {
     this.#todo = this.#missing(recent)
   }
 
-  /** The ranges to send. The last one comes first, because they are taken from the end. */
+  /** The ranges to send, in reverse order because they are popped from the end. */
   #missing(recent: ContextPart): DotRange[] {
     const ranges: DotRange[] = []
     for (const [actor, mine] of this.#differing) {
@@ -108,7 +113,7 @@ export class PullAnswer {
     return gather(this.#todo)
   }
 
-  /** Whether it omits items, so that the asker will not cover `ctx0`. */
+  /** Whether the pull omits skipped items, so that the initiator will not cover `ctx0`. */
   get isPartial(): boolean {
     return [...this.#omitted].some(
       ([actor, set]) => intervals.subtract(set, intervalsIn(this.#scope.theirs, actor)).length > 0,
@@ -120,7 +125,7 @@ export class PullAnswer {
     return this.#differing.keys()
   }
 
-  /** Plans all chunks now if they are few enough, and returns whether it has. */
+  /** Plans all chunks at once if the pull is small enough to be atomic. Returns whether it is. */
   makeAtomic(): boolean {
     if (!this.#isSmall()) return false
     while (this.#todo.length > 0) this.#planned.push(this.#plan())
@@ -141,7 +146,7 @@ export class PullAnswer {
     return count <= atomic.items
   }
 
-  /** Whether it covers all actors, so that no other pull of the session has to cover the rest. */
+  /** Whether the pull covers all actors, so that the session needs no further pull. */
   get isWhole(): boolean {
     return this.#scope.buckets === undefined
   }
@@ -171,8 +176,8 @@ export class PullAnswer {
   }
 
   /**
-   * The next range to send, without the dots that were removed meanwhile. Only this range is filtered: there can be very many ranges, and removals at
-   * each chunk.
+   * Pops the next range to send, minus the dots removed since the session began. Ranges are
+   * filtered lazily, because there can be very many of them, and new removals before every chunk.
    */
   #nextRange(): DotRange | undefined {
     const { actor, from, to } = this.#todo.pop()!
@@ -181,7 +186,10 @@ export class PullAnswer {
     return first && { actor, ...first }
   }
 
-  /** Whether the asker said that it lacks this item. It said nothing about actors out of scope, so these are not sent. */
+  /**
+   * Whether the initiator's context lacks this item. False for actors out of scope, whose context
+   * it did not send.
+   */
   #lacks(item: Item): boolean {
     const { theirs, buckets } = this.#scope
     if (buckets !== undefined && !buckets.has(item.actor.charCodeAt(0))) return false
@@ -212,10 +220,10 @@ class ChunkBuilder {
   readonly #sizes: RepairSizes
   readonly #table = new ActorTable()
   readonly #ranges: DotRange[] = []
-  /** Items whose keys need nothing else. These are nearly all that a pull brings, so they are not in the map. */
+  /** Items that are their key's only sibling. This is the common case, so they bypass `#keys`. */
   readonly #lone: Item[] = []
   readonly #keys = new Map<string, NamedKey>()
-  /** The dot for which the first key was named. */
+  /** The dot that added the chunk's first key. */
   #first: Dot | undefined
   #bytes = 0
 
@@ -254,7 +262,10 @@ class ChunkBuilder {
     }
   }
 
-  /** Names every key in the range. Returns the counter at which it had to stop, if it did. */
+  /**
+   * Adds the key of every item and logged removal in the range. If the chunk fills up, returns the
+   * first counter that did not fit.
+   */
   #nameKeysOf({ actor, from, to }: DotRange): number | undefined {
     const removals = this.#replica.removals.inRange(actor, from, to)
     let removal = removals.next()
@@ -275,9 +286,9 @@ class ChunkBuilder {
   }
 
   /**
-   * Adds a key to the chunk, and returns false if it does not fit. The first key of a chunk always fits, with at least the item for which it is named. So does
-   * every other key of the same dot (one with two contents may have several): if a chunk stopped where it began, it would
-   * be sent again forever.
+   * Adds a key to the chunk, and returns false if it does not fit. The first key always fits, with
+   * at least the item `cause`. So does every other key of the same dot, of which a dot conflict can
+   * produce several. Otherwise a chunk could make no progress, and would be resent forever.
    */
   #nameKey(key: string, cause: Item | Removal): boolean {
     const named = this.#keys.get(key) ?? this.#promoteLoneItem(key, cause)
@@ -295,7 +306,7 @@ class ChunkBuilder {
     return true
   }
 
-  /** Turns a lone item into a full key state, when a removal of the same key must be named too. */
+  /** Turns a lone item into a full key state, when the chunk also needs a removal of its key. */
   #promoteLoneItem(key: string, cause: Item | Removal): NamedKey | undefined {
     if (cause instanceof Item) return undefined
     const at = this.#lone.findIndex((item) => item.key === key)

@@ -1,12 +1,14 @@
 /**
- * What the asker of a pull sent to the answerer, and what it knows about the answerer in return.
+ * The initiator's record of one pull: the context that it sent, and what it learned of the
+ * responder's.
  *
- * The answerer fixes its context `ctx0`, and first sends its intervals of every actor in which the two differ, in either
- * direction. So within the scope of the pull the asker knows `ctx0` exactly: every actor that is not named there is as the
- * asker sent it. Out of scope it knows nothing, and takes nothing for dead.
+ * The responder takes a snapshot of its context, `ctx0`, and first sends its intervals for every
+ * actor in which the two contexts differ, in either direction. So within the pull's scope the
+ * initiator knows `ctx0` exactly: every other actor is as in the request. Outside that scope it
+ * knows nothing, and treats no dot as dead.
  *
- * With hundreds of actors a pull is narrowed first: the asker sends hashes of buckets of actors, learns which differ, and
- * asks for some of those.
+ * With hundreds of actors, a pull is narrowed first: the initiator sends one hash per bucket of
+ * actors, learns which buckets differ, and requests some of those.
  */
 import type { ActorId } from '../../dots/bytes.ts'
 import { BUCKETS, bucketOf } from '../../dots/context.ts'
@@ -26,23 +28,28 @@ import type { Change } from '../../map/change.ts'
 
 const NONE = new Uint8Array(0)
 
-/** `fresh`: nothing is left to gossip. `isPaused`: only the opening is sent before the first credit. */
+/**
+ * `fresh`: include recent dots that gossip may still deliver. `isPaused`: send no chunk before the
+ * first credit.
+ */
 export type PullOptions = Pick<PullRequest, 'fresh' | 'isPaused'>
 
 export class PullAsk {
   readonly #session: number
   readonly #options: PullOptions
   readonly #sizes: RepairSizes
-  /** The asker's context as it was sent. */
+  /** The initiator's context, as sent in the request. */
   readonly #reported: ContextSnapshot
-  /** The asker's watermarks at the time of the request; absent if it keeps no order. */
+  /**
+   * The initiator's watermarks at the time of the request; absent if it does not track write order.
+   */
   readonly #order: OrderState | undefined
   readonly #skipped: PullRequest['skipped']
   #buckets: ReadonlySet<number> | undefined
-  /** Buckets that the answerer called equal. */
+  /** Buckets that the responder reported as equal. */
   #equalBuckets: ReadonlySet<number> = new Set()
   #open: ReadonlyMap<ActorId, Intervals> | undefined
-  /** Whether differing buckets were left out because of their size. */
+  /** Whether some differing buckets did not fit into this pull. */
   moreBuckets = false
 
   constructor(session: number, options: PullOptions, replica: Replica, sizes: RepairSizes) {
@@ -55,17 +62,17 @@ export class PullAsk {
     this.#skipped = encodeContext(replica.memory.skipped.dots)
   }
 
-  /** Whether `ctx0` is known. */
+  /** Whether `pullOpen` has arrived, so that `ctx0` is known. */
   get opened(): boolean {
     return this.#open !== undefined
   }
 
-  /** The actors in which the answerer's context differs. */
+  /** The actors in which the responder's context differs. */
   get differing(): Iterable<ActorId> {
     return this.#open?.keys() ?? []
   }
 
-  /** The dots that the asker has reported, and that `ctx0` lacks. */
+  /** The dots in the request that the responder's context lacks. */
   *ahead(): Generator<[ActorId, Intervals]> {
     for (const [actor, theirs] of this.#open ?? []) {
       const dots = intervals.subtract(this.#reported.get(actor), theirs)
@@ -73,22 +80,22 @@ export class PullAsk {
     }
   }
 
-  /** The asker's marks as they were sent. */
+  /** The initiator's explicit watermarks, as sent in the request. */
   get marks(): Marks {
     return this.#order?.marks ?? new Map()
   }
 
-  /** Whether the asker has said that it is verified. */
+  /** Whether the request declared the initiator's watermarks as verified. */
   get isVerified(): boolean {
     return this.#order?.isVerified === true
   }
 
-  /** The asker's `applied` as the answerer knows it. */
+  /** The initiator's `applied` watermark, as the responder derives it from the request. */
   appliedOf(actor: ActorId): number {
     return markOf(this.marks, actor, intervals.head(this.#reported.get(actor))).applied
   }
 
-  /** The whole context, or the hashes of its buckets if it is long. */
+  /** Builds the first request: with the whole context, or with its bucket hashes if it is large. */
   firstRequest(context: Context): PullRequest {
     const inline = this.#reported.actors <= this.#sizes.actorsInline
     return {
@@ -108,8 +115,8 @@ export class PullAsk {
   }
 
   /**
-   * Chooses as many of the differing buckets as one pull may cover, none of them twice in a session. Returns the request
-   * for them, `none` if all are done, or `malformed` if the answer is.
+   * Chooses as many differing buckets as fit into one pull, each at most once per session. Returns
+   * the request for them, `none` if all are done, or `malformed` for an invalid response.
    */
   narrow(wire: PullBuckets, done: Set<number>): PullRequest | 'none' | 'malformed' {
     const buckets = unpackNumbers(wire.buckets, BUCKETS)
@@ -154,7 +161,7 @@ export class PullAsk {
     return chosen
   }
 
-  /** Learns `ctx0` from the intervals that the answerer sent first; `malformed` if they are wrong. */
+  /** Reads `ctx0` from `pullOpen`. Returns `malformed` for an invalid or repeated message. */
   open(wire: PullOpen): ReadonlyMap<ActorId, Intervals> | 'malformed' {
     const open = decodeContext(wire.context)
     if (open === undefined || this.opened) return 'malformed'
@@ -162,12 +169,12 @@ export class PullAsk {
     return open
   }
 
-  /** Whether `ctx0` covers a dot, as far as the asker knows. */
+  /** Whether the responder's context is known to cover a dot. */
   covers({ actor, counter }: Dot): boolean {
     return intervals.covers(this.#seenOf(actor), counter)
   }
 
-  /** The greatest counter of an actor in `ctx0`, as far as the asker knows. */
+  /** The highest counter of an actor that the responder's context is known to cover. */
   headOf(actor: ActorId): number {
     return intervals.head(this.#seenOf(actor))
   }
@@ -181,14 +188,14 @@ export class PullAsk {
     return known ? this.#reported.get(actor) : intervals.EMPTY
   }
 
-  /** Whether the asker has seen all of `ctx0` after this change. */
+  /** Whether the local context covers all of `ctx0` after this change. */
   isCoveredBy(change: Change): boolean {
     return [...(this.#open ?? [])].every(([actor, seen]) =>
       intervals.rangesOf(seen).every(({ from, to }) => change.unseen(actor, from, to).length === 0),
     )
   }
 
-  /** Whether a chunk may cover this range. One outside of what was announced is a lie or a fault. */
+  /** Whether a chunk's range lies within what `pullOpen` announced. If not, the peer is faulty. */
   admits(range: DotRange): boolean {
     const open = this.#open?.get(range.actor)
     if (open === undefined) return false

@@ -1,7 +1,9 @@
 /**
- * What a pull says about the order of writes: the watermarks of both sides, and what the missing mutations have superseded.
+ * The write-order part of a pull: the watermarks of both sides, and the dots that the missing
+ * mutations have superseded.
  *
- * Only marks travel. Each side takes the watermarks of all other actors from the context that the other one has sent.
+ * Only explicit watermarks (marks) are sent. For every other actor, each side derives the watermark
+ * from the context that its peer sent.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -29,14 +31,17 @@ import type { Exposure, OrderAnswer } from '../../wire/messages.ts'
 import type { PeerView } from '../peer-view.ts'
 import type { PullAsk } from './pull-ask.ts'
 
-/** The asker of a pull that covers all actors, as the answerer sees it. */
+/** The responder's view of the initiator, in a pull that covers all actors. */
 export interface Asker {
   context: ContextPart
   marks: Marks
   isVerified: boolean
 }
 
-/** The answerer's part on the order in an opening. `differing`: the actors in which the contexts differ. `peerHash`: the hash of the answerer's peer id. */
+/**
+ * Builds the `order` field of `pullOpen`. `differing`: the actors in which the contexts differ.
+ * `peerHash`: the hash of the responder's peer id.
+ */
 export function answerOrder(
   replica: Replica,
   peerHash: string,
@@ -54,7 +59,7 @@ export function answerOrder(
     const { applied } = markOf(marks, actor, intervals.head(replica.context.get(actor)))
     if (applied > theirs.applied) missing.set(actor, { from: theirs.applied + 1, to: applied })
   }
-  // The asker of a partial pull could not apply the list (O6).
+  // Omit the superseded dots from a partial pull: the initiator could not apply them (O6).
   const dots = isPartial ? undefined : supersededBy(replica, missing)
   const superseded = dots && { superseded: { dots: encodeContext(dots), by: [] } }
   return { marks: encodeMarks(marks), isVerified, ...superseded }
@@ -63,7 +68,8 @@ export function answerOrder(
 function unverifiedMarks(replica: Replica, peerHash: string, actors: Iterable<ActorId>): Marks {
   const marks = new Map<ActorId, Mark>()
   const gaps = new Map(Array.from(actors, (one) => [one, intervals.gaps(replica.context.get(one))]))
-  // A full replica may never get revoked dots back (E19). It has applied their writes all the same.
+  // A replica at its memory limit may never refetch revoked dots (E19). Their writes still count as
+  // applied.
   const lost = replica.tentative.withoutRevoked(gaps)
   for (const actor of gaps.keys()) {
     const exposed = intervals.head(replica.context.get(actor))
@@ -73,7 +79,10 @@ function unverifiedMarks(replica: Replica, peerHash: string, actors: Iterable<Ac
   return marks
 }
 
-/** A daemon has applied its own writes in order, unless its store has lost some. */
+/**
+ * Whether an actor is a run of this daemon whose writes are all applied in order. That holds for
+ * every own run, unless the store has lost writes.
+ */
 function isOwnRun(
   { context, watermarks }: Replica,
   peerHash: string,
@@ -90,17 +99,19 @@ function lacksUpTo(change: Change, actor: ActorId, counter: number): boolean {
   return from <= counter && change.unseen(actor, from, counter).length > 0
 }
 
-/** The answerer's side of the order, as the asker sees it. */
+/** The responder's write-order state, as the initiator sees it. */
 export class PullOrder {
   readonly isAtomic: boolean
   readonly isVerified: boolean
   readonly #pull: PullAsk
   readonly #view: PeerView
   readonly #marks: Marks
-  /** The answerer's watermarks of the actors in which either side has a mark, or the contexts differ. */
+  /**
+   * The responder's watermark for each actor that has a mark on either side, or differing contexts.
+   */
   readonly theirs = new Map<ActorId, Mark>()
   readonly #superseded: ContextPart | undefined
-  /** How far the answerer may have shown each actor, up to its latest message. */
+  /** Per actor, the highest counter whose effects the responder's messages may have exposed. */
   readonly #exposed = new Map<ActorId, number>()
 
   private constructor(pull: PullAsk, view: PeerView, wire: OrderAnswer, parts: Decoded) {
@@ -129,19 +140,19 @@ export class PullOrder {
     return markOf(this.#marks, actor, this.#pull.headOf(actor))
   }
 
-  /** Whether the answerer has applied all that it has. */
+  /** Whether the responder has applied all its writes in order. */
   get isInOrder(): boolean {
     return [...this.#marks.values()].every(isInOrder)
   }
 
-  /** Notes what a later message says that the answerer may have shown. Returns false if it says nothing. */
+  /** Records the `exposed` watermarks of a later message. Returns false if it has none. */
   noteExposure(exposure: Exposure | undefined): boolean {
     const marks = exposure && decodeMarks(exposure.marks)
     for (const [actor, { exposed }] of marks ?? NO_MARKS) this.#exposed.set(actor, exposed)
     return marks !== undefined
   }
 
-  /** Raises `exposed` to the answerer's. Called in each commit that applies something from it (O6). */
+  /** Raises `exposed` to the responder's. Called in each commit that applies its data (O6). */
   expose(change: Change): void {
     if (!change.watermarks.isVerified) return
     for (const [actor, counter] of this.#exposed) {
@@ -149,21 +160,23 @@ export class PullOrder {
     }
   }
 
-  /** The actors of which the answerer has applied more, and how far. */
+  /** The responder's `applied` watermarks that are ahead of the local ones. */
   ahead(own: Change | Replica): Map<ActorId, number> {
     const { watermarks } = own
     const ahead = new Map<ActorId, number>()
-    // Two unverified sides exchange no marks, and another session may have verified this one since.
+    // Two unverified replicas exchange no marks, and another session may have verified this one
+    // since the request.
     if (!this.isVerified && !this.#pull.isVerified) return ahead
     for (const [actor, { applied }] of this.theirs) {
-      // An unverified answerer vouches for its own writes even if it lacks revoked ones (E19).
+      // An unverified responder reports its own writes as applied even if it lacks revoked ones
+      // (E19), so check for gaps.
       if (!this.isVerified && 'unseen' in own && lacksUpTo(own, actor, applied)) continue
       if (applied > watermarks.of(actor).applied) ahead.set(actor, applied)
     }
     return ahead
   }
 
-  /** The items that a change must still remove, at most `itemsMax`. */
+  /** The superseded items that `change` has yet to remove, at most `itemsMax`. */
   supersededIn(change: Change, itemsMax: number): Item[] {
     const superseded = this.#superseded ?? new Map()
     const items = [...change.added].filter(({ actor, counter }) =>
@@ -177,15 +190,16 @@ export class PullOrder {
   }
 
   /**
-   * The end of a pull whose dots are all covered: removes what was superseded, and advances `applied` (O5). It needs a further commit
-   * if more than `itemsMax` items must go, and a proof if the list is missing.
+   * Completes a pull whose dots are all covered: removes the superseded items, and advances
+   * `applied` (O5). `next` is `commit` if more than `itemsMax` items must be removed, and `proof`
+   * if the list of superseded dots is missing.
    */
   finish(change: Change, itemsMax: number): { removed: Item[]; next?: 'commit' | 'proof' } {
     const { watermarks } = change
     if (!watermarks.isVerified) return { removed: [], next: 'proof' }
     const ahead = this.ahead(change)
     if (ahead.size === 0) return { removed: [] }
-    // The list reaches back only to what the request has reported.
+    // The list of superseded dots only reaches back to the watermarks in the request.
     const isBehindRequest = [...ahead.keys()].some(
       (actor) => watermarks.of(actor).applied < this.#pull.appliedOf(actor),
     )
@@ -198,13 +212,19 @@ export class PullOrder {
     return { removed: items }
   }
 
-  /** Advances `applied` after a search has shown that the replica has all that the answerer had at the opening (O9). */
+  /**
+   * Advances `applied` once a range step has proven that this replica has everything that the
+   * responder had at `pullOpen` (O9).
+   */
   advance(change: Change): void {
     for (const [actor, applied] of this.ahead(change)) change.watermarks.advance(actor, applied)
     this.expose(change)
   }
 
-  /** Verifies an unverified replica after such a search. What it has beyond the answerer is out of order, except its own writes. */
+  /**
+   * Marks an unverified replica as verified after such a range step. Writes that it has beyond the
+   * responder's count as out of order, except its own.
+   */
   verify(change: Change, peerHash: string): void {
     const { replica } = change
     const marks = new Map(this.#marks)

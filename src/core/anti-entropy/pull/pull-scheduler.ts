@@ -1,13 +1,15 @@
 /**
- * Fair scheduling of pulls: the least recently served peer gets the next chunk. If it was the first that asks,
- * one peer that asks repeatedly would get the whole budget, and those behind it would starve (R16).
+ * Fair scheduling of pulls: the least recently served peer gets the next chunk. With first come,
+ * first served, a peer that pulls repeatedly could use the whole rate limit and starve the others
+ * (R16).
  *
- * A call sends one chunk. A pull gets its first one at once. The others are sent in ticks of the engine, not when the asker
- * grants room. The asker grants room for many chunks together, whenever it has committed a batch, and programs that read or
- * write here would wait until all of them are built and encrypted. While there are such programs, the next chunk also waits
- * for a moment: an answer takes several turns of the event loop, and would otherwise wait for a chunk at each of them. It
- * waits longer, the more keys the last chunk had: the compiler and the garbage collector work on these later, which also
- * delays programs, and depends on the number of keys.
+ * Each call sends one chunk. A pull gets its first chunk at once. The rest are sent on engine
+ * ticks, not when credit arrives: the initiator grants credit for many chunks after each commit,
+ * and building and encrypting them all would block local clients.
+ *
+ * While clients are active, there is also a pause between chunks. A response takes several turns of
+ * the event loop, and would otherwise wait for a chunk in each. The pause grows with the number of
+ * keys in the last chunk, as does the later work of the JIT compiler and the garbage collector.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -15,17 +17,19 @@ import type { Answerer } from '../answerer.ts'
 import type { TokenBucket } from './token-bucket.ts'
 
 /**
- * Pulls that may begin while the budget is overdrawn. A chunk delays the next one for at most a third of the silence that
- * ends a session (`token-bucket.ts`). If there were more pulls, each would time out before its second chunk. Then everything
- * behind an item that cannot be accepted would never arrive (R16).
+ * The number of pulls that may begin while the token bucket is overdrawn. A chunk delays the next
+ * by at most a third of the session timeout (`token-bucket.ts`). With more pulls, each would time
+ * out before its second chunk, and nothing behind a rejected item would ever arrive (R16).
  */
 const OVERDRAWN_PULLS_MAX = 2
 
-/** Time between two chunks while programs read or write, milliseconds: about as long as a chunk and an answer take. */
+/** Pause between chunks while clients are active: about the time of one chunk and one response. */
 const PAUSE_MS = 3
-/** Added for each key of the chunk: at most 10,000 keys a second, about a third of what a replica without clients sends. */
+/**
+ * Extra pause per key. It caps a pull at 10,000 keys/s, about a third of an idle replica's rate.
+ */
 const PAUSE_MS_PER_KEY = 0.1
-/** If a client was here this recently, it will probably come again, milliseconds. */
+/** Clients count as active for this long after their latest request. */
 const CLIENT_ACTIVE_MS = 250
 
 export class PullScheduler {
@@ -34,13 +38,13 @@ export class PullScheduler {
   readonly #answerers: () => Iterable<Answerer>
   readonly #readers: () => Iterable<Answerer>
   #served = 0
-  /** The wait after the latest chunk while there are clients. */
+  /** The pause after the latest chunk, if clients are active. */
   #pauseMs = 0
-  /** Monotonic times of the latest chunk and of the latest client. */
+  /** Monotonic times of the latest chunk and of the latest client request. */
   #servedAt = -Infinity
   #clientAt = -Infinity
 
-  /** @param readers answerers that are served only while no other waits, and that take no slot (L5) */
+  /** @param readers responders for read-only replicas: lowest priority, and take no slot (L5) */
   constructor(
     budget: TokenBucket,
     sessionsMax: number,
@@ -53,7 +57,7 @@ export class PullScheduler {
     this.#answerers = answerers
   }
 
-  /** Whether there is room for another pull. */
+  /** Whether another pull may begin. */
   mayBegin(mono: number): boolean {
     const answerers = [...this.#answerers()]
     const pulls = answerers.filter(({ pulling }) => pulling).length
@@ -61,12 +65,12 @@ export class PullScheduler {
     return slots < this.#sessionsMax && (pulls < OVERDRAWN_PULLS_MAX || this.#budget.has(mono))
   }
 
-  /** Notes that a client of this daemon reads or writes. Chunks are then sent with pauses. */
+  /** Records a client request, so that chunks are sent with pauses. */
   noteClient(mono: number): void {
     this.#clientAt = mono
   }
 
-  /** Sends the next chunk, if a peer waits for one and the budget has something left. */
+  /** Sends the next chunk, if a peer is waiting for one and the rate limit allows it. */
   serve(mono: number): void {
     const next = this.#budget.has(mono) ? this.#next() : undefined
     if (next === undefined) return
@@ -77,7 +81,7 @@ export class PullScheduler {
     this.#pauseMs = PAUSE_MS + keys * PAUSE_MS_PER_KEY
   }
 
-  /** Monotonic time when a peer can be served; infinite if none waits. */
+  /** Monotonic time when the next chunk is due; infinite if no peer is waiting. */
   dueAt(): number {
     if (this.#next() === undefined) return Infinity
     const hasClients = this.#servedAt < this.#clientAt + CLIENT_ACTIVE_MS

@@ -1,8 +1,10 @@
 /**
- * The pull: the peer sends every item that is missing here, and names the dots that are dead there.
+ * The initiator side of a pull: the peer sends every item that is missing here, and reports the
+ * dots that are dead there.
  *
- * The chunks of an atomic pull are staged, and committed together with its removals (O4). If that takes too long or too much
- * memory, they are committed as they come, like those of any other pull. Their actors are then out of order until the end (O8).
+ * The chunks of an atomic pull are staged (buffered), and committed together with its removals
+ * (O4). If staging takes too long or too much memory, each chunk is committed on arrival, as in any
+ * other pull. Its actors are then out of order until the pull ends (O8).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -34,15 +36,15 @@ interface ReceivedChunk {
 }
 
 export class PullStep {
-  /** The answerer's watermarks; absent if it keeps no order. */
+  /** The responder's watermarks; absent if it does not track write order. */
   order: PullOrder | undefined
-  /** Whether the answerer sent its watermarks, and all dots that it had at the opening have arrived. */
+  /** Whether the responder sent its watermarks, and all dots of its `ctx0` have arrived. */
   isCovered = false
-  /** Whether `applied` can advance only after a search has found the removals (O9). */
+  /** Whether `applied` can advance only after a range step has found the removals (O9). */
   needsProof = false
   /** Monotonic time of the first request. */
   readonly since: number
-  /** Whether it brings dots that a slower pull brings too. */
+  /** Whether this pull overlaps a slower one, which it is meant to overtake. */
   overtakes = false
   #bytes = 0
   readonly #channel: SessionChannel
@@ -51,13 +53,15 @@ export class PullStep {
   readonly #options: PullOptions
   readonly #done: () => void
   #pull: PullAsk | undefined
-  /** Buckets that were pulled. The next session gets what they still lack; otherwise this one would never end. */
+  /** Buckets already pulled. Each is pulled once per session, so that the session terminates. */
   readonly #bucketsDone = new Set<number>()
-  /** What the answerer had and this replica lacked, for all pulls of this step. */
+  /** The responder's dots that this replica lacked, over all pulls of this step. */
   readonly missing = new Map<ActorId, Intervals>()
-  /** Dead dots whose effect the chunks have not reported (R13). */
+  /** The number of dead dots for which no chunk reported what their mutation removed (R13). */
   #unexplained = 0
-  /** The chunks of an atomic pull that wait for its end. `bytes` is their memory, and the times are monotonic. */
+  /**
+   * The buffered chunks of an atomic pull. `bytes` is their memory use; the times are monotonic.
+   */
   #staged: { chunks: ReceivedChunk[]; bytes: number; since: number; progressAt: number } | undefined
 
   constructor(
@@ -79,7 +83,7 @@ export class PullStep {
     return this.#pull !== undefined
   }
 
-  /** Whether a dot that the peer offered at an opening is still missing. */
+  /** Whether any dot that the peer announced in `pullOpen` is still missing. */
   get isBehind(): boolean {
     const { context } = this.#channel.host.replica
     return [...this.missing].some(
@@ -140,7 +144,10 @@ export class PullStep {
     this.#staged = { chunks: [], bytes: 0, since: host.mono(), progressAt: host.mono() }
   }
 
-  /** Notes that the peer is still delivering. Commits the staged chunks if staging has taken too long or too much memory. */
+  /**
+   * Records that data is still arriving. Commits the staged chunks if staging has exceeded its time
+   * or memory limit.
+   */
   progress(): void {
     const { host } = this.#channel
     const [pull, staged] = [this.#pull, this.#staged]
@@ -153,7 +160,7 @@ export class PullStep {
     }
   }
 
-  /** Frees the staged chunks of a session that has ended. Returns for how long they had been arriving. */
+  /** Frees the staged chunks after the session has ended. Returns how long staging lasted. */
   dropStaged(): number {
     const { progressAt = 0, since = 0 } = this.#staged ?? {}
     this.#unstage()
@@ -207,7 +214,7 @@ export class PullStep {
     const left = states.flatMap((state) => this.#progress.applyKey(change, state, judge))
     const missing = gather(left.map(rangeOf))
     const logged = states.flatMap((state) => state.logged)
-    // What deletes that the peer remembers have removed.
+    // The dots removed by deletes in the peer's removal log.
     const removed = gather(logged.map(({ removed }) => rangeOf(removed)))
     let unexplained = 0
     for (const range of ranges) {
@@ -220,20 +227,23 @@ export class PullStep {
       for (const { from, to } of intervals.rangesOf(reported)) {
         const dead = change.unseen(actor, from, to)
         const heard = intervals.subtract(dead, removed.get(actor) ?? intervals.EMPTY)
-        // The delete of a write does not tell what that write had replaced.
+        // Count these too: a logged delete of a write does not tell what that write superseded.
         unexplained += intervals.count(dead)
         change.addHearsay(actor, heard)
         change.markSeen(actor, from, to)
       }
     }
-    // A delete that is reported with what it removed is explained, unless that is out of the pull's scope.
+    // A delete is explained if the chunk lists what it removed, and that dot is in the pull's
+    // scope.
     unexplained -= logged.filter((one) => pull.covers(one.removed)).length
     if (unexplained <= 0) return
     this.#unexplained += unexplained
     this.#channel.host.countUnexplainedMutations(unexplained)
   }
 
-  /** Commits the staged chunks, the removal of what they superseded, and the new watermarks together. */
+  /**
+   * Commits the staged chunks, the removal of superseded items, and the new watermarks atomically.
+   */
   #commitEnd(pull: PullAsk, order: PullOrder, chunks: readonly ReceivedChunk[]): void {
     const { items: itemsMax } = this.#channel.host.sizes.atomic ?? ATOMIC
     let hasMore = false
@@ -250,7 +260,8 @@ export class PullStep {
       this.#progress.countRemoved(removed)
       this.needsProof = next === 'proof'
       hasMore = next === 'commit'
-      // The list has reported all effects, so these mutations excuse no removal without proof.
+      // The superseded list accounts for every removal, so these mutations no longer justify
+      // unproven ones.
       if (next === undefined && order.isInOrder)
         this.#channel.host.countUnexplainedMutations(-this.#unexplained)
     }

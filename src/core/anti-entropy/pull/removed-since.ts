@@ -1,12 +1,13 @@
 /**
- * Dots whose items were removed here since the first request of an asker's session.
+ * Tracks the dots whose items the responder has removed since the first request of a session.
  *
- * The replacement of such an item may not be in what the session sends: it came after `ctx0`, or after the buckets were
- * compared, and into one that was equal then. So none of these dots is called dead. Otherwise the asker would know that the
- * item is gone, but not what replaced it, and would make others remove it without a replacement (R5). The next pull reports
- * them.
+ * The session may not deliver the write that superseded such an item: it came after `ctx0`, or
+ * after the bucket comparison and into a bucket that matched. So these dots are not reported as
+ * dead until the next pull. Otherwise the initiator would learn of the removal without its
+ * replacement, and would propagate it that way (R5).
  *
- * A message that is built after the opening can show the effect of later writes. So it names the actors that have advanced (O6).
+ * A message built after `pullOpen` can expose the effects of later writes, so it lists the actors
+ * whose watermarks have advanced (O6).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -20,7 +21,7 @@ import type { Exposure } from '../../wire/messages.ts'
 
 export class RemovedSince {
   readonly session: number
-  /** Whether it began at the opening of a pull that sent the watermarks. */
+  /** Whether tracking began with an ordered pull, whose `pullOpen` carried watermarks. */
   readonly isOrdered: boolean
   readonly #dots = new GrowingDots()
   readonly #advanced = new Set<ActorId>()
@@ -30,7 +31,7 @@ export class RemovedSince {
     this.isOrdered = isOrdered
   }
 
-  /** A commit has removed these items, and has touched the watermarks of these actors. */
+  /** Records the items that a commit removed, and the actors whose watermarks it changed. */
   add(items: Iterable<Dot>, advanced: Iterable<ActorId> = []): void {
     for (const { actor, counter } of items) this.#dots.addRange(actor, counter, counter)
     if (this.isOrdered) for (const actor of advanced) this.#advanced.add(actor)

@@ -1,17 +1,17 @@
 /**
- * The rate limit of all pulls that a daemon answers.
+ * The rate limit shared by all pulls that a daemon serves.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { CoreSettings } from '../../settings.ts'
 
-/** Share of the time in which a session must make progress. No message delays the next one for longer. */
+/** The longest delay that one message may cause, as a fraction of the session timeout. */
 const DEBT_PART = 1 / 3
 
 /**
- * A token bucket of bytes per second. It holds at most one second's worth, and one message may overdraw it. Debt above `DEBT_PART`
- * is cancelled: a peer that waits for the next message takes a long silence for the end of the session. Otherwise an item
- * that takes longer to send, and that the asker cannot accept, would block everything after it forever (R16).
+ * A token bucket of bytes. It holds at most one second's worth, and one message may overdraw it.
+ * The debt is capped by `DEBT_PART`, so that the waiting peer does not time out. Otherwise one
+ * large item that the initiator cannot accept would block everything after it forever (R16).
  */
 export class TokenBucket {
   readonly #perSecond: number
@@ -37,7 +37,7 @@ export class TokenBucket {
     this.#bytes = Math.max(this.#bytes - bytes, -this.#debtMax)
   }
 
-  /** Monotonic time when there is something to spend, or when there was at the last question. */
+  /** Monotonic time when tokens are available; the time of the last check if they already were. */
   readyAt(): number {
     if (this.#bytes > 0) return this.#at
     return this.#at + Math.ceil((-this.#bytes / this.#perSecond) * 1000) + 1

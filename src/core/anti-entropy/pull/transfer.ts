@@ -1,8 +1,9 @@
 /**
- * The chunks of one pull on their way to the asker, and their flow control.
+ * Credit-based flow control for the chunks of one pull.
  *
- * The window follows what the asker has confirmed lately. It doubles in each round trip on a fast link, up to `repair.windowBytes`.
- * On a slow link it stays at a few chunks, so that little is wasted if the pull ends early.
+ * The send window follows the bytes that the initiator has recently acknowledged. On a fast link it
+ * doubles every round trip, up to `repair.windowBytes`. On a slow link it stays at a few chunks, so
+ * that little is wasted if the pull is aborted.
  */
 import { intervalsIn } from '../../dots/context.ts'
 import type { ContextPart } from '../../dots/context.ts'
@@ -11,12 +12,12 @@ import { RecentBytes } from '../../recent-bytes.ts'
 
 /** The smallest window has room for two chunks. */
 const WINDOW_BYTES_MIN = 64 * 1024
-/** A pull can count as slow only after this time. Nearly all end sooner. */
+/** The minimum age at which a pull can count as slow. Nearly all pulls end sooner. */
 export const YOUNG_MS = 1_000
 /** A pull below this rate, about 1 Mbit/s, is slow. */
 const SLOW_BYTES_PER_MS = 128
 
-/** Whether a pull that has brought this much in this time is slow. */
+/** Whether a pull that has transferred `bytes` in `ms` is slow. */
 export function isSlow(bytes: number, ms: number): boolean {
   return ms >= YOUNG_MS && bytes < SLOW_BYTES_PER_MS * ms
 }
@@ -27,9 +28,9 @@ export function overlap(a: ContextPart, b: ContextPart): boolean {
 
 export class Transfer {
   readonly session: number
-  /** What the asker lacked at the opening. */
+  /** The dots that the initiator lacked when the pull opened. */
   readonly dots: ContextPart
-  /** Monotonic time of the opening. */
+  /** Monotonic time when the pull opened. */
   readonly since: number
   readonly #windowMax: number
   readonly #recent = new RecentBytes()
@@ -37,7 +38,9 @@ export class Transfer {
   #sent = 0
   #confirmed = 0
 
-  /** `windowMax`: `repair.windowBytes`. `isPaused`: nothing is sent before the first credit. */
+  /**
+   * `windowMax` is `repair.windowBytes`. With `isPaused`, no chunk is sent before the first credit.
+   */
   constructor(
     pull: { session: number; dots: ContextPart; isPaused: boolean },
     windowMax: number,
@@ -50,7 +53,7 @@ export class Transfer {
     this.#window = pull.isPaused ? 0 : Math.min(WINDOW_BYTES_MIN, windowMax)
   }
 
-  /** Whether the asker has room for another chunk. */
+  /** Whether the send window has room for another chunk. */
   get isOpen(): boolean {
     return this.#sent - this.#confirmed < this.#window
   }
@@ -59,7 +62,7 @@ export class Transfer {
     return this.#sent > this.#confirmed
   }
 
-  /** Whether it is the link that holds it up, and not the answerer. */
+  /** Whether the transfer is slow, and the bottleneck is the link rather than the responder. */
   isSlow(mono: number): boolean {
     return !this.isOpen && isSlow(this.#confirmed, mono - this.since)
   }

@@ -1,4 +1,6 @@
-/** Claims about ranges on the wire. A malformed message decodes to `undefined`. */
+/**
+ * Wire encoding of range fingerprints and item lists. A malformed message decodes to `undefined`.
+ */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import { HASH_PREFIX_BYTES } from '../../map/item.ts'
@@ -67,7 +69,9 @@ function decodeRange(
   return { lower, upper, listed: true, entries }
 }
 
-/** Bounds are the largest part of a range. If a range begins where the previous one ends, its beginning is left out. */
+/**
+ * Bounds dominate the size of a range, so omit a lower bound that equals the previous upper one.
+ */
 function encodeBounds(
   { lower, upper }: Range,
   previous: Range | undefined,

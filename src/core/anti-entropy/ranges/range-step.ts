@@ -1,4 +1,7 @@
-/** The range step of a session: rounds of fingerprints (`ranges.ts`) that name the keys which may differ. */
+/**
+ * The range step of a session: exchanges range fingerprints (`ranges.ts`) to find the keys that may
+ * differ.
+ */
 import type { Dot } from '../../map/item.ts'
 import { boundAt } from '../../map/replica.ts'
 import type { LinkMessage } from '../../wire/link.ts'
@@ -11,11 +14,17 @@ import { decodeRangeClaims, encodeRangeClaims } from './range-codec.ts'
 import type { Range, RangeClaim } from './ranges.ts'
 import type { SessionProgress } from '../session-progress.ts'
 
-/** n items need about log16(n) / 2 rounds. If there are more, the maps change faster than the step works. */
+/**
+ * n items need about log16(n) / 2 rounds. More rounds mean that the maps change too fast to
+ * compare.
+ */
 const ROUNDS_MAX = 12
-/** The most steps in a session. A step that repaired something, but could not name every difference, is followed by another. */
+/**
+ * The maximum number of range steps in a session. A step is repeated if it repaired something, but
+ * was truncated.
+ */
 const STEPS_MAX = 256
-/** The distance between the numbers of two steps, so that each step of each session has its own. */
+/** The stride between step numbers, so that each pair of session and step has a unique number. */
 const STEPS_APART = 2 ** 16
 
 export class RangeStep {
@@ -26,12 +35,12 @@ export class RangeStep {
   readonly #done: () => void
   #steps = 0
   #rounds = 0
-  /** Items that had arrived or gone when the latest step began. */
+  /** The session's count of added and removed items when the latest step began. */
   #changesBefore = 0
-  /** The latest step named only a part of the differences. */
+  /** Whether the latest step hit a limit, and so found only some of the differences. */
   #isTruncated = false
 
-  /** @param scope what is compared: all items, or only those that are settled at this time of the wall clock */
+  /** @param scope which items to compare: all, or only those settled at wall-clock time `clock` */
   constructor(
     channel: SessionChannel,
     view: PeerView,
@@ -46,14 +55,14 @@ export class RangeStep {
     this.#done = done
   }
 
-  /** Whether another step will find more. */
+  /** Whether to repeat the step: it was truncated, and it made progress. */
   get findsMore(): boolean {
     return (
       this.#isTruncated && this.#progress.changes > this.#changesBefore && this.#steps < STEPS_MAX
     )
   }
 
-  /** Whether everything was compared, and every difference was named. */
+  /** Whether all items were compared, and all differences were found. */
   get isWhole(): boolean {
     return this.#scope.isAll && !this.#isTruncated
   }

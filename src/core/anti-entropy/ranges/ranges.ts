@@ -1,13 +1,15 @@
 /**
- * The range step: range-based set reconciliation (Meyer, arXiv:2212.13567) over the order of held items.
+ * The range step: range-based set reconciliation (Meyer, arXiv:2212.13567) over the ordered set of
+ * held items.
  *
- * The asker sends fingerprints of ranges. The answerer leaves out those that agree, lists small ones, and splits the
- * others. The asker does the same with the answer. So each message goes one level deeper, and n items need O(log n) rounds.
- * The step only names candidates: keys (or dots, if only the other side knows the key) that may differ. It decides nothing
- * and never changes a context; `resolve` decides.
+ * The initiator sends fingerprints of ranges. The responder drops those that match, lists the items
+ * of small ones, and splits the others. The initiator does the same with the response. Each message
+ * goes one level deeper, so n items need O(log n) rounds. The step only finds candidates: keys that
+ * may differ, or dots if only the peer knows the key. It never changes an item or a context;
+ * `resolve` does that.
  *
- * The fingerprint of a range is the first 8 bytes of the sum. If two differ but look the same, only this step misses the
- * difference; the full fingerprint of the digest still shows that there is one.
+ * The fingerprint of a range is the first 8 bytes of its hash sum. A collision hides a difference
+ * only from this step: the digest's full fingerprint still detects it.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -20,11 +22,11 @@ import type { RepairSizes } from '../sizes.ts'
 
 /** Parts into which a differing range is split. */
 export const BRANCHES = 16
-/** A longer list is refused even if it was asked for, and the range is split instead. */
+/** A range with more items is split, even if the peer requested a list. */
 const LIST_HARD_MAX = 256
-/** How many own items are compared with each list, at least, if so many may be compared at all. */
+/** The minimum number of local items compared with each list, capped by `sizes.compared`. */
 const COMPARED_WITH_LIST_MIN = 64
-/** Ranges in one message. The next step finds what does not fit. */
+/** The maximum number of ranges in a message. The next range step finds what does not fit. */
 export const RANGES_MAX = 1024
 export const FINGERPRINT_BYTES = 8
 
@@ -40,13 +42,18 @@ export type RangeClaim =
 export interface Candidates {
   keys: Set<string>
   dots: Dot[]
-  /** Not all own items in the listed ranges were compared. */
+  /** Whether only some of the local items in the listed ranges were compared. */
   partial: boolean
-  /** Only for a reader: dots of the answerer's items that are dead here, or held with another content (L8). */
+  /**
+   * Only for a reader: dots of the responder's items that are dead here, or held with different
+   * content (L8).
+   */
   unmatched?: Dot[]
 }
 
-/** Splits into parts with about the same number of items; into fewer parts if there are fewer items. */
+/**
+ * Splits a range into parts of about equal item count; into fewer parts if it has too few items.
+ */
 export function splitRange(replica: Replica, range: Range, parts: number): Range[] {
   const low = replica.rank(range.lower)
   const count = Math.max(replica.rank(range.upper) - low, 0)
@@ -64,7 +71,7 @@ export function splitRange(replica: Replica, range: Range, parts: number): Range
   return ranges
 }
 
-/** A bound before `item` and after its predecessor: only the time, if that is enough. */
+/** The shortest bound between `item` and its predecessor: just the timestamp, if that suffices. */
 function shortestBound(replica: Replica, item: Item, lowestRank: number): Bound {
   const full = boundOf(item)
   const bare = boundAt(full.space, full.ms)
@@ -77,7 +84,10 @@ export function claim(replica: Replica, range: Range): RangeClaim {
   return { ...range, listed: false, fingerprint, count }
 }
 
-/** The answer to the asker's claims: nothing for ranges that agree; others are split or listed. */
+/**
+ * Builds the response to the initiator's ranges: drops those that match, and splits or lists the
+ * rest.
+ */
 export function answerRanges(
   replica: Replica,
   claims: readonly RangeClaim[],
@@ -101,11 +111,13 @@ export function answerRanges(
 }
 
 /**
- * The asker's next claims after an answer. Candidates from listed ranges are added to `found`. Of the items that only the
- * asker has, these are the ones that the answerer may have removed. The answerer has not seen the others yet, and will
- * fetch them itself. If the asker has very many, it compares only a part; `step`, the number of the range step, decides
- * which. It does the same with an answer that may not fit into the next claims: otherwise the first ones could always be
- * those that only the answerer can repair.
+ * Processes a response, and returns the initiator's next ranges. Candidates from listed ranges are
+ * added to `found`. An item that only the initiator holds is a candidate if the responder may have
+ * removed it; otherwise the responder has yet to see it, and will pull it itself.
+ *
+ * If a listed range has very many local items, only one slice is compared, chosen by `step`, the
+ * number of the range step. `step` also rotates a response whose follow-up ranges may not all fit.
+ * Otherwise ranges that only the responder can repair could starve the others.
  */
 export function nextClaims(
   replica: Replica,
@@ -163,7 +175,9 @@ function list(replica: Replica, { lower, upper }: Range): RangeClaim {
   return { lower, upper, listed: true, entries }
 }
 
-/** The range itself, or one of its parts with this many items. */
+/**
+ * Picks the slice of `size` items that this step compares, or the whole range if it is that small.
+ */
 function partOf(replica: Replica, range: Range, size: number, step: number): Range {
   const low = replica.rank(range.lower)
   const high = replica.rank(range.upper)
@@ -177,14 +191,17 @@ function partOf(replica: Replica, range: Range, size: number, step: number): Ran
   }
 }
 
-/** Scatters the numbers of steps, because those with one peer may be every nth (MurmurHash3's finaliser). */
+/**
+ * Hashes a step number with MurmurHash3's finaliser. The steps with one peer may have a fixed
+ * stride, and would otherwise always pick the same slices.
+ */
 function scramble(step: number): number {
   let mix = Math.imul(step ^ (step >>> 16), 0x85ebca6b)
   mix = Math.imul(mix ^ (mix >>> 13), 0xc2b2ae35)
   return (mix ^ (mix >>> 16)) >>> 0
 }
 
-/** Compares a list with the own items in `part` of its range. */
+/** Compares the peer's item list with the local items in `part` of its range. */
 function compareLists(
   replica: Replica,
   theirs: RangeClaim & { listed: true },
@@ -199,8 +216,9 @@ function compareLists(
       const other = replica.held(dot.actor, dot.counter)
       const isInOtherPart = part !== theirs && other !== undefined && hashPrefix(other) === hash
       if (isInOtherPart) continue
-      // Held at another place of the order, or dropped: one dot with two contents (R14). If ours is covered and dead, the
-      // peer learns it when it asks. Theirs are named for `resolve`.
+      // If the dot is held elsewhere in the index, or was removed with different content, it is a
+      // dot conflict (R14). If it is simply dead here, the peer learns that in its own session.
+      // Unknown and conflicting dots become candidates for `resolve`.
       const isDropped = replica.dropped.withOtherContent(dot, hash) !== undefined
       if (other !== undefined) found.keys.add(other.key)
       else if (isDropped || !replica.context.covers(dot.actor, dot.counter)) found.dots.push(dot)
@@ -208,7 +226,7 @@ function compareLists(
       continue
     }
     mine.delete(dotText(dot))
-    // One dot with two contents. `resolve` decides which one stays (R14).
+    // Different hashes mean a dot conflict, which `resolve` decides (R14).
     if (hashPrefix(item) === hash) continue
     found.keys.add(item.key)
     found.unmatched?.push(dot)

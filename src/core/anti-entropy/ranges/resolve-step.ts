@@ -1,5 +1,6 @@
 /**
- * The resolve step of a session: the peer is asked about each key that may differ (`resolve.ts`), and its answers are applied.
+ * The resolve step of a session: requests the peer's state of each key that may differ
+ * (`resolve.ts`), and applies the responses.
  *
  * Rules: docs/internals/order.md#the-rules
  */
@@ -38,7 +39,9 @@ export class ResolveStep {
     this.#done = done
   }
 
-  /** Asks about the next batch of candidates, or ends the step. `pull` is the latest one of the session. */
+  /**
+   * Requests the next batch of candidates, or ends the step. `pull` is the session's latest pull.
+   */
   begin(pull: PullStep | undefined): void {
     this.#pull = pull
     const { keys, dots } = this.#progress.candidates
@@ -87,10 +90,14 @@ export class ResolveStep {
     this.#channel.whenCommitted(() => this.begin(pull))
   }
 
-  /** Reduces an answer to what the peer had at the pull, because single keys of later writes would break their order (O7). */
+  /**
+   * Restricts a key state to what the peer had at the time of the pull. Applying single keys of
+   * later writes would break their order (O7).
+   */
   #asOfPull(state: KeyState, order: PullOrder): KeyState[] {
     const isOld = (dot: Dot): boolean => this.#view.hasSeen(dot) === true
-    // A peer that was out of order may have known a removal then, and got the replacement only later (R5).
+    // A peer that was out of order may have had a removal at the time of the pull, and received its
+    // replacement only later (R5).
     const isDoubtful = !(order.isVerified && order.isInOrder) && state.removed.some(isOld)
     if (isDoubtful && !state.held.every(isOld)) {
       this.#progress.isUndecided = true
@@ -113,7 +120,7 @@ export class ResolveStep {
       })
       this.#progress.applyKey(change, state, judge)
     }
-    // A key that was not resolved is left to the next session: asking again would give the same answer.
+    // Leave unresolved keys to the next session: a retry now would get the same response.
     for (const key of keys) {
       if (unresolved.has(key)) continue
       keys.delete(key)

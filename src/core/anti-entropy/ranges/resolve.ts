@@ -1,21 +1,24 @@
 /**
- * The resolve step decides about candidate keys.
+ * The resolve step reconciles the candidate keys.
  *
- * The asker names its dots of each key. From its held items and its context at one moment, the answerer says for each key
- * which items to take, which of the asker's dots are removed (in its context, and held under no key), and how many it has
- * never seen and will fetch itself. Only the replica that has the context decides "removed" (R4).
+ * The initiator lists its dots for each key. From one snapshot of its items and context, the
+ * responder returns for each key the items to add, and the initiator's dots that are removed (in
+ * its context, and held under no key). It also counts the dots that it has never seen and will pull
+ * itself. Only a replica whose context has a dot can declare it removed (R4).
  *
- * If both hold a dot with different contents, by their hashes, the dot was used twice: by a copy of a running process, or
- * by one that was set back to an earlier moment. The content with the greater hash stays everywhere (R14). If that is the
- * answerer's, it sends it, under whatever key it has it. Otherwise it fetches the asker's at its next comparison. The same
- * is done if it has removed another content than the asker's (`dropped.ts`): it takes that back when it sees the asker's.
- * Otherwise a third replica could have it removed here again before the asker returns, forever.
+ * If both hold a dot with different hashes, the dot was used twice: by a clone of a running
+ * process, or by one restored from a snapshot. The item with the greater hash wins everywhere
+ * (R14). If that is the responder's, it sends it, under whatever key it has. Otherwise it fetches
+ * the initiator's in its own next session. The same applies if the responder has removed an item
+ * that differs from the initiator's (`dropped.ts`): it undoes the removal when it sees the
+ * initiator's item. Otherwise a third replica could remove it here again before the initiator's
+ * next session, forever.
  *
- * A replica that is catching up may lack the very value that replaced a dead dot. So may one that has started recently and
- * may have been catching up before. If another replica removed the dot because of its answer, a key could be empty there
- * (R5). So during this time it does not call a dot removed that is dead here only because a peer said so, if it holds
- * nothing of the key. While it knows that it is catching up, it also says so. Then its answer empties no key of which it
- * shows another value.
+ * A replica that is catching up may lack the value that superseded a dead dot. So may one that has
+ * just restarted, and may have been catching up before. If it reported that dot as removed, the key
+ * could become empty at the initiator (R5). So during that time it withholds second-hand (hearsay)
+ * removals of keys of which it holds nothing. It also reports when it knows that it is catching up.
+ * The initiator then does not empty a key for which the responder holds another value.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -33,7 +36,7 @@ import type { KeyState as WireKeyState, Resolve, Resolved } from '../../wire/mes
 import { encodeKeyState, keyStateBytes } from '../key-state.ts'
 import type { KeyStateParts, LoggedRemoval } from '../key-state.ts'
 
-/** Keys and dots in one message. More are refused. */
+/** The maximum number of keys and dots in a request. A larger request is rejected. */
 const CANDIDATES_MAX = 1024
 
 export function encodeResolve(
@@ -53,17 +56,20 @@ export function encodeResolve(
 }
 
 export interface AnswerState {
-  /** Whether an item was removed after the moment that the asker asks about (O7). */
+  /** Whether an item was removed after the pull as of which the initiator asks (O7). */
   isRemovedLater(dot: Dot): boolean
-  /** Dots for whose items the asker has no room (R19). */
+  /** Dots whose items the initiator has skipped for lack of memory (R19). */
   skipped: ContextPart
-  /** Whether a peer has, or may have, something that is in flight to this replica. */
+  /** Whether this replica is, or may be, still receiving changes from a peer. */
   catchingUp: boolean
-  /** Whether a dot that is dead here by hearsay is not called removed if nothing of its key is held. */
+  /** Whether to withhold second-hand removals of keys of which this replica holds nothing. */
   keepsHearsay: boolean
-  /** Nobody pulls from a reader, so its content of a removed dot cannot be taken back (L5). */
+  /**
+   * Whether the initiator is a reader. No replica pulls from one, so its item cannot undo a removal
+   * here (L5).
+   */
   isReader?: boolean
-  /** An answer stops after the key with which it exceeds this many bytes. */
+  /** Soft size limit of the response: it ends with the key that exceeds the limit. */
   bytesMax: number
 }
 
@@ -81,7 +87,7 @@ export function answerResolve(
   for (const { key, dots, hashes } of wire.keys) {
     const theirs = decodeTheirs(dots, hashes, actors)
     if (theirs === undefined) return undefined
-    // Nothing can be said about an impossible key. The others in the message are answered (R16).
+    // An invalid key is skipped, and the other keys of the request are still answered (R16).
     if (answer.full) break
     if (key.length === 0 || key.length > NAME_BYTES_MAX) answer.skip()
     else answer.addKey(toBinary(key), theirs)
@@ -200,7 +206,10 @@ class AnswerBuilder {
     this.#keys.push(encodeKeyState(parts, this.#table))
   }
 
-  /** The items that fit into an answer; the first always does. If not all remaining values of a key fit, the key is only partly resolved this time. */
+  /**
+   * The items that fit into a response; the first always does. A key whose items do not all fit is
+   * only partly resolved in this session.
+   */
   #takeFitting(items: readonly Item[]): Item[] {
     let bytes = 0
     const { skipped } = this.#state

@@ -1,29 +1,36 @@
 /**
- * How many cells each key has. So a key with a million members is counted as one, and its members can be counted without
- * reading them.
+ * Counts the cells of each key. So a key with a million members counts as one key, and its size is
+ * known without reading the members.
  *
- * Invariant: it has exactly the keys that have a held cell with another name than their own. Expiry records do not count.
+ * Invariant: a key has an entry exactly if it has a stored cell other than the one under its own
+ * name. Expiry records do not count.
  */
 import type { Dot, Item } from '../../map/item.ts'
 import { isCell, keyOfCell, parseCell, sumByTag, zeroByTag } from './cells.ts'
 import type { ByTag } from './cells.ts'
 import { DATABASES } from './databases.ts'
 
-/** Actors whose latest change of one key is remembered. Those that changed it longest ago are forgotten. */
+/** The number of actors whose latest change of a key is tracked. The least recent is evicted. */
 const WRITERS_MAX = 16
 
-/** A class, because V8 gives its instances room for all fields. An object literal with a spread takes several times as much. */
+/**
+ * A class, because V8 stores all fields of an instance inline. An object literal with a spread
+ * takes several times the memory.
+ */
 class KeyCells {
   t = 0
-  /** Cells in which a tombstone may cancel the items beside it. Readers drop those where it does not. */
+  /** Cells in which a tombstone may cancel its siblings. Reads remove those where it does not. */
   declare doubtful?: Set<string>
-  /** No field or member expires before this moment, wall-clock milliseconds. */
+  /** A lower bound of the expiry times of all fields and members, in wall-clock milliseconds. */
   endsFrom = Infinity
-  /** A cell that readers have seen last, while others are hidden. It may be gone. */
+  /** A hint: the cell that a read last found visible among hidden ones. It may be stale. */
   declare shown?: string
-  /** The cell at which a delete has stopped. Those before it have probably only tombstones. */
+  /** The cell at which the latest delete stopped. Earlier cells probably hold only tombstones. */
   declare cleared?: string | undefined
-  /** Each actor's latest change of these cells, for version tokens. Removals from before the start of this daemon are not known. */
+  /**
+   * Each actor's latest change of these cells, for version tokens. Removals from before the daemon
+   * started are not included.
+   */
   latest: (Dot & { ms: number })[]
 
   constructor({ actor, counter, ms }: Item) {
@@ -31,14 +38,17 @@ class KeyCells {
   }
 }
 
-/** Cells with a held item, by tag. */
+/** The number of non-empty cells of a key, by tag. */
 export type CellCounts = KeyCells & ByTag
 
 export class CellCounter {
   readonly #keys = new Map<string, CellCounts>()
-  /** Cells, without those that have the name of a key. */
+  /** The total number of cells, excluding those under a key's own name. */
   #cells = 0
-  /** Plain names that look like the name of a cell. Keys of other databases do not count: they sort before all cells. */
+  /**
+   * The number of plain keys that begin with the cell prefix. Keys of other databases do not count,
+   * because they sort before all cells.
+   */
   #lookalikes = 0
 
   get keys(): number {
@@ -62,8 +72,8 @@ export class CellCounter {
   }
 
   /**
-   * An item is held from now on. `isFirst`: it is the first one of its cell. Returns the name of the key if this is its
-   * first cell.
+   * Counts an added item. `isFirst`: it is the first item of its cell. Returns the key if this is
+   * the key's first cell.
    */
   add(item: Item, isFirst: boolean): string | undefined {
     if (!isCell(item.key)) return undefined
@@ -89,8 +99,8 @@ export class CellCounter {
   }
 
   /**
-   * An item is not held any more. `isLast`: it was the last one of its cell. Returns the name of the key if this was its
-   * last cell.
+   * Counts a removed item. `isLast`: it was the last item of its cell. Returns the key if this was
+   * the key's last cell.
    */
   remove(item: Item, isLast: boolean): string | undefined {
     if (!isCell(item.key)) return undefined
@@ -108,13 +118,13 @@ export class CellCounter {
     return cell.key
   }
 
-  /** A delete, or the tombstone of a reset, has removed an item of a cell. */
+  /** Records that a delete, or the tombstone of a counter reset, has removed an item of a cell. */
   removedBy(mutation: Dot, name: string, wallMs: number): void {
     const counts = isCell(name) ? this.#keys.get(keyOfCell(name)) : undefined
     if (counts !== undefined) noteChange(counts, mutation, wallMs)
   }
 
-  /** A cell with a tombstone has changed. `isDoubtful`: it has one now, beside other items. */
+  /** Records whether a changed cell now has both a tombstone and other items. */
   setDoubtful(name: string, isDoubtful: boolean): void {
     const counts = this.#keys.get(keyOfCell(name))
     if (counts === undefined) return
@@ -127,13 +137,15 @@ export class CellCounter {
     if (counts !== undefined) counts.cleared = name
   }
 
-  /** Remembers a visible cell, so that the next search of the key can begin there. */
+  /** Caches a visible cell, so that the next search of the key can start there. */
   rememberVisible(key: string, name: string): void {
     const counts = this.#keys.get(key)
     if (counts !== undefined) counts.shown = name
   }
 
-  /** Corrects `endsFrom`: the items that expired first may be gone, or have another expiry. */
+  /**
+   * Updates `endsFrom`, which goes stale when the earliest item is removed or gets another expiry.
+   */
   setEndsFrom(key: string, moment: number): void {
     const counts = this.#keys.get(key)
     if (counts !== undefined) counts.endsFrom = moment

@@ -1,4 +1,4 @@
-/** The held items of a cell, as commands need them. */
+/** Helpers with which write commands read the items of a cell. */
 import { KIND_PART } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
@@ -10,19 +10,22 @@ import { isVisible } from '../read/reading.ts'
 import { RETENTION_MS, peersOf } from '../counter/shards.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
 
-/** Whether an item counts for a write. A clock in doubt may be fast, so a tombstone counts even if it seems to have expired. */
+/**
+ * Whether a write must treat an item as live. A suspect clock may be fast, so under one an
+ * apparently expired tombstone is still live.
+ */
 export function isCurrent(txn: WriteTransaction, item: Item): boolean {
   return isVisible(item, txn.wall) || (txn.clockInDoubt && isTombstone(item))
 }
 
-/** The items of a cell that count for a write. */
+/** The items of a cell that a write must treat as live. */
 export function currentItems(txn: WriteTransaction, key: string, name: string): Item[] {
   return unexpiredIn(txn, key, name, txn.wall).filter((item) => isCurrent(txn, item))
 }
 
 /**
- * The cells of a key, except those with its TTL, from the place that a command has reached. `isWanted`: only those with such an
- * item, and those that are being changed.
+ * Iterates a key's cells after the cursor `last`, except its TTL cells. With `isWanted`, it yields
+ * only cells that have a matching item or a pending change.
  */
 export function* cellsAfter(
   view: MapView,
@@ -35,14 +38,17 @@ export function* cellsAfter(
   for (const tag of PART_TAGS) yield* cellsWith(view, { key, tag, after }, isWanted)
 }
 
-/** Whether an item has only shards of this daemon. */
+/** Whether an item is a counter part that contains only shards of `peer`. */
 export function isPartOf(item: Item, peer: string): boolean {
   if (item.kind !== KIND_PART) return false
   const peers = peersOf(countsOf(item))
   return peers.size === 0 || (peers.size === 1 && peers.has(peer))
 }
 
-/** When a new tombstone expires, by the latest time that this daemon knows. With a slow clock, it would end at once for all others. */
+/**
+ * The expiry of a new tombstone, based on the latest time that this daemon has seen. Based on a
+ * slow local clock, it would expire at once on all other daemons.
+ */
 export function tombstoneExpiry({ latestWall }: WriteTransaction, items: readonly Item[]): number {
   return Math.floor(Math.max(latestWall, ...items.map(({ ms }) => ms))) + RETENTION_MS
 }

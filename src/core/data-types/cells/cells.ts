@@ -1,18 +1,20 @@
 /**
- * Cells: the keys of the core that one key of a user is made of.
+ * Cells: the internal keys that make up one user-visible key.
  *
- * A string or a counter is the cell with the key's own name. What else a key has stands in cells of their own, each an ordinary key
- * for the core, with siblings, gossip and repair as any other:
+ * A string or a counter is stored under the key's own name. Every other part of a key has a cell of
+ * its own. To the core, a cell is an ordinary key, with siblings, gossip and anti-entropy. Its name
+ * is:
  *
  *     00 FF, key, 00, tag, field
  *
- * A zero byte in the key is written `00 FF`. So cells sort by key and then by field, and no name is two things.
+ * A zero byte in the key is escaped as `00 FF`. So cells sort by key and then by field, and every
+ * name is unambiguous.
  *
  * | tag | cell | value |
  * |---|---|---|
  * | `e` | expiry records of the generation that the field names | empty (`generation.ts`) |
- * | `f` to `s` | a part of a collection (`api/data-types.ts`) | as its module in `types/` says |
- * | `t` | TTL of format 1 | milliseconds since 1970 as text; 0 for none (`core/data-types/format1/expiry.ts`) |
+ * | `f` to `s` | an element of a collection (`api/data-types.ts`) | see its module in `types/` |
+ * | `t` | TTL of format 1 | Unix milliseconds as text; 0 for none (`format1/expiry.ts`) |
  */
 import { GENERATION_BYTES } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
@@ -33,19 +35,22 @@ export interface Cell {
   field: string
 }
 
-/** Whether a name may be that of a cell. It reads only the first bytes, and calls nothing, because this runs for every item. */
+/**
+ * Whether a name begins with the cell prefix. It runs for every item, so it only compares two
+ * bytes.
+ */
 export function isCell(name: string): boolean {
   return name.charCodeAt(0) === 0 && name.charCodeAt(1) === 0xff
 }
 
-/** Whether an item belongs to anything else than a plain string. */
+/** Whether an item belongs to anything other than a plain string. */
 export function isOfKinds({ key, hasCounts }: Item): boolean {
   return hasCounts || isCell(key)
 }
 
 /**
- * The latest key that was named, and the latest that was parsed. Each cell of a large write passes here many times, and the same
- * string is hashed only once for all the maps that it is looked up in.
+ * One-entry caches of the latest prefix built and the latest parsed. Each cell of a large write
+ * passes through here many times, and V8 hashes a reused string only once for all `Map` lookups.
  */
 let prefixes: { key: string; byTag: Record<string, string> } = { key: '', byTag: {} }
 let parsed: { prefix: string; key: string; tag: PartTag } | undefined
@@ -65,7 +70,7 @@ export function cellName(key: string, tag: Tag, field = ''): string {
   return cellPrefix(key, tag) + field
 }
 
-/** The key, tag and field in the name of a cell; undefined for the plain name of a key. */
+/** Splits a cell name into key, tag and field. Returns undefined for a plain key. */
 export function parseCell(name: string): Cell | undefined {
   if (!isCell(name)) return undefined
   if (parsed !== undefined && name.startsWith(parsed.prefix)) {
@@ -85,23 +90,23 @@ export function parseCell(name: string): Cell | undefined {
   return { key, tag, field }
 }
 
-/** `cellPrefix` of a name that was parsed. */
+/** The `cellPrefix` of an already parsed name. */
 export function prefixOfCell(name: string, { key, tag, field }: Cell): string {
   if (parsed?.key === key && parsed.tag === tag) return parsed.prefix
   return name.slice(0, name.length - field.length)
 }
 
-/** Whether it is the name of the expiry records of a generation. */
+/** Whether a name is that of the cell that holds a generation's expiry records. */
 export function isRecordName(name: string): boolean {
   return isCell(name) && name.at(-GENERATION_BYTES - 1) === 'e' && parseCell(name)?.tag === 'e'
 }
 
-/** The key that a name of the core belongs to. */
+/** The user-visible key to which an internal name belongs. */
 export function keyOfCell(name: string): string {
   return parseCell(name)?.key ?? name
 }
 
-/** Names of held cells that begin with `prefix` and come after `after`, in their order. */
+/** Iterates the names of non-empty cells with `prefix` in byte order, after `after`. */
 export function* cellsOf(
   items: { fromKey(key: string): Iterable<Item> },
   prefix: string,
@@ -133,13 +138,13 @@ export function sumByTag(counts: Readonly<ByTag>): number {
 
 const NONE: ReadonlySet<string> = new Set()
 
-/** Names of cells, found by the prefix that all cells of one key and tag have. */
+/** A set of changed cell names, grouped by the prefix of their key and tag. */
 export class CellNames {
-  /** Absent while there is none, as in every write of plain strings. */
+  /** Allocated lazily, because writes of plain strings never need it. */
   #names: Map<string, Set<string>> | undefined
   #logs: Map<string, string[]> | undefined
 
-  /** Records a change of a cell. Plain names are left out. */
+  /** Records a change of a cell. Plain keys are ignored. */
   add(name: string): void {
     const cell = isCell(name) ? parseCell(name) : undefined
     if (cell === undefined) return
@@ -154,7 +159,7 @@ export class CellNames {
     else log.push(name)
   }
 
-  /** The name of each change, in their order. It only grows. */
+  /** The append-only log of changed names with this prefix, one entry per change. */
   log(prefix: string): readonly string[] | undefined {
     return this.#logs?.get(prefix)
   }

@@ -1,9 +1,11 @@
 /**
- * How many keys each database shows at any moment, in O(log n): those with held items, without those that have ended.
- * `read/key-ends.ts` keeps the ends up to date.
+ * Counts the visible keys of each database at any time, in O(log n): the keys with stored items,
+ * minus the expired ones. `read/key-ends.ts` keeps each key's end (the time when it stops being
+ * visible) up to date.
  *
- * Invariant: after a commit, a key has an entry if it has held items and is not visible for ever. So a plain string costs nothing.
- * A lone string is not in `#byKey`, and its entry is what has its TTL: the item if that is fixed, else the generation.
+ * Invariant: after a commit, a key has an entry exactly if it has stored items and a finite end. So
+ * a string without a TTL costs nothing. A string without siblings is not in `#byKey`. Its entry is
+ * the object that holds its TTL: the item for a fixed TTL, and otherwise the generation.
  */
 import { compareText } from '../../dots/bytes.ts'
 import { KIND_REGISTER, NEVER } from '../../map/item.ts'
@@ -13,11 +15,11 @@ import { isCell, isOfKinds, keyOfCell } from './cells.ts'
 import { DATABASE_COUNT, databaseOf } from './databases.ts'
 import { KeyRanks } from './key-ranks.ts'
 
-/** The average TTL is exact up to this many keys. Above, it is that of so many, evenly spread. */
+/** The average TTL is exact up to this many keys, and is sampled at even intervals above that. */
 const SAMPLES_MAX = 100
-/** Expired keys that a count of a range may look at. That takes some milliseconds. */
+/** The maximum number of expired keys that a range count scans, which takes a few milliseconds. */
 const ENDED_MAX = 50_000
-/** The index that stands for keys that begin like a cell, which no Redis client sees. */
+/** A pseudo-database for keys that begin with the cell prefix. No Redis client sees them. */
 const RESERVED = DATABASE_COUNT
 
 interface End {
@@ -37,15 +39,15 @@ function placeOf(key: string): number {
 }
 
 export class KeyCounts {
-  /** Keys whose end may have changed in this commit. */
+  /** Keys whose expiry time may have changed in this commit. */
   readonly touched = new Set<string>()
   readonly ranks = new KeyRanks()
   readonly #heldInAll: () => number
   readonly #generationOf: (item: Item) => End | undefined
-  /** How many keys with held items each database has, except database 0. */
+  /** The number of keys with stored items in each database, except database 0. */
   readonly #held = Array.from({ length: RESERVED + 1 }, () => 0)
   readonly #byKey = new Map<string, End>()
-  /** The ends of each database's keys, in their order. */
+  /** For each database, its keys ordered by expiry time. */
   readonly #ends: (RangeIndex<End> | undefined)[] = []
 
   constructor(heldInAll: () => number, generationOf: (item: Item) => End | undefined) {
@@ -53,7 +55,9 @@ export class KeyCounts {
     this.#heldInAll = heldInAll
   }
 
-  /** An item has come or gone. `keys`: by how much that has changed the number of keys with held items. */
+  /**
+   * Counts an added or removed item. `keys` is the resulting change in the number of stored keys.
+   */
   count(item: Item, keys: number): void {
     const key = keyOfCell(item.key)
     const isPlain = item.kind === KIND_REGISTER && item.expiry === 0 && !isOfKinds(item)
@@ -62,13 +66,18 @@ export class KeyCounts {
     if (keys !== 0 && isCell(key)) this.#held[placeOf(key)]! += keys
   }
 
-  /** Call it before the deadline of a generation changes. */
+  /**
+   * Must be called before the deadline of a generation changes, because the index is sorted by it.
+   */
   generationChanges(generation: End): void {
     this.touched.add(generation.key)
     this.#dropLone(generation)
   }
 
-  /** Sets when a key stops being visible; `NEVER` also for a key without held items. `strings` are the items under its own name. */
+  /**
+   * Sets when a key stops being visible; `NEVER` also for a key without held items. `strings` are
+   * the items under its own name.
+   */
   setEnd(key: string, expiry: number, strings: readonly Item[]): void {
     let lone: End | undefined
     for (const item of strings) {
@@ -92,7 +101,10 @@ export class KeyCounts {
     if (end.expiry !== NEVER && !this.#byKey.has(end.key)) this.#ends[placeOf(end.key)]?.delete(end)
   }
 
-  /** Whether a key is known to have expired. False for a lone string, which is quick to read. */
+  /**
+   * Whether a key is known to have expired. Always false for a string without siblings, which is
+   * cheap to check directly.
+   */
   hasEnded(key: string, wallMs: number): boolean {
     return (this.#byKey.get(key)?.expiry ?? NEVER) <= wallMs
   }
@@ -105,7 +117,10 @@ export class KeyCounts {
     return held - this.#ended(database, wallMs)
   }
 
-  /** How many held keys have ended. Ends are not ordered by key, so a range costs O(ended): undefined above `ENDED_MAX`. */
+  /**
+   * Counts the stored keys that have expired. The index is not ordered by key, so a range costs
+   * O(expired keys), and the result is undefined above `ENDED_MAX`.
+   */
   ended(
     database: number,
     wallMs: number,
@@ -128,7 +143,7 @@ export class KeyCounts {
     return (this.#ends[database]?.size ?? 0) - this.#ended(database, wallMs)
   }
 
-  /** A visible key with a TTL, by the rank of its deadline. */
+  /** The visible key with a TTL that has this rank, in order of expiry. */
   expiringAt(database: number, wallMs: number, rank: number): End | undefined {
     return this.#ends[database]?.at(this.#ended(database, wallMs) + rank)
   }

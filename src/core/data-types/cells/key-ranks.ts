@@ -1,8 +1,8 @@
 /**
- * Turns the number of items in a range of names into the number of keys, in O(log n).
+ * Converts the number of items in a range of names into the number of keys, in O(log n).
  *
- * Invariant: after a commit, a key has an entry unless its own name has exactly one item and that
- * is no tombstone. So a string costs nothing.
+ * Invariant: after a commit, a key has an entry unless it has exactly one item under its own name,
+ * and that is not a tombstone. So a plain string costs nothing.
  */
 import { compareText } from '../../dots/bytes.ts'
 import { KIND_PART, KIND_REGISTER } from '../../map/item.ts'
@@ -11,7 +11,7 @@ import { RangeIndex } from '../../map/range-index.ts'
 
 interface Surplus {
   key: string
-  /** From 1. */
+  /** Numbers a key's surplus items, from 1. */
   nth: number
 }
 
@@ -22,16 +22,20 @@ function compareSurplus(a: Surplus, b: Surplus): number {
 export class KeyRanks {
   /** Keys that have only cells. */
   readonly #collections = new RangeIndex<string>({ compare: compareText })
-  /** One entry for each sibling or tombstone that stands for no key. */
+  /** One entry for each sibling or tombstone that must not be counted as a key. */
   readonly #surplus = new RangeIndex<Surplus>({ compare: compareSurplus })
   readonly #unknown = new Set<string>()
 
-  /** Whether a key has a value of a later version. A listing shows it, but its end is not known. */
+  /**
+   * Whether any key has a value of a later release. Listings show it, but its expiry is unknown.
+   */
   get hasUnknown(): boolean {
     return this.#unknown.size > 0
   }
 
-  /** `strings`: the items under the key's own name. `isHeld`: whether it counts for `Replica.keys`. */
+  /**
+   * `strings`: the items under the key's own name. `isHeld`: whether it counts for `Replica.keys`.
+   */
   update(key: string, strings: readonly Item[], isHeld: boolean): void {
     if (isHeld && strings.length === 0) this.#collections.insert(key)
     else this.#collections.delete(key)
@@ -44,7 +48,7 @@ export class KeyRanks {
     else if (this.hasUnknown) this.#unknown.delete(key)
   }
 
-  /** Held keys before a name, minus the items under their own names. */
+  /** The number of stored keys before `name`, minus the number of items under their own names. */
   correctionBefore(name: string): number {
     const collections = this.#collections.rank((key) => (key < name ? -1 : 1))
     return collections - this.#surplus.rank(({ key }) => (key < name ? -1 : 1))

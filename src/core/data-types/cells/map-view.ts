@@ -1,4 +1,4 @@
-/** The map as the data types read it. */
+/** The read interface through which the data types access the map. */
 import type { Format, Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellPrefix, cellsOf, isCell } from './cells.ts'
@@ -6,35 +6,37 @@ import type { Tag } from './cells.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import type { CountChange } from '../../expiry/generation.ts'
 
-/** The prefix that all cells of one key and tag have, where they were last found to have nothing to show. */
+/** For each tag, the cell prefix of the collection that was last found to be empty. */
 export type EmptyCollections = { [Tag in PartTag]?: string | undefined }
 
-/** A view of the map: a replica, a change, or a write that is being prepared. */
+/** A view of the map: the replica, an uncommitted change, or a write transaction. */
 export interface MapView {
-  /** Held items of a cell, the winner first. */
+  /** The stored items of a cell, the winner first. */
   siblings(name: string): readonly Item[]
-  /** Names of the key's cells with one tag, after `after`. Some may have no items any more. */
+  /**
+   * Names of the key's cells with this tag, after `after`. Some of the cells may be empty by now.
+   */
   cells(key: string, tag: Tag, after?: string): Iterable<string>
-  /** The map without what is not on the disk yet. */
+  /** The committed state, without this view's pending changes. */
   readonly committed: Replica
   /** Names of the key's cells with one tag that may differ from the committed ones. */
   changed(key: string, tag: Tag): readonly ReadonlySet<string>[]
-  /** The names of `changed` in the order of the changes (`CellNames.log`). */
+  /** The same names as `changed`, in the order of the changes (`CellNames.log`). */
   logs(key: string, tag: Tag): readonly (readonly string[])[]
-  /** How the counts of the key's generations differ from the committed ones. */
+  /** Pending changes to the item counts of the key's generations. */
   countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[]
-  /** In a view of the past: the deadlines that the generations of a changed key had. */
+  /** Only in a snapshot: the deadlines that the generations of a key had before it changed. */
   pastDeadlines?(key: string): ReadonlyMap<string, number> | undefined
-  /** Whether anything may be more than a plain string. */
+  /** Whether the map may contain anything other than plain strings. */
   readonly hasKinds: boolean
   readonly format: Format
-  /** A cache of collections that show nothing. Only a view that knows when it changes has one. */
+  /** A cache of empty collections. Only a view that can invalidate it has one. */
   readonly empty?: EmptyCollections
 }
 
 const NONE: readonly never[] = []
 
-/** The view of the committed map. One is made for each read: it costs nothing but its field. */
+/** The view of the committed map. It has a single field, so one is allocated for each read. */
 export class CommittedView implements MapView {
   readonly committed: Replica
 
@@ -76,7 +78,10 @@ export function viewOf(replica: Replica): MapView {
   return new CommittedView(replica)
 }
 
-/** So many items are skipped for each key that is read: this takes several times as long as to read an expiry. */
+/**
+ * The number of unwanted items skipped between checks of the prefix. Reading an item's key takes
+ * several times as long as reading its expiry.
+ */
 const SKIPPED_MAX = 100
 
 /** The cells of a key with one tag, after the name `after`. */
@@ -89,15 +94,16 @@ interface CellRange {
 type Wanted = (item: Item) => boolean
 
 /**
- * Names of the cells with an item that is wanted, and of all that the view has changed. New ones come last, in any order: a write
- * often needs only the first name, and to sort them for each write of a commit would take quadratic time.
+ * Iterates the names of the cells that have a wanted item, or that the view has changed. New cells
+ * come last, unsorted: a write often needs only the first name, and sorting for each write of a
+ * commit would take quadratic time.
  */
 export function* cellsWith(view: MapView, range: CellRange, isWanted: Wanted): Generator<string> {
   yield* committedCells(view, range, isWanted)
   yield* newCells(view, range)
 }
 
-/** The names of `cellsWith`, all in the order of their bytes. */
+/** Like `cellsWith`, but in byte order. */
 export function* cellsInOrder(
   view: MapView,
   range: CellRange,
@@ -112,7 +118,10 @@ export function* cellsInOrder(
   yield* added.slice(next)
 }
 
-/** A key can have a million cells of which few are wanted. So this reads as little as possible of the others. */
+/**
+ * Iterates the committed cells. A key can have a million of which few are wanted, so the others are
+ * skipped as cheaply as possible.
+ */
 function* committedCells(
   view: MapView,
   { key, tag, after = '' }: CellRange,

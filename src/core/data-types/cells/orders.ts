@@ -1,5 +1,6 @@
 /**
- * The ranks of sorted sets and lists: an index in memory for each large one, never stored. `read/ordered.ts` keeps it up to date.
+ * In-memory rank indexes of large sorted sets and lists. They are never stored, and
+ * `read/ordered.ts` keeps them up to date.
  */
 import type { Item } from '../../map/item.ts'
 import { RangeIndex } from '../../map/range-index.ts'
@@ -7,10 +8,10 @@ import { isOrdered } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import { parseCell, prefixOfCell } from './cells.ts'
 
-/** What a part takes in an index, about. */
+/** The approximate memory of one element in an index. */
 export const RANKED_BYTES = 130
 
-/** A visible part. The elements of a list all have the score 0, so their names decide. */
+/** A visible element. All elements of a list have the score 0, so they sort by name. */
 export interface Ranked {
   readonly field: string
   readonly score: number
@@ -21,28 +22,31 @@ export function compareRanked(a: Ranked, b: Ranked): number {
   return a.field === b.field ? 0 : a.field < b.field ? -1 : 1
 }
 
-/** The visible parts of one key by (score, name). It is valid until the next write or read of the key. Ranks begin at 0. */
+/**
+ * The visible elements of one key, ordered by (score, name), with ranks from 0. Valid until the
+ * next read or write of the key.
+ */
 export interface Ranks {
   readonly size: number
   at(rank: number): Ranked | undefined
   get(field: string): Ranked | undefined
   rankOf(field: string): number | undefined
-  /** How many parts come before the first one for which `isBefore` is false. */
+  /** The number of elements before the first one for which `isBefore` is false. */
   countWhile(isBefore: (part: Ranked) => boolean): number
-  /** From rank `start` up to rank `end`, without that one. */
+  /** The elements with ranks in the half-open range [`start`, `end`). */
   slice(start: number, end: number): Ranked[]
 }
 
 export class Order implements Ranks {
-  /** Names of cells whose committed items have changed since they were read. */
+  /** Names of cells whose committed items have changed since they were indexed. */
   readonly stale = new Set<string>()
-  /** Which generations were alive when the cells were read. */
+  /** Which generations were unexpired when the cells were indexed. */
   alive: ReadonlyMap<string, boolean> = new Map()
-  /** The logs of uncommitted changes that it includes, and how much of each. */
+  /** The logs of uncommitted changes that the index includes, and how many entries of each. */
   included: { log: readonly string[]; length: number }[] = []
   readonly #tree = new RangeIndex<Ranked>({ compare: compareRanked })
   readonly #byField = new Map<string, Ranked>()
-  /** The wall clocks at which the cells that were read have these scores. */
+  /** The wall-clock interval in which the indexed scores are valid. */
   #from = -Infinity
   #until = Infinity
 
@@ -80,13 +84,13 @@ export class Order implements Ranks {
     return this.#from <= wallMs && wallMs < this.#until
   }
 
-  /** A cell that was read at `wallMs` has another score on the other side of `moment`. */
+  /** Narrows the validity interval: the score of a cell read at `wallMs` changes at `moment`. */
   changesAt(moment: number, wallMs: number): void {
     if (moment > wallMs) this.#until = Math.min(this.#until, moment)
     else this.#from = Math.max(this.#from, moment)
   }
 
-  /** Sets the score of a part. Without a score, the part is not visible. */
+  /** Sets the score of an element, or removes the element if `score` is undefined. */
   set(field: string, score: number | undefined): void {
     const old = this.#byField.get(field)
     if (old?.score === score) return
@@ -106,12 +110,15 @@ export class Orders {
   readonly touched = new Map<string, { key: string; tag: PartTag }>()
   #items = 0
 
-  /** Small keys have no index, but cost as much here: so the memory of a map is the same on every daemon. */
+  /**
+   * Small keys have no index, but are charged the same, so that every daemon computes the same size
+   * for a map.
+   */
   get bytes(): number {
     return this.#items * RANKED_BYTES
   }
 
-  /** An item is held from now on (1), or not any more (-1). */
+  /** Counts an added (1) or removed (-1) item, and marks its cell as stale. */
   count({ key: name }: Item, by: 1 | -1): void {
     const cell = parseCell(name)
     if (cell === undefined || !isOrdered(cell.tag)) return

@@ -1,4 +1,4 @@
-/** The keys of users, in a map in which one key can have a million cells. */
+/** Iterates and sizes user-visible keys, in a map where one key can have a million cells. */
 import type { Item } from '../../map/item.ts'
 import type { MapView } from './map-view.ts'
 import type { Replica } from '../../map/replica.ts'
@@ -27,21 +27,24 @@ export const AFTER_CELLS = '\x01'
 const AFTER_DATABASES = `${CELLS}\0e`
 
 /**
- * Keys with held items in the order of their bytes, from the first one at or after `from`. Keys of other databases only if
- * `from` is one of them.
+ * Iterates the keys with stored items in byte order, starting at `from`. Keys of databases other
+ * than 0 are included only if `from` is one of them.
  */
 export function keysFrom(replica: Replica, from: string): Generator<string, undefined> {
   return mergedNames(plainNames(replica, from), keysWithCells(replica, from))
 }
 
-/** The keys with a prefix, from `from` up to `before`, without that one. */
+/** The keys with `prefix` in the half-open range [`from`, `before`). */
 export interface KeyInterval {
   prefix: string
   from: string
   before: string
 }
 
-/** Keys with held items in an interval. Keys of other databases only if the prefix names them. */
+/**
+ * Iterates the keys with stored items in an interval. Keys of databases other than 0 are included
+ * only if the prefix selects them.
+ */
 export function* keysIn(
   replica: Replica,
   interval: KeyInterval,
@@ -49,7 +52,7 @@ export function* keysIn(
 ): Generator<string, undefined> {
   const { prefix } = interval
   const hidden = hiddenFrom(prefix)
-  // Names have one byte in each character, so this sorts after all with the prefix.
+  // Each character of a name is one byte, so this sorts after every name with the prefix.
   const end = `${prefix}\u0100`
   const before = interval.before < end ? interval.before : end
   let from = interval.from > prefix ? interval.from : prefix
@@ -68,7 +71,7 @@ export function* keysIn(
   return undefined
 }
 
-/** Merges two sorted sequences, with each name once. */
+/** Merges two sorted sequences, without duplicates. */
 export function* mergedNames(
   some: Iterator<string, undefined>,
   others: Iterator<string, undefined>,
@@ -89,7 +92,7 @@ export function* mergedNames(
   return undefined
 }
 
-/** The held names that are no cells. */
+/** Iterates the stored names that are not cell names. */
 function* plainNames(replica: Replica, from: string): Generator<string, undefined> {
   const hidden = hiddenFrom(from)
   let last: string | undefined
@@ -117,7 +120,7 @@ function afterCell(replica: Replica, { key, tag }: Cell): string {
   return cellPrefix(key, tag.slice(0, -1) + String.fromCharCode(tag.charCodeAt(tag.length - 1) + 1))
 }
 
-/** The keys that have cells. It reads one cell of each. */
+/** Iterates the keys that have cells, reading one cell per key. */
 function* keysWithCells(replica: Replica, from: string): Generator<string, undefined> {
   if (replica.cellCounts.keys === 0) return undefined
   const hidden = hiddenFrom(from)
@@ -194,8 +197,8 @@ function beforeCells(key: string): string {
 }
 
 /**
- * How many parts of a collection are shown. They are read only if some may be hidden. A large key is read
- * after each change of it, by watchers for example.
+ * Counts the visible elements of a collection. It scans them only if some may be hidden, because
+ * watchers, for example, read the size of a large key after each change.
  */
 export function sizeOfKey(replica: Replica, key: string, tag: PartTag, wallMs: number): number {
   const counts = replica.cellCounts.of(key)
@@ -213,7 +216,10 @@ export function sizeOfKey(replica: Replica, key: string, tag: PartTag, wallMs: n
   return size
 }
 
-/** How many parts a key holds, without reading them. With `wallMs`, only unexpired ones count. */
+/**
+ * Estimates the stored elements of a key without scanning them. With `wallMs`, only unexpired ones
+ * count.
+ */
 export function heldParts(view: MapView, key: string, wallMs = -Infinity): number {
   const cells = view.committed.cellCounts.of(key)
   if (cells === undefined) return 0
@@ -221,17 +227,17 @@ export function heldParts(view: MapView, key: string, wallMs = -Infinity): numbe
   for (const { deadline, counts } of cellGenerations(view, key)) {
     if (deadline > wallMs) items += counts.parts + counts.old
   }
-  // Items include siblings, and cells include tombstones.
+  // Both are upper bounds: items include siblings, and cells include tombstones.
   return Math.min(items, sumByTag(cells))
 }
 
-/** The members that a set shows now, in the order of their bytes. Later writes do not change the result. */
+/** A snapshot of a set's visible members, in byte order. Later writes do not affect it. */
 export function snapshotOfSet(view: MapView, key: string, wallMs: number): Iterable<string> {
   const isChanged = (['m', 'e', 't'] as const).some((tag) => view.logs(key, tag).length > 0)
   if (isChanged || !hidesNoCell(view, key, wallMs)) {
     return Array.from(entriesInOrder(view, key, 'm', wallMs), ({ field }) => field)
   }
-  // Items never change, so they are read later. To collect them takes a small part of that time.
+  // Items are immutable, so collect references now, which is cheap, and decode them lazily.
   const { committed } = view
   const prefix = cellPrefix(key, 'm')
   let left = committed.ranksWith(prefix).count
@@ -252,7 +258,7 @@ function* membersIn(items: readonly Item[], start: number, wallMs: number): Gene
   }
 }
 
-/** How many cells with this prefix show nothing, because a tombstone cancels their counts. */
+/** Counts the cells with this prefix that are hidden because a tombstone cancels their counter. */
 function cancelled(
   replica: Replica,
   doubtful: Set<string> | undefined,
@@ -262,14 +268,14 @@ function cancelled(
   let count = 0
   for (const name of doubtful ?? []) {
     const items = replica.findSiblings(name)
-    // No tombstone has expired at 0. So the cell is visible whatever the clock says.
+    // At time 0 every tombstone is in effect, so a cell that is visible then is never cancelled.
     if (readCell(items, 0) !== undefined) doubtful!.delete(name)
     else if (name.startsWith(prefix) && readCell(items, wallMs) === undefined) count++
   }
   return count
 }
 
-/** When the first field or member expires; Infinity if none does. */
+/** The earliest expiry of a field or member; Infinity if there is none. */
 function firstEnd(replica: Replica, key: string): number {
   let end = Infinity
   const [prefix, last] = [cellPrefix(key), cellPrefix(key, 't')]

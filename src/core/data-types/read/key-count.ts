@@ -1,4 +1,7 @@
-/** How many keys a listing has, from the indexes: the held keys of its range, minus those that have ended. */
+/**
+ * Counts the keys of a listing from the indexes: the stored keys in its range, minus the expired
+ * ones.
+ */
 import type { Replica } from '../../map/replica.ts'
 import { DATABASE_COUNT, DATABASES, databaseOf, prefixOf } from '../cells/databases.ts'
 import { AFTER_CELLS, CELLS, keysIn } from '../cells/user-keys.ts'
@@ -7,7 +10,7 @@ import type { KeyInterval } from '../cells/user-keys.ts'
 /** Sorts after every byte. */
 const END = '\u0100'
 
-/** Undefined if the indexes cannot tell, so that the keys must be read. */
+/** Returns undefined if the indexes are not enough, so that the caller must scan the keys. */
 export function countKeys(
   replica: Replica,
   range: KeyInterval,
@@ -21,7 +24,7 @@ export function countKeys(
   if (keyCounts.ranks.hasUnknown) return undefined
   const database = databaseOf(prefix)
   if (prefix.startsWith(DATABASES) && !(database > 0 && database < DATABASE_COUNT)) return undefined
-  // Old releases allowed keys that begin like a cell. The indexes do not tell them from cells.
+  // Old releases allowed keys with the cell prefix. The indexes cannot tell them from cells.
   if (database === 0 && !keysIn(replica, { prefix: CELLS, from, before }, false).next().done)
     return undefined
   const isWhole = from === prefixOf(database) && before === from + END
@@ -35,7 +38,7 @@ export function countKeys(
   return held - ended
 }
 
-/** The range must not include the names of cells. */
+/** Counts the stored keys in a range, which must not contain cell names. */
 function heldIn(replica: Replica, from: string, before: string): number {
   const rank = (name: string): number =>
     replica.rankOfName(name) + replica.keyCounts.ranks.correctionBefore(name)

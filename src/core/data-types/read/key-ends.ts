@@ -1,4 +1,4 @@
-/** When keys stop being visible, for `cells/key-counts.ts`. */
+/** Computes when each key stops being visible, for `cells/key-counts.ts`. */
 import { KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { LOAD_STEP_ITEMS } from '../../map/memory-bound.ts'
@@ -11,7 +11,10 @@ import { updateOrders } from './ordered.ts'
 import { expiryOf, isTombstone, kindOf } from './reading.ts'
 import { ttlEndsOf } from '../format1/expiry.ts'
 
-/** Updates the indexes that read whole keys: the ranks, and when the touched keys stop being visible. It runs after a commit and after loading. */
+/**
+ * Updates the indexes that depend on whole keys: the ranks, and the expiry times of the touched
+ * keys. Called after each commit, and after loading.
+ */
 export function completeIndexes(replica: Replica, wallMs: number, checkMemory?: MemoryCheck): void {
   updateOrders(replica, wallMs, checkMemory)
   const { keyCounts } = replica
@@ -39,12 +42,15 @@ function endOf(replica: Replica, key: string, strings: readonly Item[], wallMs: 
   const view = viewOf(replica)
   const until = visibleUntil(view, key, wallMs)
   if (until > wallMs) return until
-  // If the clock is set back, the key is visible again.
+  // Keep the real expiry time, because the key is visible again if the clock is set back.
   const ended = visibleUntil(view, key, 0)
   return ended <= wallMs ? ended : 0
 }
 
-/** When a key stops being visible; `from` itself if it is hidden then. When the value that is shown expires, a concurrent one may follow it. */
+/**
+ * When a key stops being visible; `from` if it is hidden already. It loops, because a concurrent
+ * value may become visible when the winner expires.
+ */
 function visibleUntil(view: MapView, key: string, from: number): number {
   let moment = from
   while (kindOf(view, key, moment) !== undefined) {
@@ -56,7 +62,10 @@ function visibleUntil(view: MapView, key: string, from: number): number {
   return moment
 }
 
-/** In format 1, concurrent writes can end a key before its latest TTL: when another TTL ends, or an item of its string expires. */
+/**
+ * In format 1, concurrent writes can hide a key before its latest TTL: when another of its TTLs
+ * ends, or an item of its string expires. Returns the next such time.
+ */
 function nextFormat1End(view: MapView, key: string, moment: number): number {
   if (view.format > 1) return NEVER
   const values = view.siblings(key).filter((item) => !isTombstone(item))
@@ -64,7 +73,10 @@ function nextFormat1End(view: MapView, key: string, moment: number): number {
   return Math.min(NEVER, ...ends.filter((end) => end > moment))
 }
 
-/** In format 1, cells can expire although their key has no TTL: it has not arrived, or was removed under a wrong clock. */
+/**
+ * The latest expiry of a key's cells. In format 1 they can expire although the key has no TTL, if
+ * the TTL has not arrived yet or was removed under a wrong clock.
+ */
 function lastCellExpiry(view: MapView, key: string): number {
   if (view.format > 1) return NEVER
   if (view.committed.generations.withCells(key).some(({ cells }) => cells!.old > cells!.timed))

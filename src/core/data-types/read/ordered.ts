@@ -1,8 +1,9 @@
 /**
- * Sorted sets and lists by rank, in O(log n), also inside a write.
+ * Access to sorted sets and lists by rank, in O(log n), also inside a write transaction.
  *
- * A key has one index (`cells/orders.ts`). It shows the view that asked last, with its uncommitted changes. For another view,
- * only those cells are read again that either of the two has changed.
+ * A key has one index (`cells/orders.ts`). It reflects the view that used it last, including that
+ * view's uncommitted changes. Switching to another view re-reads only the cells that either view
+ * has changed.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -20,10 +21,10 @@ import type { PartTag } from '../../../api/data-types.ts'
 import { readCell } from './reading.ts'
 import { scoreOf } from './scores.ts'
 
-/** A key with no more items than this keeps no index: it would take more memory than the items. */
+/** A key with at most this many items has no index, which would take more memory than the items. */
 const UNINDEXED_MAX = 8
 
-/** The visible parts of a key, also where another type is shown. */
+/** The rank index of a key's elements with this tag, even if another type wins for the key. */
 export function ranksOf(view: MapView, key: string, tag: PartTag, wallMs: number): Ranks {
   const { orders } = view.committed
   const prefix = cellPrefix(key, tag)
@@ -47,7 +48,7 @@ export function ranksOf(view: MapView, key: string, tag: PartTag, wallMs: number
     )
     if (items > UNINDEXED_MAX) orders.kept.set(prefix, order)
     else orders.kept.delete(prefix)
-    // The write may be refused, and leave a small key.
+    // Check the index again after the commit: a rejected write may leave the key small.
     if (logs.length > 0) orders.touched.set(prefix, { key, tag })
   } else {
     markChanged(order, logs)
@@ -59,13 +60,16 @@ export function ranksOf(view: MapView, key: string, tag: PartTag, wallMs: number
   return order
 }
 
-/** The score by which a cell is ranked; undefined if it shows nothing. */
+/** The score by which a cell is ranked; undefined if the cell has no visible value. */
 function scoreIn(items: readonly Item[], tag: PartTag, wallMs: number): number | undefined {
   const cell = readCell(items, wallMs)
   return cell && (BY_TAG[tag].order === 'score' ? scoreOf(cell) : 0)
 }
 
-/** When a score changes without a commit: a tombstone expires before compaction has repeated it (K3, K14). */
+/**
+ * The times at which a score changes without a commit, because a tombstone expires before
+ * compaction has renewed it (K3, K14).
+ */
 function scoreChanges(items: readonly Item[], tag: PartTag): number[] {
   if (items.length < 2) return []
   return items
@@ -73,13 +77,16 @@ function scoreChanges(items: readonly Item[], tag: PartTag): number[] {
     .filter((at) => at !== 0 && scoreIn(items, tag, at - 1) !== scoreIn(items, tag, at))
 }
 
-/** Whether a generation has expired, or has come back. */
+/** Whether any generation has expired, or has become live again. */
 function differ(before: ReadonlyMap<string, boolean>, now: ReadonlyMap<string, boolean>): boolean {
   for (const [id, isAlive] of now) if (before.get(id) === !isAlive) return true
   return false
 }
 
-/** Marks the cells as stale in which a view differs from the index. Logs only grow, so of one that the index includes only the rest is new. */
+/**
+ * Marks the cells in which a view differs from the index as stale. Logs are append-only, so only
+ * the tail of an already indexed log is new.
+ */
 function markChanged({ stale, included }: Order, logs: readonly (readonly string[])[]): void {
   for (const { log, length } of included) {
     if (!logs.includes(log)) for (let at = 0; at < length; at++) stale.add(log[at]!)
@@ -90,7 +97,10 @@ function markChanged({ stale, included }: Order, logs: readonly (readonly string
   }
 }
 
-/** Updates the touched indexes after a commit and after loading. So no reader has to build one, and none is kept for a key that is gone. */
+/**
+ * Updates the touched indexes after a commit and after loading, so that no read has to build one,
+ * and none is kept for a deleted key.
+ */
 export function updateOrders(replica: Replica, wallMs: number, checkMemory?: MemoryCheck): void {
   const { kept, touched } = replica.orders
   if (touched.size === 0) return
@@ -105,7 +115,10 @@ export function updateOrders(replica: Replica, wallMs: number, checkMemory?: Mem
   touched.clear()
 }
 
-/** Ranks as Redis takes them: `stop` is included, and negative ones count from the end. Returns them as `slice` takes them. */
+/**
+ * Converts a Redis range (`stop` is inclusive, negative ranks count from the end) to the half-open
+ * range that `slice` takes.
+ */
 export function rankRange(size: number, start: number, stop: number): [start: number, end: number] {
   const first = Math.min(Math.max(start < 0 ? size + start : start, 0), size)
   const end = Math.min((stop < 0 ? size + stop : stop) + 1, size)

@@ -1,7 +1,7 @@
 /**
- * The map as it was at an earlier moment, for snapshot isolation. It is copy-on-write: before a
- * commit first changes a cell, the view keeps the cell's items. Readers take them for an overlay
- * over the replica, as they do with an uncommitted write.
+ * A snapshot of the map, for snapshot isolation. It is copy-on-write: before a commit first changes
+ * a cell, the snapshot saves the cell's items. Reads use them as an overlay on the replica, as they
+ * do with an uncommitted write.
  */
 import { isOrdered } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
@@ -20,14 +20,14 @@ import type { KeyInterval } from '../cells/user-keys.ts'
 import { ranksOf } from './ordered.ts'
 import { entriesOf, readCellOf } from './reading.ts'
 
-/** What a changed cell takes besides its name and its items, as estimated. */
+/** The estimated overhead of a saved cell, besides its name and its items. */
 const CELL_BYTES = 300
 
 export class PastView implements MapView {
   readonly committed: Replica
   readonly format: Format
   readonly hasKinds: boolean
-  /** The memory that it keeps. */
+  /** The estimated memory that the snapshot retains. */
   bytes = 0
   readonly #onlyKey: string | undefined
   readonly #cells = new Map<string, readonly Item[]>()
@@ -46,7 +46,7 @@ export class PastView implements MapView {
     this.#onlyKey = onlyKey
   }
 
-  /** Keeps what a change will replace. Call it before each `Change.apply`. */
+  /** Saves the cells that a change will modify. Must be called before each `Change.apply`. */
   preserve({ added, removed }: ItemChanges): void {
     for (const item of removed) this.#preserve(item, 1)
     for (const item of added) this.#preserve(item, -1)
@@ -68,7 +68,7 @@ export class PastView implements MapView {
     this.bytes += items.reduce((sum, one) => sum + sizeOf(one), CELL_BYTES + name.length)
   }
 
-  /** Whether the replica may show the key differently. */
+  /** Whether the key may have changed since the snapshot. */
   hasChanged(key: string): boolean {
     return this.#keys.has(key)
   }
@@ -98,7 +98,10 @@ export class PastView implements MapView {
     return this.#keys.get(key)
   }
 
-  /** How many parts a collection had. It reads only the changed ones, unless a TTL has changed. */
+  /**
+   * The size of a collection in the snapshot. It reads only the changed cells, unless a TTL has
+   * changed.
+   */
   sizeOf(key: string, tag: PartTag, wallMs: number): number {
     if (isOrdered(tag)) return ranksOf(this, key, tag, wallMs).size
     const now = viewOf(this.committed)
@@ -118,7 +121,7 @@ export class PastView implements MapView {
     return size + sizeOfKey(this.committed, key, tag, wallMs)
   }
 
-  /** The keys that an interval may have had. */
+  /** The keys that may have existed in an interval: the stored ones, and the changed ones. */
   keysIn(interval: KeyInterval, isReverse: boolean): Iterable<string> {
     const held = keysIn(this.committed, interval, isReverse)
     return mergedNames(held, this.#changedIn(interval, isReverse), isReverse)
@@ -134,7 +137,7 @@ export class PastView implements MapView {
     }
     const keys = this.#sortedKeys
     const first = Math.max(countBelow(keys, prefix), countBelow(keys, from))
-    // Names have one byte in each character, so the first bound is above all with the prefix.
+    // Each character of a name is one byte, so `\u0100` sorts after every name with the prefix.
     const end = Math.min(countBelow(keys, `${prefix}\u0100`), countBelow(keys, before))
     for (let at = 0; at < end - first; at++) {
       const key = keys[isReverse ? end - 1 - at : first + at]!

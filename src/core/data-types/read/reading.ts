@@ -1,7 +1,8 @@
 /**
- * The value of a key, read from its cells (docs/internals/data-types.md).
+ * Reads the value of a key from its cells (docs/internals/data-types.md).
  *
- * Concurrent writes can leave cells of several types for one key. `api/data-types.ts` says which one is shown. Nothing is dropped.
+ * Concurrent writes can leave cells of several types under one key. `api/data-types.ts` defines
+ * which type wins. The others are hidden, not deleted.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import { KIND_PART, KIND_REGISTER, NEVER } from '../../map/item.ts'
@@ -31,14 +32,17 @@ export { countsOf, isTombstone } from '../counter/item-counts.ts'
 
 export type KeyKind = 'string' | 'counter' | Collection
 
-/** What a string or a field of a hash is. */
+/** The merged value of a string or a hash field. */
 export interface CellValue {
-  /** The register that is shown; absent if there are only increments. */
+  /** The winning register; absent if there are only increments. */
   register: Item | undefined
   /** All visible registers, the winner first. */
   registers: readonly Item[]
   counts: Counts
-  /** The value of a counter, as text unless it is a whole number of 64 bits. Absent if nothing was counted, or if the register is not a number. */
+  /**
+   * The value of a counter: a bigint for a 64-bit integer, and otherwise text. Absent if there are
+   * no increments, or if the register is not a number.
+   */
   number: bigint | string | undefined
 }
 
@@ -48,11 +52,13 @@ export function isVisible({ expiry }: Item, wallMs: number): boolean {
   return expiry === 0 || expiry > wallMs
 }
 
-/** The value of a cell, from its items that no TTL of the key hides. Undefined if none of them is visible. */
+/**
+ * Merges the items of a cell that no TTL of the key hides. Returns undefined if none is visible.
+ */
 export function readCell(items: readonly Item[], wallMs: number): CellValue | undefined {
   const [only] = items
   if (only === undefined) return undefined
-  // Nearly every cell is a plain string, and this runs with every read.
+  // Fast path: nearly every cell is a plain string, and this runs for every read.
   if (items.length === 1 && only.kind === KIND_REGISTER && !only.hasCounts) {
     if (!isVisible(only, wallMs)) return undefined
     return { register: only, registers: items, counts: NO_COUNTS, number: undefined }
@@ -73,14 +79,17 @@ export function readCell(items: readonly Item[], wallMs: number): CellValue | un
   return { register, registers, counts, number }
 }
 
-/** Whether `readCell` gives a value. A lone part of a counter need not be decoded for that. */
+/** Whether `readCell` would return a value. It avoids decoding a single counter part. */
 export function hasValue(items: readonly Item[], wallMs: number): boolean {
   const [only] = items
   if (items.length !== 1 || only!.kind !== KIND_PART) return readCell(items, wallMs) !== undefined
   return isVisible(only!, wallMs) && !isTombstone(only!)
 }
 
-/** The counts on top of a string. Increments of format 1 count only on a whole number, as its releases show them (K12). */
+/**
+ * Adds a counter's increments to its base string. In format 1 they apply only to an integer base,
+ * as in the releases that wrote that format (K12).
+ */
 export function numberOf(
   string: Uint8Array | undefined,
   counts: Counts,
@@ -106,7 +115,7 @@ export function numberBytes(number: bigint | string): Uint8Array {
   return fromBinary(typeof number === 'string' ? number : String(clamp(number)))
 }
 
-/** A whole number in the form that Redis accepts: no sign before a positive one, no zeros before it, at most 64 bits. */
+/** Parses an integer as Redis does: no plus sign, no leading zeros, at most 64 bits. */
 export function integerOf(value: Uint8Array): bigint | undefined {
   if (value.length > 20) return undefined
   const text = String.fromCharCode(...value)
@@ -115,7 +124,7 @@ export function integerOf(value: Uint8Array): bigint | undefined {
   return BigInt.asIntN(64, number) === number ? number : undefined
 }
 
-/** What the key shows in one of its cells. `undefined` also if the key has expired. */
+/** The visible value of one cell of a key. Undefined also if the key has expired. */
 export function readCellOf(
   view: MapView,
   key: string,
@@ -125,13 +134,13 @@ export function readCellOf(
   return readCell(unexpiredIn(view, key, name, wallMs), wallMs)
 }
 
-/** Whether the key shows a string with a fixed TTL (E18). */
+/** Whether the key's visible value is a string with a fixed TTL (E18). */
 export function hasFixedTtl(view: MapView, key: string, wallMs: number): boolean {
   if (!view.siblings(key).some(({ isFixed }) => isFixed)) return false
   return readCellOf(view, key, key, wallMs)?.register?.isFixed === true
 }
 
-/** The type that a key shows; undefined if it does not exist. */
+/** The visible type of a key; undefined if the key does not exist. */
 export function kindOf(view: MapView, key: string, wallMs: number): KeyKind | undefined {
   const string = readCellOf(view, key, key, wallMs)
   if (string !== undefined) return string.number === undefined ? 'string' : 'counter'
@@ -142,7 +151,7 @@ export function kindOf(view: MapView, key: string, wallMs: number): KeyKind | un
   )?.kind
 }
 
-/** The generations of which a key shows something, and their deadlines. Only for a key that exists. */
+/** The generations in which a key has visible values, with their deadlines. The key must exist. */
 export function shownGenerations(view: MapView, key: string, wallMs: number): Map<string, number> {
   const shown = new Map<string, number>()
   const add = (id: string, deadline: number): void => {
@@ -152,14 +161,14 @@ export function shownGenerations(view: MapView, key: string, wallMs: number): Ma
   const string = readCell(strings, wallMs)
   for (const item of strings) {
     if (string === undefined || !isVisible(item, wallMs)) continue
-    // A reset may have cancelled all that it counts.
+    // Skip a counter part whose increments a reset has cancelled.
     const { minus } = string.counts
     if (item.kind === KIND_PART && !isCounted({ plus: countsOf(item).plus, minus })) continue
     add(generationOf(item), deadlineOfItem(view, key, item))
   }
   const generations = view.hasKinds ? cellGenerations(view, key) : []
   if (generations.length === 0) return shown
-  // The string's writer may have reset all that the cells beside it count.
+  // The write of the string may have reset all counters in the key's other cells.
   const isShown = ({ tag }: { tag: PartTag }): boolean =>
     hasVisibleParts(view, { key, tag, generations }, wallMs)
   if (string !== undefined && !COLLECTION_TYPES.some(isShown)) return shown
@@ -189,7 +198,10 @@ function firstOfFormat1(view: MapView, key: string, wallMs: number): Item | unde
   return undefined
 }
 
-/** When a key expires, wall-clock milliseconds: the latest deadline that it shows. 0 for never, and if it does not exist. */
+/**
+ * When a key expires, in wall-clock milliseconds: the latest deadline of its visible values. 0 if
+ * it never expires or does not exist.
+ */
 export function expiryOf(view: MapView, key: string, wallMs: number): number {
   if (view.format === 1) {
     if (keyTtlState(view, key, wallMs).isOver) return 0
@@ -207,15 +219,15 @@ interface CellsOfKey {
 }
 
 /**
- * Whether a collection has anything to show. This is asked for every command, so it reads as few cells as possible: a
- * hash can have very many that have expired, or only say what was deleted.
+ * Whether a collection has a visible element. Every command calls this, so it reads as few cells as
+ * possible: a hash can have very many that are expired, or hold only tombstones.
  */
 export function hasVisibleParts(view: MapView, collection: CellsOfKey, wallMs: number): boolean {
   const { key, tag, generations } = collection
   const isLive = ({ deadline, counts }: CellGeneration): boolean =>
     deadline > wallMs && counts.byTag[tag] > 0
   if (generations.some(isLive)) {
-    // A tombstone can cancel the counts beside it.
+    // The counts are conclusive unless a tombstone may cancel a counter.
     if (!BY_TAG[tag].hasCounters || generations.every(({ counts }) => counts.tombstones === 0))
       return true
   } else {
@@ -230,7 +242,7 @@ export function hasVisibleParts(view: MapView, collection: CellsOfKey, wallMs: n
   return false
 }
 
-/** Whether no TTL hides a field or member of the key, as far as that is known without reading them. */
+/** Whether it is known, without a scan, that no TTL hides a field or member of the key. */
 export function hidesNoCell(
   view: MapView,
   key: string,
@@ -267,23 +279,25 @@ function findVisiblePart(
     const next = entriesOf(view, key, tag, wallMs, after).next().value
     return next && cellName(key, tag, next.field)
   }
-  // The changes before the latest one may all be deletes.
+  // Try the latest change first: all earlier ones may be deletes.
   const latest = view.logs(key, tag).at(-1)?.at(-1)
   if (latest !== undefined && isShown(latest)) return true
   const prefix = cellPrefix(key, tag)
   if (counts?.shown?.startsWith(prefix) === true) {
     if (isShown(counts.shown)) return true
-    // A command that removes very many must not come across all of them again for each one.
+    // Resume after the hint, so that a bulk removal does not rescan the removed cells each time.
     if (shows(nextAfter(counts.shown.slice(prefix.length)))) return true
   }
   for (const names of changed) for (const name of names) if (isShown(name)) return shows(name)
   return held > 0 && shows(nextAfter())
 }
 
-/** The parts of a collection, after the given one. Those that are not on the disk yet come last, in any order. */
+/**
+ * Iterates the elements of a collection after the given one. Uncommitted ones come last, unsorted.
+ */
 export const entriesOf = entriesBy(cellsWith)
 
-/** The parts of a collection, after the given one, in the order of their bytes, as a scan needs them. */
+/** Iterates the elements of a collection after the given one in byte order, as a scan needs. */
 export const entriesInOrder = entriesBy(cellsInOrder)
 
 function entriesBy(cells: typeof cellsWith) {
@@ -298,7 +312,9 @@ function entriesBy(cells: typeof cellsWith) {
     const start = cellPrefix(key, tag).length
     const isUnexpired = unexpired(view, key, wallMs)
     const changed = view.changed(key, tag)
-    /** The committed item that has led to the next name. Most cells have no other one, so they need no search. */
+    /**
+     * The committed item that matched last. Most cells have only one item, so this saves a lookup.
+     */
     let found: Item | undefined
     const mayShow = (item: Item): boolean => {
       found = isVisible(item, wallMs) && isUnexpired(item) && !isTombstone(item) ? item : undefined
@@ -318,7 +334,7 @@ function entriesBy(cells: typeof cellsWith) {
   }
 }
 
-/** The text of a string or a field: the number of a counter, or the bytes of the register that is shown. */
+/** The bytes of a string or a field: the value of its counter, or else of the winning register. */
 export function bytesOf({ number, register }: CellValue): Uint8Array {
   if (number !== undefined) return numberBytes(number)
   return register?.value() ?? new Uint8Array(0)

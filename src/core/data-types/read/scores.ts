@@ -1,6 +1,6 @@
 /**
- * The score in a cell of a sorted set. A register has it as text, after `>` or `<` if ZADD had GT or LT. Increments are decimal
- * shards of a counter.
+ * The score in a cell of a sorted set. A register stores it as text, prefixed with `>` or `<` if
+ * ZADD had GT or LT. Increments are stored as decimal counter shards.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import { sumOfDecimals } from '../counter/decimals.ts'
@@ -8,7 +8,7 @@ import { decimalOf } from '../counter/shards.ts'
 import { scoreOfText, scoreText } from '../../../api/data-types.ts'
 import type { CellValue } from './reading.ts'
 
-/** Which of concurrent scores stays. Without it, the latest does. */
+/** Which of two concurrent scores wins. By default, the later one does. */
 export type Keep = 'greater' | 'less'
 
 const MARKS = { greater: '>', less: '<' } as const
@@ -17,7 +17,10 @@ export function encodeScore(score: number, keep?: Keep): Uint8Array {
   return fromBinary(`${keep === undefined ? '' : MARKS[keep]}${scoreText(score)}`)
 }
 
-/** Concurrent registers apply in the order of their timestamps, as if one machine had taken them. Increments come on top (K13). */
+/**
+ * Merges concurrent scores by applying them in timestamp order, as a single server would.
+ * Increments are added to the result (K13).
+ */
 export function scoreOf({ registers, counts }: CellValue): number {
   let base: number | undefined
   for (const register of registers.toReversed()) {

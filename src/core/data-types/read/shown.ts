@@ -1,8 +1,8 @@
 /**
- * A key as readers see it: one value for a string or a counter, and one for a whole collection.
+ * The visible values of a key: one for a string or a counter, and one for a whole collection.
  *
- * Concurrent writes can leave more: other strings, or values of several types. All of them are returned, the one that is
- * shown first.
+ * Concurrent writes can leave several: sibling strings, or values of different types. All are
+ * returned, the winner first.
  */
 import { KIND_PART, KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
@@ -27,20 +27,23 @@ import { sizeOfKey } from '../cells/user-keys.ts'
 
 export interface Shown {
   kind: ValueKind
-  /** The item whose dot, time and writer are shown. For a collection, this is that of its first cell. */
+  /** The item whose dot, time and writer are reported. For a collection, that of its first cell. */
   item: Item
   value: Uint8Array
   /** Wall-clock milliseconds; 0 for none. */
   expiry: number
-  /** Parts of a collection. */
+  /** The number of elements of a collection. */
   size?: number
 }
 
 const NO_BYTES = new Uint8Array(0)
 
-/** `past`: the view in which to read a key that has changed since. */
+/**
+ * Returns the visible values of a key. `past` is the snapshot to read, if the key has changed
+ * since.
+ */
 export function shownOf(replica: Replica, key: string, wallMs: number, past?: PastView): Shown[] {
-  // A cell's own name is not a key, even if somebody has guessed it.
+  // A client may guess the internal name of a cell, but must not read it as a key.
   if (replica.hasKinds && parseCell(key) !== undefined) return []
   const view = past ?? viewOf(replica)
   const held = unexpiredIn(view, key, key, wallMs)
@@ -65,7 +68,10 @@ export function shownOf(replica: Replica, key: string, wallMs: number, past?: Pa
   return all.map(withExpiry)
 }
 
-/** The value of a string, a counter or one field of a hash, without its expiry. `held`: the items that no TTL of the key hides. */
+/**
+ * The visible values of a string, a counter or a hash field, without expiry times. `held`: the
+ * items that no TTL of the key hides.
+ */
 export function shownOfCell(held: readonly Item[], wallMs: number): Shown[] {
   const visible = held.filter((item) => isVisible(item, wallMs))
   const unknown = visible.filter((item) => item.kind !== KIND_PART && item.kind !== KIND_REGISTER)
@@ -74,7 +80,7 @@ export function shownOfCell(held: readonly Item[], wallMs: number): Shown[] {
   const registers = cell.registers.map(plain)
   const counter = counterOf(cell, visible)
   if (counter === undefined) return [...registers, ...unknown.map(plain)]
-  // The number of a counter includes the string with which it began. Another string hides the counts.
+  // A counter's value includes its numeric base string. A non-numeric string wins over the counter.
   const rest = cell.number === undefined ? registers : registers.slice(1)
   const isFirst = cell.number !== undefined
   return [...(isFirst ? [counter, ...rest] : [...rest, counter]), ...unknown.map(plain)]
