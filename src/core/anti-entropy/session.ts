@@ -186,7 +186,7 @@ export class RepairSession {
     if (pull === undefined || pull.missing.size === 0 || !pull.isSlow(now.mono) || pull.isBehind)
       return
     this.#channel.now = now
-    this.#channel.postpone('another pull has receivedChanges its changes')
+    this.#channel.postpone('another pull has delivered its changes')
   }
 
   /** Aborts the session. Everything that was committed stays. */
