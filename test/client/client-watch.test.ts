@@ -13,7 +13,7 @@ import { turns } from '../support/turns.ts'
 
 const ABSENT = { found: false, completeness: { state: 'complete' } }
 
-describe('the watch of the small client', () => {
+describe('Node client: watch', () => {
   it('reports a change that is made while the existing keys are listed', async () => {
     const sibling = { value: utf8('v'), kind: 'register' }
     const entry = (key: string, cursor?: string): object => ({
@@ -39,7 +39,7 @@ describe('the watch of the small client', () => {
     }
     assert.deepEqual(seen, ['there was there', 'changed is a change', 'later is a change'])
   })
-  it('asks only for keys that a daemon with another map does not name', async () => {
+  it('after a switch to another map, re-reads only the keys that its listing lacks', async () => {
     const sibling = { value: utf8('v'), kind: 'register' }
     const there = (key: string) => ({ key: utf8(key), entry: { siblings: [sibling] } })
     const notice = (name: string) => ({ notice: name })
@@ -70,7 +70,7 @@ describe('the watch of the small client', () => {
     assert.deepEqual(asked, ['b'])
   })
 
-  it('holds a checkpoint back until the keys that were not sent again are accounted for', async () => {
+  it('delays a checkpoint until the keys that were not resent are reconciled', async () => {
     const there = (key: string) => ({ key: utf8(key), entry: view.entry(key, view.sibling('v')) })
     const checkpoint = { notice: 'checkpoint', order: 'kept' }
     const anew = [{ notice: 'anew' }, { notice: 'caught-up' }, checkpoint]
@@ -135,7 +135,7 @@ function watching(options: Pick<WatchOptions, 'changesOnly' | 'signal'> = {}) {
   return { daemon, events, send }
 }
 
-describe('a program that watches with the small client', () => {
+describe('Node client: iterating a watch', () => {
   const time = useStoppedTime()
   const away = (): Promise<never> => Promise.reject(new HearsayError('NO_DAEMON', 'away'))
 
@@ -148,12 +148,12 @@ describe('a program that watches with the small client', () => {
     it(title, async () => assert.equal(await watching().send(`anew ${sent}`), seen))
   }
 
-  it('can leave out the keys that were there, but not those of a later map', async () => {
+  it('can skip the initial keys, but not those of a later map', async () => {
     const { send } = watching({ changesOnly: true })
     assert.equal(await send('anew a=1 b=1 caught-up anew a=2 caught-up'), 'a=2 -b')
   })
 
-  it('sees a key as deleted only when the daemon has the whole map, and lacks the key', async () => {
+  it('reports a key as deleted only if the replica is complete and lacks it', async () => {
     const { daemon, send } = watching()
     await send('anew early=1 late=1 copied=1 arriving=1 gone=1 caught-up')
     daemon.get = away
@@ -172,7 +172,7 @@ describe('a program that watches with the small client', () => {
     assert.deepEqual(asked, ['arriving', 'gone'])
   })
 
-  it('leaves no request and no timer behind when it leaves the loop', async () => {
+  it('leaks no request or timer when the caller breaks out of the loop', async () => {
     const { daemon, events, send } = watching()
     daemon.get = away
     await send('a=1 anew caught-up')
@@ -180,7 +180,7 @@ describe('a program that watches with the small client', () => {
     assert.deepEqual({ open: !events.destroyed, timers: time.timers() }, { open: false, timers: 0 })
   })
 
-  it('gets the error that ends the watch, but none for its own signal', async () => {
+  it("throws the error that ends the watch, but none for the caller's own abort signal", async () => {
     const stop = new AbortController()
     const [failed, stopped] = [watching(), watching({ signal: stop.signal })]
     await turns()
@@ -189,7 +189,7 @@ describe('a program that watches with the small client', () => {
     assert.deepEqual([await failed.send(), await stopped.send()], ['broken', 'end'])
   })
 
-  it('ends with its signal also while it asks a daemon that is away for a key', async () => {
+  it('ends on its abort signal, even while it is reading a key from a stopped daemon', async () => {
     const stop = new AbortController()
     const { daemon, send } = watching({ signal: stop.signal })
     daemon.get = away

@@ -8,7 +8,7 @@ import { useReplacements } from '../support/replacements.ts'
 /** The client warns once in a process, and this suite runs for each kind of map. */
 let hasWarned = false
 
-describeEachMap('the small client', (world) => {
+describeEachMap('Node client', (world) => {
   let map: Client
   const replace = useReplacements()
   before(async () => {
@@ -25,7 +25,7 @@ describeEachMap('the small client', (world) => {
     assert.deepEqual([await map.get('text'), await map.getAll('text')], [undefined, []])
   })
 
-  it('keeps a hash, and says how to read it', async () => {
+  it('stores a hash, and its type error names the method that reads it', async () => {
     await map.hset('hash', { a: '1', b: '2' })
     assert.deepEqual([await map.hget('hash', 'a'), await map.hget('hash', 'c')], ['1', undefined])
     assert.deepEqual(
@@ -39,7 +39,7 @@ describeEachMap('the small client', (world) => {
     await assert.rejects(map.smembers('hash'), { code: 'WRONG_KIND' })
   })
 
-  it('keeps a set, and says how to read it', async () => {
+  it('stores a set, and its type error names the method that reads it', async () => {
     assert.deepEqual(
       [await map.sadd('set', 'a', 'b'), await map.sadd('set'), await map.srem('set', 'b', 'c')],
       [2, 0, 1],
@@ -52,7 +52,7 @@ describeEachMap('the small client', (world) => {
     await assert.rejects(map.hset('set', { a: '1' }), { code: 'WRONG_KIND' })
   })
 
-  it('sets and ends an expiry, and refuses a misspelt one', async () => {
+  it('sets and clears an expiry, and rejects a misspelt one', async () => {
     const expiry = () => world.map.get(utf8('lease'))?.siblings[0]?.expiresAt
     await map.put('lease', 'v', { ttlMs: 600_000 })
     assert.notEqual(expiry(), undefined)
@@ -61,7 +61,7 @@ describeEachMap('the small client', (world) => {
     await assert.rejects(map.put('lease', 'v', { ttl: 5 } as object), /did you mean "ttlMs"/)
   })
 
-  describe('in a program without types', () => {
+  describe('in plain JavaScript', () => {
     type Loose = Record<keyof Client, (...args: unknown[]) => Promise<unknown>>
     const loose = () => map as unknown as Loose
     const wrong: [method: keyof Client, ...args: unknown[]][] = [
@@ -81,20 +81,20 @@ describeEachMap('the small client', (world) => {
       ['lease', 'loose', 'v', { onStatus: true }],
     ]
     for (const [method, ...args] of wrong) {
-      it(`refuses ${method}(${JSON.stringify(args).slice(1, -1)})`, async () => {
+      it(`rejects ${method}(${JSON.stringify(args).slice(1, -1)})`, async () => {
         await assert.rejects(loose()[method](...args), TypeError)
         assert.equal(world.map.get(utf8('loose')), undefined)
       })
     }
 
-    it('refuses a path as the options of connect, and what list and lrange cannot do', async () => {
+    it("rejects a path in place of connect's options, and unsupported arguments of list and lrange", async () => {
       await assert.rejects(connect(world.socketPath as never), TypeError)
       await assert.rejects(collect(map.list('', 10 as never)), TypeError)
       await assert.rejects(collect(map.list('', { where: { a: 1 } } as object)), TypeError)
       await assert.rejects(loose().lrange('loose', { count: 1 }), { code: 'BAD_REQUEST' })
     })
 
-    it('obeys numbers as text, and works as the callback of an array', async () => {
+    it('accepts numeric strings, and works as a callback of array methods', async () => {
       await loose().put('digits', 'v', { ttlMs: '600000' }, undefined)
       assert.notEqual(world.map.get(utf8('digits'))?.siblings[0]?.expiresAt, undefined)
       assert.deepEqual(await Promise.all(['none', 'digits'].map(loose().get, map)), [
@@ -103,7 +103,7 @@ describeEachMap('the small client', (world) => {
       ])
     })
 
-    it('warns once of an unknown option, and goes on', async () => {
+    it('warns once about an unknown option, and continues', async () => {
       const warnings: string[] = []
       replace(process, 'emitWarning', (message: unknown) => void warnings.push(String(message)))
       for (const expected of [1, 2]) {
@@ -119,7 +119,7 @@ describeEachMap('the small client', (world) => {
     })
   })
 
-  it('lists and watches keys with their kinds, but no key that is not text', async () => {
+  it('lists and watches keys with their types, and skips binary keys', async () => {
     await world.map.put(Buffer.from('l/a\xff', 'latin1'), utf8('v'))
     await map.batch([
       { op: 'put', key: 'l/b', value: 'v' },

@@ -38,7 +38,7 @@ describe('a lease', function () {
   const reports = (pattern: RegExp) =>
     until(String(pattern), () => pattern.test(statuses.at(-1) ?? ''))
 
-  it('is written when it resolves, and deleted when it is released', async () => {
+  it('is written once it is acquired, and deleted when it is released', async () => {
     const one = await lease('a', { ttlMs: 600_000 })
     assert.deepEqual([one.held, await map.get('a')], [true, 'v'])
     await one.release()
@@ -46,7 +46,7 @@ describe('a lease', function () {
     await holds('a', undefined)
   })
 
-  it('is one of more leases than the daemon takes requests at a time', async () => {
+  it("works with more leases than the daemon's limit of concurrent requests", async () => {
     const keys = Array.from({ length: 2 * REQUESTS_MAX }, (_, i) => `many/${i}`)
     const all = await Promise.all(keys.map((key) => map.lease(key, 'v', { ttlMs: 600_000 })))
     const held = all.filter((one) => one.held).length
@@ -55,7 +55,7 @@ describe('a lease', function () {
     await until('all to be deleted', async () => (await map.list('many/').next()).done === true)
   })
 
-  it('tolerates failed checks only in a row, and only after one has passed', async () => {
+  it('tolerates a limited run of consecutive failed checks, but only after one has passed', async () => {
     const results = [false, true, false, false, true, false, false, false]
     const held: boolean[] = []
     const check = (): boolean => {
@@ -74,7 +74,7 @@ describe('a lease', function () {
     assert.equal(await map.get('b'), 'successor')
   })
 
-  it('returns after a delete, and after an absence of the daemon beyond the TTL', async () => {
+  it('is rewritten after a delete, and after the daemon was down for longer than the TTL', async () => {
     const one = await lease('c', { ttlMs: 300 })
     await map.delete('c')
     await holds('c', 'v')
@@ -112,7 +112,7 @@ describe('a lease', function () {
     assert.equal(await map.get('e'), undefined)
   })
 
-  it('refuses what can never work', async () => {
+  it('rejects invalid options', async () => {
     await assert.rejects(map.lease('', 'v'), { code: 'EMPTY_KEY' })
     await assert.rejects(map.lease('k'.repeat(2000), 'v'), { code: 'KEY_TOO_LARGE' })
     await assert.rejects(map.lease('k', 'v', { ttlMs: 15 }), /ttlMs: expected whole milliseconds/)

@@ -43,17 +43,17 @@ const REFUSED: [object, object][] = [
   [{ op: 'set' }, new TypeError('op must be put, delete, incr and so on, not set')],
 ]
 
-describe('a batch of the small client', () => {
+describe('Node client: batch', () => {
   useStoppedTime()
 
   for (const [write, rest] of TAKEN) {
-    it(`takes ${inspect(write)}`, () => {
+    it(`accepts ${inspect(write)}`, () => {
       assert.deepEqual(operationOf(write), { op: write.op, key, ...rest })
     })
   }
 
   for (const [write, error] of REFUSED) {
-    it(`refuses ${inspect(write)}`, () => {
+    it(`rejects ${inspect(write)}`, () => {
       assert.throws(() => operationOf({ key: 'k', ...write } as Write), error)
     })
   }

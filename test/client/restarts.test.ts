@@ -7,7 +7,7 @@ import { ScriptedSocket } from '../support/scripted-socket.ts'
 import { NOW } from '../support/status-fixture.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 
-describe('the small client, while its daemon is away,', () => {
+describe('Node client, while its daemon is down,', () => {
   const time = useStoppedTime()
 
   for (const [what, call, code, times] of [
@@ -29,7 +29,7 @@ describe('the small client, while its daemon is away,', () => {
   }
 })
 
-describe('connect of the small client', () => {
+describe('Node client: connect', () => {
   const daemon = new ScriptedSocket()
   const stopping = { code: 'STOPPING', message: 'later' }
   const refuse = <T>(call: Promise<T>): Promise<T> =>
@@ -45,7 +45,7 @@ describe('connect of the small client', () => {
     })
   })
 
-  it('waits for a daemon only if the program asks for it', async () => {
+  it('waits for the daemon only on request', async () => {
     const socket = daemon.socketPath
     await assert.rejects(refuse(connect({ socket })), stopping)
     const patient = connect({ socket, patienceMs: 60_000 })
@@ -53,7 +53,7 @@ describe('connect of the small client', () => {
     assert.equal((await daemon.answer(patient, '{}')).socket, socket)
   })
 
-  it('gives its retry timeout to later calls', async () => {
+  it('passes its retry timeout on to later calls', async () => {
     const map = await daemon.answer(connect({ socket: daemon.socketPath, patienceMs: 0 }), '{}')
     await assert.rejects(refuse(map.get('k')), stopping)
   })

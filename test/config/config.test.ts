@@ -100,11 +100,11 @@ describe('config', () => {
     ]
     const content: unknown = parse(readFileSync(file, 'utf8'))
 
-    it('says exactly what holds without it', () => {
+    it('matches the built-in defaults exactly', () => {
       assert.deepEqual(resolveConfig({ file, at: user }), defaultConfig(undefined, user))
     })
 
-    it('mentions every knob, in the order of the schema, with a value unless it is computed', () => {
+    it('lists every setting in schema order, with a value unless it is computed', () => {
       const mentioned = (section: unknown, at: string[]): string[] =>
         typeof section === 'object' && section !== null && !Array.isArray(section)
           ? Object.entries(section).flatMap(([key, value]) => mentioned(value, [...at, key]))
@@ -115,7 +115,7 @@ describe('config', () => {
       assert.deepEqual(mentioned(content, []), expected)
     })
 
-    it('explains every knob: a comment stands above it or above its section', () => {
+    it('has a comment above every setting or its section', () => {
       const lines = readFileSync(file, 'utf8').split('\n')
       const bare = lines.filter((line, i) => {
         const knob = /^( *)[A-Za-z]+:( |$)/.test(line)
@@ -126,7 +126,7 @@ describe('config', () => {
   })
 
   describe('defaults', () => {
-    it('live where users expect them', () => {
+    it('use the conventional paths', () => {
       assert.equal(defaultDataDir(root), '/var/lib/hearsay')
       assert.equal(defaultDataDir(user), '/home/ann/.local/state/hearsay')
       assert.equal(defaultDataDir(withEnv({ XDG_STATE_HOME: '/s' })), '/s/hearsay')
@@ -143,7 +143,7 @@ describe('config', () => {
       )
     })
 
-    it('give every data directory of its own a socket of its own', () => {
+    it('give each data directory its own socket', () => {
       const run = withEnv({ XDG_RUNTIME_DIR: '/run/user/1000' })
       assert.equal(defaultConfig('/tmp/a', run).socket.path, '/tmp/a/hearsay.sock')
       assert.equal(defaultConfig('/tmp/a', root).socket.path, '/tmp/a/hearsay.sock')
@@ -163,7 +163,7 @@ describe('config', () => {
       assert.equal(config.repair.jitter, 0.25)
     })
 
-    it('holds for every knob, also for the environment, where all is text', () => {
+    it('applies to every setting, including string values from the environment', () => {
       const values: Record<string, [file: string, env: string, resolved: unknown]> = {
         data: ['/f', '/e', '/e'],
         'socket.path': ['/f/s', '/e/s', '/e/s'],
@@ -280,7 +280,7 @@ describe('config', () => {
       assert.equal(resolveConfig({ at: withEnv({ HEARSAY_CONFIG: file }) }).name, 'by-variable')
     })
 
-    it('leaves alone variables that are no knob', () => {
+    it('ignores environment variables that are not settings', () => {
       assert.equal(resolve([], { HEARSAY_PORT: 'tcp://10.0.0.1:80' }).name, 'edge-7')
     })
   })
@@ -292,19 +292,19 @@ describe('config', () => {
       assert.deepEqual(resolve(['# nothing', 'repair:', '  # interval: 5s', 'listen:']), defaults)
     })
 
-    it('paths from the directory of the file, or from where the flag was typed', () => {
+    it("relative paths against the file's directory, or the working directory for a flag", () => {
       assert.equal(resolve(['data: d']).data, path.join(dir, 'd'))
       assert.equal(resolve(['networkKey: ~/k']).networkKey, '/home/ann/k')
       assert.equal(resolve([], { HEARSAY_DATA: 'd' }).data, '/here/d')
     })
 
-    it('permission bits however they are written', () => {
+    it('permission bits in any notation', () => {
       for (const mode of ['0640', '0o640', '640', '"0640"', "'640'"]) {
         assert.equal(resolve([`socket: {mode: ${mode}}`]).socket.mode, 0o640, mode)
       }
     })
 
-    it('addresses as people write them, in the file, a variable and a flag', () => {
+    it('addresses in common notations, from the file, a variable and a flag', () => {
       const env = { HEARSAY_ANNOUNCE: 'db1.example:7400, [3fff::5]:4001' }
       const flags = [{ path: ['listen'], value: ['localhost:4001'], by: '--listen' }]
       const config = resolve(['bootstrap: [10.0.0.5:4001, db1]'], env, flags)
@@ -313,7 +313,7 @@ describe('config', () => {
       assert.deepEqual(config.listen, ['/ip4/127.0.0.1/tcp/4001'])
     })
 
-    it('words in any letter case, and a file in UTF-16', () => {
+    it('keywords case-insensitively, and a file in UTF-16', () => {
       const file = fileOf()
       writeFileSync(file, Buffer.from('\ufefflog: {level: WARN}\r\nfirst: "True"\r\n', 'utf16le'))
       const config = resolveConfig({ file, at: withEnv({ HEARSAY_DISCOVERY_MDNS: 'TRUE' }) })
@@ -326,7 +326,7 @@ describe('config', () => {
     })
   })
 
-  describe('refuses, naming the place', () => {
+  describe('rejects, with the location,', () => {
     const cases: Record<string, [lines: string[], message: string | RegExp]> = {
       'a wrong type': [
         ['# first', 'repair:', '  interval: true'],
@@ -397,7 +397,7 @@ describe('config', () => {
       })
     }
 
-    it('what a variable says', () => {
+    it('an invalid environment variable', () => {
       assert.equal(
         refusal([], { HEARSAY_REPAIR_INTERVAL: '5' }),
         'HEARSAY_REPAIR_INTERVAL: expected a duration such as 5s, from 100ms to 1h, found 5',
@@ -408,7 +408,7 @@ describe('config', () => {
       )
     })
 
-    it('socket permissions that shut out their owner, with the octal form of a decimal number', () => {
+    it('socket permissions that exclude the owner, showing a decimal number in octal', () => {
       const mode = (text: string) => refusal([`socket: {mode: ${text}}`])
       assert.match(mode('432'), /socket\.mode: expected .*, found 432; did you mean 0660, of which/)
       assert.match(mode('384'), /found 384; did you mean 0600,/)
@@ -416,7 +416,7 @@ describe('config', () => {
       for (const bits of ['0060', '0400', '0']) assert.match(mode(bits), /owner can read and write/)
     })
 
-    it('a path with quotation marks or a line end around it', () => {
+    it('a path with surrounding quotes or a newline', () => {
       assert.match(refusal([], { HEARSAY_DATA: '"/srv/x"' }), /^HEARSAY_DATA: .*quotation marks/)
       assert.match(
         refusal([], { HEARSAY_DATA: '/srv/x\r' }),
@@ -424,7 +424,7 @@ describe('config', () => {
       )
     })
 
-    it('a space that is none, and takes line ends of any kind', () => {
+    it('an unusual whitespace character, but accepts all line endings', () => {
       assert.match(refusal(['name: a', 'first:\u00a0true']), /:2:7: an unusual space \(U\+00A0\)/)
       assert.match(refusal(['data: /srv/x\u00a0']), /:1:13: an unusual space/)
       assert.match(refusal(['data: "/srv/x\u00a0"']), /found "\/srv\/x\\u00a0"; there is a space/)
@@ -433,13 +433,13 @@ describe('config', () => {
       assert.equal(resolve(['name: a\rfirst: true\r']).first, true)
     })
 
-    it('what a flag says', () => {
+    it('an invalid flag', () => {
       const flags = [{ path: ['log', 'level'], value: 'loud', by: '--log-level' }]
       const message = messageOf(() => resolve([], {}, flags), 'BAD_ARGUMENT')
       assert.match(message, /^--log-level: expected one of .*found loud$/)
     })
 
-    it('a file that is not there, is a directory, is no text, or is no file of settings', () => {
+    it('a file that is missing, a directory, binary, or not a config file', () => {
       assert.equal(refusalOf('/nowhere/x.yaml'), '/nowhere/x.yaml: no such file or directory')
       assert.match(refusalOf(dir), /illegal operation on a directory/)
       const file = path.join(dir, 'bytes')
@@ -449,7 +449,7 @@ describe('config', () => {
       assert.match(refusalOf(file), /larger than 1048576 bytes/)
     })
 
-    it('an open address without a network key', () => {
+    it('a non-loopback listen address without a network key', () => {
       const open = ['listen: /ip4/0.0.0.0/tcp/4001']
       assert.match(
         refusal(open),
@@ -460,11 +460,11 @@ describe('config', () => {
       assert.equal(resolve(['listen: [/ip6/::1/tcp/1, /ip4/127.1.2.3/tcp/1]']).listen.length, 2)
     })
 
-    it('a queue that no value fits', () => {
+    it('a write queue smaller than the largest value', () => {
       assert.match(refusal(['limits: {writeQueueBytes: 1MiB}']), /writeQueueBytes \(1MiB\) is less/)
     })
 
-    it('aliases that would blow up', () => {
+    it('YAML aliases that expand exponentially', () => {
       const bomb = ['a: &a [x, x, x, x, x, x, x, x, x, x]']
       for (let i = 0; i < 8; i++) {
         const [from, to] = [String.fromCodePoint(97 + i), String.fromCodePoint(98 + i)]
@@ -473,7 +473,7 @@ describe('config', () => {
       assert.match(refusal(bomb), /alias/i)
     })
 
-    it('any text at all with BAD_CONFIG, never with another error', () => {
+    it('arbitrary text with BAD_CONFIG, never with another error', () => {
       const tokens =
         "repair interval listen : [ ] { } 5s *a &a !!binary ' | # 0o600 ~ __proto__ << ?".split(' ')
       const scraps = fc.constantFrom(...tokens, ' ', '  ', '\n', '- ', '"', '\t')
@@ -491,7 +491,7 @@ describe('config', () => {
   })
 
   describe('units', () => {
-    it('are read', () => {
+    it('are parsed', () => {
       assert.deepEqual(
         ['0s', '500ms', '5s', '1.5h', '7d', '10 m'].map(parseDuration),
         [0, 500, 5000, 5_400_000, 604_800_000, 600_000],
@@ -506,7 +506,7 @@ describe('config', () => {
       assert.equal(parseDuration('5constructor'), undefined)
     })
 
-    it('are written so that they read back', () => {
+    it('round-trip through formatting and parsing', () => {
       fc.assert(
         fc.property(fc.nat({ max: 10 ** 12 }), (value) => {
           assert.equal(parseDuration(formatDuration(value)), value)

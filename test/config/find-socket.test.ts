@@ -10,7 +10,7 @@ const user = { env: {}, root: false, home: '/home/ann', hostname: 'a', platform:
 const OWN = '/home/ann/.local/state/hearsay/hearsay.sock'
 const SYSTEM = '/run/hearsay/hearsay.sock'
 
-describe('the socket of a command', () => {
+describe('the socket path of a command', () => {
   const replace = useReplacements()
   const found = (env: Record<string, string>, named?: string) =>
     findSocket({ ...user, env }, named).path
@@ -30,7 +30,7 @@ describe('the socket of a command', () => {
     assert.throws(() => findSocket(at, undefined, ''), { message: /--data: the path is empty/ })
   })
 
-  it("is that of the machine only if it exists and the user's own does not", () => {
+  it("is the system socket only if that exists and the user's own does not", () => {
     const among = (...there: string[]) => {
       pretendFiles(replace, { [OWN]: there.includes(OWN), [SYSTEM]: there.includes(SYSTEM) })
       return findSocket(user, undefined)
@@ -40,7 +40,7 @@ describe('the socket of a command', () => {
     assert.deepEqual(among(), { path: OWN, others: [SYSTEM] })
   })
 
-  it('is under /var/run for a machine without Linux', () => {
+  it('is under /var/run on systems other than Linux', () => {
     assert.equal(systemSocket({ ...user, platform: 'darwin' }), `/var${SYSTEM}`)
   })
 
@@ -53,7 +53,7 @@ describe('the socket of a command', () => {
     })
   })
 
-  it('may have quotation marks, but no pair around it', () => {
+  it('may contain quotes, but not be enclosed in them', () => {
     for (const path of ['"', '"a', `"a'`, '/a/']) assert.equal(pathFault(path), undefined, path)
     for (const path of ['"a"', "'a'"]) assert.match(pathFault(path) ?? '', /quotation marks/, path)
   })

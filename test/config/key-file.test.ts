@@ -52,7 +52,7 @@ describe('key file', () => {
   const withLine = (line: number, text: string) =>
     good.map((old, i) => (i === line - 1 ? text : old)).join('\n')
 
-  it('is read as it was written', () => {
+  it('round-trips', () => {
     const key = newNetworkKey()
     write(formatNetworkKey(key))
     assert.deepEqual(
@@ -67,7 +67,7 @@ describe('key file', () => {
     )
   })
 
-  it('is different every time', () => {
+  it('is generated with a new secret each time', () => {
     assert.equal(
       new Set(Array.from({ length: 20 }, () => formatNetworkKey(newNetworkKey()))).size,
       20,
@@ -81,7 +81,7 @@ describe('key file', () => {
     assert.deepEqual(readKeyFile(file).secrets.map(hex), key.secrets.map(hex))
   })
 
-  it('reads digits as text, even if they look like a number', () => {
+  it('reads an all-digit secret as a string', () => {
     write(
       [
         'version: 1',
@@ -96,7 +96,7 @@ describe('key file', () => {
     assert.equal(hex(key.secrets[0]), `${'1'.repeat(30)}e${'1'.repeat(33)}`)
   })
 
-  describe('refuses, naming file and line', () => {
+  describe('rejects, with file and line,', () => {
     it('a file that others can read or change', () => {
       for (const mode of [0o644, 0o640, 0o620, 0o601]) {
         write(good.join('\n'), mode)
@@ -106,7 +106,7 @@ describe('key file', () => {
       readKeyFile(file)
     })
 
-    it('a file that is not there', () => {
+    it('a missing file', () => {
       assert.match(refusal(), /^net\.key: no such file or directory; "hearsay network-key > FILE"/)
     })
 
@@ -115,7 +115,7 @@ describe('key file', () => {
       assert.match(refusal(), /not a regular file$/)
     })
 
-    it('a file of another kind', () => {
+    it('a file that is not a key file', () => {
       write('hello')
       assert.match(refusal(), /^net\.key:1: not a network key/)
       write('')
@@ -137,7 +137,7 @@ describe('key file', () => {
       )
     })
 
-    it('digits missing, too many, or none', () => {
+    it('a secret with too few digits, too many, or none', () => {
       write(withLine(2, 'cluster: abc'))
       assert.equal(
         refusal(),
@@ -166,7 +166,7 @@ describe('key file', () => {
       assert.match(refusal(), /secrets: expected a list of 1 to 4 secrets$/)
     })
 
-    it('any damaged file, without showing a secret', async () => {
+    it('any corrupt file, without showing a secret', async () => {
       const secret = 'c0ffee'.repeat(10).slice(0, 32) + A.repeat(2)
       const text = withLine(5, `  - ${secret}`)
       const spoilt = fc.record({
@@ -220,18 +220,18 @@ describe('key file', () => {
       assert.deepEqual(warnings, [])
     })
 
-    it('an unknown key', () => {
+    it('an unknown field', () => {
       write(`${good.join('\n')}\nsecret: ${A}`)
       assert.equal(refusal(), 'net.key:6: unknown key; did you mean secrets?')
     })
   })
 
-  it('says how long a missing value must be', () => {
+  it('states the required length of a missing value', () => {
     write(good.filter((line) => !line.startsWith('cluster')).join('\n'))
     assert.equal(refusal(), 'net.key:1: cluster: expected 32 hexadecimal digits, found none')
   })
 
-  it('does not suggest a new key if the path is wrong in another way', () => {
+  it('does not suggest a new key if the path fails for a reason other than a missing file', () => {
     write('')
     file = path.join(file, 'inner')
     assert.equal(refusal(), 'net.key/inner: not a directory')

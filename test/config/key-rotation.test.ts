@@ -32,7 +32,7 @@ describe('rotation of a key file', () => {
 
   afterEach(() => rmSync(dir, { recursive: true }))
 
-  it('replaces the secret in steps; two files in a row always share a secret', async () => {
+  it('replaces the secret in steps, and consecutive files always share a secret', async () => {
     const files = [secrets()]
     const [old] = readKeyFile(file).secrets
     for (let step = 1; step <= 3; step++) {
@@ -52,7 +52,7 @@ describe('rotation of a key file', () => {
     }
   })
 
-  it('leaves the file as it was if it cannot be written', async () => {
+  it('leaves the file unchanged if it cannot be written', async () => {
     const before = readFileSync(file, 'utf8')
     // In the place where the new file is written first.
     mkdirSync(`${file}.tmp-${process.pid}`)
@@ -61,14 +61,14 @@ describe('rotation of a key file', () => {
     assert.equal(readFileSync(file, 'utf8'), before)
   })
 
-  it('can begin again after its end', async () => {
+  it('can start again after a completed rotation', async () => {
     for (let step = 0; step < 3; step++) await rotateKeyFile(file)
     const [before] = secrets()
     assert.equal((await rotateKeyFile(file)).step, 1)
     assert.equal(secrets()[0], before)
   })
 
-  it('keeps the group and mode with which root gives the file to a daemon', async function () {
+  it('preserves the group and mode of a file owned by root', async function () {
     if (process.getuid?.() !== 0) this.skip()
     chownSync(file, 0, 2000)
     chmodSync(file, 0o640)
@@ -96,7 +96,7 @@ describe('rotation of a key file', () => {
     assert.deepEqual(readdirSync(dir).sort(), ['link.key', 'net.key'])
   })
 
-  it('takes a file in UTF-16, or with the line ends of an old Mac', async () => {
+  it('accepts a file in UTF-16, or with CR line endings', async () => {
     const good = readFileSync(file, 'utf8')
     const { clusterId } = readKeyFile(file)
     for (const text of [Buffer.from(`\ufeff${good}`, 'utf16le'), good.replaceAll('\n', '\r')]) {
@@ -106,7 +106,7 @@ describe('rotation of a key file', () => {
     }
   })
 
-  it('refuses a file that does not show its step, and does not change it', async () => {
+  it('rejects a file whose rotation step is unclear, and does not change it', async () => {
     const good = readFileSync(file, 'utf8')
     const more = `  - ${'ab'.repeat(32)}\n`
     for (const text of [

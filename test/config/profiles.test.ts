@@ -69,13 +69,13 @@ describe('profiles', () => {
         }
       })
 
-      it('has nothing that this test does not see', () => {
+      it('has no setting that this test does not check', () => {
         const leaves = (tree: unknown): number =>
           isSection(tree) ? Object.values(tree).reduce((n: number, one) => n + leaves(one), 0) : 1
         assert.equal(leaves(parse(readFileSync(file, 'utf8'))), settings.length)
       })
 
-      it('waits longer for a difference than for a gap, and longer between two comparisons than for a difference', () => {
+      it('orders the delays: gap repair < difference repair < comparison interval', () => {
         const { gapDelay, pullDelay, interval, sessionTimeout } = config.repair
         assert.ok(gapDelay < pullDelay && pullDelay < interval && interval < sessionTimeout)
       })

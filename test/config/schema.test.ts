@@ -23,7 +23,7 @@ describe('the setting', () => {
     ['expiry.purgeInterval', '99ms', '100ms', '1d', '25h'],
   ]
   for (const [setting, below, min, max, above] of ranges) {
-    it(`${setting} goes from ${min} to ${max}`, () => {
+    it(`${setting} ranges from ${min} to ${max}`, () => {
       for (const value of [min, max]) assert.doesNotThrow(() => resolve({ [setting]: value }))
       for (const value of [below, above]) {
         assert.throws(
@@ -44,7 +44,7 @@ describe('the setting', () => {
     ['socket.mode', '100', /found 100$/],
   ]
   for (const [setting, value, message] of refused) {
-    it(`${setting} refuses ${JSON.stringify(value)}`, () => {
+    it(`${setting} rejects ${JSON.stringify(value)}`, () => {
       assert.throws(() => resolve({ [setting]: value }), { message })
     })
   }
@@ -59,7 +59,7 @@ describe('the setting', () => {
 
   it('data may be the home directory', () => assert.equal(resolve({ data: '~' }).data, '/home/ann'))
 
-  it('redis.socket is any path, or off, which some programs write as false', () => {
+  it('redis.socket accepts any path, or off, which some YAML writers emit as false', () => {
     const sockets = ['r', 'r ', 'off', false].map(
       (value) => resolve({ 'redis.socket': value }).redis?.socket,
     )
@@ -72,13 +72,13 @@ describe('the setting', () => {
   })
 })
 
-describe('a message about settings', () => {
-  it('shows 60 characters of a value', () => {
+describe('a config error message', () => {
+  it('truncates a value to 60 characters', () => {
     const most = 'x'.repeat(60)
     assert.deepEqual([most, `${most}x`].map(show), [most, `${most}…`])
   })
 
-  it('counts a second problem', () => {
+  it('counts further problems', () => {
     assert.throws(() => resolve({ first: 'x', adopt: 'x' }), /\(and 1 more problem\)$/)
   })
 })

@@ -13,7 +13,7 @@ import { environmentWarnings } from '../../src/config/variables.ts'
 /** The test looks for pieces of this length. */
 const PIECE = 16
 
-describe('secrets', () => {
+describe('secrets are not shown', () => {
   let dir: string
   before(() => (dir = mkdtempSync(path.join(tmpdir(), 'hs-secrets-'))))
   after(() => rmSync(dir, { recursive: true }))
@@ -35,7 +35,7 @@ describe('secrets', () => {
     return said
   }
 
-  it('given in the place of the file that holds it', () => {
+  it("if given in place of their file's path", () => {
     for (const given of [secret, formatNetworkKey(key), `"${secret}"`, `${secret}\r`]) {
       assert.match(
         check(() => readKeyFile(given)),
@@ -49,11 +49,11 @@ describe('secrets', () => {
     }
   })
 
-  it('more than once in one message', () => {
+  it('if they occur several times in one message', () => {
     assert.equal(masked(`neither ${secret} nor ${secret}`), 'neither … nor …')
   })
 
-  it('in a file of any content, taken for a key file or for settings', () => {
+  it('from an arbitrary file that is read as a key file or config file', () => {
     const file = path.join(dir, 'key')
     const text = formatNetworkKey(key)
     const spoilt = fc.record({

@@ -7,7 +7,7 @@ import path from 'node:path'
 import { resolveConfig } from '../../src/config/resolve.ts'
 import { environmentWarnings } from '../../src/config/variables.ts'
 
-describe('variables', () => {
+describe('environment variables', () => {
   let dir: string
   before(() => (dir = mkdtempSync(path.join(tmpdir(), 'hs-variables-'))))
   after(() => rmSync(dir, { recursive: true }))
@@ -18,7 +18,7 @@ describe('variables', () => {
       at: { env, root: false, home: '/home/ann', hostname: 'edge-7', platform: 'linux' },
     })
 
-  it('a misspelt one is reported with the probable name', () => {
+  it('a misspelt one is reported with a suggestion', () => {
     const meant = {
       HEARSAY_NETWORKKEY: 'HEARSAY_NETWORK_KEY',
       HEARSAY_NETWORK_KEY_FILE: 'HEARSAY_NETWORK_KEY',
@@ -58,7 +58,7 @@ describe('variables', () => {
     assert.deepEqual(environmentWarnings({ HEARSAY_DATA: '/srv/x', HEARSAY_NETWORKKEY: '' }), [])
   })
 
-  it('quotation marks, spaces and line ends around a value are removed, unless it is a path', () => {
+  it('surrounding quotes and whitespace are stripped from a value, unless it is a path', () => {
     const config = resolve({
       HEARSAY_REPAIR_INTERVAL: '"7s"',
       HEARSAY_REPAIR_JITTER: '0.1\r',
@@ -73,7 +73,7 @@ describe('variables', () => {
     assert.equal(config.listen.length, 2)
   })
 
-  it('a path with them is refused, unless it exists', () => {
+  it('a path with surrounding quotes or whitespace is rejected, unless it exists', () => {
     const found: [value: string, message: RegExp][] = [
       ['"d"', /^HEARSAY_DATA: expected a path, found "d"; the quotation marks/],
       ['d\r', /^HEARSAY_DATA: expected a path, found "d\\r"; it ends with a newline/],
@@ -88,7 +88,7 @@ describe('variables', () => {
     }
   })
 
-  it('a socket with them is reported', () => {
+  it('a socket path with surrounding quotes or whitespace is reported', () => {
     assert.equal(resolve({ HEARSAY_SOCKET: '/run/x\r' }).socket.path, '/run/x\r')
     assert.match(environmentWarnings({ HEARSAY_SOCKET: '/run/x\r' }).join(), /SOCKET is "\/run\/x/)
   })

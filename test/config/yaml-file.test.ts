@@ -18,7 +18,7 @@ describe('a YAML file', () => {
     return readYamlFile(file, 'BAD_CONFIG', { shown: 'x', secret })
   }
 
-  it('may have 1 MiB', () => {
+  it('may be as large as 1 MiB', () => {
     const most = '\na: 1'.padStart(1024 * 1024, '#')
     assert.deepEqual(read(most).content, { a: 1 })
     assert.throws(() => read(`${most}\n`), TOO_LARGE)
@@ -31,20 +31,20 @@ describe('a YAML file', () => {
     assert.throws(() => readYamlFile(file, 'BAD_CONFIG', { shown: 'x' }), TOO_LARGE)
   })
 
-  it('may be UTF-16 with the high byte first', () => {
+  it('may be big-endian UTF-16', () => {
     assert.deepEqual(read(Buffer.from('\ufeffa: é', 'utf16le').swap16()).content, { a: 'é' })
   })
 
-  it('gives the line of the alias for a key that comes through it', () => {
+  it("reports the alias's line for a key that is merged through it", () => {
     assert.equal(read('a: &one {k: 1}\n\nb: *one').whereKey(['b'], 'k'), 'x:3')
   })
 
-  it('has its mistake explained in one line', () => {
+  it('gets a one-line message for a syntax error', () => {
     assert.throws(() => read('a: 1\na: 2'), { message: /^x:2:1: .*unique$/ })
     assert.throws(() => read('a: *nothing'), { message: /^x: .*nothing$/ })
   })
 
-  it('with secrets is never quoted, and may have no unusual space at all', () => {
+  it('with secrets is never quoted in errors, and must not contain unusual whitespace', () => {
     const messages = {
       'a: [hidden': 'x:1:11: this is not YAML, or not closed',
       'a: *hidden': 'x: an alias in it leads nowhere',

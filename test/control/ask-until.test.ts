@@ -18,7 +18,7 @@ describe('polling until converged', () => {
     return { asked, ask }
   }
 
-  it('is asked until the answer is yes, each time with a longer timeout, up to a limit', async () => {
+  it('polls until the answer is yes, with a growing timeout up to a limit', async () => {
     const { asked, ask } = fleet(false, false, true)
     const firstMs = WAIT_MS_MAX / 2 - 1
     const [answer] = await Promise.all([
@@ -29,7 +29,7 @@ describe('polling until converged', () => {
     assert.deepEqual(asked, [firstMs, 2 * firstMs, WAIT_MS_MAX])
   })
 
-  it('is asked once if there is no time, and no more when nobody waits for the answer', async () => {
+  it('polls once with a zero timeout, and stops when the caller has gone', async () => {
     const hurried = fleet(false)
     assert.deepEqual(await askUntil({ withinMs: 0, firstMs: 1 }, hurried.ask), { converged: false })
     const left = fleet(false)
@@ -38,7 +38,7 @@ describe('polling until converged', () => {
     assert.deepEqual(await askUntil(patience, left.ask), { converged: false })
   })
 
-  it('is asked twice a second until the time is over', async () => {
+  it('polls twice a second until the timeout', async () => {
     const times: number[] = []
     const ask = async () => ({ converged: times.push(Date.now() - NOW) > 5 })
     await Promise.all([askUntil({ withinMs: 1000, firstMs: 1 }, ask), time.passAll()])

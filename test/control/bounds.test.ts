@@ -27,7 +27,7 @@ function bounds(served: ServedMap): void {
   let control: ControlSocket
   beforeEach(async () => (control = await served.listen()))
 
-  it('are answered when the headers are too large', async () => {
+  it('get an error response if the headers are too large', async () => {
     const answer = await control.raw('GET', '/v1/status', {
       headers: { 'x-long': 'x'.repeat(40_000) },
     })
@@ -36,7 +36,7 @@ function bounds(served: ServedMap): void {
     assert.equal(answer.headers['hearsay-version'], VERSION)
   })
 
-  it('may have large headers, and connections that stay open for a while', async () => {
+  it('may have large headers, and keep-alive connections', async () => {
     const headers = { 'x-long': 'x'.repeat(30_000), connection: 'keep-alive' }
     const answer = await control.raw('GET', '/v1/status', { headers })
     assert.equal(answer.status, 200)
@@ -44,7 +44,7 @@ function bounds(served: ServedMap): void {
     assert.equal(answer.headers['keep-alive'], 'timeout=72')
   })
 
-  it('are refused with 413 when the value is too large, announced or chunked', async () => {
+  it('are rejected with 413 if the value is too large, by Content-Length or chunked', async () => {
     const body = Buffer.alloc(16 * 1024 * 1024 + 1)
     // Many times: the refusal comes while the body is still being sent. It must not be lost when that connection breaks.
     for (let i = 0; i < 40; i++) {
@@ -61,7 +61,7 @@ function bounds(served: ServedMap): void {
     assert.equal(found.found && found.value.length, 16 * 1024 * 1024)
   })
 
-  it('are refused with OVERLOADED when too many large bodies arrive at once, and only then', async () => {
+  it('are rejected with OVERLOADED only if too many large bodies arrive at once', async () => {
     const headers = { 'content-length': String(16 * 1024 * 1024) }
     const open = Array.from({ length: 16 }, (_, n) => {
       const { socketPath } = control

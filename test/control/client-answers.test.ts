@@ -55,7 +55,7 @@ describe('control: a client', () => {
   const exported = (): Promise<string[]> => daemon.client.export().then(collect)
 
   for (const [call, ...expected] of SENT) {
-    it(`sends ${expected[0]}, and throws the refusal`, async () => {
+    it(`sends ${expected[0]}, and throws the daemon's error`, async () => {
       const refused = assert.rejects(call(daemon.client), BUSY)
       const { request, response } = await daemon.next()
       const { method, url, headers } = request
@@ -76,7 +76,7 @@ describe('control: a client', () => {
     [502, '<html>', 'the daemon answered HTTP 502 and gave no reason'],
     [409, '{"code":"NEWER","message":"no"}', 'no (NEWER)'],
   ] as const) {
-    it(`explains the answer ${status} ${body}`, async () => {
+    it(`explains the response ${status} ${body}`, async () => {
       await assert.rejects(daemon.answer(daemon.client.id(), body, status), {
         code: 'DAEMON_FAILED',
         message,
@@ -84,12 +84,12 @@ describe('control: a client', () => {
     })
   }
 
-  it('does not blame the version of a daemon for an ordinary refusal', async () => {
+  it("does not blame the daemon's version for an ordinary error", async () => {
     const older = { 'hearsay-version': '0.1.0' }
     await assert.rejects(daemon.answer(daemon.client.id(), JSON.stringify(BUSY), 503, older), BUSY)
   })
 
-  it('does not report a key as absent if it does not know how complete the daemon is', async () => {
+  it("does not report a key as absent if the daemon's completeness is unknown", async () => {
     const unknown = { 'hearsay-completeness': 'partial' }
     await assert.rejects(
       daemon.answer(daemon.client.get(key), '{}', 404, unknown),
@@ -110,7 +110,7 @@ describe('control: a client', () => {
     })
   })
 
-  it('learns why a question without a body was refused', async () => {
+  it('gets the reason why a HEAD request was rejected', async () => {
     const refused = assert.rejects(daemon.client.kinds.about(key), BUSY)
     for (const method of ['HEAD', 'GET']) {
       const { request, response } = await daemon.next()
@@ -120,11 +120,11 @@ describe('control: a client', () => {
     await refused
   })
 
-  it('skips heartbeats, and reads a last line without a line feed', async () => {
+  it('skips heartbeats, and reads a last line without a newline', async () => {
     assert.deepEqual(await daemon.answer(exported(), '\n[1]\n\n[2]'), ['[1]', '[2]'])
   })
 
-  it('fails at a line that is an error, or is not text', async () => {
+  it('fails on an error line, or on a line that is not valid text', async () => {
     await assert.rejects(
       daemon.answer(exported(), `one\n${JSON.stringify({ error: BUSY })}\n`),
       BUSY,
@@ -144,7 +144,7 @@ describe('control: a client', () => {
     await turnsUntil('the client disconnected', () => response.destroyed)
   })
 
-  it('reports a timeout also if the answer stops in the middle', async () => {
+  it('also times out if the response stalls midway', async () => {
     const client = new ControlClient({ socketPath: daemon.socketPath, timeoutMs: 500 })
     const refused = assert.rejects(client.id(), { code: 'TIMEOUT', message: /within 0\.5 s/ })
     const { response } = await daemon.next()
@@ -152,14 +152,14 @@ describe('control: a client', () => {
     await refused
   })
 
-  it('does not repeat a read that broke on a new connection', async () => {
+  it('does not retry a read that failed on a new connection', async () => {
     const refused = assert.rejects(daemon.client.id(), /closed the connection/)
     const { response } = await daemon.next()
     response.destroy()
     await refused
   })
 
-  it('throws the reason of a signal that aborts before a watch has begun', async () => {
+  it('throws the abort reason if its signal aborts before a watch has begun', async () => {
     const stop = new AbortController()
     const reason = new Error('no longer needed')
     const watch = () => assert.rejects(daemon.client.watch(key, { signal: stop.signal }), reason)
@@ -170,7 +170,7 @@ describe('control: a client', () => {
     await watch()
   })
 
-  it('says what is at a path where no daemon listens', async () => {
+  it('reports what is at the socket path if no daemon listens there', async () => {
     const directory = path.dirname(daemon.socketPath)
     const file = path.join(directory, 'file')
     writeFileSync(file, '')
@@ -197,7 +197,7 @@ describe('control: a client', () => {
     )
   })
 
-  it('gives up an answer that is too long to keep', async () => {
+  it('aborts a response that is too large to buffer', async () => {
     const megabyte = Buffer.alloc(1024 * 1024)
     const chunks = Array.from({ length: ANSWER_BYTES_MAX / megabyte.length + 1 }, () => megabyte)
     const message = Readable.from(chunks) as IncomingMessage

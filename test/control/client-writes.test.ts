@@ -36,7 +36,7 @@ describe('control: a client that streams writes', () => {
     return { state, mutations: mutations() }
   }
 
-  it('sends its options and mutations, and gives an answer for each', async () => {
+  it('sends its options and mutations, and yields a result for each', async () => {
     const options = { anySiblings: true, wait: 2, timeoutMs: 5 }
     const answers = collect(daemon.client.write([remove('a'), remove('b')], options))
     const { request, response } = await accept()
@@ -65,7 +65,7 @@ describe('control: a client that streams writes', () => {
     await answers
   })
 
-  it('takes mutations only as fast as the daemon reads, and collects no listeners meanwhile', async () => {
+  it('applies backpressure to its source, and leaks no listeners meanwhile', async () => {
     const warnings: string[] = []
     const warned = ({ name }: Error): void => void warnings.push(name)
     process.on('warning', warned)
@@ -84,7 +84,7 @@ describe('control: a client that streams writes', () => {
     }
   })
 
-  it('stops taking mutations also from a source that gives them one by one', async () => {
+  it('applies backpressure also to a source that yields one mutation at a time', async () => {
     const { state, mutations } = source()
     async function* oneByOne(): AsyncGenerator<Operation> {
       for (const mutation of mutations) {
@@ -116,7 +116,7 @@ describe('control: a client that streams writes', () => {
     assert.ok(state.taken < MANY, 'it took all mutations')
   })
 
-  it('takes no mutation and disconnects if the request is refused', async () => {
+  it('reads no mutation and disconnects if the request is rejected', async () => {
     const { state, mutations } = source()
     const refused = assert.rejects(collect(daemon.client.write(mutations)), { code: 'STOPPING' })
     const { request, response } = await daemon.next()
@@ -127,7 +127,7 @@ describe('control: a client that streams writes', () => {
   })
 
   for (const when of ['before', 'after']) {
-    it(`throws the error of a source that fails ${when} the end of the answer`, async () => {
+    it(`throws the error of a source that fails ${when} the end of the response`, async () => {
       const mutations = new PassThrough({ objectMode: true })
       const error = new RangeError('the file ends in the middle')
       const failed = assert.rejects(collect(daemon.client.write(mutations)), error)

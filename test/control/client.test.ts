@@ -59,7 +59,7 @@ describe('control: connections of a client', () => {
     await open(server)
   }
 
-  it('serve one request after the other, while each stream has its own', async () => {
+  it('are reused for sequential requests, while each stream has its own', async () => {
     const connections = new Set<Socket>()
     const http = createHttpServer((request, response) => {
       connections.add(request.socket)
@@ -76,7 +76,7 @@ describe('control: connections of a client', () => {
     assert.equal(connections.size, 4, 'no request waits for another one')
   })
 
-  it('leave nothing at the signal of their caller, which may last longer', async () => {
+  it("leak no listener on the caller's long-lived abort signal", async () => {
     await open(createHttpServer((_, response) => response.writeHead(200, EMPTY).end()))
     const { signal } = new AbortController()
     for (let count = 0; count < 3; count++) {
@@ -86,7 +86,7 @@ describe('control: connections of a client', () => {
     await until('no request listens to the signal', () => left() === 0)
   })
 
-  it('say what to do if the daemon has another version and does not know a request', async () => {
+  it('give advice if the daemon has another version and does not know a request', async () => {
     const error = { code: 'BAD_REQUEST', message: 'there is no /v1/members' }
     let version = '0.1.0'
     const http = createHttpServer((_, response) => {
@@ -99,7 +99,7 @@ describe('control: connections of a client', () => {
     await assert.rejects(client.members(), error)
   })
 
-  it('are opened again to a restarted daemon', async () => {
+  it('are reopened after the daemon restarts', async () => {
     for (let run = 0; run < 3; run++) {
       const daemon = await daemons.start('a', {
         socket: { ...defaultConfig('').socket, path: socketPath },
@@ -111,7 +111,7 @@ describe('control: connections of a client', () => {
     }
   })
 
-  it('lose no request of any kind when they were closed', async () => {
+  it('lose no request of any kind if they were closed while idle', async () => {
     const sockets: Socket[] = []
     const methods: string[] = []
     await listen((socket, method) => {
@@ -133,7 +133,7 @@ describe('control: connections of a client', () => {
     }
   })
 
-  it('report that a write without an answer may be done or not; a read is repeated', async () => {
+  it('report an unknown outcome for a write without a response, and retry a read', async () => {
     const read: string[] = []
     await listen((socket, method, connection, request) => {
       read.push(`${method} ${connection}`)
@@ -151,7 +151,7 @@ describe('control: connections of a client', () => {
     assert.deepEqual(read, ['GET 3', 'PUT 3'])
   })
 
-  it('give an answer in time or a timeout, also when they were used before', async () => {
+  it('respond or time out on time, also when they are reused', async () => {
     await listen((socket, _method, _connection, request) => {
       if (request === 1) socket.write(ANSWER)
     })
@@ -160,7 +160,7 @@ describe('control: connections of a client', () => {
     await assert.rejects(noRetry.status(), { code: 'TIMEOUT' })
   })
 
-  it('waits for as long as the daemon may wait for others, and no longer for anything else', async () => {
+  it("extend the timeout by the daemon's wait for peers, and for nothing else", async () => {
     const noRetry = new ControlClient({ socketPath, timeoutMs: 50 })
     // Answers come much later than this client waits for the daemon itself.
     const late = createHttpServer((request, response) => {

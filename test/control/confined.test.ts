@@ -133,7 +133,7 @@ for (const [mine, other] of [
     })
 
     for (const by of ['socket', 'token'] as const) {
-      it(`finds no marker on any route of its ${by}`, async () => {
+      it(`sees no data of the other map on any route of its ${by}`, async () => {
         const { paths } = JSON.parse(await get(by, '/v1/openapi.json')) as {
           paths: Record<string, object>
         }
@@ -153,7 +153,7 @@ for (const [mine, other] of [
         assert.ok(served.includes('/v1/export') && served.includes('/v1/members'))
       })
 
-      it(`gets each field of the status but maps by its ${by}`, async () => {
+      it(`gets every status field except maps through its ${by}`, async () => {
         const whole = Object.keys(await fleet.hub.map(mine).status())
         const status = Status.parse(JSON.parse(await get(by, '/v1/status')))
         assert.deepEqual(Object.keys(status).sort(), whole.sort())
@@ -167,7 +167,7 @@ for (const [mine, other] of [
         assert.doesNotMatch(await get('main', `/v1/maps/${mine}/status`), /zebra-lock/)
       })
 
-      it(`gets the numbers of its own map by its ${by}`, async () => {
+      it(`gets the statistics of its own map through its ${by}`, async () => {
         const { keys } = await fleet.hub.map(mine).status()
         const [metrics] = await Promise.all([get(by, '/v1/metrics'), get('main', '/v1/metrics')])
         assert.match(metrics, new RegExp(`^hearsay_keys ${keys}$`, 'm'))
@@ -188,7 +188,7 @@ for (const [mine, other] of [
       })
     })
 
-    it('finds no marker with any Redis command', async () => {
+    it('sees no data of the other map with any Redis command', async () => {
       const leaks: string[] = []
       for (const name of Object.keys(COMMANDS)) {
         const client = redis('redis.sock')
@@ -222,7 +222,7 @@ describe('a client of default, on a leaf that does not hold it', () => {
   const fleet = new MapFleet()
   after(() => fleet.end())
 
-  it('sees the link to the member, and nothing of the own map', async () => {
+  it("sees the link to the member, and nothing of the leaf's own map", async () => {
     await fleet.found()
     const socketPath = fleet.path('default.sock')
     const leaf = await fleet.join(

@@ -17,7 +17,7 @@ const WRITES: Operation[] = [
   { op: 'delete', key: utf8('b/2') },
 ]
 
-describeEachMap('a count', (served) => {
+describeEachMap('counting keys', (served) => {
   const client = () => new ControlClient({ socketPath: served.socketPath })
   let scans = 0
 
@@ -39,7 +39,7 @@ describeEachMap('a count', (served) => {
     assert.deepEqual([counted.map(({ count }) => count), scans], [[4, 3, 3, 1, 1], 0])
   })
 
-  it('keeps to a limit, folders and a filter', async () => {
+  it('respects a limit, folders and a filter', async () => {
     const options = [{ limit: 2 }, { delimiter: utf8('/') }, { where: ['f=v'] }]
     const counted = await Promise.all(options.map((one) => client().count(one)))
     assert.deepEqual(
@@ -48,7 +48,7 @@ describeEachMap('a count', (served) => {
     )
   })
 
-  it('in a view is that of its moment', async () => {
+  it('in a view counts the keys of its snapshot', async () => {
     const view = await client().openView()
     await client().put(utf8('c'), value)
     assert.deepEqual([(await view.client.count()).count, (await client().count()).count], [4, 5])

@@ -33,7 +33,7 @@ function areAll(what: string, parts: readonly { name: string; value?: string }[]
   assert.equal(short(wrong.map(({ name }) => name)), '', `${what} with a wrong value`)
 }
 
-describeEachMap('control: a hash and a set with many parts', (world) => {
+describeEachMap('control: a large hash and a large set', (world) => {
   let client: ControlClient
   const [hash, set] = [utf8('hash'), utf8('set')]
 
@@ -47,7 +47,7 @@ describeEachMap('control: a hash and a set with many parts', (world) => {
     )
   })
 
-  it('are read whole, each part once, and in order', async () => {
+  it('are read completely and in order, each element once', async () => {
     const { kinds } = client
     const fields = await collect(await kinds.fields(hash))
     areAll(
@@ -67,7 +67,7 @@ describeEachMap('control: a hash and a set with many parts', (world) => {
     }
   })
 
-  it('are exported whole, each part once, in lines that say when there is more', async () => {
+  it('are exported completely, each element once, in lines with a continuation flag', async () => {
     const lines = (await collect(await client.export())).map((line) => JSON.parse(line) as Exported)
     const [hashes, sets] = ['hash', 'set'].map((name) => lines.filter(({ key }) => key === name))
     const fields = hashes!.flatMap((line) => line.fields ?? [])
@@ -87,7 +87,7 @@ describeEachMap('control: a hash and a set with many parts', (world) => {
     }
   })
 
-  it('are the same after an import of their export, with their ends and concurrent values', async () => {
+  it('survive export and import, with their expiry times and concurrent values', async () => {
     const [field, expiresAt] = [utf8('f'), Date.UTC(2100, 0)]
     await client.batch([
       { op: 'hset', key: utf8('double'), field, value: utf8('1') },
@@ -115,7 +115,7 @@ describeEachMap('control: a hash and a set with many parts', (world) => {
     assert.equal(about.found && about.expiresAt, expiresAt)
   })
 
-  it('say what they are without their parts, and whether they have one', async () => {
+  it('report their type without their elements, and answer membership queries', async () => {
     const { kinds } = client
     const about = await Promise.all([hash, set, utf8('none')].map((key) => kinds.about(key)))
     const said = about.map((one) => (one.found ? [one.kind, one.size] : 'none'))

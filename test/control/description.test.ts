@@ -53,7 +53,7 @@ describe('control: the API description', () => {
     )
   }
 
-  it('has a distinct operation id for every request, and each parameter of its path', () => {
+  it('has a unique operation id for every route, and lists its path parameters', () => {
     const ids = Object.entries(description.paths).flatMap(([route, operations]) =>
       Object.values(operations).map(({ operationId = '', parameters = [] }) => {
         const named = parameters.filter((one) => one.in === 'path').map(({ name }) => `{${name}}`)
@@ -68,14 +68,14 @@ describe('control: the API description', () => {
     assert.ok(!ids.includes('postLeaveInMap'))
   })
 
-  it('has a summary of every request', () => {
+  it('has a summary for every route', () => {
     assert.deepEqual(
       requestsWith(({ summary }) => summary === undefined),
       [],
     )
   })
 
-  it('has the type of every answer and of every body', () => {
+  it('has a schema for every request and response body', () => {
     assert.deepEqual(
       requestsWith(({ responses }) => !Object.values(responses).every(isTyped)),
       [],
@@ -99,7 +99,7 @@ describe('control: the API description', () => {
     ])
   })
 
-  it('has the answer and the errors of every request', () => {
+  it('has the response and the errors of every route', () => {
     assert.deepEqual(
       requestsWith(
         ({ responses }) => !['200', '4XX', '5XX'].every((status) => status in responses),
@@ -108,7 +108,7 @@ describe('control: the API description', () => {
     )
   })
 
-  it('says which fields an object has, and which of them it always has', () => {
+  it('lists the fields of each object, and which are required', () => {
     const {
       properties = {},
       required,

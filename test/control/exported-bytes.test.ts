@@ -12,7 +12,7 @@ describe('exported bytes', () => {
   })
   const failure = '{"error":{"code":"STOPPING","message":"the daemon stops"}}\n'
 
-  it('are given whole, without a failure, which is thrown', async () => {
+  it('are yielded in full, and an error line is thrown instead', async () => {
     await fc.assert(
       fc.asyncProperty(lines, fc.nat(20), fc.boolean(), async (all, size, fails) => {
         const text = all.join('')
@@ -35,7 +35,7 @@ describe('exported bytes', () => {
     )
   })
 
-  it('are passed on before their line has ended', async () => {
+  it('are streamed before their line is complete', async () => {
     const pieces = ['{"key":"a', 'b', 'c"}\n']
     const given = await collect(exportedBytes(Readable.from(pieces.map(utf8))))
     assert.deepEqual(given.map(String), pieces)

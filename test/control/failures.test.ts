@@ -73,7 +73,7 @@ describeOneMap('control: a failed request', (served) => {
     return { status, code: (JSON.parse(body.toString()) as { code: string }).code }
   }
 
-  it('has the status of its code', async () => {
+  it('has the HTTP status of its error code', async () => {
     for (const code of ERROR_CODES) {
       const status = Object.keys(CODES_BY_STATUS).find((one) =>
         CODES_BY_STATUS[Number(one)]?.includes(code),
@@ -84,13 +84,13 @@ describeOneMap('control: a failed request', (served) => {
     assert.deepEqual(logged, [], 'a refusal is no matter for the log')
   })
 
-  it('is in the log with its cause if the daemon has a bug', async () => {
+  it('is logged with its cause if it is an internal error', async () => {
     const defect = new RangeError('nobody thought of this')
     assert.deepEqual(await fail(defect), { status: 500, code: 'DAEMON_FAILED' })
     assert.deepEqual(logged, [[{ err: defect }, 'control request failed']])
   })
 
-  it('is the fault of the caller only if the framework gives it a status of 4xx', async () => {
+  it('counts as a client error only if the framework gives it a 4xx status', async () => {
     const answers = []
     for (const statusCode of [399, 400, 499, 500]) {
       const { status, code } = await fail(Object.assign(new Error('no'), { statusCode }))

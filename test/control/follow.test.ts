@@ -55,8 +55,8 @@ async function readUntil(last: string, events: AsyncIterable<FollowEvent>): Prom
   return texts
 }
 
-describe('a watch that follows', () => {
-  it('goes on after the last change that was read', async () => {
+describe('a reconnecting watch', () => {
+  it('resumes after the last change that was read', async () => {
     const { watch, asked } = daemons(
       [notice('caught-up', '1'), change('a', '2'), ended],
       gone,
@@ -70,7 +70,7 @@ describe('a watch that follows', () => {
     assert.deepEqual(asked, ['now', '2', '2', '2', '3'])
   })
 
-  it('asks for every key again when it broke off while these were told', async () => {
+  it('requests all keys again if it was interrupted during the initial listing', async () => {
     const { watch, asked } = daemons(
       [notice('anew'), change('a'), ended],
       [notice('anew'), change('end')],
@@ -79,7 +79,7 @@ describe('a watch that follows', () => {
     assert.deepEqual(asked, ['old', ''])
   })
 
-  it('throws how the daemon ended when none is back in time', async () => {
+  it('throws the disconnect reason if the daemon is not back in time', async () => {
     const many = Array.from({ length: 100 }, () => gone)
     const { watch } = daemons([notice('caught-up', '1'), ended], ...many)
     await assert.rejects(readUntil('-', await follow(watch, { retryTimeoutMs: 300 })), ended)
@@ -87,13 +87,13 @@ describe('a watch that follows', () => {
     await assert.rejects(readUntil('-', await follow(noRetry, { patienceMs: 0 })), ended)
   })
 
-  it('throws at once what no restart explains', async () => {
+  it('throws at once an error that a restart cannot explain', async () => {
     await assert.rejects(follow(daemons(gone).watch, {}), gone)
     const broken = new HearsayError('BAD_TOKEN', 'no')
     await assert.rejects(readUntil('-', await follow(daemons([broken]).watch, {})), broken)
   })
 
-  it('watches a daemon that knows no cursors, and is told every key by the next that does', async () => {
+  it('works with a daemon without cursors, and gets all keys again from an upgraded one', async () => {
     const { watch, asked } = daemons(unknown, [change('a'), ended], [change('end')])
     const texts = await readUntil('end', await follow(watch, {}))
     assert.deepEqual(texts, ['caught-up', 'a', 'waiting', 'end'])
@@ -102,11 +102,11 @@ describe('a watch that follows', () => {
     await assert.rejects(readUntil('-', await follow(both, {})), ended)
   })
 
-  it('does not drop a cursor that the daemon refuses', async () => {
+  it('does not drop a cursor that the daemon rejects', async () => {
     await assert.rejects(follow(daemons(unknown, []).watch, { after: 'C' }), unknown)
   })
 
-  it('ends its request when the reader leaves', async () => {
+  it('aborts its request when the consumer stops', async () => {
     const { watch } = daemons(unknown, [change('a')])
     let request: AbortSignal | undefined
     const events = await follow((after, signal) => {
@@ -117,7 +117,7 @@ describe('a watch that follows', () => {
     assert.ok(request?.aborted, 'the request is still open')
   })
 
-  it('ends quietly with its signal, also while it waits', async () => {
+  it('ends without an error on its abort signal, also while it waits to reconnect', async () => {
     const stop = new AbortController()
     const { watch } = daemons([ended], ...Array.from({ length: 100 }, () => gone))
     const texts: string[] = []

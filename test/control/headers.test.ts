@@ -19,7 +19,7 @@ describe('control: headers', () => {
     }
   })
 
-  it('never turn an unknown text into a state', () => {
+  it('never parse an unknown value as a state', () => {
     for (const text of [undefined, 'partial', 'complete-as-of=soon']) {
       assert.equal(completenessOfHeader(text), undefined, text)
     }
@@ -44,7 +44,7 @@ describe('control: URLs', () => {
     assert.deepEqual(urls.map(pathOf), ['/', '/?a=1', '/v1?a=1'])
   })
 
-  it('have only the parameters that are set, and escape only what they must', () => {
+  it('contain only the parameters that are set, with minimal escaping', () => {
     assert.equal(queryOf({ all: false, wait: undefined }), '')
     const prefix = Buffer.from('a-/\xff', 'latin1')
     assert.equal(
@@ -53,7 +53,7 @@ describe('control: URLs', () => {
     )
   })
 
-  it('give the bytes of a parameter', () => {
+  it('decode a parameter to bytes', () => {
     for (const [url, field] of [
       ['/k?field=a+%62c', 'a bc'],
       ['/k?all=true&field=a=b', 'a=b'],
@@ -69,7 +69,7 @@ describe('control: URLs', () => {
     }
   })
 
-  it('are refused with a hint if a percent sign is not escaped', () => {
+  it('are rejected with a hint if a percent sign is not escaped', () => {
     const message = 'key: "%of" is not a percent-encoded byte; write a percent sign as %25'
     assert.throws(() => percentDecode('50%off', 'key'), { code: 'BAD_REQUEST', message })
   })

@@ -115,7 +115,7 @@ describe('control: an import', () => {
   }
 
   for (const [line, message] of REFUSED) {
-    it(`refuses ${JSON.stringify(line)}`, () => {
+    it(`rejects ${JSON.stringify(line)}`, () => {
       assert.throws(() => importedOfObject({ key: 'k', ...line }), { code: 'BAD_REQUEST', message })
     })
   }
@@ -125,7 +125,7 @@ describe('control: an import', () => {
     assert.deepEqual([...own, { Key: '' }, {}].filter(isImportable), own)
   })
 
-  it('does not bring back the members that a string hides', () => {
+  it('does not restore set members that are hidden by a string', () => {
     assert.equal(
       restoreOperations(key, {
         kind: 'register',

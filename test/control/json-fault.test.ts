@@ -36,20 +36,20 @@ const REASONS: [text: string, reason: string][] = [
 
 const refusal = (reason: string) => ({ code: 'BAD_REQUEST', message: `not JSON: ${reason}` })
 
-describe('control: a text that is not JSON', () => {
+describe('control: locating a JSON syntax error', () => {
   for (const [text, reason] of REASONS) {
     it(`${JSON.stringify(text)}: ${reason}`, () => {
       assert.throws(() => parseJson(text), refusal(reason))
     })
   }
 
-  it('gets the place in the file that it is a part of', () => {
+  it('reports the position within the enclosing file', () => {
     const start = { line: 10, column: 20 }
     assert.throws(() => parseJson('[,', start), refusal('an unexpected , at column 21'))
     assert.throws(() => parseJson('[\n ,', start), refusal('an unexpected , at line 11, column 2'))
   })
 
-  it('is searched only up to a length of one megabyte', () => {
+  it('searches only texts of up to one megabyte', () => {
     const longest = ','.repeat(1024 * 1024)
     assert.throws(() => parseJson(longest), refusal('an unexpected , at column 1'))
     assert.throws(() => parseJson(`${longest},`), refusal('it is incomplete or damaged'))

@@ -57,7 +57,7 @@ function refusal(text: string, read: (text: string) => unknown): HearsayError {
 }
 
 describe('control: JSON', () => {
-  it('returns every mutation unchanged', () => {
+  it('round-trips every mutation', () => {
     const mutation: fc.Arbitrary<Mutation> = fc
       .record({
         key: bytes,
@@ -82,7 +82,7 @@ describe('control: JSON', () => {
     )
   })
 
-  it('returns every change of a counter, a hash or a set unchanged', () => {
+  it('round-trips every change of a counter, a hash or a set', () => {
     const by = fc.option(fc.bigInt(-(2n ** 63n) + 1n, 2n ** 63n - 1n))
     const operation: fc.Arbitrary<KindMutation> = fc
       .record({ key: bytes, part: bytes, value: bytes, by, expiresAt: instant, at: fc.nat(8) })
@@ -108,7 +108,7 @@ describe('control: JSON', () => {
     )
   })
 
-  it('returns every entry, change and listed key unchanged, and imports what was exported', () => {
+  it('round-trips every entry, change and listed key, and imports what was exported', () => {
     fc.assert(
       fc.property(entry, (given) => {
         const { key, siblings, token } = given
@@ -138,7 +138,7 @@ describe('control: JSON', () => {
     )
   })
 
-  it('writes text as text, and everything else as base64 under another name', () => {
+  it('writes UTF-8 as a string, and other bytes as base64 in a separate field', () => {
     const cases: [Uint8Array, string][] = [
       [Buffer.from('grüße 🌍\t\r\n"\\'), '"key":"grüße 🌍\\t\\r\\n\\"\\\\"'],
       [Buffer.from('\ufeffa\u2028\u007f'), '"key":"\ufeffa\u2028\u007f"'],
@@ -150,7 +150,7 @@ describe('control: JSON', () => {
     for (const [given, written] of cases) assert.equal(bytesField('key', given), written)
   })
 
-  it('accepts base64 with or without padding and in the URL alphabet, and refuses everything else', () => {
+  it('accepts base64 with or without padding and base64url, and rejects everything else', () => {
     for (const text of ['/+8=', '/+8', '_-8', '_-8=']) {
       const { key } = mutationOfJson(`{"op":"delete","keyBase64":"${text}"}`)
       assert.deepEqual([...key], [0xff, 0xef])
@@ -212,7 +212,7 @@ describe('control: JSON', () => {
 })
 
 describe('control: percent-encoding', () => {
-  it('returns any bytes unchanged, in paths and in queries', () => {
+  it('round-trips any bytes, in paths and in queries', () => {
     fc.assert(
       fc.property(bytes, bytes, (a, b) => {
         assert.match(percentEncode(a), /^[A-Za-z0-9\-_.~%]*$/)
@@ -262,7 +262,7 @@ describe('control: lines', () => {
     )
   })
 
-  it('that are too long or no text become faults in their place, and the others stay intact', () => {
+  it('that are too long or invalid UTF-8 become errors in place, and the others stay intact', () => {
     for (const size of [1, 3, 1000]) {
       const splitter = new LineSplitter(10)
       const whole = Buffer.concat([
@@ -292,7 +292,7 @@ describe('control: lines', () => {
     }
   })
 
-  it('that are too long for a text come as bytes, if the reader accepts that', () => {
+  it('that are too long for a string are passed as bytes, if the reader accepts that', () => {
     const lines = new LineSplitter(2, 4).push(Buffer.from('abc\nab\nabcd\nabcde\n'))
     assert.deepEqual(lines, [
       { number: 1, text: '', bytes: Buffer.from('abc') },
@@ -302,13 +302,13 @@ describe('control: lines', () => {
     ])
   })
 
-  it('that are blank count also after one that is no text', () => {
+  it('that are blank are still counted after an invalid one', () => {
     const splitter = new LineSplitter(10)
     splitter.push(Buffer.from('a\n\xff\n\n', 'latin1'))
     assert.deepEqual(splitter.push(Buffer.from('b\n')), [{ number: 4, text: 'b' }])
   })
 
-  it('that are dropped need no more memory', () => {
+  it('that are dropped are not buffered further', () => {
     const splitter = new LineSplitter(10)
     splitter.push(Buffer.from('abc'))
     splitter.drop()

@@ -38,7 +38,7 @@ describeEachMap('control: keys', (control) => {
     assert.equal((await client.delete(utf8('colour'))).dot, undefined)
   })
 
-  it('keeps values as siblings that the token of If-Match does not name', async () => {
+  it('keeps values as siblings if the If-Match token does not cover them', async () => {
     const { client, raw } = control
     const first = await client.put(utf8('k'), utf8('1'))
     await client.put(utf8('k'), utf8('2'), { token: first.token })
@@ -65,7 +65,7 @@ describeEachMap('control: keys', (control) => {
     assert.equal(left.found && Buffer.from(left.value).toString(), '4')
   })
 
-  it('refuses an If-Match that is not one token', async () => {
+  it('rejects an If-Match that is not exactly one token', async () => {
     for (const header of ['*', '"a", "b"', 'W/"a"', '""', '"nonsense"']) {
       const answer = await control.raw('PUT', '/v1/keys/k', {
         body: 'v',
@@ -99,7 +99,7 @@ describeEachMap('control: keys', (control) => {
     }
   })
 
-  it('says with a write that expires why the clock may be wrong, also if the write waits in vain', async () => {
+  it('warns about a suspect clock on a write with an expiry, even if its wait times out', async () => {
     const { client, map, raw } = control
     const put = map.put.bind(map)
     const clockDoubt = 'peers are an hour ahead'
@@ -125,7 +125,7 @@ describeEachMap('control: keys', (control) => {
     }
   })
 
-  it('says with every answer about the map how complete it is', async () => {
+  it('reports the completeness of the map in every data response', async () => {
     const states: [Completeness, string, RegExp][] = [
       [{ state: 'complete' }, 'complete', /not in the map/],
       [
@@ -166,7 +166,7 @@ describeEachMap('control: keys', (control) => {
     }
   })
 
-  describe('keys of any bytes', () => {
+  describe('binary keys', () => {
     const key = fc.uint8Array({ minLength: 1, maxLength: 40 })
 
     it('are returned unchanged, by path and in listings', async () => {
@@ -217,7 +217,7 @@ describeEachMap('control: keys', (control) => {
       }
     })
 
-    it('are refused with a code when empty, too long, or badly escaped', async () => {
+    it('are rejected with an error code if empty, too long, or badly escaped', async () => {
       const cases: [string, number, string][] = [
         ['/v1/keys/', 400, 'EMPTY_KEY'],
         ['/v1/keys/%zz', 400, 'BAD_REQUEST'],

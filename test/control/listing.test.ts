@@ -87,7 +87,7 @@ describeEachMap('control: listing', (control) => {
     )
   })
 
-  it('lists the databases of Redis clients one by one, and exports them all together', async () => {
+  it('lists Redis databases separately, and exports them together', async () => {
     const { client, map, raw } = control
     const visitor = new WireClient(control.redisSocket)
     for (const line of ['SET a 0', 'SELECT 3', 'MSET a 3 b 3 c 3', 'SELECT 4', 'SET a 4'])

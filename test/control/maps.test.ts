@@ -12,7 +12,7 @@ import { WireClient } from '../support/redis.ts'
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
 const TOKEN = 'a-token-of-the-orders-application-0123456789'
 
-describe('the choice of a map', () => {
+describe('selecting a map', () => {
   const fleet = new MapFleet()
   const noSuchMap = { code: 'NO_SUCH_MAP' }
   let socket: string
@@ -44,7 +44,7 @@ describe('the choice of a map', () => {
     assert.equal((await fleet.client('hub', 'default').status()).keys, 0)
   })
 
-  it('answers for a map that is not held with an error that is no absent key', async () => {
+  it('returns an error distinct from a missing key for a map that it does not hold', async () => {
     await assert.rejects(connect({ socket, map: 'order' }), noSuchMap)
     await assert.rejects(fleet.client('hub', 'own').put(utf8('k'), utf8('v')), noSuchMap)
     assert.equal((await rawRequest(socket, 'GET', '/v1/maps/order/keys/k')).status, 421)
@@ -92,7 +92,7 @@ describe('the choice of a map', () => {
     assert.match(await say('GET job'), /was dropped/)
   })
 
-  it('lets the main sockets mean another map, here the own map of a leaf', async () => {
+  it("lets the main sockets serve another map, here a leaf's own map", async () => {
     const main = { ...defaultConfig(fleet.path('wind')).socket, map: 'own' }
     const wind = await fleet.join({ name: 'wind', leaf: true, ownMap: true }, { socket: main })
     await new ControlClient({ socketPath: main.path }).put(utf8('http'), utf8('1'))

@@ -9,7 +9,7 @@ import { useStoppedTime } from '../support/stopped-time.ts'
 const key = utf8('k')
 
 describe('control: the lines of a batch', () => {
-  it('may have blank lines between them, and no line feed at the end', () => {
+  it('may have blank lines between them, and no trailing newline', () => {
     const text = '\n{"op":"incr","key":"k","by":-5}\r\n \r\n{"op":"delete","key":"k"}'
     assert.deepEqual(mutationsOfLines(utf8(text)), [
       { op: 'incr', key, by: -5n },
@@ -22,7 +22,7 @@ describe('control: the lines of a batch', () => {
     ['\n{"op":"delete"}', 'line 2: "key" or "keyBase64" is missing'],
     ['\n\n\xff\n', 'line 3: not UTF-8; for bytes that are not text, use keyBase64'],
   ] as const) {
-    it(`are refused with: ${message}`, () => {
+    it(`are rejected with: ${message}`, () => {
       assert.throws(() => mutationsOfLines(Buffer.from(text, 'latin1')), {
         code: 'BAD_REQUEST',
         message,
@@ -30,12 +30,12 @@ describe('control: the lines of a batch', () => {
     })
   }
 
-  it('are refused for their length if they are too long', () => {
+  it('are rejected with a size error if they are too long', () => {
     const message = `line 1: longer than ${LINE_BYTES_MAX} bytes`
     assert.throws(() => mutationsOfLines(Buffer.alloc(LINE_BYTES_MAX + 1)), { message })
   })
 
-  it('get no proposal for an op that is like none', () => {
+  it('get no suggestion for an op that resembles no known one', () => {
     assert.throws(() => mutationsOfLines(utf8('{"op":"constructor"}')), /must be one of [a-z, ]+$/)
   })
 
@@ -55,7 +55,7 @@ describe('control: an expiry time', () => {
     assert.throws(() => checkExpiry(earliest - 1, 'end'), /in the year 2019/)
   })
 
-  it('gets a proposal only if it makes sense as seconds', () => {
+  it('gets a suggestion only if it is plausible as seconds', () => {
     assert.throws(() => checkExpiry(earliest / 1000, 'end'), {
       message: `end is 1577836800, ${unit}; if it is in seconds, write 1577836800000 (2020-01-01T00:00:00.000Z)`,
     })

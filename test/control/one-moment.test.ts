@@ -32,7 +32,7 @@ async function copyUnderWrites(writer: Client, reader: Client): Promise<void> {
   await writing
 }
 
-describeEachMap('one moment', oneMoment, { hasPeer: true })
+describeEachMap('a consistent snapshot', oneMoment, { hasPeer: true })
 
 function oneMoment(served: ServedMap): void {
   it('is what a copy has after each batch, under steady writes of a peer', async () => {
@@ -53,7 +53,7 @@ function oneMoment(served: ServedMap): void {
     await assert.rejects(view.client.get(utf8('k')), { code: 'VIEW_ENDED' })
   })
 
-  it('is what the lines of a collection show, although it is deleted while they are sent', async () => {
+  it('is what a streamed collection shows, even if it is deleted meanwhile', async () => {
     const client = await connect({ socket: served.socketPath })
     const fields = Array.from({ length: 600 }, (_, at) => [`f${at}`, 'x'.repeat(5_000)] as const)
     await client.hset('hash', Object.fromEntries(fields))
@@ -65,7 +65,7 @@ function oneMoment(served: ServedMap): void {
   })
 }
 
-describe('one moment of a named map with a reader', () => {
+describe('a consistent snapshot of a named map with a reader', () => {
   const fleet = new MapFleet()
   const clientOf = (name: string) =>
     connect({ socket: fleet.path(name, 'hearsay.sock'), map: 'site', waitForReady: true })
@@ -83,7 +83,7 @@ describe('one moment of a named map with a reader', () => {
     await copyUnderWrites(hub, shop)
   })
 
-  it('is marked with its map in the watch of a pattern', async () => {
+  it('is marked with its map in a watch of a map pattern', async () => {
     for await (const event of await fleet
       .client('hub', 's*')
       .watch(utf8('none'), { checkpoints: true })) {

@@ -234,7 +234,7 @@ function describeWorld(open: () => Promise<ControlWorld>, cases: readonly Case[]
   }
 
   for (const [route, method, target, status, body] of cases) {
-    it(`is true of ${method} ${target}: ${status}`, async () => {
+    it(`matches the response to ${method} ${target}: ${status}`, async () => {
       const { daemon, far, socketPath, farAddress, nobodyAddress } = world
       const named = body
         ?.replace('OWN_PEER', daemon.peerId)
@@ -251,7 +251,7 @@ function describeWorld(open: () => Promise<ControlWorld>, cases: readonly Case[]
     })
   }
 
-  it('is true of a daemon that is syncing, or complete as of a time', async () => {
+  it('matches the responses of a daemon that is syncing, or complete as of a time', async () => {
     const { daemon, socketPath } = world
     const states: Completeness[] = [
       { state: 'syncing' },
@@ -266,7 +266,7 @@ function describeWorld(open: () => Promise<ControlWorld>, cases: readonly Case[]
     daemon.completeness = completeness
   })
 
-  it('is true of the changes that a watch tells, and of its end', async () => {
+  it('matches the events of a watch, and its end', async () => {
     const { daemon, socketPath } = world
     const message = await new Promise<IncomingMessage>((resolve, reject) => {
       request({ socketPath, path: '/v1/watch', agent: false }, resolve).on('error', reject).end()
@@ -288,11 +288,11 @@ function describeWorld(open: () => Promise<ControlWorld>, cases: readonly Case[]
   })
 
   // The last request: a daemon stops after it.
-  it('describes the answer to a leave', async () => {
+  it('describes the response to a leave request', async () => {
     checkAnswer('/v1/leave', 'POST', await rawRequest(world.socketPath, 'POST', '/v1/leave'))
   })
 
-  it('describes every route that was tried here, and no other', () => {
+  it('describes exactly the routes that this test calls', () => {
     const described = routesOf(description.paths).flatMap(([route, operations]) =>
       Object.keys(operations).map((method) => `${method.toUpperCase()} ${route}`),
     )

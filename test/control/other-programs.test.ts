@@ -76,14 +76,14 @@ async function pagesAt(socketPath: string, target: string): Promise<Page[]> {
   return pages
 }
 
-describeEachMap('control: other programs', ordinaryClients, { settings: withPort })
+describeEachMap('control: third-party clients', ordinaryClients, { settings: withPort })
 
 function ordinaryClients(served: ServedMap): void {
   const raw = (target: string) => served.raw('GET', target)
   let url: string
   before(async () => (url = (await served.daemon.status()).http!.url))
 
-  describe('in pages', () => {
+  describe('with pagination', () => {
     const pagesOf = (target: string) => pagesAt(served.socketPath, target)
 
     before(async () => {
@@ -97,7 +97,7 @@ function ordinaryClients(served: ServedMap): void {
       ])
     })
 
-    it('get the items of the listing, for each kind of query and size of page', async () => {
+    it('get the items of the listing, for each kind of query and page size', async () => {
       const queries = ['values=true&fields=true', 'reverse=true', 'delimiter=/', 'after=p/d/1']
       queries.push('delimiter=/&reverse=true', 'where=f=1&delimiter=/', 'from=p/d&before=p/l')
       for (const query of queries) {
@@ -119,7 +119,7 @@ function ordinaryClients(served: ServedMap): void {
       }
     })
 
-    it('are bounded without a limit, by items and by bytes; a count is not', async () => {
+    it('get pages bounded by items and bytes if they set no limit; a count is unbounded', async () => {
       await served.map.write(Array.from({ length: 1001 }, (_, n) => put(`many/${n}`)))
       for (const key of 'abc') await served.map.write([put(`huge/${key}`, 'x'.repeat(3_000_000))])
       const sizes = async (query: string) =>
@@ -132,7 +132,7 @@ function ordinaryClients(served: ServedMap): void {
       ])
     })
 
-    it('refuse a cursor that no page gave', async () => {
+    it('get an error for a cursor that no page returned', async () => {
       for (const cursor of ['p/a', 'YWJj', 'L2E%3D']) {
         const { status, body } = await raw(`/v1/page?cursor=${cursor}`)
         assert.match(`${status} ${String(body)}`, /^400 .*cursor: expected/)
@@ -180,14 +180,14 @@ function ordinaryClients(served: ServedMap): void {
       return text
     }
 
-    it('get NDJSON unless they accept only events', async () => {
+    it('get NDJSON unless they accept only server-sent events', async () => {
       for (const accept of ['*/*', 'application/json', 'text/event-stream, */*']) {
         const text = await begin('/v1/watch?after=now', { accept, 'last-event-id': 'anew' })
         assert.match(text, /^application\/x-ndjson\n\n\{"key":"",.*"caught-up"\}\n$/)
       }
     })
 
-    it('get every key again if they resume within the first listing', async () => {
+    it('get every key again if they resume during the initial listing', async () => {
       await served.map.write([put('first/a')])
       const accept = 'text/event-stream'
       const first = await begin('/v1/watch?prefix=first/&after=', { accept })
@@ -217,7 +217,7 @@ function ordinaryClients(served: ServedMap): void {
   })
 }
 
-describe('control: other programs that name maps', function () {
+describe('control: third-party clients of named maps', function () {
   this.timeout(120_000)
   const fleet = new MapFleet()
   const socketPath = (): string => fleet.path('hub', 'hearsay.sock')
@@ -244,7 +244,7 @@ describe('control: other programs that name maps', function () {
     }
   })
 
-  it('a client generated from the description writes, pages and reads an error', async () => {
+  it('a client generated from OpenAPI writes, paginates and reads an error', async () => {
     const description = await fleet.client('hub').openapi()
     const [output, program, outfile] = ['generated', 'program.ts', 'program.mjs'].map((name) =>
       fleet.path(name),

@@ -47,7 +47,7 @@ function mapAndPeer(served: ServedMap): void {
     await assert.rejects(client.repair('stranger'), coded('UNKNOWN_PEER'))
   })
 
-  it('passes on the receipt of a repair', async () => {
+  it('returns the result of a repair', async () => {
     const counts = { keysChanged: 1, itemsReceived: 2, itemsRemoved: 3, keysByRangeStep: 0 }
     const costs = { messageBytes: 4, rounds: 5, durationMs: 6 }
     const receipt = { peer: 'far', outcome: 'repaired', ...counts, ...costs } as const
@@ -55,7 +55,7 @@ function mapAndPeer(served: ServedMap): void {
     assert.deepEqual(await served.client.repair(), [receipt])
   })
 
-  it('says that all daemons agree once they have a write', async () => {
+  it('reports convergence once all daemons have a write', async () => {
     const { client, peer } = served
     const { dot } = await client.put(key, value)
     await untilAsked('agreement', async () => (await client.converged({ timeoutMs })).converged)
@@ -132,7 +132,7 @@ function daemonAndPeers(served: ServedMap): void {
     await assert.rejects(client.connect(await deadAddress()), coded('CONNECT_FAILED'))
   })
 
-  it('shows and changes the members as the daemon itself does', async () => {
+  it('shows and changes the member list, consistently with the daemon', async () => {
     const { client, daemon, fleet } = served
     const { membership } = daemon
     const far = await connectFar()
@@ -154,7 +154,7 @@ function daemonAndPeers(served: ServedMap): void {
     assert.equal((await client.changeAllowList({ off: true })).inForce, false)
   })
 
-  it('forgets a peer, and refuses one that it does not know', async () => {
+  it('forgets a peer, and rejects an unknown one', async () => {
     const { client, daemon, fleet } = served
     const far = await connectFar()
     await far.stop()
@@ -165,7 +165,7 @@ function daemonAndPeers(served: ServedMap): void {
     await assert.rejects(client.forget(stranger.peerId), coded('UNKNOWN_PEER'))
   })
 
-  it('reports its last hour', async () => {
+  it('reports the statistics of the last hour', async () => {
     const hour = served.daemon.lastHour()
     replace(served.daemon, 'lastHour', () => hour)
     assert.deepEqual(await served.client.lastHour(), hour)

@@ -163,7 +163,7 @@ function randomQueries(served: ServedMap): void {
   }
 
   for (const seed of [1, 2]) {
-    it(`equal those of a sorted array, with seed ${seed}`, async () => {
+    it(`match a sorted-array model, with seed ${seed}`, async () => {
       const random = new Seeded(seed)
       const maps = await fill(random, seed === 2)
       let found = 0
@@ -206,7 +206,7 @@ describeEachMap('queries', (served) => {
   const replace = useReplacements()
   beforeEach(() => clear(served))
 
-  it('of scores equal those of a sorted array', async () => {
+  it('by score match a sorted-array model', async () => {
     const random = new Seeded(3)
     const key = bytes('z')
     const score = (): number =>
@@ -234,7 +234,7 @@ describeEachMap('queries', (served) => {
     }
   })
 
-  it('search the index as often in a large map as in a small one', async () => {
+  it('need the same number of index lookups in a large map as in a small one', async () => {
     let [searches, isScanning] = [0, false]
     // Replication searches too, and another daemon in this process has the same class.
     const scan = served.map.scan.bind(served.map)
@@ -280,7 +280,7 @@ describeEachMap('queries', (served) => {
     assert.deepEqual(await costs(0, 300), await costs(300, 1500))
   })
 
-  it('that filter let other work run, and say how many keys they read', async () => {
+  it('with a filter yield to the event loop, and report how many keys they scanned', async () => {
     const keys = Array.from({ length: 1000 }, (_, n) => bytes(String(1000 + n)))
     await served.map.write(keys.map((key) => ({ op: 'hset', key, field: bytes('n'), value: key })))
     const scan = served.map.scan.bind(served.map)

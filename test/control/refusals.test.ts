@@ -28,7 +28,7 @@ interface Asked {
 /** Routes that accept unknown parameters: probes and scrapers add their own. */
 const TAKES_ANY_NAME = /^\/v1\/(?!keys|watch|converged|batch)/
 
-describe('control: refusals', () => {
+describe('control: error responses', () => {
   let control: Control
   let asked: Asked[]
 
@@ -57,7 +57,7 @@ describe('control: refusals', () => {
 
   const word = fc.stringMatching(/^[a-zA-Z][\w.-]{0,12}$/)
 
-  it('name a parameter that the route does not have', async () => {
+  it('name an unknown parameter', async () => {
     await fc.assert(
       fc.asyncProperty(word, fc.nat(), async (name, pick) => {
         const strict = asked.filter(({ route }) => !TAKES_ANY_NAME.test(route))
@@ -90,7 +90,7 @@ describe('control: refusals', () => {
     }
   })
 
-  it('name the method and the path, as they were written', async () => {
+  it('quote the method and the path verbatim', async () => {
     const routes = [...new Set(asked.map(({ route }) => route))]
     await fc.assert(
       fc.asyncProperty(word, fc.nat(), fc.boolean(), async (name, pick, known) => {
@@ -104,7 +104,7 @@ describe('control: refusals', () => {
     )
   })
 
-  it('are answered with a code, the status, and what is expected', async () => {
+  it('have an error code, an HTTP status, and the expected input', async () => {
     const cases: [string, string, number, RegExp, string?][] = [
       ['GET', '/', 404, /openapi/],
       ['GET', '/v2/keys', 404, /\/v2\/keys/],

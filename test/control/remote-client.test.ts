@@ -22,7 +22,7 @@ const remove = (key: string): Operation => ({ op: 'delete', key: utf8(key) })
 const increment = (key: string): Operation => ({ op: 'incr', key: utf8(key) })
 const change = (key: string): string => `{"key":"${key}","siblings":[],"cursor":"${key}"}\n`
 
-describe('control: a client at a URL', function () {
+describe('control: a remote client', function () {
   this.timeout(60_000)
   let dir: string
   let server: Server
@@ -59,7 +59,7 @@ describe('control: a client at a URL', function () {
     exchange.response.writeHead(200, DAEMON).end(body)
   }
 
-  it('sends a User-Agent, and names the status of an error page', async () => {
+  it('sends a User-Agent, and reports the status of an error page', async () => {
     const refused = assert.rejects(client.id(), coded('DAEMON_FAILED', /proxy.* 403 Forbidden/))
     const { request, response } = await next()
     response.writeHead(403).end('<html>')
@@ -67,7 +67,7 @@ describe('control: a client at a URL', function () {
     assert.equal(request.headers['user-agent'], `hearsay/${VERSION}`)
   })
 
-  it('takes a line that breaks off for a lost connection', async () => {
+  it('treats a truncated line as a lost connection', async () => {
     const changes = client.watch(utf8('')).then(collect)
     const { response } = await next()
     response.writeHead(200, DAEMON).end('{"key":"a","sib')
@@ -75,7 +75,7 @@ describe('control: a client at a URL', function () {
   })
 
   describe('in a bulk write', () => {
-    it('sends a mutation without waiting for the next, and a large one alone', async () => {
+    it('pipelines a mutation without waiting for the next, and sends a large one alone', async () => {
       const mutations = new PassThrough({ objectMode: true })
       const answers = collect(client.write(mutations))
       await answer('')
@@ -90,7 +90,7 @@ describe('control: a client at a URL', function () {
       )
     })
 
-    it('repeats unanswered lines after STOPPING, and after a loss if they are idempotent', async () => {
+    it('retries unacknowledged lines after STOPPING, and after a disconnect if they are idempotent', async () => {
       const answers = collect(client.write([increment('a'), increment('b'), remove('c')]))
       await answer('')
       await answer('abc', `${WRITTEN}{"error":{"code":"STOPPING","message":"later"}}\n`)
@@ -101,7 +101,7 @@ describe('control: a client at a URL', function () {
       assert.equal((await answers).length, 3)
     })
 
-    it('does not repeat an increment whose answer is lost, and gives the earlier answers', async () => {
+    it('does not retry an increment whose response is lost, and yields the earlier results', async () => {
       const answers: WriteAnswer[] = []
       const failed = assert.rejects(
         async () => {
@@ -115,7 +115,7 @@ describe('control: a client at a URL', function () {
       assert.equal(answers.length, 1)
     })
 
-    it('reads only a block ahead, and closes its source when the caller leaves', async () => {
+    it('reads only one block ahead, and closes its source when the caller stops', async () => {
       let taken = 0
       const closed = new EventEmitter()
       function* mutations(): Generator<Operation> {
@@ -176,7 +176,7 @@ describe('control: a client at a URL', function () {
       again.response.writeHead(401, DAEMON).end('{"code":"UNAUTHORIZED","message":"no"}')
     })
 
-    it('does not take a slow reader or a pause of its process for silence', async () => {
+    it('does not mistake a slow reader or a process pause for missing heartbeats', async () => {
       const { response, read } = await follow()
       await time.pass(10 * 60_000)
       const reading = read()

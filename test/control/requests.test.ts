@@ -56,7 +56,7 @@ describeEachMap('control: requests', (control) => {
     return { status, message }
   }
 
-  it('that make a write depend on the current value are refused, and change nothing', async () => {
+  it('for conditional writes are rejected, and change nothing', async () => {
     await control.client.put(utf8('lock'), utf8('first'))
     const conditions = [
       { 'if-none-match': '*' },
@@ -73,7 +73,7 @@ describeEachMap('control: requests', (control) => {
     assert.equal(textOf('lock'), 'first')
   })
 
-  it('reach their key in absolute form, and with an escaped path', async () => {
+  it('work with an absolute-form target, and with an escaped path', async () => {
     for (const [target, key] of [
       ['http://localhost/v1/keys/absolute', 'absolute'],
       ['http://localhost:80/v1/keys/a%2Fb?ttl=60000', 'a/b'],
@@ -90,7 +90,7 @@ describeEachMap('control: requests', (control) => {
     assert.match(listed.body.toString(), /^\{"key":"escaped",.*\}\n$/)
   })
 
-  it('with a wrong method get that error, whatever their body is', async () => {
+  it('with a wrong method get the method error, whatever their body is', async () => {
     for (const body of ['hello', 'a'.repeat(100_000)]) {
       const { status, message } = await refused('POST', '/v1/keys/greeting', { body })
       assert.equal(status, 405)
@@ -115,7 +115,7 @@ describeEachMap('control: requests', (control) => {
     }
   })
 
-  it('are refused in the words of the caller', async () => {
+  it("are rejected with a message in the caller's own terms", async () => {
     const cases: [method: string, target: string, message: RegExp | string, body?: string][] = [
       ['PUT', '/v1/keys/a?tll=30000', 'unknown parameter tll; did you mean ttl?'],
       [
@@ -159,7 +159,7 @@ describeEachMap('control: requests', (control) => {
     }
   })
 
-  it('are refused if a parameter has its effect only on another route', async () => {
+  it('are rejected if a parameter applies only to another route', async () => {
     const line = '{"op":"put","key":"quick","value":"1"}'
     for (const [target, message] of [
       ['/v1/write?ttl=5000', '/v1/write does not take ttl: give "expiresAt" in the line'],
@@ -177,7 +177,7 @@ describeEachMap('control: requests', (control) => {
     }
   })
 
-  it('may have parameters of their own where none is read, as with 0.1.0', async () => {
+  it('may have unknown parameters on routes that read none, as in 0.1.0', async () => {
     const line = '{"op":"put","key":"probed","value":"1"}'
     assert.equal((await control.raw('POST', '/v1/write?trace=7', { body: line })).status, 200)
     assert.equal(textOf('probed'), '1')
@@ -186,7 +186,7 @@ describeEachMap('control: requests', (control) => {
     }
   })
 
-  it('can be made by a client that was generated from the description', async () => {
+  it('can be made by a client generated from OpenAPI', async () => {
     const { paths } = (await control.client.openapi()) as unknown as { paths: Paths }
     const operation = (method: string, route: string) =>
       generated(control.socketPath, paths, method, route)

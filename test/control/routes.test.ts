@@ -80,7 +80,7 @@ describeEachMap('control: routes', (control) => {
   }
 
   for (const [request, status, message] of REFUSED) {
-    it(`refuse ${request}`, async () => {
+    it(`reject ${request}`, async () => {
       const [method = '', target = '', body = ''] = request.split(' ')
       const answer = await control.raw(method, target, { body })
       const error = JSON.parse(String(answer.body)) as { code: string; message: string }
@@ -90,7 +90,7 @@ describeEachMap('control: routes', (control) => {
     })
   }
 
-  it('give a hash as its fields, and each field with its own headers', async () => {
+  it('return a hash as its fields, and each field with its own headers', async () => {
     const held = await hold(HASH)
     const found = { found: true, completeness: { state: 'complete' }, token: held.token }
     const { kinds } = control.client
@@ -116,7 +116,7 @@ describeEachMap('control: routes', (control) => {
     assert.deepEqual(plain((await control.client.getAll(key)).entry), plain(held))
   })
 
-  it('give a set as its members, and say whether it has one', async () => {
+  it('return a set as its members, and answer membership queries', async () => {
     const { token } = await hold(SET)
     assert.deepEqual(await lines('GET /v1/keys/k?parts=members'), [{ member: 'f' }])
     const { headers, body } = await control.raw('GET', '/v1/keys/k?member=f')
@@ -129,7 +129,7 @@ describeEachMap('control: routes', (control) => {
     ])
   })
 
-  it('name both kinds if a request is for another kind', async () => {
+  it('name both types in a wrong-type error', async () => {
     for (const [writes, query, found, wanted] of [
       [STRING, 'field=f', 'string', 'hash'],
       [STRING, 'parts=fields', 'string', 'hash'],
@@ -142,7 +142,7 @@ describeEachMap('control: routes', (control) => {
     }
   })
 
-  it('give the fields that a string hides if the caller asks for all', async () => {
+  it('return the fields that are hidden by a string if the caller requests all values', async () => {
     const hash = await hold(HASH)
     // Only concurrent writes on two daemons give a key both kinds.
     replace(control.map, 'get', () => ({ ...hash, siblings: [sibling('v'), ...hash.siblings] }))
@@ -151,7 +151,7 @@ describeEachMap('control: routes', (control) => {
     assert.deepEqual(plain(fields[0]?.siblings.map(({ value }) => value)), ['new', 'old'])
   })
 
-  it('list the kind of a key unless it is a string', async () => {
+  it('list the type of a key unless it is a string', async () => {
     const listed = (held: EntryView) => ({ key, token: held.token, ...stampOf(held) })
     const hash = listed(await hold(HASH))
     assert.deepEqual(await collect(await control.client.list()), [
@@ -163,7 +163,7 @@ describeEachMap('control: routes', (control) => {
     ])
   })
 
-  it('pass on the records of a snapshot unchanged, and then its manifest', async () => {
+  it('stream the records of a snapshot unchanged, and then its manifest', async () => {
     await hold(HASH)
     const parts = await collect(control.map.snapshot())
     replace(control.map, 'snapshot', async function* () {
@@ -175,7 +175,7 @@ describeEachMap('control: routes', (control) => {
   })
 })
 
-describeOneMap('control: routes with given answers', (control) => {
+describeOneMap('control: routes with a stubbed daemon', (control) => {
   const replace: ReplaceTyped = useReplacements()
   const lines = linesAt(control)
 
@@ -185,7 +185,7 @@ describeOneMap('control: routes with given answers', (control) => {
   }
   const echoed = (...given: unknown[]) => [{ code: 'BUSY', message: JSON.stringify(given) }]
 
-  it('say how complete the daemon is after a wait, not before', async () => {
+  it('report the completeness as of the end of a wait', async () => {
     await control.map.put(key, utf8('v'))
     let now: Completeness = { state: 'syncing' }
     replace(control.map, 'completeness', () => now)
@@ -197,7 +197,7 @@ describeOneMap('control: routes with given answers', (control) => {
     assert.deepEqual(completeness, { state: 'complete' })
   })
 
-  it('pass on the bound on staleness', async () => {
+  it('forward the staleness bound', async () => {
     replace(control.map.waits, 'freshen', echo)
     assert.deepEqual(
       await lines('GET /v1/keys/k?max-staleness=499&timeout=7'),
@@ -205,7 +205,7 @@ describeOneMap('control: routes with given answers', (control) => {
     )
   })
 
-  it('pass on the prefix and the cursor of a watch, and its notices', async () => {
+  it('forward the prefix and the cursor of a watch, and its notices', async () => {
     replace(control.map, 'watch', async function* (prefix, _signal, cursor = 'none') {
       yield { key: prefix, cursor }
       yield { key: utf8(''), notice: 'caught-up' }
@@ -230,7 +230,7 @@ describeOneMap('control: routes with given answers', (control) => {
     )
   })
 
-  it('say who has confirmed a write, or that nobody has', async () => {
+  it('report which peers acknowledged a write, or that none did', async () => {
     const written = { token: 'TOKEN', superseded: 0, dot: STAMP.dot }
     replace(control.map, 'write', () => Promise.resolve([written]))
     replace(control.map.waits, 'confirm', () => Promise.resolve(['far']))
@@ -241,7 +241,7 @@ describeOneMap('control: routes with given answers', (control) => {
     assert.deepEqual(await lines('PUT /v1/keys/k?wait=1'), [{ code: 'TOO_FEW_PEERS', message }])
   })
 
-  it('wait for convergence as long as the caller says, or by default', async () => {
+  it("wait for convergence for the caller's timeout, or the default", async () => {
     replace(control.map.waits, 'converged', echo)
     replace(control.map.waits, 'convergedFleet', echo)
     for (const [rest, timeoutMs] of [
@@ -254,14 +254,14 @@ describeOneMap('control: routes with given answers', (control) => {
     }
   })
 
-  it('pass on each change of the allow list', async () => {
+  it('forward each change of the allow list', async () => {
     replace(control.daemon.membership, 'changeAllowList', echo)
     const change = { add: ['a'], addLinked: true, remove: ['b'], force: true }
     assert.deepEqual(await lines(`POST /v1/allow ${JSON.stringify(change)}`), echoed(change))
     assert.deepEqual(await lines('DELETE /v1/allow'), echoed({ off: true }))
   })
 
-  it('take the address of a peer as host and port, too', async () => {
+  it('also accept a peer address as host and port', async () => {
     replace(control.daemon, 'connect', echo)
     assert.deepEqual(
       await lines('POST /v1/peers {"address":"127.0.0.1:4001"}'),
@@ -269,7 +269,7 @@ describeOneMap('control: routes with given answers', (control) => {
     )
   })
 
-  it('take as many peers as an allow list may have in one request', async () => {
+  it('accept an allow list of the maximum size in one request', async () => {
     replace(control.daemon.membership, 'changeAllowList', (change) =>
       echo('add' in change && change.add?.length),
     )
@@ -277,13 +277,13 @@ describeOneMap('control: routes with given answers', (control) => {
     assert.deepEqual(await lines(`POST /v1/allow ${JSON.stringify({ add })}`), echoed(4096))
   })
 
-  it('take an empty body with a content type as no body', async () => {
+  it('treat an empty body with a content type as no body', async () => {
     assert.deepEqual(await lines('POST /v1/repair', { 'content-type': 'application/json' }), [
       { receipts: [] },
     ])
   })
 
-  it('pass on a field that the description does not have', async () => {
+  it('pass through a response field that the schema lacks', async () => {
     const hour = { ...control.daemon.lastHour(), more: 1 }
     replace(control.daemon, 'lastHour', () => hour)
     assert.deepEqual(await lines('GET /v1/last-hour'), [hour])

@@ -58,7 +58,7 @@ describeOneMap('control: socket', (served) => {
     return server
   }
 
-  it('is never open to others before it has its mode', async () => {
+  it('is never accessible to others before its mode is set', async () => {
     const server = createServer()
     const listen = server.listen.bind(server)
     let atFirst = 0o777
@@ -77,7 +77,7 @@ describeOneMap('control: socket', (served) => {
     assert.equal(atFirst & 0o077, 0, `it began with the mode ${atFirst.toString(8)}`)
   })
 
-  it('is open only to its owner, or as the mode says', async () => {
+  it('is accessible only to its owner, unless the mode says otherwise', async () => {
     const umask = process.umask(0)
     try {
       await start()
@@ -91,7 +91,7 @@ describeOneMap('control: socket', (served) => {
     }
   })
 
-  it('is given to the group, by number or by name', async () => {
+  it('gets the configured group, by id or by name', async () => {
     const gid = process.getgid?.() ?? 0
     await start({ group: String(gid), mode: 0o660 })
     assert.equal((await stat(socketPath)).gid, gid)
@@ -106,7 +106,7 @@ describeOneMap('control: socket', (served) => {
     assert.equal((await stat(named)).gid, 0)
   })
 
-  it('is gone after close, and can be opened again', async () => {
+  it('is removed on close, and can be opened again', async () => {
     const server = await start()
     await server.close()
     assert.equal(existsSync(socketPath), false)
@@ -153,7 +153,7 @@ describeOneMap('control: socket', (served) => {
     }
   })
 
-  it('never replaces anything else', async () => {
+  it('never replaces a file that is not a socket', async () => {
     await writeFile(socketPath, 'precious')
     await assert.rejects(start(), refused('SOCKET_UNUSABLE', socketPath, 'not a socket'))
     assert.equal(await readFile(socketPath, 'utf8'), 'precious')
@@ -176,7 +176,7 @@ describeOneMap('control: socket', (served) => {
     )
   })
 
-  it('is refused if its path is too long', async () => {
+  it('is rejected if its path is too long', async () => {
     const fitting = pathOf(directory, SOCKET_PATH_BYTES_MAX)
     await start({ at: fitting })
     const client = new ControlClient({ socketPath: fitting })
@@ -192,7 +192,7 @@ describeOneMap('control: socket', (served) => {
     await assert.rejects(new ControlClient({ socketPath: long }).status(), told)
   })
 
-  it('makes the client say that no daemon answers, and at which socket', async () => {
+  it('makes the client report that no daemon is listening, with the path', async () => {
     const client = new ControlClient({ socketPath })
     const told = refused('NO_DAEMON', socketPath)
     await assert.rejects(client.status(), told)
@@ -202,7 +202,7 @@ describeOneMap('control: socket', (served) => {
     await assert.rejects(collect(client.write([])), told)
   })
 
-  it('makes the client say that another program answers', async () => {
+  it('makes the client report that another program is listening', async () => {
     const client = new ControlClient({ socketPath })
     const http = createHttpServer((_request, response) => response.end('{}'))
     servers.push(http.listen(socketPath))
@@ -220,7 +220,7 @@ describeOneMap('control: socket', (served) => {
     await assert.rejects(collect(client.write([])), refused('DAEMON_FAILED'))
   })
 
-  it('makes the client say that the daemon ended during an answer', async () => {
+  it('makes the client report that the daemon exited during a response', async () => {
     const headers =
       'HTTP/1.1 200 OK\r\nhearsay-version: 1\r\nhearsay-completeness: complete\r\ntransfer-encoding: chunked\r\n\r\n'
     const server = createServer((socket) => {
@@ -240,7 +240,7 @@ describeOneMap('control: socket', (served) => {
     )
   })
 
-  it('gives up a body that has stopped arriving, but not a slow one', async () => {
+  it('times out a stalled body, but not a slow one', async () => {
     const control = await served.listen({ bodyStallMs: 2_000 })
     const head =
       'PUT /v1/keys/k HTTP/1.1\r\nhost: l\r\nconnection: close\r\ncontent-length: 8\r\n\r\n'
@@ -264,7 +264,7 @@ describeOneMap('control: socket', (served) => {
     assert.match(answers[1]!, /^HTTP\/1\.1 200 /)
   })
 
-  it('refuses new requests while it closes, and does not wait for a body that has stopped', async () => {
+  it('rejects new requests during shutdown, and does not wait for a stalled body', async () => {
     const control = await served.listen({ bodyStallMs: 600_000 })
     const { client } = control
     const { daemon } = served
@@ -286,7 +286,7 @@ describeOneMap('control: socket', (served) => {
     await closed
   })
 
-  it('answers input that is not HTTP, and continues', async () => {
+  it('responds to input that is not HTTP, and keeps serving', async () => {
     const control = await served.listen({ version: '9.9.9-test' })
     const socket = connect(control.socketPath)
     socket.end('hello?\r\n\r\n')

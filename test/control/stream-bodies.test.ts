@@ -53,7 +53,7 @@ describe('control: the chunks of a listing', () => {
     return { chunks: chunks.map((chunk) => chunk.replaceAll(/\.+/g, '')), limits }
   }
 
-  it('have the keys of the prefix, after the given one', async () => {
+  it('contain the keys with the prefix, after the cursor', async () => {
     const { chunks } = await list(
       { a1: 0, a2: 0, a3: 0, b: 0 },
       { prefix: utf8('a'), after: utf8('a1') },
@@ -61,26 +61,26 @@ describe('control: the chunks of a listing', () => {
     assert.deepEqual(chunks, ['a2\na3\n'])
   })
 
-  it('end when they are full, and the next step looks at twice as many keys as fitted', async () => {
+  it('end when they are full, and the next step scans twice as many keys as fitted', async () => {
     assert.deepEqual(await list({ a: CHUNK_BYTES / 2, b: CHUNK_BYTES / 2, c: CHUNK_BYTES }), {
       chunks: ['a\nb\n', 'c\n'],
       limits: [SCAN_KEYS_MAX, 4, 2],
     })
   })
 
-  it('have a large key alone, and count it for the limit', async () => {
+  it('contain a large key alone, and count it towards the limit', async () => {
     assert.deepEqual(await list({ a: 0, b: CHUNK_BYTES + 1, c: 0, d: 0, e: 0 }, { limit: 4 }), {
       chunks: ['a\n', 'b', '\n', 'c\n', 'd\n'],
       limits: [4, 2, 1, 1],
     })
   })
 
-  it('have a key with a long line alone', async () => {
+  it('contain a key with a long line alone', async () => {
     const { chunks } = await list({ a: 0, b: 0 }, { isLong: ({ key }) => text(key) === 'b' })
     assert.deepEqual(chunks, ['a\n', 'b', '\n'])
   })
 
-  it('leave time for other work, and end with the reason when the daemon stops', async () => {
+  it('yield to the event loop, and end with the reason when the daemon stops', async () => {
     const { chunks } = await list({ a: CHUNK_BYTES, b: 0 }, { signal: stopsInNextTurn() })
     assert.deepEqual(chunks, ['a\n', STOPPED])
   })
@@ -112,7 +112,7 @@ describe('control: the chunks of a hash or a set', () => {
   const linesOf = (members: string[]): string =>
     members.map((member) => `{"member":"${member}"}\n`).join('')
 
-  it('have each member once, step by step', async () => {
+  it('contain each member once, over several steps', async () => {
     const all = names(2 * SCAN_KEYS_MAX)
     assert.deepEqual(
       await chunksOf(all),
@@ -125,7 +125,7 @@ describe('control: the chunks of a hash or a set', () => {
     assert.deepEqual(await chunksOf([full, 'b', 'c']), [[full], ['b', 'c']].map(linesOf))
   })
 
-  it('leave time for other work, and end with the reason when the daemon stops', async () => {
+  it('yield to the event loop, and end with the reason when the daemon stops', async () => {
     const chunks = await chunksOf(names(SCAN_KEYS_MAX + 1), stopsInNextTurn())
     assert.deepEqual(chunks, [linesOf(names(SCAN_KEYS_MAX)), STOPPED])
   })
@@ -141,7 +141,7 @@ describe('control: the lines of an export', () => {
     members: members.map((member) => ({ member })),
   })
 
-  it('have the shown value, and of the hidden ones only the strings', () => {
+  it('contain the visible value, and of the hidden values only the strings', () => {
     const view = entry(
       'k',
       sibling('5', { kind: 'counter' }),
@@ -155,7 +155,7 @@ describe('control: the lines of an export', () => {
     assert.deepEqual(exported(new MapDaemon(), view), [{ key: 'k', siblings }])
   })
 
-  it('have the concurrent strings of a field, and the shown one last', () => {
+  it('contain the siblings of a field, the winner last', () => {
     const siblings = [sibling('new'), sibling('5', { kind: 'counter' }), sibling('old')]
     const view = entry('k', sibling('', { kind: 'hash', size: 1 }))
     const fields = [
@@ -167,7 +167,7 @@ describe('control: the lines of an export', () => {
     ])
   })
 
-  it('have each member once, also if that takes several steps', () => {
+  it('contain each member once, even over several steps', () => {
     const all = names(SCAN_KEYS_MAX + 1)
     assert.deepEqual(exported(withMembers(all), set(all.length)), [setLine(all.length, all)])
   })
@@ -180,7 +180,7 @@ describe('control: the lines of an export', () => {
     ])
   })
 
-  it('are made piece by piece for a key with more than eight parts', () => {
+  it('are built incrementally for a key with more than eight elements', () => {
     assert.deepEqual([entry('k', sibling('a')), set(8), set(9)].filter(isLong), [set(9)])
   })
 })
@@ -189,7 +189,7 @@ describe('control: the lines of a watch', () => {
   const time = useStoppedTime()
   const options = { prefix: utf8(''), signal, heartbeatMs: 1000 }
 
-  it('are a heartbeat after each silence, each change at once, and the reason of the end', async () => {
+  it('are a heartbeat when idle, each change at once, and finally the reason for closing', async () => {
     const daemon = new MapDaemon()
     await daemon.put(utf8('k'), utf8('v'))
     const stop = new AbortController()
@@ -227,7 +227,7 @@ describe('control: the lines of a watch', () => {
     assert.deepEqual(chunks, ['\n', lines.join('')])
   })
 
-  it('wait for a reader that is behind, without a heartbeat in the middle of a line', async () => {
+  it('wait for a slow reader, and never put a heartbeat in the middle of a line', async () => {
     const daemon = new MapDaemon()
     const value = Buffer.alloc(CHUNK_BYTES, 'v')
     let taken = 0
@@ -247,7 +247,7 @@ describe('control: the lines of a watch', () => {
     )
   })
 
-  it('end the watch of the daemon when their reader leaves', async () => {
+  it("cancel the daemon's watch when their reader disconnects", async () => {
     const daemon = new MapDaemon()
     let isOpen = true
     daemon.watch = async function* () {

@@ -78,7 +78,7 @@ function watches(control: ServedMap): void {
     await watchers(control, 0)
   })
 
-  it('ends with a signal, without an error', async () => {
+  it('ends on an abort signal, without an error', async () => {
     const abort = new AbortController()
     const stream = await control.client.watch(utf8(''), { signal: abort.signal })
     const events = collect(stream)
@@ -88,7 +88,7 @@ function watches(control: ServedMap): void {
     await watchers(control, 0)
   })
 
-  it('keeps a limited number of changes for a reader that stops, and ends with WATCH_OVERFLOW', async () => {
+  it('buffers a limited number of changes for a stalled reader, and ends with WATCH_OVERFLOW', async () => {
     const message = await open(control, '/v1/watch')
     message.pause()
     const n = await flood()
@@ -133,7 +133,7 @@ describeOneMap('control: streams', (control) => {
   const replace: ReplaceTyped = useReplacements()
 
   describe('watch', () => {
-    it('begins with a heartbeat and sends one after each silence', async () => {
+    it('begins with a heartbeat, and sends one after each idle interval', async () => {
       const message = await open(await control.listen({ watchHeartbeatMs: 50 }), '/v1/watch')
       let received = ''
       message.on('data', (chunk: Buffer) => (received += String(chunk)))
@@ -142,7 +142,7 @@ describeOneMap('control: streams', (control) => {
       await watchers(control, 0)
     })
 
-    it('may last longer than a client waits for an answer', async () => {
+    it("may outlast the client's response timeout", async () => {
       const { socketPath } = await control.listen({ watchHeartbeatMs: 60_000 })
       const client = new ControlClient({ socketPath, timeoutMs: 1_000 })
       const events = (await client.watch(utf8('')))[Symbol.asyncIterator]()
@@ -159,7 +159,7 @@ describeOneMap('control: streams', (control) => {
   describe('snapshot', () => {
     const TIMEOUT_MS = 2_000
 
-    it('lasts as long as its reader reads, and ends when that one has stopped', async () => {
+    it('continues while its reader reads, and ends when the reader stalls', async () => {
       const server = await control.listen({ snapshotReadTimeoutMs: TIMEOUT_MS })
       const { daemon } = control
       const [key, value] = [utf8('k'), Buffer.alloc(1_000_000)]
@@ -203,7 +203,7 @@ describeOneMap('control: streams', (control) => {
       )
     })
 
-    it('looks at the map only as fast as it is read', async () => {
+    it('scans the map only as fast as the response is read', async () => {
       const { daemon } = control
       const scan = daemon.scan.bind(daemon)
       let looked = 0
@@ -240,7 +240,7 @@ describeOneMap('control: streams', (control) => {
       }
     })
 
-    it('stops when the reader leaves, and reports it when the server closes', async () => {
+    it('stops when the reader disconnects, and reports a server shutdown', async () => {
       for await (const { key } of await control.client.list()) {
         assert.equal(text(key), 'k000000')
         break

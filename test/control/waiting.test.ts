@@ -20,7 +20,7 @@ function withPeer(near: ServedMap): void {
   const tooMany = { wait: 2, timeoutMs: 1 }
   beforeEach(() => clear(near))
 
-  it('answers a write with the peers that have it, and with an error if they are too few', async () => {
+  it('responds to a write with the peers that acknowledged it, or an error if too few did', async () => {
     const { client, map, peer } = near
     const written = await client.put(key, value, one)
     assert.deepEqual(written.durableOn, [peer.daemon.peerId])
@@ -38,7 +38,7 @@ function withPeer(near: ServedMap): void {
     assert.equal((await client.delete(key, tooMany)).dot, undefined)
   })
 
-  it('names the peers that have confirmed if they are too few', async () => {
+  it('lists the acknowledging peers if they are too few', async () => {
     const { waits } = near.map
     const confirm = waits.confirm.bind(waits)
     // The wait ends when the only peer has confirmed, and not at a timeout that it might miss.
@@ -51,7 +51,7 @@ function withPeer(near: ServedMap): void {
     )
   })
 
-  it('says with each write of a stream, and of a batch, which peers have it', async () => {
+  it('reports the acknowledging peers for each write of a stream and of a batch', async () => {
     const { client, peer } = near
     const far = [peer.daemon.peerId]
     const puts = ['a', 'b'].map((name) => ({ op: 'put' as const, key: utf8(name), value }))
@@ -66,7 +66,7 @@ function withPeer(near: ServedMap): void {
     await assert.rejects(client.batch(puts, tooMany), coded('TOO_FEW_PEERS'))
   })
 
-  it('answers a read only when the write of its token has arrived', async () => {
+  it('delays a read until the write of its token has arrived', async () => {
     const { client, peer, fleet } = near
     const theirs = utf8('theirs')
     const { token } = await peer.map.put(theirs, value)
@@ -81,7 +81,7 @@ function withPeer(near: ServedMap): void {
   })
 
   for (const query of ['wait=0', 'wait=x', 'timeout=60001', 'wait=1&timeout=-1']) {
-    it(`refuses a write with ${query}`, async () => {
+    it(`rejects a write with ${query}`, async () => {
       const { status } = await near.raw('PUT', `/v1/keys/k?${query}`, { body: 'v' })
       assert.equal(status, 400)
       assert.equal(near.map.get(key), undefined)
@@ -90,9 +90,9 @@ function withPeer(near: ServedMap): void {
 }
 
 describeEachMap(
-  'control: a read with a bound on staleness',
+  'control: a bounded-staleness read',
   (near) => {
-    it('has the writes of the peer, and is refused while that is away', async () => {
+    it("includes the peer's writes, and is rejected while the peer is down", async () => {
       const { client, peer } = near
       await peer.map.put(key, value)
       assert.ok((await client.get(key, { staleMs: 0, timeoutMs })).found)
@@ -109,7 +109,7 @@ describeEachMap(
 describeOneMap('control: a read that waits', (control) => {
   const replace = useReplacements()
 
-  it('keeps nothing of a reader that left while it waited', async () => {
+  it('leaks nothing if the client disconnects while it waits', async () => {
     const { client, daemon, socketPath } = control
     const { token } = await client.put(utf8('k'), utf8('v'))
     const path = `/v1/keys/k?all=true&parts=members&after=${token}`

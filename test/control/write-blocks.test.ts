@@ -69,7 +69,7 @@ const write = fc.oneof(
 describeEachMap('writes in blocks', (served) => {
   const client = () => new ControlClient({ socketPath: served.socketPath })
 
-  it('end as the same writes do one by one', async () => {
+  it('give the same result as the same writes one by one', async () => {
     let run = 0
     const writes = fc.array(fc.tuple(fc.nat(3), write), { minLength: 30, maxLength: 60 })
     const property = fc.asyncProperty(writes, async (all) => {
@@ -87,7 +87,7 @@ describeEachMap('writes in blocks', (served) => {
     await fc.assert(property, { numRuns: 15 })
   })
 
-  it('share one answer between refused lines, and count blank lines', async () => {
+  it('share one response between rejected lines, and count blank lines', async () => {
     const line = (key: string) => `{"op":"put","key":"${key}","value":"v"}\n`
     const body = `${line('a')}\n${line('b')}nonsense\n${line('c')}${line('')}${line('d')}{"op":"delete","key":"e"}\n`
     const answer = await rawRequest(served.socketPath, 'POST', '/v1/write?blocks=true', { body })
@@ -106,7 +106,7 @@ describeEachMap('writes in blocks', (served) => {
     )
   })
 
-  it('do not go with wait', async () => {
+  it('cannot be combined with wait', async () => {
     const { status } = await rawRequest(served.socketPath, 'POST', '/v1/write?blocks=true&wait=1')
     assert.equal(status, 400)
   })
@@ -149,7 +149,7 @@ describe('writes in blocks', () => {
     assert.equal((await fleet.start('a')).scan({ limit: Infinity }).length, 8999 - 1111)
   })
 
-  it('name the line that a nearly full map refuses, and write the smaller keys beside it', async () => {
+  it('report the line that a nearly full map rejects, and still write the smaller keys', async () => {
     const hub = await fleet.found()
     await fleet.admin.createMap({ name: 'small', bytesMax: MAP_BYTES.least })
     const values = ['1', 'x'.repeat(MAP_BYTES.least), '3']
@@ -172,7 +172,7 @@ describe('writes in blocks', () => {
     assert.equal(err, `hearsay: deleted ${fill.changed} keys\n`)
   })
 
-  it('reach a leaf that reads, which refuses each of its own', async () => {
+  it('replicate to a read-only leaf, which rejects each write of its own', async () => {
     await fleet.found()
     const leaf = await fleet.join({ name: 'shop', leaf: true })
     await fleet.admin.grant({ pattern: 'shop', map: 'default', access: 'read' })
@@ -186,7 +186,7 @@ describe('writes in blocks', () => {
 describe('writes in blocks to a daemon of 0.4.0', () => {
   const daemon = new ScriptedSocket()
 
-  it('take the answer of each line for a run of one', async () => {
+  it('treat the response to each line as a run of length one', async () => {
     const answers = collect(daemon.client.writeBlocks([put('a'), remove('b')]))
     const { request, response } = await daemon.next()
     response.flushHeaders()

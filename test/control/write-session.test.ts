@@ -96,7 +96,7 @@ const NONSENSE = 'nonsense\n'.repeat(2000)
 describe('control: a write session', () => {
   const time = useStoppedTime()
 
-  it('answers in the order of the lines, and ends after the last commit', async () => {
+  it('responds in request order, and ends after the last commit', async () => {
     const session = new Session()
     await session.send(Buffer.from(`${LINE}nonsense\n\n\r\n\xff\n${DELETE}`, 'latin1'))
     session.request.end()
@@ -109,7 +109,7 @@ describe('control: a write session', () => {
     assert.deepEqual(session.answers.slice(3), ['6', 'end'])
   })
 
-  it('stays open between lines, and sends the answers of one commit together', async () => {
+  it('stays open between lines, and sends the responses of one commit together', async () => {
     const session = new Session()
     for (const lines of [3, 1]) {
       await session.send(LINE.repeat(lines))
@@ -119,7 +119,7 @@ describe('control: a write session', () => {
     assert.equal(session.chunks.length, 2, 'chunks of the answer')
   })
 
-  it('answers with all that the daemon says of a write', async () => {
+  it("responds with every field of the daemon's write result", async () => {
     const session = new Session({ waiting: { wait: 1 } })
     const written = { ...WRITTEN, dot: STAMP.dot, value: '5', added: false, clockDoubt: 'a "jump"' }
     await session.send(LINE + LINE)
@@ -131,7 +131,7 @@ describe('control: a write session', () => {
     ])
   })
 
-  it('lifts the limit of siblings only if the caller asks for it', async () => {
+  it('lifts the sibling limit only on request', async () => {
     const sessions = [new Session(), new Session({ anySiblings: true })]
     for (const session of sessions) await session.send('{"op":"put","key":"k","value":"v"}\n')
     const put = { op: 'put', key: utf8('k'), value: utf8('v') }
@@ -155,7 +155,7 @@ describe('control: a write session', () => {
     })
   }
 
-  it('reads on while unread answers fit into the backlog, and then releases its memory', async () => {
+  it('keeps reading while unread responses fit into the backlog, and then releases its memory', async () => {
     const session = new Session()
     session.response.cork()
     for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)
@@ -190,7 +190,7 @@ describe('control: a write session', () => {
     })
   }
 
-  it('answers a bounded request when its body is read, or has stalled', async () => {
+  it('responds to a bounded request once its body is read, or has stalled', async () => {
     const sessions = [new Session({ isBounded: true }), new Session({ isBounded: true })]
     for (const session of sessions) {
       await session.send(LINE)
@@ -206,7 +206,7 @@ describe('control: a write session', () => {
     assert.deepEqual(sessions[1]!.answers, ['1'])
   })
 
-  it('refuses the rest of a bounded request that is deadlocked on a full backlog', async () => {
+  it('rejects the rest of a bounded request that is deadlocked on a full backlog', async () => {
     const session = new Session({ isBounded: true, input: new InputBudget(0) })
     session.response.cork()
     for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)
@@ -256,14 +256,14 @@ describe('control: a write session', () => {
     assert.deepEqual(session.answers, ['1 OVERLOADED', '2'])
   })
 
-  it('refuses a line that is longer than any value', async () => {
+  it('rejects a line that exceeds the value size limit', async () => {
     const session = new Session()
     await session.send(Buffer.alloc(LINE_BYTES_MAX + 1))
     await session.send('\n')
     assert.deepEqual(session.answers, ['1 VALUE_TOO_LARGE'])
   })
 
-  it('answers the writes in progress when the daemon stops, and begins no other', async () => {
+  it('completes the writes in progress when the daemon stops, and starts no others', async () => {
     const session = new Session()
     await session.send(`${DELETE.padEnd(WRITE_BYTES_IN_FLIGHT_MAX)}\n${LINE}`)
     session.stop.abort(stopping())
@@ -279,7 +279,7 @@ describe('control: a write session', () => {
     assert.deepEqual(session.answers, ['STOPPING', 'end'])
   })
 
-  it('gives its memory back and sends nothing when the caller has gone', async () => {
+  it('releases its memory and sends nothing when the caller has disconnected', async () => {
     const session = new Session()
     await session.send(LINE.padEnd(2 * CHUNK_BYTES))
     session.request.destroy(new Error('aborted'))

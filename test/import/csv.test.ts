@@ -30,27 +30,27 @@ describe('import: CSV', () => {
     it(`reads one with ${name}`, () => assert.deepEqual(pairs(text), expected))
   }
 
-  it('takes a file that begins with the line of Excel for CSV', async () => {
+  it("detects CSV by Excel's sep= line", async () => {
     async function* file() {
       yield Buffer.from('sep=,\r\nkey,value\r\na,b\r\n')
     }
     assert.equal((await readKeys(file(), new LeftOut())).form, 'CSV')
   })
 
-  it('warns if two marks in a TSV file make one cell of several rows', async () => {
+  it('warns if two stray quotes in a TSV file join several rows into one cell', async () => {
     const warningOf = async (rows: string) =>
       (await readKeys(pieces(Buffer.from(`key\tvalue\n${rows}`), 1000), new LeftOut())).warning
     assert.match((await warningOf('a\t1\nb\t"open\nc\t2\nd\t27"\n')) ?? '', /begin on line 3 /)
     assert.equal(await warningOf('a\t"two\nlines"\nb\t27"\n'), undefined)
   })
 
-  it('names a column that it cannot take, and the line of a cell too many', () => {
+  it('reports an unusable column, and the line of a surplus cell', () => {
     assert.throws(() => pairs('key,value,Remarks\na,b,c\n'), /the CSV column "Remarks" is neither/)
     assert.throws(() => pairs('key,value,\na,b,\na,b,c\n'), { line: 3, message: /^3 columns/ })
     assert.throws(() => pairs('color,blue\n'), /first line does not name the columns/)
   })
 
-  it('keeps the space before a cell if the header has none, and reads empty cells', () => {
+  it("keeps a cell's leading space if the header has none, and reads empty cells", () => {
     assert.deepEqual(pairs('key,value\na, b\nc,""\n ,d\ne,'), [
       ['a', ' b'],
       ['c', ''],
@@ -68,7 +68,7 @@ describe('import: CSV', () => {
     ['"key","value"\na,"b', { line: 2, message: /is not closed/ }],
     ['\nkey,value\na,"b', { line: 3, message: /is not closed/ }],
   ] as const) {
-    it(`refuses ${JSON.stringify(text)}`, () => assert.throws(() => pairs(text), refusal))
+    it(`rejects ${JSON.stringify(text)}`, () => assert.throws(() => pairs(text), refusal))
   }
 })
 
@@ -105,13 +105,13 @@ describe('import: a catalogue in CSV', () => {
     })
   }
 
-  it('reads the code page of Windows if it is named', async () => {
+  it('reads a Windows code page if it is specified', async () => {
     const bytes = Buffer.from(CLEAN.replace('€', '\x80'), 'latin1')
     assert.match((await refusalOf(bytes, { key: 'sku' })).message, /--encoding windows-1252/)
     assert.deepEqual((await hashes(bytes, { encoding: 'windows-1252' })).found, HASHES)
   })
 
-  it('counts a title, and numbers a column without a name', async () => {
+  it('reports a title row as skipped, and numbers an unnamed column', async () => {
     const { found, leftOut } = await hashes('Products\n,sku,n\n0,a,1\n')
     assert.deepEqual(
       [found, leftOut],
@@ -120,12 +120,12 @@ describe('import: a catalogue in CSV', () => {
     assert.deepEqual((await read('Settings\n\nkey,value\na,b\n', 3)).keys, { a: 'b' })
   })
 
-  it('takes a column without a name as the key', async () => {
+  it('accepts an unnamed column as the key', async () => {
     const { found } = await hashes(',n\n0,a\n1,b\n', { key: 'column1' })
     assert.deepEqual(found, { 0: ['column1=0', 'n=a'], 1: ['column1=1', 'n=b'] })
   })
 
-  it('prefers the header to a title that has the name of the key column', async () => {
+  it("prefers the header to a title row that contains the key column's name", async () => {
     assert.deepEqual((await hashes(`Sorted by,sku\n${CLEAN}`)).found, HASHES)
   })
 

@@ -81,7 +81,7 @@ describe('hearsay import: formats and options', () => {
     })
   }
 
-  it('knows Java properties by the name of the file', async () => {
+  it('detects Java properties by the file name', async () => {
     for (const content of ['a=\\u0024{b}\n', 'a=${b}\n', 'a ${b}\n', 'c=1\na=${b}\n']) {
       const { lines, err } = await shown(content, '', 'app.properties')
       assert.equal(lines.at(-1), 'a|${b}')

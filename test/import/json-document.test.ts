@@ -57,14 +57,14 @@ describe('import: JSON', () => {
     ['{"key":"a","flags":0,"value":"","ttl":5}', /^unknown field "ttl"/],
   ]
   for (const [text, message] of refused) {
-    it(`refuses ${text}`, async () => assert.match((await refusal(text)).message, message))
+    it(`rejects ${text}`, async () => assert.match((await refusal(text)).message, message))
   }
 
-  it('names the line on which an unfinished list begins', async () => {
+  it('reports the line on which an unterminated array begins', async () => {
     assert.equal((await refusal('\n\n[\n["a","b"]')).line, 3)
   })
 
-  it('counts a line that ends with CRLF once, however the bytes arrive', async () => {
+  it('counts a CRLF as one line ending, however the input is chunked', async () => {
     const text = '{"key":"a","value":"1"}\r\n{"key":"b","value":"2"}\r\n'
     for (const size of [1, 1000]) assert.deepEqual((await read(text, size)).lines, [1, 2])
   })

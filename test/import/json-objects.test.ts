@@ -15,7 +15,7 @@ const TEA =
 const POT = '{"_id":{"$oid":"65f2"},"sku":{"$numberLong":"2"},"n":7,"key":"k","name":"Théière"}'
 const BY_ID = { key: '_id.$oid', asJson: true }
 
-describe('import: JSON objects as they are', () => {
+describe('import: raw JSON objects', () => {
   const plain = `${TEA}\n${POT}\n`
   for (const [name, content] of Object.entries({
     'one on each line': plain,
@@ -26,12 +26,12 @@ describe('import: JSON objects as they are', () => {
     gzip: gzipSync(plain),
     'a list': `[${TEA},\n${POT}]\n`,
   })) {
-    it(`keeps the bytes of each, with ${name}`, async () => {
+    it(`preserves the bytes of each object, with ${name}`, async () => {
       assert.deepEqual((await read(content, 7, BY_ID)).keys, { '65f1': TEA, '65f2': POT })
     })
   }
 
-  it('takes objects that span lines, and a first line of any length', async () => {
+  it('accepts objects that span lines, and a first line of any length', async () => {
     const pretty = '{\n\t"_id": {\n\t\t"$oid": "a"\n\t}\n}'
     const found = await read(`${pretty}\n${TEA}`, 1000, BY_ID)
     assert.deepEqual([found.keys, found.lines], [{ a: pretty, '65f1': TEA }, [1, 6]])
@@ -39,7 +39,7 @@ describe('import: JSON objects as they are', () => {
     assert.deepEqual((await read(`${long}\n${TEA}`, 1000, BY_ID)).keys, { a: long, '65f1': TEA })
   })
 
-  it('makes keys of wrappers, of large integers and of several paths', async () => {
+  it('builds keys from wrapper objects, large integers and several paths', async () => {
     for (const [key, expected] of [
       ['_id', '65f1 65f2'],
       ['sku.$numberLong', '2 9007199254740993'],
@@ -51,7 +51,7 @@ describe('import: JSON objects as they are', () => {
     }
   })
 
-  it('names a bad line', async () => {
+  it('reports an invalid line', async () => {
     for (const [bad, reason] of [
       ['{"_id":{"$oid":"a"},}', /not JSON: an unexpected } at column 21/],
       ['{"_id":{"$oid":"a"}', /ends too early/],
@@ -70,7 +70,7 @@ describe('import: JSON objects as they are', () => {
 })
 
 describe('import: the TTL of a collection', () => {
-  it('is repeated after the last part, so that no part outlives it', () => {
+  it('is set again after the last batch, so that no element outlives it', () => {
     const fields = ['a', 'b'].map((name) => ({ field: utf8(name), value: utf8('1') }))
     const { operations } = withDefaultExpiry(
       hashOfRow(['k'], () => fields),
@@ -139,7 +139,7 @@ describeEachMap('import with a nested key or a TTL', (served) => {
     assert.equal(served.map.get(utf8('list'))?.siblings[0]?.size, 1500)
   })
 
-  it('rejects flags that cannot be meant', async () => {
+  it('rejects invalid flags', async () => {
     for (const [flags, message] of [
       ['--as-json', /needs --key/],
       ['--as-json --key _id.', /single quotes/],

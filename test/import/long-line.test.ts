@@ -43,7 +43,7 @@ const lineOf = ({ key, siblings }: { key: Uint8Array; siblings: { value: Uint8Ar
   ].join('')
 
 describe('import: a long line', () => {
-  it('gives what a short one gives', () => {
+  it('gives the same result as a short line', () => {
     fc.assert(
       fc.property(entry, (one) => {
         const line = lineOf(one)
@@ -54,13 +54,13 @@ describe('import: a long line', () => {
     )
   })
 
-  it('is divided between its values, and not at braces inside them', () => {
+  it('is split between its values, and not at braces inside them', () => {
     const siblings = ['"},{', '\\', ''].map((text) => ({ value: Buffer.from(text) }))
     const one = { key: Buffer.from('k'), siblings }
     assert.deepEqual(readLongLine(Buffer.from(lineOf(one)), hearsay, new LeftOut()), one)
   })
 
-  it('is refused when it is corrupted, and nothing of it is shown', () => {
+  it('is rejected if it is corrupt, and is not quoted in the error', () => {
     const line = lineOf({ key: Buffer.from('k'), siblings: [{ value: Buffer.from('hunter2') }] })
     const spoilt = fc.record({
       at: fc.nat(line.length),
@@ -87,7 +87,7 @@ describe('import: a long line', () => {
     assert.throws(() => read('{"key":"a","value":"b"}'), /no value can be that long/)
   })
 
-  it('comes as bytes from a reader that takes such lines, and others as text', () => {
+  it('is passed as bytes by a reader that accepts long lines, while others are text', () => {
     for (const size of [1, 7, 100]) {
       const splitter = new LineSplitter(4, 10)
       const whole = Buffer.from('abcd\nabcde\néé\nééé\n01234567890\nab')
@@ -114,7 +114,7 @@ describe('import: a long line', () => {
     ['{"value":"a"}]', /not JSON/],
     ['{"value":"\xff"}]}', /not UTF-8/],
   ] as const) {
-    it(`is refused if it ends with ${values}`, () => {
+    it(`is rejected if it ends with ${values}`, () => {
       const line = Buffer.from(`{"key":"k","siblings":[${values}`, 'latin1')
       assert.throws(() => readLongLine(line, hearsay, new LeftOut()), message)
     })

@@ -106,7 +106,7 @@ describe('import: files', () => {
     })
   }
 
-  it('reads lines longer than what it looks at first', async () => {
+  it('reads lines longer than the format detection buffer', async () => {
     const value = 'x'.repeat(100_000)
     const base64 = Buffer.from(value).toString('base64')
     const long: [string, object][] = [
@@ -130,7 +130,7 @@ describe('import: files', () => {
     }
   })
 
-  it('returns the first key of JSON lines before the rest of the file has come', async () => {
+  it('yields the first key of JSON Lines before the rest of the file has arrived', async () => {
     const long = 'eHh4'.repeat(20_000)
     for (const first of [
       { key: 'color', value: 'blue' },
@@ -150,14 +150,14 @@ describe('import: files', () => {
     }
   })
 
-  it('takes no long object of settings for a key of Consul or etcd', async () => {
+  it('does not mistake a large settings object for a Consul or etcd export', async () => {
     for (const name of ['flags', 'git_revision']) {
       const { form } = await read(json({ a: '1', [name]: 'x'.repeat(70_000) }), 70_000)
       assert.equal(form, 'a JSON object of texts', name)
     }
   })
 
-  it('refuses a document of more than 256 MiB', async () => {
+  it('rejects a document of more than 256 MiB', async () => {
     const mebibyte = Buffer.alloc(1024 * 1024, ' ')
     async function* file(): AsyncGenerator<Buffer> {
       yield Buffer.from('[    \n')
@@ -167,7 +167,7 @@ describe('import: files', () => {
     await assert.rejects(readKeys(file(), new LeftOut()), /larger than 268435456 bytes.*jq -c/)
   })
 
-  it('reads CSV cells and .env values of several lines, and values that look like something else', async () => {
+  it('reads multi-line CSV cells and .env values, and values that resemble another format', async () => {
     const csv = await read('key,value\na,"one, ""two""\r\nthree"\n b , x \nc,\n')
     assert.deepEqual(csv.keys, { a: 'one, "two"\r\nthree', ' b ': ' x ', c: '' })
     assert.deepEqual(csv.lines, [2, 4, 5])
@@ -182,7 +182,7 @@ describe('import: files', () => {
     assert.deepEqual(env.lines, [1, 3, 4, 5, 6])
   })
 
-  it('counts what it leaves out', async () => {
+  it('counts the entries that it skips', async () => {
     const entry = { key: 'a', siblings: [{ value: '1' }, { value: '', kind: 'unknown' }] }
     assert.deepEqual((await read(json(entry))).leftOut, ['1 value'])
     assert.deepEqual((await read('{"key":"a","value":"1","siblingCount":3}')).leftOut, [
@@ -294,7 +294,7 @@ describe('import: files', () => {
     })
   }
 
-  it('shows nothing of a value in any refusal, wherever a line is corrupted', async () => {
+  it('never quotes a value in an error, wherever a line is corrupted', async () => {
     const secret = 'correct-horse'
     const lines = [
       json({ key: 'a', value: secret }),
@@ -328,7 +328,7 @@ describe('import: files', () => {
     )
   })
 
-  it('reads every CSV that quotes as it must', async () => {
+  it('reads every correctly quoted CSV', async () => {
     const cell = fc.string({
       unit: fc.constantFrom('a', 'b', ' ', ',', ';', '"', '\n', '\r', '\t'),
       minLength: 1,
@@ -350,7 +350,7 @@ describe('import: files', () => {
     )
   })
 
-  it('reads .env values as Node does, or refuses them', async () => {
+  it('reads .env values as Node does, or rejects them', async () => {
     const value = fc.string({
       unit: fc.constantFrom('a', 'n', ' ', '=', '#', '$', "'", '"', '\\', '{', ':'),
       maxLength: 8,

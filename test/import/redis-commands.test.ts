@@ -212,7 +212,7 @@ describe('import: Redis commands', () => {
     })
   }
 
-  it('takes what redis-cli prints and people type', async () => {
+  it('accepts redis-cli output and inline commands', async () => {
     const text = `# don't touch\r\n\r\n  "SET" "a b" "caf\\xc3\\xa9 \\"x\\"\\n"\r\nset voilà 'it\\'s à'\r\nset e ""\r\n`
     const bytes = (word: string): string => Buffer.from(word).toString('latin1')
     const { found, lines } = await read(text)
@@ -224,7 +224,7 @@ describe('import: Redis commands', () => {
     assert.deepEqual(lines, [3, 4, 5])
   })
 
-  it('counts the lines of the protocol, and reads it compressed and with the times of Redis', async () => {
+  it('counts lines in RESP, and reads it compressed and with timestamp annotations', async () => {
     const bytes = Buffer.concat([
       Buffer.from('#TS:1700000000\r\n'),
       inProtocol(['SELECT 0']),
@@ -239,12 +239,12 @@ describe('import: Redis commands', () => {
     assert.deepEqual((await read('SET a 1\nSET b 1\nSET a 2')).lines, [2, 3])
   })
 
-  it('makes no key of an empty name or an empty range', async () => {
+  it('creates no key from an empty name or an empty range', async () => {
     const { found, leftOut } = await read('SET "" 1\nSETRANGE a 5 ""')
     assert.deepEqual([found, leftOut], [{}, ['1 key without a name']])
   })
 
-  it('counts a TTL from now', async () => {
+  it('makes a TTL relative to now', async () => {
     const commands = [
       'SET a 1 EX 60',
       'PSETEX b 60000 1',
@@ -260,7 +260,7 @@ describe('import: Redis commands', () => {
     }
   })
 
-  it('lets a hash expire in the daemon, too', async () => {
+  it('carries the TTL of a hash over to the daemon', async () => {
     const file = pieces(Buffer.from(`HSET h f 1\nPEXPIREAT h ${far}`), 100)
     const ends = []
     for await (const { key } of (await readKeys(file, new LeftOut())).keys) {
@@ -311,7 +311,7 @@ describe('import: Redis commands', () => {
     ['SET a 1 EX 0\n', /^1: invalid expire time/],
     ['*1\r\n$x\r\n', /^1: invalid bulk length: the file is damaged/],
   ] as const) {
-    it(`refuses ${JSON.stringify(content.slice(0, 40))}`, async () => {
+    it(`rejects ${JSON.stringify(content.slice(0, 40))}`, async () => {
       assert.match(await refusal(Buffer.from(content, 'latin1')), expected)
     })
   }

@@ -35,7 +35,7 @@ function length32(length: number): Buffer {
   return bytes
 }
 
-describe('import: Redis snapshots', () => {
+describe('import: Redis RDB files', () => {
   const always = ['1 HyperLogLog', '1 stream']
   const fieldTtl = '2 hash key with a TTL on a field'
   const leftOutOf = {
@@ -47,7 +47,7 @@ describe('import: Redis snapshots', () => {
     'valkey-9.1': [...always, '1 script', fieldTtl],
   }
   for (const [server, expected] of Object.entries(leftOutOf)) {
-    it(`reads one of ${server}, and counts the other types`, async () => {
+    it(`reads one from ${server}, and counts the unsupported types`, async () => {
       const { form, found, leftOut } = await read(snapshot(server))
       assert.equal(form, 'a Redis snapshot (RDB)')
       assert.deepEqual(found, SAMPLE)
@@ -55,7 +55,7 @@ describe('import: Redis snapshots', () => {
     })
   }
 
-  it('leaves out sorted sets and lists for a fleet of format 1', async () => {
+  it('skips sorted sets and lists for a fleet in format 1', async () => {
     const leftOut = new LeftOut()
     const keys = await readKeys(pieces(snapshot('redis-7.0'), 500), leftOut, { isFormat1: true })
     const all = await readRedis(keys, leftOut)
@@ -67,7 +67,7 @@ describe('import: Redis snapshots', () => {
     assert.equal(Object.keys(all.found).length, Object.keys(SAMPLE).length - 3)
   })
 
-  it('reads one that is compressed, has no checksum, or ends with the mark of a transfer', async () => {
+  it('reads one that is compressed, has no checksum, or ends with a replication EOF marker', async () => {
     const bytes = snapshot('redis-7.0')
     const mark = Buffer.from('0123456789'.repeat(4))
     for (const parts of [[gzipSync(bytes)], [withoutChecksum(bytes)], [bytes, mark]]) {
@@ -78,14 +78,14 @@ describe('import: Redis snapshots', () => {
     assert.ok(leftOut.includes('9 byte after the end of the snapshot'))
   })
 
-  it('refuses one that ends early, wherever it ends', async () => {
+  it('rejects one that is truncated at any offset', async () => {
     const bytes = snapshot('redis-8.8')
     for (let length = 9; length < bytes.length; length += 3) {
       await assert.rejects(read(bytes.subarray(0, length)), /incomplete or damaged at byte \d+/)
     }
   })
 
-  it('notices every changed byte by the checksum, and survives it without one', async () => {
+  it('detects every corrupt byte by the checksum, and does not crash without one', async () => {
     const random = new Seeded(45)
     const files = readdirSync(SNAPSHOTS).map((name) => snapshot(path.basename(name, '.rdb')))
     const isRefusal = (error: unknown): boolean => {
@@ -104,7 +104,7 @@ describe('import: Redis snapshots', () => {
     }
   })
 
-  it('allocates nothing for a length that the file cannot hold', async () => {
+  it('does not allocate for a length that exceeds the file', async () => {
     const huge = [0x81, ...Buffer.alloc(8, 0x7f)]
     for (const record of [
       ['\0\x01k', huge],
@@ -116,11 +116,11 @@ describe('import: Redis snapshots', () => {
     await assert.rejects(read(bomb), /at byte 12: a compressed string is invalid/)
   })
 
-  it('names a type that it does not know', async () => {
+  it('reports an unknown type', async () => {
     await assert.rejects(read(handMade('\x63\x01k')), /REDIS0012.*unknown type 99 at byte 9/)
   })
 
-  it('calls a hash of Redis 2.4 too old', async () => {
+  it('rejects a Redis 2.4 hash as too old', async () => {
     await assert.rejects(read(Buffer.from('REDIS0002\x09\x01k')), /REDIS0002\) is too old/)
   })
 
@@ -140,7 +140,7 @@ describe('import: Redis snapshots', () => {
     })
   }
 
-  it('counts keys that hearsay cannot hold', async () => {
+  it('counts keys that hearsay cannot store', async () => {
     const tooLarge = [length32(2 ** 24 + 1), Buffer.alloc(2 ** 24 + 1)]
     const { found, leftOut } = await read(
       handMade(
@@ -161,7 +161,7 @@ describe('import: Redis snapshots', () => {
     ])
   })
 
-  it('hands on a large set in parts', async () => {
+  it('streams a large set in batches', async () => {
     const members = Array.from({ length: 2500 }, (_, n) => String(n + 1000))
     const { found, lines } = await read(
       handMade('\x02\x01s', length32(2500), ...members.map((member) => `\x04${member}`)),
@@ -169,7 +169,7 @@ describe('import: Redis snapshots', () => {
     assert.deepEqual([found, lines], [{ s: members }, [1, 1, 1]])
   })
 
-  it('applies the commands that follow it to its keys', async () => {
+  it('applies the commands that follow an RDB preamble', async () => {
     const { form, found } = await read(
       snapshot('redis-6.2'),
       commands('INCR n12', 'DEL text', 'APPEND expiring y', 'RENAME list empty', 'SWAPDB 15 3'),
@@ -225,13 +225,13 @@ describe('import: an append-only directory', () => {
     })
   }
 
-  it('drops a transaction that the last file does not finish', async () => {
+  it('drops an unfinished transaction at the end of the last file', async () => {
     directory({ 'a.3.incr.aof': commands('MULTI', 'INCR a', 'INCR b', 'EXEC').subarray(0, -3) })
     assert.match((await hearsay('import ~/dir')).err, /left out: 1 transaction that is truncated/)
     assert.deepEqual(map(), { a: '101', b: '1' })
   })
 
-  it('reads the files as they were when it began', async () => {
+  it('reads the files as they were when the import began', async () => {
     directory()
     const leftOut = new LeftOut()
     const reading = readAppendOnlyDirectory(disk.at('dir/a.aof.manifest'), leftOut, {})
@@ -267,7 +267,7 @@ describe('import: an append-only directory', () => {
     assert.match(err, /warning: .* may give wrong values: import the directory ~\/dir\n/)
   })
 
-  it('refuses --from-line', async () => {
+  it('rejects --from-line', async () => {
     directory()
     const { code, err } = await hearsay('import ~/dir --from-line 2')
     assert.match(err, /--from-line: a Redis append-only directory has no lines/)

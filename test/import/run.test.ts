@@ -60,7 +60,7 @@ describe('an import', () => {
     assert.equal(String(Buffer.concat(siblings.map(({ value }) => value))), 'zyx')
   })
 
-  it('never deletes a key that it replaces, and replaces also a value that arrives meanwhile', async () => {
+  it('never deletes a key that it replaces, and also replaces a value that arrives meanwhile', async () => {
     const { daemon } = control()
     await daemon.put(utf8('a'), utf8('old'))
     const write = daemon.write.bind(daemon)
@@ -73,12 +73,12 @@ describe('an import', () => {
     assert.deepEqual(asked, ['put', 'put', 'put beside'])
   })
 
-  it('counts a key once, also if it takes several writes and lines', async () => {
+  it('counts a key once, even if it takes several writes and lines', async () => {
     const written = await run(inParts(1, ['a', 'b']), inParts(2, ['c'], { continued: true }))
     assert.deepEqual({ written, ...map() }, { written: 1, a: 'v', b: 'v', c: 'v' })
   })
 
-  it('names the first line that failed, and counts the keys that it had sent behind it', async () => {
+  it('reports the first failed line, and counts the keys already sent after it', async () => {
     await assert.rejects(
       run(
         at(1, 'a'),
@@ -111,11 +111,11 @@ describe('an import', () => {
     })
   }
 
-  it('names the first reason if the daemon refuses a key twice', async () => {
+  it('reports the first error if the daemon rejects a key twice', async () => {
     await assert.rejects(run(inParts(1, [EMPTY, 'k'.repeat(2000)])), { code: 'EMPTY_KEY' })
   })
 
-  it('neither reads nor writes on after a refusal', async () => {
+  it('stops reading and writing after a rejection', async () => {
     await assert.rejects(run(at(1, EMPTY), PAUSE, at(2, 'a'), new Error('it reads on')), {
       code: 'EMPTY_KEY',
     })
@@ -123,7 +123,7 @@ describe('an import', () => {
     assert.deepEqual(map(), {})
   })
 
-  it('says how far it came when the file fails', async () => {
+  it('reports its progress when reading the file fails', async () => {
     await assert.rejects(run(at(1, 'a'), PAUSE, new HearsayError('BAD_IMPORT_LINE', 'damaged')), {
       code: 'BAD_IMPORT_LINE',
       message: 'file: damaged; imported until then: 1 key',

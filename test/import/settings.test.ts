@@ -42,7 +42,7 @@ note: |
     ['YAML', YAML],
     ['YAML', `---\n${YAML}---\n`],
   ] as const) {
-    it(`reads ${form} with numbers as they are written, also from Windows`, async () => {
+    it(`reads ${form} with numbers verbatim, also from Windows`, async () => {
       const windows = `\ufeff${text.replaceAll('\n', '\r\n')}`
       for (const content of [text, windows, Buffer.from(windows, 'utf16le')]) {
         const found = await read(content)
@@ -70,7 +70,7 @@ note: |
     it(`reads ${JSON.stringify(text)}`, async () => assert.deepEqual((await read(text)).keys, keys))
   }
 
-  it('takes the format that the user names', async () => {
+  it('uses the format that the user specifies', async () => {
     const keys = { key: 'a', value: '1' }
     assert.deepEqual((await read('{"key":"a","value":1}', 9, { format: 'json' })).keys, keys)
     assert.deepEqual((await read('{key: a, value: 1}', 9, { format: 'yaml' })).keys, keys)
@@ -93,7 +93,7 @@ note: |
     [[`a0: &a0 ${'x'.repeat(20_000)}`, ...laughs].join('\n'), 14, /expand to more than/],
   ]
   for (const [text, line, message] of refused) {
-    it(`refuses ${JSON.stringify(text.slice(0, 30))}`, async () => {
+    it(`rejects ${JSON.stringify(text.slice(0, 30))}`, async () => {
       const found = await refusal(text)
       assert.match(found.message, message)
       assert.equal(found.line, line)
@@ -140,7 +140,7 @@ describe('import: .env', () => {
     ['A="open', '"open'],
   ]
   for (const [line, literal] of disputed) {
-    it(`takes ${line} only with --literal`, async () => {
+    it(`accepts ${line} only with --literal`, async () => {
       const text = `B=1\n${line}\nC=2\n`
       const found = await refusal(text)
       assert.match(found.message, /^the value of A .*--literal/)

@@ -27,20 +27,20 @@ describe('import: the text of a file', () => {
       assert.equal(await textOf(pieces(bytes, 1)), TEXT))
   }
 
-  it('is not taken for UTF-16 because of other zeros', async () => {
+  it('is not mistaken for UTF-16 because of unrelated zero bytes', async () => {
     for (const text of ['\0\0\0\0', '\0abc', 'a\0bc', 'ab\0c', 'abc\0']) {
       assert.equal(await textOf(pieces(Buffer.from(text), 1)), text)
     }
   })
 
-  it('is refused if UTF-16 ends inside a character', async () => {
+  it('is rejected if UTF-16 ends inside a character', async () => {
     await assert.rejects(
       textOf(pieces(utf16(TEXT).subarray(0, -1), 1)),
       /the UTF-16 text is incomplete/,
     )
   })
 
-  it('is not called damaged if the disk fails', async () => {
+  it('is not reported as corrupt after an I/O error', async () => {
     const failure = new Error('the disk failed')
     for (const bytes of Object.values(encodings)) {
       async function* file(): Chunks {
@@ -51,7 +51,7 @@ describe('import: the text of a file', () => {
     }
   })
 
-  it('has closed its file when the reader has stopped early', async () => {
+  it('closes its file if the reader stops early', async () => {
     let isClosed = false
     async function* file(): Chunks {
       try {

@@ -37,7 +37,7 @@ describe('address book', () => {
 
   afterEach(() => rm(directory, { recursive: true }))
 
-  it('lists addresses that have worked first, the latest before the others, then the latest reported ones', async () => {
+  it('lists verified addresses first and reported ones next, each newest first', async () => {
     const book = await AddressBook.open(undefined, log)
     book.markSeen('p', [at(1)], [at(7), at(8)])
     book.markSeen('p', [at(2)])
@@ -48,7 +48,7 @@ describe('address book', () => {
     assert.equal(book.get('p')!.addresses[0], at(9))
   })
 
-  it('keeps WebSockets in its file where 0.3.0 does not read them', async () => {
+  it('stores WebSocket addresses in a field that 0.3.0 ignores', async () => {
     const book = await AddressBook.open(file, log)
     book.markSeen('p', [`${at(1)}/ws`], [at(2)])
     await book.close()
@@ -58,7 +58,7 @@ describe('address book', () => {
     assert.deepEqual(again.get('p')?.addresses, [`${at(1)}/ws`, at(2)])
   })
 
-  it('never replaces an address that has worked by one that has not', async () => {
+  it('never replaces a verified address with an unverified one', async () => {
     const book = await AddressBook.open(undefined, log)
     const worked = Array.from({ length: MET_ADDRESSES_MAX }, (_, i) => at(i + 1))
     for (const address of worked) book.markSeen('p', [address])
@@ -70,7 +70,7 @@ describe('address book', () => {
     assert.equal(addresses.length, BOOK_ADDRESSES_PER_PEER_MAX)
   })
 
-  it('is limited: a peer that is met replaces the one met longest ago, a peer that is only reported replaces none', async () => {
+  it('is bounded: a connected peer evicts the least recently seen, and a reported peer evicts none', async () => {
     const book = await AddressBook.open(undefined, log)
     for (let i = 0; i < BOOK_PEERS_MAX; i++) book.markSeen(`p${i}`, [at(1)])
     assert.equal(book.addReported('rumour', [at(1)]), false)
@@ -82,7 +82,7 @@ describe('address book', () => {
     assert.ok(book.get('p0') !== undefined && book.get('met') !== undefined)
   })
 
-  it('forgets a peer that is neither met nor linked, and one that was only reported after half the time', async () => {
+  it('expires a peer that is not seen again, and one that was only reported in half the time', async () => {
     const book = await AddressBook.open(undefined, log)
     const now = performance.now()
     for (const peer of ['linked', 'met']) book.markSeen(peer, [at(1)])
@@ -97,7 +97,7 @@ describe('address book', () => {
     assert.deepEqual(names(book), ['linked'])
   })
 
-  it('survives a restart; forgotten peers stay forgotten, and old entries, too', async () => {
+  it('survives a restart, without reviving forgotten peers or expired entries', async () => {
     const book = await AddressBook.open(file, log)
     for (const peer of ['a', 'b', 'c']) book.markSeen(peer, [at(1)])
     assert.equal(book.forget('b'), true)
@@ -111,7 +111,7 @@ describe('address book', () => {
     await again.close()
   })
 
-  it('keeps all addresses in a form that version 0.1.0 reads, and reads what that has written', async () => {
+  it('stays file-compatible with version 0.1.0 in both directions', async () => {
     const book = await AddressBook.open(file, log)
     const others = Array.from({ length: 2 * ADVERTISED_ADDRESSES_MAX }, (_, i) => at(100 + i))
     book.markSeen('p', [at(1)], others)
@@ -137,7 +137,7 @@ describe('address book', () => {
     await old.close()
   })
 
-  it('is written by itself soon after each change', async () => {
+  it('is saved automatically soon after each change', async () => {
     const book = await AddressBook.open(file, log)
     const text = (): string => (existsSync(file) ? readFileSync(file, 'utf8') : '')
     for (const peer of ['first', 'second']) {
@@ -147,7 +147,7 @@ describe('address book', () => {
     await book.close()
   })
 
-  it('says in the log if its file cannot be read or written, and goes on', async () => {
+  it('logs a failure to read or write its file, and continues', async () => {
     await mkdir(file)
     const lines: LogLine[] = []
     const book = await AddressBook.open(file, notingLog(lines))
@@ -171,7 +171,7 @@ describe('address book', () => {
     assert.deepEqual(names(book), ['p'])
   })
 
-  it('remembers the ports of a limited number of addresses, the latest', async () => {
+  it('remembers the ports of a bounded number of the most recent addresses', async () => {
     const book = await AddressBook.open(undefined, log)
     for (let port = 1; port <= 100; port++) book.rememberPort(`address ${port}`, port)
     book.rememberPort('address 100', 7)
@@ -186,7 +186,7 @@ describe('address book', () => {
     )
   })
 
-  it('forgets no peer because this machine was off, or its clock was set', async () => {
+  it('expires no peer because this machine was off, or its clock jumped', async () => {
     const book = await AddressBook.open(file, log)
     book.markSeen('p', [at(1)])
     await book.close()
@@ -203,7 +203,7 @@ describe('address book', () => {
     }
   })
 
-  it('moves a damaged file aside, and says nothing of a missing one', async () => {
+  it('moves a corrupt file aside, and is silent about a missing one', async () => {
     const lines: LogLine[] = []
     await AddressBook.open(file, notingLog(lines))
     await writeFile(file, '{')
@@ -220,7 +220,7 @@ describe('address book', () => {
     const ages = (book: AddressBook): [string, number][] =>
       Array.from(book.entries(), ({ peer, lastSeen }) => [peer, Date.now() - lastSeen])
 
-    it('reads when each peer was seen, the oldest first, and keeps that when others tell of it', async () => {
+    it("loads each peer's last-seen time, oldest first, and keeps it when others report the peer", async () => {
       const expected: [string, number][] = [
         ['oldest', FORGET_AFTER_MS + 1_000],
         ['old', 5_000],
@@ -238,7 +238,7 @@ describe('address book', () => {
       assert.deepEqual(ages(book), expected)
     })
 
-    it('notes a lasting link once in an hour', async () => {
+    it('refreshes the last-seen time of a connected peer once an hour', async () => {
       const book = await AddressBook.open(undefined, log)
       book.markSeen('p', [at(1)])
       for (const [ms, age] of [
@@ -284,7 +284,7 @@ describe('address book', () => {
       })
     }
 
-    it('is not written again at its end if nothing has changed since', async () => {
+    it('is not saved again on close if nothing has changed', async () => {
       const lines: LogLine[] = []
       const book = await AddressBook.open(path.join(file, 'no such directory'), notingLog(lines))
       book.markSeen('p', [])

@@ -5,7 +5,7 @@ import { isPrivate } from '../../src/net/address/addresses.ts'
 
 const PEER = '12D3KooWHWTKgEDFfMNbMmjg9aGt7cq99qUtnniT8Ru5e5VbjM3j'
 
-describe('an address as people write it', () => {
+describe('parsing an address', () => {
   const right: Record<string, string> = {
     '10.0.0.5:4001': '/ip4/10.0.0.5/tcp/4001',
     '10.0.0.5': '/ip4/10.0.0.5/tcp/4001',
@@ -40,7 +40,7 @@ describe('an address as people write it', () => {
     '10.0.0.5 7400': '10.0.0.5:7400',
   }
   for (const [text, proposal] of Object.entries(meant)) {
-    it(`${text} is refused, with ${proposal} as a proposal`, () => {
+    it(`${text} is rejected, with ${proposal} as a suggestion`, () => {
       assert.throws(
         () => readAddress(text),
         (error: Error) => error.message.endsWith(` Write ${proposal}.`),
@@ -60,7 +60,7 @@ describe('an address as people write it', () => {
     '/ip4/1.2.3.4/udp/1',
     '10.0.0.5:1/p2p/x',
   ]) {
-    it(`${JSON.stringify(text)} is refused`, () => {
+    it(`${JSON.stringify(text)} is rejected`, () => {
       assert.throws(() => readAddress(text), {
         code: 'BAD_ADDRESS',
         message: /Write 10\.0\.0\.5:4001 or/,
@@ -81,12 +81,12 @@ describe('an address as people write it', () => {
       'only /ws or /tls/ws, and a peer id, may follow the TCP port',
   }
   for (const [text, reason] of Object.entries(reasons)) {
-    it(`${text} is refused because ${reason}`, () => {
+    it(`${text} is rejected because ${reason}`, () => {
       assert.throws(() => readAddress(text), { message: new RegExp(`": ${reason}\\. Write`) })
     })
   }
 
-  it('is private if its network exists in many places', () => {
+  it('classifies an address in a non-unique network range as private', () => {
     const inside = [
       '10.1.2.3',
       '100.64.0.1',

@@ -42,7 +42,7 @@ function exchangesOn(line: MemoryConnection): ReturnType<typeof decodeExchangeMe
   return frames.map((frame) => decodeExchangeMessage(frame.subarray()))
 }
 
-describe('the parts of a transport', () => {
+describe('the components of a transport', () => {
   const time = useTimeAndChance()
   const lan = useMemoryLan()
   let host: TransportHost
@@ -154,7 +154,7 @@ describe('the parts of a transport', () => {
   const failures = (): string[] =>
     host.dialFailures.failures().map(({ peer, kind }) => `${kind} ${peer}`)
 
-  it('tell the handlers and the log of a link, and remember its peer', async () => {
+  it('report a new link to the handlers and the log, and remember its peer', async () => {
     await start()
     host.dialFailures.refused(B, 'earlier')
     const line = connect(B)
@@ -172,7 +172,7 @@ describe('the parts of a transport', () => {
     assert.deepEqual([running.book.get(B)?.addresses, failures()], [[], []])
   })
 
-  it('tell a new peer of others at once, and all peers a second after a burst of changes', async () => {
+  it('send peer exchange to a new peer at once, and to all peers a second after a burst of changes', async () => {
     await start({
       members: { about: () => ({ name: 'db' }), isReachable: () => false, isGone: () => false },
     })
@@ -185,7 +185,7 @@ describe('the parts of a transport', () => {
     assert.deepEqual(reported(), [[], [{ peer: C, addresses: [ADDRESS], name: 'db' }]])
   })
 
-  it('dial a lost peer again, and tell others of the loss until it is back', async () => {
+  it('redial a lost peer, and report the loss to others until it is back', async () => {
     await start()
     const [b, c] = [await link(B), await link(C)]
     await time.pass(1_000)
@@ -209,7 +209,7 @@ describe('the parts of a transport', () => {
     assert.equal(exchangesOn(b).length, 2, 'a telling after the stop')
   })
 
-  it('plan no peer-exchange message for a change after the stop', async () => {
+  it('schedule no peer-exchange message for a change after the stop', async () => {
     await start()
     running.exchangeSchedule.stop()
     const b = await link(B)
@@ -217,12 +217,12 @@ describe('the parts of a transport', () => {
     assert.equal(exchangesOn(b).length, 1, 'only the one for the link')
   })
 
-  it('tell nobody of others if the exchange is off', async () => {
+  it('send no peer-exchange message if the exchange is off', async () => {
     await start({ tuning: { exchangePeers: false } })
     assert.deepEqual(exchangesOn(await link(B)), [])
   })
 
-  it('log a peer-exchange message or a sweep that fails, and go on', async () => {
+  it('log a failed peer-exchange message or sweep, and continue', async () => {
     await start({ tuning: { sweepIntervalMs: 2_000 } })
     const err = new Error('busy')
     const b = await link(B)
@@ -237,7 +237,7 @@ describe('the parts of a transport', () => {
     ])
   })
 
-  it('leave a peer alone for ten minutes when it says that it has enough links', async () => {
+  it('do not dial a peer for ten minutes after it reports that it has enough links', async () => {
     await start()
     const b = await link(B)
     await hear(b, { leaving: true })
@@ -248,7 +248,7 @@ describe('the parts of a transport', () => {
     assert.deepEqual(dialled, [`${ADDRESS}/p2p/${B}`])
   })
 
-  it('give up a surplus link, say so to its peer first, and do not dial it again', async () => {
+  it('close a surplus link after notifying its peer, and do not redial it', async () => {
     await start({
       tuning: { linksWanted: 5, linksMax: 4, linkGraceMs: 500, surplusIntervalMs: 500 },
     })
@@ -268,7 +268,7 @@ describe('the parts of a transport', () => {
     )
   })
 
-  it('give gossip one interval to begin, open its stream three times, and then connect again', async () => {
+  it('wait one interval for gossip to start, reopen its stream three times, and then reconnect', async () => {
     await start({ tuning: { watchdogIntervalMs: 1_000 } })
     const upkeep = new Upkeep(host, running)
     const b = await link(B)
@@ -280,7 +280,7 @@ describe('the parts of a transport', () => {
     assert.equal(host.counters.gossipStreamsReopened, 4 + 3)
   })
 
-  it('open the gossip stream again if it has ended with a second connection', async () => {
+  it('reopen the gossip stream if it ended with a duplicate connection', async () => {
     await start()
     await link(B)
     await connect(B).close()
@@ -290,7 +290,7 @@ describe('the parts of a transport', () => {
     assert.equal(host.counters.gossipStreamsReopened, 1, 'a stream that was still open is counted')
   })
 
-  it('dial announced peers, but not this daemon, nor one that is not allowed', async () => {
+  it('dial discovered peers, except this daemon and disallowed ones', async () => {
     const outsiders = Array.from({ length: 64 }, (_, i) => peerId(100 + i))
     await start({ discovery: 'fleet', allows: (peer) => peer === B })
     await running.discovery?.start()
@@ -299,8 +299,8 @@ describe('the parts of a transport', () => {
     assert.deepEqual(dialled, [`${ADDRESS}/p2p/${B}`])
   })
 
-  describe('at the gate', () => {
-    it('close the connections of a peer that is no longer allowed, also one that was in its handshake', async () => {
+  describe('on admission changes', () => {
+    it('close the connections of a peer that is no longer allowed, even during the handshake', async () => {
       const allowed = new Set([B, C])
       await start({ allows: (peer) => allowed.has(peer) })
       for (const peer of [B, C]) await link(peer)
@@ -314,7 +314,7 @@ describe('the parts of a transport', () => {
       assert.ok(host.gate.allows(SELF), 'a daemon must recognise itself and its copies')
     })
 
-    it('close the connections of a removed secret, also one that was in its handshake', async () => {
+    it('close the connections that use a removed secret, even during the handshake', async () => {
       await start()
       await link(B)
       assert.deepEqual(host.gate.replaceSecrets([]), [])
@@ -327,7 +327,7 @@ describe('the parts of a transport', () => {
       assert.match(host.gate.labels().join(), /^[0-9a-f]{16}$/)
     })
 
-    it('need a secret for an address that other machines can reach, at the start and later', async () => {
+    it('require a secret for a non-loopback address, at startup and later', async () => {
       const listen = ['/ip4/10.0.0.1/tcp/4001']
       await assert.rejects(start({ listen }), { code: 'LISTEN_FAILED' })
       await start({ listen, admission: [SECRET] })

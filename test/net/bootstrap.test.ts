@@ -10,7 +10,7 @@ const NAME = '/dns/fleet.test/tcp/4001'
 const at = (host: string): string => `/ip${isIP(host)}/${host}/tcp/4001`
 const REFUSED = new Error('connect ECONNREFUSED')
 
-describe('a bootstrap name', () => {
+describe('a bootstrap host name', () => {
   const time = useTimeAndChance()
 
   async function begin(configured: string[], hosts: string[]) {
@@ -32,7 +32,7 @@ describe('a bootstrap name', () => {
     return { bootstrap, world }
   }
 
-  it('stands for all its addresses, unless it names a peer or a family', async () => {
+  it('expands to all its addresses, unless it specifies a peer id or an address family', async () => {
     const hosts = ['10.0.0.1', '3fff::1', '10.0.0.2']
     assert.deepEqual((await begin([NAME], hosts)).world.listed, hosts.map(at))
     const v4 = await begin(['/dns4/fleet.test/tcp/4001'], hosts)
@@ -41,7 +41,7 @@ describe('a bootstrap name', () => {
     assert.deepEqual((await begin([one], hosts)).bootstrap.addresses(), [one])
   })
 
-  it('is resolved ever more rarely, but forever, and soon after one of its daemons was lost', async () => {
+  it('is re-resolved forever with backoff, and soon after one of its daemons was lost', async () => {
     const { bootstrap, world } = await begin([NAME], ['10.0.0.1'])
     bootstrap.reached(at('10.0.0.1'), 'a')
     await time.pass(600_000)
@@ -66,7 +66,7 @@ describe('a bootstrap name', () => {
     assert.deepEqual(world.listed, [at('10.0.0.1')])
   })
 
-  it('keeps its addresses while it cannot be resolved, and counts as unanswered then', async () => {
+  it('keeps its addresses while DNS fails, and counts as unanswered meanwhile', async () => {
     const { bootstrap, world } = await begin([NAME], ['10.0.0.1'])
     bootstrap.reached(at('10.0.0.1'), 'a')
     world.hosts = []
@@ -80,7 +80,7 @@ describe('a bootstrap name', () => {
     )
   })
 
-  it('has failed only if no other daemon answers at any address', async () => {
+  it('counts as failed only if no other daemon responds at any of its addresses', async () => {
     const { bootstrap } = await begin([NAME], ['10.0.0.1', '10.0.0.2', '10.0.0.9'])
     const failed = (): unknown[] => bootstrap.failedNames().map(({ address }) => address)
     bootstrap.failed(at('10.0.0.1'), REFUSED)

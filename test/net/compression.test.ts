@@ -71,7 +71,7 @@ describe('compression on a link', () => {
   })
 
   for (const end of ['sends', 'receives']) {
-    it(`is off if the end that ${end} has not offered it`, async () => {
+    it(`is off if the side that ${end} has not offered it`, async () => {
       const { carry } = await linked({ [end]: false })
       assert.ok((await carry(documents(100 * KiB))) > 100 * KiB)
     })
@@ -95,7 +95,7 @@ describe('compression on a link', () => {
     assert.deepEqual(inflateRawSync(frame!.subarray(1)), message)
   })
 
-  it('carries a message whose contents change, and adds nothing to random data', async () => {
+  it('carries a message whose compressibility varies, and adds no overhead to random data', async () => {
     const { carry } = await linked()
     const parts = [documents(100_000), randomBytes(100_000), Buffer.alloc(2 * MiB), randomBytes(9)]
     assert.ok((await carry(Buffer.concat(parts))) < MiB / 2)
@@ -114,7 +114,7 @@ describe('compression on a link', () => {
     assert.deepEqual(later.slice(-3), [true, true, true])
   })
 
-  it('fills a slow line with compressed bytes, and lets a small message pass', async () => {
+  it('saturates a slow link with compressed bytes, and lets a small message overtake', async () => {
     const { line, sender, receiver } = await linked()
     line.throttle(8_000, 20)
     // 150 seconds without compression.
@@ -140,7 +140,7 @@ describe('compression on a link', () => {
     }
   })
 
-  describe('of a peer that sends frames by hand', () => {
+  describe('with a peer that sends hand-crafted frames', () => {
     const zeros = (bytes: number, last: boolean): Uint8Array =>
       encodeFrame('bulk', last, deflateRawSync(Buffer.alloc(bytes)), true).subarray()
     const times = (count: number, frame: Uint8Array): Buffer =>
@@ -169,13 +169,13 @@ describe('compression on a link', () => {
       })
     }
 
-    it('rejects a deflated piece if compression is off', async () => {
+    it('rejects a deflated fragment if compression is off', async () => {
       const { ends } = await receiving(zeros(KiB, true), {}, false)
       await turns()
       assert.deepEqual(ends, ['violation: the peer sent unknown frame header 11'])
     })
 
-    it('paces a leaf by the inflated size', async () => {
+    it('rate-limits a leaf by the decompressed size', async () => {
       const frames = times(200, zeros(PIECE_BYTES, true))
       const { counters } = await receiving(frames, { readBytesPerSecond: MiB })
       for (let step = 0; step < 20; step++) await time.pass(100)

@@ -6,7 +6,7 @@ const refused = Object.assign(new Error('connect ECONNREFUSED 10.0.0.5:4001'))
 const elsewhere = new Error('The remote peer does not match expected remote identity')
 const otherKey = new Error('could not negotiate /noise/hearsay/1234')
 
-describe('a failed attempt to connect', () => {
+describe('a failed dial', () => {
   const cases: [what: string, error: unknown, kind: string, reason: RegExp][] = [
     ['nobody listens', refused, 'unreachable', /nothing listens there/],
     ['the network key is another one', otherKey, 'network-key', /another network key/],
@@ -79,7 +79,7 @@ describe('a failed attempt to listen', () => {
     })
   }
 
-  it('blames a missing zone only for a link-local address', () => {
+  it('blames a missing IPv6 zone only for a link-local address', () => {
     const causeOf = (address: string): string =>
       listenFailed([address], new Error(`${address}: listen EINVAL`)).message
     assert.match(causeOf('/ip6/fe80::5/tcp/4001'), /needs a zone/)

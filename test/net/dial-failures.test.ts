@@ -8,8 +8,8 @@ import { peerId } from './peer-ids.ts'
 const ADDRESS = '/ip4/10.0.0.5/tcp/4001'
 const refusal = new Error('connect ECONNREFUSED')
 
-describe('contacts', () => {
-  it('remember a limited number of failures, the latest', () => {
+describe('dial records', () => {
+  it('keep a bounded number of the most recent failures', () => {
     const dialFailures = new DialFailures([], () => true)
     for (let count = 0; count < 5000; count++) dialFailures.refused(`p${count}`, 'no')
     const peers = dialFailures.failures().map(({ peer }) => peer)
@@ -17,7 +17,7 @@ describe('contacts', () => {
     assert.ok(peers.includes('p4999') && !peers.includes('p0'))
   })
 
-  it('say nothing of an address that only an operator has tried', () => {
+  it('omit an address that was only dialled manually', () => {
     const dialFailures = new DialFailures([ADDRESS], () => false)
     const other = '/ip4/10.0.0.6/tcp/4001'
     for (const address of [ADDRESS, other]) dialFailures.failed([address], refusal)
@@ -29,7 +29,7 @@ describe('contacts', () => {
     assert.equal(dialFailures.wasTried('/ip4/10.0.0.7/tcp/4001'), false)
   })
 
-  it('know the peer that answered at an address, until it is forgotten', async () => {
+  it('remember which peer responded at an address, until it is forgotten', async () => {
     const peer = String(peerIdFromPrivateKey(await generateKeyPair('Ed25519')))
     const dialFailures = new DialFailures([ADDRESS], () => false)
     dialFailures.failed([ADDRESS], refusal)
@@ -55,7 +55,7 @@ describe('contacts', () => {
     )
   })
 
-  it('note the failure of a known peer at any address, and none of an unknown peer', () => {
+  it('record the failure of a known peer at any address, and none of an unknown peer', () => {
     const [known, outsider] = [peerId(1), peerId(2)]
     const dialFailures = new DialFailures([], (peer) => peer === known)
     for (const peer of [known, outsider]) dialFailures.failed([`${ADDRESS}/p2p/${peer}`], refusal)
@@ -68,7 +68,7 @@ describe('contacts', () => {
     assert.deepEqual(dialFailures.failures(), [])
   })
 
-  it('keep what they know of an address when another peer is forgotten', () => {
+  it('keep the state of an address when another peer is forgotten', () => {
     const dialFailures = new DialFailures([ADDRESS], () => false)
     dialFailures.reached([ADDRESS], 'stays')
     dialFailures.forget('goes')

@@ -90,7 +90,7 @@ describe('the dial loop', () => {
     (await dialsWithin(ms)).map(({ peer }) => peer).sort()
 
   describe('with a bootstrap address', () => {
-    it('dials at once, then with pauses that double up to the limit', async () => {
+    it('dials at once, then with exponential backoff up to the limit', async () => {
       start([at(1), at(1)])
       assert.deepEqual(await timesWithin(7_000), [0, 300, 900, 2_100, 4_500, 6_900])
       const reason = 'Error: no'
@@ -108,7 +108,7 @@ describe('the dial loop', () => {
       ])
     })
 
-    it('is quiet after it has stopped, also about a dial that fails then', async () => {
+    it('logs nothing after it has stopped, even if a pending dial fails', async () => {
       start([at(1)]).stop()
       time.assertNoTimers()
       assert.deepEqual([await timesWithin(5_000), log], [[0], []])
@@ -124,13 +124,13 @@ describe('the dial loop', () => {
       )
     })
 
-    it('does not dial while a dial is under way', async () => {
+    it('does not dial while a dial is in progress', async () => {
       answer = hang
       start([at(1)]).resetBackoff()
       assert.deepEqual(await timesWithin(2 * MINUTE_MS), [0])
     })
 
-    it('does not dial the same peer from the address book, too', async () => {
+    it('does not dial the same peer from the address book as well', async () => {
       answer = hang
       know(P)
       const dialler = start([`${at(2)}/p2p/${P}`])
@@ -141,7 +141,7 @@ describe('the dial loop', () => {
       assert.deepEqual(await timesWithin(1_000), [0, 300, 900])
     })
 
-    it('knows its peer from the address or the book, and skips one that is linked or not allowed', async () => {
+    it('identifies its peer by the address or the address book, and skips a linked or disallowed one', async () => {
       know(P)
       linked.add(P)
       excluded.add(peerId(2))
@@ -168,7 +168,7 @@ describe('the dial loop', () => {
       assert.deepEqual(await timesWithin(5_000), [0, 0])
     })
 
-    it('keeps its pause when the link to another peer ends', async () => {
+    it('keeps its backoff when the link to another peer ends', async () => {
       const dialler = start([at(1)])
       await dialsWithin(2_100)
       dialler.linkDown('other', true)
@@ -193,7 +193,7 @@ describe('the dial loop', () => {
     })
 
     for (const isInForce of [true, false]) {
-      it(`dials a peer that answers in place of another: ${isInForce ? 'yes' : 'not without one'}`, async () => {
+      it(`dials an unexpected peer that responds at the address: ${isInForce ? 'yes' : 'not without one'}`, async () => {
         know(P)
         linked.add('other')
         const mismatch = `Payload identity key ${Q} does not match expected remote identity key ${P}`
@@ -220,7 +220,7 @@ describe('the dial loop', () => {
         return start()
       }
 
-      it('waits longer after each short link, and the shortest time after a stable one', async () => {
+      it('backs off further after each short-lived link, and resets the backoff after a stable one', async () => {
         answer = accept
         const dialler = startWithPeer()
         assert.deepEqual(await peersWithin(5_000), [P])
@@ -233,7 +233,7 @@ describe('the dial loop', () => {
         assert.deepEqual(pauses, [300, 600, 1_200, 300])
       })
 
-      it('begins again with short pauses when the rules of admission have changed', async () => {
+      it('resets its backoff when the admission rules change', async () => {
         const dialler = startWithPeer()
         await dialsWithin(2_500)
         dialler.resetBackoff()
@@ -245,7 +245,7 @@ describe('the dial loop', () => {
   }
 
   describe('with the address book', () => {
-    it('dials allowed peers that have an address, after a pause, and warns of no failure', async () => {
+    it('dials allowed peers with an address after a delay, and logs no warning on failure', async () => {
       book.markSeen(P, [at(1)], [at(2)])
       book.markSeen('without an address', [])
       know('excluded')
@@ -259,14 +259,14 @@ describe('the dial loop', () => {
       )
     })
 
-    it('counts a short link as a failure, also if the peer had dialled', async () => {
+    it('counts a short-lived link as a failure, even if the peer dialled', async () => {
       const dialler = start()
       know(P)
       dialler.linkDown(P, false)
       assert.deepEqual(await timesWithin(1_000), [300, 900])
     })
 
-    it('begins again with short pauses when it learns a new address', async () => {
+    it('resets its backoff when it learns a new address', async () => {
       know(P)
       const dialler = start()
       await dialsWithin(2_400)
@@ -274,7 +274,7 @@ describe('the dial loop', () => {
       assert.deepEqual(await timesWithin(1_200), [300, 600, 1_200])
     })
 
-    it('keeps the failures of a peer whose new address arrives during a short link', async () => {
+    it("keeps a peer's failure count if its new address arrives during a short-lived link", async () => {
       know(P)
       const dialler = start()
       await dialsWithin(2_400)
@@ -285,7 +285,7 @@ describe('the dial loop', () => {
       assert.deepEqual(await timesWithin(2_400), [2_400])
     })
 
-    it('forgets the failures of a forgotten peer', async () => {
+    it('clears the failure count of a forgotten peer', async () => {
       know(P)
       const dialler = start()
       await dialsWithin(2_400)
@@ -306,7 +306,7 @@ describe('the dial loop', () => {
       assert.deepEqual(await timesWithin(5_000), [])
     })
 
-    it('leaves a peer alone until its latest pause ends or is lifted', async () => {
+    it('does not dial a peer until its latest pause ends or is lifted', async () => {
       know(P)
       const dialler = start()
       dialler.pause(P, HOUR_MS)
@@ -342,22 +342,22 @@ describe('the dial loop', () => {
       assert.deepEqual(await peersWithin(2 * MINUTE_MS), ringOf(peers(12)))
     })
 
-    it('gives up a neighbour after two failures, and tries it again after ten minutes', async () => {
+    it('skips a ring neighbour after two failures, and retries it after ten minutes', async () => {
       know(P)
       start([], { linksWanted: 0 })
       assert.deepEqual(await timesWithin(10 * MINUTE_MS), [300, 600])
       assert.deepEqual(await peersWithin(2 * MINUTE_MS), [P])
     })
 
-    it('explores one more address in each interval, which varies at random', async () => {
+    it('probes one more address in each jittered interval', async () => {
       time.random = 0.75
       start([at(1), at(2)], { linksWanted: 0, exploreIntervalMs: 80_000 })
       assert.deepEqual(await timesWithin(300_000), [100_000, 200_000, 300_000])
     })
   })
 
-  describe('with peers that were announced on the network', () => {
-    it('tries the announced addresses before those of the book', async () => {
+  describe('with peers discovered by mDNS', () => {
+    it('tries the announced addresses before those in the address book', async () => {
       book.markSeen(P, [at(1), at(2)])
       start().discovered(P, [at(2), at(3)])
       const addresses = [2, 3, 1].map((port) => `${at(port)}/p2p/${P}`)

@@ -86,7 +86,7 @@ describe('dial loop', () => {
     }
   }
 
-  it('dials a discovered peer that does not answer with growing pauses, however often it is announced', async () => {
+  it('backs off from an unresponsive discovered peer, however often it is announced', async () => {
     alive = () => false
     const dialler = start()
     const announcing = setInterval(() => dialler.discovered('stranger', ['/ip4/10.0.0.9/tcp/1']), 1)
@@ -98,7 +98,7 @@ describe('dial loop', () => {
     areGrowing('stranger')
   })
 
-  it('dials with growing pauses a peer whose links end soon', async () => {
+  it('backs off from a peer whose links are short-lived', async () => {
     know('fickle')
     const dialler = start()
     for (let count = 0; count < 7; count++) {
@@ -108,7 +108,7 @@ describe('dial loop', () => {
     areGrowing('fickle')
   })
 
-  it('warns of a bootstrap address that does not answer, but not each time', async () => {
+  it('rate-limits its warnings about an unresponsive bootstrap address', async () => {
     alive = () => false
     lines.length = 0
     start(['/ip4/10.0.0.1/tcp/9'])
@@ -138,7 +138,7 @@ describe('dial loop', () => {
     }
   })
 
-  it('remembers a limited number of peers that are announced but never met, besides the members', async () => {
+  it('remembers a bounded number of discovered but never connected peers, besides the members', async () => {
     alive = (peer) => peer === 'member'
     const dialler = start()
     for (const peer of peers(1000)) dialler.discovered(peer, ['/ip4/10.0.0.9/tcp/1'])
@@ -150,7 +150,7 @@ describe('dial loop', () => {
     assert.equal(book.size, 1)
   })
 
-  it('keeps the wanted number of links, with those of the ring first', async () => {
+  it('maintains the target number of links, ring neighbours first', async () => {
     const all = peers(100)
     for (const peer of all) know(peer)
     const dialler = start([], { linksWanted: 10 })
@@ -174,7 +174,7 @@ describe('dial loop', () => {
     }
   })
 
-  it('dials no bootstrap address if there are enough links, except when it explores', async () => {
+  it('dials no bootstrap address if there are enough links, except to probe', async () => {
     for (const peer of peers(TUNING_DEFAULTS.linksWanted)) linked.add(peer)
     const id = peerIdFromPrivateKey(await generateKeyPair('Ed25519')).toString()
     start([`/ip4/10.0.0.1/tcp/1/p2p/${id}`], { exploreIntervalMs: 40 })
@@ -232,7 +232,7 @@ describe('dial loop', () => {
     await until('the other', () => linked.has('out'))
   })
 
-  it('leaves a peer alone for as long as it was told, and no longer', async () => {
+  it('pauses dialling a peer for exactly the requested time', async () => {
     know('paused')
     const dialler = start()
     const from = performance.now()

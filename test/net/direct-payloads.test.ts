@@ -32,7 +32,7 @@ function payload(key: PrivateKey, text: string): RPC.Message {
 
 const rpc = (...messages: RPC.Message[]): RPC => ({ subscriptions: [], messages })
 
-describe('payloads straight from their author', function () {
+describe('payloads received directly from their author', function () {
   this.timeout(60_000)
   const net = useLibp2p()
 
@@ -54,7 +54,7 @@ describe('payloads straight from their author', function () {
   const has = (peer: FleetPeer, text: string): boolean =>
     peer.gossip.some(({ bytes }) => decode(bytes) === text)
 
-  it('are taken by the proof of the connection, and others by their signature only', async () => {
+  it('are authenticated by the connection, and others only by their signature', async () => {
     const { b, raw, key } = await receiverAndAuthor()
     const gossipsub = internalsOf(raw)
     const send = (message: RPC.Message): boolean => gossipsub.sendRpc(b.self, rpc(message))
@@ -78,7 +78,7 @@ describe('payloads straight from their author', function () {
     return a
   }
 
-  it('are not asked for again when a neighbour announces them', async () => {
+  it('are not requested again when a neighbour announces them', async () => {
     const { b, raw, key } = await receiverAndAuthor()
     const gossipsub = internalsOf(raw)
     const message = payload(key, 'known')
@@ -105,7 +105,7 @@ describe('payloads straight from their author', function () {
     assert.deepEqual(asked, [ids[1]!.toString('hex')])
   })
 
-  it('arrive once, also if another neighbour forwards them', async () => {
+  it('are delivered once, even if another neighbour forwards them', async () => {
     const [a, b, c] = [await net.fleetPeer('a'), await net.fleetPeer('b'), await net.fleetPeer('c')]
     b.verdict = () => 'ignore'
     for (const [one, other] of [
@@ -132,8 +132,8 @@ describe('payloads straight from their author', function () {
   })
 })
 
-describe('a stream with payloads of its author', () => {
-  it('loses nothing else, however it is chunked', async () => {
+describe("a stream with its author's own payloads", () => {
+  it('preserves all other frames, however it is chunked', async () => {
     const [key, other] = [await generateKeyPair('Ed25519'), await generateKeyPair('Ed25519')]
     const author = peerIdFromPrivateKey(key)
     for (let seed = 1; seed <= 300; seed++) {
@@ -225,12 +225,12 @@ describe('a stream with payloads of its author', () => {
       'a value that looks like a frame': cut(frame.single(whole).subarray(), 1),
     }
     for (const [what, packets] of Object.entries(left)) {
-      it(`leaves ${what} to gossipsub, and takes the whole frames after it`, () => {
+      it(`passes ${what} to gossipsub, and handles the complete frames after it directly`, () => {
         assert.deepEqual(passedOf([...packets, long, whole]), packets)
       })
     }
 
-    it('leaves a payload to gossipsub if others need it, or needed the last one', () => {
+    it('passes a payload to gossipsub if it or the previous one needs forwarding', () => {
       assert.deepEqual(passedOf([whole], { takes: false }), [whole])
       assert.deepEqual(passedOf([whole], { isListed: false }), [whole])
     })

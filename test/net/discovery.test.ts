@@ -91,7 +91,7 @@ describe('discovery', () => {
     search = discovery(node, 'fleet', INTERVAL_MS, (...one) => found.push(one), notingLog(log))
   })
 
-  it('asks for its fleet at once and in each interval, until it stops', async () => {
+  it('queries for its fleet at once and in each interval, until it stops', async () => {
     await search.start()
     await time.pass(2 * INTERVAL_MS)
     const question = { name: '_fleet._udp.local', type: 'PTR', class: 'IN' }
@@ -125,7 +125,7 @@ describe('discovery', () => {
     })
   }
 
-  it('warns once each time that the machine stops sending multicast', async () => {
+  it('warns once each time that sending multicast starts to fail', async () => {
     const warning =
       'warn: daemons on the local network are not found: this machine cannot send multicast; retrying'
     await search.start()
@@ -136,7 +136,7 @@ describe('discovery', () => {
     }
   })
 
-  it('warns and lets the daemon start if it gets no socket', async () => {
+  it('warns and lets the daemon start if it cannot open a socket', async () => {
     lan.fails = 'create'
     await search.start()
     assert.deepEqual(log[0]?.fields, { err: new Error('no sockets') })

@@ -28,7 +28,7 @@ function refusalsOn(line: MemoryConnection): unknown[] {
 }
 
 for (const role of ROLES) {
-  describe(`a second process of a peer, for the ${role} of the link,`, () => {
+  describe(`a second process with the same peer id, as seen by the ${role} of the link,`, () => {
     const time = useTimeAndChance()
     let net: MemoryLinks
 
@@ -45,7 +45,7 @@ for (const role of ROLES) {
       return second
     }
 
-    it('is told to end if it was started later, and has five seconds to read that', async () => {
+    it('is told to exit if it started later, and has five seconds to read that', async () => {
       const { line } = await net.link(EARLIER)
       const copy = net.connect(LATER)
       await net.peerOpens(copy)
@@ -60,7 +60,7 @@ for (const role of ROLES) {
       assert.deepEqual(net.fates(), ['linked', COPY])
     })
 
-    it('does not get the link while it is told to end, also if the first one loses it', async () => {
+    it('does not get the link while it is told to exit, even if the first process loses it', async () => {
       const { ours } = await net.link(EARLIER)
       const copy = net.connect(LATER)
       await net.peerOpens(copy)
@@ -76,7 +76,7 @@ for (const role of ROLES) {
       assert.deepEqual(net.fates(), ['linked', COPY])
     })
 
-    it('gets the link if it was started earlier, and the other one is told to end', async () => {
+    it('gets the link if it started earlier, and the other process is told to exit', async () => {
       const { line } = await net.link(LATER)
       const original = net.connect(EARLIER)
       await net.peerOpens(original)
@@ -86,7 +86,7 @@ for (const role of ROLES) {
       assert.deepEqual(net.fates(), [COPY, 'linked'])
     })
 
-    it('gets the link if the first one does not answer for two seconds', async () => {
+    it('gets the link if the first process does not respond for two seconds', async () => {
       await restart()
       await time.pass(ANSWER_MS - 1)
       assert.deepEqual(net.fates(), ['linked', 'open'])
@@ -101,21 +101,21 @@ for (const role of ROLES) {
       assert.deepEqual(net.fates(), ['no gossip', 'linked'])
     })
 
-    it('leaves nothing if it ends while the first one is asked', async () => {
+    it('leaks no state if it exits while the first process is probed', async () => {
       await (await restart()).close()
       await time.pass(ANSWER_MS)
       assert.equal(await stateOf(net.links.whenUp('b')), 'the connection closed')
       time.assertNoTimers()
     })
 
-    it('leaves nothing if this daemon stops while the first one is asked', async () => {
+    it('leaks no state if this daemon stops while the first process is probed', async () => {
       await restart()
       net.links.close()
       await time.pass(ANSWER_MS)
       time.assertNoTimers()
     })
 
-    it('is not suspected behind a connection with the same nonce, or with none', async () => {
+    it('is not suspected for a connection with the same nonce, or with none', async () => {
       await net.link()
       for (const nonce of [EARLIER, EARLIER, undefined]) net.connect(nonce)
       await turns()
@@ -173,7 +173,7 @@ describe('a handshake with the identity of this process', () => {
 describe('the nonce of a process', () => {
   useTimeAndChance()
 
-  it('begins with the time, and differs from another of the same millisecond', () => {
+  it('begins with the start time, and is unique within a millisecond', () => {
     const nonce = startNonce()
     assert.deepEqual([nonce.length, nonce.readUIntBE(0, 6)], [16, Date.now()])
     assert.notDeepEqual(startNonce(), nonce)

@@ -47,7 +47,7 @@ function* cutAt(bytes: Uint8Array, steps: readonly number[]): Generator<Uint8Arr
 }
 
 describe('frames', () => {
-  it('return every message, in order within its lane, however the bytes are divided', () => {
+  it('deliver every message in order within its lane, however the bytes are chunked', () => {
     fc.assert(
       fc.property(
         messages,
@@ -73,7 +73,7 @@ describe('frames', () => {
     )
   })
 
-  it('refuse damaged bytes with PROTOCOL_VIOLATION, whatever is damaged', () => {
+  it('reject any corruption with PROTOCOL_VIOLATION', () => {
     const known =
       /^Invalid(?:Message|Data)LengthError$|^InvalidDataLengthLengthError$|^UnexpectedEOFError$/
     fc.assert(
@@ -99,7 +99,7 @@ describe('frames', () => {
     )
   })
 
-  it('refuse random bytes with PROTOCOL_VIOLATION', () => {
+  it('reject random bytes with PROTOCOL_VIOLATION', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         try {
@@ -133,7 +133,7 @@ describe('frames', () => {
     [`a message of more than ${MESSAGE_BYTES_MAX} bytes`]: piecesOf(MESSAGE_BYTES_MAX + 1),
   }
   for (const [what, frames] of Object.entries(violations)) {
-    it(`refuse ${what}`, () => {
+    it(`reject ${what}`, () => {
       assert.throws(() => lastOf(frames), {
         code: 'PROTOCOL_VIOLATION',
         message: `the peer sent ${what}`,
@@ -141,7 +141,7 @@ describe('frames', () => {
     })
   }
 
-  it('carry an empty message, and the largest', () => {
+  it('carry an empty message, and one of the maximum size', () => {
     for (const bytes of [0, MESSAGE_BYTES_MAX])
       assert.equal(lastOf(piecesOf(bytes))?.bytes.length, bytes)
   })
@@ -157,7 +157,7 @@ describe('frames', () => {
 })
 
 describe('send queue', () => {
-  it('never keeps more than its limit, also of empty messages', () => {
+  it('never exceeds its limit, even with empty messages', () => {
     const queue = new SendQueue()
     const empty = new Uint8Array(0)
     let taken = 0
@@ -170,7 +170,7 @@ describe('send queue', () => {
     assert.equal(queue.messages, 0)
   })
 
-  it('sends a control message between the pieces of a bulk message', () => {
+  it('interleaves a control message with the fragments of a bulk message', () => {
     const queue = new SendQueue()
     queue.push('bulk', pattern(10 * PIECE_BYTES))
     const first = queue.take()
@@ -210,7 +210,7 @@ describe('send queue', () => {
     assert.deepEqual([queue.bytes, queue.messages], [0, 0])
   })
 
-  it('begins each message at its first byte, and counts only those that still wait', () => {
+  it('sends each message from its first byte, and counts only those still queued', () => {
     const queue = new SendQueue()
     for (const size of [2 * PIECE_BYTES, 10]) queue.push('bulk', pattern(size))
     const steps = Array.from({ length: 3 }, () => [queue.messages, queue.take()?.payloadBytes])

@@ -63,7 +63,7 @@ describe('the watchdog of the gossip streams', () => {
     })
   }
 
-  it('counts only failed checks in a row', () => {
+  it('counts only consecutive failed checks', () => {
     const { streamsOutbound } = gossipsub
     for (let round = 0; round < 5; round++) {
       streamsOutbound.clear()

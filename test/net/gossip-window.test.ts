@@ -54,7 +54,7 @@ describe('the gossip window of a link', () => {
     }
   }
 
-  it('passes a burst of megabytes whole and in order over a fast link that is far away', async () => {
+  it('delivers a burst of megabytes completely and in order over a fast, high-latency link', async () => {
     const line = new Line(10e6, 150)
     const names = Array.from({ length: 50 }, (_, at) => `${at}`)
     for (const name of names) line.offer(name, 60_000)
@@ -70,7 +70,7 @@ describe('the gossip window of a link', () => {
     assert.ok(line.pings < 60, `${line.pings} pings`)
   })
 
-  it('queues only seconds on a slow link, asks for a pull, and resumes when writes calm down', async () => {
+  it('queues only seconds of data on a slow link, requests a pull, and resumes when writes slow down', async () => {
     const line = new Line(8_000, 100)
     await offerFor(line, 60, 20_000)
     const lateMs = Math.max(

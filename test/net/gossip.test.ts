@@ -33,7 +33,7 @@ function gossipsub(waiting: number) {
 }
 
 describe('gossip', () => {
-  it('answers a neighbour with as much as there is room for, in parts that it accepts', () => {
+  it("answers a neighbour's request up to the buffer limit, in messages of an acceptable size", () => {
     const messages = Array.from({ length: 200 }, () => ({ data: new Uint8Array(60 * 1024) }))
     for (const [waiting, most] of [
       [0, 8 * MIB],
@@ -68,7 +68,7 @@ describe('gossip', () => {
     })
   }
 
-  it('wants a new connection if streams cannot be opened again, and forgets who is gone', () => {
+  it('requests a new connection if streams cannot be reopened, and forgets departed peers', () => {
     const { gossip, service } = gossipsub(0)
     const linked = new Map([['b', []]])
     const looks = Array.from({ length: 5 }, () => gossip.watch(linked))

@@ -17,8 +17,8 @@ const silence = (signal: AbortSignal): Promise<never> =>
     signal.addEventListener('abort', () => reject(signal.reason as Error))
   })
 
-describe('reaching a peer', () => {
-  it('finds the one good address after eight that do not answer, and gives those up', async () => {
+describe('Happy Eyeballs', () => {
+  it('finds the one working address after eight unresponsive ones, and aborts those', async () => {
     const silent = Array.from({ length: 8 }, (_, i) => `silent${i}`)
     const given: string[] = []
     const attempt: Attempt<string> = (address, signal) => {
@@ -30,7 +30,7 @@ describe('reaching a peer', () => {
     assert.deepEqual(given, silent)
   })
 
-  it('does not touch the connection that it returns', async () => {
+  it('does not abort the connection that it returns', async () => {
     let winner: AbortSignal | undefined
     const attempt: Attempt<string> = (address, signal) => {
       winner = signal
@@ -42,7 +42,7 @@ describe('reaching a peer', () => {
     assert.equal(winner?.aborted, false)
   })
 
-  it('tries the next at once after a refusal, and reports every reason when none is left', async () => {
+  it('tries the next address at once after a refusal, and reports all errors if none is left', async () => {
     const tried: string[] = []
     const attempt: Attempt<string> = (address) => {
       tried.push(address)
@@ -56,7 +56,7 @@ describe('reaching a peer', () => {
     assert.deepEqual(tried, ['a', 'b'])
   })
 
-  it('ends with its signal, and reports that', async () => {
+  it('ends on its abort signal, and reports that', async () => {
     const signal = AbortSignal.timeout(20)
     const failure = happyEyeballs(['a'], (_address, own) => silence(own), signal)
     await assert.rejects(failure, (error) => {
@@ -71,7 +71,7 @@ describe('reaching a peer', () => {
     assert.equal(await stateOf(failure), 'no address leads to the peer')
   })
 
-  it('does not begin after its signal, as when a name was found too late', async () => {
+  it('does not start after its signal has aborted, as when DNS resolves too late', async () => {
     const dial = new AbortController()
     const found = (): ReturnType<Resolve> => {
       dial.abort(new Error('this daemon is stopping'))
@@ -101,7 +101,7 @@ describe('reaching a peer', () => {
     assert.deepEqual(await hostsOf('/ip4/192.0.2.1/tcp/1', bothFamilies), [v4])
   })
 
-  it('reaches a name whose addresses all take longer than a quarter of a second', async () => {
+  it('connects to a host whose addresses all take longer than 250 ms', async () => {
     const connection = {} as Connection
     const slowly: RawTransport['dial'] = async (_address, { signal, host }) => {
       if (host === '3fff::1') return silence(signal)
@@ -115,7 +115,7 @@ describe('reaching a peer', () => {
   })
 })
 
-describe('the attempts to reach a peer at three addresses', () => {
+describe('connection attempts to a peer with three addresses', () => {
   const CONNECTED = { type: 'upgrader:encrypt-outbound-connection' }
   const ADDRESSES = [1, 2, 3].map((host) => `/ip4/10.0.0.${host}/tcp/1`)
   const FAILED = 'no address leads to the peer'
@@ -144,7 +144,7 @@ describe('the attempts to reach a peer at three addresses', () => {
     state = follow(dialAny(dial, ADDRESSES, stop.signal, noNames))
   })
 
-  it('begin at once after a refusal, else 250 ms apart, and fail when the last has failed', async () => {
+  it('start at once after a refusal, else 250 ms apart, and fail when the last has failed', async () => {
     await time.pass(100)
     attempts[0]!.fail()
     await time.pass(1_000)
@@ -164,7 +164,7 @@ describe('the attempts to reach a peer at three addresses', () => {
     assert.deepEqual(begunAt(), [0, 2_100, 2_350])
   })
 
-  it('end with the first success, and leave nothing, also if another socket connects then', async () => {
+  it('end with the first success, and leak nothing if another socket connects later', async () => {
     await time.pass(250)
     attempts[1]!.succeed()
     assert.equal(await state(), 'done')
@@ -177,7 +177,7 @@ describe('the attempts to reach a peer at three addresses', () => {
     time.assertNoTimers()
   })
 
-  it('end with their signal, also one that is slow to stop', async () => {
+  it('end on their abort signal, including one that is slow to stop', async () => {
     let answer = (): void => undefined
     const slow = happyEyeballs(
       ['a'],

@@ -16,8 +16,8 @@ function named(from: string, ...listenAddrs: string[]): ReturnType<typeof addres
   return addressesOf({ listenAddrs, connection: { remoteAddr: from } } as unknown as IdentifyResult)
 }
 
-describe('the addresses that a peer names', () => {
-  it('are of use on this machine, and one in the network of the connection counts as met', () => {
+describe('the addresses that a peer advertises', () => {
+  it("are filtered to those usable here, and one in the connection's subnet counts as verified", () => {
     const all = [LOOPBACK, OTHER, LAN, '/ip4/10.0.0.5/udp/4001/quic-v1']
     const fromElsewhere = named('/ip4/10.0.0.5/tcp/33333', ...all)
     assert.deepEqual(fromElsewhere, { met: [LAN], reported: [OTHER, LAN] })
@@ -26,7 +26,7 @@ describe('the addresses that a peer names', () => {
   })
 })
 
-describe('the question where a peer listens', () => {
+describe('the identify request', () => {
   const time = useTimeAndChance()
 
   /** A peer connects that answers the ninth question. */
@@ -43,7 +43,7 @@ describe('the question where a peer listens', () => {
     return { line, askedAt }
   }
 
-  it('is repeated with pauses that double up to half a minute, until the peer answers', async () => {
+  it('is retried with exponential backoff up to 30 seconds, until the peer responds', async () => {
     const { line, askedAt } = connect()
     await time.pass(HOUR_MS)
     assert.deepEqual(askedAt, [0, 500, 1_500, 3_500, 7_500, 15_500, 31_500, 61_500, 91_500])

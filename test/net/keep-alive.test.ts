@@ -7,7 +7,7 @@ import { MemoryConnection } from './memory-connection.ts'
 
 const SILENCE_MS = 3_000
 
-describe('a silent connection', () => {
+describe('an idle connection', () => {
   const time = useTimeAndChance()
   let line: MemoryConnection
   let pingedAt: number[]
@@ -20,7 +20,7 @@ describe('a silent connection', () => {
     line.negotiate = () => Promise.resolve(pingedAt.push(performance.now() - begun))
   })
 
-  it('is pinged once in each time of silence, and stays open if the peer answers', async () => {
+  it('is pinged once per idle interval, and stays open if the peer responds', async () => {
     const keepAlive = watch()
     await time.pass(8_000)
     assert.deepEqual([pingedAt, line.fate], [[1_000, 4_000, 7_000], 'open'])
@@ -28,7 +28,7 @@ describe('a silent connection', () => {
     time.assertNoTimers()
   })
 
-  it('is closed when one ping has had no answer for as long again', async () => {
+  it('is closed if a ping is unanswered for another interval', async () => {
     line.answersPings = false
     watch()
     await time.pass(3_999)
@@ -44,7 +44,7 @@ describe('a silent connection', () => {
     assert.deepEqual(pingedAt, [])
   })
 
-  it('has answered a ping when all 32 bytes are back; then the stream is closed', async () => {
+  it('counts a ping as answered once all 32 bytes are echoed, and then closes the stream', async () => {
     line.answersPings = false
     const pinging = follow(ping(line.connection, SILENCE_MS))
     await turns()
@@ -55,7 +55,7 @@ describe('a silent connection', () => {
     assert.deepEqual([await pinging(), far.remoteWriteStatus], ['done', 'closed'])
   })
 
-  it('has not answered a ping whose stream the peer closes', async () => {
+  it('counts a ping as unanswered if the peer closes its stream', async () => {
     line.answersPings = false
     const pinging = follow(ping(line.connection, SILENCE_MS))
     await turns()

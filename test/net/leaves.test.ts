@@ -40,7 +40,7 @@ describe('leaves on the network', () => {
   }
 
   for (const listen of ['/ip4/127.0.0.1/tcp/0', '/ip4/127.0.0.1/tcp/0/ws']) {
-    it(`links a reader of default at ${listen}, and keeps it out of all that members share`, async () => {
+    it(`links a reader of default at ${listen}, and excludes it from member-only protocols`, async () => {
       const member = await fleet().member(undefined, { listen: [listen] })
       const leaf = await fleet().leaf(await fleet().listLeaf({ default: 'read' }))
       const reader = await Noted.start(leaf.network, 'default')
@@ -59,7 +59,7 @@ describe('leaves on the network', () => {
     })
   }
 
-  it('passes on gossip with its author, once, and none of a reader', async () => {
+  it("forwards gossip once with its author, and never a reader's", async () => {
     const [a, b] = (await twoMembers()) as [Member, Member]
     const writer = await leafAt(a, { m: 'write' })
     const near = await leafAt(a, { m: 'read', default: 'read' })
@@ -84,7 +84,7 @@ describe('leaves on the network', () => {
     assert.deepEqual(onWriter.gossip, [])
   })
 
-  it('opens a channel when both ends have the map, and ends it alone', async () => {
+  it('opens a channel when both ends have the map, and closes it independently', async () => {
     const member = await fleet().member()
     const leaf = await leafAt(member, { m: 'write', default: 'read' })
     const main = await Noted.start(leaf.network, 'default')
@@ -106,7 +106,7 @@ describe('leaves on the network', () => {
     assert.deepEqual([onLeaf.ups, main.ups], [2, 1])
   })
 
-  it('lets the maps of two members take turns', async () => {
+  it('schedules the maps of two members fairly', async () => {
     const [a, b] = (await twoMembers()) as [Member, Member]
     const start = (map: string) => Promise.all([a, b].map((one) => Noted.start(one.network, map)))
     const [[large, largeOnB], [small, smallOnB]] = [await start('large'), await start('small')]
@@ -142,7 +142,7 @@ describe('leaves on the network', () => {
   })
 
   describe('admission (L2)', () => {
-    it('ends the link of a removed leaf at once, and tells it nothing but that', async () => {
+    it('closes the link of a removed leaf at once, and sends it only the reason', async () => {
       const member = await fleet().member()
       const leaf = await leafAt(member, {})
       const { size } = leaf.machine.roster
@@ -152,7 +152,7 @@ describe('leaves on the network', () => {
       assert.deepEqual([leaf.network.status().wasRemoved, leaf.machine.roster.size], [true, size])
     })
 
-    it('refuses a peer that has only the fingerprint key', async () => {
+    it('rejects a peer that has only the fingerprint key', async () => {
       const member = await fleet().member()
       const leaf = await fleet().leaf(await member.machine.outsider(), [member.address])
       await fails(leaf, /no member of this fleet/)
@@ -165,7 +165,7 @@ describe('leaves on the network', () => {
       await fails(await fleet().leaf(await fleet().listLeaf(), [], more), /accepts no leaves/)
     })
 
-    it('has a limit for leaves alone (connections.leaves)', async () => {
+    it('has a separate limit for leaves (connections.leaves)', async () => {
       const a = await fleet().member(undefined, { tuning: { leavesMax: 2, connectionsMax: 1 } })
       await leafAt(a, {})
       await leafAt(a, {})
@@ -175,8 +175,8 @@ describe('leaves on the network', () => {
     })
   })
 
-  describe('the one link (L4)', () => {
-    it('learns of a new member, and moves there when its own is gone', async () => {
+  describe('the single link to a member (L4)', () => {
+    it('learns of a new member, and fails over to it when its own is gone', async () => {
       const a = await fleet().member()
       const leaf = await fleet().leaf(await fleet().listLeaf())
       await until('the link', () => memberOf(leaf) === a.peer)
@@ -206,14 +206,14 @@ describe('leaves on the network', () => {
       await reader.linksTo(first)
     })
 
-    it('moves on regularly', async () => {
+    it('rotates to another member periodically', async () => {
       await twoMembers()
       const leaf = await fleet().leaf(await fleet().listLeaf(), [], { tuning: { moveAfterMs: 50 } })
       const visited = new Set<string | undefined>([undefined])
       await until('both members', () => visited.add(memberOf(leaf)).size === 3)
     })
 
-    it('finds out at both ends that a link is dead', async () => {
+    it('detects a dead link at both ends', async () => {
       const tuning = { pingAfterMs: 150 }
       const member = await fleet().member(undefined, { tuning })
       const proxy = await Proxy.start(member.address)
@@ -261,7 +261,7 @@ describe('leaves on the network', () => {
       })
     }
 
-    it('takes a restarted leaf whose earlier connection is half-open', async () => {
+    it('accepts a restarted leaf whose earlier connection is half-open', async () => {
       const member = await fleet().member()
       const proxy = await Proxy.start(member.address)
       try {
@@ -298,7 +298,7 @@ describe('leaves on the network', () => {
       return { member, map, secret, machine, rogue, channel }
     }
 
-    it('opens no channel without a grant, and names no other author', async () => {
+    it('cannot open a channel without a grant, or claim another author', async () => {
       const { member, map, secret, rogue, channel } = await rogueWriter()
       for (let other = channel + 1; other < 10; other++) {
         rogue.send({ kind: 'accept', channel: other })
@@ -335,7 +335,7 @@ describe('leaves on the network', () => {
       })
     }
 
-    it('loses its connection for a packet of the cipher without text', async () => {
+    it('loses its connection for an encrypted packet with an empty plaintext', async () => {
       const { member, rogue } = await rogueWriter()
       const { stream, handshake } = rogue.stream as unknown as {
         stream: { send(bytes: Uint8Array): void }
@@ -347,7 +347,7 @@ describe('leaves on the network', () => {
       assert.match(JSON.stringify(member.log), /an empty packet/)
     })
 
-    it('is read slowly if it floods, and others pass it', async () => {
+    it('is throttled if it floods, without delaying others', async () => {
       const { member, map, rogue, channel } = await rogueWriter()
       const other = await leafAt(member, { default: 'read' })
       const reader = await Noted.start(other.network, 'default')
@@ -362,7 +362,7 @@ describe('leaves on the network', () => {
       assert.ok(map.messages.length < 200 + 1.4 * (performance.now() - began))
     })
 
-    it('has a small queue if it reads nothing, and is told of skipped gossip later', async () => {
+    it('gets only a small send queue if it does not read, and is told of dropped gossip later', async () => {
       const { map, rogue } = await rogueWriter()
       rogue.stream.pause()
       let taken = 0

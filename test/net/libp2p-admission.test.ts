@@ -37,7 +37,7 @@ function labelOfSecret(): string {
 describe('libp2p transport: admission', () => {
   const net = useLibp2p()
 
-  it('refuses another network key, and reports it', async () => {
+  it('rejects another network key, and reports it', async () => {
     const a = await net.world.peer('a')
     const b = await net.world.peer('b', { admission: [NEW] })
     await assert.rejects(a.transport.connect(b.address), refused(/uses another network key/))
@@ -46,7 +46,7 @@ describe('libp2p transport: admission', () => {
     assert.deepEqual([a.events, b.events], [[], []])
   })
 
-  it('refuses outsiders with plain Noise, in both directions', async () => {
+  it('rejects outsiders with plain Noise, in both directions', async () => {
     const a = await net.world.peer('a')
     const outsider = await net.rawPeer(await generateKeyPair('Ed25519'), [noise()])
     await assert.rejects(
@@ -62,7 +62,7 @@ describe('libp2p transport: admission', () => {
     ['no prologue', new Uint8Array(0)],
     ['another prologue', new Uint8Array(32)],
   ] as const) {
-    it(`refuses one who knows the label but has ${what}, both ways`, async () => {
+    it(`rejects a peer that knows the label but has ${what}, in both directions`, async () => {
       const label = labelOfSecret()
       const a = await net.world.peer('a')
       const key = await generateKeyPair('Ed25519')
@@ -96,7 +96,7 @@ describe('libp2p transport: admission', () => {
     }
   })
 
-  it('changes its list while it runs, and closes connections of a removed secret', async () => {
+  it('reloads its secrets at run time, and closes connections that use a removed one', async () => {
     const other = new Uint8Array(32).fill(9)
     const tuning = { exchangePeers: true }
     const options = { tuning, admission: [SECRET, other] }
@@ -122,7 +122,7 @@ describe('libp2p transport: admission', () => {
     await assert.rejects(b.transport.connect(a.address), { code: 'CONNECT_FAILED' })
   })
 
-  it('refuses a peer that is not allowed, in both directions, and ignores its gossip from others', async () => {
+  it('rejects a disallowed peer in both directions, and ignores its forwarded gossip', async () => {
     const allowed = new Set<string>()
     const a = await net.fleetPeer('a', { allows: (peer) => allowed.has(peer) })
     const b = await net.fleetPeer('b')

@@ -30,7 +30,7 @@ const LARGE_ROSTER: RosterPort = {
 describe('libp2p transport: peers that are not linked', () => {
   const net = useLibp2p()
 
-  it('says why a configured address is not linked, until it is, and nothing about its own address', async () => {
+  it('reports why a configured address is not linked, until it is, and omits its own address', async () => {
     const [wrong, late] = [
       await net.world.peer('wrong', { admission: [] }),
       await net.world.peer('late'),
@@ -56,7 +56,7 @@ describe('libp2p transport: peers that are not linked', () => {
     ['the peer', 60_000],
     ['the dialler', 1_800],
   ] as const) {
-    it(`says on both ends that large packets vanish in a handshake, which ${who} gives up`, async () => {
+    it(`reports on both ends that large packets are lost in a handshake that ${who} aborts`, async () => {
       const tuning = { addressDialTimeoutMs: 2_000, dialTimeoutMs }
       const hub = await net.fleetPeer('hub', { roster: LARGE_ROSTER, tuning })
       const path = await net.proxyTo(hub.address)
@@ -79,7 +79,7 @@ describe('libp2p transport: peers that are not linked', () => {
     })
   }
 
-  it('says which peers it refused, and why', async () => {
+  it('reports which peers it rejected, and why', async () => {
     const a = await net.fleetPeer('a')
     const b = await net.fleetPeer('b', { bootstrap: [a.address] })
     await linked(a, b)
@@ -111,7 +111,7 @@ describe('libp2p transport: peers that are not linked', () => {
     assert.ok(isUp(a, hub.self))
   })
 
-  it('learns that one was lost two links away, and that it is back', async () => {
+  it('learns that a peer two hops away was lost, and that it is back', async () => {
     const tuning = { exchangePeers: true, exchangeIntervalMs: 100 }
     // A line: near, middle, far, last.
     const names = ['near', 'middle', 'far', 'last']

@@ -4,11 +4,11 @@ import { decode, encode, linked, useLibp2p } from './libp2p-fixture.ts'
 import { until } from '../contract/libp2p-world.ts'
 import { isUp } from '../contract/transport.ts'
 
-describe('a farewell over libp2p', function () {
+describe('a goodbye message over libp2p', function () {
   this.timeout(60_000)
   const net = useLibp2p()
 
-  it('is read before the end, each time', async () => {
+  it('is always delivered before the connection closes', async () => {
     // Connections are pinged all the time: the end of a ping must not end them before the message is read.
     const tuning = { pingAfterMs: 1_000 }
     const [a, b] = [await net.world.peer('a', { tuning }), await net.world.peer('b', { tuning })]

@@ -15,7 +15,7 @@ function codes({ messages }: TestPeer): string[] {
   })
 }
 
-describe('a copy of a peer over libp2p', function () {
+describe('a duplicate of a peer over libp2p', function () {
   this.timeout(60_000)
   const net = useLibp2p()
 
@@ -31,7 +31,7 @@ describe('a copy of a peer over libp2p', function () {
   for (const leads of [true, false]) {
     const role = leads ? 'leads' : 'follows'
 
-    it(`is told so, and the peer keeps its link, where the one between them ${role}`, async () => {
+    it(`is notified, and the original keeps its link, if the daemon between them ${role}`, async () => {
       const [name, a, original] = await pair(leads)
       await original.transport.connect(a.address)
       await linked(a, original)
@@ -52,7 +52,7 @@ describe('a copy of a peer over libp2p', function () {
       await net.gossipFlows(a, original)
     })
 
-    it(`gives its place to the peer that was there first, where the one between them ${role}`, async () => {
+    it(`yields to the original peer, if the daemon between them ${role}`, async () => {
       const [name, a, original] = await pair(leads)
       const copy = await net.world.peer(name, ANY_PORT)
       await copy.transport.connect(a.address)

@@ -38,7 +38,7 @@ describe('libp2p streams', () => {
     return connection.newStream(PROTOCOL)
   }
 
-  it('pause a sender while nobody reads, and lose nothing', async () => {
+  it('apply backpressure while the receiver does not read, and lose nothing', async () => {
     let source: ReturnType<typeof read> | undefined
     const stream = await streams((incoming) => {
       source = read(incoming)
@@ -71,7 +71,7 @@ describe('libp2p streams', () => {
     assert.ok((await received).equals(sent))
   })
 
-  it('carry megabytes per round trip, not a quarter of one', async () => {
+  it('carry megabytes per round trip, not just 256 KiB', async () => {
     await receiver.node.handle(PROTOCOL, (incoming) => {
       void readAll(read(incoming)).catch(() => undefined)
     })
@@ -102,7 +102,7 @@ describe('libp2p streams', () => {
     }
   })
 
-  it('take small messages without an answer to each', async () => {
+  it('do not acknowledge each small message', async () => {
     let received = 0
     await receiver.node.handle(PROTOCOL, (incoming) => {
       incoming.addEventListener('message', ({ data }) => (received += data.byteLength))

@@ -62,7 +62,7 @@ describe('a transport without sockets', () => {
       await assert.rejects(startNoting(transport), /a transport is started once/)
   })
 
-  it('counts what it publishes, and what it must drop', async () => {
+  it('counts published and dropped payloads', async () => {
     const transport = await start()
     transport.publish(new Uint8Array(1))
     transport.publishPubsub(new Uint8Array(2))
@@ -81,7 +81,7 @@ describe('a transport without sockets', () => {
     })
   })
 
-  it('forgets a peer with its failure, and has saved that when it has closed', async () => {
+  it('forgets a peer and its dial failure, and has saved that by the time it closes', async () => {
     const transport = await start()
     const listed = (): unknown[] =>
       [...transport.known(), ...transport.failures()].map(({ peer }) => peer)
@@ -96,7 +96,7 @@ describe('a transport without sockets', () => {
     })
   })
 
-  it('does not dial a peer for the time that was given at its disconnection', async () => {
+  it('does not redial a disconnected peer for the given time', async () => {
     const transport = await start()
     transport.disconnect(P, 'enough', 2_000)
     await time.pass(1_999)
@@ -110,7 +110,7 @@ describe('a transport without sockets', () => {
     'allow list': (transport) => transport.recheckAllowed(),
   }
   for (const [what, change] of Object.entries(changes)) {
-    it(`ends the backoff of its dials after a change of its ${what}`, async () => {
+    it(`resets its dial backoff after a change of its ${what}`, async () => {
       const transport = await start()
       await time.pass(7_000)
       const before = transport.counters().dialsFailed
@@ -120,7 +120,7 @@ describe('a transport without sockets', () => {
     })
   }
 
-  it('searches the local network while it runs, and leaves no socket or timer', async () => {
+  it('runs local discovery while it is started, and leaks no socket or timer', async () => {
     const transport = await start({ discovery: 'fleet' })
     await time.pass(1_000)
     assert.equal(lan.sent.length, 1, 'questions to the local network')
@@ -134,7 +134,7 @@ describe('a transport without sockets', () => {
 describe('a transport on loopback', () => {
   const net = useLibp2p()
 
-  it('counts a connection and its handshake at the side that was dialled', async () => {
+  it('counts a connection and its handshake on the accepting side', async () => {
     const [a, b] = [await net.fleetPeer('a'), await net.fleetPeer('b')]
     await a.transport.connect(endpointOf(b.address))
     assert.ok(a.transport.send(b.self, 'control', Uint8Array.of(1)))
@@ -166,7 +166,7 @@ describe('a transport on loopback', () => {
     )
   })
 
-  it('dials a disconnected peer by itself again after an operator has connected it', async () => {
+  it('redials a disconnected peer automatically again after an operator has connected it', async () => {
     const [a, b] = [await net.fleetPeer('a', { listen: [] }), await net.fleetPeer('b')]
     a.transport.disconnect(b.self, 'enough', HOUR_MS)
     await a.transport.connect(b.address)
@@ -189,7 +189,7 @@ describe('a transport on loopback', () => {
     await until('the new peer', () => a.transport.bootstrapEndpoints()[0]?.peer === c.self)
   })
 
-  it('ends a dial that is under way when it closes', async () => {
+  it('aborts a dial in progress when it closes', async () => {
     const [a, b] = [await net.fleetPeer('a'), await net.fleetPeer('b')]
     const proxy = await net.proxyTo(b.address)
     proxy.hold()
@@ -199,7 +199,7 @@ describe('a transport on loopback', () => {
     assert.equal(await stateOf(dial), 'done')
   })
 
-  it('does not log its own end as the loss of a peer', async () => {
+  it('does not log its own shutdown as the loss of a peer', async () => {
     const [a, b] = [await net.fleetPeer('a'), await net.fleetPeer('b')]
     await a.transport.connect(b.address)
     await a.transport.close()
@@ -209,14 +209,14 @@ describe('a transport on loopback', () => {
     )
   })
 
-  it('takes no list of peers if the exchange is off', async () => {
+  it('ignores peer lists if peer exchange is off', async () => {
     const a = await net.fleetPeer('a', { tuning: { exchangePeers: false } })
     const raw = await net.rawPeer(await generateKeyPair('Ed25519'))
     const connection = await raw.dial(a.address)
     await assert.rejects(connection.newStream(PEERS_PROTOCOL), { name: 'UnsupportedProtocolError' })
   })
 
-  it('has given its port back when it has closed', async () => {
+  it('releases its port when it closes', async () => {
     const a = await net.fleetPeer('a')
     await a.transport.close()
     const server = createServer().listen(Number(a.address.split('/')[4]), '127.0.0.1')
@@ -250,7 +250,7 @@ describe('a transport on loopback', () => {
     assert.deepEqual(b.transport.labelsOf(a.self), secrets.map(labelOf))
   })
 
-  it('takes the nonce that it was given to decide which of two copies was started later', async () => {
+  it('uses the given nonce to decide which of two duplicates started later', async () => {
     const listen = ['/ip4/127.0.0.1/tcp/0']
     const first = await net.fleetPeer('a', { listen, nonce: Uint8Array.of(2) })
     const second = await net.fleetPeer('a', { listen, nonce: Uint8Array.of(1) })

@@ -38,7 +38,7 @@ describe('a link', () => {
   })
 
   describe('that is opening', () => {
-    it('takes no message until both streams are open', async () => {
+    it('accepts no message until both streams are open', async () => {
       link.open()
       await time.pass(100)
       assert.deepEqual([events, link.hasInbound, link.send('control', LARGE)], [[], false, false])
@@ -113,11 +113,11 @@ describe('a link', () => {
       })
     })
 
-    it('refuses a message that the queue has no room for', () => {
+    it('rejects a message if its queue is full', () => {
       assert.equal(link.send('bulk', Buffer.allocUnsafe(SEND_QUEUE_BYTES_MAX)), false)
     })
 
-    it('keeps messages in its queue while the peer does not read, and drops them when it gives up', async () => {
+    it('queues messages while the peer does not read, and drops them on timeout', async () => {
       ours.far.pause()
       for (let count = 0; count < 20; count++) link.send('bulk', LARGE)
       await time.pass(TUNING.sendStallMs - 1)
@@ -176,7 +176,7 @@ describe('a link', () => {
       })
     }
 
-    it('is down for its user at once when it leaves, and has left when the peer has read everything', async () => {
+    it('reports down at once on a graceful close, and completes it when the peer has read everything', async () => {
       link.send('control', Buffer.from('why'))
       link.leave('enough', 1_000, () => events.push('left'))
       assert.ok(!link.hasJustQueued)
@@ -193,7 +193,7 @@ describe('a link', () => {
       time.assertNoTimers()
     })
 
-    it('has left after the given time if the peer does not read', async () => {
+    it('completes a graceful close after the timeout if the peer does not read', async () => {
       ours.far.pause()
       link.send('control', LARGE)
       link.leave('enough', 1_000, () => events.push('left'))

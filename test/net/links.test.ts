@@ -30,7 +30,7 @@ describe('links', () => {
         net = new MemoryLinks(role)
       })
 
-      it('are listed and carry messages from the moment when both streams are open', async () => {
+      it('are listed and carry messages once both streams are open', async () => {
         const { links } = net
         const view = (): unknown[] => [
           Array.from(links.entries(), ([peer]) => peer),
@@ -50,14 +50,14 @@ describe('links', () => {
         time.assertNoTimers()
       })
 
-      it('are waited for no longer than the setup time', async () => {
+      it('time out if their setup takes too long', async () => {
         net.connect()
         const up = follow(net.links.whenUp('b'))
         await time.pass(TUNING.linkSetupMs)
         assert.equal(await up(), 'no link within 4 seconds')
       })
 
-      it('leave nothing of a closed connection, also if the peer had begun to open a stream', async () => {
+      it('leak no state of a closed connection, even if the peer had begun to open a stream', async () => {
         const line = net.connect()
         const up = follow(net.links.whenUp('b'))
         const { near } = await new MemoryConnection().peerOpens()
@@ -69,7 +69,7 @@ describe('links', () => {
         time.assertNoTimers()
       })
 
-      it('end with their connection, also if its streams have not noticed that yet', async () => {
+      it('end with their connection, even if its streams have not noticed yet', async () => {
         const { line } = await net.link()
         line.status = 'closed'
         net.links.connectionClosed(line.connection)
@@ -87,7 +87,7 @@ describe('links', () => {
         time.assertNoTimers()
       })
 
-      it('end for the given reason when this daemon hangs up, also if the connection is slow to end', async () => {
+      it('end with the given reason when this daemon disconnects, even if the connection closes slowly', async () => {
         const { line } = await net.link()
         line.abort = () => undefined
         net.links.hangUp('b', 'enough')
@@ -112,7 +112,7 @@ describe('links', () => {
       net = new MemoryLinks('leader')
     })
 
-    it('are tried six times with doubling pauses; then a new connection has one link', async () => {
+    it('are tried six times with exponential backoff, and a new connection then has one link', async () => {
       const begun = performance.now()
       const tried: number[] = []
       const line = new MemoryConnection()
@@ -140,7 +140,7 @@ describe('links', () => {
       assert.equal(linkStreams(second.line), 1)
     })
 
-    it('are opened again after the shortest pause if the last one lasted ten seconds', async () => {
+    it('are reopened after the minimum backoff if the last one lasted ten seconds', async () => {
       const { line } = await net.link()
       for (const [lastsMs, pauseMs, event] of [
         [0, 100, 'down'],
@@ -158,7 +158,7 @@ describe('links', () => {
       }
     })
 
-    it('take one stream of the peer, and only on the connection that the leader chose', async () => {
+    it('accept one stream of the peer, and only on the connection that the leader chose', async () => {
       const [first, second] = [net.connect(), net.connect()]
       const states: string[] = []
       for (const line of [second, first, first]) states.push((await net.peerOpens(line)).far.status)
@@ -166,7 +166,7 @@ describe('links', () => {
       assert.deepEqual(net.fates(), ['linked', 'open'])
     })
 
-    it('stay on their connection if others open within five seconds; those are closed', async () => {
+    it('stay on their connection, and close others that open within five seconds', async () => {
       await net.link()
       for (const pauseMs of [0, 4_000]) {
         await time.pass(pauseMs)
@@ -183,7 +183,7 @@ describe('links', () => {
       assert.deepEqual(net.events, ['connections changed', 'connections changed'])
     })
 
-    it('move to a connection that opens later, also if the clock was set back', async () => {
+    it('move to a connection that opens later, even if the clock was set back', async () => {
       await net.link()
       await time.pass(5_001)
       time.setWallClock(Date.now() - HOUR_MS)
@@ -207,7 +207,7 @@ describe('links', () => {
       net = new MemoryLinks('follower')
     })
 
-    it('go where the leader opens its stream, and the follower closes no connection', async () => {
+    it('use the connection on which the leader opens its stream, and close no other', async () => {
       await net.link()
       const second = net.connect()
       time.assertNoTimers()
@@ -217,7 +217,7 @@ describe('links', () => {
       assert.deepEqual(net.events, ['down: the peer connected again', 'up'])
     })
 
-    it('are given up if the leader opens none, counted from the latest connection', async () => {
+    it('time out if the leader opens none, counted from the latest connection', async () => {
       net.connect()
       await time.pass(1_000)
       net.connect()
@@ -227,14 +227,14 @@ describe('links', () => {
       assert.deepEqual(net.fates(), Array(2).fill('the peer opened no link'))
     })
 
-    it('are given up if the leader does not open a lost one again', async () => {
+    it('time out if the leader does not reopen a lost one', async () => {
       const { line } = await net.link()
       await reset(line)
       await time.pass(FOLLOWER_WAITS_MS)
       assert.deepEqual([line.fate, linkStreams(line)], ['the peer opened no link', 1])
     })
 
-    it('make a connection silent unless something has arrived on it within the time', async () => {
+    it('mark a connection as silent unless data has arrived on it recently', async () => {
       const { line, theirs } = await net.link()
       const other = net.connect()
       theirs.far.send(encodeFrame('control', true, WHY))
@@ -246,7 +246,7 @@ describe('links', () => {
     })
   })
 
-  describe('that this daemon ends', () => {
+  describe('that this daemon closes', () => {
     beforeEach(() => {
       net = new MemoryLinks('follower')
     })
@@ -257,14 +257,14 @@ describe('links', () => {
       return turns()
     }
 
-    it('close all connections at once if there is nothing to say', async () => {
+    it('close all connections at once if there is no goodbye message', async () => {
       await net.link()
       net.connect()
       net.links.hangUp('b', 'enough')
       assert.deepEqual([net.fates(), net.events[0]], [['enough', 'enough'], 'down: enough'])
     })
 
-    it('keep one connection for five seconds so that the peer reads why; no new link uses it', async () => {
+    it('keep one connection for five seconds to deliver the reason, and start no new link on it', async () => {
       const { line, ours } = await net.link()
       net.connect()
       await farewell()
@@ -276,14 +276,14 @@ describe('links', () => {
       assert.equal(line.fate, 'enough')
     })
 
-    it('let the peer read why, also after many short links', async () => {
+    it('deliver the reason, even after many short-lived links', async () => {
       const { line } = await net.link()
       for (let count = 0; count < 5; count++) await net.peerOpens(line)
       await farewell()
       assert.equal(line.fate, 'open')
     })
 
-    it('end all gossip at once, but no ping', async () => {
+    it('stop all gossip at once, but not pings', async () => {
       const { line } = await net.link()
       for (const protocol of ['/meshsub/1.2.0', '/meshsub/1.2.0', PING_PROTOCOL, ''])
         await line.peerOpens(protocol)

@@ -10,7 +10,7 @@ describe('the muxer', () => {
   const time = useTimeAndChance()
   const connect = (): MemoryConnection => new MemoryConnection('b', muxer()())
 
-  it('answers received bytes with one packet for each 32 KiB, and the sender never waits', async () => {
+  it('sends one window update for each 32 KiB received, and never blocks the sender', async () => {
     const line = connect()
     const { near, far } = await line.peerOpens()
     // A window grows only within some round trips after its last update.

@@ -11,7 +11,7 @@ import { peerId } from './peer-ids.ts'
 const at = (port: number): string => `/ip4/127.0.0.1/tcp/${port}`
 const [TAKEN, FREE] = [13, 50_000]
 
-describe('a daemon that listens', () => {
+describe("a daemon's advertised addresses", () => {
   const cases: [title: string, asked: number, last: number | undefined, got: number][] = [
     ['takes any port the first time', 0, undefined, FREE],
     ['takes its last port again', 0, 7_400, 7_400],
@@ -41,7 +41,7 @@ describe('a daemon that listens', () => {
     })
   }
 
-  it('names public addresses first, then private ones, then loopback', () => {
+  it('list public addresses first, then private ones, then loopback', () => {
     const ordered = ['/ip6/3fff::1/tcp/1', '/ip4/10.0.0.1/tcp/1', at(1)]
     const listening = (): Multiaddr[][] =>
       ordered.toReversed().map((address) => [multiaddr(address)])

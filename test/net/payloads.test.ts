@@ -89,7 +89,7 @@ describe('a payload', () => {
     ['map/posts', 'pubsub', 'publishPubsub'],
   ] as const) {
     describe(`of the topic ${topic}`, () => {
-      it('is counted, and travels on only if its handler says so', () => {
+      it('is counted, and is forwarded only if its handler says so', () => {
         const results: unknown[] = []
         for (verdict of ['forward', 'ignore', 'reject'] as const)
           results.push(arrive(topic, AUTHOR, BETWEEN))
@@ -129,20 +129,20 @@ describe('a payload', () => {
     })
   }
 
-  it('can be published without neighbours, and does not come back', async () => {
+  it('can be published without neighbours, and is not delivered to its publisher', async () => {
     pubsub.addEventListener('message', ({ detail }) => taken.push([detail.data]))
     await gossip.publish(DATA)
     assert.deepEqual(taken, [])
   })
 
-  it('is never exchanged by floodsub, whose streams the watchdog does not know', () => {
+  it('is never exchanged by floodsub, whose streams the watchdog does not monitor', () => {
     assert.deepEqual(
       node.getProtocols().filter((protocol) => protocol.includes('floodsub')),
       [],
     )
   })
 
-  it('decides whether the next of its author is taken directly, and whether copies are declined', () => {
+  it("decides whether its author's next payload bypasses gossipsub, and whether duplicates are declined", () => {
     const steps = [
       ['ignore', BETWEEN, [], Infinity],
       ['ignore', AUTHOR, [AUTHOR], Infinity],
@@ -159,7 +159,7 @@ describe('a payload', () => {
     }
   })
 
-  describe('straight from its author', () => {
+  describe('received directly from its author', () => {
     const from = peerIdFromString(AUTHOR).toMultihash().bytes
     const numbered = (number: number): RPC.Message => ({
       topic: 'map',
@@ -169,7 +169,7 @@ describe('a payload', () => {
     })
     const take = (message: RPC.Message): boolean => pubsub.directPayloads.take(AUTHOR, message)
 
-    it('is taken once, and gossipsub counts a later copy', async () => {
+    it('is delivered once, and gossipsub counts a later copy as a duplicate', async () => {
       assert.deepEqual([1, 2, 1].map(numbered).map(take), [true, true, false])
       assert.deepEqual(
         taken,
@@ -179,12 +179,12 @@ describe('a payload', () => {
       assert.equal(counters.gossipDuplicates, 1)
     })
 
-    it('is left to gossipsub if others need it', () => {
+    it('is passed to gossipsub if it needs forwarding', () => {
       verdict = 'forward'
       assert.equal(take(numbered(1)), false)
     })
 
-    it('is left to gossipsub if it is a pub/sub message, or has another kind of peer id or number', () => {
+    it('is passed to gossipsub if it is a Pub/Sub message, or has an unusual peer id or sequence number', () => {
       const changes = [
         { topic: 'map/posts' },
         { from: Uint8Array.of(0x12, 0x20) },

@@ -21,7 +21,7 @@ import { peerId } from './peer-ids.ts'
 const NEAR = '/ip4/127.0.0.1/tcp/4001'
 const FAR = '/ip4/10.0.0.5/tcp/4001'
 
-describe('what a peer tells of others', () => {
+describe('an outgoing peer-exchange message', () => {
   let book: AddressBook
   let neighbours: string[]
   let excluded: string
@@ -69,7 +69,7 @@ describe('what a peer tells of others', () => {
       ),
     )
 
-  it('has addresses that are of use there, and nobody who may not connect', async () => {
+  it('has only addresses that the receiver can use, and no disallowed peer', async () => {
     const [a, b] = (await peerIds(2)) as [string, string]
     neighbours = ['local', 'remote', a, b]
     excluded = b
@@ -85,7 +85,7 @@ describe('what a peer tells of others', () => {
     }
   })
 
-  it('is short enough for every receiver, whatever the fleet', async () => {
+  it("stays within the receiver's size limit for any fleet", async () => {
     neighbours = await peerIds(100)
     const addresses = Array.from({ length: 30 }, (_, at) => `/ip4/10.0.0.${at}/tcp/4001`)
     for (const peer of neighbours) book.markSeen(peer, [], addresses)
@@ -103,7 +103,7 @@ describe('what a peer tells of others', () => {
     assert.equal(telling!.leaving, true)
   })
 
-  it('leaves out an address for which a receiver would refuse everything', async () => {
+  it('omits an address that would make the receiver reject the whole message', async () => {
     const [longest, tooLong] = [200, 201].map((length) => `/dns/${'a'.repeat(length - 11)}/tcp/1`)
     neighbours = ['p']
     book.markSeen('p', [tooLong!, longest!])
@@ -111,7 +111,7 @@ describe('what a peer tells of others', () => {
     assert.deepEqual(reported[0]?.peers[0]?.addresses, [longest])
   })
 
-  it('names the lost, unless they are back, were given up, or were forgotten', async () => {
+  it('lists lost peers, unless they are back, were disconnected on purpose, or were forgotten', async () => {
     const [lost, back, parted, forgotten] = (await peerIds(4)) as [string, string, string, string]
     for (const peer of [lost, back, parted, forgotten]) book.markSeen(peer, [FAR])
     for (const peer of [lost, back, forgotten]) exchange.linkDown(peer, true)
@@ -123,7 +123,7 @@ describe('what a peer tells of others', () => {
   })
 })
 
-describe('what a peer hears of others', () => {
+describe('an incoming peer-exchange message', () => {
   const [SELF, A, B, X, Y, EXCLUDED] = [
     peerId(0),
     peerId(1),
@@ -180,7 +180,7 @@ describe('what a peer hears of others', () => {
     return { lost, lostElsewhere }
   }
 
-  it('goes into the book if it can be dialled and may connect; only news is reported', async () => {
+  it('adds dialable, allowed peers to the address book, and reports only new ones', async () => {
     const peers = [
       entry(SELF),
       entry('no peer id'),
@@ -196,7 +196,7 @@ describe('what a peer hears of others', () => {
     assert.deepEqual(events, [{ learned: [X] }])
   })
 
-  it('is kept for as long as the teller is linked', async () => {
+  it('is kept for as long as its sender is linked', async () => {
     const known = (peer: string): unknown[] => [exchange.linksOf(peer), exchange.acceptedBy(peer)]
     for (const from of [A, B, X]) await hear(from, {})
     exchange.linkDown(B, true)
@@ -207,7 +207,7 @@ describe('what a peer hears of others', () => {
     ])
   })
 
-  it('is joined from all tellers, with the time of the latest', async () => {
+  it('is merged with those of all other senders, with the latest time', async () => {
     await hear(A, {})
     await hear(B, { peers: [entry(X, { release: '1.0.0' }), entry(SELF), entry('no peer id')] })
     await time.pass(1_000)
@@ -218,7 +218,7 @@ describe('what a peer hears of others', () => {
     )
   })
 
-  it('of losses is passed on one step, unless it knows better', async () => {
+  it('has its loss reports forwarded one hop, unless the receiver knows better', async () => {
     await hear(A, { lost: [X, B], lostElsewhere: [Y] })
     assert.deepEqual(exchange.legacy.reports().lost, new Set([X, B, Y]))
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [X] })
@@ -226,7 +226,7 @@ describe('what a peer hears of others', () => {
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [] })
   })
 
-  it('ends its own report of a loss, unless it was heard before the loss', async () => {
+  it("clears the receiver's own loss report, unless it arrived before the loss", async () => {
     await hear(B, { peers: [entry(X)] })
     await time.pass(1)
     exchange.linkDown(X, true)
@@ -235,7 +235,7 @@ describe('what a peer hears of others', () => {
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [] })
   })
 
-  it('of a farewell counts, also if the link has ended before it is read', async () => {
+  it('with a goodbye counts, even if the link ends before it is read', async () => {
     book.markSeen(X, [FAR])
     exchange.linkDown(X, true)
     await hear(X, { leaving: true })
@@ -279,7 +279,7 @@ describe('what a peer hears of others', () => {
       assert.deepEqual(await sendTo(B), [[A, X].sort()], 'an older release')
   })
 
-  it('must come within ten seconds', async () => {
+  it('must arrive within ten seconds', async () => {
     const hearing = follow(exchange.receive((await line.peerOpens()).near, A))
     await time.pass(10_000)
     assert.equal(await hearing(), 'peer exchange timed out')
@@ -290,7 +290,7 @@ describe('what a peer hears of others', () => {
     close: () => Promise.reject(new Error('broken')),
   }
   for (const [step, fail] of Object.entries(broken)) {
-    it(`is not passed on if the stream cannot ${step}, and that stream is reset`, async () => {
+    it(`is dropped if the stream cannot ${step}, and that stream is reset`, async () => {
       const { near, far } = await line.peerOpens()
       Object.assign(near, { [step]: fail })
       line.newStream = () => Promise.resolve(near)

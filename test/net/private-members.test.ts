@@ -51,7 +51,7 @@ async function replacing(
 describe('private members of libp2p', () => {
   const lan = useMemoryLan()
 
-  it('are named if gossipsub lacks them', async () => {
+  it('are named in the error if gossipsub lacks them', async () => {
     const service = await gossipsub()
     Reflect.deleteProperty(service, 'seenCache')
     Reflect.deleteProperty(service, 'opts')
@@ -62,7 +62,7 @@ describe('private members of libp2p', () => {
     })
   })
 
-  it('keep a daemon from starting, and leave its data directory usable', async () => {
+  it('keep a daemon from starting if they are missing, and leave its data directory usable', async () => {
     const dataDir = await mkdtemp(path.join(tmpdir(), 'hearsay-patches-'))
     const start = () => createDaemon(defaultConfig(dataDir), { log: pino({ level: 'silent' }) })
     try {
@@ -75,7 +75,7 @@ describe('private members of libp2p', () => {
     }
   })
 
-  it('are named if mDNS lacks them', async () => {
+  it('are named in the error if mDNS lacks them', async () => {
     const node = { getMultiaddrs: () => [], logger: { forComponent: () => QUIET } } as unknown
     const search = discovery(node as Node, 'fleet', 1_000, () => {}, notingLog([]))
     await replacing(

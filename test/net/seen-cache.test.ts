@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { SeenCache } from '../../src/net/libp2p/patches/seen-cache.ts'
 
 describe('the cache of seen payloads', () => {
-  it('keeps each for its time, counted from its first arrival, or until it is cleared', () => {
+  it('keeps each entry for its TTL from its first arrival, or until it is cleared', () => {
     let now = 0
     const cache = new SeenCache<string>(100, () => now)
     assert.equal(cache.put('a', 'first'), false)

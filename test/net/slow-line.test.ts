@@ -12,7 +12,7 @@ import { useTimeAndChance } from './time-and-chance.ts'
 const PING_AFTER_MS = 15_000
 const KBIT = 1000 / 8
 
-describe('a link on a slow link', () => {
+describe('a link on a slow network', () => {
   const time = useTimeAndChance()
 
   async function linked(
@@ -86,7 +86,7 @@ describe('a link on a slow link', () => {
     [64, 400_000],
     [1_000, 8_000_000],
   ] as const) {
-    it(`carries ${bytes} bytes at ${kbit} kbit/s at nearly that rate, and lets small messages pass`, async () => {
+    it(`carries ${bytes} bytes at ${kbit} kbit/s at nearly that rate, and lets small messages overtake`, async () => {
       const { near, when } = await linked(kbit * KBIT)
       const idealMs = (bytes / (kbit * KBIT)) * 1000
       near.send('bulk', new Uint8Array(bytes))
@@ -105,14 +105,14 @@ describe('a link on a slow link', () => {
     })
   }
 
-  it('fills a fast line with a long delay', async () => {
+  it('saturates a fast network with high latency', async () => {
     const { near, when } = await linked(80_000 * KBIT, { delayMs: 100 })
     near.send('bulk', new Uint8Array(4_000_000))
     await time.pass(6_000)
     assert.equal(when('far', '4000000 bytes').length, 1)
   })
 
-  it('stays up while it is idle, and ends half a minute after the line has broken', async () => {
+  it('stays up while idle, and ends 30 seconds after the network fails', async () => {
     const { line, near, when } = await linked(64 * KBIT)
     await time.pass(120_000)
     assert.equal(near.state, 'up')
@@ -122,7 +122,7 @@ describe('a link on a slow link', () => {
     assert.ok(near.silentMs >= 2 * PING_AFTER_MS)
   })
 
-  it('pings only as often as the more sparing end wants', async () => {
+  it("pings at the longer of the two ends' intervals", async () => {
     const { line } = await linked(64 * KBIT, { farPingAfterMs: 120_000 })
     const before = line.wire.packets
     await time.pass(600_000)
@@ -130,7 +130,7 @@ describe('a link on a slow link', () => {
     assert.ok(packets >= 3 && packets <= 10, `${packets} packets`)
   })
 
-  it('is suspect some seconds after a probe without an answer, until the answer comes', async () => {
+  it('is suspect a few seconds after an unanswered probe, until the response arrives', async () => {
     const { line, near, when } = await linked(64 * KBIT)
     near.probe()
     await time.pass(4_000)

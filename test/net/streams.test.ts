@@ -31,12 +31,12 @@ describe('a stream', () => {
       return follow(send(ends.near, bytes(1000 * KIB), STALL_MS))
     }
 
-    it('takes a small chunk at once', async () => {
+    it('accepts a small chunk at once', async () => {
       assert.equal(await stateOf(send(ends.near, bytes(3), STALL_MS)), 'done')
       assert.deepEqual(Buffer.concat(ends.arrived), Buffer.alloc(3))
     })
 
-    it('lets the sender wait until the whole chunk has left, and keeps no listener or timer', async () => {
+    it('blocks the sender until the whole chunk is flushed, and leaks no listener or timer', async () => {
       const before = listeners()
       const sending = sendTooMuch()
       assert.equal(await sending(), 'waiting')
@@ -70,7 +70,7 @@ describe('a stream', () => {
       assert.equal(await sending(), 'the stream closed')
     })
 
-    it('fails when it is aborted just as it has room again', async () => {
+    it('fails if it is aborted just as it drains', async () => {
       const sending = sendTooMuch()
       ends.near.addEventListener('drain', () => ends.near.abort(new Error('enough')))
       await turns()
@@ -89,7 +89,7 @@ describe('a stream', () => {
       return () => state().then((now) => [count, now])
     }
 
-    it('gives bytes as they come, ends when the peer closes, and keeps no listener', async () => {
+    it('yields bytes as they arrive, ends when the peer closes, and leaks no listener', async () => {
       const before = listeners()
       const reading = readAll()
       ends.far.send(bytes(3))
@@ -106,7 +106,7 @@ describe('a stream', () => {
       assert.deepEqual(await reading(), [0, 'enough'])
     })
 
-    it('pauses the peer when 256 KiB wait, and lets it go on when 64 KiB are left', async () => {
+    it('pauses the peer at 256 KiB buffered, and resumes it at 64 KiB', async () => {
       const source = read(ends.near)
       const states: string[] = []
       for (let chunk = 0; chunk < 4; chunk++) {
@@ -122,7 +122,7 @@ describe('a stream', () => {
       assert.deepEqual(states, ['paused', 'paused', 'readable', 'readable'])
     })
 
-    it('gives all that had arrived when its connection closes during a pause', async () => {
+    it('yields all buffered data if its connection closes during a pause', async () => {
       const source = read(ends.near)
       for (const size of [200, 56, 10]) {
         ends.far.send(bytes(size * KIB))

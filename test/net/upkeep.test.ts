@@ -18,8 +18,8 @@ const SOON = {
   surplusIntervalMs: 1e9,
 }
 
-describe('the upkeep of a transport', () => {
-  it('forgets who is gone, tells others of peers, and ends links without gossip', async () => {
+describe('the periodic maintenance of a transport', () => {
+  it('expires departed peers, sends peer exchange, and closes links without gossip', async () => {
     const log: LogLine[] = []
     const lines = notingLog(log)
     const [here, gone] = (

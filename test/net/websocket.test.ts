@@ -105,7 +105,7 @@ describe('peers over WebSockets', function () {
     await assert.rejects(stranger.connect(await addressOf(hub)), /another network key/)
   })
 
-  it('are not taken for local when they come from loopback, as through nginx', async () => {
+  it('are not treated as local when they come from loopback, as through nginx', async () => {
     const hub = await start('hub', { listen: [ANY] })
     const announce = ['/ip4/127.0.0.1/tcp/9', '/ip6/3fff::1/tcp/9']
     const bootstrap = [await addressOf(hub)]
@@ -116,7 +116,7 @@ describe('peers over WebSockets', function () {
     assert.deepEqual(addresses, ['/ip6/3fff::1/tcp/9'])
   })
 
-  it('name the answer of a web server in the log and in doctor', async () => {
+  it("report a web server's response in the log and in doctor", async () => {
     const server = createServer(({ url = '' }, response) => {
       response.writeHead(Number(url.slice(1))).end()
     })
@@ -130,7 +130,7 @@ describe('peers over WebSockets', function () {
     assert.match(log.text(), /"warn".*the web server answered 502 Bad Gateway/)
   })
 
-  it('send a User-Agent, and name a rate limit and a stripped Upgrade', async () => {
+  it('send a User-Agent, and report a rate limit and a stripped Upgrade header', async () => {
     const agents = new Set<string | undefined>()
     const server = createServer(({ url = '', headers }, response) => {
       agents.add(headers['user-agent'])
@@ -151,7 +151,7 @@ describe('peers over WebSockets', function () {
     assert.match([...agents].join(), /^hearsay\/[\d.]+$/)
   })
 
-  it('are no address for the other ports', async () => {
+  it('do not have their addresses accepted for the other ports', async () => {
     const settings = { metrics: { listen: '/ip4/127.0.0.1/tcp/0/ws' } }
     await assert.rejects(start('hub', settings), /metrics.listen: .* not a TCP address/)
   })
@@ -172,7 +172,7 @@ describe('peers over WebSockets', function () {
       assert.equal(await (await start('device', {})).connect(await addressOf(hub)), hub.peerId)
     })
 
-    it('close a connection whose request never ends', async () => {
+    it('close a connection whose HTTP request never completes', async () => {
       const world = await libp2pWorld()
       cleanups.push(() => world.end())
       const listen = ['/ip4/127.0.0.1/tcp/0/ws']
@@ -184,7 +184,7 @@ describe('peers over WebSockets', function () {
   })
 
   describe('with a proxy', () => {
-    it('take it from the environment, except for loopback and NO_PROXY', () => {
+    it('read it from the environment, except for loopback and NO_PROXY', () => {
       const of = (url: string): string | undefined => proxyFor(new URL(url))?.href
       assert.equal(of('wss://hub.example'), undefined)
       Object.assign(process.env, { https_proxy: 'proxy.example:3128', NO_PROXY: 'a.test,.b.test' })
@@ -213,7 +213,7 @@ describe('peers over WebSockets', function () {
       }
     })
 
-    it('name an authentication scheme that is not supported', async () => {
+    it('report an unsupported authentication scheme', async () => {
       let challenges: string[] = []
       const server = createServer().on('connect', (_request, socket: Socket) => {
         const headers = challenges.map((one) => `Proxy-Authenticate: ${one}\r\n`).join('')
@@ -238,7 +238,7 @@ describe('peers over WebSockets', function () {
       assert.equal(await device.connect(`ws://hub.test:${(await urlOf(hub)).port}`), hub.peerId)
     })
 
-    it('say why it does not work, without its password', async () => {
+    it('report why it fails, without its password', async () => {
       const device = await start('device', {})
       const causes = {
         [`http://me:hunter2@${await proxy('me:other')}`]: /proxy \S+ answered 407 .* password/,
@@ -300,7 +300,7 @@ describe('peers over WebSockets', function () {
       }
     })
 
-    it('refuse settings that cannot work', async () => {
+    it('reject invalid settings', async () => {
       const listen = ['wss://127.0.0.1:0']
       const wrong: [Partial<DaemonConfig>, RegExp][] = [
         [{ listen }, /needs websocket.tlsCertFile and websocket.tlsKeyFile/],

@@ -3,8 +3,8 @@ import type { MessageStream } from '@libp2p/interface'
 import { Uint8ArrayList } from 'uint8arraylist'
 import { coalesceWrites } from '../../src/net/libp2p/patches/write-coalescing.ts'
 
-describe('a joined connection', () => {
-  it('passes the pieces of one send on as one, and says whether there is room', () => {
+describe('a connection with write coalescing', () => {
+  it('joins the fragments of one send into one write, and reports backpressure', () => {
     const sent: unknown[] = []
     const answers = [true, false]
     const send = (data: unknown): boolean => {

@@ -7,7 +7,7 @@ import { useCannedDaemon } from '../../support/canned-daemon.ts'
 import { status } from '../../support/status-fixture.ts'
 import { printed } from '../../support/typing.ts'
 
-describe('the command doctor', () => {
+describe('hearsay doctor', () => {
   const daemon = useCannedDaemon()
 
   function doctor(changes: Partial<Status>, line = 'doctor') {
@@ -22,7 +22,7 @@ describe('the command doctor', () => {
     return doctor({ siblingsMax: 10, keys: listed.length, digest: { ...status.digest, items } })
   }
 
-  it('prints an aligned line for each check; a note is no problem', async () => {
+  it('prints an aligned line for each check, and does not count a note as a problem', async () => {
     const out = printed(await doctor({}))
     assert.match(
       out,
@@ -30,7 +30,7 @@ describe('the command doctor', () => {
     )
   })
 
-  it('does not say that all is well while a peer is behind, but ends with 0', async () => {
+  it('does not report healthy while a peer lags, but exits with 0', async () => {
     const peers = status.peers.map((peer) => ({ ...peer, dotsAhead: 9, aheadMs: 60_000 }))
     assert.match(
       printed(await doctor({ peers })),
@@ -38,7 +38,7 @@ describe('the command doctor', () => {
     )
   })
 
-  it('does not say that all is well while it is cut off from silent members, but ends with 0', async () => {
+  it('does not report healthy while partitioned from unreachable members, but exits with 0', async () => {
     const silent = [{ peer: 'b', name: 'hub', addresses: [], state: 'away' as const }]
     assert.match(
       printed(await doctor({ peers: [], members: { known: 1, missing: 0, named: [], silent } })),
@@ -46,7 +46,7 @@ describe('the command doctor', () => {
     )
   })
 
-  it('marks and counts problems, and ends with 1', async () => {
+  it('marks and counts problems, and exits with 1', async () => {
     const one = await doctor({ doubts: { removalsHeld: 2, actorsDoubted: 0 } })
     assert.match(one.out, /\n!! {4}removals [^]*\n\n1 check of \d+ needs you\.\n$/)
     assert.deepEqual({ code: one.code, err: one.err }, { code: 1, err: '' })
@@ -61,12 +61,12 @@ describe('the command doctor', () => {
     assert.deepEqual({ code, well, problems }, { code: 1, well: false, problems: ['copies'] })
   })
 
-  it('names keys with nine tenths of the allowed siblings, the fullest first', async () => {
+  it('lists keys at 90% of the sibling limit, those with the most siblings first', async () => {
     assert.match((await withSiblings({ a: 8, b: 9, c: 10 })).out, /values: c \(10\), b \(9\)\. /)
     assert.match((await withSiblings({ a: 1, b: 9 })).out, /values: b \(9\)\. /)
   })
 
-  it('does not list a map that has too few siblings for that', async () => {
+  it('skips the key scan if the map has too few siblings to reach the limit', async () => {
     printed(await withSiblings({ a: 1, b: 8 }))
     assert.deepEqual(daemon.asked, ['GET /v1/status'])
   })

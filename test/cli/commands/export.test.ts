@@ -72,7 +72,7 @@ describeEachMap('hearsay export', (served) => {
 })
 
 describe('the key counter of hearsay export', () => {
-  it('counts a key once that takes several lines', async () => {
+  it('counts a key that spans several lines once', async () => {
     const line = (key: string, end = '') => `{"key":"${key}","members":[]${end}}\n`
     const more = line('a', ',"continued":true')
     const bytes = Buffer.from(line('a') + more + more + line('b'))

@@ -6,7 +6,7 @@ import type { ControlWorld } from '../../support/control-worlds.ts'
 import { printed, steady, typingAt } from '../../support/typing.ts'
 import type { Typing } from '../../support/typing.ts'
 
-describe('commands for the fleet', () => {
+describe('fleet commands', () => {
   let world: ControlWorld
   let hearsay: Typing
 
@@ -26,7 +26,7 @@ describe('commands for the fleet', () => {
   })
   afterEach(() => world.close())
 
-  it('of a daemon that is alone', async () => {
+  it('on a single daemon', async () => {
     assert.equal(steady(printed(await hearsay('id'))), 'PEER\n')
     assert.deepEqual(await json('peers'), [])
     assert.match((await hearsay('peers')).err, /no peer is connected; "hearsay members" says who/)
@@ -39,7 +39,7 @@ describe('commands for the fleet', () => {
     await refused('repair', 1, 'no peer is connected')
   })
 
-  it('of two daemons', async () => {
+  it('on two daemons', async () => {
     const { peerId } = await world.far.status()
     assert.equal(
       printed(await hearsay(`connect ${world.farAddress}`)),
@@ -77,7 +77,7 @@ describe('commands for the fleet', () => {
     await refused('repair nobody', 1, 'no daemon is known by the name "nobody"')
   })
 
-  it('that choose who may connect', async () => {
+  it('that manage the allow list', async () => {
     printed(await hearsay(`connect ${world.farAddress}`))
     const all = 'there is no allow list: every peer that has the network key may connect\n'
     assert.equal((await hearsay('allow list')).err, `hearsay: ${all}`)
@@ -102,7 +102,7 @@ describe('commands for the fleet', () => {
     })
   })
 
-  it('that forget who is gone', async () => {
+  it('that forget departed members', async () => {
     printed(await hearsay(`connect ${world.farAddress}`))
     // A daemon that runs would dial again, and be known again.
     await world.far.stop()
@@ -114,14 +114,14 @@ describe('commands for the fleet', () => {
     await refused('forget far', 1, 'UNKNOWN_PEER')
   })
 
-  it('that revoke what the roster allows', async () => {
+  it('that revoke roster grants', async () => {
     await refused('remove --revoke far', 1, 'NO_ROSTER')
     printed(await hearsay(`connect ${world.farAddress}`))
     printed(await hearsay('fleet init'))
     assert.match((await hearsay('remove far')).err, /the roster is unchanged; .* --revoke/)
   })
 
-  it('that look after the store', async () => {
+  it('that maintain the store', async () => {
     assert.match(printed(await hearsay('verify')), /^OK: \d+ records, /)
     const { damage } = (await json('verify')) as { damage: unknown[] }
     assert.deepEqual(damage, [])

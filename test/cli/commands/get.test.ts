@@ -43,21 +43,21 @@ describeEachMap('reading one key', (served) => {
       ['\x1b[2J', "$'\\x1b[2J'\n", escaped],
     ]
     for (const [value, out, err] of values) {
-      it(`gives ${JSON.stringify(value)} unchanged to a pipe, and readable to people`, async () => {
+      it(`prints ${JSON.stringify(value)} raw to a pipe, and formatted on a terminal`, async () => {
         await holds(strings(value))
         await shows('get k', { out: value })
         await showsPeople('get k', { out, err })
       })
     }
 
-    it('prints bytes in the form in which the key was typed', async () => {
+    it('prints bytes in the encoding in which the key was given', async () => {
       await holds(strings(Uint8Array.of(0xff)))
       await shows('get --hex 6b', { out: 'ff\n' })
       await shows('get --base64 aw==', { out: '/w==\n' })
       await showsPeople('get k', { out: "$'\\xff'\n", err: escaped })
     })
 
-    it('prints the latest of concurrent values, and says that there are more', async () => {
+    it('prints the latest concurrent value, and mentions its siblings', async () => {
       await holds(strings('old', 'new'))
       await shows('get k', {
         out: 'new',
@@ -65,7 +65,7 @@ describeEachMap('reading one key', (served) => {
       })
     })
 
-    it('proposes "list" only if the missing key looks like the beginning of keys', async () => {
+    it('suggests "list" only if the missing key looks like a prefix', async () => {
       const missing = (hint: string) => ({
         code: 3,
         err: said(`the key is not in the map${hint} (NOT_FOUND)`),
@@ -160,7 +160,7 @@ describeEachMap('reading one key', (served) => {
       })
     }
 
-    it('sismember warns only with a no', async () => {
+    it('sismember warns only if the answer is no', async () => {
       await holds([member('ben')])
       await shows('sismember k anna', { code: 3, out: 'no\n', err: said(SYNCING) })
       await shows('sismember k ben', { out: 'yes\n' })
@@ -174,7 +174,7 @@ describeEachMap('reading one key', (served) => {
   })
 })
 
-describeOneMap('showing a given key', (served) => {
+describeOneMap('formatting of a key', (served) => {
   const { daemon, replace, type, shows, showsPeople, json } = promptAtStubs(served)
   const holds = (...siblings: SiblingView[]) =>
     replace(daemon(), 'get', () => entry('k', ...siblings))
@@ -207,7 +207,7 @@ describeOneMap('showing a given key', (served) => {
       })
     })
 
-    it('gives people the name of the writer and the exact value, and a pipe the peer id', async () => {
+    it("prints the writer's name and the exact value on a terminal, and the peer id to a pipe", async () => {
       holds(sibling('a\nb'))
       replace(daemon().membership, 'members', () => [
         { peer: 'WRITER', name: 'edge', state: 'linked', addresses: [] },
@@ -216,13 +216,13 @@ describeOneMap('showing a given key', (served) => {
       await shows('get k --all', { out: block('a\\nb') + TOKEN })
     })
 
-    it('prints a time that no calendar has as a number', async () => {
+    it('prints an out-of-range timestamp as a number', async () => {
       const ms = NOW + 100_000_000 * 24 * HOUR_MS
       holds(sibling('v', { time: { ms, tick: 2 } }))
       await shows('get k --all', { out: block('v', `${ms} ms (in 100000000d) by WRITER`) + TOKEN })
     })
 
-    it('prints fields and members that a value of another kind hides', async () => {
+    it('prints fields and members that are hidden by a value of another type', async () => {
       holds(sibling('?', { kind: 'unknown' }), HASH, SET)
       hasParts([{ name: utf8('city'), siblings: [sibling('Bern'), sibling('Oslo')] }], ['anna'])
       await shows('get k --all', {
@@ -235,7 +235,7 @@ describeOneMap('showing a given key', (served) => {
       })
     })
 
-    it('prints all parts of two large kinds to a slow reader', async () => {
+    it('prints all elements of two large collections to a slow reader', async () => {
       holds(HASH, SET)
       hasParts(
         PARTS.map((name) => ({ name: utf8(name), siblings: [sibling('v')] })),
@@ -245,7 +245,7 @@ describeOneMap('showing a given key', (served) => {
     })
   })
 
-  it('ttl prints the time that is left', async () => {
+  it('ttl prints the remaining time', async () => {
     holds(sibling('v', { expiresAt: NOW + 90_000 }))
     await shows('ttl k', { out: '1m 30s\n' })
     assert.deepEqual(await json('ttl k'), { ttlMs: 90_000, expiresAt: NOW + 90_000 })

@@ -43,13 +43,13 @@ function problemsOf({ daemon, map }: ServedMap): string[] {
   return all.map(({ kind }) => kind)
 }
 
-describeEachMap('the health of a sound map', sound, { settings: withProbes, hasPeer: true })
+describeEachMap('health checks of a healthy map', sound, { settings: withProbes, hasPeer: true })
 
 function sound(served: ServedMap): void {
   const { type, shows, json, replace } = promptAtDaemon(served)
   beforeEach(() => served.client.put(key, value, { wait: 1, timeoutMs: 30_000 }))
 
-  it('status, doctor, ready and the probes find nothing', async () => {
+  it('status, doctor, ready and the probes report no problem', async () => {
     assert.deepEqual(await failedChecks(served), {})
     assert.match(printed(await type('status')), /All is well/)
     const { keys, completeness } = await json<Status>('status')
@@ -75,7 +75,7 @@ function sound(served: ServedMap): void {
     assert.deepEqual(await probes(), { ...ALL_PASS, readyz: 503 })
   })
 
-  it('doctor names a key with nearly too many concurrent values', async () => {
+  it('doctor names a key that is close to the sibling limit', async () => {
     const { siblingsMax } = await served.map.status()
     for (let count = 1; count < siblingsMax; count++) await served.map.put(key, value, blind(key))
     const { siblings = '', ...others } = await failedChecks(served)
@@ -84,7 +84,7 @@ function sound(served: ServedMap): void {
   })
 }
 
-describeEachMap('the health of a map with a problem', ailing, {
+describeEachMap('health checks of an unhealthy map', ailing, {
   settings: withProbes,
   bytesMax: MiB,
   isIsolated: true,

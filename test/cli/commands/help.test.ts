@@ -30,7 +30,7 @@ describe('help', () => {
     await shows('help Conflict', { out: siblings })
   })
 
-  it('answers for the standard terms of the field', async () => {
+  it('has an entry for the standard terms of distributed systems', async () => {
     const expected = {
       redis: /redis-cli -s /,
       crdt: /conflict-free replicated data type/,
@@ -44,14 +44,14 @@ describe('help', () => {
       assert.match(await text(`help ${term}`), answer)
   })
 
-  it('explains first the command and then the topic, if a word is both', async () => {
+  it('shows the command and then the topic, if a word names both', async () => {
     assert.equal(
       await text('help repair'),
       `${await text('repair --help')}\n${topicText('repair')}`,
     )
   })
 
-  it('explains one error code as the list of all codes does', async () => {
+  it('explains one error code with the same text as the list of all codes', async () => {
     const one = await text('help not_found')
     assert.match(one, /^NOT_FOUND\n {6}\S/)
     assert.ok((await text('help codes')).includes(one), one)
@@ -63,7 +63,7 @@ describe('help', () => {
     assert.match(all, /^ {2}hearsay_\w+_total\{\w+="[\w-]+\|.+"\}$/m)
   })
 
-  it('proposes a similar name, or else lists the topics', async () => {
+  it('suggests a similar name, or else lists the topics', async () => {
     const refusal = (rest: string) => ({
       code: 2,
       err: said(`there is no command and no topic ${rest} (BAD_ARGUMENT)`),
@@ -75,7 +75,7 @@ describe('help', () => {
     )
   })
 
-  it('fills lines up to 80 columns, and never splits a word', () => {
+  it('wraps lines at 80 columns, and never splits a word', () => {
     const [long, fitting] = ['x'.repeat(90), 'y'.repeat(72)]
     assert.deepEqual(definitions([['TERM', `${long} ${fitting} a b c`]]).split('\n'), [
       '  TERM',

@@ -78,7 +78,7 @@ describeEachMap('a filter of JSON values', (served) => {
     await map.hset('hash', { price: '1' })
   })
 
-  it('follows paths, and compares numbers, texts and elements', async () => {
+  it('follows paths, and compares numbers, strings and array elements', async () => {
     for (const [whereJson, expected] of MATCHES) {
       const keys = (await collect(map.list('', { whereJson }))).map(({ key }) => key)
       assert.deepEqual([whereJson, keys.join(' ')], [whereJson, expected])
@@ -86,7 +86,7 @@ describeEachMap('a filter of JSON values', (served) => {
     assert.equal(await map.count('', { whereJson: ['tags=sale', 'price<50'] }), 1)
   })
 
-  it('works on the command line, in pages of HTTP and in templates', async () => {
+  it('works on the command line, in paginated HTTP listings and in templates', async () => {
     await shows('list --where-json tags=sale --where-json price>50', {
       out: lines('boot'),
       err: said('read 7 keys, found 1'),
@@ -113,7 +113,7 @@ describeEachMap('a filter of JSON values', (served) => {
     assert.deepEqual(await cheaperThan(map, 5), [tea])
   })
 
-  it('misses no key when large values end its steps early', async () => {
+  it('skips no key when large values end a scan step early', async () => {
     const pad = 'x'.repeat(600_000)
     for (let n = 0; n < 5; n++) await map.put(`large/${n}`, JSON.stringify({ pad, n }))
     await shows('list large/ --where-json n>=2 --reverse', {
@@ -122,7 +122,7 @@ describeEachMap('a filter of JSON values', (served) => {
     })
   })
 
-  it('names a value with too many nodes to parse, and does not count text', async () => {
+  it('reports a value with too many nodes to parse, and does not count string contents as nodes', async () => {
     await map.put('large/text', JSON.stringify({ n: 1, text: `"${','.repeat(1_000_001)}` }))
     assert.equal(await map.count('large/', { whereJson: 'n=1' }), 1)
     await map.put('large/nodes', `[${'{},'.repeat(500_000)}{}]`)

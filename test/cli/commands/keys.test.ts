@@ -111,7 +111,7 @@ const SESSIONS: Record<string, Step[]> = {
   ],
 }
 
-describeEachMap('commands for keys', (served) => {
+describeEachMap('key commands', (served) => {
   const { daemon, replace, type: hearsay } = promptAtDaemon(served)
   const onTerminal = (line: string) => hearsay(line, { terminals: ['out', 'err'] })
 
@@ -131,7 +131,7 @@ describeEachMap('commands for keys', (served) => {
     })
   }
 
-  it('show a value that is no text, and say what a terminal cannot show', async () => {
+  it('display a binary value, and report what a terminal cannot display', async () => {
     await hearsay('put --hex 6b 00ff')
     const binary = await onTerminal('get k')
     assert.equal(binary.out, "$'\\x00\\xff'\n")
@@ -140,7 +140,7 @@ describeEachMap('commands for keys', (served) => {
     assert.match((await onTerminal('get k')).err, /the value is empty/)
   })
 
-  it('warn that something may be missing', async () => {
+  it('warn that the replica may be incomplete', async () => {
     await hearsay('put k v')
     for (const line of ['get k', 'list', 'del nobody']) {
       replace(daemon(), 'completeness', () => ({ state: 'complete-as-of', asOf: 0 }))

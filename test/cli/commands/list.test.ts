@@ -11,7 +11,7 @@ describeEachMap('list', (served) => {
   const add = (key: string, value: string | Uint8Array) =>
     daemon().put(utf8(key), Buffer.from(value), blind(utf8(key)))
 
-  it('selects within a database of Redis clients, and prints the keys as they wrote them', async () => {
+  it('lists a Redis database, and prints its keys as Redis clients wrote them', async () => {
     for (const key of ['a1', 'a2', 'a3', 'b']) {
       await daemon().put(Buffer.from(prefixOf(15) + key, 'latin1'), utf8('v'))
     }
@@ -19,13 +19,13 @@ describeEachMap('list', (served) => {
     await shows('list --database 15 --after a1 --limit 1', { out: lines('a2') })
   })
 
-  it('refuses a database that is no number', () =>
+  it('rejects a non-numeric database', () =>
     shows('list --database x', {
       code: 2,
       err: said('--database: expected a number from 0 to 15, got "x" (BAD_ARGUMENT)'),
     }))
 
-  it('tells only people why it prints nothing', async () => {
+  it('explains an empty result only on a terminal', async () => {
     await showsPeople('list', { err: said('there is no key') })
     await showsPeople('list a --after ab', {
       err: said('there is no key with the prefix a after that one'),
@@ -38,7 +38,7 @@ describeEachMap('list', (served) => {
     await shows('list', {}, { terminals: ['out'] })
   })
 
-  it('marks concurrent values only for people', async () => {
+  it('marks concurrent values only on a terminal', async () => {
     await add('a', '1')
     for (const value of ['3', '2']) await add('b', value)
     await showsPeople('list --values', { out: lines('a\t1', 'b\t2  (2 concurrent values)') })
@@ -57,13 +57,13 @@ describeEachMap('list', (served) => {
     ],
   ]
   for (const [what, value, shown] of values) {
-    it(`shows people ${what}`, async () => {
+    it(`on a terminal, shows ${what}`, async () => {
       await add('k', value)
       await showsPeople('list --values', { out: `k\t${shown}\n` })
     })
   }
 
-  it('gives a pipe whole values', async () => {
+  it('does not truncate values in a pipe', async () => {
     for (const key of ['a', 'b']) await add(key, x(70_000))
     await shows('list --values', { out: lines(`a\t${x(70_000)}`, `b\t${x(70_000)}`) })
   })

@@ -26,7 +26,7 @@ const MEMBERS: Member[] = [
   { peer: idOf('e'), name: 'emil', state: 'refused', addresses: [], lastSeen: NOW - 9 * HOUR_MS },
 ]
 
-describeOneMap('commands for members', (served) => {
+describeOneMap('membership commands', (served) => {
   const { daemon, replace, type, shows, showsPeople, json } = promptAtStubs(served)
   beforeEach(() => replace(daemon().membership, 'members', () => MEMBERS))
 
@@ -41,7 +41,7 @@ describeOneMap('commands for members', (served) => {
     }
     const summary = '2 peers may connect, and no others'
 
-    it('lists peers with their names, and says what the configuration has', async () => {
+    it('lists peers with their names, and reports what the configuration allows', async () => {
       replace(daemon().membership, 'allowList', () => view)
       await shows('allow list', {
         out: lines(`${ANNA}  anna`, `${OUTSIDER}  (configuration)`),
@@ -50,7 +50,7 @@ describeOneMap('commands for members', (served) => {
       assert.deepEqual(await json('allow list'), view)
     })
 
-    it('tells no list from an empty one', async () => {
+    it('distinguishes an absent allow list from an empty one', async () => {
       await shows('allow list', {
         err: said('there is no allow list: every peer that has the network key may connect'),
       })
@@ -67,7 +67,7 @@ describeOneMap('commands for members', (served) => {
       ['off', { off: true }],
     ]
     for (const [words, change] of changes) {
-      it(`${words} asks for exactly this change, and reports the result`, async () => {
+      it(`${words} requests exactly this change, and reports the result`, async () => {
         const asked: AllowChange[] = []
         replace(daemon().membership, 'changeAllowList', async (one) => {
           asked.push(one)
@@ -120,7 +120,7 @@ describeOneMap('commands for members', (served) => {
       ])
     })
 
-    it('reports no success if the daemon refuses', async () => {
+    it('does not report success if the daemon rejects the request', async () => {
       replace(daemon().membership, 'forget', () => {
         throw new HearsayError('UNKNOWN_PEER', 'it is not known')
       })
@@ -137,7 +137,7 @@ describeOneMap('commands for members', (served) => {
     await shows(`connect ${ADDRESS}`, { out: `connected to ${OUTSIDER}\n` })
   })
 
-  it('JSON is one line for a pipe, and indented for people', async () => {
+  it('JSON is one line in a pipe, and indented on a terminal', async () => {
     replace(daemon(), 'connect', async () => ANNA)
     await shows(`connect ${ADDRESS} --json`, { out: `{"peer":"${ANNA}"}\n` })
     await showsPeople(`connect ${ADDRESS} --json`, { out: `{\n  "peer": "${ANNA}"\n}\n` })
@@ -156,7 +156,7 @@ describeOneMap('commands for members', (served) => {
     assert.match(printed(await type('peers')), /^PEER .*\n…BBBBBBBB /)
   })
 
-  it('peers --known begins with the daemon that was seen last', async () => {
+  it('peers --known lists the most recently seen daemon first', async () => {
     replace(daemon().membership, 'known', () => [
       { peer: 'old', addresses: ['/a', '/b'], lastSeen: NOW - HOUR_MS, linked: false },
       { peer: 'new', addresses: [], lastSeen: NOW, linked: true },

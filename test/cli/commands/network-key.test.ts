@@ -10,7 +10,7 @@ import { PretendedProcess } from '../../support/pretended-process.ts'
 import { useReplacements } from '../../support/replacements.ts'
 import { printed } from '../../support/typing.ts'
 
-describe('the command network-key', () => {
+describe('hearsay network-key', () => {
   const daemon = useCannedDaemon()
   const replace = useReplacements()
   const members = [{ peer: 'B', name: 'b', state: 'linked', addresses: [] }]
@@ -37,19 +37,19 @@ describe('the command network-key', () => {
     return { mode: (fs.statSync(target).mode & 0o777).toString(8), err }
   }
 
-  it('makes the file for a new key private, unless it is already', async () => {
+  it('restricts the permissions of a new key file, unless they are restricted already', async () => {
     assert.deepEqual(await newKey(file, '644'), { mode: '600', err: '' })
     assert.deepEqual(await newKey(file, '400'), { mode: '400', err: '' })
   })
 
-  it('warns if it cannot make the file private', async () => {
+  it("warns if it cannot restrict the file's permissions", async () => {
     replace(fs, 'fchmodSync', () => {
       throw new Error('EPERM')
     })
     assert.match((await newKey(file, '644')).err, /other users can read the file .* chmod 600/)
   })
 
-  it('changes the mode of nothing but a file, and says on a terminal that the key is not saved', async () => {
+  it('changes the mode only of a regular file, and warns on a terminal that the key is not saved', async () => {
     const { mode, err } = await newKey(daemon.dir, '755', new PretendedProcess('terminal'))
     assert.equal(mode, '755')
     assert.match(err, /^hearsay: this key is not saved anywhere/)
@@ -72,11 +72,11 @@ describe('the command network-key', () => {
     )
   })
 
-  it('status ends with 0 if all peers have the same secrets', async () => {
+  it('status exits with 0 if all peers have the same secrets', async () => {
     assert.equal(printed(await daemon.type('network-key status')), SAME)
   })
 
-  it('status ends with 1 if a peer has another order, or has not reported yet', async () => {
+  it('status exits with 1 if a peer has the secrets in another order, or has not reported yet', async () => {
     const peers = [
       { peer: 'B', labels: ['old', 'new'] },
       { peer: 'C', labels: ['old'] },

@@ -39,14 +39,14 @@ describeEachMap('queries', (served) => {
     await shows('zrange z --from 2 --before inf --reverse', { out: lines('cleo\t3', 'ben\t2') })
   })
 
-  it('choose the keys of export and del', async () => {
+  it('select the keys of export and del', async () => {
     assert.match((await type('export --prefix log/ --from log/3')).out, /^\{"key":"log\/3".*\n$/)
     await shows('del --prefix log/ --before log/3', { err: said('deleted 2 keys') })
     await shows('del --from p/c --before q', { err: said('deleted 2 keys') })
     await shows('list', { out: lines('log/3', 'p/boot', 'z') })
   })
 
-  it('are refused if they cannot be meant', async () => {
+  it('are rejected if they are invalid', async () => {
     for (const [line, message] of [
       ['del --prefix log/ --from 2', /from must be a whole key/],
       ['del --prefix log/ --from=', /--from is empty/],
@@ -83,7 +83,7 @@ describeEachMap('queries', (served) => {
     assert.deepEqual(await map.zrange('z', { from: 2, before: 3 }), [{ member: 'ben', score: 2 }])
   })
 
-  it('in templates, which a change of a key outside of the result outdates', async () => {
+  it('in templates, where a change of a key outside the result triggers a new render', async () => {
     for (const [source, expected, changed] of [
       ['"log/" | list: reverse: true, limit: 2 | map: "value" | join', '3 2', 'log/1'],
       ['"" | list: delimiter: "/" | where: "folder" | map: "name" | join', 'log/ p/', 'a'],
@@ -110,7 +110,7 @@ describe('a daemon that ignores the range of an export', () => {
     daemon.answers['/v1/export'] = (response) => response.end(lines('{"key":"a"}', '{"key":"b"}'))
   })
 
-  it('still serves a prefix, and its whole map is never taken for a range', async () => {
+  it('still serves a prefix, and its full export is never mistaken for a range', async () => {
     assert.equal((await daemon.type('export --prefix b')).out, lines('{"key":"b"}'))
     const { code, out, err } = await daemon.type('export --from b')
     assert.match(err, /exports only the whole map/)

@@ -64,7 +64,7 @@ describeEachMap('the cursor of a sorted set', (served) => {
     },
   }
 
-  it('is needed, because a bound of scores skips posts', async () => {
+  it('is needed, because paging by score skips entries', async () => {
     let seen = 0
     for (let before = Infinity; ;) {
       const page = await map.zrange('feed', { stop: 9, reverse: true, before })
@@ -76,7 +76,7 @@ describeEachMap('the cursor of a sorted set', (served) => {
   })
 
   for (const [name, pager] of Object.entries(PAGERS)) {
-    it(`misses and repeats no post in ${name}, while posts come and go`, async () => {
+    it(`neither skips nor repeats an entry in ${name}, under concurrent adds and removes`, async () => {
       for (const reverse of [false, true]) {
         for (const removesCursor of [false, true]) {
           await map.delete('feed')
@@ -97,7 +97,7 @@ describeEachMap('the cursor of a sorted set', (served) => {
     })
   }
 
-  it('shows a post that was added ahead of it, and stays within the bounds', async () => {
+  it('returns an entry that was added ahead of it, and stays within the bounds', async () => {
     await map.zadd('z', { '': -Infinity, a: -1, b: 2, d: 2, e: 3 })
     await map.zadd('z', { c: 2 })
     await shows('zrange z --cursor 2:b --before 3', { out: lines('c\t2', 'd\t2') })
@@ -113,7 +113,7 @@ describeEachMap('the cursor of a sorted set', (served) => {
     assert.equal(await (await loadTemplate(file('template')))(view), 'd e')
   })
 
-  it('is rejected if it is malformed, or the key is no sorted set', async () => {
+  it('is rejected if it is malformed, or the key is not a sorted set', async () => {
     assert.match((await type('zrange feed --cursor 17')).err, /--cursor: expected SCORE:MEMBER/)
     await assert.rejects(map.zrange('feed', { cursor: '1:a' } as object), TypeError)
     await assert.rejects(map.zrange('feed', { cursor: { score: 1 } } as object), TypeError)

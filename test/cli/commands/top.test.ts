@@ -14,7 +14,7 @@ import { useReplacements } from '../../support/replacements.ts'
 import { useStoppedTime } from '../../support/stopped-time.ts'
 import { status } from '../../support/status-fixture.ts'
 
-describe('the command top', () => {
+describe('hearsay top', () => {
   const replace = useReplacements()
   const { pass } = useStoppedTime(0)
   let own: PretendedProcess
@@ -59,7 +59,7 @@ describe('the command top', () => {
     return own.stdout.text
   }
 
-  it('shows new rates after each interval, and gives the screen back at q', () =>
+  it('refreshes the rates after each interval, and restores the screen on q', () =>
     top(['--interval', '2s'], async () => {
       await pass(1_999)
       assert.match(
@@ -76,7 +76,7 @@ describe('the command top', () => {
       )
     }))
 
-  it('updates once at a space, and not at another key', () =>
+  it('refreshes once on the space key, and ignores other keys', () =>
     top([], async () => {
       await pass(250)
       await press('x')
@@ -85,7 +85,7 @@ describe('the command top', () => {
       assert.match(screen(), /writes {2}8\.0\/s here/)
     }))
 
-  it('keeps the last frame while the daemon is away, and says so', () =>
+  it('keeps the last frame while the daemon is down, and says so', () =>
     top([], async () => {
       answer = () => Promise.reject(new HearsayError('NO_DAEMON', 'no daemon'))
       await pass(1_000)
@@ -95,7 +95,7 @@ describe('the command top', () => {
       assert.match(screen(), /03:00:02Z[^]*\nevery 1s; q quits/)
     }))
 
-  it('says after a second that the daemon does not answer, and still ends at q', () =>
+  it('reports an unresponsive daemon after a second, and still exits on q', () =>
     top([], async () => {
       answer = paused
       await pass(2_000)
@@ -104,7 +104,7 @@ describe('the command top', () => {
       assert.equal(exitCode, 0)
     }))
 
-  it('does not keep old answers in memory', () =>
+  it('does not retain old responses in memory', () =>
     top([], async () => {
       const answers: WeakRef<Status>[] = []
       answer = () => {
@@ -119,14 +119,14 @@ describe('the command top', () => {
       assert.ok(kept < 10, `${kept} of ${answers.length} answers are kept`)
     }))
 
-  it('does not take the screen before the first answer', async () => {
+  it('does not switch to the alternate screen before the first response', async () => {
     answer = paused
     await top([], () => pass(1_000))
     assert.equal(own.stdout.text, '')
     assert.match(own.stderr.text, /^hearsay: waiting: the daemon does not answer.*\n$/)
   })
 
-  it('refuses a pipe', async () => {
+  it('refuses to run in a pipe', async () => {
     own = new PretendedProcess('pipes')
     await top([], () => pass(0))
     assert.match(own.stderr.text, /not a terminal; --once prints a single frame/)
@@ -147,7 +147,7 @@ describe('the command top', () => {
     assert.match(await printedOnce(), /^edge-7 {2}h…\n/)
   })
 
-  it('--once truncates nothing on a terminal that does not know its width', async () => {
+  it('--once does not truncate on a terminal of unknown width', async () => {
     own.stdout.columns = 0
     assert.match(await printedOnce(), /^edge-7 .* 03:00:01Z\n/)
   })

@@ -7,7 +7,7 @@ import { lines, promptAtStubs, said } from '../../support/prompt.ts'
 import { HOUR_MS, NOW, status } from '../../support/status-fixture.ts'
 import { printed } from '../../support/typing.ts'
 
-describeOneMap('commands for upkeep', (served) => {
+describeOneMap('maintenance commands', (served) => {
   const { daemon, replace, type, shows, json } = promptAtStubs(served)
   beforeEach(() =>
     replace(daemon().membership, 'members', () => [
@@ -32,7 +32,7 @@ describeOneMap('commands for upkeep', (served) => {
       replace(daemon(), 'repair', async () => all.map((one) => ({ ...receipt, ...one })))
     const undone = 'repairs were not done; they are retried automatically'
 
-    it('says what it did with each peer', async () => {
+    it('reports the result for each peer', async () => {
       ends({}, { peer: 'B', outcome: 'equal' }, { peer: 'C', keysByRangeStep: 1 })
       await shows('repair', {
         out: lines(
@@ -43,12 +43,12 @@ describeOneMap('commands for upkeep', (served) => {
       })
     })
 
-    it('asks only the peer that is named', async () => {
+    it('contacts only the named peer', async () => {
       replace(daemon(), 'repair', async (peer = 'all') => [{ ...receipt, peer }])
       assert.deepEqual(await json('repair anna'), [receipt])
     })
 
-    it('fails with BUSY if peers were only busy', async () => {
+    it('fails with BUSY if the only failures were busy peers', async () => {
       ends({}, { peer: 'B', outcome: 'busy' })
       await shows('repair', {
         code: 1,
@@ -97,7 +97,7 @@ describeOneMap('commands for upkeep', (served) => {
       ],
     ]
     for (const [what, outcome, advice] of outcomes) {
-      it(`lists the damage, fails, and says ${what}`, async () => {
+      it(`lists the corruption, fails, and says ${what}`, async () => {
         replace(daemon(), 'verify', async () => ({ ...check, damage: ['a wrong sum'], ...outcome }))
         const { err, ...rest } = await type('verify')
         assert.deepEqual(rest, { code: 1, out: lines(`DAMAGED: ${read}`, '  a wrong sum') })
@@ -118,7 +118,7 @@ describeOneMap('commands for upkeep', (served) => {
       [20, []],
       [23, ['  and 3 more']],
     ] as const) {
-      it(`shows 20 of ${held} keys, and how to decide`, async () => {
+      it(`shows 20 of ${held} held-back keys, and how to approve or refuse them`, async () => {
         holdsBack(held)
         await shows('removals', {
           out: lines(
@@ -137,7 +137,7 @@ describeOneMap('commands for upkeep', (served) => {
       assert.deepEqual(await json('removals'), { held: 1, keys: [{ keyBase64: 'aw==', ...about }] })
     })
 
-    it('says what follows from a decision', async () => {
+    it('reports the consequences of a decision', async () => {
       replace(daemon(), 'decideRemovals', (decision) => (decision === 'approve' ? 2 : 3))
       await shows('removals approve', { out: '2 keys being deleted\n' })
       await shows('removals refuse', {
@@ -152,7 +152,7 @@ describeOneMap('commands for upkeep', (served) => {
   describe('converged', () => {
     const yes = { converged: true, asOf: NOW, durationMs: 0, peers: [], unlinked: [] }
 
-    it('succeeds with a yes', async () => {
+    it('succeeds if the peers have converged', async () => {
       replace(daemon().waits, 'converged', async () => yes)
       await shows('converged', {
         out: 'yes: no other daemon is known (as of 2026-01-02T03:00:00.000Z)\n',
@@ -160,7 +160,7 @@ describeOneMap('commands for upkeep', (served) => {
       assert.deepEqual(await json('converged'), yes)
     })
 
-    it('fails with a no, and says how long it has waited', async () => {
+    it('fails if the peers have not converged, and reports how long it waited', async () => {
       replace(daemon().waits, 'converged', async () => ({ ...yes, converged: false }))
       const no = { code: 1, out: 'no, as of 2026-01-02T03:00:00.000Z\n' }
       await shows('converged', { ...no, err: said('not converged (NOT_CONVERGED)') })
@@ -191,7 +191,7 @@ describeOneMap('commands for upkeep', (served) => {
     assert.deepEqual(await json('status'), status)
   })
 
-  it('metrics leaves out those that node_exporter has itself', async () => {
+  it('metrics omits those that node_exporter exports itself', async () => {
     replace(daemon(), 'metrics', async () => lines('process_open_fds 9', 'hearsay_keys 3'))
     await shows('metrics', { out: 'hearsay_keys 3\n' })
   })

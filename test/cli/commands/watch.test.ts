@@ -52,7 +52,7 @@ describeEachMap('watch', (served) => {
     await shown
   })
 
-  it('says once that it has begun, and prints a line for each change', async () => {
+  it('announces its start once, and prints a line for each change', async () => {
     const entries = [entry('a', sibling('1')), entry('b', sibling('2'), sibling('3'))]
     const asked = sends([
       CAUGHT_UP,
@@ -68,7 +68,7 @@ describeEachMap('watch', (served) => {
     assert.deepEqual(asked, ['"" after now'])
   })
 
-  it('prints checkpoints, also as JSON without a cursor to begin with', async () => {
+  it('prints checkpoints, also as JSON without an initial cursor', async () => {
     const events: WatchEvent[] = [
       CAUGHT_UP,
       GONE,
@@ -83,7 +83,7 @@ describeEachMap('watch', (served) => {
     )
   })
 
-  it('says when the daemon is syncing, and when it prints all keys again', async () => {
+  it('reports when the daemon is syncing, and when it lists all keys again', async () => {
     replace(daemon(), 'completeness', () => ({ state: 'syncing' }))
     const asked = sends([CAUGHT_UP, ANEW, CAUGHT_UP])
     const watching = 'watching keys with the prefix g'
@@ -95,7 +95,7 @@ describeEachMap('watch', (served) => {
     assert.deepEqual(asked, ['"g" after c0'])
   })
 
-  it('prints the delete of a key that a crash has taken back', async () => {
+  it('prints a delete for a key that a crash has rolled back', async () => {
     const shown = { key: utf8('gone'), entry: entry('gone', sibling('1')) }
     sends([CAUGHT_UP, shown], [ANEW, CAUGHT_UP])
     assert.equal((await type('watch')).out, lines('+ gone\t1', '- gone'))
@@ -104,7 +104,7 @@ describeEachMap('watch', (served) => {
     assert.equal(out.split('\n')[1], '{"key":"gone","siblings":[],"cursor":"c1"}')
   })
 
-  it('prints notices as JSON only for a script that gives a cursor', async () => {
+  it('prints notices as JSON only if a cursor is given', async () => {
     const change = '{"key":"gone","siblings":[],"cursor":"c2"}'
     const notice = '{"key":"","siblings":[],"cursor":"c1","notice":"caught-up"}'
     sends([CAUGHT_UP, GONE])
@@ -113,7 +113,7 @@ describeEachMap('watch', (served) => {
     assert.equal((await type('watch --json --after c0')).out, lines(notice, change))
   })
 
-  it('says that the daemon has ended, and that it is back', async () => {
+  it('reports that the daemon has stopped, and that it is back', async () => {
     sends([CAUGHT_UP], [CAUGHT_UP])
     await shows('watch --timeout 5m', {
       code: 1,

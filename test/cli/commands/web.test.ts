@@ -12,7 +12,7 @@ import { useReplacements } from '../../support/replacements.ts'
 
 const LINK = String.raw`http://127\.0\.0\.1:\d+/\?token=[\w-]{32}`
 
-describe('the command web', () => {
+describe('hearsay web', () => {
   const daemon = useCannedDaemon()
   const replace = useReplacements()
   let server: http.Server
@@ -40,7 +40,7 @@ describe('the command web', () => {
       return { code, out: stdout.text, err: stderr.text }
     })
 
-  it('prints a link, opens no browser, and continues', async () => {
+  it('prints a link, opens no browser, and keeps running', async () => {
     const { out, ...rest } = await web()
     assert.match(out, new RegExp(`^${LINK}\n$`))
     assert.deepEqual({ ...rest, opened }, { code: 'still runs', err: '', opened: [] })
@@ -51,7 +51,7 @@ describe('the command web', () => {
   })
 
   for (const [platform, program] of Object.entries({ linux: 'xdg-open', darwin: 'open' })) {
-    it(`--open gives ${program} a link of its own on ${platform}, and says if that fails`, async () => {
+    it(`--open passes a separate link to ${program} on ${platform}, and reports a failure`, async () => {
       replace(process, 'platform', platform)
       const { out, err } = await web('--open')
       const link = opened[0]?.link ?? ''
@@ -64,7 +64,7 @@ describe('the command web', () => {
   }
 
   for (const port of ['65536', 'http', '-1']) {
-    it(`refuses the port ${port}`, async () => {
+    it(`rejects the port ${port}`, async () => {
       const err = `hearsay: --port: expected a number up to 65535, found ${port} (BAD_ARGUMENT)\n`
       assert.deepEqual(await web('--port', port), { code: 2, out: '', err })
     })

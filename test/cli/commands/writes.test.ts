@@ -10,7 +10,7 @@ import { lines, promptAtDaemon, said, SYNCING } from '../../support/prompt.ts'
 import { describeEachMap } from '../../support/each-map.ts'
 import { HOUR_MS } from '../../support/status-fixture.ts'
 
-describeEachMap('commands that write', (served) => {
+describeEachMap('write commands', (served) => {
   const { daemon, file, replace, type, shows, showsPeople, json } = promptAtDaemon(served)
   const tells = (line: string, ...messages: string[]) =>
     showsPeople(line, { err: said(...messages) })
@@ -23,7 +23,7 @@ describeEachMap('commands that write', (served) => {
   const piped = (...chunks: string[]) => ({ input: chunks.map(utf8) })
 
   describe('put', () => {
-    it('tells people what it wrote, and who else saved it', async () => {
+    it('reports on a terminal what it wrote, and which peers acknowledged it', async () => {
       await tells('put k hello', 'wrote k, 5 bytes')
       replace(daemon().waits, 'confirm', async () => ['a', 'b'])
       await tells(
@@ -32,21 +32,21 @@ describeEachMap('commands that write', (served) => {
       )
     })
 
-    it('reads "-" from standard input: text unchanged, digits without their line feed', async () => {
+    it('reads "-" from standard input: text unchanged, digits without the trailing newline', async () => {
       await shows('put k -', {}, piped(' é', 'b\n'))
       assert.deepEqual(valuesOf('k'), [' éb\n'])
       await shows('put --hex 6b -', {}, piped('6869\n'))
       assert.deepEqual(valuesOf('k'), ['hi'])
     })
 
-    it('says that it waits for the keyboard', () =>
+    it('says that it is waiting for input if stdin is a terminal', () =>
       shows(
         'put k -',
         { err: said('type the value, and end it with Ctrl-D') },
         { ...piped('v'), terminals: ['in'] },
       ))
 
-    it('refuses input that is too long for a value in any form', () =>
+    it('rejects input that exceeds the value size limit in every encoding', () =>
       shows(
         'put k -',
         {
@@ -58,7 +58,7 @@ describeEachMap('commands that write', (served) => {
         { input: [Buffer.alloc(2 * VALUE_BYTES_MAX), Buffer.alloc(3)] },
       ))
 
-    it('tells users of curl that @FILE is only text, if there is such a file', async () => {
+    it("warns that curl's @FILE syntax is stored as text, if such a file exists", async () => {
       await tells(
         'put k @/dev/null',
         'the value is the text @/dev/null; to write the content of the file, type - < /dev/null',
@@ -70,7 +70,7 @@ describeEachMap('commands that write', (served) => {
   })
 
   describe('--version-token', () => {
-    it('lets put and del keep a value that the token does not name', async () => {
+    it('makes put and del keep a sibling that the token does not cover', async () => {
       const first = await put('k', 'first')
       const second = await put('k', 'second')
       await shows(`put k third --version-token ${first.token}`)
@@ -79,7 +79,7 @@ describeEachMap('commands that write', (served) => {
       assert.deepEqual(valuesOf('k'), ['third'])
     })
 
-    it('is named when the token is wrong', async () => {
+    it('is named in the error for an invalid token', async () => {
       assert.match(
         (await type('del k --version-token Aa')).err,
         /^hearsay: --version-token: .*\(BAD_TOKEN\)\n$/,
@@ -96,14 +96,14 @@ describeEachMap('commands that write', (served) => {
   describe('del', () => {
     const keys = (length: number) => Array.from({ length }, (_, i) => `k${i}`)
 
-    it('names one key, and counts many', async () => {
+    it('prints the name of a single key, and the count of several', async () => {
       await Promise.all(['one', ...keys(17)].map((key) => put(key)))
       await tells('del one', 'deleted one')
       await tells(`del ${keys(17).join(' ')}`, 'deleted 17 keys')
       await shows('list')
     })
 
-    it('deletes the keys that are there, and names ten of the others', async () => {
+    it('deletes the keys that exist, and lists up to ten missing ones', async () => {
       const ten = `nothing to delete: ${keys(10).join(', ')}`
       await showsPeople(['del', ...keys(10)], { code: 3, err: said(`${ten} (NOT_FOUND)`) })
       await put('k12')
@@ -118,7 +118,7 @@ describeEachMap('commands that write', (served) => {
     const PUT = '{"op":"put","key":"k","value":"v"}\n'
     const INCR = '{"op":"incr","key":"n","by":5}\n'
 
-    it('does the writes of a file', async () => {
+    it('applies the writes in a file', async () => {
       writeFileSync(file('writes'), PUT + INCR)
       await tells(`batch ${file('writes')}`, 'done: 2 writes')
       const all = await json<Written[]>(`batch ${file('writes')}`)
@@ -128,14 +128,14 @@ describeEachMap('commands that write', (served) => {
       )
     })
 
-    it('reads "-" from standard input, and says so if that is the keyboard', async () => {
+    it('reads "-" from standard input, and says so if that is a terminal', async () => {
       await shows('batch -', {}, piped(PUT, INCR))
       const err = said('type the writes, one per line, and end with Ctrl-D')
       await shows('batch -', { err }, { ...piped(INCR), terminals: ['in'] })
       await shows('list --values', { out: lines('k\tv', 'n\t10') })
     })
 
-    it('names the input that is wrong, and writes none of it', async () => {
+    it('reports the invalid input, and writes none of it', async () => {
       assert.match(
         (await type('batch -', piped(PUT, '{}'))).err,
         /^hearsay: standard input: line 2: .*\(BAD_REQUEST\)\n$/,
@@ -147,7 +147,7 @@ describeEachMap('commands that write', (served) => {
       await shows('list')
     })
 
-    it('refuses input that is too long', () =>
+    it('rejects input that is too long', () =>
       shows(
         'batch -',
         { code: 1, err: said(`a batch has at most ${LINE_BYTES_MAX} bytes (WRITE_TOO_LARGE)`) },
@@ -169,11 +169,11 @@ describeEachMap('commands that write', (served) => {
     await shows('smembers s', { out: lines('b', 'c') })
   })
 
-  it('sadd does not speak of others if all members are new', () =>
+  it('sadd mentions no existing members if all are new', () =>
     tells('sadd s a b', 'added 2 of 2 to s'))
 
   for (const line of ['put k v --ttl 1h', 'expire k 1h']) {
-    it(`${line} counts from now`, async () => {
+    it(`${line} sets a deadline relative to now`, async () => {
       await put('k')
       const before = Date.now()
       await shows(line)
@@ -192,7 +192,7 @@ describeEachMap('commands that write', (served) => {
   for (const [first, line] of changes) {
     // A new TTL replaces no value.
     const expected = /^(expire|persist) /.test(line) ? 0 : 1
-    it(`${line} --json prints only the answer of the daemon`, async () => {
+    it(`${line} --json prints only the daemon's response`, async () => {
       await shows(first)
       const all = [await json<Written | Written[]>(line)].flat()
       assert.deepEqual(
@@ -203,7 +203,7 @@ describeEachMap('commands that write', (served) => {
   }
 
   for (const line of ['put k v', 'del k', 'incr n']) {
-    it(`${line} --wait ends with code 5 if no other daemon confirms it`, async () => {
+    it(`${line} --wait exits with 5 if no other daemon acknowledges it`, async () => {
       await put('k')
       replace(daemon().waits, 'confirm', async () => [])
       const { err, ...rest } = await type(`${line} --wait 2 --timeout 3s`)
@@ -212,7 +212,7 @@ describeEachMap('commands that write', (served) => {
     })
   }
 
-  it('warn that a key that they did not find may still arrive', async () => {
+  it('warn that a missing key may still arrive', async () => {
     replace(daemon(), 'completeness', () => ({ state: 'syncing' }))
     await shows('srem s a b', {
       code: 3,
