@@ -128,7 +128,7 @@ export class Answerer {
   /** Discards the session's state, and tells the initiator to retry. */
   endSession(): void {
     const { session } = this
-    if (session !== undefined && (this.pulling || !this.isSilent)) this.#refuse(session)
+    if (session !== undefined && (this.pulling || !this.isSilent)) this.#rejectAsBusy(session)
     this.#abort()
   }
 
@@ -205,13 +205,13 @@ export class Answerer {
     ) {
       return this.#host.violation('pull request')
     }
-    if (!this.pulling && !this.#host.mayPull()) return this.#refuse(wire.session)
+    if (!this.pulling && !this.#host.mayPull()) return this.#rejectAsBusy(wire.session)
     const buckets = list.length === 0 ? undefined : new Set(list)
     const { replica, sizes } = this.#host
     const { session } = wire
     if (this.#removed?.session !== session) {
       // The removals since the bucket comparison are no longer known, so the session must restart.
-      if (buckets !== undefined) return this.#refuse(session)
+      if (buckets !== undefined) return this.#rejectAsBusy(session)
       this.#removed = new RemovedSince(session)
     }
     if (hasSummary || (buckets === undefined && replica.context.actors > sizes.actorsPerPull)) {
@@ -246,7 +246,7 @@ export class Answerer {
     removed: RemovedSince,
   ): { pull: PullAnswer; asker?: Asker } {
     const { replica, sizes } = this.#host
-    const context = order && !replica.watermarks.isOff && this.#wholeContext(scope)
+    const context = order && !replica.watermarks.isOff && this.#reconstructContext(scope)
     this.#compared = undefined
     const isFresh = fresh || this.hasSkippedGossip
     if (!context || !isFresh) {
@@ -272,7 +272,7 @@ export class Answerer {
    * Reconstructs the initiator's full context, if possible. In the buckets that matched, it equals
    * this replica's context at the time of the comparison.
    */
-  #wholeContext({ theirs, buckets }: PullScope): ContextPart | undefined {
+  #reconstructContext({ theirs, buckets }: PullScope): ContextPart | undefined {
     if (buckets === undefined) return theirs
     const compared = this.#compared
     if (compared?.differing.every((bucket) => buckets.has(bucket)) !== true) return undefined
@@ -282,10 +282,10 @@ export class Answerer {
 
   #abortAsBusy(session: number): void {
     this.#abort()
-    this.#refuse(session)
+    this.#rejectAsBusy(session)
   }
 
-  #refuse(session: number): void {
+  #rejectAsBusy(session: number): void {
     const retryMs = BUSY_RETRY_MS
     this.#host.send('sessionEnd', { session, code: 'BUSY', retryMs, fromAsker: false })
   }

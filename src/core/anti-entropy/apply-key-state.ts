@@ -69,16 +69,16 @@ export function applyKeyState(change: Change, state: KeyState, judge: KeyStateJu
   applied.missing = state.held.filter((dot) => !change.covers(dot.actor, dot.counter))
   if (applied.missing.length > 0 || state.key === '') return applied
   const siblings = change.siblings(state.key)
-  const others = without(siblings, state.held)
+  const others = excludeDots(siblings, state.held)
   const gone = others.filter((own) => judge.isDead(own) && !change.replica.kept.has(own))
   if (gone.length === 0) return applied
   const shown = siblings.filter((item) => !others.includes(item))
-  removeGone(change, gone, { state, shown, judge, applied })
+  removeMissingSiblings(change, gone, { state, shown, judge, applied })
   return applied
 }
 
 /** The items whose dots are not among `dots`. */
-function without(items: readonly Item[], dots: readonly Dot[]): Item[] {
+function excludeDots(items: readonly Item[], dots: readonly Dot[]): Item[] {
   const [only] = dots
   // Fast path: a key nearly always has one dot, and an initial sync runs this for every key.
   if (dots.length === 1) return items.filter((item) => compareDots(item, only!) !== 0)
@@ -105,7 +105,11 @@ interface KeyComparison {
  * see a flood of unproven removals (R13), and a group of fast clocks would delete expiring items
  * everywhere (R12).
  */
-function removeGone(change: Change, gone: readonly Item[], comparison: KeyComparison): void {
+function removeMissingSiblings(
+  change: Change,
+  gone: readonly Item[],
+  comparison: KeyComparison,
+): void {
   const { state, shown, judge, applied } = comparison
   const mutations = new Map(state.logged.map((one) => [dotText(one.removed), one.mutation]))
   for (const mutation of mutations.values()) change.noteDelete(mutation, state.key)
@@ -151,7 +155,7 @@ function dropOnHearsay(change: Change, item: Item): void {
 
 function applyItem(change: Change, item: Item, { held }: KeyState, applied: Applied): void {
   if (!change.covers(item.actor, item.counter)) {
-    const replaced = (): Item[] => without(change.siblings(item.key), held)
+    const replaced = (): Item[] => excludeDots(change.siblings(item.key), held)
     if (!change.admits(item, replaced)) {
       applied.itemsLeftOut++
       return

@@ -225,7 +225,7 @@ export class RangeIndex<T> implements Iterable<T> {
 
   /** How many items are below the bound. */
   rank(bound: ItemBound<T>): number {
-    return this.#below(bound).count
+    return this.#prefixSum(bound).count
   }
 
   /** The item with `rank` items below it. */
@@ -243,8 +243,8 @@ export class RangeIndex<T> implements Iterable<T> {
 
   /** The count and hash sum of the items in the half-open range [`lower`, `upper`). */
   sum(lower?: ItemBound<T>, upper?: ItemBound<T>): Sum {
-    const high = upper === undefined ? this.root : this.#below(upper)
-    const low = lower === undefined ? new Totals() : this.#below(lower)
+    const high = upper === undefined ? this.root : this.#prefixSum(upper)
+    const low = lower === undefined ? new Totals() : this.#prefixSum(lower)
     // If the bounds cross, there is nothing between them.
     if (low.count >= high.count) return EMPTY_SUM
     return {
@@ -259,7 +259,7 @@ export class RangeIndex<T> implements Iterable<T> {
   }
 
   /** The prefix sum: count and hash sum of the items below the bound. */
-  #below(bound: ItemBound<T>): Totals {
+  #prefixSum(bound: ItemBound<T>): Totals {
     const totals = new Totals()
     let node = this.root
     for (;;) {
@@ -315,8 +315,8 @@ export class RangeIndex<T> implements Iterable<T> {
     const found = isLast ? ~length : this.#search(node, item)
     if (node.children === undefined) {
       if (found >= 0) return false
-      if (meet !== undefined) meetAt(node, ~found, meet)
-      node.slots = withEntry(node.slots, node.length++, ~found, item)
+      if (meet !== undefined) visitNeighbours(node, ~found, meet)
+      node.slots = insertEntry(node.slots, node.length++, ~found, item)
     } else {
       const at = found < 0 ? Math.max(~found - 1, 0) : found
       const child = node.children[at]!
@@ -350,13 +350,13 @@ export class RangeIndex<T> implements Iterable<T> {
       const found = this.#find(node, probe)
       if (found < 0) return undefined
       removed = node.slots[found]
-      node.slots = withoutEntry(node.slots, node.length--, found)
+      node.slots = removeEntry(node.slots, node.length--, found)
     } else {
       const at = this.#childFor(node, probe)
       const child = node.children[at]!
       removed = this.#delete(child, probe)
       if (removed === undefined) return undefined
-      if (child.length < NODE_SLOTS_MIN) this.#refill(node, at)
+      if (child.length < NODE_SLOTS_MIN) this.#rebalance(node, at)
       else node.slots[at] = least(child)
     }
     this.#subtractItem(node, removed!)
@@ -414,8 +414,8 @@ export class RangeIndex<T> implements Iterable<T> {
     }
     this.#recount(right)
     subtractTotals(left, right)
-    parent.slots = withEntry(parent.slots, parent.length, at + 1, least(right))
-    parent.children = withEntry(parent.children!, parent.length, at + 1, right)
+    parent.slots = insertEntry(parent.slots, parent.length, at + 1, least(right))
+    parent.children = insertEntry(parent.children!, parent.length, at + 1, right)
     parent.length++
   }
 
@@ -423,7 +423,7 @@ export class RangeIndex<T> implements Iterable<T> {
    * Rebalances the underfull child at `at`: merges it with a neighbour, or redistributes their
    * slots.
    */
-  #refill(parent: Node<T>, at: number): void {
+  #rebalance(parent: Node<T>, at: number): void {
     const children = parent.children!
     const first = at + 1 < parent.length ? at : at - 1
     const left = children[first]!
@@ -435,20 +435,20 @@ export class RangeIndex<T> implements Iterable<T> {
         : [...left.children.slice(0, left.length), ...right.children!.slice(0, right.length)]
     const merge = slots.length <= NODE_SLOTS - NODE_SLOTS_MIN
     const splitAt = merge ? slots.length : slots.length >>> 1
-    this.#refit(left, slots.slice(0, splitAt), below?.slice(0, splitAt))
+    this.#setSlots(left, slots.slice(0, splitAt), below?.slice(0, splitAt))
     parent.slots[first] = least(left)
     if (merge) {
       if (below === undefined) left.next = right.next
-      parent.slots = withoutEntry(parent.slots, parent.length, first + 1)
-      parent.children = withoutEntry(children, parent.length, first + 1)
+      parent.slots = removeEntry(parent.slots, parent.length, first + 1)
+      parent.children = removeEntry(children, parent.length, first + 1)
       parent.length--
     } else {
-      this.#refit(right, slots.slice(splitAt), below?.slice(splitAt))
+      this.#setSlots(right, slots.slice(splitAt), below?.slice(splitAt))
       parent.slots[first + 1] = least(right)
     }
   }
 
-  #refit(node: Node<T>, slots: T[], children: Node<T>[] | undefined): void {
+  #setSlots(node: Node<T>, slots: T[], children: Node<T>[] | undefined): void {
     node.slots = slots
     node.children = children
     node.length = slots.length
@@ -478,7 +478,7 @@ function countBelow<T>(node: Node<T>, bound: ItemBound<T>, limit: 0 | 1): number
  * Calls `meet` with the items on both sides of an insertion point. Only in the first leaf can that
  * point precede all items.
  */
-function meetAt<T>(leaf: Node<T>, at: number, meet: (neighbour: T) => void): void {
+function visitNeighbours<T>(leaf: Node<T>, at: number, meet: (neighbour: T) => void): void {
   const before = leaf.slots[at - 1]
   const after = at < leaf.length ? leaf.slots[at] : leaf.next?.slots[0]
   if (before !== undefined) meet(before)
@@ -489,7 +489,7 @@ function meetAt<T>(leaf: Node<T>, at: number, meet: (neighbour: T) => void): voi
  * Inserts `entry` at `at` into an array with `length` used slots. Returns the array, or a grown
  * copy.
  */
-function withEntry<E>(array: E[], length: number, at: number, entry: E): E[] {
+function insertEntry<E>(array: E[], length: number, at: number, entry: E): E[] {
   let grown = array
   if (length === array.length) {
     grown = new Array<E>(length + SLOTS_STEP)
@@ -504,7 +504,7 @@ function withEntry<E>(array: E[], length: number, at: number, entry: E): E[] {
  * Removes the entry at `at` from an array with `length` used slots. Returns the array, or a shrunk
  * copy.
  */
-function withoutEntry<E>(array: E[], length: number, at: number): E[] {
+function removeEntry<E>(array: E[], length: number, at: number): E[] {
   for (let i = at + 1; i < length; i++) array[i - 1] = array[i]!
   // Clear the unused slot, so that its item can be garbage-collected.
   array[length - 1] = undefined as E

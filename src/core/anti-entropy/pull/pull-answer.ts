@@ -89,11 +89,11 @@ export class PullAnswer {
     for (const actor of scope.theirs.keys()) {
       if (ctx0.get(actor).length === 0) this.#differing.set(actor, intervals.EMPTY)
     }
-    this.#todo = this.#missing(recent)
+    this.#todo = this.#rangesToSend(recent)
   }
 
   /** The ranges to send, in reverse order because they are popped from the end. */
-  #missing(recent: ContextPart): DotRange[] {
+  #rangesToSend(recent: ContextPart): DotRange[] {
     const ranges: DotRange[] = []
     for (const [actor, mine] of this.#differing) {
       const unseen = intervals.subtract(mine, intervalsIn(this.#scope.theirs, actor))
@@ -206,11 +206,11 @@ function* actorsInScope(
   else for (const bucket of buckets) yield* context.bucket(bucket)
 }
 
-interface NamedKey extends KeyStateParts {
+interface ChunkKey extends KeyStateParts {
   logged: LoggedRemoval[]
 }
 
-function loggedOf({ actor, counter, removed }: Removal): LoggedRemoval {
+function toLoggedRemoval({ actor, counter, removed }: Removal): LoggedRemoval {
   return { mutation: { actor, counter }, removed }
 }
 
@@ -222,7 +222,7 @@ class ChunkBuilder {
   readonly #ranges: DotRange[] = []
   /** Items that are their key's only sibling. This is the common case, so they bypass `#keys`. */
   readonly #lone: Item[] = []
-  readonly #keys = new Map<string, NamedKey>()
+  readonly #keys = new Map<string, ChunkKey>()
   /** The dot that added the chunk's first key. */
   #first: Dot | undefined
   #bytes = 0
@@ -241,7 +241,7 @@ class ChunkBuilder {
   /** Adds as much of a range as fits, and returns the rest. */
   addRange(range: DotRange): DotRange | undefined {
     const { actor, from, to } = range
-    const stop = this.#nameKeysOf(range)
+    const stop = this.#addKeysInRange(range)
     if (stop === undefined) {
       this.#ranges.push(range)
       return undefined
@@ -266,20 +266,20 @@ class ChunkBuilder {
    * Adds the key of every item and logged removal in the range. If the chunk fills up, returns the
    * first counter that did not fit.
    */
-  #nameKeysOf({ actor, from, to }: DotRange): number | undefined {
+  #addKeysInRange({ actor, from, to }: DotRange): number | undefined {
     const removals = this.#replica.removals.inRange(actor, from, to)
     let removal = removals.next()
     const items = this.#replica.fromDot(actor, from)
     for (let item = items.take(); item !== undefined; item = items.take()) {
       if (item.actor !== actor || item.counter > to) break
       while (removal.done !== true && removal.value.counter < item.counter) {
-        if (!this.#nameKey(removal.value.key, removal.value)) return removal.value.counter
+        if (!this.#addKey(removal.value.key, removal.value)) return removal.value.counter
         removal = removals.next()
       }
-      if (!this.#nameKey(item.key, item)) return item.counter
+      if (!this.#addKey(item.key, item)) return item.counter
     }
     while (removal.done !== true) {
-      if (!this.#nameKey(removal.value.key, removal.value)) return removal.value.counter
+      if (!this.#addKey(removal.value.key, removal.value)) return removal.value.counter
       removal = removals.next()
     }
     return undefined
@@ -290,11 +290,11 @@ class ChunkBuilder {
    * at least the item `cause`. So does every other key of the same dot, of which a dot conflict can
    * produce several. Otherwise a chunk could make no progress, and would be resent forever.
    */
-  #nameKey(key: string, cause: Item | Removal): boolean {
+  #addKey(key: string, cause: Item | Removal): boolean {
     const named = this.#keys.get(key) ?? this.#promoteLoneItem(key, cause)
     if (named !== undefined) return this.#addCause(named, cause)
     const isLone = cause instanceof Item && this.#replica.isAlone(cause)
-    const parts = isLone ? cause : this.#keyParts(key, cause)
+    const parts = isLone ? cause : this.#buildKeyState(key, cause)
     const bytes = parts instanceof Item ? loneItemBytes(parts) : keyStateBytes(parts)
     this.#first ??= cause
     if (compareDots(cause, this.#first) !== 0 && this.#bytes + bytes > this.#sizes.chunkBytes) {
@@ -307,7 +307,7 @@ class ChunkBuilder {
   }
 
   /** Turns a lone item into a full key state, when the chunk also needs a removal of its key. */
-  #promoteLoneItem(key: string, cause: Item | Removal): NamedKey | undefined {
+  #promoteLoneItem(key: string, cause: Item | Removal): ChunkKey | undefined {
     if (cause instanceof Item) return undefined
     const at = this.#lone.findIndex((item) => item.key === key)
     if (at < 0) return undefined
@@ -317,17 +317,17 @@ class ChunkBuilder {
     return named
   }
 
-  #addCause(named: NamedKey, cause: Item | Removal): boolean {
+  #addCause(named: ChunkKey, cause: Item | Removal): boolean {
     if (cause instanceof Item) return named.items.includes(cause)
-    named.logged.push(loggedOf(cause))
+    named.logged.push(toLoggedRemoval(cause))
     this.#bytes += LOGGED_BYTES
     return true
   }
 
-  #keyParts(key: string, cause: Item | Removal): NamedKey {
+  #buildKeyState(key: string, cause: Item | Removal): ChunkKey {
     const held = this.#replica.siblings(key)
     if (!(cause instanceof Item)) {
-      return { key, held, items: this.#takeFitting(held, 0), logged: [loggedOf(cause)] }
+      return { key, held, items: this.#takeFitting(held, 0), logged: [toLoggedRemoval(cause)] }
     }
     const others = held.filter((item) => item !== cause)
     const items = [cause, ...this.#takeFitting(others, cause.envelopeBytes)]

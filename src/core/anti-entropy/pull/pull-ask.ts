@@ -105,11 +105,11 @@ export class PullAsk {
       buckets: NONE,
       context: inline ? encodeContext(new Map(this.#reported)) : [],
       skipped: inline ? this.#skipped : [],
-      ...(inline && this.#orderAsk()),
+      ...(inline && this.#buildOrderRequest()),
     }
   }
 
-  #orderAsk(): Pick<PullRequest, 'order'> {
+  #buildOrderRequest(): Pick<PullRequest, 'order'> {
     if (this.#order === undefined) return {}
     return { order: { marks: encodeMarks(this.#order.marks), isVerified: this.#order.isVerified } }
   }
@@ -125,14 +125,15 @@ export class PullAsk {
     if (this.#buckets !== undefined || buckets.some((bucket) => bucket >= BUCKETS)) {
       return 'malformed'
     }
-    const chosen = this.#choose(buckets, counts, done)
+    const chosen = this.#chooseBuckets(buckets, counts, done)
     const isWhole = done.size === 0 && !this.moreBuckets
     // The watermarks can differ although the contexts do not.
     if (chosen.size === 0 && isWhole && this.#order !== undefined) chosen.add(0)
     if (chosen.size === 0) return 'none'
     for (const bucket of chosen) done.add(bucket)
     this.#buckets = chosen
-    if (this.#reported.actors > this.#sizes.actorsInline) this.#equalBuckets = allBut(buckets)
+    if (this.#reported.actors > this.#sizes.actorsInline)
+      this.#equalBuckets = allBucketsExcept(buckets)
     const context = new Map<ActorId, Intervals>()
     for (const bucket of chosen) {
       for (const [actor, set] of this.#reported.bucket(bucket)) context.set(actor, set)
@@ -144,11 +145,11 @@ export class PullAsk {
       buckets: packNumbers([...chosen]),
       context: encodeContext(context),
       skipped: this.#skipped,
-      ...(isWhole && this.#orderAsk()),
+      ...(isWhole && this.#buildOrderRequest()),
     }
   }
 
-  #choose(buckets: number[], counts: number[], done: ReadonlySet<number>): Set<number> {
+  #chooseBuckets(buckets: number[], counts: number[], done: ReadonlySet<number>): Set<number> {
     const chosen = new Set<number>()
     let actors = 0
     for (const [index, bucket] of buckets.entries()) {
@@ -171,15 +172,15 @@ export class PullAsk {
 
   /** Whether the responder's context is known to cover a dot. */
   covers({ actor, counter }: Dot): boolean {
-    return intervals.covers(this.#seenOf(actor), counter)
+    return intervals.covers(this.#responderIntervalsOf(actor), counter)
   }
 
   /** The highest counter of an actor that the responder's context is known to cover. */
   headOf(actor: ActorId): number {
-    return intervals.head(this.#seenOf(actor))
+    return intervals.head(this.#responderIntervalsOf(actor))
   }
 
-  #seenOf(actor: ActorId): Intervals {
+  #responderIntervalsOf(actor: ActorId): Intervals {
     const open = this.#open?.get(actor)
     if (open !== undefined) return open
     const bucket = bucketOf(actor)
@@ -203,7 +204,7 @@ export class PullAsk {
   }
 }
 
-function allBut(buckets: readonly number[]): Set<number> {
+function allBucketsExcept(buckets: readonly number[]): Set<number> {
   const rest = new Set(Array.from({ length: BUCKETS }, (_, bucket) => bucket))
   for (const bucket of buckets) rest.delete(bucket)
   return rest

@@ -99,12 +99,12 @@ export function answerRanges(
     const mine = claim(replica, theirs)
     if (mine.listed) continue
     if (theirs.listed) {
-      if (mine.count <= LIST_HARD_MAX) answer.push(list(replica, theirs))
+      if (mine.count <= LIST_HARD_MAX) answer.push(listItems(replica, theirs))
       else answer.push(...splitRange(replica, theirs, BRANCHES).map((r) => claim(replica, r)))
       continue
     }
     if (mine.fingerprint === theirs.fingerprint && mine.count === theirs.count) continue
-    if (mine.count <= sizes.listed) answer.push(list(replica, theirs))
+    if (mine.count <= sizes.listed) answer.push(listItems(replica, theirs))
     else answer.push(...splitRange(replica, theirs, BRANCHES).map((r) => claim(replica, r)))
   }
   return answer
@@ -131,10 +131,10 @@ export function nextClaims(
   const lists = answer.filter(({ listed }) => listed).length
   const least = Math.min(COMPARED_WITH_LIST_MIN, sizes.compared)
   const size = Math.max(Math.floor(sizes.compared / lists), least)
-  const from = answer.length * BRANCHES > RANGES_MAX ? scramble(step) % answer.length : 0
+  const from = answer.length * BRANCHES > RANGES_MAX ? hashStep(step) % answer.length : 0
   for (const theirs of [...answer.slice(from), ...answer.slice(0, from)]) {
     if (theirs.listed) {
-      const part = partOf(replica, theirs, size, step)
+      const part = pickSlice(replica, theirs, size, step)
       found.partial ||= part !== theirs
       compareLists(replica, theirs, part, found, mayBeRemoved)
       continue
@@ -167,7 +167,7 @@ function itemsOf(replica: Replica, range: Range): Item[] {
   return items
 }
 
-function list(replica: Replica, { lower, upper }: Range): RangeClaim {
+function listItems(replica: Replica, { lower, upper }: Range): RangeClaim {
   const entries = itemsOf(replica, { lower, upper }).map((item) => ({
     dot: { actor: item.actor, counter: item.counter },
     hash: hashPrefix(item),
@@ -178,12 +178,12 @@ function list(replica: Replica, { lower, upper }: Range): RangeClaim {
 /**
  * Picks the slice of `size` items that this step compares, or the whole range if it is that small.
  */
-function partOf(replica: Replica, range: Range, size: number, step: number): Range {
+function pickSlice(replica: Replica, range: Range, size: number, step: number): Range {
   const low = replica.rank(range.lower)
   const high = replica.rank(range.upper)
   if (high - low <= size) return range
   const parts = Math.ceil((high - low) / size)
-  const from = low + (scramble(step) % parts) * size
+  const from = low + (hashStep(step) % parts) * size
   const end = from + size < high ? replica.atRank(from + size) : undefined
   return {
     lower: boundOf(replica.atRank(from)!),
@@ -195,7 +195,7 @@ function partOf(replica: Replica, range: Range, size: number, step: number): Ran
  * Hashes a step number with MurmurHash3's finaliser. The steps with one peer may have a fixed
  * stride, and would otherwise always pick the same slices.
  */
-function scramble(step: number): number {
+function hashStep(step: number): number {
   let mix = Math.imul(step ^ (step >>> 16), 0x85ebca6b)
   mix = Math.imul(mix ^ (mix >>> 13), 0xc2b2ae35)
   return (mix ^ (mix >>> 16)) >>> 0

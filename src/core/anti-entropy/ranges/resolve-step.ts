@@ -78,7 +78,7 @@ export class ResolveStep {
     const order = pull?.order?.noteExposure(wire.exposure) === true ? pull.order : undefined
     const accepted =
       pull?.isCovered === true && order
-        ? states.flatMap((one) => this.#asOfPull(one, order))
+        ? states.flatMap((one) => this.#restrictToPull(one, order))
         : states
     this.#channel.commit(0, (change) => {
       const before = this.#progress.changes
@@ -94,7 +94,7 @@ export class ResolveStep {
    * Restricts a key state to what the peer had at the time of the pull. Applying single keys of
    * later writes would break their order (O7).
    */
-  #asOfPull(state: KeyState, order: PullOrder): KeyState[] {
+  #restrictToPull(state: KeyState, order: PullOrder): KeyState[] {
     const isOld = (dot: Dot): boolean => this.#view.hasSeen(dot) === true
     // A peer that was out of order may have had a removal at the time of the pull, and received its
     // replacement only later (R5).

@@ -85,7 +85,7 @@ export function answerResolve(
   if (wire.keys.length + unknown.length > CANDIDATES_MAX) return undefined
   const answer = new AnswerBuilder(replica, state)
   for (const { key, dots, hashes } of wire.keys) {
-    const theirs = decodeTheirs(dots, hashes, actors)
+    const theirs = decodeDotsWithHashes(dots, hashes, actors)
     if (theirs === undefined) return undefined
     // An invalid key is skipped, and the other keys of the request are still answered (R16).
     if (answer.full) break
@@ -98,15 +98,15 @@ export function answerResolve(
   return answer.build(wire.session)
 }
 
-interface TheirDot extends Dot {
+interface HashedDot extends Dot {
   hash: string
 }
 
-function decodeTheirs(
+function decodeDotsWithHashes(
   wireDots: Uint8Array,
   hashes: Uint8Array,
   actors: readonly ActorId[],
-): TheirDot[] | undefined {
+): HashedDot[] | undefined {
   const dots = decodeDots(wireDots, actors)
   if (dots === undefined || hashes.length !== dots.length * HASH_PREFIX_BYTES) return undefined
   return dots.map((dot, index) => {
@@ -137,7 +137,7 @@ class AnswerBuilder {
     this.#answered++
   }
 
-  addKey(key: string, theirs: readonly TheirDot[]): void {
+  addKey(key: string, theirs: readonly HashedDot[]): void {
     this.#answered++
     const held = this.#replica.siblings(key)
     const removed: Dot[] = []

@@ -32,7 +32,7 @@ function compare(a: End, b: End): number {
   return a.expiry - b.expiry || compareText(a.key, b.key)
 }
 
-function placeOf(key: string): number {
+function databaseSlotOf(key: string): number {
   if (!isCell(key)) return 0
   const database = databaseOf(key)
   return database > 0 && database < DATABASE_COUNT ? database : RESERVED
@@ -62,8 +62,8 @@ export class KeyCounts {
     const key = keyOfCell(item.key)
     const isPlain = item.kind === KIND_REGISTER && item.expiry === 0 && !isOfKinds(item)
     if (!isPlain || (this.#byKey.size > 0 && this.#byKey.has(key))) this.touched.add(key)
-    if (item.isFixed) this.#dropLone(item)
-    if (keys !== 0 && isCell(key)) this.#held[placeOf(key)]! += keys
+    if (item.isFixed) this.#removeSingleStringEntry(item)
+    if (keys !== 0 && isCell(key)) this.#held[databaseSlotOf(key)]! += keys
   }
 
   /**
@@ -71,7 +71,7 @@ export class KeyCounts {
    */
   generationChanges(generation: End): void {
     this.touched.add(generation.key)
-    this.#dropLone(generation)
+    this.#removeSingleStringEntry(generation)
   }
 
   /**
@@ -82,12 +82,12 @@ export class KeyCounts {
     let lone: End | undefined
     for (const item of strings) {
       const own = item.isFixed ? item : this.#generationOf(item)
-      if (own !== undefined) this.#dropLone(own)
+      if (own !== undefined) this.#removeSingleStringEntry(own)
       if (strings.length === 1 && own?.expiry === expiry) lone = own
     }
     const old = this.#byKey.get(key)
     if ((old?.expiry ?? NEVER) === expiry) return
-    const ends = (this.#ends[placeOf(key)] ??= new RangeIndex({ compare }))
+    const ends = (this.#ends[databaseSlotOf(key)] ??= new RangeIndex({ compare }))
     if (old !== undefined) ends.delete(old)
     if (expiry === NEVER || lone !== undefined) this.#byKey.delete(key)
     if (expiry === NEVER) return
@@ -97,8 +97,9 @@ export class KeyCounts {
     ends.insert(end)
   }
 
-  #dropLone(end: End): void {
-    if (end.expiry !== NEVER && !this.#byKey.has(end.key)) this.#ends[placeOf(end.key)]?.delete(end)
+  #removeSingleStringEntry(end: End): void {
+    if (end.expiry !== NEVER && !this.#byKey.has(end.key))
+      this.#ends[databaseSlotOf(end.key)]?.delete(end)
   }
 
   /**
@@ -114,7 +115,7 @@ export class KeyCounts {
       database === 0
         ? this.#held.reduce((rest, keys) => rest - keys, this.#heldInAll())
         : this.#held[database]!
-    return held - this.#ended(database, wallMs)
+    return held - this.#countExpired(database, wallMs)
   }
 
   /**
@@ -126,7 +127,7 @@ export class KeyCounts {
     wallMs: number,
     range?: { from: string; before: string },
   ): number | undefined {
-    const all = this.#ended(database, wallMs)
+    const all = this.#countExpired(database, wallMs)
     if (range === undefined || all === 0) return all
     if (all > ENDED_MAX) return undefined
     const ends = this.#ends[database]!.from()
@@ -140,12 +141,12 @@ export class KeyCounts {
 
   /** How many visible keys have a TTL. */
   expiring(database: number, wallMs: number): number {
-    return (this.#ends[database]?.size ?? 0) - this.#ended(database, wallMs)
+    return (this.#ends[database]?.size ?? 0) - this.#countExpired(database, wallMs)
   }
 
   /** The visible key with a TTL that has this rank, in order of expiry. */
   expiringAt(database: number, wallMs: number, rank: number): End | undefined {
-    return this.#ends[database]?.at(this.#ended(database, wallMs) + rank)
+    return this.#ends[database]?.at(this.#countExpired(database, wallMs) + rank)
   }
 
   /** The average TTL in milliseconds; 0 if no key has one. */
@@ -160,7 +161,7 @@ export class KeyCounts {
     return average
   }
 
-  #ended(database: number, wallMs: number): number {
+  #countExpired(database: number, wallMs: number): number {
     return this.#ends[database]?.rank(({ expiry }) => (expiry <= wallMs ? -1 : 1)) ?? 0
   }
 }

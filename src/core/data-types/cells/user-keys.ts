@@ -51,7 +51,7 @@ export function* keysIn(
   isReverse: boolean,
 ): Generator<string, undefined> {
   const { prefix } = interval
-  const hidden = hiddenFrom(prefix)
+  const hidden = hiddenPrefixFor(prefix)
   // Each character of a name is one byte, so this sorts after every name with the prefix.
   const end = `${prefix}\u0100`
   const before = interval.before < end ? interval.before : end
@@ -94,7 +94,7 @@ export function* mergedNames(
 
 /** Iterates the stored names that are not cell names. */
 function* plainNames(replica: Replica, from: string): Generator<string, undefined> {
-  const hidden = hiddenFrom(from)
+  const hidden = hiddenPrefixFor(from)
   let last: string | undefined
   let start: string | undefined = from
   while (start !== undefined) {
@@ -123,7 +123,7 @@ function afterCell(replica: Replica, { key, tag }: Cell): string {
 /** Iterates the keys that have cells, reading one cell per key. */
 function* keysWithCells(replica: Replica, from: string): Generator<string, undefined> {
   if (replica.cellCounts.keys === 0) return undefined
-  const hidden = hiddenFrom(from)
+  const hidden = hiddenPrefixFor(from)
   let start: string | undefined = beforeCells(from)
   while (start !== undefined) {
     const items = replica.fromKey(start)
@@ -187,7 +187,7 @@ function* keysWithCellsBefore(
   return undefined
 }
 
-function hiddenFrom(from: string): string | undefined {
+function hiddenPrefixFor(from: string): string | undefined {
   return from.startsWith(DATABASES) ? undefined : DATABASES
 }
 
@@ -204,12 +204,13 @@ export function sizeOfKey(replica: Replica, key: string, tag: PartTag, wallMs: n
   const counts = replica.cellCounts.of(key)
   if (counts === undefined || counts[tag] === 0) return 0
   if (isOrdered(tag)) return ranksOf(viewOf(replica), key, tag, wallMs).size
-  if (wallMs >= counts.endsFrom) replica.cellCounts.setEndsFrom(key, firstEnd(replica, key))
+  if (wallMs >= counts.endsFrom)
+    replica.cellCounts.setEndsFrom(key, findEarliestExpiry(replica, key))
   const view = viewOf(replica)
   if (!hasVisibleParts(view, { key, tag, generations: cellGenerations(view, key) }, wallMs))
     return 0
   if (hidesNoCell(view, key, wallMs)) {
-    return counts[tag] - cancelled(replica, counts.doubtful, cellPrefix(key, tag), wallMs)
+    return counts[tag] - countCancelledCells(replica, counts.doubtful, cellPrefix(key, tag), wallMs)
   }
   let size = 0
   for (const _ of entriesOf(view, key, tag, wallMs)) size++
@@ -259,7 +260,7 @@ function* membersIn(items: readonly Item[], start: number, wallMs: number): Gene
 }
 
 /** Counts the cells with this prefix that are hidden because a tombstone cancels their counter. */
-function cancelled(
+function countCancelledCells(
   replica: Replica,
   doubtful: Set<string> | undefined,
   prefix: string,
@@ -276,7 +277,7 @@ function cancelled(
 }
 
 /** The earliest expiry of a field or member; Infinity if there is none. */
-function firstEnd(replica: Replica, key: string): number {
+function findEarliestExpiry(replica: Replica, key: string): number {
   let end = Infinity
   const [prefix, last] = [cellPrefix(key), cellPrefix(key, 't')]
   for (const item of replica.fromKey(prefix)) {

@@ -32,14 +32,14 @@ export function countKeys(
   if (ended === undefined) return undefined
   const held =
     database === 0
-      ? heldIn(replica, from, lesser(before, CELLS)) +
-        heldIn(replica, greater(from, AFTER_CELLS), before)
-      : heldIn(replica, from, before)
+      ? countStoredKeys(replica, from, lesser(before, CELLS)) +
+        countStoredKeys(replica, greater(from, AFTER_CELLS), before)
+      : countStoredKeys(replica, from, before)
   return held - ended
 }
 
 /** Counts the stored keys in a range, which must not contain cell names. */
-function heldIn(replica: Replica, from: string, before: string): number {
+function countStoredKeys(replica: Replica, from: string, before: string): number {
   const rank = (name: string): number =>
     replica.rankOfName(name) + replica.keyCounts.ranks.correctionBefore(name)
   return from < before ? rank(before) - rank(from) : 0

@@ -34,7 +34,7 @@ export function ranksOf(view: MapView, key: string, tag: PartTag, wallMs: number
   const read = (into: Order, name: string): void => {
     const items = view.siblings(name).filter(isUnexpired)
     into.set(name.slice(prefix.length), scoreIn(items, tag, wallMs))
-    for (const moment of scoreChanges(items, tag)) into.changesAt(moment, wallMs)
+    for (const moment of scoreChangeTimes(items, tag)) into.changesAt(moment, wallMs)
   }
   let order = orders.kept.get(prefix)
   if (order === undefined || differ(order.alive, alive) || !order.holdsAt(wallMs)) {
@@ -70,7 +70,7 @@ function scoreIn(items: readonly Item[], tag: PartTag, wallMs: number): number |
  * The times at which a score changes without a commit, because a tombstone expires before
  * compaction has renewed it (K3, K14).
  */
-function scoreChanges(items: readonly Item[], tag: PartTag): number[] {
+function scoreChangeTimes(items: readonly Item[], tag: PartTag): number[] {
   if (items.length < 2) return []
   return items
     .map(({ expiry }) => expiry)
