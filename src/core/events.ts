@@ -16,7 +16,7 @@ import type { WatchPosition } from './map/change-log/missed.ts'
 import type { WriteRequest } from './data-types/write/transaction.ts'
 import type { Dot, Format, Item } from './map/item.ts'
 import type { RawBatch } from './map/records/raw-batch.ts'
-import type { Receipt } from './anti-entropy/receipt.ts'
+import type { RepairResult } from './anti-entropy/receipt.ts'
 import type { LocalResult } from './data-types/write/operations.ts'
 import type { LocalMutation } from './data-types/write/put-delete.ts'
 import type { Refusal } from './map/refusal.ts'
@@ -133,7 +133,7 @@ export type CoreEffect =
   | { type: 'commanded'; id: number; outcome: CommandOutcome }
   /** `isLinked`: true if the peer has sent its hello, false if its link has closed. */
   | { type: 'greeted'; id: number; isLinked: boolean }
-  | { type: 'repaired'; id: number; peer: string; receipt: Receipt }
+  | { type: 'repaired'; id: number; peer: string; receipt: RepairResult }
   | { type: 'convergence'; id: number; result: Convergence }
   | { type: 'fleetConvergence'; id: number; result: FleetConvergence }
   | { type: 'readerConvergence'; id: number; result: ReaderConvergence }

@@ -7,7 +7,7 @@ import type { GarbageState } from './expiry/gc/collector.ts'
 import type { FormatState } from './self/format.ts'
 import type { Hello, Peer } from './peers/peer.ts'
 import type { Digest } from './anti-entropy/digest.ts'
-import type { Receipt } from './anti-entropy/receipt.ts'
+import type { RepairResult } from './anti-entropy/receipt.ts'
 import type { ClockState } from './self/clock.ts'
 import type { Completeness } from './self/completeness.ts'
 import type { RolledBack } from './self/rollback.ts'
@@ -68,7 +68,7 @@ export interface PeerState {
   clockOffsetMs: number | undefined
   /** How long a request to the peer has been unanswered; absent if none is pending. */
   unansweredMs: number | undefined
-  lastReceipt: Receipt | undefined
+  lastReceipt: RepairResult | undefined
 }
 
 /** A linked reader, as described by its hello and its latest digest. */

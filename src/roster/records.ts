@@ -97,15 +97,15 @@ const ReceiptBody = z.object({
   version: Count,
 })
 export type ReceiptBody = z.infer<typeof ReceiptBody>
-export type Receipt = ReceiptBody & { signed: Signed }
+export type RosterReceipt = ReceiptBody & { signed: Signed }
 
 /** Does not check the signature. Throws PROTOCOL_VIOLATION. */
-export function readReceipt(signed: Signed): Receipt {
+export function readReceipt(signed: Signed): RosterReceipt {
   return { ...parseJson(ReceiptBody, signed.body, 'receipt'), signed }
 }
 
 /** A total order, so that all members keep the same receipt. */
-export function isNewer(one: Receipt, than: Receipt): boolean {
+export function isNewer(one: RosterReceipt, than: RosterReceipt): boolean {
   const lead = one.removals - than.removals || one.version - than.version
   return lead === 0 ? one.signed.body > than.signed.body : lead > 0
 }

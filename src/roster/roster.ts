@@ -8,7 +8,7 @@ import type { PeerId } from '../net/transport.ts'
 import { PARENTS_MAX, ROSTER_BYTES_MAX } from './limits.ts'
 import { MapTable } from './map-table.ts'
 import { isNewer, readReceipt, readRecord } from './records.ts'
-import type { Receipt, RosterRecord, Statement, StatementOf } from './records.ts'
+import type { RosterReceipt, RosterRecord, Statement, StatementOf } from './records.ts'
 import { hashOf, labelOf, sign, sizeOf, verify, violation } from './signed.ts'
 import type { Signed } from './signed.ts'
 
@@ -62,7 +62,7 @@ export class Roster {
   readonly #distrusted = new Set<PeerId>()
   readonly #removals = new Map<string, StatementOf<'remove'>>()
   readonly #tickets = new Map<string, TicketState>()
-  readonly #receipts = new Map<PeerId, Receipt & { revision: number }>()
+  readonly #receipts = new Map<PeerId, RosterReceipt & { revision: number }>()
   #digests: (Digests & { revision: number }) | undefined
 
   /** `stored` is trusted: it was checked when it arrived. */
@@ -123,7 +123,7 @@ export class Roster {
     return this.#records.size
   }
 
-  receiptOf(peer: PeerId): Receipt | undefined {
+  receiptOf(peer: PeerId): RosterReceipt | undefined {
     return this.#receipts.get(peer)
   }
 
@@ -319,13 +319,13 @@ export class Roster {
     return state
   }
 
-  #isNewReceipt(receipt: Receipt): boolean {
+  #isNewReceipt(receipt: RosterReceipt): boolean {
     const known = this.#receipts.get(receipt.peer)
     const isMember = this.standingOf(receipt.peer) === 'member'
     return isMember && (known === undefined || isNewer(receipt, known))
   }
 
-  #storeReceipt(receipt: Receipt): void {
+  #storeReceipt(receipt: RosterReceipt): void {
     if (!this.#isNewReceipt(receipt)) return
     this.#receipts.set(receipt.peer, { ...receipt, revision: ++this.revision })
     this.revisionForLeaves++

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { renameSync } from 'node:fs'
 import { emptyReceipt } from '../../src/core/anti-entropy/receipt.ts'
-import type { Receipt } from '../../src/core/anti-entropy/receipt.ts'
+import type { RepairResult } from '../../src/core/anti-entropy/receipt.ts'
 import type { CoreStatus, PeerState } from '../../src/core/status.ts'
 import { clusterOf } from '../../src/daemon/engine/cluster.ts'
 import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
@@ -130,7 +130,7 @@ describe('the status of an unhealthy daemon', () => {
   const { peerId, transport: counters } = daemonThatIsWell
   const config = { ...defaultConfig('/data'), name: 'sick' }
   const cluster = clusterOf(undefined)
-  const receipt: Receipt = { ...emptyReceipt(), outcome: 'postponed', rounds: 3 }
+  const receipt: RepairResult = { ...emptyReceipt(), outcome: 'postponed', rounds: 3 }
   const state: PeerState = {
     hello: undefined,
     complete: false,

@@ -18,16 +18,16 @@ const RECEIPTS_MAX = 1024
 const MAP_BYTES_PER_RECEIPT = 8 * 1024
 const RECEIPT_KEPT_MS = 3_600_000
 
-const Receipt = z.object({
+const AppendReceipt = z.object({
   sequence: z.int(),
   stored: z.int(),
   dropped: z.int(),
   last: z.string(),
 })
-export type Receipt = z.infer<typeof Receipt>
+export type AppendReceipt = z.infer<typeof AppendReceipt>
 
 /** Throws BAD_REQUEST if the key holds something else. */
-export function readReceipt(map: DaemonMap, producer: string): Receipt | undefined {
+export function readReceipt(map: DaemonMap, producer: string): AppendReceipt | undefined {
   const entry = map.get(receiptKey(producer))
   if (entry === undefined) return undefined
   // A producer that has changed daemons may leave siblings.
@@ -38,7 +38,7 @@ export function readReceipt(map: DaemonMap, producer: string): Receipt | undefin
   )
 }
 
-export function putReceipt(producer: string, receipt: Receipt): Operation {
+export function putReceipt(producer: string, receipt: AppendReceipt): Operation {
   return { op: 'put', key: receiptKey(producer), value: Buffer.from(JSON.stringify(receipt)) }
 }
 
@@ -72,10 +72,10 @@ function timeOf({ siblings }: EntryView): { ms: number; tick: number } {
   return siblings[0]!.time
 }
 
-function receiptsIn({ siblings }: EntryView): Receipt[] {
+function receiptsIn({ siblings }: EntryView): AppendReceipt[] {
   return siblings.flatMap(({ value }) => {
     try {
-      return [Receipt.parse(JSON.parse(Buffer.from(value).toString()))]
+      return [AppendReceipt.parse(JSON.parse(Buffer.from(value).toString()))]
     } catch {
       return []
     }

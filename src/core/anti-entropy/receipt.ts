@@ -1,5 +1,5 @@
 /** The result of an anti-entropy session. */
-export interface Receipt {
+export interface RepairResult {
   /**
    * `postponed`: this daemon is pulling from another peer, or cannot commit now. `busy`: the peer
    * is serving too many other pulls.
@@ -19,7 +19,7 @@ export interface Receipt {
 }
 
 /** The initial result of a session, with all counters at zero. */
-export function emptyReceipt(): Receipt {
+export function emptyReceipt(): RepairResult {
   return {
     outcome: 'equal',
     keysChanged: 0,

@@ -9,7 +9,7 @@ import type { Item } from '../map/item.ts'
 import type { Now } from '../now.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 import { emptyReceipt } from './receipt.ts'
-import type { Receipt } from './receipt.ts'
+import type { RepairResult } from './receipt.ts'
 import type { SessionHost } from './session-host.ts'
 
 export class SessionChannel {
@@ -96,7 +96,7 @@ export class SessionChannel {
     this.send('sessionEnd', { session: this.id, code, retryMs: 0, fromAsker: true })
   }
 
-  end(outcome: Receipt['outcome'], reason?: string): void {
+  end(outcome: RepairResult['outcome'], reason?: string): void {
     if (this.#isOver) return
     this.#isOver = true
     this.receipt.outcome = outcome

@@ -7,7 +7,7 @@ import type { TrustInPeer } from '../trust/trust.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 import type { Work } from '../work.ts'
 import type { Comparison, Digest, Self } from './digest.ts'
-import type { Receipt } from './receipt.ts'
+import type { RepairResult } from './receipt.ts'
 import type { RepairSizes } from './sizes.ts'
 import type { Staging } from '../order/staging.ts'
 import type { ContextPart } from '../dots/context.ts'
@@ -74,5 +74,5 @@ export interface SessionHost extends TrustInPeer {
   maySearch(): boolean
   rangesBegin(): void
   itemsRefused(count: number): void
-  onFinished(receipt: Receipt): void
+  onFinished(receipt: RepairResult): void
 }

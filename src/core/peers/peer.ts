@@ -6,7 +6,7 @@
 import type { ProofOutcome } from '../answers.ts'
 import type { Answerer } from '../anti-entropy/answerer.ts'
 import type { Comparison, Digest } from '../anti-entropy/digest.ts'
-import type { Receipt } from '../anti-entropy/receipt.ts'
+import type { RepairResult } from '../anti-entropy/receipt.ts'
 import type { Plan } from '../anti-entropy/session-host.ts'
 import type { RepairSession } from '../anti-entropy/session.ts'
 import { toBinary } from '../dots/bytes.ts'
@@ -148,7 +148,7 @@ export class Peer {
   lastDigest: { at: number; agreed: boolean } | undefined
   /** The peer's dot count at the last comparison, and how far that was below this replica's. */
   dots: { seen: number; behind: number } | undefined
-  lastReceipt: Receipt | undefined
+  lastReceipt: RepairResult | undefined
   clockOffset: number | undefined
   complete = false
   /** The age of the peer's completeness, from its latest digest. */

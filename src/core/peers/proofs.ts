@@ -8,7 +8,7 @@
  */
 import type { ProofOutcome } from '../answers.ts'
 import type { Peer, ProofRequest } from './peer.ts'
-import type { Receipt } from '../anti-entropy/receipt.ts'
+import type { RepairResult } from '../anti-entropy/receipt.ts'
 import type { RepairSession } from '../anti-entropy/session.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
@@ -34,7 +34,7 @@ export class Proofs {
     this.#host.compare(peer)
   }
 
-  finished(peer: Peer, session: RepairSession | undefined, receipt: Receipt): void {
+  finished(peer: Peer, session: RepairSession | undefined, receipt: RepairResult): void {
     if (session?.proven === true && !session.isOutdated) peer.provenAt = session.startedAt
     const proofs = peer.proving.splice(0)
     if (proofs.length === 0) return

@@ -8,7 +8,7 @@
  * - soon after a comparison that differed, so that `status` is quickly up to date again.
  */
 import type { Context } from '../dots/context.ts'
-import type { Receipt } from '../anti-entropy/receipt.ts'
+import type { RepairResult } from '../anti-entropy/receipt.ts'
 import type { Now } from '../now.ts'
 import type { EngineOptions } from '../settings.ts'
 import { GapTracker } from './gaps.ts'
@@ -94,7 +94,7 @@ export class Schedule {
   }
 
   /** Schedules the next comparison after a session with the peer has ended. */
-  ended(peer: Peer, receipt: Receipt): void {
+  ended(peer: Peer, receipt: RepairResult): void {
     const { mono } = this.#now()
     peer.nextDigestAt = mono + this.#delayAfter(peer, receipt)
     if (receipt.outcome === 'equal' || receipt.outcome === 'repaired') peer.includeRecent = false
@@ -104,7 +104,7 @@ export class Schedule {
     peer.nextDigestAt = mono
   }
 
-  #delayAfter(peer: Peer, receipt: Receipt): number {
+  #delayAfter(peer: Peer, receipt: RepairResult): number {
     const { settings, random } = this.#options
     const { jitter } = settings.repair
     const interval = compareEveryMs(this.#options)

@@ -6,7 +6,7 @@
 import { decodeDigest, encodeDigest, makeDigest } from '../anti-entropy/digest.ts'
 import type { Comparison, Digest, Self } from '../anti-entropy/digest.ts'
 import { emptyReceipt } from '../anti-entropy/receipt.ts'
-import type { Receipt } from '../anti-entropy/receipt.ts'
+import type { RepairResult } from '../anti-entropy/receipt.ts'
 import type { Plan, SessionHost } from '../anti-entropy/session-host.ts'
 import { RepairSession } from '../anti-entropy/session.ts'
 import { toBinary } from '../dots/bytes.ts'
@@ -345,7 +345,7 @@ export class Sessions {
     if (actor === this.#host.writer()?.actor) this.#host.retireActor('a peer writes under it')
   }
 
-  #onFinished(peer: Peer, receipt: Receipt): void {
+  #onFinished(peer: Peer, receipt: RepairResult): void {
     const { peers, schedule, proofs } = this.#parts
     const { session } = peer
     if (session?.receivedLargeItem === true) schedule.announceLargeItems(peer)
@@ -379,7 +379,7 @@ export class Sessions {
    * Starts another session if proofs were requested during the last one: a proof needs a session
    * that began after the request. A session that got no response is retried later.
    */
-  #proveNext(peer: Peer, receipt: Receipt): void {
+  #proveNext(peer: Peer, receipt: RepairResult): void {
     const answered = receipt.outcome === 'equal' || receipt.outcome === 'repaired'
     const linked = this.#parts.peers.get(peer.id) === peer
     if (answered && linked && peer.proofs.length > 0 && peer.session === undefined) {
@@ -402,7 +402,7 @@ export class Sessions {
     this.#abortedMs.set(peer, (this.#abortedMs.get(peer) ?? 0) + ms)
   }
 
-  #countSession(receipt: Receipt): void {
+  #countSession(receipt: RepairResult): void {
     this.#host.count(`sessions.${receipt.outcome}`, 1)
     this.#host.count('repairItemsReceived', receipt.itemsReceived)
     this.#host.count('repairItemsRemoved', receipt.itemsRemoved)
@@ -414,7 +414,7 @@ export class Sessions {
    * Stores and logs the result of a session that repaired something or failed. Other sessions run
    * every few seconds, and would overwrite the last repair.
    */
-  #recordResult(peer: Peer, receipt: Receipt): void {
+  #recordResult(peer: Peer, receipt: RepairResult): void {
     if (receipt.outcome !== 'repaired' && receipt.outcome !== 'failed') return
     peer.lastReceipt = receipt
     const level = receipt.outcome === 'repaired' ? 'info' : 'debug'

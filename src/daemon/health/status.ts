@@ -2,7 +2,7 @@
 import path from 'node:path'
 import type { DaemonConfig } from '../../config/config.ts'
 import { toBinary, toHex } from '../../core/dots/bytes.ts'
-import type { Receipt } from '../../core/anti-entropy/receipt.ts'
+import type { RepairResult } from '../../core/anti-entropy/receipt.ts'
 import type { PeerState } from '../../core/status.ts'
 import type { PeerStatus, RepairReceipt, Status } from '../../api/daemon.ts'
 import type { PeerId, Transport } from '../../net/transport.ts'
@@ -134,7 +134,7 @@ export function dotsAhead({ dots, dotsBehind = 0, lastDigest }: PeerState): numb
   return Math.max(0, dots.behind + dotsBehind)
 }
 
-export function receiptView(peer: PeerId, receipt: Receipt): RepairReceipt {
+export function receiptView(peer: PeerId, receipt: RepairResult): RepairReceipt {
   const { outcome } = receipt
   return { peer, ...receipt, outcome: outcome === 'postponed' ? 'busy' : outcome }
 }

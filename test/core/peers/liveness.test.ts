@@ -1,6 +1,6 @@
 /** Nothing waits forever, and nothing repeats without end: time limits, queues and retries of an engine. */
 import assert from 'node:assert/strict'
-import type { Receipt } from '../../../src/core/anti-entropy/receipt.ts'
+import type { RepairResult } from '../../../src/core/anti-entropy/receipt.ts'
 import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import { binary, Fleet, SETTINGS, START_WALL_MS } from '../../support/fleet.ts'
 import { summaryOf } from '../../support/fleet-text.ts'
@@ -80,7 +80,7 @@ describe('liveness', function () {
     fleet.pass(1_000)
     fleet.write(a!, puts(3, 1))
     fleet.pass(10)
-    const receipts: Receipt[] = []
+    const receipts: RepairResult[] = []
     fleet.observers.push({
       after: (_node, _event, effects) => {
         for (const effect of effects) if (effect.type === 'repaired') receipts.push(effect.receipt)
