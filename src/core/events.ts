@@ -19,7 +19,7 @@ import type { RawBatch } from './map/records/raw-batch.ts'
 import type { RepairResult } from './anti-entropy/receipt.ts'
 import type { LocalResult } from './data-types/write/operations.ts'
 import type { LocalMutation } from './data-types/write/put-delete.ts'
-import type { Refusal } from './map/refusal.ts'
+import type { WriteRejection } from './map/refusal.ts'
 import type { Delta } from './map/delta.ts'
 import type { MapRole } from '../api/maps.ts'
 
@@ -107,7 +107,8 @@ export type WriteOutcome =
   | { ok: true; results: LocalResult[] }
   | {
       ok: false
-      refusal: Refusal | { code: 'OVERLOADED' | 'STORE_FAILED' | 'READ_ONLY'; message: string }
+      refusal:
+        WriteRejection | { code: 'OVERLOADED' | 'STORE_FAILED' | 'READ_ONLY'; message: string }
     }
 
 /** `dots`: the dots of the command's mutations. `removed`: the dots of the superseded items. */

@@ -153,8 +153,8 @@ async function ask(
   const channel = new StreamChannel(secured.connection, options?.signal)
   const answer = parseJson(Answer, await channel.receive(), 'answer')
   if ('refusal' in answer) {
-    const Refusal = answer.isTransient === true ? TransientJoinError : HearsayError
-    return { by: peer, error: new Refusal('TICKET_REFUSED', answer.refusal) }
+    const ErrorClass = answer.isTransient === true ? TransientJoinError : HearsayError
+    return { by: peer, error: new ErrorClass('TICKET_REFUSED', answer.refusal) }
   }
   const roster = new Roster(publicKeyFromRaw(Buffer.from(answer.admin, 'hex')))
   if (roster.label !== ticket.admin) throw new Error(FOREIGN)

@@ -7,7 +7,7 @@ import type { Writer } from '../../src/core/dots/writer.ts'
 import type { Change } from '../../src/core/map/change.ts'
 import type { Delta } from '../../src/core/map/delta.ts'
 import type { Hash } from '../../src/core/map/item.ts'
-import type { Refusal, WriteLimits } from '../../src/core/map/refusal.ts'
+import type { WriteRejection, WriteLimits } from '../../src/core/map/refusal.ts'
 import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
 
 export async function writeTo(
@@ -27,7 +27,7 @@ export function applyWrite(
   wall: number,
   hash: Hash,
   limits: WriteLimits,
-): { results: LocalResult[]; deltas: readonly Delta[] } | Refusal {
+): { results: LocalResult[]; deltas: readonly Delta[] } | WriteRejection {
   const operations = new Operations(mutations)
   const clock = { wall, latestWall: wall, clockInDoubt: false }
   const done = attempt(

@@ -21,7 +21,7 @@
 import { isExemptFromMemoryLimit } from '../data-types/hooks/item-rules.ts'
 import { sizeOf } from './item.ts'
 import type { Item } from './item.ts'
-import type { Refusal } from './refusal.ts'
+import type { WriteRejection } from './refusal.ts'
 import { RequestMemory } from './request-memory.ts'
 import { SkippedItems } from './skipped-items.ts'
 
@@ -130,7 +130,11 @@ export class MemoryBound {
    * Returns `MEMORY_FULL` if a local write does not fit. The exact `growth` needs a lookup of every
    * key, so it is only called near the limit.
    */
-  refusalFor(change: Sized, growthAtMost: number, growth: () => number): Refusal | undefined {
+  refusalFor(
+    change: Sized,
+    growthAtMost: number,
+    growth: () => number,
+  ): WriteRejection | undefined {
     if (change.bytes + growthAtMost <= this.#bounds.writes) return undefined
     const bytes = growth()
     if (bytes <= 0 || change.bytes + bytes <= this.#bounds.writes) return undefined

@@ -1,7 +1,7 @@
 /** Why a local write is refused. */
 
 /** `code` is a stable error code from `errors.ts`. */
-export interface Refusal {
+export interface WriteRejection {
   code:
     | 'EMPTY_KEY'
     | 'KEY_TOO_LARGE'
@@ -22,7 +22,7 @@ export interface Refusal {
   message: string
 }
 
-export const READ_ONLY: Refusal = {
+export const READ_ONLY: WriteRejection = {
   code: 'READ_ONLY',
   message: 'this leaf may only read this map: write at a member',
 }
@@ -37,7 +37,10 @@ export interface WriteLimits {
   wholeMutations?: number
 }
 
-export function valueTooLarge(bytes: number, { valueBytes }: WriteLimits): Refusal | undefined {
+export function valueTooLarge(
+  bytes: number,
+  { valueBytes }: WriteLimits,
+): WriteRejection | undefined {
   if (bytes <= valueBytes) return undefined
   const message = `the value has ${bytes} bytes, at most ${valueBytes} are allowed here (limits.valueBytes)`
   return { code: 'VALUE_TOO_LARGE', message }

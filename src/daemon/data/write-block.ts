@@ -15,7 +15,7 @@ import {
 } from '../../core/data-types/index.ts'
 import type { LocalOperation, WriteTransaction } from '../../core/data-types/index.ts'
 import type { Dot } from '../../core/map/item.ts'
-import type { Refusal, WriteLimits } from '../../core/map/refusal.ts'
+import type { WriteRejection, WriteLimits } from '../../core/map/refusal.ts'
 import { HearsayError } from '../../errors.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
 import { nowOfProcess } from '../now.ts'
@@ -59,7 +59,7 @@ function toCoreOrError(operation: Operation): LocalOperation | HearsayError {
 
 class Block {
   /** For each write that has ended: whether it has changed anything, or why it was refused. */
-  readonly outcomes: (boolean | Refusal)[] = []
+  readonly outcomes: (boolean | WriteRejection)[] = []
   readonly #all: readonly LocalOperation[]
   readonly #limits: WriteLimits
   /** The write that continues in the next commit, and its latest dot. */
@@ -81,7 +81,7 @@ class Block {
     return undefined
   }
 
-  #runNext(txn: WriteTransaction, isFirst: boolean): boolean | Refusal | typeof UNFINISHED {
+  #runNext(txn: WriteTransaction, isFirst: boolean): boolean | WriteRejection | typeof UNFINISHED {
     const { write, dots } = this.#unfinished ?? {
       write: new Operations([this.#all[this.outcomes.length]!]),
       dots: [],

@@ -6,7 +6,7 @@ import type { Command, Mutated, WriteRequest } from '../../core/data-types/index
 import type { HearsayError } from '../../errors.ts'
 
 type CommandDone = Extract<CoreEffect, { type: 'commanded' }>
-type Refusal = Extract<WriteOutcome, { ok: false }>['refusal']
+type WriteFailure = Extract<WriteOutcome, { ok: false }>['refusal']
 
 /** The result of a command. */
 export interface CommandResult<T> extends Mutated {
@@ -17,7 +17,7 @@ export interface RequestsHost {
   handle(event: CoreEvent): void
   /** Gives an event to the core at the end of this turn, so that writes share a commit. */
   queue(event: CoreEvent): void
-  refused(refusal: Refusal): HearsayError
+  refused(refusal: WriteFailure): HearsayError
 }
 
 export type CommandOptions = Partial<Omit<WriteRequest, 'run'>>

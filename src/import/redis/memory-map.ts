@@ -12,7 +12,7 @@ import type { Collection } from '../../api/data-types.ts'
 import { MODULES } from '../../core/data-types/types/all.ts'
 import { scoreAt } from '../../core/data-types/types/sorted-set.ts'
 import { Change } from '../../core/map/change.ts'
-import type { Refusal } from '../../core/map/refusal.ts'
+import type { WriteRejection } from '../../core/map/refusal.ts'
 import { Replica } from '../../core/map/replica.ts'
 import { bytesOfLatin1 } from '../../latin1.ts'
 import { Arguments } from '../../redis/commands/arguments.ts'
@@ -38,7 +38,7 @@ export class MemoryMap {
   }
 
   /** Throws a `Failure` where the command itself finds the fault. */
-  write(command: WriteCommand, words: readonly Uint8Array[]): Refusal | undefined {
+  write(command: WriteCommand, words: readonly Uint8Array[]): WriteRejection | undefined {
     const write = command.prepare(new Arguments(words, 0), ignore)
     for (;;) {
       const change = new Change(this.#replica)

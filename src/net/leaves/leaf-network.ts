@@ -95,7 +95,7 @@ interface Uplink {
 }
 
 /** An error whose message is the whole reason, for people. */
-class Refusal extends Error {}
+class DialError extends Error {}
 
 class Leaf implements LeafNetwork {
   readonly self: PeerId
@@ -284,10 +284,10 @@ class Leaf implements LeafNetwork {
       try {
         signal.throwIfAborted()
         // The member would take a second link for a sign that the first is lost.
-        if (peer === this.#current?.link.peer) throw new Refusal('it is linked already.')
+        if (peer === this.#current?.link.peer) throw new DialError('it is linked already.')
         const accepts = (): boolean => roster.isMember(peer)
         if (!(await roster.exchangeInHandshake(stream, peer, accepts, signal))) {
-          throw new Refusal('it is no member of this fleet.')
+          throw new DialError('it is no member of this fleet.')
         }
         return await this.#link(peer, String(connection.remoteAddr), stream)
       } catch (error) {
@@ -332,7 +332,7 @@ class Leaf implements LeafNetwork {
           roster.close()
           if (isViolation) this.#counters.protocolViolations++
           if (this.#current === uplink) this.#onLost(uplink, reason)
-          reject(new Refusal(REFUSED))
+          reject(new DialError(REFUSED))
         },
       })
       const uplink: Uplink = { link, impairment: undefined, upAt: performance.now() }
@@ -367,7 +367,7 @@ const REFUSED =
   'it closed the connection. It may have as many leaves as its connections.leaves allows, or an allow list without this leaf.'
 
 function reasonOf(error: unknown): string {
-  if (error instanceof Refusal) return error.message
+  if (error instanceof DialError) return error.message
   const { kind, reason } = failureOf(error)
   return kind === 'network-key'
     ? 'it accepts no leaves of this fleet: it belongs to another one, has no roster, or runs an older version.'

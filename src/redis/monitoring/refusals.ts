@@ -31,7 +31,7 @@ export const UNSUPPORTED_BY_DESIGN: ReadonlyMap<string, string> = new Map([
     .map((name) => [name, NO_STREAMS] as const),
 ])
 
-export class Refusal extends Failure {
+export class CommandRejection extends Failure {
   /** The reason for the log. It repeats no argument, because these hold the data of users. */
   readonly reason: string
 
@@ -41,7 +41,7 @@ export class Refusal extends Failure {
   }
 }
 
-export class UnknownCommand extends Refusal {
+export class UnknownCommand extends CommandRejection {
   /** Its name in lower case; a subcommand is called `config|get`. */
   readonly command: string
 
@@ -59,9 +59,9 @@ export class UnknownCommand extends Refusal {
 export function flushRefusal(
   name: string,
   { allowFlush }: { allowFlush: boolean },
-): Refusal | undefined {
+): CommandRejection | undefined {
   if (allowFlush || (name !== 'flushdb' && name !== 'flushall')) return undefined
-  return new Refusal(
+  return new CommandRejection(
     `ERR ${name.toUpperCase()} would delete all keys on all machines: it is allowed with the setting redis.allowFlush`,
   )
 }
@@ -85,7 +85,11 @@ export class RefusalLog {
     return [...this.#counted.values()]
   }
 
-  note({ id, address, name, isAuthenticated }: Sender, command: string, refusal: Refusal): void {
+  note(
+    { id, address, name, isAuthenticated }: Sender,
+    command: string,
+    refusal: CommandRejection,
+  ): void {
     // Before the password, an unknown word may be the password.
     if (PROBES.has(command) || (!isAuthenticated && refusal instanceof UnknownCommand)) return
     const shown = NAME.test(command) ? command.replace('|', ' ').toUpperCase() : '(unreadable)'

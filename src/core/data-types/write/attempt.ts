@@ -1,7 +1,7 @@
 /** Runs one step of a command in a transaction of its own. */
 import type { Delta } from '../../map/delta.ts'
 import type { Dot } from '../../map/item.ts'
-import type { Refusal } from '../../map/refusal.ts'
+import type { WriteRejection } from '../../map/refusal.ts'
 import { RefusedWrite } from './refusals.ts'
 import { runStep, UNFINISHED } from './step-limit.ts'
 import { WriteTransaction } from './transaction.ts'
@@ -11,7 +11,9 @@ import { FORMAT_1 } from '../format1/rules.ts'
 
 /** The result of one step: refused, done, or to be continued in the next commit. */
 export type Attempt<T> =
-  { refusal: Refusal } | ({ isDone: true; value: T } & Written) | ({ isDone: false } & Written)
+  | { refusal: WriteRejection }
+  | ({ isDone: true; value: T } & Written)
+  | ({ isDone: false } & Written)
 
 interface Written {
   deltas: readonly Delta[]

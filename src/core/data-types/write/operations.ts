@@ -8,7 +8,7 @@ import { KEY_BYTES_MAX } from '../../map/item.ts'
 import type { Dot } from '../../map/item.ts'
 import { countedLength, isLongName } from '../../map/key-length.ts'
 import { valueTooLarge } from '../../map/refusal.ts'
-import type { Refusal, WriteLimits } from '../../map/refusal.ts'
+import type { WriteRejection, WriteLimits } from '../../map/refusal.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../work.ts'
 import { parseCell } from '../cells/cells.ts'
 import { operate } from '../types/all.ts'
@@ -76,7 +76,7 @@ export class Operations {
    * Runs the checks that do not read the map, so that invalid input fails without waiting for a
    * commit.
    */
-  refusal(limits: WriteLimits): Refusal | undefined {
+  refusal(limits: WriteLimits): WriteRejection | undefined {
     for (let at = 0; at < this.#all.length; at++) {
       const refusal = validateOperation(this.#all[at]!, limits)
       if (refusal !== undefined) return this.#withBatchPosition(refusal, at)
@@ -130,7 +130,7 @@ export class Operations {
     })
   }
 
-  #withBatchPosition(refusal: Refusal, at: number): Refusal {
+  #withBatchPosition(refusal: WriteRejection, at: number): WriteRejection {
     if (!this.#isBatch) return refusal
     return { ...refusal, message: `write ${at + 1} of ${this.#all.length}: ${refusal.message}` }
   }
@@ -152,7 +152,10 @@ function bytesOf(operation: LocalOperation): number {
   return bytes
 }
 
-function validateOperation(operation: LocalOperation, limits: WriteLimits): Refusal | undefined {
+function validateOperation(
+  operation: LocalOperation,
+  limits: WriteLimits,
+): WriteRejection | undefined {
   const { key } = operation
   if (key.length === 0)
     return { code: 'EMPTY_KEY', message: 'the key is empty: give at least one byte' }

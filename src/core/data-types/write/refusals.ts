@@ -2,16 +2,16 @@
 import { KEY_BYTES_MAX } from '../../map/item.ts'
 import { countedLength, longNameMessage } from '../../map/key-length.ts'
 import { valueTooLarge } from '../../map/refusal.ts'
-import type { Refusal, WriteLimits } from '../../map/refusal.ts'
+import type { WriteRejection, WriteLimits } from '../../map/refusal.ts'
 import { parseCell } from '../cells/cells.ts'
 import type { MapView } from '../cells/map-view.ts'
 import { COLLECTIONS } from '../../../api/data-types.ts'
 
 /** Rejects a write. The catcher must discard the transaction, or roll it back to its savepoint. */
 export class RefusedWrite extends Error {
-  readonly refusal: Refusal
+  readonly refusal: WriteRejection
 
-  constructor(code: Refusal['code'], message: string) {
+  constructor(code: WriteRejection['code'], message: string) {
     super(message)
     this.refusal = { code, message }
   }
