@@ -22,7 +22,7 @@ export type ProofOutcome =
  * The sync state of one side relative to the other: a `ProofOutcome`, or a state that only a
  * convergence check reports.
  */
-export type Standing =
+export type SyncState =
   | ProofOutcome
   /** The peer has not answered yet. */
   | 'no-answer'
@@ -37,7 +37,7 @@ export type Standing =
   | 'other'
 
 export interface Side {
-  standing: Standing
+  standing: SyncState
   /** The number of the other side's changes that this side lacks; absent while unknown. */
   lacking?: number
   /** How long the oldest of those changes has been missing, by this side's clock. */
@@ -71,7 +71,7 @@ export interface Laggard {
   peer: string
   /** Empty while unknown. */
   name: string
-  why: Standing | 'linked-meanwhile'
+  why: SyncState | 'linked-meanwhile'
   lacking?: number
   missingMs?: number
 }

@@ -13,14 +13,14 @@ import type { WriteRequest } from './data-types/write/transaction.ts'
 
 type Lock = string | object
 
-interface Holder<W> {
+interface LockHolder<W> {
   locks: Lock[]
   waiting: W[]
 }
 
 export class WriteLocks<W extends WriteRequest> {
-  readonly #byWrite = new Map<W, Holder<W>>()
-  readonly #byLock = new Map<Lock, Holder<W>>()
+  readonly #byWrite = new Map<W, LockHolder<W>>()
+  readonly #byLock = new Map<Lock, LockHolder<W>>()
 
   /**
    * Queues the write if another write holds a lock that it needs, and returns whether it did. The
@@ -44,7 +44,7 @@ export class WriteLocks<W extends WriteRequest> {
    */
   acquire(write: W): void {
     if (this.#byWrite.has(write)) return
-    const holder: Holder<W> = { locks: [], waiting: [] }
+    const holder: LockHolder<W> = { locks: [], waiting: [] }
     this.#byWrite.set(write, holder)
     for (const lock of locksOf(write)) this.#grant(lock, holder)
   }
@@ -58,7 +58,7 @@ export class WriteLocks<W extends WriteRequest> {
     return holder.waiting
   }
 
-  #grant(lock: Lock, holder: Holder<W>): void {
+  #grant(lock: Lock, holder: LockHolder<W>): void {
     this.#byLock.set(lock, holder)
     holder.locks.push(lock)
   }

@@ -11,7 +11,7 @@ import * as z from 'zod'
 import type { PeerId } from '../net/transport.ts'
 import type { Channel } from './channel.ts'
 import { OFFER_BYTES_MAX, PARENTS_MAX, ROUNDS_MAX } from './limits.ts'
-import type { Roster, Standing } from './roster.ts'
+import type { Roster, MembershipState } from './roster.ts'
 import { Hash, parseJson, Signed, sizeOf, violation } from './signed.ts'
 
 const Message = z.object({
@@ -32,7 +32,7 @@ type Offer = Pick<Message, 'records' | 'receipts' | 'proof'>
 
 export interface Exchanged {
   /** What the peer says of this daemon. */
-  standing: Standing
+  standing: MembershipState
   /** The peer was offered everything up to this revision, if it is a member or a leaf. */
   revision: number
 }

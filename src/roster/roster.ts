@@ -12,7 +12,7 @@ import type { RosterReceipt, RosterRecord, Statement, StatementOf } from './reco
 import { hashOf, labelOf, sign, sizeOf, verify, violation } from './signed.ts'
 import type { Signed } from './signed.ts'
 
-export type Standing = 'member' | 'leaf' | 'removed' | 'unlisted'
+export type MembershipState = 'member' | 'leaf' | 'removed' | 'unlisted'
 
 export interface TicketState {
   invite: StatementOf<'invite' | 'inviteLeaf'> | undefined
@@ -74,7 +74,7 @@ export class Roster {
   }
 
   /** A removal is permanent (F1), and only listed peers are members (F3). */
-  standingOf(peer: PeerId): Standing {
+  standingOf(peer: PeerId): MembershipState {
     if (this.#removed.has(peer)) return 'removed'
     if (this.#leaves.has(peer)) return 'leaf'
     return this.#names.has(peer) ? 'member' : 'unlisted'

@@ -1,6 +1,6 @@
 /** Member lists for simulated fleets, kept over restarts as a daemon keeps them. */
 import { MemberList } from '../../src/core/members/member-list.ts'
-import type { Holder, MemberListOptions } from '../../src/core/members/member-list.ts'
+import type { MapWriter, MemberListOptions } from '../../src/core/members/member-list.ts'
 import type { Now } from '../../src/core/now.ts'
 import type { SimNetwork } from './sim-network.ts'
 import type { SimNode } from './sim-node.ts'
@@ -42,7 +42,7 @@ export class MemberLists {
   }
 
   /** The list of a named map, which is not stored. */
-  openNamed(node: SimNode, holders: readonly Holder[], now: Now): MemberList {
+  openNamed(node: SimNode, holders: readonly MapWriter[], now: Now): MemberList {
     const list = new MemberList(listOptions(node.id, this.#forgetAfterMs), [], now)
     list.setHolders(holders, now)
     this.#lists.set(node, list)

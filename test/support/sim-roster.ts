@@ -1,6 +1,6 @@
 /** The roles and member lists of a simulated fleet, and the engine options that a daemon derives from them. */
 import type { CoreEvent } from '../../src/core/events.ts'
-import type { Holder, MemberList } from '../../src/core/members/member-list.ts'
+import type { MapWriter, MemberList } from '../../src/core/members/member-list.ts'
 import type { Now } from '../../src/core/now.ts'
 import type { CoreSettings, EngineOptions } from '../../src/core/settings.ts'
 import { leafOptions, memberOptions, namedMapOptions } from '../../src/daemon/engine/options.ts'
@@ -90,7 +90,7 @@ export class SimRoster {
   }
 
   /** A leaf has no list of `default`, so it does not learn that a member is gone (N3). */
-  #holders({ role }: SimNode): Holder[] {
+  #holders({ role }: SimNode): MapWriter[] {
     return this.#host.nodes
       .filter(
         (node) => node.role === 'member' || (node.role === 'writer' && !this.removed.has(node)),

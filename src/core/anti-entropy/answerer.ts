@@ -25,7 +25,7 @@ import type { RepairSizes } from './sizes.ts'
 import { decodeMarks } from '../order/watermarks.ts'
 import type { Marks } from '../order/watermarks.ts'
 import { answerOrder } from './pull/pull-order.ts'
-import type { Asker } from './pull/pull-order.ts'
+import type { InitiatorState } from './pull/pull-order.ts'
 import type { PullScope } from './pull/pull-answer.ts'
 import { Transfer } from './pull/transfer.ts'
 
@@ -244,7 +244,7 @@ export class Answerer {
     scope: PullScope,
     marks: Marks,
     removed: RemovedSince,
-  ): { pull: PullAnswer; asker?: Asker } {
+  ): { pull: PullAnswer; asker?: InitiatorState } {
     const { replica, sizes } = this.#host
     const context = order && !replica.watermarks.isOff && this.#reconstructContext(scope)
     this.#compared = undefined

@@ -36,7 +36,7 @@ export interface KeyStateJudge {
   hasExpired(item: Item): boolean
 }
 
-export interface Applied {
+export interface KeyMergeResult {
   itemsAdded: number
   itemsRemoved: number
   /** Items skipped for lack of memory. The items that they supersede stay (R5). */
@@ -54,8 +54,12 @@ export interface Applied {
 }
 
 /** Applies the responder's state of one key to `change`. */
-export function applyKeyState(change: Change, state: KeyState, judge: KeyStateJudge): Applied {
-  const applied: Applied = {
+export function applyKeyState(
+  change: Change,
+  state: KeyState,
+  judge: KeyStateJudge,
+): KeyMergeResult {
+  const applied: KeyMergeResult = {
     itemsAdded: 0,
     itemsRemoved: 0,
     itemsLeftOut: 0,
@@ -91,7 +95,7 @@ interface KeyComparison {
   /** The siblings that both replicas hold now. */
   shown: readonly Item[]
   judge: KeyStateJudge
-  applied: Applied
+  applied: KeyMergeResult
 }
 
 /**
@@ -153,7 +157,7 @@ function dropOnHearsay(change: Change, item: Item): void {
   change.addHearsay(item.actor, [item.counter, item.counter])
 }
 
-function applyItem(change: Change, item: Item, { held }: KeyState, applied: Applied): void {
+function applyItem(change: Change, item: Item, { held }: KeyState, applied: KeyMergeResult): void {
   if (!change.covers(item.actor, item.counter)) {
     const replaced = (): Item[] => excludeDots(change.siblings(item.key), held)
     if (!change.admits(item, replaced)) {
@@ -178,7 +182,7 @@ function applyItem(change: Change, item: Item, { held }: KeyState, applied: Appl
  * Handles an item whose dot was removed here with different content. The winner of the two is
  * stored again (R14).
  */
-function resolveDroppedConflict(change: Change, item: Item, applied: Applied): void {
+function resolveDroppedConflict(change: Change, item: Item, applied: KeyMergeResult): void {
   const dropped = change.replica.dropped.withOtherContent(item, hashPrefix(item))
   if (dropped === undefined || change.isBeyondCeiling(item)) return
   const [kept, lost] = winsDotConflict(dropped, hashPrefix(item))

@@ -19,7 +19,7 @@
  *
  * Limits: concurrent requests from operators and from each peer, and the timeout of each.
  */
-import type { Convergence, PeerConvergence, Side, Standing } from '../answers.ts'
+import type { Convergence, PeerConvergence, Side, SyncState } from '../answers.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { Proofs } from '../peers/proofs.ts'
@@ -45,7 +45,7 @@ const GATHER_FRACTION = 0.5
  */
 export const ANSWER_PART = 0.8
 
-const STANDINGS: ReadonlySet<string> = new Set<Standing>([
+const STANDINGS: ReadonlySet<string> = new Set<SyncState>([
   'has-all',
   'behind',
   'held-removals',
@@ -69,7 +69,7 @@ export interface ConvergeHost {
    * On a reader, whether it also equals its member, beyond having all its changes (L8). Undefined
    * on other daemons.
    */
-  standingOfReader(): Standing | undefined
+  standingOfReader(): SyncState | undefined
   emit(effect: CoreEffect): void
   submit(work: Work): void
   send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void
@@ -226,7 +226,7 @@ export class Converge {
     })
   }
 
-  #reply(peer: Peer, id: number, standing: Standing): void {
+  #reply(peer: Peer, id: number, standing: SyncState): void {
     if (this.#host.peers.get(peer.id) !== peer) return
     const {
       standing: why,
@@ -238,7 +238,7 @@ export class Converge {
   }
 
   /** Overrides the result of a proof if this replica has diverged or lost records. */
-  #overrideStanding(standing: Standing): Standing {
+  #overrideStanding(standing: SyncState): SyncState {
     const readerStanding = this.#host.standingOfReader()
     if (readerStanding === 'diverged') return readerStanding
     if (standing !== 'has-all') return standing
@@ -256,7 +256,7 @@ export class Converge {
     return deadline
   }
 
-  #describeSide(peer: Peer, standing: Standing): Side {
+  #describeSide(peer: Peer, standing: SyncState): Side {
     if (standing === 'has-all') return { standing, lacking: 0 }
     const { mono } = this.#host.now()
     const { context } = this.#host.replica
@@ -289,7 +289,7 @@ export function sideOf(wire: LinkBodies['convergeAnswer']): Side {
   const lacking = wire.proven ? 0 : Number.isSafeInteger(reported) ? reported : undefined
   const missingMs = Number.isSafeInteger(wire.missingMs) ? wire.missingMs : 0
   return {
-    standing: known ? (standing as Standing) : 'other',
+    standing: known ? (standing as SyncState) : 'other',
     ...(lacking === undefined ? {} : { lacking }),
     ...(lacking === undefined || lacking === 0 ? {} : { missingMs }),
   }

@@ -18,7 +18,7 @@
  * Limits: concurrent requests, names per report, and a timeout. Each level of the tree gets a
  * fraction of its parent's timeout.
  */
-import type { FleetConvergence, Laggard, Standing } from '../answers.ts'
+import type { FleetConvergence, Laggard, SyncState } from '../answers.ts'
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import { WITHIN_MS_MAX } from './converge.ts'
 import type { ConvergeHost } from './converge.ts'
@@ -297,13 +297,13 @@ export class FleetConverge {
       this.#addLaggard(question, {
         peer: peer.slice(0, TEXT_MAX),
         name: name.slice(0, TEXT_MAX),
-        why: why.slice(0, TEXT_MAX) as Standing,
+        why: why.slice(0, TEXT_MAX) as SyncState,
         ...(lacking === undefined ? {} : { lacking, missingMs }),
       })
     }
   }
 
-  #abandon(question: Question, { id, hello }: Peer, why: Standing): void {
+  #abandon(question: Question, { id, hello }: Peer, why: SyncState): void {
     this.#addLaggard(question, { peer: id, name: hello?.name ?? '', why })
   }
 
@@ -314,7 +314,7 @@ export class FleetConverge {
   }
 
   /** Describes this daemon as a laggard, with its lag behind the peer. */
-  #selfAsLaggard(peer: Peer, why: Standing): Laggard {
+  #selfAsLaggard(peer: Peer, why: SyncState): Laggard {
     const { context } = this.#host.replica
     const lacking = peer.dotsBehind(context)
     const since = peer.behindSince(context)

@@ -33,7 +33,7 @@ export {
 export type { CellValue, KeyKind } from './read/reading.ts'
 export { encodeScore, scoreOf } from './read/scores.ts'
 export { shownOf, shownOfCell } from './read/shown.ts'
-export type { Shown } from './read/shown.ts'
+export type { VisibleValue } from './read/shown.ts'
 export { MODULES } from './types/all.ts'
 export { increment, incrementFloat } from './types/counter.ts'
 export { setField } from './types/hash.ts'

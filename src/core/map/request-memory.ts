@@ -15,7 +15,7 @@ export interface Footprint {
 }
 
 /** Free bytes in the heap, and in the process as a whole. */
-export interface Spare {
+export interface FreeMemory {
   heap: number
   all: number
   /**
@@ -39,13 +39,13 @@ export function noMemoryFor(what: string, advice: string): string {
 }
 
 export class RequestMemory {
-  #spare = (): Spare => ({ heap: Infinity, all: Infinity })
+  #spare = (): FreeMemory => ({ heap: Infinity, all: Infinity })
   readonly #held: Footprint = { heap: 0, external: 0 }
   #commit: Footprint = { heap: 0, external: 0 }
   #peak = 0
 
   /** Sets the callback that reports free memory. */
-  measureBy(spare: () => Spare): void {
+  measureBy(spare: () => FreeMemory): void {
     this.#spare = spare
   }
 

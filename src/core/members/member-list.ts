@@ -33,7 +33,7 @@ const NOTICED_WITHIN_MS = 60_000
 export const SILENT_MAX = 100
 
 /** A member of the fleet, or a leaf that may write the map. */
-export interface Holder {
+export interface MapWriter {
   peer: string
   name: string
   isLeaf: boolean
@@ -117,7 +117,7 @@ interface Entry extends MemberEntry {
   lost?: { at: number; heardAt: number }
   /** Monotonic time. */
   forgottenAt?: number
-  /** See `Holder.isGone`. */
+  /** See `MapWriter.isGone`. */
   isGoneElsewhere?: boolean
 }
 
@@ -252,7 +252,7 @@ export class MemberList {
   }
 
   /** Replaces the membership with exactly these holders and this daemon. */
-  setHolders(holders: readonly Holder[], now: Now): void {
+  setHolders(holders: readonly MapWriter[], now: Now): void {
     this.hasHolders = true
     this.hasLeaves = holders.some(({ isLeaf }) => isLeaf)
     const unlisted = new Set(this.#entries.values())

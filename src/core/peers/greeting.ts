@@ -24,7 +24,7 @@ const REASON_MAX = 1024
 /** Caps the interval that a peer may request, at the maximum of `repair.interval`. */
 const IDLE_MS_MAX = 3_600_000
 
-export interface Objection {
+export interface HandshakeRejection {
   code: 'WRONG_CLUSTER' | 'UNKNOWN_VERSION' | 'DUPLICATE_IDENTITY' | 'OTHER_MAP' | 'BUSY'
   /** Both sides show this text, so it must be correct from either point of view. */
   message: string
@@ -139,7 +139,7 @@ export class Greeting {
     return isFirst
   }
 
-  #reject(peer: Peer, { code, message }: Objection): void {
+  #reject(peer: Peer, { code, message }: HandshakeRejection): void {
     this.#host.count('peersRefused', 1)
     this.#host.send(peer, 'refused', { code, message, retryMs: REFUSED_RETRY_MS })
     this.#host.disconnect(peer, `${code}: ${message}`)
@@ -154,7 +154,7 @@ export class Greeting {
     this.#host.disconnect(peer, message)
   }
 
-  #validateHello(peer: Peer, hello: Hello): Objection | 'malformed' | undefined {
+  #validateHello(peer: Peer, hello: Hello): HandshakeRejection | 'malformed' | undefined {
     const { map, name } = this.#options
     const sameMap = hello.map.length === map.length && hello.map.every((byte, i) => byte === map[i])
     if (!sameMap) return { code: 'WRONG_CLUSTER', message: 'this map belongs to another fleet' }
@@ -170,7 +170,9 @@ export class Greeting {
     return { code: 'OTHER_MAP', message }
   }
 
-  #checkVersion(theirs: Pick<Hello, 'versionMin' | 'versionMax' | 'name'>): Objection | undefined {
+  #checkVersion(
+    theirs: Pick<Hello, 'versionMin' | 'versionMax' | 'name'>,
+  ): HandshakeRejection | undefined {
     const own = { ...this.#host.offer(), name: this.#options.name }
     const [older, newer] = own.versionMax < theirs.versionMin ? [own, theirs] : [theirs, own]
     if (older.versionMax >= newer.versionMin) return undefined
@@ -182,7 +184,7 @@ export class Greeting {
    * Rejects an inbound peer beyond `peersMax`. This is done here instead of in the transport, so
    * that both sides can report the limit.
    */
-  #checkConnectionLimit(peer: Peer, hello: Hello): Objection | undefined {
+  #checkConnectionLimit(peer: Peer, hello: Hello): HandshakeRejection | undefined {
     const { name, peersMax = Infinity } = this.#options
     if (peer.dialled || peer.hello !== undefined || this.#host.greeted() < peersMax)
       return undefined
@@ -198,7 +200,7 @@ export class Greeting {
 }
 
 /** The rejection for the younger of two processes with the same peer id. */
-export function duplicateIdentity(peer: string): Objection {
+export function duplicateIdentity(peer: string): HandshakeRejection {
   const message = `two processes run with the peer id ${peer}, on copies of one data directory. This is the one that was started later: give it a data directory of its own`
   return { code: 'DUPLICATE_IDENTITY', message }
 }

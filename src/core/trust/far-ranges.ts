@@ -31,7 +31,7 @@ export const FAR_HOLD_MS = 10 * 60_000
 const HEADS_MAX = 4096
 const CLAIMS_MAX = 1024
 
-interface Claim {
+interface PendingClaim {
   peer: string
   /** Monotonic milliseconds. */
   since: number
@@ -39,7 +39,7 @@ interface Claim {
   to: number
 }
 
-export interface Belief {
+export interface RangeVerdict {
   /** The part of the range to accept; absent if none. */
   range: DotRange | undefined
   /** Whether the range is accepted only because its timeout has expired. */
@@ -48,7 +48,7 @@ export interface Belief {
 
 export class FarRanges {
   readonly #heads = new Map<ActorId, number>()
-  readonly #claims = new Map<ActorId, Claim>()
+  readonly #claims = new Map<ActorId, PendingClaim>()
 
   /**
    * Records a trustworthy counter of an actor: one reported by the actor's own daemon, or by a
@@ -74,7 +74,7 @@ export class FarRanges {
    * @param seen this replica's highest counter of the actor, including the items that came with the
    * range
    */
-  judge(range: DotRange, seen: number, peer: string, mono: number): Belief {
+  judge(range: DotRange, seen: number, peer: string, mono: number): RangeVerdict {
     const { actor, to } = range
     const known = Math.max(seen, this.#heads.get(actor) ?? 0)
     if (to <= known + FAR_DOTS) return { range, overdue: false }

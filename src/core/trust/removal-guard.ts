@@ -74,7 +74,7 @@ export interface HeldBackKey {
 }
 
 /** A peer's unproven report that these items of one key are removed. */
-export interface Claim {
+export interface RemovalClaim {
   peer: string
   items: readonly Item[]
   /** Whether the peer knows of the item's removal first-hand. */
@@ -197,7 +197,7 @@ export class RemovalGuard {
     return keys
   }
 
-  judge(claim: Claim, mono: number): Verdict {
+  judge(claim: RemovalClaim, mono: number): Verdict {
     const { items } = claim
     const verdicts = items.map((item) => this.#judgeOne(claim, item, mono))
     const isHeldBack = verdicts.includes('hold')
@@ -208,7 +208,7 @@ export class RemovalGuard {
     return verdicts.includes('overdue') ? 'overdue' : 'confirmed'
   }
 
-  #judgeOne(claim: Claim, item: Item, mono: number): Verdict {
+  #judgeOne(claim: RemovalClaim, item: Item, mono: number): Verdict {
     const { peer } = claim
     const known = this.#heldBack.get(item)
     const voucher = claim.vouched(item) ? peer : undefined

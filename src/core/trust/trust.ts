@@ -10,7 +10,7 @@ import type { CoreEffect } from '../events.ts'
 import { FarRanges } from './far-ranges.ts'
 import type { Dot, Item } from '../map/item.ts'
 import { RemovalGuard } from './removal-guard.ts'
-import type { Claim, HeldBackKey } from './removal-guard.ts'
+import type { RemovalClaim, HeldBackKey } from './removal-guard.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
 import type { CoreSettings } from '../settings.ts'
@@ -106,7 +106,7 @@ export class Trust {
     }
   }
 
-  #judgeRemoval(claim: Claim): 'hold' | 'heard' | 'confirmed' {
+  #judgeRemoval(claim: RemovalClaim): 'hold' | 'heard' | 'confirmed' {
     const { peer } = claim
     const verdict = this.#guard.judge(claim, this.#host.now().mono)
     if (verdict === 'confirmed') return 'confirmed'

@@ -8,7 +8,7 @@
 import type { MapRoom } from '../../api/daemon.ts'
 import type { MemoryBounds } from '../../core/map/memory-bound.ts'
 import type { Replica } from '../../core/map/replica.ts'
-import type { Spare } from '../../core/map/request-memory.ts'
+import type { FreeMemory } from '../../core/map/request-memory.ts'
 import { MemoryMonitor } from './memory-monitor.ts'
 import { processMemory } from './process-memory.ts'
 
@@ -101,13 +101,13 @@ export class MemoryBudget {
       limit: this.#limit,
       mapBytes: () => sum(({ bytes }) => bytes),
       takeRequestPeak: () => sum(({ memory }) => memory.requests.takePeak()),
-      measured: (bounds: MemoryBounds, spare: () => Spare) =>
+      measured: (bounds: MemoryBounds, spare: () => FreeMemory) =>
         this.#divide(bounds, host.mapBytes(), spare),
     }
     return new MemoryMonitor(host, this.#memory)
   }
 
-  #divide({ writes, peers }: MemoryBounds, total: number, spare: () => Spare): void {
+  #divide({ writes, peers }: MemoryBounds, total: number, spare: () => FreeMemory): void {
     this.#setBounds = (map) => {
       const { bytes, memory } = map.replica()
       const others = total - bytes

@@ -12,7 +12,7 @@
  * and a machine or container without free memory. Keys are on the heap, values are outside of it.
  */
 import type { MemoryBounds } from '../../core/map/memory-bound.ts'
-import type { Spare } from '../../core/map/request-memory.ts'
+import type { FreeMemory } from '../../core/map/request-memory.ts'
 import type { MapRoom } from '../../api/daemon.ts'
 import { everySecond } from '../every-second.ts'
 import { processMemory } from './process-memory.ts'
@@ -57,7 +57,7 @@ export interface MemoryMonitorHost {
   /** The most that requests have taken since the last call. */
   takeRequestPeak(): number
   /** Takes the bounds of all maps together, and a function that says what is free for requests. */
-  measured(bounds: MemoryBounds, spare: () => Spare): void
+  measured(bounds: MemoryBounds, spare: () => FreeMemory): void
 }
 
 export class MemoryMonitor {
@@ -68,7 +68,7 @@ export class MemoryMonitor {
   readonly #limit: number
   #bounds: MemoryBounds = { writes: 0, peers: 0 }
   /** Sizes of the map at which nothing would be left for requests. */
-  #requestBounds: Spare = { heap: 0, all: 0 }
+  #requestBounds: FreeMemory = { heap: 0, all: 0 }
   /** What requests took at most, before the latest full collection. */
   #requestPeak = 0
   readonly #requestsHeapMin: number
@@ -129,7 +129,7 @@ export class MemoryMonitor {
     return Math.max(before, this.#requestPeak)
   }
 
-  #spare(): Spare {
+  #spare(): FreeMemory {
     const map = this.#host.mapBytes()
     const { heap, all } = this.#requestBounds
     return {

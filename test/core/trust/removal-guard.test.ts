@@ -3,13 +3,13 @@ import assert from 'node:assert/strict'
 import type { Item } from '../../../src/core/map/item.ts'
 import { Replica } from '../../../src/core/map/replica.ts'
 import { RemovalGuard } from '../../../src/core/trust/removal-guard.ts'
-import type { Claim } from '../../../src/core/trust/removal-guard.ts'
+import type { RemovalClaim } from '../../../src/core/trust/removal-guard.ts'
 import { hash } from '../../support/fleet.ts'
 import { item } from '../../support/wary-fleet.ts'
 
 const HOUR_MS = 3_600_000
 
-function claim(peer: string, items: readonly Item[], vouches = true): Claim {
+function claim(peer: string, items: readonly Item[], vouches = true): RemovalClaim {
   return { peer, items, vouched: () => vouches }
 }
 

@@ -32,7 +32,7 @@ import type { PeerView } from '../peer-view.ts'
 import type { PullAsk } from './pull-ask.ts'
 
 /** The responder's view of the initiator, in a pull that covers all actors. */
-export interface Asker {
+export interface InitiatorState {
   context: ContextPart
   marks: Marks
   isVerified: boolean
@@ -45,7 +45,7 @@ export interface Asker {
 export function answerOrder(
   replica: Replica,
   peerHash: string,
-  asker: Asker,
+  asker: InitiatorState,
   { differing, isPartial }: { differing: Iterable<ActorId>; isPartial: boolean },
 ): Omit<OrderAnswer, 'isAtomic'> {
   const { state } = replica.watermarks

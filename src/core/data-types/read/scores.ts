@@ -9,11 +9,11 @@ import { scoreOfText, scoreText } from '../../../api/data-types.ts'
 import type { CellValue } from './reading.ts'
 
 /** Which of two concurrent scores wins. By default, the later one does. */
-export type Keep = 'greater' | 'less'
+export type ScorePolicy = 'greater' | 'less'
 
 const MARKS = { greater: '>', less: '<' } as const
 
-export function encodeScore(score: number, keep?: Keep): Uint8Array {
+export function encodeScore(score: number, keep?: ScorePolicy): Uint8Array {
   return fromBinary(`${keep === undefined ? '' : MARKS[keep]}${scoreText(score)}`)
 }
 

@@ -25,7 +25,7 @@ import { COLLECTION_TYPES } from '../../../api/data-types.ts'
 import type { ValueKind } from '../../../api/data-types.ts'
 import { sizeOfKey } from '../cells/user-keys.ts'
 
-export interface Shown {
+export interface VisibleValue {
   kind: ValueKind
   /** The item whose dot, time and writer are reported. For a collection, that of its first cell. */
   item: Item
@@ -42,12 +42,17 @@ const NO_BYTES = new Uint8Array(0)
  * Returns the visible values of a key. `past` is the snapshot to read, if the key has changed
  * since.
  */
-export function shownOf(replica: Replica, key: string, wallMs: number, past?: PastView): Shown[] {
+export function shownOf(
+  replica: Replica,
+  key: string,
+  wallMs: number,
+  past?: PastView,
+): VisibleValue[] {
   // A client may guess the internal name of a cell, but must not read it as a key.
   if (replica.hasKinds && parseCell(key) !== undefined) return []
   const view = past ?? viewOf(replica)
   const held = unexpiredIn(view, key, key, wallMs)
-  const withExpiry = (one: Shown): Shown => {
+  const withExpiry = (one: VisibleValue): VisibleValue => {
     const isValue = one.kind === 'register' || one.kind === 'unknown'
     const expiry = isValue ? deadlineOfItem(view, key, one.item) : expiryOf(view, key, wallMs)
     one.expiry = expiry === NEVER ? 0 : expiry
@@ -72,7 +77,7 @@ export function shownOf(replica: Replica, key: string, wallMs: number, past?: Pa
  * The visible values of a string, a counter or a hash field, without expiry times. `held`: the
  * items that no TTL of the key hides.
  */
-export function shownOfCell(held: readonly Item[], wallMs: number): Shown[] {
+export function shownOfCell(held: readonly Item[], wallMs: number): VisibleValue[] {
   const visible = held.filter((item) => isVisible(item, wallMs))
   const unknown = visible.filter((item) => item.kind !== KIND_PART && item.kind !== KIND_REGISTER)
   const cell = readCell(held, wallMs)
@@ -86,14 +91,14 @@ export function shownOfCell(held: readonly Item[], wallMs: number): Shown[] {
   return [...(isFirst ? [counter, ...rest] : [...rest, counter]), ...unknown.map(plain)]
 }
 
-function counterOf(cell: CellValue, visible: readonly Item[]): Shown | undefined {
+function counterOf(cell: CellValue, visible: readonly Item[]): VisibleValue | undefined {
   if (!isCounted(cell.counts)) return undefined
   const item = visible[0]!
   const value = numberBytes(cell.number ?? numberOf(undefined, cell.counts)!)
   return { kind: 'counter', item, value, expiry: 0 }
 }
 
-function plain(item: Item): Shown {
+function plain(item: Item): VisibleValue {
   const isRegister = item.kind === KIND_REGISTER && item.field === ''
   const kind = isRegister ? 'register' : 'unknown'
   return { kind, item, value: isRegister ? item.value() : NO_BYTES, expiry: 0 }

@@ -12,7 +12,7 @@ import { cellName } from '../cells/cells.ts'
 import type { MapView } from '../cells/map-view.ts'
 import { readCellOf } from '../read/reading.ts'
 import { encodeScore, scoreOf } from '../read/scores.ts'
-import type { Keep } from '../read/scores.ts'
+import type { ScorePolicy } from '../read/scores.ts'
 import { scoreText } from '../../../api/data-types.ts'
 import { checkKind, removePart } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
@@ -57,7 +57,7 @@ export function setScore(
   key: string,
   member: string,
   score: number,
-  keep?: Keep,
+  keep?: ScorePolicy,
 ): { before: number | undefined; after: number } {
   const exists = checkSortedSet(txn, key)
   const before = scoreAt(txn, key, member, txn.wall)
