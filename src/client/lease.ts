@@ -114,9 +114,9 @@ export class LeaseKeeper implements Lease {
     done.abort()
   }
 
-  async #renewUntilReleased(firstAt: number): Promise<void> {
+  async #renewUntilReleased(acquiredAt: number): Promise<void> {
     const { signal } = this.#released
-    for (let began = firstAt; ;) {
+    for (let began = acquiredAt; ;) {
       const interval = this.held ? this.#intervalMs : Math.min(this.#intervalMs, RETRY_MS)
       const pause = Math.max(0, began + interval - performance.now())
       // A process that has nothing else to do is no service any more, so this timer does not keep it running.

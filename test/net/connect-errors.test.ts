@@ -4,12 +4,12 @@ import { failureOf, listenFailed } from '../../src/net/dial/connect-errors.ts'
 
 const refused = Object.assign(new Error('connect ECONNREFUSED 10.0.0.5:4001'))
 const elsewhere = new Error('The remote peer does not match expected remote identity')
-const otherKey = new Error('could not negotiate /noise/hearsay/1234')
+const wrongKeyError = new Error('could not negotiate /noise/hearsay/1234')
 
 describe('a failed dial', () => {
   const cases: [what: string, error: unknown, kind: string, reason: RegExp][] = [
     ['nobody listens', refused, 'unreachable', /nothing listens there/],
-    ['the network key is another one', otherKey, 'network-key', /another network key/],
+    ['the network key is another one', wrongKeyError, 'network-key', /another network key/],
     [
       'the allow list is in the way',
       new Error('blocked by gater'),
@@ -34,7 +34,7 @@ describe('a failed dial', () => {
     ['nobody knows why', new Error('a riddle'), 'unreachable', /^Error: a riddle$/],
     [
       'the reason is behind another one',
-      new Error('it failed', { cause: otherKey }),
+      new Error('it failed', { cause: wrongKeyError }),
       'network-key',
       /key/,
     ],

@@ -32,10 +32,10 @@ function youngUsed(): number {
   return usedIn((space) => space.startsWith('new'))
 }
 
-function usedIn(isCounted: (space: string) => boolean): number {
+function usedIn(includesSpace: (space: string) => boolean): number {
   let bytes = 0
   for (const { space_name: name, space_used_size: used } of getHeapSpaceStatistics()) {
-    if (isCounted(name)) bytes += used
+    if (includesSpace(name)) bytes += used
   }
   return bytes
 }

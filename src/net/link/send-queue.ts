@@ -97,11 +97,11 @@ export class SendQueue {
       frameBytes: 0,
       messages: 0,
     }
-    const mayGo = (): boolean =>
+    const maySendFrame = (): boolean =>
       isOpen ? this.messages > 0 : (this.#lanes.control.first?.byteLength ?? Infinity) <= pieceBytes
     const hasRoom = (): boolean =>
       chunk.bytes.byteLength < Math.min(CHUNK_BYTES, pieceBytes) && chunk.payloadBytes < PIECE_BYTES
-    while (hasRoom() && mayGo()) this.#takeFrame(chunk, pieceBytes, compressor)
+    while (hasRoom() && maySendFrame()) this.#takeFrame(chunk, pieceBytes, compressor)
     return chunk.frameBytes === 0 ? undefined : chunk
   }
 

@@ -24,7 +24,8 @@ const member = (name: string, changes: Partial<Member>): Member => ({
   ...changes,
 })
 const away = (name: string, ms: number) => member(name, { lastSeen: NOW - ms })
-const otherKey = (name: string) => member(name, { state: 'refused', cause: 'network-key' })
+const memberWithWrongKey = (name: string) =>
+  member(name, { state: 'refused', cause: 'network-key' })
 const nobody: Member = { state: 'unreached', addresses: ['/dns/db1'] }
 
 function stalled(stalls: number, stalledMs: number): Changes {
@@ -158,12 +159,12 @@ describe('the checks explain', () => {
     ],
     [
       'a key mismatch, naming up to five daemons',
-      several('a b c d e', otherKey),
+      several('a b c d e', memberWithWrongKey),
       /^! a, b, c, d, e hold another network key/,
     ],
     [
       'a key mismatch, counting the daemons beyond five',
-      several('a b c d e f g', otherKey),
+      several('a b c d e f g', memberWithWrongKey),
       /^! a, b, c, d, e and 2 more hold /,
     ],
     [

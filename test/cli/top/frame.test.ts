@@ -23,7 +23,7 @@ function draw(
   return frame(now, before, { columns: 80, rows: 24, style: plain, footer: 'q ends', ...size })
 }
 
-const peerNamed = (name: string, changes: Partial<PeerStatus> = {}): PeerStatus => ({
+const peerStatus = (name: string, changes: Partial<PeerStatus> = {}): PeerStatus => ({
   ...peer,
   name,
   ...changes,
@@ -64,10 +64,10 @@ describe('a frame of top', () => {
 
   it('puts the peers that need attention first, with what is missing and for how long', () => {
     const peers = [
-      peerNamed('a'),
-      peerNamed('b', { lastDigest: { at: NOW, agreed: false }, dotsBehind: 40, behindMs: 65_000 }),
-      peerNamed('c', { unansweredMs: 9_000 }),
-      peerNamed('d', { lastDigest: { at: NOW, agreed: false } }),
+      peerStatus('a'),
+      peerStatus('b', { lastDigest: { at: NOW, agreed: false }, dotsBehind: 40, behindMs: 65_000 }),
+      peerStatus('c', { unansweredMs: 9_000 }),
+      peerStatus('d', { lastDigest: { at: NOW, agreed: false } }),
     ]
     const rows = draw(sample({ peers })).filter((line) => /^[abcd] /.test(line))
     assert.deepEqual(
@@ -80,7 +80,7 @@ describe('a frame of top', () => {
 
   it('never exceeds the screen, however small it is', () => {
     const peers = Array.from({ length: 100 }, (_, i) =>
-      peerNamed(`a-very-long-name-of-a-peer-${i}`, { lastDigest: { at: NOW, agreed: false } }),
+      peerStatus(`a-very-long-name-of-a-peer-${i}`, { lastDigest: { at: NOW, agreed: false } }),
     )
     const store = { ...status.store, failing: 'x'.repeat(300) }
     for (const columns of [20, 40, 80, 200]) {
@@ -132,7 +132,7 @@ describe('a frame of top', () => {
   })
 
   it('uses the last row and the last column before it truncates', () => {
-    const peers = ['a', 'b', 'c'].map((name) => peerNamed(name))
+    const peers = ['a', 'b', 'c'].map((name) => peerStatus(name))
     const end = (rows: number) =>
       draw(sample({ peers }), undefined, { rows })
         .slice(9)
@@ -144,8 +144,14 @@ describe('a frame of top', () => {
   })
 
   it('sorts peers by how long changes have been missing, then by name', () => {
-    const behind = (name: string, behindMs: number) => peerNamed(name, { dotsBehind: 1, behindMs })
-    const peers = [peerNamed('b'), peerNamed('a'), peerNamed('c'), behind('d', 1), behind('e', 9)]
+    const behind = (name: string, behindMs: number) => peerStatus(name, { dotsBehind: 1, behindMs })
+    const peers = [
+      peerStatus('b'),
+      peerStatus('a'),
+      peerStatus('c'),
+      behind('d', 1),
+      behind('e', 9),
+    ]
     assert.deepEqual(
       draw(sample({ peers }))
         .slice(9, -1)
