@@ -21,7 +21,7 @@ function verdictIf(secondFails: (order: Order) => boolean): Promise<Verdict> {
 }
 
 describe('the trial of a fault', () => {
-  it('names the test that fails with the fault only', async () => {
+  it('reports the test that fails only when the fault is injected', async () => {
     assert.equal((await verdictIf(({ fault }) => fault === 'f')).noticedBy, 'a.test.ts: wrong')
   })
 

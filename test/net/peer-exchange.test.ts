@@ -207,7 +207,7 @@ describe('an incoming peer-exchange message', () => {
     ])
   })
 
-  it('is merged with those of all other senders, with the latest time', async () => {
+  it("is merged with other senders' reports of the same peer, and keeps the newest timestamp", async () => {
     await hear(A, {})
     await hear(B, { peers: [entry(X, { release: '1.0.0' }), entry(SELF), entry('no peer id')] })
     await time.pass(1_000)

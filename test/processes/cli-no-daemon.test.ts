@@ -87,7 +87,7 @@ describe('commands without a daemon', function () {
       })
     }
 
-    it('all commands that need one are tried above', async () => {
+    it('this suite covers every command that needs a daemon', async () => {
       // A batch is read first; `data-types.test.ts` tries it.
       const needNone = ['help', 'network-key', 'completion', 'restore', 'batch', 'register']
       const tried = new Set([...needing.map(([name]) => name), ...needNone])

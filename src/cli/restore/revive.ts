@@ -2,7 +2,7 @@
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { Collection, Part } from '../../api/data-types.ts'
 import type { ControlClient } from '../../control/client/client.ts'
-import { restorable, restoreOperations } from '../../control/format/restore-operations.ts'
+import { restorableSiblings, restoreOperations } from '../../control/format/restore-operations.ts'
 import { partPages, restoringParts } from '../../control/format/parts.ts'
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { isOfKinds, keyOfCell } from '../../core/data-types/cells/cells.ts'
@@ -130,7 +130,7 @@ function* imported(replica: Replica, keys: Iterable<string>): Generator<FileKey>
   let line = 0
   for (const name of keys) {
     const key = fromBinary(name)
-    const shown = restorable(shownOf(replica, name, Date.now()))
+    const shown = restorableSiblings(shownOf(replica, name, Date.now()))
     const siblings = shown.map(({ value, expiry, item }) => ({
       value,
       ...(expiry === 0 ? {} : { expiresAt: expiry }),

@@ -16,13 +16,13 @@ import { metadataFields, entryJsonPieces } from './entry-json.ts'
 import { bytesField } from './json.ts'
 import { CHUNK_BYTES } from './limits.ts'
 import { partPages, partJson, restoringParts } from './parts.ts'
-import { restorable } from './restore-operations.ts'
+import { restorableSiblings } from './restore-operations.ts'
 
 /** The lines of one key. They have no token, because what this daemon has seen means nothing to the reader of an export. */
 export function* exportedLines(map: DaemonMap, entry: EntryView): Generator<string> {
   const [shown] = entry.siblings
   if (!isCollection(shown?.kind)) {
-    return yield* entryJsonPieces({ key: entry.key, siblings: restorable(entry.siblings) })
+    return yield* entryJsonPieces({ key: entry.key, siblings: restorableSiblings(entry.siblings) })
   }
   const type = COLLECTIONS[shown.kind]
   const key = `${bytesField('key', entry.key)},"siblings":[{${metadataFields(shown)}}]`

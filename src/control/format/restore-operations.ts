@@ -17,7 +17,9 @@ export interface Restorable {
  * The siblings that can be restored: the winner, and the strings beside it. Hidden values of other types would come back as
  * strings.
  */
-export function restorable<T extends Pick<SiblingView, 'kind'>>(siblings: readonly T[]): T[] {
+export function restorableSiblings<T extends Pick<SiblingView, 'kind'>>(
+  siblings: readonly T[],
+): T[] {
   return siblings.filter(({ kind }, at) => at === 0 || kind === 'register' || kind === 'unknown')
 }
 

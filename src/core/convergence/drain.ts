@@ -59,11 +59,9 @@ interface Run {
    * Whether this daemon leaves the fleet. Then only a response shows that a peer has learnt that.
    */
   leaves: boolean
-  /**
-   * Monotonic times: when a silent peer that was in sync starts to count as confirmed, and the
-   * deadline of the drain.
-   */
+  /** Monotonic time after which an unresponsive peer that was in sync counts as confirmed. */
   silentAt: number
+  /** The deadline of the drain, in monotonic time. */
   by: number
   asks: Map<Peer, Ask>
   /** The peers that have confirmed, and this replica's dot count at that time. */

@@ -164,7 +164,8 @@ export class Sessions {
       (peer.session.pull?.isSlow(now.mono) === true || this.#host.reader !== undefined) &&
       theirs.dots > (peer.dots?.seen ?? 0)
     ) {
-      // These dots are newer than the running pull, and gossip on a slow link may be dropped.
+      // The peer has new dots that the running pull does not include. Gossip may drop them on a
+      // slow link, so compare again after this session.
       peer.askAgain = true
     }
     return true

@@ -81,7 +81,7 @@ describe('a slow link', () => {
     assert.ok(hub.live.replica.keys < BACKLOG.keys, 'the upload was over too soon')
   })
 
-  it('carries the backlog of a device to two hubs little more than once', () => {
+  it("uploads a device's backlog about once, although two hubs need it", () => {
     const world = new World()
     world.fill(world.device)
     world.linkToBoth(world.device)

@@ -137,7 +137,7 @@ for (const [role, isLeaf] of [
         assert.equal(world.logged('EXPIRY_REVOKED').length, 1)
       })
 
-      it('revokes no eviction if the year has really passed', () => {
+      it('does not restore the evicted keys if its clock, a year ahead, turns out to be right', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         write(world, device, prefix, 30)

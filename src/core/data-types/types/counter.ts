@@ -81,8 +81,8 @@ export function addToCell(txn: WriteTransaction, target: Target, by: Increment):
   if (name === key) refuseIfFixedTtl(txn, key)
   const { items, gone, ttl } = txn.rules.beginIncrement(txn, target)
   const counts = withIncrement(txn, name, mergeCounts(items.map(countsOf)), by)
-  // No mutation precedes this rejection: `beginIncrement` writes only for a new key, which has no
-  // shards.
+  // It is safe to reject here, because nothing is written yet: `beginIncrement` writes only for a
+  // new key, which cannot exceed the shard limit.
   if (counts.plus.size > OWN_SHARDS_MAX) throw tooManyShardsError()
   txn.mutate(name, gone, { kind: KIND_PART, counts, isIncrement: true, ...ttl })
 }

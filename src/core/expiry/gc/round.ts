@@ -29,7 +29,8 @@ const ROUND_MS = 30_000
 const REPORTS_FRACTION = 0.85
 const CHILD_FRACTION = 0.8
 /**
- * The minimum interval between rounds that a leaf starts. A regular collector waits twice as long.
+ * Rate limit: the minimum interval between rounds that a leaf starts. It is half the usual pause of
+ * a collector.
  */
 const LEAF_PAUSE_MS = 500
 
@@ -49,7 +50,10 @@ export interface RoundsHost {
   idleMs(peer: Peer): number
   /** Called when another daemon's round reaches this one. */
   onOtherRound(): void
-  /** Called when the collector sets a fence. `since`: when its round arrived here (monotonic). */
+  /**
+   * Called when the fence of a round reaches this daemon. `since`: the monotonic time when this
+   * daemon joined that round.
+   */
   onFence(round: string, members: readonly string[], since: number): void
 }
 
