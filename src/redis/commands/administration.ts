@@ -5,7 +5,7 @@ import { connectionCommand } from './command.ts'
 import type { Caller, Commands, Shared } from './command.ts'
 import { globOf } from '../resp/glob.ts'
 import { EVICTION_POLICY } from './info.ts'
-import { CommandRejection } from '../monitoring/refusals.ts'
+import { Refusal } from '../monitoring/refusals.ts'
 import { Failure, OK, aggregate } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 
@@ -72,7 +72,7 @@ function configSet({ shared }: Caller, args: Arguments): Reply {
   const unknown = typed.find((name) => !CHANGEABLE.includes(name.toLowerCase()))
   if (unknown !== undefined || args.length % 2 !== 0) {
     const message = `ERR Unknown option or number of arguments for CONFIG SET - '${unknown ?? args.text(2)}'`
-    throw new CommandRejection(message, `only ${CHANGEABLE.join(', ')} can be set`)
+    throw new Refusal(message, `only ${CHANGEABLE.join(', ')} can be set`)
   }
   const names = typed.map((name) => name.toLowerCase())
   const before = names.map((name) => String(SETTINGS[name]!.get(shared)))

@@ -2,7 +2,7 @@
 import { DATABASE_COUNT } from '../../core/data-types/index.ts'
 import { latin1Of } from '../../latin1.ts'
 import { coreKey } from '../db/databases.ts'
-import { CommandRejection } from '../monitoring/refusals.ts'
+import { Refusal } from '../monitoring/refusals.ts'
 import { Failure } from '../resp/reply.ts'
 
 export const SYNTAX = 'ERR syntax error'
@@ -56,7 +56,7 @@ export class Arguments {
   /** The core's name of a key, for writing. */
   keyToWrite(at: number): string {
     if (this.all[at]!.length === 0)
-      throw new CommandRejection('ERR the key is empty: give at least one byte')
+      throw new Refusal('ERR the key is empty: give at least one byte')
     return this.key(at)
   }
 

@@ -4,7 +4,7 @@ import { IN_SCRIPT, connectionCommand } from './command.ts'
 import type { Caller, ConnectionCommand, Commands } from './command.ts'
 import { globOf } from '../resp/glob.ts'
 import { CHANNEL_BYTES_MAX, MESSAGE_BYTES_MAX } from '../pubsub/messages.ts'
-import { CommandRejection } from '../monitoring/refusals.ts'
+import { Refusal } from '../monitoring/refusals.ts'
 import type { Reply } from '../resp/reply.ts'
 import type { ChannelKind, SubscriptionKind } from '../pubsub/subscriptions.ts'
 
@@ -43,7 +43,7 @@ function unsubscribing(word: string, kind: SubscriptionKind): ConnectionCommand 
 
 function checkSize(what: string, { length }: Uint8Array, bytesMax: number): void {
   if (length <= bytesMax) return
-  throw new CommandRejection(
+  throw new Refusal(
     `ERR the ${what} has ${length} bytes, at most ${bytesMax} are sent through a fleet`,
   )
 }

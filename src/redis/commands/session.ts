@@ -5,7 +5,7 @@ import { checkedName } from './client-commands.ts'
 import { ALL_KEYS, IN_SCRIPT, connectionCommand } from './command.ts'
 import type { Caller, Command, Commands } from './command.ts'
 import { info, REDIS_VERSION } from './info.ts'
-import { CommandRejection } from '../monitoring/refusals.ts'
+import { Refusal } from '../monitoring/refusals.ts'
 import { Failure, OK, aggregate, Status } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 
@@ -20,14 +20,14 @@ const HELLO_FIRST =
 function authenticate(client: Caller, user: string, password: string): void {
   const wanted = client.shared.password
   const isRight = wanted === undefined || wanted.accepts(password)
-  if (user !== 'default' || !isRight) throw new CommandRejection(WRONG_PASSWORD)
+  if (user !== 'default' || !isRight) throw new Refusal(WRONG_PASSWORD)
   client.isAuthenticated = true
 }
 
 function auth(client: Caller, args: Arguments): Reply {
   if (args.length > 3) throw new Failure(SYNTAX)
   if (args.length === 3) authenticate(client, args.text(1), args.text(2))
-  else if (client.shared.password === undefined) throw new CommandRejection(NO_PASSWORD)
+  else if (client.shared.password === undefined) throw new Refusal(NO_PASSWORD)
   else authenticate(client, 'default', args.text(1))
   return OK
 }
@@ -48,7 +48,7 @@ function hello(client: Caller, args: Arguments): Reply {
     else throw new Failure(`ERR Syntax error in HELLO option '${args.text(at)}'`)
   }
   if (login !== undefined) authenticate(client, ...login)
-  if (!client.isAuthenticated) throw new CommandRejection(HELLO_FIRST)
+  if (!client.isAuthenticated) throw new Refusal(HELLO_FIRST)
   if (name !== undefined) client.name = name
   client.protocol = protocol
   const fields = { server: 'redis', version: REDIS_VERSION, proto: protocol, id: client.id }
@@ -139,7 +139,7 @@ export const SESSION: Commands = {
   // Clients for clusters ask, and give up when they read this.
   cluster: connectionCommand(
     -2,
-    () => new CommandRejection('ERR This instance has cluster support disabled'),
+    () => new Refusal('ERR This instance has cluster support disabled'),
   ),
   multi: connectionCommand(1, (client) => {
     if (client.queued !== undefined) throw new Failure('ERR MULTI calls can not be nested')

@@ -10,7 +10,7 @@ import type { Notify } from '../pubsub/keyspace-events.ts'
 import { changeExpiry, parseDeadline, UNITS } from './expiry.ts'
 import type { Deadline, ExpiryOption } from './expiry.ts'
 import type { ReadView } from '../db/read-view.ts'
-import { CommandRejection } from '../monitoring/refusals.ts'
+import { Refusal } from '../monitoring/refusals.ts'
 import { Failure, OK } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { bytesAt, keyExists } from '../db/values.ts'
@@ -148,7 +148,7 @@ export function offsetAt(args: Arguments, at: number): number {
 /** SETRANGE: zero bytes fill the gap behind a value that is too short. */
 export function overwritten(old: Uint8Array, from: number, part: Uint8Array): Uint8Array {
   if (part.length === 0) return old
-  if (from + part.length > VALUE_BYTES_MAX) throw new CommandRejection(TOO_LONG)
+  if (from + part.length > VALUE_BYTES_MAX) throw new Refusal(TOO_LONG)
   const value = new Uint8Array(Math.max(old.length, from + part.length))
   value.set(old)
   value.set(part, from)

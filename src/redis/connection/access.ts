@@ -4,7 +4,7 @@
  * each command that they call is checked.
  */
 import type { Command } from '../commands/command.ts'
-import { CommandRejection } from '../monitoring/refusals.ts'
+import { Refusal } from '../monitoring/refusals.ts'
 import { Failure } from '../resp/reply.ts'
 
 /** Commands that do not read the map, and change only their own connection. */
@@ -78,13 +78,13 @@ const WHILE_LOADING = new Set([
 export function readOnlyRefusal(name: string, { does }: Command): Failure | undefined {
   if (does === 'read' || does === 'scan' || does === 'script' || READ_ONLY.has(name))
     return undefined
-  return new CommandRejection(
+  return new Refusal(
     `NOPERM this user has no permissions to run the '${name}' command: the socket is read-only`,
     'the socket is read-only',
   )
 }
 
-/** The LOADING error, unless all these commands are allowed. It is no `CommandRejection`: clients ask again until it ends, and the log need not name that. */
+/** The LOADING error, unless all these commands are allowed. It is no `Refusal`: clients ask again until it ends, and the log need not name that. */
 export function loadingRefusal(names: readonly string[]): Failure | undefined {
   if (names.every((name) => WHILE_LOADING.has(name))) return undefined
   return new Failure('LOADING Redis is loading the dataset in memory')

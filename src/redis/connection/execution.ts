@@ -23,7 +23,7 @@ import { commandFootprint, reserveReply } from '../resp/footprints.ts'
 import { coreKey } from '../db/databases.ts'
 import type { PlainGet, Request } from '../resp/parser.ts'
 import { PendingRead, PendingWrite } from './pending.ts'
-import { flushRefusal, CommandRejection, UnknownCommand } from '../monitoring/refusals.ts'
+import { flushRefusal, Refusal, UnknownCommand } from '../monitoring/refusals.ts'
 import { Failure, Status } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { commandOf } from '../commands/table.ts'
@@ -159,10 +159,7 @@ export class Execution {
       client.discard()
       const why = refusal.message.replace(/^ERR /, '')
       const message = `EXECABORT Transaction discarded because of: ${why}`
-      const failure =
-        refusal instanceof CommandRejection
-          ? new CommandRejection(message, why)
-          : new Failure(message)
+      const failure = refusal instanceof Refusal ? new Refusal(message, why) : new Failure(message)
       return client.reject(name, failure)
     }
     client.transaction?.abort()
@@ -178,14 +175,14 @@ export class Execution {
     if (tooLarge !== undefined) {
       const { argumentBytes } = this.#serverState.limits
       const message = `ERR an argument has ${tooLarge} bytes, at most ${argumentBytes} are taken, and fewer while much else is being sent`
-      return new CommandRejection(message)
+      return new Refusal(message)
     }
     if (found instanceof Failure) return found
     const { client } = this
     const { name, command } = found
     if (!hasArity(command, args.length)) return wrongArity(name)
     if (!client.isAuthenticated && !BEFORE_AUTH.has(name))
-      return new CommandRejection('NOAUTH Authentication required.')
+      return new Refusal('NOAUTH Authentication required.')
     const denied = this.#accessRefusal(found)
     if (denied !== undefined) return denied
     if (client.subscriptionCount > 0 && client.protocol === 2 && !FOR_SUBSCRIBERS.has(name)) {
@@ -194,18 +191,16 @@ export class Execution {
       )
     }
     if (KEEPING_ARGUMENTS.has(name) && this.#serverState.memory().isExhausted) {
-      return new CommandRejection(
-        `OOM ${noMemoryFor('more subscriptions and watched keys', 'end some')}`,
-      )
+      return new Refusal(`OOM ${noMemoryFor('more subscriptions and watched keys', 'end some')}`)
     }
     const noFlush = flushRefusal(name, this.#serverState)
     if (noFlush !== undefined) return noFlush
     if (client.transaction === undefined || DISCARDING.has(name)) return undefined
     if (command.does === 'connection' && command.isRefusedInMulti) {
-      return new CommandRejection('ERR Command not allowed inside a transaction')
+      return new Refusal('ERR Command not allowed inside a transaction')
     }
     if (client.transaction.bytes <= QUEUED_BYTES_MAX) return undefined
-    return new CommandRejection(`ERR a transaction has at most ${QUEUED_BYTES_MAX} bytes`)
+    return new Refusal(`ERR a transaction has at most ${QUEUED_BYTES_MAX} bytes`)
   }
 
   /** The error for a command that a read-only socket or a loading daemon does not allow. */
@@ -311,7 +306,7 @@ export class Execution {
     return this.#view.forNextCommand()
   }
 
-  /** Returns the reply, or throws a `CommandRejection` if memory has no room to send it. */
+  /** Returns the reply, or throws a `Refusal` if memory has no room to send it. */
   #reserveReply(view: CommittedReadView, reply: Reply): Reply {
     if (typeof reply !== 'object' || reply instanceof Uint8Array) return reply
     return reserveReply(view, reply, this.#serverState.backlogs.replies.taken)
@@ -327,10 +322,8 @@ export class Execution {
   }
 }
 
-function noMemory(what: 'command' | 'transaction'): CommandRejection {
-  return new CommandRejection(
-    `OOM ${noMemoryFor(`a ${what} of this size`, 'send several smaller ones')}`,
-  )
+function noMemory(what: 'command' | 'transaction'): Refusal {
+  return new Refusal(`OOM ${noMemoryFor(`a ${what} of this size`, 'send several smaller ones')}`)
 }
 
 function nameOf(found: Found | Failure): string {

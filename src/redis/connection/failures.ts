@@ -2,7 +2,7 @@
 import { RefusedWrite } from '../../core/data-types/index.ts'
 import { HearsayError } from '../../errors.ts'
 import { NOT_AN_INTEGER } from '../commands/arguments.ts'
-import { CommandRejection } from '../monitoring/refusals.ts'
+import { Refusal } from '../monitoring/refusals.ts'
 import { Failure } from '../resp/reply.ts'
 import { WRONG_TYPE } from '../db/values.ts'
 
@@ -29,7 +29,7 @@ const FIRST_WORDS: Readonly<Record<string, string>> = {
 
 export function failureOf({ code, message }: { code: string; message: string }): Failure {
   if (REFUSALS[code] !== undefined) return new Failure(REFUSALS[code])
-  return new CommandRejection(`${FIRST_WORDS[code] ?? 'ERR'} ${message}`)
+  return new Refusal(`${FIRST_WORDS[code] ?? 'ERR'} ${message}`)
 }
 
 export function failureOrThrow(error: unknown): Failure {

@@ -1,13 +1,12 @@
 /** The keys of a client's database, as the client and as the core name them. */
 import { isCell, prefixOf } from '../../core/data-types/index.ts'
-import { CommandRejection } from '../monitoring/refusals.ts'
+import { Refusal } from '../monitoring/refusals.ts'
 
 export { databaseOf, isOfDatabase, prefixOf } from '../../core/data-types/index.ts'
 
 export function coreKey(database: number, key: string): string {
   if (database !== 0) return prefixOf(database) + key
-  if (isCell(key))
-    throw new CommandRejection('ERR keys that begin with the bytes 00 ff are reserved')
+  if (isCell(key)) throw new Refusal('ERR keys that begin with the bytes 00 ff are reserved')
   return key
 }
 

@@ -14,7 +14,7 @@ import { cellGenerations } from '../../core/expiry/expiring.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import { noMemoryFor } from '../../core/map/request-memory.ts'
 import type { Footprint, RequestMemory } from '../../core/map/request-memory.ts'
-import { CommandRejection } from '../monitoring/refusals.ts'
+import { Refusal } from '../monitoring/refusals.ts'
 import { isOfDatabase, prefixOf } from './databases.ts'
 import { growthOf, UncommittedKeys } from './uncommitted.ts'
 
@@ -82,7 +82,7 @@ class ReadBudget implements Footprint {
     this.heap += heap
     this.external += external
     if (this.#memory.fits(this)) return
-    throw new CommandRejection(`OOM ${noMemoryFor('what this command reads', 'read less at once')}`)
+    throw new Refusal(`OOM ${noMemoryFor('what this command reads', 'read less at once')}`)
   }
 }
 

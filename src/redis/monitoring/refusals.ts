@@ -31,7 +31,7 @@ export const UNSUPPORTED_BY_DESIGN: ReadonlyMap<string, string> = new Map([
     .map((name) => [name, NO_STREAMS] as const),
 ])
 
-export class CommandRejection extends Failure {
+export class Refusal extends Failure {
   /** The reason for the log. It repeats no argument, because these hold the data of users. */
   readonly reason: string
 
@@ -41,7 +41,7 @@ export class CommandRejection extends Failure {
   }
 }
 
-export class UnknownCommand extends CommandRejection {
+export class UnknownCommand extends Refusal {
   /** Its name in lower case; a subcommand is called `config|get`. */
   readonly command: string
 
@@ -59,9 +59,9 @@ export class UnknownCommand extends CommandRejection {
 export function flushRefusal(
   name: string,
   { allowFlush }: { allowFlush: boolean },
-): CommandRejection | undefined {
+): Refusal | undefined {
   if (allowFlush || (name !== 'flushdb' && name !== 'flushall')) return undefined
-  return new CommandRejection(
+  return new Refusal(
     `ERR ${name.toUpperCase()} would delete all keys on all machines: it is allowed with the setting redis.allowFlush`,
   )
 }
@@ -85,11 +85,7 @@ export class RefusalLog {
     return [...this.#counted.values()]
   }
 
-  note(
-    { id, address, name, isAuthenticated }: Sender,
-    command: string,
-    refusal: CommandRejection,
-  ): void {
+  note({ id, address, name, isAuthenticated }: Sender, command: string, refusal: Refusal): void {
     // Before the password, an unknown word may be the password.
     if (PROBES.has(command) || (!isAuthenticated && refusal instanceof UnknownCommand)) return
     const shown = NAME.test(command) ? command.replace('|', ' ').toUpperCase() : '(unreadable)'

@@ -1,7 +1,7 @@
 /** The scripts that a daemon knows, and their engine. As in Redis, they are neither stored nor replicated. */
 import { createHash } from 'node:crypto'
 import { latin1Of } from '../../latin1.ts'
-import { CommandRejection } from '../monitoring/refusals.ts'
+import { Refusal } from '../monitoring/refusals.ts'
 import { Failure } from '../resp/reply.ts'
 import type { Tokens } from './abi.ts'
 import { Stopped } from './engine.ts'
@@ -115,7 +115,7 @@ export class Scripts {
 
   #compile(sha: string, bytes: Uint8Array): Script {
     if (bytes.length > SCRIPT_BYTES_MAX) {
-      throw new CommandRejection(
+      throw new Refusal(
         `ERR the script has ${bytes.length} bytes, at most ${SCRIPT_BYTES_MAX} are taken`,
       )
     }
@@ -127,7 +127,7 @@ export class Scripts {
       throw new Failure(`ERR Error compiling script (new function): ${problem}`)
     } catch (error) {
       if (!(error instanceof Stopped)) throw error
-      throw new CommandRejection(`ERR the script was not compiled: ${error.message}`)
+      throw new Refusal(`ERR the script was not compiled: ${error.message}`)
     }
   }
 }
