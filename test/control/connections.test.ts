@@ -69,13 +69,13 @@ describe('control: the server', () => {
     return turns()
   }
 
-  it('logs its address, but not client errors', async () => {
+  it('logs where it listens, but not the mistakes of callers', async () => {
     assert.equal(log.take('info', /^control socket open$/)['socket'], control.socketPath)
     await control.raw('GET', '/v1/keys?limit=0')
     assert.equal(log.text(), '')
   })
 
-  it('times out a body that stalls midway, also a chunked one', async () => {
+  it('gives up a body that moved at first and then stopped, also a chunked one', async () => {
     const all = [
       await call(head('PUT /v1/keys/k', 'content-length: 80')),
       await call(head('PUT /v1/keys/k', CHUNKED)),
@@ -91,7 +91,7 @@ describe('control: the server', () => {
     assert.equal(time.timers(), 0, 'a timer is left')
   })
 
-  it('does not time out a write that waits for the disk, or an idle stream', async () => {
+  it('does not give up a write that waits for the disk, or a stream that pauses', async () => {
     const commit = control.daemon.holdCommits()
     const put = await call(`${head('PUT /v1/keys/k', 'content-length: 1')}v`)
     const stream = await call(head('POST /v1/write', CHUNKED))
@@ -102,7 +102,7 @@ describe('control: the server', () => {
     for (const caller of [put, stream]) assert.deepEqual(caller.state, ['200', 'open'])
   })
 
-  it('reserves the maximum size for a body of unknown length, until it has responded', async () => {
+  it('reserves the largest size for a body of unknown length, until it has answered', async () => {
     const status = async (request: string, bytes: number): Promise<string | undefined> =>
       (await call(`${head(request, `content-length: ${bytes}`)}v`)).state[0]
     await call(head('PUT /v1/keys/small', 'content-length: 1'))
@@ -117,7 +117,7 @@ describe('control: the server', () => {
     assert.equal(await status('PUT /v1/keys/k', VALUE_BYTES_MAX), 'open')
   })
 
-  it('accepts requests up to its concurrency limit, and again once they complete', async () => {
+  it('takes requests up to its limit, and again when they are answered', async () => {
     const commit = control.daemon.holdCommits()
     const ready = async (): Promise<number> => (await control.raw('GET', '/v1/ready')).status
     const many = await call(head('DELETE /v1/keys/k').repeat(REQUESTS_MAX - 1))
@@ -135,13 +135,13 @@ describe('control: the server', () => {
     assert.deepEqual(caller.state, ['413', '200', 'open'])
   })
 
-  it('does not write an error into the middle of a response', async () => {
+  it('does not write a refusal into the middle of an answer', async () => {
     const caller = await call(head('POST /v1/write', CHUNKED))
     await caller.send('not a chunk\r\n')
     assert.deepEqual(caller.state, ['200', 'closed'])
   })
 
-  it('ends every watch of a closed connection, including a pipelined one', async () => {
+  it('ends every watch of a connection that is closed, also one that waited behind another', async () => {
     const { socket } = await call(head('GET /v1/watch').repeat(2))
     assert.equal(control.daemon.watchers.size, 2, 'watches that have begun')
     socket.destroy()
@@ -161,7 +161,7 @@ describe('control: the server', () => {
     assert.equal(time.timers(), 0, 'a timer is left')
   })
 
-  it('rejects new requests during shutdown, and aborts those that take too long', async () => {
+  it('refuses new requests while it closes, and cuts those that take too long', async () => {
     const stalled = await call(head('PUT /v1/keys/k', CHUNKED))
     const late = await call('GET')
     void close()
@@ -174,7 +174,7 @@ describe('control: the server', () => {
     assert.deepEqual(stalled.state, ['closed'])
   })
 
-  it('keeps sending a snapshot while it makes progress, and ends it with STOPPING', async () => {
+  it('sends a snapshot for as long as it moves, and ends it with STOPPING', async () => {
     let parts = 0
     control.daemon.snapshot = async function* () {
       while (++parts < 5) {

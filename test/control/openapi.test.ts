@@ -234,7 +234,7 @@ function describeWorld(open: () => Promise<ControlWorld>, cases: readonly Case[]
   }
 
   for (const [route, method, target, status, body] of cases) {
-    it(`matches the response to ${method} ${target}: ${status}`, async () => {
+    it(`is true of ${method} ${target}: ${status}`, async () => {
       const { daemon, far, socketPath, farAddress, nobodyAddress } = world
       const named = body
         ?.replace('OWN_PEER', daemon.peerId)

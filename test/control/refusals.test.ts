@@ -28,7 +28,7 @@ interface Asked {
 /** Routes that accept unknown parameters: probes and scrapers add their own. */
 const TAKES_ANY_NAME = /^\/v1\/(?!keys|watch|converged|batch)/
 
-describe('control: error responses', () => {
+describe('control: refusals', () => {
   let control: Control
   let asked: Asked[]
 

@@ -53,7 +53,7 @@ describe('control: the chunks of a listing', () => {
     return { chunks: chunks.map((chunk) => chunk.replaceAll(/\.+/g, '')), limits }
   }
 
-  it('contain the keys with the prefix, after the cursor', async () => {
+  it('have the keys of the prefix, after the given one', async () => {
     const { chunks } = await list(
       { a1: 0, a2: 0, a3: 0, b: 0 },
       { prefix: utf8('a'), after: utf8('a1') },
@@ -68,19 +68,19 @@ describe('control: the chunks of a listing', () => {
     })
   })
 
-  it('contain a large key alone, and count it towards the limit', async () => {
+  it('have a large key alone, and count it for the limit', async () => {
     assert.deepEqual(await list({ a: 0, b: CHUNK_BYTES + 1, c: 0, d: 0, e: 0 }, { limit: 4 }), {
       chunks: ['a\n', 'b', '\n', 'c\n', 'd\n'],
       limits: [4, 2, 1, 1],
     })
   })
 
-  it('contain a key with a long line alone', async () => {
+  it('have a key with a long line alone', async () => {
     const { chunks } = await list({ a: 0, b: 0 }, { isLong: ({ key }) => text(key) === 'b' })
     assert.deepEqual(chunks, ['a\n', 'b', '\n'])
   })
 
-  it('yield to the event loop, and end with the reason when the daemon stops', async () => {
+  it('leave time for other work, and end with the reason when the daemon stops', async () => {
     const { chunks } = await list({ a: CHUNK_BYTES, b: 0 }, { signal: stopsInNextTurn() })
     assert.deepEqual(chunks, ['a\n', STOPPED])
   })
@@ -189,7 +189,7 @@ describe('control: the lines of a watch', () => {
   const time = useStoppedTime()
   const options = { prefix: utf8(''), signal, heartbeatMs: 1000 }
 
-  it('are a heartbeat when idle, each change at once, and finally the reason for closing', async () => {
+  it('are a heartbeat after each silence, each change at once, and the reason of the end', async () => {
     const daemon = new MapDaemon()
     await daemon.put(utf8('k'), utf8('v'))
     const stop = new AbortController()
@@ -227,7 +227,7 @@ describe('control: the lines of a watch', () => {
     assert.deepEqual(chunks, ['\n', lines.join('')])
   })
 
-  it('wait for a slow reader, and never put a heartbeat in the middle of a line', async () => {
+  it('wait for a reader that is behind, without a heartbeat in the middle of a line', async () => {
     const daemon = new MapDaemon()
     const value = Buffer.alloc(CHUNK_BYTES, 'v')
     let taken = 0
@@ -247,7 +247,7 @@ describe('control: the lines of a watch', () => {
     )
   })
 
-  it("cancel the daemon's watch when their reader disconnects", async () => {
+  it('end the watch of the daemon when their reader leaves', async () => {
     const daemon = new MapDaemon()
     let isOpen = true
     daemon.watch = async function* () {

@@ -16,13 +16,13 @@ describe('hearsay import', () => {
   const file = (...lines: unknown[]): void =>
     writeFileSync(disk.at('file'), lines.map((line) => `${JSON.stringify(line)}\n`).join(''))
 
-  it('writes the keys of a file, and reports the detected format', async () => {
+  it('writes the keys of a file, and names its format', async () => {
     file(A, B)
     assert.deepEqual(await hearsay('import ~/file'), ended(0, `imported ${TWO_KEYS}`))
     assert.deepEqual(map(), { a: '1', b: '2' })
   })
 
-  it('prepends --prefix to each key, within its database', async () => {
+  it('puts --prefix before each key, inside its database', async () => {
     writeFileSync(disk.at('file'), 'SET a 1\nSELECT 1\nSET b 2\n')
     const { out } = await hearsay('import ~/file --prefix p/ --dry-run')
     assert.match(out, /^p\/a\n\$'.+d.+p\/b'\n$/)
@@ -40,7 +40,7 @@ describe('hearsay import', () => {
     })
   }
 
-  it('skips Consul locks, and reports that', async () => {
+  it('leaves out the locks of Consul, and says so', async () => {
     const key = (Key: string, more: string) => `{"Key":"${Key}","Value":"MQ==",${more}}`
     const keys = [
       key('a', '"Flags":0,"LockIndex":1'),
@@ -71,7 +71,7 @@ describe('hearsay import', () => {
     '--document 1 --format csv',
     '--document 0',
   ]) {
-    it(`rejects ${flags}`, async () => {
+    it(`refuses ${flags}`, async () => {
       file(A)
       assert.deepEqual([(await hearsay(`import ~/file ${flags}`)).code, map()], [2, {}])
     })
@@ -110,13 +110,13 @@ describe('hearsay import', () => {
     })
   }
 
-  it('accepts a key of the maximum length, and skips a longer one before --from-line', async () => {
+  it('takes the longest key, and skips a longer one before --from-line', async () => {
     writeFileSync(disk.at('file'), `${LONG}12345=1\n${LONG}1234=2\n`)
     await hearsay('import ~/file --from-line 2')
     assert.deepEqual(map(), { [`${LONG}1234`]: '2' })
   })
 
-  it('finds an overlong key in JSON Lines with --dry-run', async () => {
+  it('finds a long key in lines of JSON with --dry-run', async () => {
     file(A, { key: `${LONG}12345`, value: '' })
     const { code, err } = await hearsay('import ~/file --dry-run')
     assert.match(err, /file:2: the key has 1025 bytes.*before it: 1 key/)
@@ -149,7 +149,7 @@ describe('hearsay import', () => {
     assert.deepEqual(map(), {})
   })
 
-  it('skips a value from its expiry time on, and reports everything that it skips', async () => {
+  it('skips a value from the moment when it expires, and says all that it skips', async () => {
     const now = Date.UTC(2030, 0)
     file({ ...A, expiresAt: now }, { ...B, expiresAt: now + 1, siblingCount: 3 })
     const clock = FakeTimers.install({ now, toFake: ['Date'] })
@@ -171,7 +171,7 @@ describe('hearsay import', () => {
     }
   })
 
-  it('stops at an invalid line, and says how to resume', async () => {
+  it('ends at a bad line, and says how to continue', async () => {
     file(A, 5, B)
     const reason = '~/file:2: not a JSON object, but a number'
     assert.deepEqual(await hearsay('import ~/file --dry-run'), {
@@ -188,7 +188,7 @@ describe('hearsay import', () => {
     assert.deepEqual(map(), { a: '1' })
   })
 
-  it('reads standard input, and names it in messages', async () => {
+  it('reads standard input, and calls it by this name', async () => {
     const stdin = Object.getOwnPropertyDescriptor(process, 'stdin')!
     Object.defineProperty(process, 'stdin', { value: Readable.from([Buffer.from('A=1\nB\n')]) })
     try {
@@ -202,7 +202,7 @@ describe('hearsay import', () => {
   })
 
   for (const command of ['import', 'import --dry-run']) {
-    it(`${command} rejects a missing file and a directory`, async () => {
+    it(`${command} refuses a missing file and a directory`, async () => {
       assert.deepEqual(
         await hearsay(`${command} ~/file`),
         ended(1, '~/file: no such file or directory (BAD_REQUEST)'),
@@ -211,12 +211,12 @@ describe('hearsay import', () => {
     })
   }
 
-  it('checks that the daemon is reachable before it reads any input', async () => {
+  it('looks for the daemon before it reads anything', async () => {
     const { err } = await hearsay('import ~/file', { socketPath: disk.at('nobody') })
     assert.match(err, /\(NO_DAEMON\)/)
   })
 
-  it('shows its progress on a terminal', async () => {
+  it('shows on a terminal how much of the file it has read', async () => {
     file(A, B)
     assert.match(
       (await hearsay('import ~/file', { terminal: true })).err,
@@ -224,7 +224,7 @@ describe('hearsay import', () => {
     )
   })
 
-  it('says where to resume when it is interrupted', async () => {
+  it('says where to continue when it is interrupted', async () => {
     file(A, B)
     beforeWrite(hangUp)
     assert.match(

@@ -60,7 +60,7 @@ describe('an import', () => {
     assert.equal(String(Buffer.concat(siblings.map(({ value }) => value))), 'zyx')
   })
 
-  it('never deletes a key that it replaces, and also replaces a value that arrives meanwhile', async () => {
+  it('never deletes a key that it replaces, and replaces also a value that arrives meanwhile', async () => {
     const { daemon } = control()
     await daemon.put(utf8('a'), utf8('old'))
     const write = daemon.write.bind(daemon)

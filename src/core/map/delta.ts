@@ -54,10 +54,10 @@ export function applyDeltas(
 /**
  * Merges a delta received by gossip. The merge is commutative and idempotent.
  *
- * Returns the change in the number of unexplained mutations (R13): those whose dot is in the
- * context, but whose effect is not applied. If this delta supersedes a write that never arrived,
- * that adds one, because the missing write may have superseded an item that is still held. If this
- * delta is itself such a write, arriving late, it subtracts one.
+ * Returns the change in the number of unexplained mutations: those whose dot is seen but whose
+ * effect is not applied (R13). Each superseded write that never arrived adds one, because it may
+ * itself have superseded an item that is still held. If this delta is such a write arriving late,
+ * it subtracts one.
  */
 export function applyDelta(change: Change, delta: Delta): number {
   // An announcement changes nothing: otherwise the superseded values would disappear before their

@@ -19,7 +19,7 @@ describe('hearsay backup', () => {
     daemon.snapshot = () => snapshotOf(['a', null, 'b'], { items: 2, dots: 3, at: 0 })
   })
 
-  it('reports what it copied, and warns if keys may be missing', async () => {
+  it('says what it has copied, and warns if keys may be missing', async () => {
     control().daemon.completenessNow = { state: 'syncing' }
     assert.deepEqual(
       await hearsay('backup ~/backup'),
@@ -32,7 +32,7 @@ describe('hearsay backup', () => {
     assert.deepEqual(disk.names('backup'), ['manifest.json', 'store'])
   })
 
-  it('reports which keys of the fleet the backup lacks', async () => {
+  it('says which keys of a fleet it lacks', async () => {
     const { daemon } = control()
     const status = await daemon.status()
     daemon.status = async () => ({ ...status, cluster: { ...status.cluster, local: false } })

@@ -81,7 +81,7 @@ export class PullScheduler {
     this.#pauseMs = PAUSE_MS + keys * PAUSE_MS_PER_KEY
   }
 
-  /** Monotonic time when the next chunk is due; infinite if no peer is waiting. */
+  /** Monotonic time when a peer can be served; infinite if none waits. */
   dueAt(): number {
     if (this.#next() === undefined) return Infinity
     const hasClients = this.#servedAt < this.#clientAt + CLIENT_ACTIVE_MS
