@@ -407,7 +407,7 @@ describe('daemons with a roster', function () {
       await arrives(device, 'after')
     })
 
-    it('is found at the address of the ticket by a device that has forgotten it', async () => {
+    it("is found through the ticket's address by a device that has forgotten the old hub", async () => {
       const { device, old, replace } = await withDeadHub()
       device.membership.forget(old, { fleet: true })
       await device.stop()

@@ -242,7 +242,7 @@ describe('every Redis command', () => {
     assert.deepEqual(untried, [])
   })
 
-  it('that writes rejects an empty key, in databases 0 and 1', async () => {
+  it('rejects a write to an empty key name, in databases 0 and 1', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     for (const database of [0, 1]) {

@@ -249,7 +249,7 @@ describe('writes of a Redis client', () => {
       ['', /^\+OK; -ERR full; "1"$/],
       ['SET a 3', /^\+OK; -ERR full; ("1"|-ERR full); \+OK$/],
     ] as const) {
-      it(`let a read see an earlier pending write, and no later one: ${later}`, async () => {
+      it(`are visible to later pipelined reads only, not to earlier ones: ${later}`, async () => {
         const { driver } = redis
         const client = redis.client()
         redis.holdDisk()

@@ -17,7 +17,7 @@ export class GrowingSet {
   #merged = intervals.EMPTY
   #recent = intervals.EMPTY
 
-  /** `from` > `to` adds nothing. */
+  /** Adds the inclusive range `from`..`to`. An empty range is ignored. */
   addRange(from: number, to: number): void {
     this.#recent = intervals.addRange(this.#recent, from, to)
     if (this.#recent.length > RECENT_MAX) this.#flush()

@@ -32,7 +32,10 @@ import type { EngineOptions } from '../settings.ts'
 export type Completeness =
   { state: 'complete' } | { state: 'complete-as-of'; asOf: number } | { state: 'syncing' }
 
-/** The time as of which a peer confirms completeness. `mono` is absent if that is not recent. */
+/**
+ * The time at which the replica was complete, according to a peer. `mono` is set only for a recent
+ * confirmation.
+ */
 export interface Moment {
   wall: number
   mono?: number

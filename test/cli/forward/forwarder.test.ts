@@ -212,7 +212,7 @@ describe('the forwarder', function () {
     assert.equal(forwarder.progress.rejected, 0)
   })
 
-  it('bounds the runs for a map of bad values, and keeps it out of the batches of others', async () => {
+  it('bounds the retries for a map of rejected values, and never batches it with other maps', async () => {
     await write('pump-1', numbered('bad', 1000))
     await write('pump-2', numbered('early', 10))
     onBatch = rejectBad

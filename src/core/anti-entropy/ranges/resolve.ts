@@ -56,7 +56,7 @@ export function encodeResolve(
 }
 
 export interface AnswerState {
-  /** Whether an item was removed after the pull as of which the initiator asks (O7). */
+  /** Whether an item was removed after the session's pull, in a request with `asOfPull` (O7). */
   isRemovedLater(dot: Dot): boolean
   /** Dots whose items the initiator has skipped for lack of memory (R19). */
   skipped: ContextPart

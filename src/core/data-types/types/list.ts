@@ -29,8 +29,8 @@ export type End = 'left' | 'right'
 /** Positions per millisecond. At a higher push rate, positions run ahead of the clock. */
 const POSITIONS_PER_MS = 2n ** 16n
 /**
- * The greatest time in a position. Half of the range stays free for pushes that follow one from a
- * clock far in the future.
+ * The upper limit of the timestamp in a list position. It is half of the encodable range, so that
+ * there is room to push after an element from a clock that is far ahead.
  */
 const MS_MAX = 2 ** 46
 /**
