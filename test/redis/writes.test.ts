@@ -249,7 +249,7 @@ describe('writes of a Redis client', () => {
       ['', /^\+OK; -ERR full; "1"$/],
       ['SET a 3', /^\+OK; -ERR full; ("1"|-ERR full); \+OK$/],
     ] as const) {
-      it(`are visible to later pipelined reads only, not to earlier ones: ${later}`, async () => {
+      it(`let a pipelined read see the pending write before it, but not the next one: ${later}`, async () => {
         const { driver } = redis
         const client = redis.client()
         redis.holdDisk()

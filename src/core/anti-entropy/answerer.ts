@@ -170,7 +170,7 @@ export class Answerer {
     return this.#pull !== undefined && !this.#pull.done && this.#transfer!.isOpen
   }
 
-  /** Sends the next chunk, and returns its size in bytes and in keys. */
+  /** Sends the next chunk to a waiting asker, and returns its size. */
   sendChunk(): { bytes: number; keys: number } {
     const pull = this.#pull!
     const chunk = pull.nextChunk()

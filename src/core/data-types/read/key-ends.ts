@@ -1,4 +1,4 @@
-/** Computes when each key stops being visible, for `cells/key-counts.ts`. */
+/** When keys stop being visible, for `cells/key-counts.ts`. */
 import { KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { LOAD_STEP_ITEMS } from '../../map/memory-bound.ts'
