@@ -16,10 +16,10 @@ import type { WatchPosition } from './map/change-log/missed.ts'
 import type { WriteRequest } from './data-types/write/transaction.ts'
 import type { Dot, Format, Item } from './map/item.ts'
 import type { RawBatch } from './map/records/raw-batch.ts'
-import type { Receipt } from './anti-entropy/receipt.ts'
+import type { RepairResult } from './anti-entropy/receipt.ts'
 import type { LocalResult } from './data-types/write/operations.ts'
 import type { LocalMutation } from './data-types/write/put-delete.ts'
-import type { Refusal } from './map/refusal.ts'
+import type { WriteRejection } from './map/refusal.ts'
 import type { Delta } from './map/delta.ts'
 import type { MapRole } from '../api/maps.ts'
 
@@ -107,7 +107,8 @@ export type WriteOutcome =
   | { ok: true; results: LocalResult[] }
   | {
       ok: false
-      refusal: Refusal | { code: 'OVERLOADED' | 'STORE_FAILED' | 'READ_ONLY'; message: string }
+      refusal:
+        WriteRejection | { code: 'OVERLOADED' | 'STORE_FAILED' | 'READ_ONLY'; message: string }
     }
 
 /** `dots`: the dots of the command's mutations. `removed`: the dots of the superseded items. */
@@ -133,7 +134,7 @@ export type CoreEffect =
   | { type: 'commanded'; id: number; outcome: CommandOutcome }
   /** `isLinked`: true if the peer has sent its hello, false if its link has closed. */
   | { type: 'greeted'; id: number; isLinked: boolean }
-  | { type: 'repaired'; id: number; peer: string; receipt: Receipt }
+  | { type: 'repaired'; id: number; peer: string; receipt: RepairResult }
   | { type: 'convergence'; id: number; result: Convergence }
   | { type: 'fleetConvergence'; id: number; result: FleetConvergence }
   | { type: 'readerConvergence'; id: number; result: ReaderConvergence }

@@ -61,7 +61,7 @@ describe('control: the chunks of a listing', () => {
     assert.deepEqual(chunks, ['a2\na3\n'])
   })
 
-  it('end when they are full, and the next step looks at twice as many keys as fitted', async () => {
+  it('end when they are full, and the next step scans twice as many keys as fitted', async () => {
     assert.deepEqual(await list({ a: CHUNK_BYTES / 2, b: CHUNK_BYTES / 2, c: CHUNK_BYTES }), {
       chunks: ['a\nb\n', 'c\n'],
       limits: [SCAN_KEYS_MAX, 4, 2],
@@ -112,7 +112,7 @@ describe('control: the chunks of a hash or a set', () => {
   const linesOf = (members: string[]): string =>
     members.map((member) => `{"member":"${member}"}\n`).join('')
 
-  it('have each member once, step by step', async () => {
+  it('contain each member once, over several steps', async () => {
     const all = names(2 * SCAN_KEYS_MAX)
     assert.deepEqual(
       await chunksOf(all),
@@ -125,7 +125,7 @@ describe('control: the chunks of a hash or a set', () => {
     assert.deepEqual(await chunksOf([full, 'b', 'c']), [[full], ['b', 'c']].map(linesOf))
   })
 
-  it('leave time for other work, and end with the reason when the daemon stops', async () => {
+  it('yield to the event loop, and end with the reason when the daemon stops', async () => {
     const chunks = await chunksOf(names(SCAN_KEYS_MAX + 1), stopsInNextTurn())
     assert.deepEqual(chunks, [linesOf(names(SCAN_KEYS_MAX)), STOPPED])
   })
@@ -141,7 +141,7 @@ describe('control: the lines of an export', () => {
     members: members.map((member) => ({ member })),
   })
 
-  it('have the shown value, and of the hidden ones only the strings', () => {
+  it('contain the visible value, and of the hidden values only the strings', () => {
     const view = entry(
       'k',
       sibling('5', { kind: 'counter' }),
@@ -155,7 +155,7 @@ describe('control: the lines of an export', () => {
     assert.deepEqual(exported(new MapDaemon(), view), [{ key: 'k', siblings }])
   })
 
-  it('have the concurrent strings of a field, and the shown one last', () => {
+  it('contain the siblings of a field, the winner last', () => {
     const siblings = [sibling('new'), sibling('5', { kind: 'counter' }), sibling('old')]
     const view = entry('k', sibling('', { kind: 'hash', size: 1 }))
     const fields = [
@@ -167,7 +167,7 @@ describe('control: the lines of an export', () => {
     ])
   })
 
-  it('have each member once, also if that takes several steps', () => {
+  it('contain each member once, even over several steps', () => {
     const all = names(SCAN_KEYS_MAX + 1)
     assert.deepEqual(exported(withMembers(all), set(all.length)), [setLine(all.length, all)])
   })
@@ -180,7 +180,7 @@ describe('control: the lines of an export', () => {
     ])
   })
 
-  it('are made piece by piece for a key with more than eight parts', () => {
+  it('are built incrementally for a key with more than eight elements', () => {
     assert.deepEqual([entry('k', sibling('a')), set(8), set(9)].filter(isLong), [set(9)])
   })
 })

@@ -9,7 +9,7 @@
  */
 import { backoff } from '../backoff.ts'
 import type { Context } from '../dots/context.ts'
-import type { Receipt } from '../anti-entropy/receipt.ts'
+import type { RepairResult } from '../anti-entropy/receipt.ts'
 import type { Now } from '../now.ts'
 import type { MapPolicy } from '../policy.ts'
 import type { EngineOptions } from '../settings.ts'
@@ -96,7 +96,7 @@ export class Schedule {
   }
 
   /** Schedules the next comparison after a session with the peer has ended. */
-  ended(peer: Peer, receipt: Receipt): void {
+  ended(peer: Peer, receipt: RepairResult): void {
     const { mono } = this.#now()
     peer.nextDigestAt = mono + this.#delayAfter(peer, receipt)
     if (receipt.outcome === 'equal' || receipt.outcome === 'repaired') peer.includeRecent = false
@@ -106,7 +106,7 @@ export class Schedule {
     peer.nextDigestAt = mono
   }
 
-  #delayAfter(peer: Peer, receipt: Receipt): number {
+  #delayAfter(peer: Peer, receipt: RepairResult): number {
     const { settings, random } = this.#options
     const { jitter } = settings.repair
     const interval = compareEveryMs(this.#options)
