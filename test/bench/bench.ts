@@ -23,9 +23,10 @@
  * - Wire bytes: what the loopback device counted, each packet once, with its headers. Message bytes: encoded messages, before
  *   encryption and framing.
  * - "In flight": how many acknowledgements one client waits for at a time, on one connection.
- * - W2 has all watches and the writer in one process, so there is only one clock.
- * - W3: "wire bytes per byte of payload and receiver" is all wire bytes, including framing and repair, divided by the published
- *   gossip and by the number of other daemons. Copies are copies of gossip payloads, as their receivers counted them.
+ * - `propagation` has all watches and the writer in one process, so there is only one clock.
+ * - `convergence`: "wire bytes per byte of payload and receiver" is all wire bytes,
+ *   including framing and repair, divided by the published gossip and by the number of other
+ *   daemons. Copies are copies of gossip payloads, as their receivers counted them.
  * - With `--beside`, a line `WORSE` names each figure that is more than a tenth worse than that of the other build, beyond the
  *   ranges of both. The exit code is then 1, as after a failure.
  * - The header of each workload's file explains the rest.
@@ -48,52 +49,52 @@ import { hearsay, otherBuild, profileInto } from './systems/hearsay.ts'
 import { installedRivals } from './systems/rivals.ts'
 import type { System } from './systems/system.ts'
 import { failureText, regressions, tableOf } from './tables.ts'
-import { w1 } from './workloads/w1-writes.ts'
-import { w2 } from './workloads/w2-propagation.ts'
-import { w3 } from './workloads/w3-convergence.ts'
-import { w4 } from './workloads/w4-catch-up.ts'
-import { w5 } from './workloads/w5-repair.ts'
-import { w6 } from './workloads/w6-size.ts'
-import { w7 } from './workloads/w7-reads.ts'
-import { w8 } from './workloads/w8-idle.ts'
-import { w9 } from './workloads/w9-overwrites.ts'
-import { w10 } from './workloads/w10-neighbour.ts'
-import { w11 } from './workloads/w11-restart.ts'
-import { w12 } from './workloads/w12-removals.ts'
-import { w13 } from './workloads/w13-data-types.ts'
-import { w14 } from './workloads/w14-age.ts'
-import { w15 } from './workloads/w15-growth.ts'
-import { w16 } from './workloads/w16-idle-traffic.ts'
-import { w17 } from './workloads/w17-expiry.ts'
-import { w18 } from './workloads/w18-load.ts'
-import { w19 } from './workloads/w19-start.ts'
-import { w21 } from './workloads/w21-redis.ts'
-import { w22 } from './workloads/w22-leaves.ts'
-import { w23 } from './workloads/w23-outbox.ts'
+import { writesWorkload } from './workloads/writes.ts'
+import { propagationWorkload } from './workloads/propagation.ts'
+import { convergenceWorkload } from './workloads/convergence.ts'
+import { catchUpWorkload } from './workloads/catch-up.ts'
+import { repairWorkload } from './workloads/repair.ts'
+import { sizeWorkload } from './workloads/size.ts'
+import { readsWorkload } from './workloads/reads.ts'
+import { idleWorkload } from './workloads/idle.ts'
+import { overwritesWorkload } from './workloads/overwrites.ts'
+import { neighbourWorkload } from './workloads/neighbour.ts'
+import { restartWorkload } from './workloads/restart.ts'
+import { removalsWorkload } from './workloads/removals.ts'
+import { dataTypesWorkload } from './workloads/data-types.ts'
+import { ageWorkload } from './workloads/age.ts'
+import { growthWorkload } from './workloads/growth.ts'
+import { idleTrafficWorkload } from './workloads/idle-traffic.ts'
+import { expiryWorkload } from './workloads/expiry.ts'
+import { latencyWorkload } from './workloads/latency.ts'
+import { startWorkload } from './workloads/start.ts'
+import { redisWorkload } from './workloads/redis.ts'
+import { leavesWorkload } from './workloads/leaves.ts'
+import { outboxWorkload } from './workloads/outbox.ts'
 
 const WORKLOADS: readonly Workload[] = [
-  w1,
-  w2,
-  w3,
-  w4,
-  w5,
-  w6,
-  w7,
-  w8,
-  w9,
-  w10,
-  w11,
-  w12,
-  w13,
-  w14,
-  w15,
-  w16,
-  w17,
-  w18,
-  w19,
-  w21,
-  w22,
-  w23,
+  writesWorkload,
+  propagationWorkload,
+  convergenceWorkload,
+  catchUpWorkload,
+  repairWorkload,
+  sizeWorkload,
+  readsWorkload,
+  idleWorkload,
+  overwritesWorkload,
+  neighbourWorkload,
+  restartWorkload,
+  removalsWorkload,
+  dataTypesWorkload,
+  ageWorkload,
+  growthWorkload,
+  idleTrafficWorkload,
+  expiryWorkload,
+  latencyWorkload,
+  startWorkload,
+  redisWorkload,
+  leavesWorkload,
+  outboxWorkload,
 ]
 const REPETITIONS = 3
 
@@ -121,7 +122,7 @@ function optionsOf(): Options {
     'Real daemons against goals, and against redis, etcd and NATS where they are installed.',
   )
     .option('--quick', 'small counts, hearsay alone, not pinned', false)
-    .option('--only <ids>', 'of the workloads', namesAmong(ids), ids)
+    .option('--only <names>', 'of the workloads', namesAmong(ids), ids)
     .option('--repetitions <n>', 'in which the systems take turns', wholeNumber(1), REPETITIONS)
     .option('--rivals', 'the others too, also with --quick')
     .option('--no-rivals', 'hearsay alone')
@@ -134,9 +135,9 @@ function optionsOf(): Options {
     .option('--json <file>', 'write JSON lines; - is standard output, instead of the tables')
     .option('--markdown <file>', 'write the tables to a file as well')
     .option('--picture <file>', 'draw some of them (SVG)')
-    .option('--plot <file>', 'draw the latency of W18 against offered load (SVG)')
+    .option('--plot <file>', 'draw the workload latency against offered load (SVG)')
     .option(
-      '--profile <ids>',
+      '--profile <names>',
       'instead, profile these workloads of hearsay alone, once, in the last daemon of each fleet',
       namesAmong(ids),
     )
@@ -187,7 +188,7 @@ function headText(
       ? 'In a network namespace of its own: wire bytes are exact.'
       : 'No network namespace of its own could be had: wire bytes contain everything on loopback.',
     `${settings.quick ? 'Quick: small counts. ' : ''}Repetitions: ${settings.repetitions}; median (minimum–maximum).`,
-    `W1 and W2 ${settings.pinned ? 'also pinned to one core' : 'not pinned'}.`,
+    `The workloads writes and propagation are ${settings.pinned ? 'also pinned to one core' : 'not pinned'}.`,
     '',
     '| system | version | an acknowledged write is |',
     '|---|---|---|',

@@ -1,4 +1,4 @@
-/** Latency against offered load (W18, three warm nodes): a panel for p50 and one for p99, with a line for each system. */
+/** Latency against offered load (three warm nodes): a panel for p50 and one for p99, with a line for each system. */
 import { svg, svgText } from '../support/svg.ts'
 import { groupBy } from './bench-run.ts'
 import type { Summary } from './bench-run.ts'
@@ -22,10 +22,10 @@ interface Point extends Summary {
 /** Both axes are logarithmic. A vertical line shows the range of the repetitions. */
 export function latencyPlot(title: string, summaries: readonly Summary[]): string {
   const points = summaries.flatMap((one): Point[] => {
-    const match = one.workload === 'W18' && one.setting === SETTING && FIGURE.exec(one.figure)
+    const match = one.workload === 'latency' && one.setting === SETTING && FIGURE.exec(one.figure)
     return match ? [{ ...one, percentile: match[1]!, rate: Number(match[2]) }] : []
   })
-  if (points.length === 0) throw new Error('the plot needs the figures of W18')
+  if (points.length === 0) throw new Error('the plot needs the figures of the workload latency')
   const rates = [...new Set(points.map(({ rate }) => rate))]
   const ticks = ticksAround(points.flatMap(({ min, max }) => [min, max]))
   const y = scale(ticks, BOTTOM, TOP)

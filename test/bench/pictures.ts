@@ -9,18 +9,18 @@ import { shown } from './tables.ts'
 
 /** The figures in the picture, by workload. Every system has them. */
 const PICTURED: readonly (readonly [workload: string, figure: string])[] = [
-  ['W1', '64 in flight'],
-  ['W2', 'p50 to the last'],
-  ['W3', 'until all have all'],
-  ['W3', 'CPU of all processes'],
-  ['W3', 'wire bytes per key per other node'],
-  ['W4', 'until it holds all'],
-  ['W6', 'memory'],
-  ['W6', 'cold start'],
-  ['W14', 'p50 to the last'],
-  ['W14', 'until all have all'],
-  ['W14', 'one in flight'],
-  ['W14', 'until it holds all'],
+  ['writes', '64 in flight'],
+  ['propagation', 'p50 to the last'],
+  ['convergence', 'until all have all'],
+  ['convergence', 'CPU of all processes'],
+  ['convergence', 'wire bytes per key per other node'],
+  ['catch-up', 'until it holds all'],
+  ['size', 'memory'],
+  ['size', 'cold start'],
+  ['age', 'p50 to the last'],
+  ['age', 'until all have all'],
+  ['age', 'one in flight'],
+  ['age', 'until it holds all'],
 ]
 
 const WIDTH = 900

@@ -65,7 +65,7 @@ export function tableOf(
   })
   const head = ['', ...systems, ...compared.map((build) => `times ${build}`), 'goal']
   const rule = head.map((_, i) => (i === 0 ? '---' : '---:'))
-  return [`### ${workload.id} ${workload.title}`, '', row(head), row(rule), ...lines].join('\n')
+  return [`### ${workload.id}: ${workload.title}`, '', row(head), row(rule), ...lines].join('\n')
 }
 
 /** A line for each figure in which hearsay is worse than another build of it. A figure of one repetition proves nothing. */

@@ -1,5 +1,5 @@
 /**
- * W21: what Redis clients cost one daemon, beside redis-server and other builds (`--beside`). The clients are 50 of
+ * What Redis clients cost one daemon, beside redis-server and other builds (`--beside`). The clients are 50 of
  * `redis-benchmark`: a client in Node would be slower than the daemon. Each load runs before it is measured, so that its code is
  * optimised.
  */
@@ -88,12 +88,12 @@ async function measureScript(cluster: Cluster, turn: Turn): Promise<void> {
   turn.note('rate limiter in Lua, times the rate of INCR', '', rate / increments, '≥ 0.5')
 }
 
-export const w21: Workload = {
-  id: 'W21',
+export const redisWorkload: Workload = {
+  id: 'redis',
   title: 'Redis clients on one node',
   async run(bench) {
     if (versionOf('redis-benchmark', /([\d.]+)/) === undefined) {
-      return bench.progress('W21  left out: redis-benchmark is not installed')
+      return bench.progress('redis  left out: redis-benchmark is not installed')
     }
     const setting = `${CLIENTS} clients, ${KEYS} keys`
     const rivals = bench.rivalsAmong('redis, always')

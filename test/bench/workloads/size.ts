@@ -1,5 +1,5 @@
 /**
- * W6: how much memory and disk a map uses, and how long a cold start takes, from the start of the process until it answers with
+ * How much memory and disk a map uses, and how long a cold start takes, from the start of the process until it answers with
  * all keys. "Memory above the value" is the resident memory of a daemon with the full map, minus that of a daemon with an empty
  * map, minus the values.
  */
@@ -84,8 +84,8 @@ export async function measureSize(
   }
 }
 
-export const w6: Workload = {
-  id: 'W6',
+export const sizeWorkload: Workload = {
+  id: 'size',
   title: 'memory, disk and cold start',
   run: (bench) => measureSize(bench, [hearsay, ...bench.rivals], bench.size(20_000, 100_000)),
 }

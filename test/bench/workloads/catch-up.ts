@@ -1,4 +1,4 @@
-/** W4: a node has missed writes. Measured from the start of its process until it has all of them. */
+/** A node has missed writes. Measured from the start of its process until it has all of them. */
 import type { Turn, Workload } from '../bench-run.ts'
 import { metered } from '../meter.ts'
 import { HearsayNode, hearsay } from '../systems/hearsay.ts'
@@ -49,8 +49,8 @@ export async function measureCatchUp(
   note('items received by all sessions', 'of missed', items / missed)
 }
 
-export const w4: Workload = {
-  id: 'W4',
+export const catchUpWorkload: Workload = {
+  id: 'catch-up',
   title: `catch-up of one of ${NODES} nodes, from the start of its process`,
   async run(bench) {
     const missed = bench.size(5_000, 20_000)

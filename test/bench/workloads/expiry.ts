@@ -1,5 +1,5 @@
 /**
- * W17: what TTLs cost, in format 2 and in format 1 (`upgrade.format`). A cache of three daemons gets 1,000 new keys a second with a
+ * What TTLs cost, in format 2 and in format 1 (`upgrade.format`). A cache of three daemons gets 1,000 new keys a second with a
  * TTL of 1 s; the fleets run at the same time, so that other work disturbs both alike. And the bytes of one EXPIRE, with values
  * of several sizes: what the daemon publishes, before encryption and framing.
  */
@@ -91,8 +91,8 @@ function expireBytes(members: number, note: Notes): Promise<void> {
   })
 }
 
-export const w17: Workload = {
-  id: 'W17',
+export const expiryWorkload: Workload = {
+  id: 'expiry',
   title: 'keys with a TTL',
   async run(bench) {
     const keys = KEYS_PER_SECOND * bench.size(30, 900)

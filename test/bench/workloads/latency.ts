@@ -1,10 +1,10 @@
 /**
- * W18: replication latency against offered load. One client puts new keys at a fixed rate, and does not wait for
+ * Replication latency against offered load. One client puts new keys at a fixed rate, and does not wait for
  * acknowledgements (open loop). The latency of a put ends when the last node reports it to a watch.
  *
  * Each system starts one fleet, which is measured once while it is cold. It then works for a while, because V8 optimises only
  * code that has run often. The warm fleets take turns, and the others are idle meanwhile. At the end the warm fleets of five do
- * the work of W3, for their throughput.
+ * the work of `convergence`, for their throughput.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Bench, Notes, Turn, Workload } from '../bench-run.ts'
@@ -15,7 +15,7 @@ import type { FleetWork, RunningFleets } from '../running-fleets.ts'
 import { hearsay } from '../systems/hearsay.ts'
 import { newPuts, waitFor } from '../systems/system.ts'
 import type { Cluster, Writer } from '../systems/system.ts'
-import { measureConvergence } from './w3-convergence.ts'
+import { measureConvergence } from './convergence.ts'
 
 /**
  * Every fleet gets the burst. Only hearsay has a JIT compiler, so only its fleets get the steady load too. That load must leave
@@ -133,8 +133,8 @@ function throughput(cluster: Cluster, turn: Turn): Promise<void> {
   return measureConvergence(cluster, { ...turn, note, costs }, 10_000)
 }
 
-export const w18: Workload = {
-  id: 'W18',
+export const latencyWorkload: Workload = {
+  id: 'latency',
   title: 'latency until the last node has a put, against offered load',
   async run(bench) {
     await withFleets(bench, async (fleets) => {

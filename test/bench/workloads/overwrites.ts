@@ -1,4 +1,4 @@
-/** W9: two daemons overwrite the same keys repeatedly, each its own half. Does memory or disk grow? */
+/** Two daemons overwrite the same keys repeatedly, each its own half. Does memory or disk grow? */
 import type { Bench, Notes, Workload } from '../bench-run.ts'
 import { diskBytes, residentMiB } from '../machine.ts'
 import { metered } from '../meter.ts'
@@ -62,7 +62,7 @@ async function turn(bench: Bench, total: number, note: Notes): Promise<void> {
     for (let number = 0; number < STAGES; number++) {
       const seconds = await stage(cluster, number, each)
       const at = `after ${((number + 1) * 100) / STAGES} %`
-      bench.progress(`W9  ${at}`)
+      bench.progress(`overwrites  ${at}`)
       const { diskMiB, memoryMiB, gaps, actors } = await sizes(cluster)
       note(`${at}: overwrites`, 'writes/s', (2 * each) / seconds)
       note(`${at}: disk`, 'MiB', diskMiB)
@@ -75,8 +75,8 @@ async function turn(bench: Bench, total: number, note: Notes): Promise<void> {
   }
 }
 
-export const w9: Workload = {
-  id: 'W9',
+export const overwritesWorkload: Workload = {
+  id: 'overwrites',
   title: `overwrites of ${KEYS} keys by two daemons; the goal is flat`,
   async run(bench) {
     const total = bench.size(50_000, 1_000_000)

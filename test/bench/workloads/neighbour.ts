@@ -1,5 +1,5 @@
 /**
- * W10: a good neighbour: what clients of a daemon notice while a new daemon copies its whole map.
+ * A good neighbour: what clients of a daemon notice while a new daemon copies its whole map.
  *
  * One client puts and gets, one request after the other with a pause in between. Each is a separate request, as applications
  * send them. There are four phases: from the start of the new daemon's process until it has everything; then quiet, while the
@@ -106,7 +106,7 @@ async function measure(
   const keys = bench.size(50_000, 1_000_000)
   const quietMs = bench.size(10_000, 30_000)
   const [daemon] = here.nodes as [HearsayNode]
-  bench.progress(`W10  ${keys} keys are written, twice`)
+  bench.progress(`neighbour  ${keys} keys are written, twice`)
   await prepare(other, keys)
   await prepare(here, keys)
   const quiet = async (): Promise<Waits> =>
@@ -157,8 +157,8 @@ async function withTwoFleets(
   }
 }
 
-export const w10: Workload = {
-  id: 'W10',
+export const neighbourWorkload: Workload = {
+  id: 'neighbour',
   title: 'clients of a daemon while a newcomer pulls its whole map',
   run: (bench) =>
     besideAnotherMachine((elsewhere) =>

@@ -1,4 +1,4 @@
-/** W8: CPU time and traffic of an idle fleet, with an empty and with a full map. */
+/** CPU time and traffic of an idle fleet, with an empty and with a full map. */
 import type { Workload } from '../bench-run.ts'
 import { metered } from '../meter.ts'
 import { hearsay } from '../systems/hearsay.ts'
@@ -10,8 +10,8 @@ const REST_MS = 2_000
 
 const rest = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
-export const w8: Workload = {
-  id: 'W8',
+export const idleWorkload: Workload = {
+  id: 'idle',
   title: `an idle fleet of ${NODES}`,
   async run(bench) {
     const seconds = bench.size(2, 60)
@@ -19,7 +19,7 @@ export const w8: Workload = {
     try {
       for (const keys of bench.size([0, 5_000], [0, 100_000])) {
         if (keys > 0) {
-          bench.progress(`W8  ${keys} keys are written`)
+          bench.progress(`idle  ${keys} keys are written`)
           await fill(cluster.nodes[0]!, newPuts('i', keys))
           await allHold(cluster.nodes, keys)
         }

@@ -1,5 +1,5 @@
 /**
- * W22: one member with leaves that each write a reading with a fixed TTL to an own map, every 10 seconds.
+ * One member with leaves that each write a reading with a fixed TTL to an own map, every 10 seconds.
  *
  * The member is a process. The writing leaves are whole embedded daemons with real links, in a few processes (`leaf-crowd.ts`).
  * One more leaf is a process that writes nothing: it shows what the others cost a leaf. Its bytes are the payload of its TCP
@@ -55,13 +55,13 @@ async function measure(bench: Bench, count: number, note: Notes): Promise<void> 
     for (const name of crowd.names) await member.client.createMap({ name })
     const { ticket } = await member.client.invite({ name: 'idle', leaf: true, ownMap: true })
     const idle = await fleet.start({ settings: { ...cluster.settings([]), join: ticket } })
-    bench.progress(`W22  ${count} leaves start`)
+    bench.progress(`leaves  ${count} leaves start`)
     await crowd.start()
-    bench.progress(`W22  ${count} leaves connect`)
+    bench.progress(`leaves  ${count} leaves connect`)
     await until('all leaves', () => crowd.isConfirmed(), WAIT)
     await rest(bench.size(1_000, 15_000))
 
-    bench.progress(`W22  ${count} leaves write`)
+    bench.progress(`leaves  ${count} leaves write`)
     const bytesBefore = tcpBytes(idle.pid)
     const { window } = await metered([member], () => rest(bench.size(10_000, 60_000)))
     const bytesPerDay = ((tcpBytes(idle.pid) - bytesBefore) / window.seconds) * DAY_S
@@ -71,7 +71,7 @@ async function measure(bench: Bench, count: number, note: Notes): Promise<void> 
     note('idle leaf: memory', 'MiB', residentMiB(idle.pid))
     note('idle leaf: traffic', 'MB a day', bytesPerDay / 1e6)
 
-    bench.progress(`W22  the member of ${count} leaves restarts`)
+    bench.progress(`leaves  the member of ${count} leaves restarts`)
     const stop = await metered([], () => member.stop())
     const start = await metered([], () => member.start())
     note('restart: stop', 's', stop.window.seconds)
@@ -92,8 +92,8 @@ async function measure(bench: Bench, count: number, note: Notes): Promise<void> 
   }
 }
 
-export const w22: Workload = {
-  id: 'W22',
+export const leavesWorkload: Workload = {
+  id: 'leaves',
   title: 'one member with leaves that write own maps',
   async run(bench) {
     // Side by side: the few are measured while the many start.

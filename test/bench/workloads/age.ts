@@ -1,9 +1,9 @@
 /**
- * W14: a fleet that has just started, and one that has worked for ten minutes. Users meet both.
+ * A fleet that has just started, and one that has worked for ten minutes. Users meet both.
  *
  * "Just started": each repetition opens new fleets. "After work": one fleet of each system and size is opened, all of them work
  * lightly side by side, and then all repetitions measure these same fleets. Those that wait for their turn use about a tenth of two
- * cores. W1 to W4 explain the measurements. The goals are ratios of the medians, because ratios depend least on the machine.
+ * cores. The workloads that it calls explain the measurements. The goals are ratios of the medians, because ratios depend least on the machine.
  *
  * Memory: of each daemon of one fleet, after a rest in which V8 gives back what only a busy moment needed.
  */
@@ -14,10 +14,10 @@ import { residentMiB } from '../machine.ts'
 import { hearsay } from '../systems/hearsay.ts'
 import { allHold, fill, newPuts } from '../systems/system.ts'
 import type { Cluster, System } from '../systems/system.ts'
-import { measureWrites } from './w1-writes.ts'
-import { measurePropagation } from './w2-propagation.ts'
-import { measureConvergence } from './w3-convergence.ts'
-import { measureCatchUp } from './w4-catch-up.ts'
+import { measureWrites } from './writes.ts'
+import { measurePropagation } from './propagation.ts'
+import { measureConvergence } from './convergence.ts'
+import { measureCatchUp } from './catch-up.ts'
 
 const YOUNG = 'just started'
 /** Of the fleet whose memory is measured. */
@@ -105,8 +105,8 @@ async function openFull(keys: number): Promise<Cluster> {
   return cluster
 }
 
-export const w14: Workload = {
-  id: 'W14',
+export const ageWorkload: Workload = {
+  id: 'age',
   title: 'fleets that have just started, and fleets that have worked',
   async run(bench) {
     const minutes = bench.size(0.1, 10)
@@ -119,7 +119,7 @@ export const w14: Workload = {
 
     const fleets = new Fleets()
     try {
-      bench.progress('W14  all fleets are opened')
+      bench.progress('age  all fleets are opened')
       for (const system of systems) {
         for (const nodes of new Set(steps.map((step) => step.nodes))) {
           await fleets.open(system, nodes)
@@ -133,7 +133,7 @@ export const w14: Workload = {
       }
       try {
         await memory(YOUNG)
-        bench.progress(`W14  all work lightly for ${minutes} minutes`)
+        bench.progress(`age  all work lightly for ${minutes} minutes`)
         const all = [...fleets.all, full]
         await Promise.all(all.map((cluster) => workLightly(cluster, minutes * 60_000)))
         await memory(old)

@@ -1,4 +1,4 @@
-/** W1: acknowledged writes to a single node, compared with synced puts to the store alone. */
+/** Acknowledged writes to a single node, compared with synced puts to the store alone. */
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -54,8 +54,8 @@ export async function measureWrites(
   return rate
 }
 
-export const w1: Workload = {
-  id: 'W1',
+export const writesWorkload: Workload = {
+  id: 'writes',
   title: 'local writes, acknowledged when durable, on one node',
   async run(bench) {
     const systems: System[] = [hearsay, ...bench.rivals]

@@ -1,4 +1,4 @@
-/** W7: lists, and reads of single keys, with a new connection for each read and with connections that stay open. */
+/** Lists, and reads of single keys, with a new connection for each read and with connections that stay open. */
 import { Agent, request } from 'node:http'
 import type { Workload } from '../bench-run.ts'
 import { metered } from '../meter.ts'
@@ -41,8 +41,8 @@ async function count(all: AsyncIterable<unknown>): Promise<number> {
   return entries
 }
 
-export const w7: Workload = {
-  id: 'W7',
+export const readsWorkload: Workload = {
+  id: 'reads',
   title: 'reads and scans of one daemon',
   async run(bench) {
     const keys = bench.size(20_000, 100_000)

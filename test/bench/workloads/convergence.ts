@@ -1,4 +1,4 @@
-/** W3: five connected nodes. Every node that accepts writes gets some, until every node has every key. */
+/** Five connected nodes. Every node that accepts writes gets some, until every node has every key. */
 import type { Turn, Workload } from '../bench-run.ts'
 import { metered } from '../meter.ts'
 import { converged } from '../../support/daemons.ts'
@@ -95,8 +95,8 @@ export async function measureConvergence(
   note('items pulled', 'of deliveries', itemsPulled / deliveries)
 }
 
-export const w3: Workload = {
-  id: 'W3',
+export const convergenceWorkload: Workload = {
+  id: 'convergence',
   title: `convergence throughput, ${NODES} nodes all writing with ${IN_FLIGHT} in flight`,
   async run(bench) {
     const systems: System[] = [hearsay, ...bench.rivals]

@@ -1,5 +1,5 @@
 /**
- * W11: ten of twelve daemons missed writes and are started again at once, compared with a single daemon that is started
+ * Ten of twelve daemons missed writes and are started again at once, compared with a single daemon that is started
  * alone. Measured: the wire bytes from the start of the processes until all have everything and all digests are equal. "One
  * pull each" is ten times the bytes of the single daemon.
  */
@@ -15,8 +15,8 @@ const RESTARTED = 10
 const HELD = 1_000
 const TIMEOUT_MS = 10 * 60_000
 
-export const w11: Workload = {
-  id: 'W11',
+export const restartWorkload: Workload = {
+  id: 'restart',
   title: `${RESTARTED} of ${NODES} daemons that missed writes, started again at once`,
   async run(bench) {
     const missed = bench.size(5_000, 20_000)

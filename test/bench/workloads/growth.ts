@@ -1,5 +1,5 @@
 /**
- * W15: what a key costs when there are ten times the keys, when values are ten times as large, and when there are three times the
+ * What a key costs when there are ten times the keys, when values are ten times as large, and when there are three times the
  * daemons. All daemons write, until all have everything.
  *
  * Wire bytes are without the key and its value. Every fleet writes some keys before. Otherwise the CPU time would mostly be
@@ -13,7 +13,7 @@ import { metered, quantile } from '../meter.ts'
 import { hearsay } from '../systems/hearsay.ts'
 import { KEY_BYTES, VALUE_BYTES, allHold, waitFor } from '../systems/system.ts'
 import type { Node } from '../systems/system.ts'
-import { writeEverywhere } from './w3-convergence.ts'
+import { writeEverywhere } from './convergence.ts'
 
 const ASK_MS = 250
 
@@ -26,8 +26,8 @@ async function allHoldAtLast(nodes: readonly Node[], keys: number): Promise<void
   })
 }
 
-export const w15: Workload = {
-  id: 'W15',
+export const growthWorkload: Workload = {
+  id: 'growth',
   title: 'what a key costs when there is more of everything',
   async run(bench) {
     const few = bench.size(1_000, 10_000)

@@ -1,4 +1,4 @@
-/** W2: time from a put until the last node of an idle fleet reports it to a watch. One process measures both. */
+/** Time from a put until the last node of an idle fleet reports it to a watch. One process measures both. */
 import type { Turn, Workload } from '../bench-run.ts'
 import { metered, quantile } from '../meter.ts'
 import { hearsay } from '../systems/hearsay.ts'
@@ -90,8 +90,8 @@ export async function measurePropagation(
   note('CPU of all per put', 'ms', (window.cpuSeconds * 1000) / puts)
 }
 
-export const w2: Workload = {
-  id: 'W2',
+export const propagationWorkload: Workload = {
+  id: 'propagation',
   title: 'propagation on idle fleets, from the put to the watch event at the last node',
   async run(bench) {
     const systems: System[] = [hearsay, ...bench.rivals]

@@ -1,5 +1,5 @@
 /**
- * W13: what counters, hashes and sets cost beside plain puts. Each kind has a daemon of its own, which takes as many writes as the
+ * What counters, hashes and sets cost beside plain puts. Each kind has a daemon of its own, which takes as many writes as the
  * others, on one connection with 64 in flight. The bytes on the disk show what one more write of it needs.
  */
 import type { Operation } from '../../../src/api/daemon.ts'
@@ -47,8 +47,8 @@ async function writeAll(
   }
 }
 
-export const w13: Workload = {
-  id: 'W13',
+export const dataTypesWorkload: Workload = {
+  id: 'data-types',
   title: 'counters, hashes and sets beside plain puts, on one node',
   async run(bench) {
     const count = bench.size(5_000, 50_000)
@@ -67,7 +67,7 @@ export const w13: Workload = {
             'bytes each',
             (diskBytes(node.data) - before) / count,
           )
-          bench.progress(`W13  ${kind}`)
+          bench.progress(`data-types  ${kind}`)
         } finally {
           await cluster.close()
         }

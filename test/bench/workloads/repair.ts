@@ -1,5 +1,5 @@
 /**
- * W5: repair between two daemons without gossip. Among many equal keys, 10 were changed, or 10 were changed and 10 deleted.
+ * Repair between two daemons without gossip. Among many equal keys, 10 were changed, or 10 were changed and 10 deleted.
  *
  * Message bytes are what the link's counters say, wire bytes what the loopback device carried, both for the window in
  * which one daemon is told to repair until it agrees. After a restart of the one with the changes its removal log is
@@ -133,15 +133,15 @@ async function reconnect({ nodes }: HearsayCluster): Promise<number> {
   return window.wireBytes
 }
 
-export const w5: Workload = {
-  id: 'W5',
+export const repairWorkload: Workload = {
+  id: 'repair',
   title: `repair of ${CHANGED} changed and ${CHANGED} deleted keys among equal ones, two daemons`,
   async run(bench) {
     const payload = CHANGED * PAIR_BYTES
     for (const keys of bench.size([20_000], [20_000, 100_000, 1_000_000])) {
       const cluster = await hearsay.open(2, SILENT)
       try {
-        bench.progress(`W5  ${keys} keys are written`)
+        bench.progress(`repair  ${keys} keys are written`)
         await fill(cluster.nodes[0]!, newPuts('e', keys))
         await allHold(cluster.nodes.slice(0, 1), keys)
         await repairUntilEqual(cluster)

@@ -1,4 +1,4 @@
-/** W16: what an idle daemon sends and receives in a day, with each profile. Every daemon has a network namespace. Needs root. */
+/** What an idle daemon sends and receives in a day, with each profile. Every daemon has a network namespace. Needs root. */
 import { setTimeout as rest } from 'node:timers/promises'
 import { Fleet, until } from '../../support/daemons.ts'
 import type { Settings } from '../../support/daemons.ts'
@@ -46,8 +46,8 @@ async function start(fleet: Fleet, { settings }: Shape): Promise<(() => number) 
   return () => measured.reduce((sum, index) => sum + network.ipBytes(index), 0) / measured.length
 }
 
-export const w16: Workload = {
-  id: 'W16',
+export const idleTrafficWorkload: Workload = {
+  id: 'idle-traffic',
   title: 'idle traffic per daemon, IP bytes in both directions',
   async run(bench) {
     // Several times the longest interval of a profile.
@@ -60,7 +60,7 @@ export const w16: Workload = {
     try {
       for (const run of runs) {
         const bytes = await start(run.fleet, run.shape)
-        if (typeof bytes === 'string') return bench.progress(`W16  left out: ${bytes}`)
+        if (typeof bytes === 'string') return bench.progress(`idle-traffic  left out: ${bytes}`)
         run.bytes = bytes
       }
       // Until the daemons have told each other their addresses.

@@ -1,5 +1,5 @@
 /**
- * W12: removals that nobody remembers, so many that a guard against false removals could keep daemons apart.
+ * Removals that nobody remembers, so many that a guard against false removals could keep daemons apart.
  *
  * Away: one daemon of three is stopped while all keys are deleted, far more than removal logs remember. Measured from its start
  * until all agree. At full speed: two daemons get many puts and deletes of the same keys at the same time, with values so large
@@ -123,8 +123,8 @@ async function standingStill(bench: Bench): Promise<void> {
   )
 }
 
-export const w12: Workload = {
-  id: 'W12',
+export const removalsWorkload: Workload = {
+  id: 'removals',
   title: 'removals that nobody remembers',
   async run(bench) {
     await away(bench)

@@ -1,5 +1,5 @@
 /**
- * W23: `hearsay append` takes log lines from a pipe, and then `hearsay forward --once` moves them into a new table of PostgreSQL.
+ * `hearsay append` takes log lines from a pipe, and then `hearsay forward --once` moves them into a new table of PostgreSQL.
  *
  * One daemon, and each command as a process, whose start counts. The memory is that of the command.
  */
@@ -74,8 +74,8 @@ async function measure(lines: number, note: Notes): Promise<void> {
   }
 }
 
-export const w23: Workload = {
-  id: 'W23',
+export const outboxWorkload: Workload = {
+  id: 'outbox',
   title: 'log lines through an outbox into PostgreSQL',
   async run(bench) {
     const lines = bench.size(20_000, 200_000)

@@ -1,5 +1,5 @@
 /**
- * W19: the figures of W6 for a large map, beside Redis, which reads its append-only file. Then the memory that small keys take after
+ * The figures of `size` for a large map, beside Redis, which reads its append-only file. Then the memory that small keys take after
  * a restart, above that of an empty daemon: the resident memory as it is, and the heap after a garbage collection.
  */
 import type { Operation } from '../../../src/api/daemon.ts'
@@ -9,7 +9,7 @@ import { residentMiB } from '../machine.ts'
 import { hearsay } from '../systems/hearsay.ts'
 import type { HearsayNode } from '../systems/hearsay.ts'
 import { allHold, newPuts, value } from '../systems/system.ts'
-import { measureSize, rest } from './w6-size.ts'
+import { measureSize, rest } from './size.ts'
 
 const MiB = 1024 * 1024
 const DAY_MS = 86_400_000
@@ -84,8 +84,8 @@ async function memoryPerKey(kind: Kind, keys: number): Promise<Memory> {
   }
 }
 
-export const w19: Workload = {
-  id: 'W19',
+export const startWorkload: Workload = {
+  id: 'start',
   title: 'cold start with a large map, and the memory of small keys',
   async run(bench) {
     const systems = [hearsay, ...bench.rivalsAmong('redis')]
