@@ -62,11 +62,12 @@ export const writesWorkload: Workload = {
     await bench.alternatePlaced('one node', systems, async (turn) => {
       const cluster = await turn.system.open(1)
       try {
-        // Measured directly before the figure that it is compared with, because the speed of a disk changes within seconds.
-        const store = turn.system === hearsay ? storeRate(bench.size(300, 2_000)) : undefined
+        // The speed of a disk changes within seconds, so the store is measured right before. That
+        // also loads the disk and lets the new process settle, so it precedes every system's turn.
+        const store = storeRate(bench.size(300, 2_000))
         const [single, many] = bench.size([500, 10_000], [5_000, 100_000])
         const rate = await measureWrites(cluster, turn, single, many)
-        if (store === undefined) return
+        if (turn.system.isHearsay !== true) return
         turn.note("the store's own synced puts", 'puts/s', store)
         turn.note('one in flight against the store', 'times as long', store / rate, '≤ 1.5')
       } finally {
