@@ -20,13 +20,11 @@
  * - CPU: user and system time of the fleet's processes from /proc, in steps of 10 ms. The driver is not included. The driver
  *   is this process: it creates the load, and on a small machine it uses part of the CPU time.
  * - Peak memory: the largest resident size of one process while it is measured.
- * - Wire bytes: what the loopback device counted, each packet once, with its headers. Message bytes: encoded messages, before
- *   encryption and framing.
+ * - Wire bytes: what the loopback device counted, each packet once, with its headers. That is after
+ *   compression and encryption. The byte counters of a daemon's status are before both.
  * - "In flight": how many acknowledgements one client waits for at a time, on one connection.
  * - `propagation` has all watches and the writer in one process, so there is only one clock.
- * - `convergence`: "wire bytes per byte of payload and receiver" is all wire bytes,
- *   including framing and repair, divided by the published gossip and by the number of other
- *   daemons. Copies are copies of gossip payloads, as their receivers counted them.
+ * - `convergence`: copies are copies of gossip payloads, as their receivers counted them.
  * - With `--beside`, a line `WORSE` names each figure that is more than a tenth worse than that of the other build, beyond the
  *   ranges of both. The exit code is then 1, as after a failure.
  * - The header of each workload's file explains the rest.

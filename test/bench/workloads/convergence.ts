@@ -29,13 +29,10 @@ export async function writeEverywhere(
 }
 
 interface Traffic {
-  published: number
   messages: number
   commits: number
   received: number
   copies: number
-  gossip: number
-  pulled: number
   itemsPulled: number
 }
 
@@ -44,13 +41,10 @@ async function trafficOf(nodes: readonly HearsayNode[]): Promise<Traffic> {
   const sum = (of: (status: (typeof statuses)[number]) => number): number =>
     statuses.reduce((total, status) => total + of(status), 0)
   return {
-    published: sum(({ transport }) => transport.gossipBytesPublished),
     messages: sum(({ transport }) => transport.gossipPublished),
     commits: sum(({ counters }) => counters['commits'] ?? 0),
     received: sum(({ transport }) => transport.gossipReceived),
     copies: sum(({ transport }) => transport.gossipReceived + transport.gossipDuplicates),
-    gossip: sum(({ transport }) => transport.gossipBytesReceived),
-    pulled: sum(({ transport }) => transport.bytesReceived),
     itemsPulled: sum(({ counters }) => counters['repairItemsReceived'] ?? 0),
   }
 }
@@ -80,17 +74,11 @@ export async function measureConvergence(
   if (nodes.length === 0) return
   await converged(nodes.map(({ daemon }) => daemon))
   const after = await trafficOf(nodes)
-  const payload = (after.published - before.published) * (nodes.length - 1)
   const copies = after.copies - before.copies
   note('copies per delivery', '', copies / (after.received - before.received), '≤ 1.5')
-  note('wire bytes per byte of payload and receiver', '', window.wireBytes / payload)
   note('keys per gossip message', '', keys / (after.messages - before.messages))
   const commits = after.commits - before.commits
   note('commits of all nodes per 1,000 keys', '', (commits / keys) * 1000)
-  note('gossip payload per key and receiver', 'B', payload / deliveries)
-  note('first copies of the gossip', 'of 1', (after.gossip - before.gossip) / payload)
-  const pulled = after.pulled - before.pulled
-  note('message bytes of repair', 'of the wire', pulled / window.wireBytes)
   const itemsPulled = after.itemsPulled - before.itemsPulled
   note('items pulled', 'of deliveries', itemsPulled / deliveries)
 }

@@ -86,7 +86,12 @@ function expireBytes(members: number, note: Notes): Promise<void> {
         // Each in a message of its own.
         await redis.wait(2, 10_000)
       }
-      note(`EXPIRE of ${key}`, 'bytes', ((await published()) - before) / EXPIRES, 'below 300')
+      note(
+        `gossip payload of an EXPIRE of ${key}`,
+        'bytes',
+        ((await published()) - before) / EXPIRES,
+        'below 300',
+      )
     }
   })
 }

@@ -1,9 +1,8 @@
 /**
  * Repair between two daemons without gossip. Among many equal keys, 10 were changed, or 10 were changed and 10 deleted.
  *
- * Message bytes are what the link's counters say, wire bytes what the loopback device carried, both for the window in
- * which one daemon is told to repair until it agrees. After a restart of the one with the changes its removal log is
- * gone, and the deletes can only be found by comparing fingerprints of ranges.
+ * Wire bytes are what the loopback device carried from the repair request until the daemons agree.
+ * A restart drops the removal log, so afterwards only range reconciliation finds the deletes.
  */
 import type { Notes, Workload } from '../bench-run.ts'
 import { metered } from '../meter.ts'
@@ -33,7 +32,6 @@ const REST_MS = 500
 const keyOf = (i: number): string => `e${String(i).padStart(KEY_BYTES - 1, '0')}`
 
 interface Repair {
-  messageBytes: number
   wireBytes: number
   rounds: number
   seconds: number
@@ -49,11 +47,6 @@ async function agree(one: TestDaemon, other: TestDaemon): Promise<boolean> {
 
 async function repairUntilEqual({ nodes }: HearsayCluster): Promise<Repair> {
   const [answerer, asker] = nodes.map(({ daemon }) => daemon) as [TestDaemon, TestDaemon]
-  const bytes = async (): Promise<number> => {
-    const { transport } = await asker.client.status()
-    return transport.bytesSent + transport.bytesReceived
-  }
-  const before = await bytes()
   let rounds = 0
   let sessions = 0
   let keysByRangeStep = 0
@@ -66,7 +59,6 @@ async function repairUntilEqual({ nodes }: HearsayCluster): Promise<Repair> {
     } while (!(await agree(asker, answerer)))
   })
   return {
-    messageBytes: (await bytes()) - before,
     wireBytes: window.wireBytes,
     rounds,
     sessions,
@@ -104,14 +96,8 @@ async function differ(
   await writer.close()
 }
 
-function tell(
-  note: Notes,
-  what: string,
-  repair: Repair,
-  goals: { bytes?: string; wire?: string },
-): void {
-  note(`${what}: message bytes`, 'B', repair.messageBytes, goals.bytes)
-  note(`${what}: wire bytes`, 'B', repair.wireBytes, goals.wire)
+function tell(note: Notes, what: string, repair: Repair, goal?: string): void {
+  note(`${what}: wire bytes`, 'B', repair.wireBytes, goal)
   note(`${what}: rounds`, '', repair.rounds)
   note(`${what}: sessions`, '', repair.sessions)
   note(`${what}: keys named by the range step`, '', repair.keysByRangeStep)
@@ -148,8 +134,8 @@ export const repairWorkload: Workload = {
         await atRest(cluster)
         let next = 0
         await bench.alternate(`${keys} keys`, [hearsay], async ({ note }) => {
-          tell(note, 'equal maps', await repairUntilEqual(cluster), { bytes: '≤ 200' })
-          const above = { bytes: `≤ ${payload} + 1,024`, wire: `≤ ${payload} + 4,096` }
+          tell(note, 'equal maps', await repairUntilEqual(cluster))
+          const above = `≤ ${payload} + 4,096`
           await differ(cluster, next, 0)
           next += CHANGED
           tell(note, 'only changes', await repairUntilEqual(cluster), above)
@@ -161,7 +147,7 @@ export const repairWorkload: Workload = {
           await settle()
           note('connecting again, with the pull: wire bytes', 'B', await reconnect(cluster))
           const wiped = await repairUntilEqual(cluster)
-          tell(note, 'removals forgotten, after the pull', wiped, { bytes: '≤ 20,480' })
+          tell(note, 'removals forgotten, after the pull', wiped, '≤ 20,480')
         })
       } finally {
         await cluster.close()
