@@ -52,6 +52,7 @@ import { propagationWorkload } from './workloads/propagation.ts'
 import { convergenceWorkload } from './workloads/convergence.ts'
 import { catchUpWorkload } from './workloads/catch-up.ts'
 import { repairWorkload } from './workloads/repair.ts'
+import { sitesWorkload } from './workloads/sites.ts'
 import { sizeWorkload } from './workloads/size.ts'
 import { readsWorkload } from './workloads/reads.ts'
 import { idleWorkload } from './workloads/idle.ts'
@@ -89,6 +90,7 @@ const WORKLOADS: readonly Workload[] = [
   idleTrafficWorkload,
   expiryWorkload,
   latencyWorkload,
+  sitesWorkload,
   startWorkload,
   redisWorkload,
   leavesWorkload,

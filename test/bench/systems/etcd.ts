@@ -9,8 +9,8 @@ import path from 'node:path'
 import { createInterface } from 'node:readline'
 import { freePort } from '../../support/daemons.ts'
 import { Server, versionOf } from './server.ts'
-import { clusterOf, waitFor } from './system.ts'
-import type { Cluster, Node, System, Writer } from './system.ts'
+import { clusterOf, onLoopback, waitFor } from './system.ts'
+import type { Cluster, Host, Node, System, Writer } from './system.ts'
 
 const base64 = (bytes: string | Uint8Array): string => Buffer.from(bytes).toString('base64')
 /** As both the start and the end of a range, this means all keys. */
@@ -19,9 +19,11 @@ const ALL = base64('\0')
 /** etcd creates a socket with the name of host and port in its working directory. */
 const SOCKET = 'client:1'
 
-interface Ports {
-  client: number
-  peer: number
+interface Member {
+  name: string
+  host: Host
+  clientUrl: string
+  peerUrl: string
 }
 
 function post(
@@ -53,21 +55,23 @@ class EtcdNode implements Node {
   readonly #server: Server
   readonly #agent = new Agent({ keepAlive: true })
 
-  constructor(name: string, ports: Ports, initialCluster: string) {
+  constructor({ name, host, clientUrl: client, peerUrl: peer }: Member, initialCluster: string) {
     this.name = name
-    const client = `http://127.0.0.1:${ports.client}`
-    const peer = `http://127.0.0.1:${ports.peer}`
-    this.#server = new Server('etcd', (data) => ({
-      '--name': name,
-      '--data-dir': data,
-      '--log-level': 'error',
-      '--listen-client-urls': `${client},unix://${SOCKET}`,
-      '--advertise-client-urls': client,
-      '--listen-peer-urls': peer,
-      '--initial-advertise-peer-urls': peer,
-      '--initial-cluster': initialCluster,
-      '--initial-cluster-state': 'new',
-    }))
+    this.#server = new Server(
+      'etcd',
+      (data) => ({
+        '--name': name,
+        '--data-dir': data,
+        '--log-level': 'error',
+        '--listen-client-urls': `${client},unix://${SOCKET}`,
+        '--advertise-client-urls': client,
+        '--listen-peer-urls': peer,
+        '--initial-advertise-peer-urls': peer,
+        '--initial-cluster': initialCluster,
+        '--initial-cluster-state': 'new',
+      }),
+      host.wrap,
+    )
   }
 
   get pid(): number {
@@ -145,6 +149,19 @@ class EtcdNode implements Node {
   }
 }
 
+async function openOn(hosts: readonly Host[]): Promise<Cluster> {
+  const members: Member[] = []
+  for (const [i, host] of hosts.entries()) {
+    const url = async (): Promise<string> => `http://${host.address}:${await freePort()}`
+    members.push({ name: `n${i}`, host, clientUrl: await url(), peerUrl: await url() })
+  }
+  const peers = members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join()
+  const nodes = members.map((member) => new EtcdNode(member, peers))
+  return clusterOf(nodes, async () => {
+    for (const node of nodes) await waitFor('etcd', () => node.ready(), 60_000)
+  })
+}
+
 export function etcd(): System[] {
   const version = versionOf('etcd', /etcd Version: ([\d.]+)/)
   if (version === undefined) return []
@@ -153,17 +170,8 @@ export function etcd(): System[] {
       name: 'etcd',
       version,
       durability: 'on the disks of a majority (fsync)',
-      async open(count): Promise<Cluster> {
-        const ports: Ports[] = []
-        for (let i = 0; i < count; i++) {
-          ports.push({ client: await freePort(), peer: await freePort() })
-        }
-        const peers = ports.map(({ peer }, i) => `n${i}=http://127.0.0.1:${peer}`).join()
-        const nodes = ports.map((own, i) => new EtcdNode(`n${i}`, own, peers))
-        return clusterOf(nodes, async () => {
-          for (const node of nodes) await waitFor('etcd', () => node.ready(), 60_000)
-        })
-      },
+      open: (count) => openOn(onLoopback(count)),
+      openOn,
     },
   ]
 }

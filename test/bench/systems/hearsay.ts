@@ -7,7 +7,8 @@ import { Fleet } from '../../support/daemons.ts'
 import type { Settings, TestDaemon } from '../../support/daemons.ts'
 import { profileSettings } from '../../support/default-settings.ts'
 import { VERSION } from '../../../src/version.ts'
-import type { Cluster, Node, Put, System, Writer } from './system.ts'
+import { LOOPBACK, onLoopback } from './system.ts'
+import type { Cluster, Host, Node, Put, System, Writer } from './system.ts'
 
 /** Test support uses shorter intervals. The benchmark uses those that users have. */
 function defaults(program?: string): Settings {
@@ -152,19 +153,25 @@ function profiling(directory: string): string[] {
   return ['sh', '-c', script, directory]
 }
 
-/** `wrap`: as in `DaemonOptions`, for all daemons. `program`: the `hearsayd` of another build. */
-async function openFleet(
-  count: number,
+/** `program`: the `hearsayd` of another build. */
+async function openOn(
+  hosts: readonly Host[],
   settings: Settings = {},
-  wrap: readonly string[] = [],
   program?: string,
 ): Promise<HearsayCluster> {
   const fleet = new Fleet()
-  const common = { ...defaults(program), ...settings }
-  const last = count - 1
+  // A daemon without a network key listens on loopback only.
+  const isLocal = hosts.every(({ address }) => address === LOOPBACK.address)
+  const key = isLocal ? {} : { networkKey: fleet.networkKey().file }
+  const common = { ...defaults(program), ...key, ...settings }
+  const last = hosts.length - 1
   const daemons = await fleet
-    .startMany(count, common, (index) => ({
-      wrap: [...wrap, ...(profiles !== undefined && index === last ? profiling(profiles) : [])],
+    .startMany(hosts.length, common, (index) => ({
+      host: hosts[index]!.address,
+      wrap: [
+        ...hosts[index]!.wrap,
+        ...(profiles !== undefined && index === last ? profiling(profiles) : []),
+      ],
       ...(program !== undefined && { program }),
     }))
     .catch(async (error: unknown) => {
@@ -188,7 +195,10 @@ export const hearsay = {
   version: VERSION,
   durability: 'on the disk (fsync) of the daemon that took it',
   isHearsay: true,
-  open: openFleet,
+  /** `wrap`: as in `DaemonOptions`, for all daemons. */
+  open: (count: number, settings: Settings = {}, wrap: readonly string[] = []) =>
+    openOn(onLoopback(count, wrap), settings),
+  openOn,
 } satisfies System
 
 /** The daemons of another built checkout, such as that of the previous release. They get its default settings. */
@@ -199,6 +209,7 @@ export function otherBuild(directory: string): System {
     version: execFileSync(process.execPath, [program, '--version'], { encoding: 'utf8' }).trim(),
     durability: hearsay.durability,
     isHearsay: true,
-    open: (count) => openFleet(count, {}, [], program),
+    open: (count) => openOn(onLoopback(count), {}, program),
+    openOn: (hosts) => openOn(hosts, {}, program),
   }
 }

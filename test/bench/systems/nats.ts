@@ -8,15 +8,16 @@ import { connect } from '@nats-io/transport-node'
 import type { NatsConnection } from '@nats-io/transport-node'
 import { freePort } from '../../support/daemons.ts'
 import { Server, versionOf } from './server.ts'
-import { clusterOf, waitFor } from './system.ts'
-import type { Cluster, Node, System, Writer } from './system.ts'
+import { clusterOf, onLoopback, waitFor } from './system.ts'
+import type { Cluster, Host, Node, System, Writer } from './system.ts'
 
 const BUCKET = 'bench'
 
-interface Ports {
-  client: number
-  route: number
-  monitor: number
+/** Each is `address:port`. */
+interface Endpoints {
+  client: string
+  route: string
+  monitor: string
 }
 
 interface Jsz {
@@ -27,29 +28,33 @@ interface Jsz {
 class NatsNode implements Node {
   readonly name: string
   readonly writable = true
-  readonly #ports: Ports
+  readonly #endpoints: Endpoints
   readonly #server: Server
 
-  constructor(name: string, ports: Ports, routes: readonly number[]) {
+  constructor(name: string, host: Host, endpoints: Endpoints, routes: readonly string[]) {
     this.name = name
-    this.#ports = ports
+    this.#endpoints = endpoints
     const config = path.join(mkdtempSync(path.join(tmpdir(), 'nats-')), 'nats.conf')
-    this.#server = new Server('nats-server', (data) => {
-      const cluster = {
-        name: 'bench',
-        listen: `127.0.0.1:${ports.route}`,
-        routes: routes.map((port) => `nats://127.0.0.1:${port}`),
-      }
-      const settings = {
-        server_name: name,
-        listen: `127.0.0.1:${ports.client}`,
-        http: `127.0.0.1:${ports.monitor}`,
-        jetstream: { store_dir: data },
-        ...(routes.length > 1 ? { cluster } : {}),
-      }
-      writeFileSync(config, JSON.stringify(settings))
-      return { '-c': config }
-    })
+    this.#server = new Server(
+      'nats-server',
+      (data) => {
+        const cluster = {
+          name: 'bench',
+          listen: endpoints.route,
+          routes: routes.map((route) => `nats://${route}`),
+        }
+        const settings = {
+          server_name: name,
+          listen: endpoints.client,
+          http: endpoints.monitor,
+          jetstream: { store_dir: data },
+          ...(routes.length > 1 ? { cluster } : {}),
+        }
+        writeFileSync(config, JSON.stringify(settings))
+        return { '-c': config }
+      },
+      host.wrap,
+    )
   }
 
   get pid(): number {
@@ -62,7 +67,7 @@ class NatsNode implements Node {
 
   connection() {
     return connect({
-      servers: `127.0.0.1:${this.#ports.client}`,
+      servers: this.#endpoints.client,
       reconnect: false,
       noAsyncTraces: true,
     })
@@ -70,7 +75,7 @@ class NatsNode implements Node {
 
   async #jsz(): Promise<Jsz | undefined> {
     try {
-      const answer = await fetch(`http://127.0.0.1:${this.#ports.monitor}/jsz?streams=true`)
+      const answer = await fetch(`http://${this.#endpoints.monitor}/jsz?streams=true`)
       return (await answer.json()) as Jsz
     } catch {
       return undefined
@@ -122,13 +127,14 @@ class NatsNode implements Node {
   }
 }
 
-async function open(count: number): Promise<Cluster> {
-  const ports: Ports[] = []
-  for (let i = 0; i < count; i++) {
-    ports.push({ client: await freePort(), route: await freePort(), monitor: await freePort() })
+async function openOn(hosts: readonly Host[]): Promise<Cluster> {
+  const endpoints: Endpoints[] = []
+  for (const { address } of hosts) {
+    const free = async (): Promise<string> => `${address}:${await freePort()}`
+    endpoints.push({ client: await free(), route: await free(), monitor: await free() })
   }
-  const routes = ports.map(({ route }) => route)
-  const nodes = ports.map((own, i) => new NatsNode(`n${i}`, own, routes))
+  const routes = endpoints.map(({ route }) => route)
+  const nodes = endpoints.map((own, i) => new NatsNode(`n${i}`, hosts[i]!, own, routes))
   return clusterOf(nodes, () => prepare(nodes))
 }
 
@@ -179,7 +185,8 @@ export function nats(): System[] {
       name: 'NATS KV',
       version,
       durability: 'in the memory of a majority, handed to their disks (synced every two minutes)',
-      open,
+      open: (count) => openOn(onLoopback(count)),
+      openOn,
     },
   ]
 }

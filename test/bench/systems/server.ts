@@ -16,16 +16,20 @@ const STOP_AGAIN_MS = 500
 export class Server {
   readonly data: string
   readonly #program: string
-  readonly #args: string[]
+  readonly #command: string[]
   #child: ChildProcess | undefined
   #log = ''
 
-  /** `flagsOf` gets the data directory. */
-  constructor(program: string, flagsOf: (data: string) => Record<string, string>) {
+  /** `flagsOf` gets the data directory. `wrap` is a command prefix that keeps the process id. */
+  constructor(
+    program: string,
+    flagsOf: (data: string) => Record<string, string>,
+    wrap: readonly string[] = [],
+  ) {
     this.data = path.join(mkdtempSync(path.join(tmpdir(), 'rival-')), 'data')
     mkdirSync(this.data, { mode: 0o700 })
     this.#program = program
-    this.#args = Object.entries(flagsOf(this.data)).flat()
+    this.#command = [...wrap, program, ...Object.entries(flagsOf(this.data)).flat()]
     this.launch()
   }
 
@@ -37,7 +41,8 @@ export class Server {
 
   launch(): void {
     const stdio = ['ignore', 'pipe', 'pipe'] as const
-    const child = spawn(this.#program, this.#args, { stdio: [...stdio], cwd: this.data })
+    const [program, ...args] = this.#command
+    const child = spawn(program!, args, { stdio: [...stdio], cwd: this.data })
     running.add(child)
     this.#child = child
     const take = (chunk: Buffer): void => {

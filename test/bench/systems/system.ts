@@ -41,6 +41,19 @@ export interface Cluster<N extends Node = Node> {
   close(): Promise<void>
 }
 
+/** Where a node runs. */
+export interface Host {
+  address: string
+  /** The command prefix that starts a program there. */
+  wrap: readonly string[]
+}
+
+export const LOOPBACK: Host = { address: '127.0.0.1', wrap: [] }
+
+export function onLoopback(count: number, wrap: readonly string[] = []): Host[] {
+  return Array.from({ length: count }, () => ({ ...LOOPBACK, wrap }))
+}
+
 export interface System {
   readonly name: string
   readonly version: string
@@ -50,6 +63,8 @@ export interface System {
   readonly isHearsay?: boolean
   /** Starts a fleet in which all nodes know each other. */
   open(count: number): Promise<Cluster>
+  /** The same, with one node on each host. Only systems that accept writes on every node have it. */
+  openOn?(hosts: readonly Host[]): Promise<Cluster>
 }
 
 /** Waits until the fleet of these nodes is ready. If that fails, all nodes are stopped. */

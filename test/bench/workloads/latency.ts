@@ -6,15 +6,15 @@
  * code that has run often. The warm fleets take turns, and the others are idle meanwhile. At the end the warm fleets of five do
  * the work of `convergence`, for their throughput.
  */
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Bench, Notes, Turn, Workload } from '../bench-run.ts'
+import { underLoad } from '../load.ts'
+import type { Load } from '../load.ts'
 import { besideBusyCore } from '../machine.ts'
 import { metered, quantile } from '../meter.ts'
 import { withFleets } from '../running-fleets.ts'
 import type { FleetWork, RunningFleets } from '../running-fleets.ts'
 import { hearsay } from '../systems/hearsay.ts'
-import { newPuts, waitFor } from '../systems/system.ts'
-import type { Cluster, Writer } from '../systems/system.ts'
+import type { Cluster } from '../systems/system.ts'
 import { measureConvergence } from './convergence.ts'
 
 /**
@@ -23,80 +23,15 @@ import { measureConvergence } from './convergence.ts'
  */
 const BURST = { rate: 1_000, seconds: 2 }
 const STEADY = { rate: 50, seconds: 60 }
-const EVENT_WAIT_MS = 60_000
 
-/** Makes the keys of each run new. */
-let runs = 0
-
-/** A writer at the first node, and a watch at every node. */
-export class Load {
-  readonly #cluster: Cluster
-  readonly #writer: Writer
-  #ends: (() => void)[] = []
-  readonly #pending = new Map<string, { from: number; missing: number }>()
-  #latencies: number[] = []
-
-  private constructor(cluster: Cluster, writer: Writer) {
-    this.#cluster = cluster
-    this.#writer = writer
-  }
-
-  static async on(cluster: Cluster): Promise<Load> {
-    const load = new Load(cluster, await cluster.nodes[0]!.writer())
-    load.#ends = await Promise.all(
-      cluster.nodes.map((node) => node.watch((key) => load.#arrived(key))),
-    )
-    return load
-  }
-
-  /** The latency of each put, milliseconds. */
-  async offer(rate: number, seconds: number): Promise<number[]> {
-    this.#latencies = []
-    const acknowledged: Promise<void>[] = []
-    const begun = performance.now()
-    for (const put of newPuts(`l${runs++}-`, rate * seconds)) {
-      const early = begun + (acknowledged.length * 1000) / rate - performance.now()
-      if (early > 0) await sleep(early)
-      this.#pending.set(put.key, { from: performance.now(), missing: this.#cluster.nodes.length })
-      const writing = this.#writer.put(put)
-      // A failure is thrown below.
-      writing.catch(() => undefined)
-      acknowledged.push(writing)
-    }
-    await Promise.all(acknowledged)
-    await waitFor('event for every put', async () => this.#pending.size === 0, EVENT_WAIT_MS)
-    return this.#latencies
-  }
-
-  async measure(rate: number, note: Notes): Promise<void> {
-    // At least 150 puts, for the p99.
-    const seconds = rate < 100 ? 3 : 2
-    const { result, window } = await metered(this.#cluster.nodes, () => this.offer(rate, seconds))
-    note(`p50 at ${rate} writes/s`, 'ms', quantile(result, 0.5))
-    note(`p99 at ${rate} writes/s`, 'ms', quantile(result, 0.99))
-    note(`CPU per write at ${rate} writes/s`, 'ms', (window.cpuSeconds * 1000) / result.length)
-  }
-
-  async close(): Promise<void> {
-    await this.#writer.close()
-    for (const end of this.#ends) end()
-  }
-
-  #arrived(key: string): void {
-    const put = this.#pending.get(key)
-    if (put === undefined || --put.missing > 0) return
-    this.#pending.delete(key)
-    this.#latencies.push(performance.now() - put.from)
-  }
-}
-
-async function underLoad(cluster: Cluster, work: (load: Load) => Promise<void>): Promise<void> {
-  const load = await Load.on(cluster)
-  try {
-    await work(load)
-  } finally {
-    await load.close()
-  }
+async function measure(cluster: Cluster, load: Load, rate: number, note: Notes): Promise<void> {
+  // At least 150 puts, for the p99.
+  const seconds = rate < 100 ? 3 : 2
+  const { result, window } = await metered(cluster.nodes, () => load.offer(rate, seconds))
+  const latencies = result.map(({ visibleMs }) => visibleMs)
+  note(`p50 at ${rate} writes/s`, 'ms', quantile(latencies, 0.5))
+  note(`p99 at ${rate} writes/s`, 'ms', quantile(latencies, 0.99))
+  note(`CPU per write at ${rate} writes/s`, 'ms', (window.cpuSeconds * 1000) / result.length)
 }
 
 /** Starts a fleet of each system, measures it at `coldRate`, and warms it up. */
@@ -108,8 +43,9 @@ async function warmUp(
 ): Promise<void> {
   for (const system of [hearsay, ...bench.rivalsAmong('etcd', 'NATS KV')]) {
     await bench.once(`${nodes} nodes, cold`, system, async ({ note }) => {
-      await underLoad(await fleets.open(system, nodes), async (load) => {
-        await load.measure(coldRate, note)
+      const cluster = await fleets.open(system, nodes)
+      await underLoad(cluster, 1, async (load) => {
+        await measure(cluster, load, coldRate, note)
         await load.offer(BURST.rate, BURST.seconds)
         if (system.isHearsay === true) await load.offer(STEADY.rate, bench.size(1, STEADY.seconds))
       })
@@ -119,8 +55,8 @@ async function warmUp(
 
 function latencyAt(...rates: number[]): FleetWork {
   return (cluster, { note }) =>
-    underLoad(cluster, async (load) => {
-      for (const rate of rates) await load.measure(rate, note)
+    underLoad(cluster, 1, async (load) => {
+      for (const rate of rates) await measure(cluster, load, rate, note)
     })
 }
 
