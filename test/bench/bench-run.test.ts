@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { Bench, summarise } from './bench-run.ts'
 import type { Workload } from './bench-run.ts'
+import { withFigures } from './page.ts'
 import type { System } from './systems/system.ts'
 import { failureText, regressions, tableOf } from './tables.ts'
 
@@ -77,6 +78,32 @@ describe('the benchmark', () => {
       'WORSE: W, a: slower, ms: 13 (12–14), old: 10 (9–11)',
       'WORSE: W, a: fewer, keys/s: 5 (4–6), old: 10 (9–11)',
     ])
+  })
+
+  it('puts medians into the rows and columns that the section of a workload has', async () => {
+    const bench = benchOf(3)
+    await linesOf(bench, () =>
+      bench.alternate('a fleet', SYSTEMS, async ({ system, repetition, note }) => {
+        note('a put', 'ms', TIMES[system.name]![repetition - 1]!)
+        note('a get', 'ms', 1)
+      }),
+    )
+    const section = (workload: string, put: string, gone: string): string =>
+      [
+        `## ${workload}`,
+        `    npm run bench -- --only ${workload} --no-pin`,
+        '|   | etcd | hearsay | NATS KV |',
+        '| - | ---: | ------: | ------: |',
+        `| a fleet: a put, ms | ${put} |`,
+        `| a fleet: not measured | ${gone} |`,
+        '',
+      ].join('\n')
+    const stale = '7 | 7 | 7'
+    const other = section('W-2', stale, stale)
+    assert.equal(
+      withFigures(section('W', stale, stale) + other, 'W', summarise(bench.measurements)),
+      section('W', '2 | 4 | –', '– | – | –') + other,
+    )
   })
 
   it('compares with no system that is not installed, or that has failed', async () => {

@@ -29,17 +29,26 @@
  *   ranges of both. The exit code is then 1, as after a failure.
  * - The header of each workload's file explains the rest.
  */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync, appendFileSync } from 'node:fs'
+import {
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+  appendFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
+import { format, resolveConfig } from 'prettier'
 import { namesAmong, program, wholeNumber } from '../support/program.ts'
 import { Bench, summarise } from './bench-run.ts'
-import type { Workload } from './bench-run.ts'
+import type { Summary, Workload } from './bench-run.ts'
 import { latencyPlot } from './latency-plot.ts'
 import { limitsOf, limitsText } from './limits.ts'
 import type { Limits } from './limits.ts'
 import { describeMachine, enterNamespace } from './machine.ts'
 import type { Machine } from './machine.ts'
+import { withFigures } from './page.ts'
 import { pictureOf } from './pictures.ts'
 import { profileText } from './profile.ts'
 import { Screen } from './screen.ts'
@@ -50,6 +59,7 @@ import { failureText, regressions, tableOf } from './tables.ts'
 import { writesWorkload } from './workloads/writes.ts'
 import { propagationWorkload } from './workloads/propagation.ts'
 import { convergenceWorkload } from './workloads/convergence.ts'
+import { bulkWorkload } from './workloads/bulk.ts'
 import { catchUpWorkload } from './workloads/catch-up.ts'
 import { repairWorkload } from './workloads/repair.ts'
 import { sitesWorkload } from './workloads/sites.ts'
@@ -93,6 +103,7 @@ const WORKLOADS: readonly Workload[] = [
   sitesWorkload,
   startWorkload,
   redisWorkload,
+  bulkWorkload,
   leavesWorkload,
   outboxWorkload,
 ]
@@ -103,6 +114,7 @@ interface Options {
   only: string[]
   json?: string
   markdown?: string
+  page?: string
   picture?: string
   plot?: string
   profile?: string[]
@@ -134,6 +146,7 @@ function optionsOf(): Options {
     .option('--dir <dir>', 'for the data directories: the disk that is measured', tmpdir())
     .option('--json <file>', 'write JSON lines; - is standard output, instead of the tables')
     .option('--markdown <file>', 'write the tables to a file as well')
+    .option('--page <file>', 'put the medians into the tables of this page: docs/performance.md')
     .option('--picture <file>', 'draw some of them (SVG)')
     .option('--plot <file>', 'draw the workload latency against offered load (SVG)')
     .option(
@@ -196,6 +209,11 @@ function headText(
   ].join('\n')
 }
 
+async function updatePage(file: string, { id }: Workload, summaries: Summary[]): Promise<void> {
+  const page = withFigures(readFileSync(file, 'utf8'), id, summaries)
+  writeFileSync(file, await format(page, { parser: 'markdown', ...(await resolveConfig(file)) }))
+}
+
 async function main(): Promise<void> {
   const workloads = chosen()
   enterNamespace()
@@ -251,6 +269,7 @@ async function main(): Promise<void> {
     const summaries = summarise(bench.measurements.filter((m) => m.workload === workload.id))
     for (const summary of summaries) json('summary', summary)
     print(tableOf(workload, summaries, buildNames))
+    if (flags.page !== undefined) await updatePage(flags.page, workload, summaries)
     worse.push(...buildNames.flatMap((build) => regressions(summaries, build)))
     for (const failure of bench.failures.filter((f) => f.workload === workload.id)) {
       json('failure', failure)

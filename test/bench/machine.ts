@@ -11,12 +11,22 @@ const TICKS_PER_SECOND = 100
 const MiB = 1024 * 1024
 const TMPFS_MAGIC = 0x01021994
 
+/** The sum of a user time and the system time after it, by the field number of proc_pid_stat(5). */
+function statSeconds(pid: number, field: number): number {
+  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
+  // The name is in parentheses and may contain any character. Field 3 follows it.
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+  return (Number(fields[field - 3]) + Number(fields[field - 2])) / TICKS_PER_SECOND
+}
+
 /** User and system time of a process in seconds, with all its threads, also those that have ended. */
 export function cpuSeconds(pid: number): number {
-  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
-  // The name is in parentheses and may contain any character. utime and stime are fields 14 and 15.
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND
+  return statSeconds(pid, 14)
+}
+
+/** User and system time of all children of this process that have exited, in seconds. */
+export function childrenCpuSeconds(): number {
+  return statSeconds(process.pid, 16)
 }
 
 function statusKiB(pid: number, field: string): number {

@@ -20,12 +20,12 @@ function cell(summary: Summary | undefined): string {
   return `${shown(median)} (${shown(min)}–${shown(max)})`
 }
 
-function row(cells: readonly string[]): string {
+export function row(cells: readonly string[]): string {
   return `| ${cells.join(' | ')} |`
 }
 
 /** The summaries of each figure by its name. Cold fleets come last, because daemons run for months. */
-function rowsOf(summaries: readonly Summary[]): Map<string, Summary[]> {
+export function rowsOf(summaries: readonly Summary[]): Map<string, Summary[]> {
   const cold = ({ setting }: Summary): number => Number(setting.endsWith(', cold'))
   return groupBy(
     summaries.toSorted((a, b) => cold(a) - cold(b)),
@@ -34,7 +34,7 @@ function rowsOf(summaries: readonly Summary[]): Map<string, Summary[]> {
   )
 }
 
-function summaryOf(ofRow: readonly Summary[], name: string): Summary | undefined {
+export function summaryOf(ofRow: readonly Summary[], name: string): Summary | undefined {
   return ofRow.find(({ system }) => system === name)
 }
 

@@ -182,6 +182,14 @@ async function openOn(
     fleet,
     nodes: daemons.map((daemon) => new HearsayNode(daemon)),
     settings: (peers) => ({ ...common, bootstrap: peers.map(({ daemon }) => daemon.address) }),
+    async join() {
+      const daemon = await fleet.create({
+        settings: { ...common, bootstrap: daemons.map(({ address }) => address) },
+        ...(program !== undefined && { program }),
+      })
+      daemon.launch()
+      return new HearsayNode(daemon)
+    },
     async close() {
       // Node writes the profile only if the process ends cleanly.
       if (profiles !== undefined) await daemons[last]!.stop()

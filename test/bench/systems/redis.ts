@@ -11,7 +11,7 @@ const SOCKET = 's'
 type Client = ReturnType<typeof connect>
 
 /** Over the unix socket, so that the loopback device counts only the traffic between the nodes. */
-function connect(at: string) {
+export function connect(at: string) {
   const client = createClient({ socket: { path: at, tls: false, reconnectStrategy: false } })
   // The caller of a command gets its error.
   client.on('error', () => undefined)
@@ -91,6 +91,12 @@ class RedisNode implements Node {
     return this.writable || /master_link_status:up/.test(await this.#asking!.info('replication'))
   }
 
+  /** After a full resynchronisation a replica rewrites its append-only file. */
+  async isDurable(): Promise<boolean> {
+    const info = await this.#asking!.info('persistence')
+    return /aof_rewrite_in_progress:0/.test(info) && /aof_rewrite_scheduled:0/.test(info)
+  }
+
   async stop(): Promise<void> {
     this.#asking?.destroy()
     this.#asking = undefined
@@ -108,9 +114,13 @@ async function open(count: number, fsync: string): Promise<Cluster> {
   for (let i = 1; i < count; i++) {
     nodes.push(new RedisNode(`replica ${i}`, await freePort(), primary, fsync))
   }
-  return clusterOf(nodes, async () => {
+  const cluster = await clusterOf(nodes, async () => {
     for (const node of nodes) await waitFor('redis', () => node.follows(), 30_000)
   })
+  return {
+    ...cluster,
+    join: async () => new RedisNode('newcomer', await freePort(), primary, fsync),
+  }
 }
 
 export function redis(): System[] {

@@ -27,6 +27,8 @@ export interface Node extends Metered {
   watch(changed: (key: string) => void): Promise<() => void>
   /** How many keys this node has, or undefined if it does not answer. */
   keys(): Promise<number | undefined>
+  /** Whether a copy that has all keys is also on its disk. Absent where that is always so. */
+  isDurable?(): Promise<boolean>
   /** Stops it cleanly. */
   stop(): Promise<void>
   /** Starts it again, and does not wait until it answers. */
@@ -38,6 +40,11 @@ export interface Node extends Metered {
 
 export interface Cluster<N extends Node = Node> {
   readonly nodes: N[]
+  /**
+   * Starts an empty node that copies the data of the others, and does not wait until it answers.
+   * It is not among `nodes`. Only hearsay and Redis have this.
+   */
+  join?(): Promise<N>
   close(): Promise<void>
 }
 

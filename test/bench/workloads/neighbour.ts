@@ -16,13 +16,14 @@ import type { Bench, Workload } from '../bench-run.ts'
 import { besideAnotherMachine } from '../machine.ts'
 import { metered, quantile } from '../meter.ts'
 import type { Window } from '../meter.ts'
+import { probeDuring } from '../probe.ts'
+import type { Waits } from '../probe.ts'
 import type { TestDaemon } from '../../support/daemons.ts'
 import { HearsayNode, hearsay } from '../systems/hearsay.ts'
 import type { HearsayCluster } from '../systems/hearsay.ts'
 import { KEY_BYTES, allHold, fill, newPuts, value } from '../systems/system.ts'
 import type { Put } from '../systems/system.ts'
 
-const PAUSE_MS = 4
 const KEYS_TOUCHED = 1_000
 
 const keyOf = (i: number): string => `t${String(i).padStart(KEY_BYTES - 1, '0')}`
@@ -31,35 +32,13 @@ function* touched(): Generator<Put> {
   for (let i = 0; i < KEYS_TOUCHED; i++) yield { key: keyOf(i), value: value(i) }
 }
 
-interface Waits {
-  get: number[]
-  put: number[]
-}
-
-/** Puts and gets until it is aborted. Returns how many milliseconds each took. */
-async function touch({ client }: TestDaemon, over: AbortSignal): Promise<Waits> {
-  const waits: Waits = { get: [], put: [] }
-  for (let i = 0; !over.aborted; i++) {
-    const key = Buffer.from(keyOf(i % KEYS_TOUCHED))
-    const from = performance.now()
-    if (i % 2 === 0) await client.put(key, value(i))
-    else await client.get(key)
-    waits[i % 2 === 0 ? 'put' : 'get'].push(performance.now() - from)
-    await pause(PAUSE_MS)
+function touchDuring<T>({ client }: TestDaemon, work: () => Promise<T>): Promise<[Waits, T]> {
+  const key = (i: number): Buffer => Buffer.from(keyOf(i % KEYS_TOUCHED))
+  const requests = {
+    put: (i: number) => client.put(key(i), value(i)),
+    get: (i: number) => client.get(key(i)),
   }
-  return waits
-}
-
-async function touchDuring<T>(daemon: TestDaemon, work: () => Promise<T>): Promise<[Waits, T]> {
-  const over = new AbortController()
-  const touching = touch(daemon, over.signal)
-  try {
-    const result = await work()
-    over.abort()
-    return [await touching, result]
-  } finally {
-    over.abort()
-  }
+  return probeDuring(requests, work)
 }
 
 async function prepare({ nodes }: HearsayCluster, keys: number): Promise<void> {

@@ -46,7 +46,7 @@ const LOADS_OF_MANY_KEYS: Record<string, Load> = {
   'SET, pipeline of 16': { requests: 48_000, pipeline: 16, words: SET, keys: MANY_KEYS },
   'GET, pipeline of 16': { requests: 160_000, pipeline: 16, words: GET, keys: MANY_KEYS },
 }
-const INCR: Load = { requests: 3_000, pipeline: 1, words: ['INCR', 'count:__rand_int__'] }
+export const INCR: Load = { requests: 10_000, pipeline: 1, words: ['INCR', 'count:__rand_int__'] }
 const SCRIPT: Load = {
   requests: 3_000,
   pipeline: 1,
@@ -69,7 +69,12 @@ function socketOf({ nodes }: Cluster): string {
 }
 
 /** Returns the requests per second. */
-async function measure(cluster: Cluster, name: string, load: Load, turn: Turn): Promise<number> {
+export async function measureRequests(
+  cluster: Cluster,
+  name: string,
+  load: Load,
+  turn: Turn,
+): Promise<number> {
   const { requests } = load
   const socket = socketOf(cluster)
   if (turn.repetition === 1) await send(socket, { ...load, requests: WARM_UPS * requests })
@@ -80,11 +85,11 @@ async function measure(cluster: Cluster, name: string, load: Load, turn: Turn): 
 }
 
 async function measureScript(cluster: Cluster, turn: Turn): Promise<void> {
-  const increments = await measure(cluster, 'INCR', INCR, turn)
+  const increments = await measureRequests(cluster, 'INCR', INCR, turn)
   const { stdout } = await run('redis-cli', ['-s', socketOf(cluster), 'SCRIPT', 'LOAD', LIMITER])
   // An older build may have no scripts.
   if (stdout.trim() !== LIMITER_SHA && turn.system !== hearsay) return
-  const rate = await measure(cluster, 'rate limiter in Lua', SCRIPT, turn)
+  const rate = await measureRequests(cluster, 'rate limiter in Lua', SCRIPT, turn)
   turn.note('rate limiter in Lua, times the rate of INCR', '', rate / increments, '≥ 0.5')
 }
 
@@ -100,7 +105,7 @@ export const redisWorkload: Workload = {
     await withFleets(bench, async (fleets) => {
       const alternate = async (at: string, loads: Record<string, Load>): Promise<void> => {
         for (const [name, load] of Object.entries(loads))
-          await fleets.alternate(at, (cluster, turn) => measure(cluster, name, load, turn))
+          await fleets.alternate(at, (cluster, turn) => measureRequests(cluster, name, load, turn))
       }
       for (const system of [hearsay, ...rivals]) await fleets.open(system, 1)
       await alternate(setting, LOADS)
