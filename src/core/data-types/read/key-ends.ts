@@ -1,5 +1,5 @@
 /** When keys stop being visible, for `cells/key-counts.ts`. */
-import { KIND_REGISTER, NEVER } from '../../map/item.ts'
+import { KIND_PART, KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { LOAD_STEP_ITEMS } from '../../map/memory-bound.ts'
 import type { MemoryCheck } from '../../map/memory-bound.ts'
@@ -31,8 +31,10 @@ function endOf(replica: Replica, key: string, strings: readonly Item[], wallMs: 
   if (replica.cellCounts.of(key) === undefined) {
     const [only, other] = strings
     if (only === undefined || replica.hasOnlyTombstones(key)) return NEVER
-    // Nearly every key with a TTL is a single string.
-    if (other === undefined && only.kind === KIND_REGISTER && !only.hasCounts) {
+    // Nearly every key with a TTL is a single string, or a counter of one part.
+    const isString = only.kind === KIND_REGISTER && !only.hasCounts
+    const isCounter = only.kind === KIND_PART && only.generation !== undefined && only.expiry === 0
+    if (other === undefined && (isString || isCounter)) {
       return only.expiry || (replica.generations.of(only)?.deadline ?? NEVER)
     }
   }

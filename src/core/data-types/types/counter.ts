@@ -5,13 +5,22 @@
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
 import { toBinary } from '../../dots/bytes.ts'
+import { cellGenerations, deadlineOfItem } from '../../expiry/expiring.ts'
+import { generationOf } from '../../expiry/generation.ts'
 import { KIND_PART } from '../../map/item.ts'
+import { isPartOf } from '../cells/cell-items.ts'
 import { cellName } from '../cells/cells.ts'
 import { countsOf } from '../counter/item-counts.ts'
 import { withIncrement } from '../counter/own-counts.ts'
 import type { Increment } from '../counter/own-counts.ts'
 import { parseDecimal, sumOfDecimals } from '../counter/decimals.ts'
-import { isWithinBounds, OWN_SHARDS_MAX, mergeCounts } from '../counter/shards.ts'
+import {
+  decimalOf,
+  isWithinBounds,
+  OWN_SHARDS_MAX,
+  mergeCounts,
+  valueOf,
+} from '../counter/shards.ts'
 import { bytesOf, decimalIn, integerOf, readCellOf } from '../read/reading.ts'
 import { checkKind, refuseIfFixedTtl } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
@@ -26,6 +35,8 @@ export const COUNTER_OPERATIONS: Operations<'incr' | 'incrfloat'> = {
 
 /** INCRBY and HINCRBY. Returns the new value as this replica sees it. */
 export function increment(txn: WriteTransaction, key: string, by: bigint, field?: string): bigint {
+  const fast = field === undefined ? incrementOwnPart(txn, key, by) : undefined
+  if (fast !== undefined) return fast
   const exists = checkKind(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
   const name = field === undefined ? key : cellName(key, 'f', field)
   const shown = readCellOf(txn, key, name, txn.wall)
@@ -40,6 +51,29 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
     throw new RefusedWrite('OUT_OF_RANGE', message)
   }
   addToCell(txn, { key, name, exists }, { sum: by })
+  return value
+}
+
+/**
+ * The fast path of `increment`, which reads the key once: a live counter of format 2 that consists
+ * of one part of this daemon, without resets. Returns undefined, and writes nothing, in every other
+ * case and if the increment must be rejected.
+ */
+function incrementOwnPart(txn: WriteTransaction, key: string, by: bigint): bigint | undefined {
+  const items = txn.siblings(key)
+  const [part] = items
+  if (items.length !== 1 || part?.generation === undefined || part.expiry !== 0) return undefined
+  const before = countsOf(part)
+  if (!isPartOf(part, txn.peer) || before.plus.size === 0 || before.minus.size > 0) return undefined
+  const deadline = deadlineOfItem(txn, key, part)
+  if (deadline <= txn.wall || cellGenerations(txn, key).length > 0) return undefined
+  const value = valueOf(before) + by
+  if (decimalOf(before) !== undefined || !isWithinBounds(value) || !isWithinBounds(by))
+    return undefined
+  const counts = withIncrement(txn, key, before, { sum: by })
+  if (counts.plus.size > OWN_SHARDS_MAX) return undefined
+  const lifetime = { generation: generationOf(part), deadline }
+  txn.mutate(key, items, { kind: KIND_PART, counts, isIncrement: true, lifetime })
   return value
 }
 
