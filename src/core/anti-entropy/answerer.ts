@@ -166,9 +166,9 @@ export class Answerer {
   }
 
   /** Sends the next chunk to a waiting asker, and returns its size. */
-  sendChunk(): { bytes: number; keys: number } {
+  sendChunk(isIdle = false): { bytes: number; keys: number } {
     const pull = this.#pull!
-    const chunk = pull.nextChunk()
+    const chunk = pull.nextChunk(isIdle && this.#transfer!.isFast)
     const bytes = this.#host.send('chunk', chunk)
     this.#transfer!.sent(bytes)
     this.#endIfDone()

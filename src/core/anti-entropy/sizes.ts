@@ -53,3 +53,9 @@ export const SIZES: RepairSizes = {
   candidates: 512,
   resolvedBytes: 256 * 1024,
 }
+
+/**
+ * The size of a large chunk, in multiples of `chunkBytes`. Large chunks save CPU time, but block
+ * the event loop and the link for longer, so only an idle daemon sends them, on a fast link (R17).
+ */
+export const LARGE_CHUNK_FACTOR = 8

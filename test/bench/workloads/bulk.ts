@@ -34,6 +34,8 @@ const RIVAL = 'redis, always'
 const HEARSAY = path.join(PROJECT_ROOT, 'bin/hearsay')
 /** Every hundredth document of a copy is compared with the original. */
 const CHECK_EVERY = 100
+/** hearsay counts as idle after two seconds without a client. */
+const REST_MS = 2_000
 const COMMAND_RUNS = 8
 const BATCH_KEYS = 1_000
 const PAGE_KEYS = 100
@@ -153,7 +155,7 @@ async function measureClient(cluster: Cluster, source: Source, note: Notes): Pro
     note(`SET ${when}, p99`, 'ms', quantile(waits.put, 0.99))
   }
   try {
-    await measure('at rest', () => sleep(2_000))
+    await measure('at rest', () => sleep(REST_MS))
     await withFirstSync(cluster, source, (sync) => measure('during a first sync', sync))
   } finally {
     client.destroy()
@@ -165,6 +167,7 @@ async function measureDocuments(bench: Bench, systems: System[], source: Source)
   await bench.alternate(setting, systems, ({ system, note }) =>
     withNode(system, async (cluster) => {
       await measureImport(cluster.nodes[0]!, source, note)
+      await sleep(REST_MS)
       await measureFirstSync(cluster, source, note)
       await measureClient(cluster, source, note)
     }),

@@ -35,7 +35,7 @@ import type { KeyStateParts, LoggedRemoval } from '../key-state.ts'
 import { encodeLoneItems } from './lone-items.ts'
 import type { RemovedSince } from './removed-since.ts'
 import type { RepairSizes } from '../sizes.ts'
-import { ATOMIC } from '../sizes.ts'
+import { ATOMIC, LARGE_CHUNK_FACTOR } from '../sizes.ts'
 
 /** How many bytes one more logged removal can add to a chunk. */
 const LOGGED_BYTES = 18
@@ -150,15 +150,19 @@ export class PullAnswer {
     return this.#todo.length === 0 && this.#planned.length === 0
   }
 
-  nextChunk(): Chunk {
+  nextChunk(isLarge = false): Chunk {
     const planned = this.#planned.pop()
     if (planned !== undefined) return planned.build(this.session)
-    const chunk = this.#plan().build(this.session)
+    const { chunkBytes } = this.#sizes
+    const chunk = this.#plan(isLarge ? LARGE_CHUNK_FACTOR * chunkBytes : chunkBytes).build(
+      this.session,
+    )
     return { ...chunk, ...this.#removed.takeExposure(this.#replica.watermarks) }
   }
 
-  #plan(): ChunkBuilder {
-    const chunk = new ChunkBuilder(this.#replica, (item) => this.#lacks(item), this.#sizes)
+  #plan(chunkBytes = this.#sizes.chunkBytes): ChunkBuilder {
+    const sizes = { ...this.#sizes, chunkBytes }
+    const chunk = new ChunkBuilder(this.#replica, (item) => this.#lacks(item), sizes)
     while (this.#todo.length > 0 && !chunk.full) {
       const range = this.#nextRange()
       const rest = range && chunk.addRange(range)

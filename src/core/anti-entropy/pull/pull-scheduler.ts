@@ -28,6 +28,9 @@ const PAUSE_MS_PER_KEY = 0.1
 /** If a client was here this recently, it will probably come again, milliseconds. */
 const CLIENT_ACTIVE_MS = 250
 
+/** A daemon that has had no client request for this long may send large chunks. */
+const IDLE_AFTER_MS = 2_000
+
 export class PullScheduler {
   readonly #budget: TokenBucket
   readonly #sessionsMax: number
@@ -72,7 +75,7 @@ export class PullScheduler {
     if (next === undefined) return
     next.lastTurn = ++this.#served
     this.#servedAt = mono
-    const { bytes, keys } = next.sendChunk()
+    const { bytes, keys } = next.sendChunk(mono >= this.#clientAt + IDLE_AFTER_MS)
     this.#budget.spend(bytes)
     this.#pauseMs = PAUSE_MS + keys * PAUSE_MS_PER_KEY
   }

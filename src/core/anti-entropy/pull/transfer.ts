@@ -25,6 +25,9 @@ export function overlap(a: ContextPart, b: ContextPart): boolean {
   return [...a].some(([actor, dots]) => intervals.intersect(dots, intervalsIn(b, actor)).length > 0)
 }
 
+/** A link is fast once the window has grown to this size, which has room for four large chunks. */
+const FAST_WINDOW_BYTES = 1024 * 1024
+
 export class Transfer {
   readonly session: number
   /** What the asker lacked at the opening. */
@@ -53,6 +56,10 @@ export class Transfer {
   /** Whether the asker has room for another chunk. */
   get isOpen(): boolean {
     return this.#sent - this.#confirmed < this.#window
+  }
+
+  get isFast(): boolean {
+    return this.#window >= FAST_WINDOW_BYTES
   }
 
   get isInFlight(): boolean {
