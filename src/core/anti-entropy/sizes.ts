@@ -56,6 +56,6 @@ export const SIZES: RepairSizes = {
 
 /**
  * The size of a large chunk, in multiples of `chunkBytes`. Large chunks save CPU time, but block
- * the event loop and the link for longer, so only an idle daemon sends them, on a fast link (R17).
+ * the event loop and the link for longer, so only an idle daemon sends them, on a fast link.
  */
 export const LARGE_CHUNK_FACTOR = 8

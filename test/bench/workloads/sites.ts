@@ -144,7 +144,11 @@ async function measure(bench: Bench, owner: Fleet): Promise<void> {
       const { wan, cluster } = deployments.get(system)!
       await underLoad(cluster, SITES, async (load) => {
         await wan.set(link)
-        noteLatencies(await load.offer(RATE, seconds).finally(() => wan.set(LINK)), note)
+        try {
+          noteLatencies(await load.offer(RATE, seconds), note)
+        } finally {
+          await wan.set(LINK)
+        }
       })
     })
   }
