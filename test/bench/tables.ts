@@ -20,12 +20,12 @@ function cell(summary: Summary | undefined): string {
   return `${shown(median)} (${shown(min)}–${shown(max)})`
 }
 
-function row(cells: readonly string[]): string {
+export function row(cells: readonly string[]): string {
   return `| ${cells.join(' | ')} |`
 }
 
 /** The summaries of each figure by its name. Cold fleets come last, because daemons run for months. */
-function rowsOf(summaries: readonly Summary[]): Map<string, Summary[]> {
+export function rowsOf(summaries: readonly Summary[]): Map<string, Summary[]> {
   const cold = ({ setting }: Summary): number => Number(setting.endsWith(', cold'))
   return groupBy(
     summaries.toSorted((a, b) => cold(a) - cold(b)),
@@ -34,7 +34,7 @@ function rowsOf(summaries: readonly Summary[]): Map<string, Summary[]> {
   )
 }
 
-function summaryOf(ofRow: readonly Summary[], name: string): Summary | undefined {
+export function summaryOf(ofRow: readonly Summary[], name: string): Summary | undefined {
   return ofRow.find(({ system }) => system === name)
 }
 
@@ -65,7 +65,7 @@ export function tableOf(
   })
   const head = ['', ...systems, ...compared.map((build) => `times ${build}`), 'goal']
   const rule = head.map((_, i) => (i === 0 ? '---' : '---:'))
-  return [`### ${workload.id} ${workload.title}`, '', row(head), row(rule), ...lines].join('\n')
+  return [`### ${workload.id}: ${workload.title}`, '', row(head), row(rule), ...lines].join('\n')
 }
 
 /** A line for each figure in which hearsay is worse than another build of it. A figure of one repetition proves nothing. */

@@ -27,6 +27,8 @@ export interface Node extends Metered {
   watch(changed: (key: string) => void): Promise<() => void>
   /** How many keys this node has, or undefined if it does not answer. */
   keys(): Promise<number | undefined>
+  /** Whether a copy that has all keys is also on its disk. Absent where that is always so. */
+  isDurable?(): Promise<boolean>
   /** Stops it cleanly. */
   stop(): Promise<void>
   /** Starts it again, and does not wait until it answers. */
@@ -38,7 +40,25 @@ export interface Node extends Metered {
 
 export interface Cluster<N extends Node = Node> {
   readonly nodes: N[]
+  /**
+   * Starts an empty node that copies the data of the others, and does not wait until it answers.
+   * It is not among `nodes`. Only hearsay and Redis have this.
+   */
+  join?(): Promise<N>
   close(): Promise<void>
+}
+
+/** Where a node runs. */
+export interface Host {
+  address: string
+  /** The command prefix that starts a program there. */
+  wrap: readonly string[]
+}
+
+export const LOOPBACK: Host = { address: '127.0.0.1', wrap: [] }
+
+export function onLoopback(count: number, wrap: readonly string[] = []): Host[] {
+  return Array.from({ length: count }, () => ({ ...LOOPBACK, wrap }))
 }
 
 export interface System {
@@ -50,6 +70,8 @@ export interface System {
   readonly isHearsay?: boolean
   /** Starts a fleet in which all nodes know each other. */
   open(count: number): Promise<Cluster>
+  /** The same, with one node on each host. Only systems that accept writes on every node have it. */
+  openOn?(hosts: readonly Host[]): Promise<Cluster>
 }
 
 /** Waits until the fleet of these nodes is ready. If that fails, all nodes are stopped. */

@@ -26,6 +26,9 @@ export function overlap(a: ContextPart, b: ContextPart): boolean {
   return [...a].some(([actor, dots]) => intervals.intersect(dots, intervalsIn(b, actor)).length > 0)
 }
 
+/** A link is fast once the window has grown to this size, which has room for four large chunks. */
+const FAST_WINDOW_BYTES = 1024 * 1024
+
 export class Transfer {
   readonly session: number
   /** The dots that the initiator lacked when the pull opened. */
@@ -56,6 +59,10 @@ export class Transfer {
   /** Whether the send window has room for another chunk. */
   get isOpen(): boolean {
     return this.#sent - this.#confirmed < this.#window
+  }
+
+  get isFast(): boolean {
+    return this.#window >= FAST_WINDOW_BYTES
   }
 
   get isInFlight(): boolean {

@@ -1,5 +1,5 @@
 /**
- * W10: a good neighbour: what clients of a daemon notice while a new daemon copies its whole map.
+ * A good neighbour: what clients of a daemon notice while a new daemon copies its whole map.
  *
  * One client puts and gets, one request after the other with a pause in between. Each is a separate request, as applications
  * send them. There are four phases: from the start of the new daemon's process until it has everything; then quiet, while the
@@ -16,13 +16,14 @@ import type { Bench, Workload } from '../bench-run.ts'
 import { besideAnotherMachine } from '../machine.ts'
 import { metered, quantile } from '../meter.ts'
 import type { Window } from '../meter.ts'
+import { probeDuring } from '../probe.ts'
+import type { Waits } from '../probe.ts'
 import type { TestDaemon } from '../../support/daemons.ts'
 import { HearsayNode, hearsay } from '../systems/hearsay.ts'
 import type { HearsayCluster } from '../systems/hearsay.ts'
 import { KEY_BYTES, allHold, fill, newPuts, value } from '../systems/system.ts'
 import type { Put } from '../systems/system.ts'
 
-const PAUSE_MS = 4
 const KEYS_TOUCHED = 1_000
 
 const keyOf = (i: number): string => `t${String(i).padStart(KEY_BYTES - 1, '0')}`
@@ -31,35 +32,13 @@ function* touched(): Generator<Put> {
   for (let i = 0; i < KEYS_TOUCHED; i++) yield { key: keyOf(i), value: value(i) }
 }
 
-interface Waits {
-  get: number[]
-  put: number[]
-}
-
-/** Puts and gets until it is aborted. Returns how many milliseconds each took. */
-async function touch({ client }: TestDaemon, over: AbortSignal): Promise<Waits> {
-  const waits: Waits = { get: [], put: [] }
-  for (let i = 0; !over.aborted; i++) {
-    const key = Buffer.from(keyOf(i % KEYS_TOUCHED))
-    const from = performance.now()
-    if (i % 2 === 0) await client.put(key, value(i))
-    else await client.get(key)
-    waits[i % 2 === 0 ? 'put' : 'get'].push(performance.now() - from)
-    await pause(PAUSE_MS)
+function touchDuring<T>({ client }: TestDaemon, work: () => Promise<T>): Promise<[Waits, T]> {
+  const key = (i: number): Buffer => Buffer.from(keyOf(i % KEYS_TOUCHED))
+  const requests = {
+    put: (i: number) => client.put(key(i), value(i)),
+    get: (i: number) => client.get(key(i)),
   }
-  return waits
-}
-
-async function touchDuring<T>(daemon: TestDaemon, work: () => Promise<T>): Promise<[Waits, T]> {
-  const over = new AbortController()
-  const touching = touch(daemon, over.signal)
-  try {
-    const result = await work()
-    over.abort()
-    return [await touching, result]
-  } finally {
-    over.abort()
-  }
+  return probeDuring(requests, work)
 }
 
 async function prepare({ nodes }: HearsayCluster, keys: number): Promise<void> {
@@ -106,7 +85,7 @@ async function measure(
   const keys = bench.size(50_000, 1_000_000)
   const quietMs = bench.size(10_000, 30_000)
   const [daemon] = here.nodes as [HearsayNode]
-  bench.progress(`W10  ${keys} keys are written, twice`)
+  bench.progress(`neighbour  ${keys} keys are written, twice`)
   await prepare(other, keys)
   await prepare(here, keys)
   const quiet = async (): Promise<Waits> =>
@@ -157,8 +136,8 @@ async function withTwoFleets(
   }
 }
 
-export const w10: Workload = {
-  id: 'W10',
+export const neighbourWorkload: Workload = {
+  id: 'neighbour',
   title: 'clients of a daemon while a newcomer pulls its whole map',
   run: (bench) =>
     besideAnotherMachine((elsewhere) =>
