@@ -5,6 +5,7 @@ import { daemonCommand } from '../../src/cli/hearsayd/daemon-flags.ts'
 import { rejectFlagsAsValues } from '../../src/cli/options/flag-values.ts'
 import { program } from '../../src/cli/program.ts'
 import { utf8 } from '../support/control.ts'
+import { describeOneMap } from '../support/each-map.ts'
 import { useFileCommands } from '../support/file-commands.ts'
 
 /** Each command, after its ancestors. */
@@ -12,8 +13,8 @@ function chainsOf(command: Command): Command[][] {
   return [[command], ...command.commands.flatMap(chainsOf).map((chain) => [command].concat(chain))]
 }
 
-describe('a flag as the value of an option', () => {
-  const { hearsay, map, control } = useFileCommands()
+describeOneMap('a flag as the value of an option', (served) => {
+  const { hearsay, map } = useFileCommands(served)
 
   for (const root of [program(), daemonCommand()]) {
     it(`is a usage error for every command, option and flag of ${root.name()}`, () => {
@@ -46,7 +47,7 @@ describe('a flag as the value of an option', () => {
     'import ~/file.json --prefix --dry-run',
   ]) {
     it(`${line} changes nothing`, async () => {
-      await control().daemon.put(utf8('k'), utf8('1'))
+      await served.map.put(utf8('k'), utf8('1'))
       const { code, err } = await hearsay(line)
       assert.match(
         err,

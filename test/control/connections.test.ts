@@ -9,13 +9,18 @@ import {
 } from '../../src/control/format/limits.ts'
 import { CLOSE_GRACE_MS, VALUE_BYTES_MAX } from '../../src/api/limits.ts'
 import { CollectedLog } from '../support/collected-log.ts'
-import { collect, openControl, utf8, type Control } from '../support/control.ts'
-import { useStoppedTime } from '../support/stopped-time.ts'
+import { collect, utf8 } from '../support/control.ts'
+import { describeOneMap, watcherCount } from '../support/each-map.ts'
+import type { ServedMap } from '../support/each-map.ts'
+import { useHeldCommits } from '../support/held-commits.ts'
+import { useReplacements } from '../support/replacements.ts'
+import { useStoppedTimersOf } from '../support/stopped-time.ts'
 import { turns, turnsUntil } from '../support/turns.ts'
 
 const CHUNKED = 'transfer-encoding: chunked'
 const head = (request: string, ...headers: string[]): string =>
   [`${request} HTTP/1.1`, 'host: l', ...headers, '\r\n'].join('\r\n')
+const PUT = `${head('PUT /v1/keys/k', 'content-length: 1')}v`
 
 class Caller {
   readonly socket: Socket
@@ -33,6 +38,11 @@ class Caller {
     return this
   }
 
+  async answered(): Promise<this> {
+    await turnsUntil('a response arrived', () => this.state.length > 1)
+    return this
+  }
+
   /** The status of each answer so far. */
   get state(): string[] {
     const statuses = this.received.match(/(?<=HTTP\/1\.1 )\d+/g) ?? []
@@ -40,33 +50,30 @@ class Caller {
   }
 }
 
-describe('control: the server', () => {
-  let control: Control
+// Nested, so that a test closes its connections before `served` waits for its servers to close.
+describeOneMap('control:', (served) => describe('the server', () => serverSuite(served)))
+
+function serverSuite(served: ServedMap): void {
+  let control: Awaited<ReturnType<ServedMap['listen']>>
   let log: CollectedLog
-  let closing: Promise<void> | undefined
   const callers: Caller[] = []
-  const close = (): Promise<void> => (closing ??= control.close())
+  const holdCommits = useHeldCommits()
+  const replace = useReplacements()
 
   beforeEach(async () => {
     log = new CollectedLog()
-    control = await openControl({ log: log.logger })
-    closing = undefined
+    control = await served.listen({ log: log.logger })
   })
-  const time = useStoppedTime()
+  const time = useStoppedTimersOf('/src/control/')
   afterEach(() => {
     for (const { socket } of callers.splice(0)) socket.destroy()
-    return close()
+    return control.close()
   })
 
   function call(text: string): Promise<Caller> {
     const caller = new Caller(control.socketPath)
     callers.push(caller)
     return caller.send(text)
-  }
-
-  function pass(ms: number): Promise<void> {
-    time.tick(ms)
-    return turns()
   }
 
   it('logs where it listens, but not the mistakes of callers', async () => {
@@ -81,9 +88,9 @@ describe('control: the server', () => {
       await call(head('PUT /v1/keys/k', CHUNKED)),
     ]
     for (const caller of all) await caller.send('1\r\na\r\n')
-    await pass(BODY_STALL_MS)
+    await time.pass(BODY_STALL_MS)
     for (const caller of all) assert.deepEqual(caller.state, ['open'])
-    await pass(BODY_STALL_MS)
+    await time.pass(BODY_STALL_MS)
     for (const caller of all) {
       assert.deepEqual(caller.state, ['408', 'closed'])
       assert.match(caller.received, /arrived for 10 s, so the request timed out/)
@@ -92,19 +99,21 @@ describe('control: the server', () => {
   })
 
   it('does not give up a write that waits for the disk, or a stream that pauses', async () => {
-    const commit = control.daemon.holdCommits()
-    const put = await call(`${head('PUT /v1/keys/k', 'content-length: 1')}v`)
+    const commit = holdCommits()
+    const put = await call(PUT)
     const stream = await call(head('POST /v1/write', CHUNKED))
-    await pass(3 * BODY_STALL_MS)
+    await time.pass(3 * BODY_STALL_MS)
     assert.equal(time.timers(), 0, 'a timer is left')
     commit()
-    await turns()
+    await put.answered()
     for (const caller of [put, stream]) assert.deepEqual(caller.state, ['200', 'open'])
   })
 
   it('reserves the largest size for a body of unknown length, until it has answered', async () => {
+    const begin = (request: string, bytes: number): Promise<Caller> =>
+      call(`${head(request, `content-length: ${bytes}`)}v`)
     const status = async (request: string, bytes: number): Promise<string | undefined> =>
-      (await call(`${head(request, `content-length: ${bytes}`)}v`)).state[0]
+      (await (await begin(request, bytes)).answered()).state[0]
     await call(head('PUT /v1/keys/small', 'content-length: 1'))
     const large = INPUT_BYTES_RESERVED_MAX / VALUE_BYTES_MAX - 1
     for (let count = 0; count < large; count++) await call(head('PUT /v1/keys/k', CHUNKED))
@@ -114,15 +123,16 @@ describe('control: the server', () => {
       assert.equal(await status(request, VALUE_BYTES_MAX), '503', request)
     }
     await callers[0]!.send('v')
-    assert.equal(await status('PUT /v1/keys/k', VALUE_BYTES_MAX), 'open')
+    await callers[0]!.answered()
+    assert.deepEqual((await begin('PUT /v1/keys/k', VALUE_BYTES_MAX)).state, ['open'])
   })
 
   it('takes requests up to its limit, and again when they are answered', async () => {
-    const commit = control.daemon.holdCommits()
+    const commit = holdCommits()
     const ready = async (): Promise<number> => (await control.raw('GET', '/v1/ready')).status
-    const many = await call(head('DELETE /v1/keys/k').repeat(REQUESTS_MAX - 1))
+    const many = await call(PUT.repeat(REQUESTS_MAX - 1))
     assert.equal(await ready(), 200, 'the last request within the limit')
-    await many.send(head('DELETE /v1/keys/k'))
+    await many.send(PUT)
     assert.equal(await ready(), 503, 'the first request above the limit')
     commit()
     await turnsUntil('all were answered', () => many.state.length > REQUESTS_MAX)
@@ -143,48 +153,48 @@ describe('control: the server', () => {
 
   it('ends every watch of a connection that is closed, also one that waited behind another', async () => {
     const { socket } = await call(head('GET /v1/watch').repeat(2))
-    assert.equal(control.daemon.watchers.size, 2, 'watches that have begun')
+    assert.equal(await watcherCount(served), 2, 'watches that have begun')
     socket.destroy()
     await turns()
-    assert.equal(control.daemon.watchers.size, 0, 'watches that are left')
+    assert.equal(await watcherCount(served), 0, 'watches that are left')
   })
 
   it('closes as soon as it has answered the requests in progress', async () => {
-    const commit = control.daemon.holdCommits()
-    const all = [await call(head('DELETE /v1/keys/k')), await call(head('GET /v1/watch'))]
-    const closed = close()
+    const commit = holdCommits()
+    const all = [await call(PUT), await call(head('GET /v1/watch'))]
+    const closed = control.close()
     await turns()
     commit()
+    await closed
     await turns()
     for (const caller of all) assert.deepEqual(caller.state, ['200', 'closed'])
-    await closed
     assert.equal(time.timers(), 0, 'a timer is left')
   })
 
   it('refuses new requests while it closes, and cuts those that take too long', async () => {
     const stalled = await call(head('PUT /v1/keys/k', CHUNKED))
     const late = await call('GET')
-    void close()
+    void control.close()
     await turns()
     await late.send(head(' /v1/ready'))
     assert.match(late.received, /^HTTP\/1\.1 503 .*"STOPPING"/s)
-    await pass(CLOSE_GRACE_MS - 1)
+    await time.pass(CLOSE_GRACE_MS - 1)
     assert.deepEqual(stalled.state, ['open'])
-    await pass(1)
+    await time.pass(1)
     assert.deepEqual(stalled.state, ['closed'])
   })
 
   it('sends a snapshot for as long as it moves, and ends it with STOPPING', async () => {
     let parts = 0
-    control.daemon.snapshot = async function* () {
+    replace(served.map, 'snapshot', async function* () {
       while (++parts < 5) {
         yield { records: [{ key: utf8('k'), value: utf8('v') }] }
-        await pass(SNAPSHOT_READ_TIMEOUT_MS - 1)
-        if (parts === 3) void close()
+        await time.pass(SNAPSHOT_READ_TIMEOUT_MS - 1)
+        if (parts === 3) void control.close()
       }
-    }
+    })
     await assert.rejects(control.client.snapshot().then(collect), { code: 'STOPPING' })
-    await close()
+    await control.close()
     await turnsUntil('no timer was left', () => time.timers() === 0)
   })
-})
+}

@@ -1,7 +1,7 @@
 /** The API description is complete enough to generate a client. `openapi.test.ts` checks that it is true. */
 import assert from 'node:assert/strict'
-import { openControl } from '../support/control.ts'
 import { routesOf } from '../support/description.ts'
+import { describeOneMap } from '../support/each-map.ts'
 
 interface Schema {
   $ref?: string
@@ -34,15 +34,10 @@ function isTyped({ content = {} }: Body): boolean {
   )
 }
 
-describe('control: the API description', () => {
+describeOneMap('control: the API description', (served) => {
   let description: Description
   before(async () => {
-    const control = await openControl()
-    try {
-      description = (await control.client.openapi()) as unknown as Description
-    } finally {
-      await control.close()
-    }
+    description = (await served.client.openapi()) as unknown as Description
   })
 
   function requestsWith(holds: (operation: Operation) => boolean): string[] {

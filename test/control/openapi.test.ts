@@ -5,12 +5,7 @@ import { request, type IncomingMessage } from 'node:http'
 import { ControlClient } from '../../src/control/client/client.ts'
 import type { Completeness } from '../../src/api/daemon.ts'
 import { rawRequest, until, utf8, type Raw } from '../support/control.ts'
-import {
-  WATCH_KEYS_MAX,
-  daemonWorld,
-  mapWorld,
-  type ControlWorld,
-} from '../support/control-worlds.ts'
+import { WATCH_KEYS_MAX, daemonWorld, type ControlWorld } from '../support/control-worlds.ts'
 import { routesOf } from '../support/description.ts'
 
 interface Media {
@@ -118,10 +113,6 @@ const CASES: Case[] = [
   ['/v1/batch', 'POST', '/v1/batch?wait=1&timeout=20000', 200, '{"op":"delete","key":"b"}'],
   ['/v1/batch', 'POST', '/v1/batch', 400, '{"op":"delete","key":"b"}\nbad'],
   ['/v1/append', 'POST', '/v1/append?prefix=', 400, 'one'],
-]
-
-/** Only a real daemon has this: the map in memory has plain strings only. */
-const KINDS_CASES: Case[] = [
   ['/v1/append', 'POST', '/v1/append?prefix=out/', 200, 'one\ntwo'],
   [
     '/v1/batch',
@@ -164,20 +155,13 @@ const KINDS_CASES: Case[] = [
   ['/v1/export', 'GET', '/v1/export', 200],
 ]
 
-for (const [name, open, cases] of [
-  ['a map in memory', mapWorld, CASES],
-  ['a daemon', daemonWorld, [...CASES, ...KINDS_CASES]],
-] as const) {
-  describe(`control: OpenAPI of ${name}`, () => describeWorld(open, cases))
-}
-
-function describeWorld(open: () => Promise<ControlWorld>, cases: readonly Case[]): void {
+describe('control: OpenAPI of a daemon', () => {
   let world: ControlWorld
   let description: Description
   let ajv: Ajv2020
 
   before(async () => {
-    world = await open()
+    world = await daemonWorld()
     const { daemon, far, socketPath } = world
     await far.put(utf8('from far'), utf8('v'))
     // The token of a key that does not exist: it has seen nothing.
@@ -233,7 +217,7 @@ function describeWorld(open: () => Promise<ControlWorld>, cases: readonly Case[]
     } else check(media.schema, text, what)
   }
 
-  for (const [route, method, target, status, body] of cases) {
+  for (const [route, method, target, status, body] of CASES) {
     it(`is true of ${method} ${target}: ${status}`, async () => {
       const { daemon, far, socketPath, farAddress, nobodyAddress } = world
       const named = body
@@ -316,4 +300,4 @@ function describeWorld(open: () => Promise<ControlWorld>, cases: readonly Case[]
       assert.throws(() => check(mutation, bad, 'bad'), { name: 'AssertionError' })
     }
   })
-}
+})

@@ -2,8 +2,10 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 
-import { openControl, type Control, type RawOptions } from '../support/control.ts'
+import { VERSION } from '../../src/version.ts'
+import type { RawOptions } from '../support/control.ts'
 import { routesOf } from '../support/description.ts'
+import { describeOneMap } from '../support/each-map.ts'
 
 interface Schema {
   type?: string
@@ -28,13 +30,11 @@ interface Asked {
 /** Routes that accept unknown parameters: probes and scrapers add their own. */
 const TAKES_ANY_NAME = /^\/v1\/(?!keys|watch|converged|batch)/
 
-describe('control: refusals', () => {
-  let control: Control
+describeOneMap('control: refusals', (served) => {
   let asked: Asked[]
 
   before(async () => {
-    control = await openControl()
-    const { paths } = (await control.client.openapi()) as unknown as {
+    const { paths } = (await served.client.openapi()) as unknown as {
       paths: Record<string, Record<string, Operation>>
     }
     asked = routesOf(paths).flatMap(([route, operations]) =>
@@ -47,10 +47,9 @@ describe('control: refusals', () => {
         })),
     )
   })
-  after(() => control.close())
 
   async function refusal(method: string, target: string, options: RawOptions = {}) {
-    const { status, body } = await control.raw(method, target, options)
+    const { status, body } = await served.raw(method, target, options)
     assert(status >= 400 && status < 500, `${method} ${target}: ${status}`)
     return (JSON.parse(body.toString()) as { message: string }).message
   }
@@ -121,15 +120,15 @@ describe('control: refusals', () => {
       ['POST', '/v1/repair', 400, /./, '"peer"'],
     ]
     for (const [method, target, status, message, body] of cases) {
-      const answer = await control.raw(method, target, body === undefined ? {} : { body })
+      const answer = await served.raw(method, target, body === undefined ? {} : { body })
       const what = `${method} ${target} ${body?.slice(0, 40)}`
       assert.equal(answer.status, status, what)
       const error = JSON.parse(String(answer.body)) as { code: string; message: string }
       assert.deepEqual(Object.keys(error), ['code', 'message'], what)
       assert.equal(error.code, 'BAD_REQUEST', what)
       assert.match(error.message, message, what)
-      assert.equal(answer.headers['hearsay-version'], '9.9.9-test', what)
+      assert.equal(answer.headers['hearsay-version'], VERSION, what)
     }
-    assert.equal((await control.raw('POST', '/v1/keys/k')).headers.allow, 'GET, HEAD, PUT, DELETE')
+    assert.equal((await served.raw('POST', '/v1/keys/k')).headers.allow, 'GET, HEAD, PUT, DELETE')
   })
 })

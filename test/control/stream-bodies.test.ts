@@ -7,20 +7,19 @@ import { CHUNK_BYTES, SCAN_KEYS_MAX } from '../../src/control/format/limits.ts'
 import { COLLECTIONS } from '../../src/api/data-types.ts'
 import { partPages, partLines } from '../../src/control/format/parts.ts'
 import { listingBody, WatchBody, type Pages } from '../../src/control/server/streams.ts'
-import type { Daemon, EntryView, PartView } from '../../src/api/daemon.ts'
+import type {
+  DaemonMap,
+  EntryView,
+  PartView,
+  ScanOptions,
+  WatchEvent,
+} from '../../src/api/daemon.ts'
 import { collect, utf8 } from '../support/control.ts'
+import { clear, describeOneMap } from '../support/each-map.ts'
 import { entry, objectsOf, sibling, STAMP } from '../support/entry-views.ts'
-import { MapDaemon } from '../support/map-daemon.ts'
-import { useStoppedTime } from '../support/stopped-time.ts'
+import { useReplacements } from '../support/replacements.ts'
+import { useStoppedTimersOf } from '../support/stopped-time.ts'
 import { turns } from '../support/turns.ts'
-
-function watchBody(
-  daemon: Daemon,
-  options: { prefix: Uint8Array; signal: AbortSignal; heartbeatMs: number },
-): WatchBody {
-  const { prefix, signal, heartbeatMs } = options
-  return new WatchBody(daemon.watch(prefix, signal), signal, heartbeatMs)
-}
 
 const STOPPED =
   '{"error":{"code":"STOPPING","message":"the daemon is stopping; ask again when it is up"}}\n'
@@ -35,29 +34,32 @@ function stopsInNextTurn(): AbortSignal {
   return stop.signal
 }
 
-describe('control: the chunks of a listing', () => {
+describeOneMap('control: the chunks of a listing', (served) => {
+  const replace = useReplacements()
+  beforeEach(() => clear(served))
+
   /** Each line has the key, and is as long as the value. `limits`: how many keys each step asked for. */
-  async function list(sizes: Record<string, number>, pages: Partial<Pages> = {}) {
-    const daemon = new MapDaemon()
-    for (const [key, size] of Object.entries(sizes)) await daemon.put(utf8(key), Buffer.alloc(size))
-    const scan = daemon.scan.bind(daemon)
+  async function list(sizes: Record<string, number>, pages = (): Partial<Pages> => ({})) {
+    const { map } = served
+    for (const [key, size] of Object.entries(sizes)) await map.put(utf8(key), Buffer.alloc(size))
+    const scan = map.scan.bind(map)
     const limits: number[] = []
-    daemon.scan = (options) => {
+    replace(map, 'scan', (options: ScanOptions) => {
       assert.ok(limits.push(options.limit) < 10, 'the listing does not end')
       return scan(options)
-    }
+    })
     const line = ({ key, siblings }: EntryView) => [
       text(key).padEnd(siblings[0]!.value.length - 1, '.'),
     ]
-    const chunks = await collect(listingBody(daemon, { signal, line, ...pages }))
+    const chunks = await collect(listingBody(map, { signal, line, ...pages() }))
     return { chunks: chunks.map((chunk) => chunk.replaceAll(/\.+/g, '')), limits }
   }
 
   it('have the keys of the prefix, after the given one', async () => {
-    const { chunks } = await list(
-      { a1: 0, a2: 0, a3: 0, b: 0 },
-      { prefix: utf8('a'), after: utf8('a1') },
-    )
+    const { chunks } = await list({ a1: 0, a2: 0, a3: 0, b: 0 }, () => ({
+      prefix: utf8('a'),
+      after: utf8('a1'),
+    }))
     assert.deepEqual(chunks, ['a2\na3\n'])
   })
 
@@ -69,34 +71,39 @@ describe('control: the chunks of a listing', () => {
   })
 
   it('have a large key alone, and count it for the limit', async () => {
-    assert.deepEqual(await list({ a: 0, b: CHUNK_BYTES + 1, c: 0, d: 0, e: 0 }, { limit: 4 }), {
-      chunks: ['a\n', 'b', '\n', 'c\n', 'd\n'],
-      limits: [4, 2, 1, 1],
-    })
+    assert.deepEqual(
+      await list({ a: 0, b: CHUNK_BYTES + 1, c: 0, d: 0, e: 0 }, () => ({ limit: 4 })),
+      {
+        chunks: ['a\n', 'b', '\n', 'c\n', 'd\n'],
+        limits: [4, 2, 1, 1],
+      },
+    )
   })
 
   it('have a key with a long line alone', async () => {
-    const { chunks } = await list({ a: 0, b: 0 }, { isLong: ({ key }) => text(key) === 'b' })
+    const { chunks } = await list({ a: 0, b: 0 }, () => ({
+      isLong: ({ key }) => text(key) === 'b',
+    }))
     assert.deepEqual(chunks, ['a\n', 'b', '\n'])
   })
 
   it('leave time for other work, and end with the reason when the daemon stops', async () => {
-    const { chunks } = await list({ a: CHUNK_BYTES, b: 0 }, { signal: stopsInNextTurn() })
+    const { chunks } = await list({ a: CHUNK_BYTES, b: 0 }, () => ({ signal: stopsInNextTurn() }))
     assert.deepEqual(chunks, ['a\n', STOPPED])
   })
 })
 
-function withParts(parts: PartView[]): Daemon {
-  const daemon: Daemon = new MapDaemon()
+/** A stub of a map, in which every collection has these parts. */
+function withParts(all: PartView[]): DaemonMap {
   let steps = 0
-  daemon.kinds.parts = (_key, _kind, { after = utf8(''), limit }) => {
+  const parts: DaemonMap['kinds']['parts'] = (_key, _kind, { after = utf8(''), limit }) => {
     assert.ok(++steps < 10, 'the listing does not end')
-    return parts.filter(({ name }) => Buffer.compare(name, after) > 0).slice(0, limit)
+    return all.filter(({ name }) => Buffer.compare(name, after) > 0).slice(0, limit)
   }
-  return daemon
+  return { kinds: { parts } } as DaemonMap
 }
 
-const withMembers = (members: string[]): Daemon =>
+const withMembers = (members: string[]): DaemonMap =>
   withParts(members.map((name) => ({ name: utf8(name), siblings: [] })))
 
 describe('control: the chunks of a hash or a set', () => {
@@ -132,8 +139,8 @@ describe('control: the chunks of a hash or a set', () => {
 })
 
 describe('control: the lines of an export', () => {
-  const exported = (daemon: Daemon, view: EntryView): unknown[] =>
-    objectsOf([...exportedLines(daemon, view)].join(''))
+  const exported = (map: DaemonMap, view: EntryView): unknown[] =>
+    objectsOf([...exportedLines(map, view)].join(''))
   const set = (size: number): EntryView => entry('k', sibling('', { kind: 'set', size }))
   const setLine = (size: number, members: string[]) => ({
     key: 'k',
@@ -152,7 +159,7 @@ describe('control: the lines of an export', () => {
       { value: '5', kind: 'counter', ...STAMP },
       { value: 'a', kind: 'register', ...STAMP },
     ]
-    assert.deepEqual(exported(new MapDaemon(), view), [{ key: 'k', siblings }])
+    assert.deepEqual(exported(withParts([]), view), [{ key: 'k', siblings }])
   })
 
   it('have the concurrent strings of a field, and the shown one last', () => {
@@ -185,17 +192,18 @@ describe('control: the lines of an export', () => {
   })
 })
 
-describe('control: the lines of a watch', () => {
-  const time = useStoppedTime()
-  const options = { prefix: utf8(''), signal, heartbeatMs: 1000 }
+describeOneMap('control: the lines of a watch', (served) => {
+  const time = useStoppedTimersOf('/src/control/')
+  const watchBody = (events: AsyncIterable<WatchEvent>, stop = signal): WatchBody =>
+    new WatchBody(events, stop, 1000)
 
   it('are a heartbeat after each silence, each change at once, and the reason of the end', async () => {
-    const daemon = new MapDaemon()
-    await daemon.put(utf8('k'), utf8('v'))
+    const { map } = served
+    await map.put(utf8('k'), utf8('v'))
     const stop = new AbortController()
     const sent: string[] = []
     const reading = (async () => {
-      for await (const piece of watchBody(daemon, { ...options, signal: stop.signal })) {
+      for await (const piece of watchBody(map.watch(utf8(''), stop.signal), stop.signal)) {
         assert.ok(sent.push(String(piece)) < 10, 'it sends without a pause')
       }
     })()
@@ -204,8 +212,8 @@ describe('control: the lines of a watch', () => {
       return sent.splice(0).join('')
     }
     assert.deepEqual([await sentIn(0), await sentIn(999), await sentIn(1)], ['\n', '', '\n'])
-    await daemon.delete(utf8('k'))
-    assert.equal(await sentIn(0), '{"key":"k","siblings":[]}\n')
+    await map.delete(utf8('k'))
+    assert.match(await sentIn(0), /^\{"key":"k","siblings":\[\],"cursor":"[\w-]+"\}\n$/)
     stop.abort(stopping())
     assert.equal(await sentIn(0), STOPPED)
     await reading
@@ -213,14 +221,13 @@ describe('control: the lines of a watch', () => {
   })
 
   it('share a chunk if their changes come together', async () => {
-    const daemon = new MapDaemon()
-    daemon.watch = async function* () {
+    async function* events(): AsyncGenerator<WatchEvent> {
       await turns(1)
       for (const name of names(3)) yield { key: utf8(name) }
     }
     const chunks: string[] = []
     await once(
-      watchBody(daemon, options).on('data', (chunk) => chunks.push(String(chunk))),
+      watchBody(events()).on('data', (chunk) => chunks.push(String(chunk))),
       'end',
     )
     const lines = names(3).map((name) => `{"key":"${name}","siblings":[]}\n`)
@@ -228,16 +235,15 @@ describe('control: the lines of a watch', () => {
   })
 
   it('wait for a reader that is behind, without a heartbeat in the middle of a line', async () => {
-    const daemon = new MapDaemon()
     const value = Buffer.alloc(CHUNK_BYTES, 'v')
     let taken = 0
-    daemon.watch = async function* () {
+    async function* events(): AsyncGenerator<WatchEvent> {
       for (; taken < 10; taken++) {
         const siblings = [sibling(value), sibling(value)]
         yield { key: utf8('k'), entry: { key: utf8('k'), token: 't', siblings } }
       }
     }
-    const body = watchBody(daemon, options)
+    const body = watchBody(events())
     await time.pass(5000)
     assert.equal(taken, 0)
     const lines = (await body.toArray()).join('').trim().split('\n')
@@ -248,9 +254,8 @@ describe('control: the lines of a watch', () => {
   })
 
   it('end the watch of the daemon when their reader leaves', async () => {
-    const daemon = new MapDaemon()
     let isOpen = true
-    daemon.watch = async function* () {
+    async function* events(): AsyncGenerator<WatchEvent> {
       try {
         yield { key: utf8('k') }
       } finally {
@@ -258,7 +263,7 @@ describe('control: the lines of a watch', () => {
         isOpen = false
       }
     }
-    watchBody(daemon, options).destroy()
+    watchBody(events()).destroy()
     await turns()
     assert.ok(!isOpen, 'the watch is still open')
   })

@@ -13,10 +13,9 @@ import {
   WRITE_LINES_IN_FLIGHT_MAX,
 } from '../../src/control/format/limits.ts'
 import { WriteSession } from '../../src/control/server/write-session.ts'
-import type { Daemon, Operation, Written } from '../../src/api/daemon.ts'
+import type { DaemonMap, Operation, Written } from '../../src/api/daemon.ts'
 import { utf8 } from '../support/control.ts'
 import { objectsOf, STAMP } from '../support/entry-views.ts'
-import { MapDaemon } from '../support/map-daemon.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 import { turns } from '../support/turns.ts'
 
@@ -24,7 +23,7 @@ const DELETE = '{"op":"delete","key":"k"}'
 const LINE = `${DELETE}\n`
 const WRITTEN: Written = { token: 'T', superseded: 0 }
 
-/** A session with a daemon that commits when the test says so. */
+/** A session with a stub of a map, which commits when the test says so. */
 class Session {
   readonly input = new InputBudget()
   readonly stop = new AbortController()
@@ -42,14 +41,13 @@ class Session {
   readonly #commits: ((written: Written[]) => void)[] = []
 
   constructor(parts: Partial<ConstructorParameters<typeof WriteSession>[0]> = {}) {
-    const daemon: Daemon = new MapDaemon()
-    daemon.waits.confirm = () => Promise.resolve(['far'])
-    daemon.write = (operations) => {
+    const waits: Partial<DaemonMap['waits']> = { confirm: () => Promise.resolve(['far']) }
+    const write: DaemonMap['write'] = (operations) => {
       this.begun.push(...operations)
       return new Promise((resolve) => this.#commits.push(resolve))
     }
     new WriteSession({
-      map: daemon,
+      map: { waits, write } as DaemonMap,
       input: this.input,
       memory: new Reservation(() => new RequestMemory()),
       backlogMemory: new Reservation(() => new RequestMemory()),

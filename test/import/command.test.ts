@@ -3,18 +3,22 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { Readable } from 'node:stream'
 import FakeTimers from '@sinonjs/fake-timers'
+import { describeEachMap, describeOneMap } from '../support/each-map.ts'
 import { ended, useFileCommands } from '../support/file-commands.ts'
 import { hangUp } from '../support/hang-up.ts'
 import { printed } from '../support/typing.ts'
 
 const A = { key: 'a', value: '1' }
 const B = { key: 'b', value: '2' }
+const LONG = 'k'.repeat(1020)
 const TWO_KEYS = '2 keys, read as JSON of hearsay'
 
-describe('hearsay import', () => {
-  const { disk, hearsay, map, control, beforeWrite } = useFileCommands()
-  const file = (...lines: unknown[]): void =>
-    writeFileSync(disk.at('file'), lines.map((line) => `${JSON.stringify(line)}\n`).join(''))
+const jsonLines = (...lines: unknown[]): string =>
+  lines.map((line) => `${JSON.stringify(line)}\n`).join('')
+
+describeEachMap('hearsay import', (served) => {
+  const { disk, hearsay, map, beforeWrite, replace } = useFileCommands(served)
+  const file = (...lines: unknown[]): void => writeFileSync(disk.at('file'), jsonLines(...lines))
 
   it('writes the keys of a file, and names its format', async () => {
     file(A, B)
@@ -77,14 +81,6 @@ describe('hearsay import', () => {
     })
   }
 
-  const LONG = 'k'.repeat(1020)
-  const oversized: [what: string, content: string, flags: string, message: RegExp][] = [
-    ['a long path', `a: 1\n${LONG}: { port: 1 }\n`, '', /the key has 1025 bytes/],
-    ['a key with its prefix', `a=1\n${LONG}=1\n`, ' --prefix shop/', /the key has 1025 bytes/],
-    ['a key with a column', `id\n${LONG}\na\n`, ' --key id', /together have \d+ bytes/],
-    ['a large value', `a=1\nb=${'v'.repeat(2 ** 24 + 1)}`, '', /value has 16777217 bytes/],
-    ['a large cell', `id,b\n1,${'v'.repeat(2 ** 24 + 1)}`, ' --key id', /value has 16777217/],
-  ]
   const exported: [kind: string, key: string, parts: object][] = [
     ['zset', 'k', { scores: [{ member: LONG, score: 1 }] }],
     ['list', 'k'.repeat(986), { elements: [{ value: 'v' }] }],
@@ -96,17 +92,6 @@ describe('hearsay import', () => {
       const { code, err } = await hearsay('import --dry-run ~/file')
       assert.equal(code, 1)
       assert.match(err, /together have 10\d\d bytes/)
-    })
-  }
-  for (const [what, content, flags, message] of oversized) {
-    it(`writes nothing of a file with ${what}, and --dry-run says so too`, async () => {
-      writeFileSync(disk.at('file'), content)
-      for (const command of ['import', 'import --dry-run']) {
-        const { code, err } = await hearsay(`${command} ~/file${flags}`)
-        assert.match(err, /^hearsay: ~\/file:2: .*; nothing was imported/)
-        assert.match(err, message)
-        assert.deepEqual([code, map()], [1, {}])
-      }
     })
   }
 
@@ -147,28 +132,6 @@ describe('hearsay import', () => {
       expired: 0,
     })
     assert.deepEqual(map(), {})
-  })
-
-  it('skips a value from the moment when it expires, and says all that it skips', async () => {
-    const now = Date.UTC(2030, 0)
-    file({ ...A, expiresAt: now }, { ...B, expiresAt: now + 1, siblingCount: 3 })
-    const clock = FakeTimers.install({ now, toFake: ['Date'] })
-    try {
-      assert.equal((await hearsay('import ~/file --dry-run')).out, 'b\n')
-      assert.deepEqual(
-        await hearsay('import ~/file'),
-        ended(
-          0,
-          'left out: 2 concurrent values, which "list" does not write; 1 expired value',
-          'imported 1 key, read as JSON of hearsay',
-        ),
-      )
-      assert.deepEqual(map(), { b: '2' })
-      clock.tick(1)
-      assert.deepEqual(map(), {})
-    } finally {
-      clock.uninstall()
-    }
   })
 
   it('ends at a bad line, and says how to continue', async () => {
@@ -235,8 +198,10 @@ describe('hearsay import', () => {
 
   it('warns once if the clock of the daemon may be wrong', async () => {
     file(A, B)
-    control().daemon.write = async (mutations) =>
-      mutations.map(() => ({ token: '0', superseded: 0, clockDoubt: 'it is 1h ahead' }))
+    replace(served.map, 'writeBlock', async (operations) => ({
+      outcomes: operations.map(() => true),
+      clockDoubt: 'it is 1h ahead',
+    }))
     assert.match(
       (await hearsay('import ~/file')).err,
       /^hearsay: warning: The clock .*it is 1h ahead.*\nhearsay: imported 2 keys.*\n$/,
@@ -255,7 +220,61 @@ describe('hearsay import', () => {
 
   it('says why it cannot open a file that exists', async () => {
     // Unlike a file without permissions, a socket stops root, too.
-    const { err } = await hearsay(`import ${control().socketPath} --dry-run`)
+    const { err } = await hearsay(`import ${served.socketPath} --dry-run`)
     assert.match(err, /^hearsay: \S+socket: .*; nothing was imported \(BAD_REQUEST\)\n$/)
+  })
+})
+
+// The command checks these limits before it sends anything.
+describeOneMap('hearsay import of oversized keys and values', (served) => {
+  const { disk, hearsay, map } = useFileCommands(served)
+  const oversized: [what: string, content: string, flags: string, message: RegExp][] = [
+    ['a long path', `a: 1\n${LONG}: { port: 1 }\n`, '', /the key has 1025 bytes/],
+    ['a key with its prefix', `a=1\n${LONG}=1\n`, ' --prefix shop/', /the key has 1025 bytes/],
+    ['a key with a column', `id\n${LONG}\na\n`, ' --key id', /together have \d+ bytes/],
+    ['a large value', `a=1\nb=${'v'.repeat(2 ** 24 + 1)}`, '', /value has 16777217 bytes/],
+    ['a large cell', `id,b\n1,${'v'.repeat(2 ** 24 + 1)}`, ' --key id', /value has 16777217/],
+  ]
+  for (const [what, content, flags, message] of oversized) {
+    it(`writes nothing of a file with ${what}, and --dry-run says so too`, async () => {
+      writeFileSync(disk.at('file'), content)
+      for (const command of ['import', 'import --dry-run']) {
+        const { code, err } = await hearsay(`${command} ~/file${flags}`)
+        assert.match(err, /^hearsay: ~\/file:2: .*; nothing was imported/)
+        assert.match(err, message)
+        assert.deepEqual([code, map()], [1, {}])
+      }
+    })
+  }
+})
+
+// Daemons of its own: they take the restart of the clock for a suspend, and keep the expired keys.
+describeEachMap('hearsay import of keys with a TTL', (served) => {
+  const { disk, hearsay, map } = useFileCommands(served)
+
+  it('skips a value from the moment when it expires, and says all that it skips', async () => {
+    // The daemon would report a jump of its clock, so the clock stops at the real time.
+    const now = Date.now()
+    writeFileSync(
+      disk.at('file'),
+      jsonLines({ ...A, expiresAt: now }, { ...B, expiresAt: now + 1, siblingCount: 3 }),
+    )
+    const clock = FakeTimers.install({ now, toFake: ['Date'] })
+    try {
+      assert.equal((await hearsay('import ~/file --dry-run')).out, 'b\n')
+      assert.deepEqual(
+        await hearsay('import ~/file'),
+        ended(
+          0,
+          'left out: 2 concurrent values, which "list" does not write; 1 expired value',
+          'imported 1 key, read as JSON of hearsay',
+        ),
+      )
+      assert.deepEqual(map(), { b: '2' })
+      clock.tick(1)
+      assert.deepEqual(map(), {})
+    } finally {
+      clock.uninstall()
+    }
   })
 })

@@ -1,10 +1,11 @@
 /** Files whose format the user names, or that need an option. */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
+import { describeOneMap } from '../support/each-map.ts'
 import { useFileCommands } from '../support/file-commands.ts'
 
-describe('hearsay import: formats and options', () => {
-  const { disk, hearsay } = useFileCommands()
+describeOneMap('hearsay import: formats and options', (served) => {
+  const { disk, hearsay } = useFileCommands(served)
   async function shown(content: string, flags = '', name = 'file') {
     writeFileSync(disk.at(name), content)
     const { code, out, err } = await hearsay(`import ~/${name} --dry-run --values ${flags}`.trim())

@@ -7,6 +7,7 @@ import { LeftOut } from '../../src/import/file-key.ts'
 import { readKeys } from '../../src/import/read-file.ts'
 import { readAppendOnlyDirectory } from '../../src/import/redis/files.ts'
 import { HearsayError } from '../../src/errors.ts'
+import { describeEachMap } from '../support/each-map.ts'
 import { ended, useFileCommands } from '../support/file-commands.ts'
 import { encodeCommand } from '../support/redis.ts'
 import { Seeded } from '../support/seeded.ts'
@@ -190,8 +191,8 @@ describe('import: Redis snapshots', () => {
   })
 })
 
-describe('import: an append-only directory', () => {
-  const { disk, hearsay, map } = useFileCommands()
+describeEachMap('import: an append-only directory', (served) => {
+  const { disk, hearsay, map } = useFileCommands(served)
   const MANIFEST = [
     'file old.aof seq 1 type h',
     '# a comment',

@@ -6,6 +6,7 @@ import type { FileKey } from '../../src/import/file-key.ts'
 import { ControlClient } from '../../src/control/client/client.ts'
 import { HearsayError } from '../../src/errors.ts'
 import { utf8 } from '../support/control.ts'
+import { describeEachMap } from '../support/each-map.ts'
 import { useFileCommands } from '../support/file-commands.ts'
 
 /** The daemon refuses this key. */
@@ -30,8 +31,8 @@ function inParts(line: number, parts: string[], more: { continued?: true } = {})
   return { line, key: { ...at(line, 'whole').key, operations, ...more } }
 }
 
-describe('an import', () => {
-  const { disk, map, control } = useFileCommands()
+describeEachMap('an import', (served) => {
+  const { disk, map, replace } = useFileCommands(served)
 
   function run(...file: (FileKey | Error | typeof PAUSE)[]): Promise<number> {
     let onAnswer: () => void
@@ -43,7 +44,7 @@ describe('an import', () => {
         else yield one
       }
     }
-    return new Import(control().client, 'file', { lines: true }).run(keys(), () => onAnswer())
+    return new Import(served.client, 'file', { lines: true }).run(keys(), () => onAnswer())
   }
 
   it('replaces a key by all its concurrent values, and writes the winner last', async () => {
@@ -54,21 +55,20 @@ describe('an import', () => {
       at(4, 'b', ['x', 'y']),
     )
     assert.deepEqual({ written, ...map() }, { written: 4, a: 'x|y|z', b: 'x|y', bb: 'v' })
-    const siblings = control()
-      .daemon.get(utf8('a'))!
+    const siblings = served.map
+      .get(utf8('a'))!
       .siblings.toSorted((a, b) => a.dot.counter - b.dot.counter)
     assert.equal(String(Buffer.concat(siblings.map(({ value }) => value))), 'zyx')
   })
 
   it('never deletes a key that it replaces, and replaces also a value that arrives meanwhile', async () => {
-    const { daemon } = control()
-    await daemon.put(utf8('a'), utf8('old'))
-    const write = daemon.write.bind(daemon)
+    await served.map.put(utf8('a'), utf8('old'))
+    const write = served.map.writeBlock.bind(served.map)
     const asked: string[] = []
-    daemon.write = (mutations) => {
-      for (const { op, token } of mutations) asked.push(token === undefined ? op : `${op} beside`)
-      return write(mutations)
-    }
+    replace(served.map, 'writeBlock', (operations, stream) => {
+      for (const one of operations) asked.push('token' in one ? `${one.op} beside` : one.op)
+      return write(operations, stream)
+    })
     await run(at(1, 'b'), at(2, 'a', ['x', 'y']))
     assert.deepEqual(asked, ['put', 'put', 'put beside'])
   })
@@ -105,7 +105,7 @@ describe('an import', () => {
     ['DAEMON_FAILED', 'import'],
   ] as const) {
     it(`gives the advice that fits ${code}`, async () => {
-      control().daemon.write = () => Promise.reject(new HearsayError(code, 'refused'))
+      replace(served.map, 'writeBlock', () => Promise.reject(new HearsayError(code, 'refused')))
       const message = RegExp(`\\. To resume, ${advice} again with --from-line 7$`)
       await assert.rejects(run(at(7, 'a')), { code, message })
     })

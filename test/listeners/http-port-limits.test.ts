@@ -14,7 +14,7 @@ import type { HttpPort } from '../../src/control/port/port.ts'
 import { RequestMemory, Reservation } from '../../src/core/map/request-memory.ts'
 import { certify, lackOfOpenssl } from '../support/certificates.ts'
 import { coded, silent, until, utf8 } from '../support/control.ts'
-import { MapDaemon } from '../support/map-daemon.ts'
+import { clear, describeOneMap } from '../support/each-map.ts'
 
 const TOKEN = 't'.repeat(32)
 const MiB = 1024 * 1024
@@ -23,15 +23,14 @@ const lack = lackOfOpenssl()
 const head = (line: string, token = TOKEN, more = ''): string =>
   `${line} HTTP/1.1\r\nhost: a\r\nauthorization: Bearer ${token}\r\n${more}\r\n`
 
-describe('the limits of the HTTP port', function () {
-  this.timeout(30_000)
+describeOneMap('the limits of the HTTP port', (served) => {
   const sockets: Socket[] = []
   let directory: string
   let port: HttpPort | undefined
-  let daemon: MapDaemon
 
   before(() => (directory = mkdtempSync(path.join(tmpdir(), 'hs-'))))
   after(() => rmSync(directory, { recursive: true }))
+  beforeEach(() => clear(served))
   afterEach(async () => {
     for (const socket of sockets.splice(0)) socket.destroy()
     await port?.close()
@@ -41,9 +40,8 @@ describe('the limits of the HTTP port', function () {
   async function start(limits: Partial<PortLimits>, tls = {}): Promise<ControlClient> {
     const tokenFile = path.join(directory, 'token')
     writeFileSync(tokenFile, TOKEN, { mode: 0o600 })
-    daemon = new MapDaemon()
     port = await startHttpPort({
-      daemon,
+      daemon: served.daemon,
       version: '1',
       log: { ...silent, warn() {} },
       http: { listen: '127.0.0.1:0', tokens: [{ file: tokenFile, access: 'write' }], ...tls },
@@ -87,7 +85,7 @@ describe('the limits of the HTTP port', function () {
     const all = [body, later, await open(), await open('GET / HT')]
     await Promise.all(all.map(({ closed }) => closed))
     assert.match(later.received, /200 OK.*408 Request Timeout/s)
-    assert.equal(daemon.get(utf8('k')), undefined)
+    assert.equal(served.map.get(utf8('k')), undefined)
     assert.equal(stream.socket.destroyed, false)
   })
 
@@ -122,7 +120,7 @@ describe('the limits of the HTTP port', function () {
   it('reject requests while the send buffers are full, and time out the stalled reader', async () => {
     const limits = { unsentBytesMax: MiB, readStallMs: 500, readBytesPerSecondMin: Infinity }
     const client = await start(limits)
-    await daemon.put(utf8('large'), Buffer.alloc(16 * MiB))
+    await served.map.put(utf8('large'), Buffer.alloc(16 * MiB))
     ;(await open(head('GET /v1/keys/large'))).socket.pause()
     await until('it has asked', () => port!.status().requests === 1)
     await assert.rejects(

@@ -12,7 +12,11 @@ import {
 } from '../../src/control/format/limits.ts'
 import { lineCount } from '../../src/control/format/lines.ts'
 import { turns } from '../support/turns.ts'
-import { collect, openControl, until, utf8, type Control } from '../support/control.ts'
+import { collect, until, utf8 } from '../support/control.ts'
+import { clear, describeOneMap } from '../support/each-map.ts'
+import { useHeldCommits } from '../support/held-commits.ts'
+import { useReplacements } from '../support/replacements.ts'
+import type { ReplaceTyped } from '../support/replacements.ts'
 
 interface AnswerLine {
   line?: number
@@ -42,16 +46,29 @@ async function* endless(): AsyncGenerator<Mutation> {
   }
 }
 
-describe('control: streaming write', () => {
-  let control: Control
-  beforeEach(async () => {
-    control = await openControl()
-  })
-  afterEach(() => control.close())
+describeOneMap('control: streaming write', (served) => {
+  const holdCommits = useHeldCommits()
+  const replace: ReplaceTyped = useReplacements()
+  beforeEach(() => clear(served))
+
+  /** Tracks the highest number of operations that the map has accepted and not yet committed. */
+  function countInFlight(): { peak: number } {
+    const { map } = served
+    const inFlight = { now: 0, peak: 0 }
+    const write = map.write.bind(map)
+    replace(map, 'write', (operations, stream) => {
+      inFlight.now += operations.length
+      inFlight.peak = Math.max(inFlight.peak, inFlight.now)
+      return write(operations, stream).finally(() => (inFlight.now -= operations.length))
+    })
+    return inFlight
+  }
 
   /** A request of which the test controls both sides. */
-  async function openWrite(): Promise<{ sent: ClientRequest; answers: IncomingMessage }> {
-    const { socketPath } = control
+  async function openWrite({ socketPath }: { socketPath: string } = served): Promise<{
+    sent: ClientRequest
+    answers: IncomingMessage
+  }> {
     const sent = request({ socketPath, method: 'POST', path: '/v1/write', agent: false })
     sent.on('error', () => {})
     sent.flushHeaders()
@@ -60,52 +77,54 @@ describe('control: streaming write', () => {
   }
 
   it('answers every mutation in order, after its commit, with many in progress', async () => {
-    const answers = await collect(control.client.write(puts(20_000)))
+    const inFlight = countInFlight()
+    const answers = await collect(served.client.write(puts(20_000)))
     assert.deepEqual(
       answers.map(({ line }) => line),
       Array.from({ length: 20_000 }, (_, n) => n + 1),
     )
-    answers.forEach((answer, n) =>
-      assert.equal('written' in answer && answer.written.dot?.counter, n + 1),
+    const counters = answers.map(
+      (answer) => ('written' in answer && answer.written.dot?.counter) || 0,
     )
-    assert.equal(control.daemon.scan({ limit: 30_000 }).length, 20_000)
-    const { writesUnderWayMost } = control.daemon
-    assert.ok(writesUnderWayMost > 64, `only ${writesUnderWayMost} under way at once`)
-    assert.ok(writesUnderWayMost <= WRITE_LINES_IN_FLIGHT_MAX)
+    counters.forEach((counter, n) => assert.equal(counter, counters[0]! + n))
+    assert.equal(served.map.scan({ limit: 30_000 }).length, 20_000)
+    assert.ok(inFlight.peak > 64, `only ${inFlight.peak} under way at once`)
+    assert.ok(inFlight.peak <= WRITE_LINES_IN_FLIGHT_MAX)
   })
 
   it('answers nothing before its commit, and a first mutation without waiting for a second', async () => {
     const { sent, answers } = await openWrite()
     let received = ''
     answers.on('data', (chunk: Buffer) => (received += String(chunk)))
-    const commit = control.daemon.holdCommits()
+    const inFlight = countInFlight()
+    const commit = holdCommits()
     sent.write(put(1))
-    await until('the write has reached the daemon', () => control.daemon.writesUnderWayMost === 1)
-    assert.equal((await control.client.get(utf8('k1'))).found, false)
+    await until('the write has reached the daemon', () => inFlight.peak === 1)
+    assert.equal((await served.client.get(utf8('k1'))).found, false)
     assert.equal(received, '')
     commit()
     await until('the answer is there', () => received.endsWith('\n'))
-    assert.equal((await control.client.get(utf8('k1'))).found, true)
+    assert.equal((await served.client.get(utf8('k1'))).found, true)
     sent.end()
     await until('the answer has ended', () => answers.complete)
   })
 
   it('sends the answers before it begins anything else', async () => {
     const order: string[] = []
-    const { daemon } = control
-    const write = daemon.write.bind(daemon)
-    daemon.write = async (mutations) => {
-      const written = await write(mutations)
+    const { map } = served
+    const write = map.write.bind(map)
+    replace(map, 'write', async (mutations, stream) => {
+      const written = await write(mutations, stream)
       setImmediate(() => order.push('the next step'))
       return written
-    }
+    })
     const responses: { write?: unknown } = ServerResponse.prototype
     responses.write = function (this: ServerResponse, text: string) {
       if (text.includes('written')) order.push('answer')
       return OutgoingMessage.prototype.write.call(this, text, 'utf8')
     }
     try {
-      await collect(control.client.write(puts(1)))
+      await collect(served.client.write(puts(1)))
     } finally {
       // Makes the method of `OutgoingMessage` visible again.
       delete responses.write
@@ -122,7 +141,7 @@ describe('control: streaming write', () => {
       Buffer.from('{"op":"delete","key":"k1","token":"nonsense"}\n'),
       Buffer.from(`${put(2).trimEnd()}\r\n{"op":"delete","key":"k2"}\n{"op":"delete","key":"k2"}`),
     ])
-    const answers = linesOf((await control.raw('POST', '/v1/write', { body })).body)
+    const answers = linesOf((await served.raw('POST', '/v1/write', { body })).body)
     assert.deepEqual(
       answers.map(({ line, written, error }) => [line, error?.code ?? written?.superseded]),
       [
@@ -159,15 +178,15 @@ describe('control: streaming write', () => {
     )
     const largest = Buffer.alloc(16 * 1024 * 1024, '"')
     const [answer] = await collect(
-      control.client.write([{ op: 'put', key: utf8('k'), value: largest }]),
+      served.client.write([{ op: 'put', key: utf8('k'), value: largest }]),
     )
     assert.ok(answer !== undefined && 'written' in answer)
-    assert.equal(control.daemon.get(utf8('k'))?.siblings[0]?.value.length, largest.length)
+    assert.equal(served.map.get(utf8('k'))?.siblings[0]?.value.length, largest.length)
   })
 
   it('refuses large lines with OVERLOADED if too many arrive at once', async () => {
     const part = Buffer.alloc(30 * 1024 * 1024, 'x')
-    const open = await Promise.all(Array.from({ length: 9 }, openWrite))
+    const open = await Promise.all(Array.from({ length: 9 }, () => openWrite()))
     try {
       // Unfinished lines: nine of them are more than the budget, eight are not.
       await Promise.all(
@@ -210,10 +229,10 @@ describe('control: streaming write', () => {
     // Long answers fill it with few lines.
     const token = 't'.repeat(CHUNK_BYTES / 4)
     let begun = 0
-    control.daemon.write = () => {
+    replace(served.map, 'write', () => {
       begun++
       return Promise.resolve([{ token, superseded: 0 }])
-    }
+    })
     const fitting = WRITE_BACKLOG_BYTES_MAX / token.length
     const count = 3 * fitting
     const { sent, answers } = await openWrite()
@@ -228,7 +247,8 @@ describe('control: streaming write', () => {
   }).timeout(120_000)
 
   it('keeps only a limited number of unanswered lines while the disk does not answer', async () => {
-    const commit = control.daemon.holdCommits()
+    const inFlight = countInFlight()
+    const commit = holdCommits()
     const taken = { count: 0 }
     function* mutations(): Generator<Mutation> {
       for (const mutation of puts(50_000)) {
@@ -236,15 +256,12 @@ describe('control: streaming write', () => {
         yield mutation
       }
     }
-    const answered = collect(control.client.write(mutations()))
-    await until(
-      'it has come to a stand',
-      () => control.daemon.writesUnderWayMost === WRITE_LINES_IN_FLIGHT_MAX,
-    )
+    const answered = collect(served.client.write(mutations()))
+    await until('it has come to a stand', () => inFlight.peak === WRITE_LINES_IN_FLIGHT_MAX)
     assert.ok(taken.count < 50_000, 'the client stops taking mutations as well')
     commit()
     assert.equal((await answered).length, 50_000)
-    assert.equal(control.daemon.writesUnderWayMost, WRITE_LINES_IN_FLIGHT_MAX)
+    assert.equal(inFlight.peak, WRITE_LINES_IN_FLIGHT_MAX)
   })
 
   it('returns errors of single mutations as answers', async () => {
@@ -253,31 +270,33 @@ describe('control: streaming write', () => {
       { op: 'put', key: utf8(''), value: utf8('1') },
       { op: 'delete', key: Buffer.from([255]) },
     ]
-    const answers = await collect(control.client.write(mutations))
+    const answers = await collect(served.client.write(mutations))
     const [first, second, third] = answers as [WriteAnswer, WriteAnswer, WriteAnswer]
     assert.ok('written' in first && 'written' in third)
     assert.ok('error' in second && second.error instanceof HearsayError)
     assert.equal(second.error.code, 'EMPTY_KEY')
-    assert.deepEqual(await collect(control.client.write([])), [])
+    assert.deepEqual(await collect(served.client.write([])), [])
   })
 
   it('ends when the caller leaves, or when its mutations fail', async () => {
-    for await (const { line } of control.client.write(endless())) if (line === 10) break
+    for await (const { line } of served.client.write(endless())) if (line === 10) break
     const failing = (async function* (): AsyncGenerator<Mutation> {
       yield* puts(3)
       await Promise.resolve()
       throw new RangeError('the file ends in the middle')
     })()
-    await assert.rejects(collect(control.client.write(failing)), RangeError)
+    await assert.rejects(collect(served.client.write(failing)), RangeError)
   })
 
   it('answers what is in progress, and then STOPPING, when the server closes', async () => {
-    const { sent, answers } = await openWrite()
-    const commit = control.daemon.holdCommits()
+    const server = await served.listen()
+    const { sent, answers } = await openWrite(server)
+    const inFlight = countInFlight()
+    const commit = holdCommits()
     sent.write(put(1))
-    await until('the write has reached the daemon', () => control.daemon.writesUnderWayMost === 1)
+    await until('the write has reached the daemon', () => inFlight.peak === 1)
     const gathered = collect(answers as AsyncIterable<Buffer>)
-    const closed = control.close()
+    const closed = server.close()
     commit()
     const lines = linesOf(Buffer.concat(await gathered))
     assert.deepEqual(
@@ -289,6 +308,5 @@ describe('control: streaming write', () => {
     )
     sent.end()
     await closed
-    control = await openControl()
   })
 })

@@ -1,4 +1,4 @@
-/** A control socket with one peer to connect to: over a map in memory, and over a whole daemon. */
+/** The control socket of a daemon, with one peer to connect to. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
@@ -7,9 +7,7 @@ import { defaultConfig } from '../../src/config/config.ts'
 import type { DaemonConfig } from '../../src/config/config.ts'
 import type { Daemon } from '../../src/api/daemon.ts'
 import { createDaemon } from '../../src/daemon.ts'
-import { openControl } from './control.ts'
 import { deadAddress } from './free-port.ts'
-import { MapDaemon } from './map-daemon.ts'
 
 export interface ControlWorld {
   daemon: Daemon
@@ -23,21 +21,6 @@ export interface ControlWorld {
 
 /** Of a watch, so that a test can go beyond it. */
 export const WATCH_KEYS_MAX = 100
-
-export async function mapWorld(): Promise<ControlWorld> {
-  const neighbourhood = new Map<string, MapDaemon>()
-  const control = await openControl({ map: { neighbourhood, watchKeysMax: WATCH_KEYS_MAX } })
-  const { daemon, socketPath, close } = control
-  const far = new MapDaemon({ name: 'far', neighbourhood })
-  return {
-    daemon,
-    far,
-    socketPath,
-    close,
-    farAddress: '/memory/far',
-    nobodyAddress: '/memory/nobody',
-  }
-}
 
 /** `settings`: of the daemon itself, not of `far`. */
 export async function daemonWorld(settings: Partial<DaemonConfig> = {}): Promise<ControlWorld> {

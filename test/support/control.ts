@@ -1,15 +1,9 @@
-/** A control server over a map in memory, on a socket of its own, and raw requests to it. */
+/** Raw requests to a control socket, and helpers for their arguments and responses. */
 import assert from 'node:assert/strict'
-import { mkdtemp, rm } from 'node:fs/promises'
 import { request, type IncomingHttpHeaders } from 'node:http'
-import { tmpdir } from 'node:os'
-import path from 'node:path'
-import { ControlClient } from '../../src/control/client/client.ts'
-import { startControlServer, type ControlServerOptions } from '../../src/control/server/server.ts'
 import { toBinary } from '../../src/core/dots/bytes.ts'
 import { encodeToken } from '../../src/daemon/data/token.ts'
 import { HearsayError } from '../../src/errors.ts'
-import { MapDaemon, type MapDaemonOptions } from './map-daemon.ts'
 
 export const utf8 = (text: string): Uint8Array => Buffer.from(text)
 
@@ -24,40 +18,9 @@ export interface Raw {
   body: Buffer
 }
 
-export interface Control {
-  daemon: MapDaemon
-  client: ControlClient
-  socketPath: string
-  directory: string
-  raw: (method: string, path: string, options?: RawOptions) => Promise<Raw>
-  close: () => Promise<void>
-}
-
 export interface RawOptions {
   body?: string | Uint8Array
   headers?: Record<string, string>
-}
-
-export async function openControl(
-  options: Partial<ControlServerOptions> & { map?: MapDaemonOptions } = {},
-): Promise<Control> {
-  const directory = await mkdtemp(path.join(tmpdir(), 'hearsay-control-'))
-  const socketPath = path.join(directory, 'socket')
-  const { map, ...serverOptions } = options
-  const daemon = new MapDaemon(map)
-  const defaults = { daemon, socketPath, version: '9.9.9-test', log: silent }
-  const server = await startControlServer({ ...defaults, ...serverOptions })
-  return {
-    daemon,
-    client: new ControlClient({ socketPath }),
-    socketPath,
-    directory,
-    raw: (method, target, rawOptions) => rawRequest(socketPath, method, target, rawOptions),
-    async close() {
-      await server.close()
-      await rm(directory, { recursive: true })
-    },
-  }
 }
 
 export function rawRequest(

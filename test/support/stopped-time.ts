@@ -1,8 +1,9 @@
 /** Clocks and timers that move only when the test says so. Files, sockets and `setImmediate` work as always. */
 import assert from 'node:assert/strict'
 import { syncBuiltinESMExports } from 'node:module'
-import { install } from '@sinonjs/fake-timers'
+import { createClock, install } from '@sinonjs/fake-timers'
 import type { Clock } from '@sinonjs/fake-timers'
+import { useReplacements } from './replacements.ts'
 import { NOW } from './status-fixture.ts'
 import { turns } from './turns.ts'
 
@@ -60,5 +61,48 @@ export function useStoppedTime(uptimeMs = 2400 * HOUR_MS) {
     setWallClock: (ms: number): void => clock.setSystemTime(ms),
     timers: (): number => clock.countTimers(),
     assertNoTimers: (): void => assert.equal(clock.countTimers(), 0, 'a timer is still running'),
+  }
+}
+
+/**
+ * For each test of the current suite, stops only the timers that the files of one folder set. All
+ * other timers and the clocks stay real, so a daemon can run behind the code under test.
+ */
+export function useStoppedTimersOf(folder: string) {
+  const replace = useReplacements()
+  let clock: Clock
+  beforeEach(() => {
+    clock = createClock()
+    const stopped = new WeakSet<object>()
+    for (const [set, clear] of [
+      ['setTimeout', 'clearTimeout'],
+      ['setInterval', 'clearInterval'],
+    ] as const) {
+      const setTimer: ProxyHandler<Function> = {
+        apply(real, _this, args) {
+          // The stack has the message, this trap, and then the caller.
+          const caller = new Error().stack!.split('\n')[2] ?? ''
+          if (!caller.includes(folder)) return Reflect.apply(real, undefined, args)
+          const timer = Reflect.apply(clock[set], clock, args) as object
+          stopped.add(timer)
+          return timer
+        },
+      }
+      const clearTimer: ProxyHandler<Function> = {
+        apply: (real, _this, args) =>
+          Reflect.apply(stopped.has(args[0]) ? clock[clear] : real, undefined, args),
+      }
+      replace(globalThis, set, new Proxy(globalThis[set], setTimer))
+      replace(globalThis, clear, new Proxy(globalThis[clear], clearTimer))
+    }
+  })
+  return {
+    /** Also lets promises go on: before and after the timers. */
+    pass: async (ms: number): Promise<void> => {
+      await turns()
+      clock.tick(ms)
+      await turns()
+    },
+    timers: (): number => clock.countTimers(),
   }
 }

@@ -1,60 +1,76 @@
 /** What `hearsay backup` copies, and what it tells the user. */
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
-import { ended, useFileCommands } from '../../support/file-commands.ts'
+import { readFileSync } from 'node:fs'
+import path from 'node:path'
+import type { BackupManifest, Status } from '../../../src/api/daemon.ts'
+import { utf8 } from '../../support/control.ts'
+import { describeEachMap } from '../../support/each-map.ts'
+import { useFileCommands } from '../../support/file-commands.ts'
 import { printed } from '../../support/typing.ts'
-import { snapshotOf } from '../restore/backups.ts'
 
-describe('hearsay backup', () => {
-  const { disk, hearsay, control } = useFileCommands()
+describeEachMap('hearsay backup', (served) => {
+  const { disk, hearsay, replace } = useFileCommands(served)
+  const backUp = (flags = '') => hearsay(`--map ${served.map.name} backup ~/backup${flags}`)
   const content = (name: string): string => readFileSync(disk.at('backup', name), 'utf8')
-  beforeEach(async () => {
-    const { daemon } = control()
-    const status = await daemon.status()
-    daemon.status = async () => ({
-      ...status,
-      completeness: daemon.completenessNow,
-      dataDir: disk.at(),
-    })
-    daemon.snapshot = () => snapshotOf(['a', null, 'b'], { items: 2, dots: 3, at: 0 })
-  })
+
+  /** The manifest file of a named map lists it in `maps`. The output of --json also has its fields. */
+  function manifest(): BackupManifest {
+    const file = JSON.parse(content('manifest.json')) as BackupManifest & {
+      maps?: BackupManifest[]
+    }
+    return { ...file.maps?.[0], ...file }
+  }
+
+  async function changeStatus(changes: Partial<Status>): Promise<void> {
+    const status = await served.map.status()
+    replace(served.map, 'status', () => Promise.resolve({ ...status, ...changes }))
+  }
 
   it('says what it has copied, and warns if keys may be missing', async () => {
-    control().daemon.completenessNow = { state: 'syncing' }
+    for (const key of ['a', 'b', 'a']) await served.map.put(utf8(key), utf8('v'))
+    const { dots } = (await served.map.status()).digest
+    await changeStatus({ completeness: { state: 'syncing' } })
+    const { code, out, err } = await backUp()
+    const asOf = new Date(manifest().at).toISOString()
+    const inMap = served.map.name === 'default' ? '' : ` in the map ${served.map.name}`
     assert.deepEqual(
-      await hearsay('backup ~/backup'),
-      ended(
+      [code, out, ...err.split('\n').slice(0, 2)],
+      [
         0,
-        'this daemon is still syncing: missing keys may arrive soon',
-        '2 values and 3 changes seen, as of 1970-01-01T00:00:00.000Z, are in ~/backup',
-      ),
+        '',
+        'hearsay: this daemon is still syncing: missing keys may arrive soon',
+        `hearsay: 2 values and ${dots} changes seen${inMap}, as of ${asOf}, are in ~/backup`,
+      ],
     )
     assert.deepEqual(disk.names('backup'), ['manifest.json', 'store'])
   })
 
-  it('says which keys of a fleet it lacks', async () => {
-    const { daemon } = control()
-    const status = await daemon.status()
-    daemon.status = async () => ({ ...status, cluster: { ...status.cluster, local: false } })
-    const { err } = await hearsay('backup ~/backup')
-    assert.match(err, /does not have the network key.*keep a copy of the key file\n$/)
+  it('reminds only a member of a fleet to keep the network key', async () => {
+    const { cluster } = await served.map.status()
+    const { err } = await backUp()
+    assert.equal(
+      /does not have the network key.*keep a copy of the key file\n/.test(err),
+      !cluster.local && served.map.role === 'member',
+      err,
+    )
   })
 
   it('prints the manifest with --json', async () => {
-    assert.deepEqual(
-      JSON.parse(printed(await hearsay('backup ~/backup --json'))),
-      JSON.parse(content('manifest.json')),
-    )
+    assert.deepEqual(JSON.parse(printed(await backUp(' --json'))), manifest())
   })
 
-  it('copies the private key with --with-identity, or nothing if it cannot read the key', async () => {
+  it('copies the private key with --with-identity', async () => {
+    const { dataDir } = await served.daemon.status()
+    await backUp(' --with-identity')
+    assert.equal(content('identity.key'), readFileSync(path.join(dataDir, 'identity.key'), 'utf8'))
+  })
+
+  it('copies nothing with --with-identity if it cannot read the private key', async () => {
+    await changeStatus({ dataDir: disk.at() })
     assert.match(
-      (await hearsay('backup ~/backup --with-identity')).err,
+      (await backUp(' --with-identity')).err,
       /~\/identity.key cannot be read .* run this as the daemon's user/,
     )
     assert.deepEqual(disk.names(), [])
-    writeFileSync(disk.at('identity.key'), 'a private key')
-    await hearsay('backup ~/backup --with-identity')
-    assert.equal(content('identity.key'), 'a private key')
   })
 })

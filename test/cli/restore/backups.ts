@@ -9,9 +9,10 @@ import {
   MAP,
 } from '../../../src/core/map/records/record-layout.ts'
 import { clusterOf } from '../../../src/daemon/engine/cluster.ts'
-import type { BackupManifest, SnapshotPart } from '../../../src/api/daemon.ts'
+import type { BackupManifest, DaemonMap, SnapshotPart } from '../../../src/api/daemon.ts'
 import type { StoreRecord } from '../../../src/store/store.ts'
 import { manifestOf, sent } from '../../store/snapshots.ts'
+import { collect } from '../../support/control.ts'
 
 const ACTOR = 'a'.repeat(16)
 
@@ -44,4 +45,11 @@ export function snapshotOf(
     { records: records.slice(2) },
     { manifest: { ...manifestOf(records), ...manifest } },
   )
+}
+
+/** The fields of a manifest that identify this map and its fleet. */
+export async function originOf(of: DaemonMap): Promise<Partial<BackupManifest>> {
+  const last = (await collect(of.snapshot())).at(-1) as { manifest: BackupManifest }
+  const { cluster, map, mapName, bytesMax, role } = last.manifest
+  return { cluster, map, ...(mapName && { mapName, bytesMax: bytesMax! }), ...(role && { role }) }
 }

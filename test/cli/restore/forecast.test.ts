@@ -1,20 +1,21 @@
 /** What `hearsay restore --dry-run` reports about the values of a backup. */
 import assert from 'node:assert/strict'
 import { cellName } from '../../../src/core/data-types/cells/cells.ts'
+import { mapId } from '../../../src/daemon/engine/cluster.ts'
 import { writeBackup } from '../../../src/store/backup-writer.ts'
+import { describeEachMap } from '../../support/each-map.ts'
 import { ended, useFileCommands } from '../../support/file-commands.ts'
 import { printed } from '../../support/typing.ts'
-import { snapshotOf } from './backups.ts'
+import { originOf, snapshotOf } from './backups.ts'
 import type { Write } from './backups.ts'
 
-describe('hearsay restore --dry-run', () => {
-  const { disk, hearsay, control } = useFileCommands()
+describeEachMap('hearsay restore --dry-run', (served) => {
+  const { disk, hearsay, setCompleteness, replace } = useFileCommands(served)
 
   async function compare(backup: Write[], now: Write[], flags = ''): Promise<string> {
-    const { daemon } = control()
-    const { cluster } = await daemon.status()
-    await writeBackup(disk.at('backup'), [snapshotOf(backup, { cluster: cluster.id })], undefined)
-    daemon.snapshot = () => snapshotOf(now)
+    const origin = await originOf(served.map)
+    await writeBackup(disk.at('backup'), [snapshotOf(backup, origin)], undefined)
+    replace(served.map, 'snapshot', () => snapshotOf(now, origin))
     return printed(await hearsay(`restore ~/backup --dry-run${flags}`))
   }
 
@@ -77,8 +78,11 @@ and 3 values of the map are not in the backup: they stay
   })
 
   it('warns if the daemon is syncing, and rejects the backup of another fleet', async () => {
-    await writeBackup(disk.at('backup'), [snapshotOf(['a'], { cluster: 'another' })], undefined)
-    control().daemon.completenessNow = { state: 'syncing' }
+    const cluster = Buffer.alloc(16, 1)
+    const map = Buffer.from(mapId(cluster, served.map.name)).toString('hex')
+    const origin = { ...(await originOf(served.map)), cluster: cluster.toString('hex'), map }
+    await writeBackup(disk.at('backup'), [snapshotOf(['a'], origin)], undefined)
+    setCompleteness({ state: 'syncing' })
     assert.deepEqual(
       await hearsay('restore ~/backup --dry-run'),
       ended(

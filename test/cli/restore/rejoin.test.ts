@@ -7,6 +7,7 @@ import { writeBackup } from '../../../src/store/backup-writer.ts'
 import { openDataDirectory } from '../../../src/store/data-dir.ts'
 import { contentOf, put } from '../../contract/store-model.ts'
 import { manifestOf, sent } from '../../store/snapshots.ts'
+import { describeOneMap } from '../../support/each-map.ts'
 import { ended, useFileCommands } from '../../support/file-commands.ts'
 import { hangUp } from '../../support/hang-up.ts'
 import { printed } from '../../support/typing.ts'
@@ -18,8 +19,8 @@ const DONE = ended(
 )
 const IDENTITY = Buffer.from(privateKeyToProtobuf(await generateKeyPair('Ed25519')))
 
-describe('hearsay restore into a data directory', () => {
-  const { disk, hearsay } = useFileCommands()
+describeOneMap('hearsay restore into a data directory', (served) => {
+  const { disk, hearsay } = useFileCommands(served)
   const { puts: records } = put(['a', '1'], ['b', '2'])
   const backUp = (identity?: Uint8Array, manifest = manifestOf(records)) =>
     writeBackup(disk.at('backup'), [sent({ records }, { manifest })], identity)

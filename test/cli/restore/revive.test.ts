@@ -7,25 +7,24 @@ import { HearsayError } from '../../../src/errors.ts'
 import { coreKey } from '../../../src/redis/db/databases.ts'
 import { writeBackup } from '../../../src/store/backup-writer.ts'
 import { until, utf8 } from '../../support/control.ts'
-import { daemonWorld } from '../../support/control-worlds.ts'
-import type { ControlWorld } from '../../support/control-worlds.ts'
 import { EmbeddedDaemons } from '../../support/embedded.ts'
+import { describeEachMap } from '../../support/each-map.ts'
 import { ended, useFileCommands } from '../../support/file-commands.ts'
 import { hangUp } from '../../support/hang-up.ts'
 import { printed, steady, typingAt } from '../../support/typing.ts'
-import { snapshotOf } from './backups.ts'
+import { originOf, snapshotOf } from './backups.ts'
 import type { Write } from './backups.ts'
 
 const REVIVE = 'restore ~/backup --revive'
 
-describe('hearsay restore --revive', () => {
-  const { disk, hearsay, map, control, beforeWrite } = useFileCommands()
-  const backUp = (...writes: Write[]) =>
-    writeBackup(disk.at('backup'), [snapshotOf(writes)], undefined)
+describeEachMap('hearsay restore --revive', (served) => {
+  const { disk, hearsay, map, beforeWrite, setCompleteness, replace } = useFileCommands(served)
+  const backUp = async (...writes: Write[]) =>
+    writeBackup(disk.at('backup'), [snapshotOf(writes, await originOf(served.map))], undefined)
 
   it('writes missing keys with their concurrent values, and others only with --overwrite', async () => {
     await backUp('a', 'a', 'b')
-    await control().daemon.put(utf8('b'), utf8('new'))
+    await served.map.put(utf8('b'), utf8('new'))
     assert.deepEqual(
       await hearsay(REVIVE),
       ended(0, '1 key written again; 1 key skipped because it exists; 0 expired values skipped'),
@@ -36,29 +35,6 @@ describe('hearsay restore --revive', () => {
       ended(0, '2 keys written again; 0 keys skipped because they exist; 0 expired values skipped'),
     )
     assert.deepEqual(map(), { a: '1|2', b: '3' })
-  })
-
-  it('restores only keys under the prefix, keeps their expiry, and skips expired ones', async () => {
-    const now = Date.UTC(2030, 0)
-    await backUp(
-      { key: 'a', expiry: now },
-      { key: 'b/over', expiry: now },
-      { key: 'b/alive', expiry: now + 1 },
-      'c',
-    )
-    const clock = FakeTimers.install({ now, toFake: ['Date'] })
-    try {
-      assert.deepEqual(JSON.parse(printed(await hearsay(`${REVIVE} b/ --json`))), {
-        keys: 1,
-        present: 0,
-        expired: 1,
-      })
-      assert.deepEqual(map(), { 'b/alive': '3' })
-      clock.tick(1)
-      assert.deepEqual(map(), {})
-    } finally {
-      clock.uninstall()
-    }
   })
 
   it('writes nothing of a backup that contains a type of a later version', async () => {
@@ -72,7 +48,7 @@ describe('hearsay restore --revive', () => {
 
   it('writes nothing on a daemon that is syncing, unless it is forced', async () => {
     await backUp('a')
-    control().daemon.completenessNow = { state: 'syncing' }
+    setCompleteness({ state: 'syncing' })
     for (const flags of ['', ' --overwrite']) {
       const { code, err } = await hearsay(`${REVIVE}${flags} --timeout 1ms`)
       assert.deepEqual([code, map()], [5, {}])
@@ -84,15 +60,12 @@ describe('hearsay restore --revive', () => {
 
   it('waits for the first sync, and skips the keys that it brings', async () => {
     await backUp('a', 'b')
-    const { daemon } = control()
     let asked = 0
-    daemon.completenessNow = { state: 'syncing' }
-    const completeness = daemon.completeness.bind(daemon)
-    daemon.completeness = () => (asked++, completeness())
+    replace(served.map, 'completeness', () => (asked++, { state: 'syncing' }))
     const revived = hearsay(REVIVE)
     await until('it has asked again and again', () => asked > 5)
-    await daemon.put(utf8('a'), utf8('new'))
-    daemon.completenessNow = { state: 'complete' }
+    await served.map.put(utf8('a'), utf8('new'))
+    setCompleteness({ state: 'complete' })
     assert.match((await revived).err, /waiting for the daemon to finish syncing/)
     assert.deepEqual(map(), { a: 'new', b: '2' })
   })
@@ -112,52 +85,77 @@ describe('hearsay restore --revive', () => {
       (await hearsay(REVIVE)).err,
       /^hearsay: interrupted; imported until then: 0 keys\n/,
     )
-    control().daemon.write = () => Promise.reject(new HearsayError('VALUE_TOO_LARGE', 'too large'))
+    replace(served.map, 'writeBlock', () =>
+      Promise.reject(new HearsayError('VALUE_TOO_LARGE', 'too large')),
+    )
     assert.deepEqual(
       await hearsay(`${REVIVE} --overwrite`),
       ended(1, '~/backup: key a: too large; imported before this key: 0 keys (VALUE_TOO_LARGE)'),
     )
   })
 
-  describe('with a whole daemon', () => {
-    let world: ControlWorld
-    before(async () => {
-      world = await daemonWorld()
-      await until('the map is complete', () => world.daemon.completeness().state === 'complete')
+  it('restores counters, hashes, sets and the keys of other Redis databases unchanged', async () => {
+    const type = async (line: string): Promise<string> => printed(await hearsay(line))
+    const [counter, hash, set, field] = [utf8('counter'), utf8('hash'), utf8('set'), utf8('f')]
+    const elsewhere = Buffer.from(coreKey(3, 'k'), 'latin1')
+    await served.map.write([
+      { op: 'incr', key: counter, by: 5n },
+      { op: 'hset', key: hash, field, value: utf8('1') },
+      { op: 'hset', key: hash, field, value: utf8('2'), beside: true },
+      { op: 'expire', key: hash, expiresAt: Date.now() + 3_600_000 },
+      { op: 'sadd', key: set, member: utf8('m') },
+      { op: 'put', key: elsewhere, value: utf8('v') },
+      { op: 'incr', key: utf8('deleted before'), by: 1n },
+      { op: 'delete', key: utf8('deleted before') },
+    ])
+    const before = steady(await type('export'))
+    await type(`--map ${served.map.name} backup ~/backup --json`)
+    await served.map.write([counter, hash, set, elsewhere].map((key) => ({ op: 'delete', key })))
+    assert.deepEqual(JSON.parse(await type(`${REVIVE} --json`)), {
+      keys: 4,
+      present: 0,
+      expired: 0,
     })
-    after(() => world.close())
-    const type = async (line: string): Promise<string> => printed(await hearsay(line, world))
+    assert.equal(steady(await type('export')), before)
+    assert.deepEqual(JSON.parse(await type(`${REVIVE} --json`)), {
+      keys: 0,
+      present: 4,
+      expired: 0,
+    })
+  })
+})
 
-    it('restores counters, hashes, sets and the keys of other Redis databases unchanged', async () => {
-      const [counter, hash, set, field] = [utf8('counter'), utf8('hash'), utf8('set'), utf8('f')]
-      const elsewhere = Buffer.from(coreKey(3, 'k'), 'latin1')
-      await world.daemon.write([
-        { op: 'incr', key: counter, by: 5n },
-        { op: 'hset', key: hash, field, value: utf8('1') },
-        { op: 'hset', key: hash, field, value: utf8('2'), beside: true },
-        { op: 'expire', key: hash, expiresAt: Date.now() + 3_600_000 },
-        { op: 'sadd', key: set, member: utf8('m') },
-        { op: 'put', key: elsewhere, value: utf8('v') },
-        { op: 'incr', key: utf8('deleted before'), by: 1n },
-        { op: 'delete', key: utf8('deleted before') },
-      ])
-      const before = steady(await type('export'))
-      await type('backup ~/backup --json')
-      await world.daemon.write(
-        [counter, hash, set, elsewhere].map((key) => ({ op: 'delete', key })),
-      )
-      assert.deepEqual(JSON.parse(await type(`${REVIVE} --json`)), {
-        keys: 4,
+// Daemons of its own: they take the restart of the clock for a suspend, and keep the expired keys.
+describeEachMap('hearsay restore --revive of keys with a TTL', (served) => {
+  const { disk, hearsay, map } = useFileCommands(served)
+
+  it('restores only keys under the prefix, keeps their expiry, and skips expired ones', async () => {
+    // The daemon would report a jump of its clock, so the clock stops at the real time.
+    const now = Date.now()
+    const writes = [
+      { key: 'a', expiry: now },
+      { key: 'b/over', expiry: now },
+      { key: 'b/alive', expiry: now + 1 },
+      'c',
+    ]
+    await writeBackup(
+      disk.at('backup'),
+      [snapshotOf(writes, await originOf(served.map))],
+      undefined,
+    )
+    const clock = FakeTimers.install({ now, toFake: ['Date'] })
+    try {
+      assert.deepEqual(JSON.parse(printed(await hearsay(`${REVIVE} b/ --json`))), {
+        keys: 1,
         present: 0,
-        expired: 0,
+        expired: 1,
       })
-      assert.equal(steady(await type('export')), before)
-      assert.deepEqual(JSON.parse(await type(`${REVIVE} --json`)), {
-        keys: 0,
-        present: 4,
-        expired: 0,
-      })
-    })
+      assert.deepEqual(map(), { 'b/alive': '3' })
+      clock.tick(1)
+      assert.deepEqual(map(), {})
+    } finally {
+      clock.uninstall()
+    }
   })
 })
 
