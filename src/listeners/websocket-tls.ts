@@ -6,7 +6,7 @@ import type { DaemonConfig } from '../config/config.ts'
 import { HearsayError } from '../errors.ts'
 import type { Log } from '../log.ts'
 import { parseAddress } from '../net/address/addresses.ts'
-import type { WebSocketTls } from '../net/websocket/transport.ts'
+import type { WebSocketTls } from '../net/websocket/settings.ts'
 import { certificateOf } from './tls.ts'
 
 /** Throws BAD_CONFIG. Each file is read once here, so that a fault ends the start before a ticket is used up. */

@@ -11,7 +11,7 @@ import type { Grants, MapNetwork } from './map-network.ts'
 import type { LeafRosterPort, RosterPort } from './roster-port.ts'
 import type { Neighbour, PeerId, Transport } from './transport.ts'
 import type { Libp2pTransportTuning } from './tuning.ts'
-import type { WebSocketTls } from './websocket/transport.ts'
+import type { WebSocketTls } from './websocket/settings.ts'
 
 /** Name and version of a peer, as far as they are known. */
 export interface About {

@@ -18,7 +18,7 @@ import { retryJoin } from './join-wait.ts'
 import { TICKET_ADDRESSES_MAX } from './limits.ts'
 import { parseTicket } from './ticket.ts'
 import type { Ticket } from './ticket.ts'
-import type { WebSocketTls } from '../net/websocket/transport.ts'
+import type { WebSocketTls } from '../net/websocket/settings.ts'
 
 export interface OpenedRoster {
   files: RosterFiles

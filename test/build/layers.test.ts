@@ -44,12 +44,33 @@ function isAllowed(from: string, to: string): boolean {
   return from === to || isHelper || rowOf(to) > rowOf(from)
 }
 
+function sourceFiles(): string[] {
+  const files = readdirSync(SOURCES, { recursive: true, encoding: 'utf8' })
+  return files.filter((file) => /\.tsx?$/.test(file))
+}
+
+/** One cycle for each back edge of a depth-first search. */
+function cyclesOf(imports: Map<string, string[]>): string[] {
+  const cycles: string[] = []
+  const visited = new Set<string>()
+  function visit(file: string, stack: string[]): void {
+    if (stack.includes(file)) cycles.push([...stack.slice(stack.indexOf(file)), file].join(' > '))
+    if (visited.has(file)) return
+    visited.add(file)
+    for (const to of imports.get(file) ?? []) visit(to, [...stack, file])
+  }
+  for (const file of imports.keys()) visit(file, [])
+  return cycles
+}
+
 describe('the layers', () => {
+  // The linter's `import/no-cycle` does not follow dynamic imports.
+  it('have no import cycle, also through types and dynamic imports', () => {
+    assert.deepEqual(cyclesOf(new Map(sourceFiles().map((file) => [file, importsOf(file)]))), [])
+  })
+
   it('import only from lower layers', () => {
-    const files = readdirSync(SOURCES, { recursive: true, encoding: 'utf8' })
-    const imports = files
-      .filter((file) => /\.tsx?$/.test(file))
-      .flatMap((from) => importsOf(from).map((to) => ({ from, to })))
+    const imports = sourceFiles().flatMap((from) => importsOf(from).map((to) => ({ from, to })))
     assert.ok(imports.length > 0)
     assert.deepEqual(
       imports.filter(({ from, to }) => !isAllowed(partOf(from), partOf(to))),

@@ -32,7 +32,7 @@ import type { PeerId, Transport, TransportCounters } from '../transport.ts'
 import { TUNING_DEFAULTS } from '../tuning.ts'
 import type { Libp2pTransportTuning } from '../tuning.ts'
 import { webSockets } from '../websocket/transport.ts'
-import type { WebSocketTls } from '../websocket/transport.ts'
+import type { WebSocketTls } from '../websocket/settings.ts'
 import { leafEncrypter } from './handshake.ts'
 
 /** Members, and other addresses, that one search tries. A roster may have thousands. */

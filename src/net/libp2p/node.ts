@@ -11,7 +11,7 @@ import type { ConnectionEncrypter, ConnectionGater, PrivateKey } from '@libp2p/i
 import { gossipService } from '../gossip/gossip.ts'
 import type { GossipService, GossipTuning } from '../gossip/gossip.ts'
 import { webSockets } from '../websocket/transport.ts'
-import type { WebSocketTls } from '../websocket/transport.ts'
+import type { WebSocketTls } from '../websocket/settings.ts'
 import { withHandOver } from './hand-over.ts'
 import { identifyPeers } from './identify.ts'
 import { onLastPorts } from './patches/last-ports.ts'

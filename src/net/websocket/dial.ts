@@ -12,7 +12,7 @@ import { WebSocketError } from '../dial/connect-errors.ts'
 import { WEBSOCKET_OPTIONS, WebSocketConnection } from './connection.ts'
 import { openSocket, step } from './open-socket.ts'
 import { RATE_LIMITED, statusOf, TOO_MANY_REQUESTS } from './proxy.ts'
-import type { DialSettings } from './transport.ts'
+import type { DialSettings } from './settings.ts'
 
 /** For all steps together. It is shorter than the deadline of a whole dial, whose error would not name the step. */
 const OPEN_MS = 20_000

@@ -13,7 +13,7 @@ import { WebSocketServer } from 'ws'
 import { parseAddress } from '../address/addresses.ts'
 import { awakeTimeout } from '../deadlines.ts'
 import { WEBSOCKET_OPTIONS, WebSocketConnection } from './connection.ts'
-import type { ListenSettings } from './transport.ts'
+import type { ListenSettings } from './settings.ts'
 
 const UPGRADE_REQUIRED = 426
 
