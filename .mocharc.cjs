@@ -13,5 +13,5 @@ module.exports = {
   // For --parallel: test files side by side, one for each processor.
   jobs: Math.min(availableParallelism() + spareJobs, JOBS_MAX),
   'node-option': ['enable-source-maps'],
-  require: ['./dist/src/with-resolvers.js', './dist/test/support/failures.js'],
+  require: ['./dist/src/util/with-resolvers.js', './dist/test/support/failures.js'],
 }

@@ -1,5 +1,5 @@
 /** `hearsay`: the command line for the daemon on the same machine. */
-import '../with-resolvers.ts'
+import '../util/with-resolvers.ts'
 import { once } from 'node:events'
 
 import { endQuietlyWhenNobodyReads } from './output/output.ts'

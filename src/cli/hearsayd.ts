@@ -1,5 +1,5 @@
 /** `hearsayd`: the daemon as a program. */
-import '../with-resolvers.ts'
+import '../util/with-resolvers.ts'
 import { lookUpInChildProcess } from '../net/dial/lookup.ts'
 import { setFlagsAfterStart } from './hearsayd/engine-flags.ts'
 import { runDaemon } from './hearsayd/run-daemon.ts'

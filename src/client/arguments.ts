@@ -4,7 +4,7 @@
  */
 import { WHEN_FULL } from '../control/client/producer.ts'
 import { HearsayError, wrongType } from '../errors.ts'
-import { nearest } from '../nearest.ts'
+import { nearest } from '../util/nearest.ts'
 
 /** Returns the value as the client needs it. Throws if it cannot be obeyed. */
 type Reader = (value: unknown, name: string) => unknown

@@ -14,7 +14,7 @@ import { isOutage } from '../control/client/follow.ts'
 import type { FollowOptions } from '../control/client/follow.ts'
 import type { Stream } from '../control/client/requests.ts'
 import { HearsayError } from '../errors.ts'
-import { bytesOfLatin1, latin1Of } from '../latin1.ts'
+import { bytesOfLatin1, latin1Of } from '../util/latin1.ts'
 
 /** How often to ask a daemon that is away or copying the map, in milliseconds. */
 const POLL_MS = 500

@@ -19,7 +19,7 @@ import path from 'node:path'
 import * as z from 'zod'
 
 import { HearsayError } from '../errors.ts'
-import { nearest } from '../nearest.ts'
+import { nearest } from '../util/nearest.ts'
 import { isPrivate, privacyAdvice, thisProcess } from './secret-file.ts'
 import type { Permissions } from './secret-file.ts'
 import { holdsSecret, withoutSecrets } from './secrets.ts'

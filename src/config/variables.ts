@@ -5,7 +5,7 @@
  * path of the socket is HEARSAY_SOCKET. An unknown variable does not stop the daemon, because container platforms add some.
  * If it looks like a misspelt setting, it is reported.
  */
-import { nearest } from '../nearest.ts'
+import { nearest } from '../util/nearest.ts'
 import { pathFault } from './environment.ts'
 import type { Environment } from './environment.ts'
 import { knobPaths } from './schema.ts'

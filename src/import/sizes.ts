@@ -5,7 +5,7 @@ import { cellName } from '../core/data-types/cells/cells.ts'
 import { COLLECTION_TYPES } from '../api/data-types.ts'
 import type { CollectionType, Part } from '../api/data-types.ts'
 import { countedLength } from '../core/map/key-length.ts'
-import { latin1Of } from '../latin1.ts'
+import { latin1Of } from '../util/latin1.ts'
 import { BadLine } from './file-key.ts'
 import type { FileKey } from './file-key.ts'
 

@@ -6,7 +6,7 @@ import type { Server, TlsOptions } from 'node:tls'
 import { fileVersion, isPrivate, privacyAdvice, thisProcess } from '../config/secret-file.ts'
 import { HearsayError } from '../errors.ts'
 import type { Log } from '../log.ts'
-import { ThrottledLog } from '../throttled-log.ts'
+import { ThrottledLog } from '../util/throttled-log.ts'
 
 const HANDSHAKE_MS = 10_000
 

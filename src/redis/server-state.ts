@@ -16,7 +16,7 @@ import { Scripts } from './scripts/scripts.ts'
 import { Stats } from './monitoring/stats.ts'
 import { Subscriptions } from './pubsub/subscriptions.ts'
 import { COMMANDS } from './commands/table.ts'
-import { ThrottledLog } from '../throttled-log.ts'
+import { ThrottledLog } from '../util/throttled-log.ts'
 
 /** The default of `maxclients` in Redis. */
 export const CLIENTS_MAX = 10_000

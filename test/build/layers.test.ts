@@ -19,6 +19,7 @@ const LAYERS = [
   ['store'],
   ['core', 'text'],
   ['api'],
+  ['util'],
 ]
 
 const SOURCES = path.join(PROJECT_ROOT, 'src')
@@ -27,7 +28,7 @@ const RELATIVE_IMPORT = /\b(?:from |import |import\()'(\.[^']+)'/g
 
 const partOf = (file: string): string => file.split(path.sep)[0]!
 
-/** The other files directly in `src` are helpers, such as `errors.ts`. They are below all rows. */
+/** The other files directly in `src` are shared by all, such as `errors.ts`. They are below all rows. */
 function rowOf(part: string): number {
   const row = LAYERS.findIndex((parts) => parts.includes(part))
   assert.ok(row >= 0 || part.endsWith('.ts'), `src/${part} is in no layer`)

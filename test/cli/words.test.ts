@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { bytesInWords, instant, span } from '../../src/text/quantities.ts'
-import { nearest } from '../../src/nearest.ts'
+import { nearest } from '../../src/util/nearest.ts'
 
 describe('human-readable formatting', () => {
   it('a duration switches to the next unit exactly at its boundary', () => {

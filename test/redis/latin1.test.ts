@@ -1,6 +1,6 @@
 /** Conversion between bytes and latin1 strings. */
 import assert from 'node:assert/strict'
-import { bytesOfLatin1, latin1Of } from '../../src/latin1.ts'
+import { bytesOfLatin1, latin1Of } from '../../src/util/latin1.ts'
 
 describe('binary strings', () => {
   it('contain only the bytes of a view, not of its whole buffer', () => {

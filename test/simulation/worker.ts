@@ -1,5 +1,5 @@
 /** A thread of `search.ts`: runs the ranges of seeds that it is sent, and responds to each. */
-import '../../src/with-resolvers.ts'
+import '../../src/util/with-resolvers.ts'
 import { parentPort, workerData } from 'node:worker_threads'
 import type { Stretch } from '../support/stretch-ledger.ts'
 import { runStretch } from './batch.ts'

@@ -7,7 +7,7 @@
 import { setTimeout } from 'node:timers/promises'
 
 import type { ControlClient, FollowEvent } from '../../control/client/client.ts'
-import { bytesOfLatin1, latin1Of } from '../../latin1.ts'
+import { bytesOfLatin1, latin1Of } from '../../util/latin1.ts'
 import { CompleteReader } from './complete-reader.ts'
 import type { View } from './view.ts'
 

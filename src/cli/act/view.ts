@@ -12,7 +12,7 @@ import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { Collection, Part } from '../../api/data-types.ts'
 import type { Completeness, RangeOptions, SiblingView, WatchEvent } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { latin1Of } from '../../latin1.ts'
+import { latin1Of } from '../../util/latin1.ts'
 import { bytesInWords } from '../../text/quantities.ts'
 
 /** A view is held in memory as a whole. */

@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 
 import { ERROR_CODES, HearsayError } from '../../errors.ts'
-import { nearest } from '../../nearest.ts'
+import { nearest } from '../../util/nearest.ts'
 import { print } from '../output/output.ts'
 import { TOPICS, topicText } from '../topics/index.ts'
 

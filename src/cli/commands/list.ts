@@ -4,7 +4,7 @@ import { bytesField } from '../../control/format/json.ts'
 import { partJson } from '../../control/format/parts.ts'
 import { COLLECTIONS } from '../../api/data-types.ts'
 import { HearsayError } from '../../errors.ts'
-import { bytesOfLatin1 } from '../../latin1.ts'
+import { bytesOfLatin1 } from '../../util/latin1.ts'
 import { DATABASE_COUNT, prefixOf } from '../../core/data-types/cells/databases.ts'
 import type {
   ControlClient,

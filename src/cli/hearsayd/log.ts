@@ -4,7 +4,7 @@ import type { DestinationStream, Logger } from 'pino'
 
 import type { DaemonConfig } from '../../config/config.ts'
 import { HearsayError } from '../../errors.ts'
-import { LogDestination } from '../../log-destination.ts'
+import { LogDestination } from '../../util/log-destination.ts'
 
 export async function createLogger(settings: DaemonConfig['log'], name: string): Promise<Logger> {
   const terminal = process.stdout.isTTY

@@ -7,7 +7,7 @@
  */
 import type { Command, Option } from 'commander'
 
-import { nearest } from '../../nearest.ts'
+import { nearest } from '../../util/nearest.ts'
 
 const DRY_RUN = '--dry-run'
 

@@ -10,7 +10,7 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { HearsayError } from '../../errors.ts'
-import { nearest } from '../../nearest.ts'
+import { nearest } from '../../util/nearest.ts'
 import { notJson } from './json-fault.ts'
 import type { TextPlace } from './json-fault.ts'
 

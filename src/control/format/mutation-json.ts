@@ -11,7 +11,7 @@ import { argumentOf, OPERATIONS, scoreOfText, scoreText } from '../../api/data-t
 import type { ArgumentType, OperationName } from '../../api/data-types.ts'
 import type { Operation } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { nearest } from '../../nearest.ts'
+import { nearest } from '../../util/nearest.ts'
 import {
   requestedExpiryOf,
   badRequest,

@@ -2,7 +2,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
-import { ThrottledLog } from '../../throttled-log.ts'
+import { ThrottledLog } from '../../util/throttled-log.ts'
 import { httpError } from '../format/http-errors.ts'
 import { WRITE_ROUTE } from '../routes/write.ts'
 import { tokenRefusal } from '../server/access.ts'

@@ -5,7 +5,7 @@
 import type { FastifyRequest } from 'fastify'
 import type { ZodType } from 'zod'
 import { HearsayError } from '../../errors.ts'
-import { nearest } from '../../nearest.ts'
+import { nearest } from '../../util/nearest.ts'
 import { queryBytes } from '../format/percent.ts'
 import { jsonSchema } from '../schemas/openapi.ts'
 

@@ -5,7 +5,7 @@
  * it in byte order. Keys, fields and actors use this form.
  */
 import { fromString } from 'uint8arrays/from-string'
-import { bytesOfLatin1, hexOfLatin1, latin1At } from '../../latin1.ts'
+import { bytesOfLatin1, hexOfLatin1, latin1At } from '../../util/latin1.ts'
 
 /** The identity of one run of a daemon: a binary string of 16 bytes. */
 export type ActorId = string

@@ -4,7 +4,7 @@
  */
 import type { FleetConvergence } from '../../core/answers.ts'
 import type { Now } from '../../core/now.ts'
-import { settlesWithin } from '../../settles-within.ts'
+import { settlesWithin } from '../../util/settles-within.ts'
 import { nowOfProcess } from '../now.ts'
 
 export interface FleetEcho {

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto'
 import { WAIT_MS_MAX } from '../../api/limits.ts'
 import type { PeerId } from '../../net/transport.ts'
-import { settlesWithin } from '../../settles-within.ts'
+import { settlesWithin } from '../../util/settles-within.ts'
 import type { HostedMap } from '../maps/hosted-map.ts'
 import type { MemberLinks } from './member-links.ts'
 import type { LeafStanding, MemberMessage } from './messages.ts'

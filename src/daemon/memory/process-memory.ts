@@ -3,7 +3,7 @@ import { constants, PerformanceObserver } from 'node:perf_hooks'
 import type { PerformanceEntry } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { uncountedBytes } from '../../uncounted-memory.ts'
+import { uncountedBytes } from '../../util/uncounted-memory.ts'
 import { cgroupLimit } from './cgroup-limit.ts'
 import { memorySeenByNode, oldGenerationLimit } from './heap-limit.ts'
 

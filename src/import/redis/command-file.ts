@@ -4,7 +4,7 @@
  */
 import { LINE_BYTES_MAX } from '../../control/format/limits.ts'
 import { LineSplitter } from '../../control/format/lines.ts'
-import { latin1Of } from '../../latin1.ts'
+import { latin1Of } from '../../util/latin1.ts'
 import { splitInline } from '../../redis/resp/inline.ts'
 import { ProtocolFault, RequestParser } from '../../redis/resp/parser.ts'
 import { Failure } from '../../redis/resp/reply.ts'

@@ -7,7 +7,7 @@ import { DATABASE_COUNT, prefixOf } from '../../core/data-types/cells/databases.
 import { COLLECTIONS } from '../../api/data-types.ts'
 import type { Collection, CollectionType } from '../../api/data-types.ts'
 import { countedLength } from '../../core/map/key-length.ts'
-import { bytesOfLatin1, latin1Of } from '../../latin1.ts'
+import { bytesOfLatin1, latin1Of } from '../../util/latin1.ts'
 import type { FileKey, LeftOut, ReadOptions } from '../file-key.ts'
 import { cellBytes } from '../sizes.ts'
 

@@ -12,7 +12,7 @@ import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8'
 
 import { oldGenerationLimit } from '../../daemon/memory/heap-limit.ts'
 import { HearsayError } from '../../errors.ts'
-import { latin1Of } from '../../latin1.ts'
+import { latin1Of } from '../../util/latin1.ts'
 import { bytesInWords } from '../../text/quantities.ts'
 import { BadLine, badFile } from '../file-key.ts'
 import type { FileKey, FileKeys, LeftOut, ReadOptions } from '../file-key.ts'

@@ -8,7 +8,7 @@
  * and so is every key whose value depends on it. A mark stays until the key is deleted or overwritten.
  */
 import { COLLECTIONS, scoreOfText, scoreText } from '../../api/data-types.ts'
-import { bytesOfLatin1, latin1Of } from '../../latin1.ts'
+import { bytesOfLatin1, latin1Of } from '../../util/latin1.ts'
 import type { ReadCommand, WriteCommand } from '../../redis/commands/command.ts'
 import { failureOf } from '../../redis/connection/failures.ts'
 import { Failure } from '../../redis/resp/reply.ts'

@@ -5,7 +5,7 @@ import type { ConnectionOptions } from 'node:tls'
 
 import { reasonOf } from '../../config/yaml-file.ts'
 import { HearsayError } from '../../errors.ts'
-import { trusting } from '../../outbound.ts'
+import { trusting } from '../../util/outbound.ts'
 
 /** The flags of the command. */
 export interface ServerFlags {

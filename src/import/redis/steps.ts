@@ -2,7 +2,7 @@
  * What a command in a file asks for. Most are commands of the daemon. Some newer ones are rewritten into such commands. For the
  * rest only the keys that they write are known, and these keys are left out.
  */
-import { bytesOfLatin1, latin1Of } from '../../latin1.ts'
+import { bytesOfLatin1, latin1Of } from '../../util/latin1.ts'
 import { Arguments, SYNTAX, wrongArity } from '../../redis/commands/arguments.ts'
 import { copyOptions } from '../../redis/commands/copying.ts'
 import { Failure } from '../../redis/resp/reply.ts'

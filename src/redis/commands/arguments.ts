@@ -1,6 +1,6 @@
 /** The words of a command, and the errors for wrong ones. */
 import { DATABASE_COUNT } from '../../core/data-types/index.ts'
-import { latin1Of } from '../../latin1.ts'
+import { latin1Of } from '../../util/latin1.ts'
 import { coreKey } from '../db/databases.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import { Failure } from '../resp/reply.ts'

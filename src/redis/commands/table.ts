@@ -1,6 +1,6 @@
 /** All commands by their names. */
 import { toBinary } from '../../core/dots/bytes.ts'
-import { latin1Of } from '../../latin1.ts'
+import { latin1Of } from '../../util/latin1.ts'
 import { ADMINISTRATION } from './administration.ts'
 import { wrongArity } from './arguments.ts'
 import { CLIENT_COMMANDS } from './client-commands.ts'

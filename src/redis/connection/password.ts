@@ -7,7 +7,7 @@ import { readFileSync, statSync } from 'node:fs'
 import { isPrivate, privacyAdvice, thisProcess } from '../../config/secret-file.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
-import { ThrottledLog } from '../../throttled-log.ts'
+import { ThrottledLog } from '../../util/throttled-log.ts'
 
 export interface Password {
   accepts(given: string): boolean

@@ -2,7 +2,7 @@
 import type { Log } from '../../log.ts'
 import type { RedisStatus } from '../../api/status.ts'
 import { Failure } from '../resp/reply.ts'
-import { ThrottledLog } from '../../throttled-log.ts'
+import { ThrottledLog } from '../../util/throttled-log.ts'
 
 /** Clients send these to find out what a server can do, and expect an error. */
 const PROBES = new Set(['client|maint_notifications'])

@@ -1,5 +1,5 @@
 /** Replies of commands for Lua, and values of Lua as replies, by the rules of Redis. */
-import { latin1Of } from '../../latin1.ts'
+import { latin1Of } from '../../util/latin1.ts'
 import { Failure, Scalar, aggregate, Status } from '../resp/reply.ts'
 import type { Protocol, Reply } from '../resp/reply.ts'
 import {

@@ -6,7 +6,7 @@
  */
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
-import { leaveUncounted } from '../../uncounted-memory.ts'
+import { leaveUncounted } from '../../util/uncounted-memory.ts'
 import { decodeTokens, decodeWords, encodeWords } from './abi.ts'
 import type { Tokens } from './abi.ts'
 import { metered } from './metering.ts'

@@ -1,6 +1,6 @@
 /** The scripts that a daemon knows, and their engine. As in Redis, they are neither stored nor replicated. */
 import { createHash } from 'node:crypto'
-import { latin1Of } from '../../latin1.ts'
+import { latin1Of } from '../../util/latin1.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import { Failure } from '../resp/reply.ts'
 import type { Tokens } from './abi.ts'

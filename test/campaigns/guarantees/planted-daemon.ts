@@ -1,5 +1,5 @@
 /** `hearsayd` with the bug that the variable PLANT names. */
-import '../../../src/with-resolvers.ts'
+import '../../../src/util/with-resolvers.ts'
 import { PLANTS } from './plants.ts'
 
 PLANTS[process.env['PLANT']!]!.install()

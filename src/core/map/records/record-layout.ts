@@ -40,7 +40,7 @@ import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { decodeItem, lane, setLane } from '../item.ts'
 import type { Format, Hash, Item } from '../item.ts'
 import type { RawRecord } from './raw-batch.ts'
-import { pooledBytes } from '../../../latin1.ts'
+import { pooledBytes } from '../../../util/latin1.ts'
 
 /** Record types: the first byte of a record's key. */
 export const CONTEXT = 0x63

@@ -1,5 +1,5 @@
 /** Warnings that clients cause. A client can cause thousands in a second, so each kind is logged once a minute. */
-import type { Log } from './log.ts'
+import type { Log } from '../log.ts'
 
 const WINDOW_MS = 60_000
 /** Kinds in one window. Further ones are dropped. */

@@ -1,6 +1,6 @@
 /** What all outbound HTTP and TLS connections have in common. They behave as those of curl do. */
 import type { SecureContextOptions } from 'node:tls'
-import { VERSION } from './version.ts'
+import { VERSION } from '../version.ts'
 
 /** Web application firewalls commonly refuse a request without one. */
 export const USER_AGENT = { 'user-agent': `hearsay/${VERSION}` }
