@@ -117,16 +117,27 @@ describeOneMap('the limits of the HTTP port', (served) => {
     assert.equal(port!.status().rejectedConnections, 1)
   })
 
-  it('reject requests while the send buffers are full, and time out the stalled reader', async () => {
-    const limits = { unsentBytesMax: MiB, readStallMs: 500, readBytesPerSecondMin: Infinity }
-    const client = await start(limits)
+  /** Requests a value that is larger than the socket buffers, and does not read the response. */
+  async function stallReader(): Promise<void> {
     await served.map.put(utf8('large'), Buffer.alloc(16 * MiB))
-    ;(await open(head('GET /v1/keys/large'))).socket.pause()
-    await until('it has asked', () => port!.status().requests === 1)
+    const { socket } = await open(head('GET /v1/keys/large'))
+    socket.pause()
+    await until('the response has begun', () => socket.bytesRead > 0)
+  }
+
+  it('reject requests while the send buffers are full', async () => {
+    const client = await start({ unsentBytesMax: MiB })
+    await stallReader()
     await assert.rejects(
       client.ready().then(() => client.id()),
       coded('OVERLOADED'),
     )
+  })
+
+  it('time out a stalled reader, which frees the send buffers', async () => {
+    const limits = { unsentBytesMax: MiB, readStallMs: 500, readBytesPerSecondMin: Infinity }
+    const client = await start(limits)
+    await stallReader()
     await until('the reader is gone', () => port!.status().timeouts === 1)
     await client.id()
   })
