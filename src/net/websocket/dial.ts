@@ -5,14 +5,14 @@ import type { Socket } from 'node:net'
 import type { Connection, DialTransportOptions, Logger } from '@libp2p/interface'
 import type { Multiaddr } from '@multiformats/multiaddr'
 import { WebSocket } from 'ws'
-import { USER_AGENT } from '../../outbound.ts'
+import { USER_AGENT } from '../../util/outbound.ts'
 import { parseAddress } from '../address/addresses.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import { WebSocketError } from '../dial/connect-errors.ts'
 import { WEBSOCKET_OPTIONS, WebSocketConnection } from './connection.ts'
 import { openSocket, step } from './open-socket.ts'
 import { RATE_LIMITED, statusOf, TOO_MANY_REQUESTS } from './proxy.ts'
-import type { DialSettings } from './transport.ts'
+import type { DialSettings } from './settings.ts'
 
 /** For all steps together. It is shorter than the deadline of a whole dial, whose error would not name the step. */
 const OPEN_MS = 20_000
