@@ -376,7 +376,7 @@ export interface DaemonMap {
   peers(): PeerStatus[]
   /** Runs one anti-entropy session now, with the given peer or with every connected one. Throws UNKNOWN_PEER. */
   repair(peer?: PeerId): Promise<RepairReceipt[]>
-  /** Large removals that are held back because nothing proves them (R13). */
+  /** Large removals that are held back because nothing proves them (R13 removal-guard). */
   removals(): HeldRemovals
   /** Removes the keys, or writes their values again. Returns the number of keys. */
   decideRemovals(decision: RemovalDecision): number

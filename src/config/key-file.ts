@@ -44,7 +44,10 @@ export interface NetworkKey {
   rotation?: 'added' | 'used'
 }
 
-/** What a leaf has of the network key: no secret, so it can never pass the handshake of members (L2). */
+/**
+ * What a leaf has of the network key: no secret, so it can never pass the handshake of members
+ * (L2 no-secret-for-leaves).
+ */
 export type LeafKey = Pick<NetworkKey, 'clusterId' | 'fingerprintKey'>
 
 export function newNetworkKey(): NetworkKey {

@@ -79,7 +79,7 @@ export class EngineView {
     return this.#parts.links.readers.states()
   }
 
-  /** Present on a reader that has diverged (L8). */
+  /** Present on a reader that has diverged (L8 reader-divergence). */
   get divergence(): CoreStatus['divergence'] {
     return this.#parts.reader?.divergence.state()
   }

@@ -42,7 +42,10 @@ export interface LeavesOptions {
   grants: Grants
   /** Bytes that a named map may hold. They bound the messages of its writers. */
   sizeOf?: (map: string) => number
-  /** Why a leaf should prefer another member (L4). The result serves all leaves of one moment. */
+  /**
+   * Why a leaf should prefer another member (L4 single-uplink). The result serves all leaves of one
+   * moment.
+   */
   impairments?: () => (leaf: PeerId) => Impairment | undefined
   observer?: LeafObserver
   /** Whether the roster lists a leaf. Members then exchange reports, also without a named map. */

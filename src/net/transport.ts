@@ -39,7 +39,7 @@ export const SEND_QUEUE_BYTES_MAX = 40 * 1024 * 1024
 
 /**
  * What to do with a gossip payload: `forward` it to the neighbours, `ignore` it (harmless, but not useful for them), or
- * `reject` it (malformed, so it must not travel on, R16).
+ * `reject` it (malformed, so it must not travel on, R16 fault-containment).
  */
 export type GossipVerdict = 'forward' | 'ignore' | 'reject'
 

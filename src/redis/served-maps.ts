@@ -1,5 +1,6 @@
 /**
- * The maps that Redis clients use. Each has its own server state, so no subscription, script or cursor spans two (N7).
+ * The maps that Redis clients use. Each has its own server state, so no subscription, script or
+ * cursor spans two (N7 map-routing).
  *
  * A leaf may lose a map, and get it again with another engine. Its clients are disconnected then, and start afresh.
  */

@@ -90,7 +90,8 @@ export class RosterFiles {
   /** Saves at least what the state has at the call. Throws STORE_FAILED. */
   async write(state: RosterState): Promise<void> {
     try {
-      // The format comes first, so that 0.3.0 never runs on a roster with leaves or maps (L3).
+      // The format comes first, so that 0.3.0 never runs on a roster with leaves or maps
+      // (L3 leaf-prerequisites).
       if (state.roster.maps.isUsed) await writeRosterFormat(this.#directory, true)
       await this.#roster.write(state)
     } catch (cause) {

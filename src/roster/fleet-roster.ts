@@ -77,13 +77,19 @@ export interface RosterHost {
 export interface RosterFleet {
   transport: Pick<FleetTransport, 'addresses' | 'recheckAllowed'>
   members: { all(): Member[] }
-  /** Commits a complete store for a map, before its record is signed (N1). It does nothing for a map that has data. */
+  /**
+   * Commits a complete store for a map, before its record is signed (N1 map-creation). It does
+   * nothing for a map that has data.
+   */
   createMap?(name: string): Promise<void>
   /** The maps that were restored from a backup, and that the roster does not know. */
   restoredMaps?(): Promise<RosterMap[]>
   /** Resolves when the daemon holds the maps that the roster gives it now. */
   applied?(): Promise<void>
-  /** Throws NEEDS_UPGRADE unless every member can serve leaves and named maps (L3). */
+  /**
+   * Throws NEEDS_UPGRADE unless every member can serve leaves and named maps
+   * (L3 leaf-prerequisites).
+   */
   assertMapsOffered?(): void
   /** The leaves that were connected since the start. */
   leavesSeen?(): ReadonlyMap<PeerId, Pick<RosterLeaf, 'connected' | 'lastSeen'>>
@@ -324,7 +330,8 @@ export class FleetRoster implements RosterAdmin {
   async createMap(request: MapRequest): Promise<MapChanged> {
     const { name } = request
     if (name.endsWith('*')) return this.#resizeMaps(request)
-    // Also for a map that exists: its creator may have died before anybody had its copy (N1).
+    // Also for a map that exists: its creator may have died before anybody had its copy
+    // (N1 map-creation).
     const create = async (): Promise<void> => this.#fleet.createMap?.(name)
     return this.#mapChanged(name, await this.#sign((roster) => toCreate(roster, request), create))
   }
@@ -491,7 +498,10 @@ export class FleetRoster implements RosterAdmin {
     this.#host.log.info({ admin: roster.label, tickets }, 'this daemon was added to its roster')
   }
 
-  /** Their fleet has met L3 and N1 when it created them. If it has dropped one since, the drop wins. */
+  /**
+   * Their fleet has met L3 leaf-prerequisites and N1 map-creation when it created them. If it has
+   * dropped one since, the drop wins.
+   */
   async #addRestoredMaps(roster: Roster, key: PrivateKey): Promise<void> {
     for (const { name, bytesMax } of (await this.#fleet.restoredMaps?.()) ?? [])
       await roster.append(key, { type: 'map', map: name, bytesMax })

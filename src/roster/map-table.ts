@@ -1,5 +1,6 @@
 /**
- * What the roster says of leaves, grants and maps (L1, N1). Like the roster, it depends only on the set of records.
+ * What the roster says of leaves, grants and maps (L1 new-record-types, N1 map-creation). Like the
+ * roster, it depends only on the set of records.
  * Rules: docs/internals/maps.md#the-roster
  */
 import { DEFAULT_MAP, matches } from '../api/maps.ts'

@@ -27,7 +27,10 @@ const Invite = z.object({
 /** A peer without a ticket was listed by `fleet init`. */
 const Listing = z.object({ peer: Peer, name: Name, ticket: TicketId.optional() })
 
-/** These are types of their own, and no fields of the older ones: 0.3.0 would ignore a field, and take a leaf for a member (L1). */
+/**
+ * These are types of their own, and no fields of the older ones: 0.3.0 would ignore a field, and
+ * take a leaf for a member (L1 new-record-types).
+ */
 const MapStatement = z.discriminatedUnion('type', [
   Invite.extend({ type: z.literal('inviteLeaf'), ownMapBytes: Count.optional() }),
   /** With `ownMapBytes` it also makes a map of the leaf's name, which the leaf may write. */

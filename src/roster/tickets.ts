@@ -163,7 +163,7 @@ const ANOTHER = 'Ask for a new one: "hearsay fleet invite NAME"'
 
 export interface Redeemer {
   adminKey(): Promise<PrivateKey>
-  /** Commits a complete store for a new map (N1). */
+  /** Commits a complete store for a new map (N1 map-creation). */
   createMap(name: string): Promise<void>
 }
 
@@ -187,7 +187,8 @@ export async function redeem(
     )
   }
   const type = invite.type === 'inviteLeaf' ? 'leaf' : 'member'
-  // A leaf must never get the secret of the fleet, and a member has it already (L2).
+  // A leaf must never get the secret of the fleet, and a member has it already
+  // (L2 no-secret-for-leaves).
   if (standing !== 'unlisted' && standing !== type) {
     throw refusal(
       `the ticket is for a ${type}, and this data directory is that of a ${standing}. Join with an empty one`,

@@ -1,5 +1,6 @@
 /**
- * The epoch of a map's directory: it changes when a run may have shown commits that never reached the disk (R18).
+ * The epoch of a map's directory: it changes when a run may have shown commits that never reached
+ * the disk (R18 sync-before-send).
  *
  * A watcher of that run may know a key of which the store has no trace. If its writer has deleted it meanwhile, no later change
  * names it. So a cursor counts only in its epoch, and such a watcher gets the whole map.

@@ -1,6 +1,7 @@
 /**
- * Puts the stores of a backup into a data directory. A daemon that starts on one is an old replica with a new actor (R7). It
- * pulls the changes that it lacks, and repair removes the values that the fleet has removed.
+ * Puts the stores of a backup into a data directory. A daemon that starts on one is an old replica
+ * with a new actor (R7 actor-per-run). It pulls the changes that it lacks, and repair removes the
+ * values that the fleet has removed.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -58,7 +59,10 @@ export async function rejoin(
   return maps.map(({ manifest }) => manifest)
 }
 
-/** A reader holds keys from behind the fence, and expiry records that others have freed. No peer may get them (L7, L9). */
+/**
+ * A reader holds keys from behind the fence, and expiry records that others have freed. No peer may
+ * get them (L7 defer-early-removals, L9 fixed-role).
+ */
 function withoutReaders(maps: readonly BackedUpMap[]): BackedUpMap[] {
   const read = maps.filter(({ manifest }) => manifest.role === 'reader')
   const names = someOf(read.map(({ manifest }) => nameOf(manifest)))
@@ -91,7 +95,8 @@ async function restoreNamed(map: BackedUpMap, data: string): Promise<void> {
   const directory = await openMapDirectory(at)
   try {
     await replace(directory, map)
-    // After the store: the old one may be a reader's, and must not pass for a writer's after a crash (L9).
+    // After the store: the old one may be a reader's, and must not pass for a writer's after a
+    // crash (L9 fixed-role).
     await writeMapNote(at, { name: nameOf(manifest), role, resyncs: 0, restoredBytesMax: bytesMax })
   } finally {
     await directory.close()

@@ -1,5 +1,6 @@
 /**
- * Removals that are held back because nothing proves them: the list, and the decision about them (R13).
+ * Removals that are held back because nothing proves them: the list, and the decision about them
+ * (R13 removal-guard).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

@@ -49,13 +49,16 @@ export interface AnswererHost {
   recent(): ContextPart
   /** Whether there is capacity to serve another pull. */
   mayPull(): boolean
-  /** Whether removals must be withheld from the initiator for now (E19). */
+  /** Whether removals must be withheld from the initiator for now (E19 tentative-removal). */
   withholdsRemovals?(): boolean
   /** Whether this daemon's own link is metered, and so assumed to be slow. */
   isMetered: boolean
   /** Whether the initiator is a read-only replica. */
   isReader?: boolean
-  /** Whether some of these dots are already in flight to a neighbour of the initiator (R17). */
+  /**
+   * Whether some of these dots are already in flight to a neighbour of the initiator
+   * (R17 slow-link-isolation).
+   */
   isSentToNeighbour(transfer: Transfer): boolean
   complete(): boolean
   /** Whether this replica is, or may be, still receiving changes from a peer. */
@@ -82,7 +85,10 @@ export class Answerer {
   #removed: RemovedSince | undefined
   /** The context at the bucket comparison, and the differing buckets, for the next request. */
   #compared: { context: ContextSnapshot; differing: readonly number[] } | undefined
-  /** Dots whose items the initiator of the latest pull has skipped for lack of memory (R19). */
+  /**
+   * Dots whose items the initiator of the latest pull has skipped for lack of memory
+   * (R19 skip-when-full).
+   */
   #skipped: { session: number; dots: ContextPart } | undefined
   #progressAt = 0
   /** Sequence number of this peer's latest turn in the `PullScheduler`; 0 before the first. */
@@ -184,7 +190,8 @@ export class Answerer {
     const pull = this.#pull
     if (pull?.done !== true) return
     this.#pull = undefined
-    // Keep the removals of an ordered pull: a range step may follow as of this pull (O7).
+    // Keep the removals of an ordered pull: a range step may follow as of this pull
+    // (O7 search-as-of-pull).
     if (pull.isWhole && this.#removed?.isOrdered !== true) this.#removed = undefined
     this.#host.send('pullEnd', { session: pull.session, complete: this.#host.complete() })
   }
@@ -257,8 +264,8 @@ export class Answerer {
         isFresh ? NOTHING : this.#host.recent(),
         sizes,
       )
-      // An ordered pull must include recent dots (O4), unless only recent dots are missing: then it
-      // is empty, and gossip delivers them.
+      // An ordered pull must include recent dots (O4 atomic-pull), unless only recent dots are
+      // missing: then it is empty, and gossip delivers them.
       if (!context || pull.done) return { pull }
     }
     // This pull covers all actors, so earlier removals no longer need tracking.

@@ -3,8 +3,8 @@
  *
  * A local sibling is removed only if the responder has seen it (`isDead`) and no longer holds it,
  * and only in a commit that covers every dot of `held`. So a key's removals and its surviving
- * values are applied atomically (R5). If an item was omitted for its size or rejected as malformed,
- * the values that it supersedes stay.
+ * values are applied atomically (R5 atomic-replacement). If an item was omitted for its size or
+ * rejected as malformed, the values that it supersedes stay.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -25,9 +25,9 @@ export interface KeyStateJudge {
    */
   isDead(dot: Dot): boolean
   /**
-   * Whether items may be removed when the only evidence is the responder's context (R13). `vouched`
-   * tells whether the responder knows of a removal first-hand. The verdict `ask` means that the
-   * responder must be queried first.
+   * Whether items may be removed when the only evidence is the responder's context
+   * (R13 removal-guard). `vouched` tells whether the responder knows of a removal first-hand. The
+   * verdict `ask` means that the responder must be queried first.
    */
   mayGo(items: readonly Item[], vouched: (item: Item) => boolean): BareVerdict
   /** Whether the responder is still receiving changes from its other peers. */
@@ -39,13 +39,17 @@ export interface KeyStateJudge {
 export interface KeyMergeResult {
   itemsAdded: number
   itemsRemoved: number
-  /** Items skipped for lack of memory. The items that they supersede stay (R5). */
+  /**
+   * Items skipped for lack of memory. The items that they supersede stay (R5 atomic-replacement).
+   */
   itemsLeftOut: number
   /** Dots of `held` that the context still lacks, because their items did not arrive. */
   missing: Dot[]
-  /** Dot conflicts: two different items with the same dot, as winner and loser (R14). */
+  /**
+   * Dot conflicts: two different items with the same dot, as winner and loser (R14 dot-conflict).
+   */
   conflicts: { kept: Item; lost: Item }[]
-  /** Whether unproven removals of this key were held back (R13). */
+  /** Whether unproven removals of this key were held back (R13 removal-guard). */
   heldBack: boolean
   /** Whether the resolve step must query the peer about removals of this key. */
   toAsk: boolean
@@ -106,8 +110,8 @@ interface KeyComparison {
  *
  * Items that have expired at the responder are an exception: it has purged them, and a purge is not
  * a delete. Each replica purges them by its own clock. Otherwise a replica with a slow clock would
- * see a flood of unproven removals (R13), and a group of fast clocks would delete expiring items
- * everywhere (R12).
+ * see a flood of unproven removals (R13 removal-guard), and a group of fast clocks would delete
+ * expiring items everywhere (R12 deferred-purge).
  */
 function removeMissingSiblings(
   change: Change,
@@ -134,7 +138,7 @@ function removeMissingSiblings(
   }
   if (bare.length === 0) return
   // The responder still holds an item that is removed here. It is behind on this key, so it may
-  // also lack the value that superseded these siblings (R5).
+  // also lack the value that superseded these siblings (R5 atomic-replacement).
   const empties = state.held.length > 0 && change.siblings(state.key).length === bare.length
   applied.toAsk = empties && judge.catchingUp
   if (applied.toAsk) return
@@ -180,7 +184,7 @@ function applyItem(change: Change, item: Item, { held }: KeyState, applied: KeyM
 
 /**
  * Handles an item whose dot was removed here with different content. The winner of the two is
- * stored again (R14).
+ * stored again (R14 dot-conflict).
  */
 function resolveDroppedConflict(change: Change, item: Item, applied: KeyMergeResult): void {
   const dropped = change.replica.dropped.withOtherContent(item, hashPrefix(item))

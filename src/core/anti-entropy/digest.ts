@@ -47,9 +47,9 @@ export interface Digest {
   writer: { actor: ActorId; head: number } | undefined
   clock: number
   complete: boolean
-  /** The sender is a read-only replica that has diverged from its member (L8). */
+  /** The sender is a read-only replica that has diverged from its member (L8 reader-divergence). */
   isDiverged?: true
-  /** The sender skips items for lack of memory (R19). */
+  /** The sender skips items for lack of memory (R19 skip-when-full). */
   isFull?: true
   /** Sent only between a leaf and its member. */
   age?: Age
@@ -108,7 +108,10 @@ export function makeDigest(
   }
 }
 
-/** The hash sum of a range, excluding the items that a reader retains only locally (L7). */
+/**
+ * The hash sum of a range, excluding the items that a reader retains only locally
+ * (L7 defer-early-removals).
+ */
 function sumOf(replica: Replica, lower: Bound | undefined, upper: Bound | undefined): Sum {
   const all = replica.sum(lower, upper)
   const sum = { count: all.count, lanes: [...all.lanes] as [...Sum['lanes']] }

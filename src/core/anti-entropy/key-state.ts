@@ -8,12 +8,13 @@
  * Each item carries a checksum: a prefix of the hash that its sender computed when it received or
  * created the item, perhaps weeks ago. All envelopes live in memory. After a bit flip there, the
  * corrupt value could still decode, would spread to every replica that lacks the item, and would be
- * as likely to win as the correct one (R14). The receiver hashes the item anyway, so the check
- * costs only four bytes. An item that fails it is rejected like a malformed one.
+ * as likely to win as the correct one (R14 dot-conflict). The receiver hashes the item anyway, so
+ * the check costs only four bytes. An item that fails it is rejected like a malformed one.
  *
  * Broadcasts need no checksum: an item is sent just after it is created, and is forwarded byte for
  * byte. Nor do frames: the link authenticates every byte between encoder and decoder, and a frame
- * checksum would include any earlier memory corruption. Other rules protect contexts (R13, R15).
+ * checksum would include any earlier memory corruption. Other rules protect contexts
+ * (R13 removal-guard, R15 far-range).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -109,7 +110,7 @@ export function loneItemBytes({ key, envelopeBytes }: Item): number {
 
 /**
  * Returns undefined if the frame is malformed. A single bad item is skipped and counted instead
- * (R16).
+ * (R16 fault-containment).
  */
 export function decodeKeyState(
   wire: WireKeyState,

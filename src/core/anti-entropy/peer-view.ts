@@ -20,7 +20,7 @@ export class PeerView {
   readonly #pulls: PullAsk[] = []
   /** The peer's highest counter for each actor in which the two contexts differ. */
   readonly #heads = new Map<ActorId, number>()
-  /** Whether the peer reports an implausibly high counter for some actor (R15). */
+  /** Whether the peer reports an implausibly high counter for some actor (R15 far-range). */
   #hasImplausibleContext = false
   /** A snapshot of the local context, taken when the digests showed the peer's to be equal. */
   equalContext: ContextSnapshot | undefined
@@ -53,7 +53,7 @@ export class PeerView {
   /**
    * Whether the peer's context had a dot when this session read that context. The removal of a
    * newer dot is left to the next session, because the context's later claims have not been checked
-   * for plausibility (R15).
+   * for plausibility (R15 far-range).
    */
   hadSeen(dot: Dot): boolean {
     return this.hasSeen(dot) ?? this.equalContext?.covers(dot.actor, dot.counter) ?? true
@@ -61,8 +61,8 @@ export class PeerView {
 
   /**
    * Whether the peer's highest counter for an actor is plausible. If it is not, the peer may treat
-   * the actor's future writes as removed (R15). The check uses the whole reported context, not a
-   * single range, which may be just the gap below a dot that has arrived since.
+   * the actor's future writes as removed (R15 far-range). The check uses the whole reported
+   * context, not a single range, which may be just the gap below a dot that has arrived since.
    */
   isPlausible(change: Change, actor: ActorId): boolean {
     const to = this.#heads.get(actor) ?? 0

@@ -22,7 +22,10 @@ export class SessionChannel {
   now: Now
   /** Monotonic time of the latest message or commit. */
   progressAt: number
-  /** Dot conflicts (R14), as winner and loser. They are reported once their commit is done. */
+  /**
+   * Dot conflicts (R14 dot-conflict), as winner and loser. They are reported once their commit is
+   * done.
+   */
   readonly conflicts: { kept: Item; lost: Item }[] = []
   #commitsUnderWay = 0
   #next: (() => void) | undefined

@@ -23,7 +23,7 @@ export interface Plan {
 
 /**
  * Callbacks by which a reader's sessions report divergence. Its member never pulls from it, so only
- * the reader can detect that (L8).
+ * the reader can detect that (L8 reader-divergence).
  */
 export interface ReaderFindings {
   /** A pull has ended. `ahead` has the local dots that the member lacks. */

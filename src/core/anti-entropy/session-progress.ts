@@ -92,7 +92,7 @@ export class SessionProgress {
     return applied.missing
   }
 
-  /** Filters out the dots whose items were skipped for lack of memory (R19). */
+  /** Filters out the dots whose items were skipped for lack of memory (R19 skip-when-full). */
   withoutSkipped(dots: Dot[]): Dot[] {
     const { skipped } = this.#channel.host.replica.memory
     if (skipped.isEmpty) return dots
@@ -111,7 +111,7 @@ export class SessionProgress {
 
   /**
    * Wraps `judge` so that it ignores removals in any actor for which the peer reports an
-   * implausible counter (R15).
+   * implausible counter (R15 far-range).
    */
   withPlausibilityCheck(change: Change, judge: KeyStateJudge): KeyStateJudge {
     const isDead = (dot: Dot): boolean => {

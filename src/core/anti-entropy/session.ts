@@ -8,11 +8,11 @@
  *
  * Invariants
  * - The context grows only by ranges whose dots a chunk has all delivered or reported dead, in the
- *   same commit as their items. An interrupted session adds nothing more (R3). A range alone
- *   removes nothing.
+ *   same commit as their items. An interrupted session adds nothing more (R3 whole-ranges). A range
+ *   alone removes nothing.
  * - If the responder holds a dot and its item did not arrive, the dot is excluded from its range.
  * - A sibling is removed only on evidence from the responder: its context at the start of the pull
- *   (`ctx0`) covers it, or `resolved` lists it as removed (R4).
+ *   (`ctx0`) covers it, or `resolved` lists it as removed (R4 seen-before-removed).
  * - Partial progress is kept: what was committed stays, and the next session requests the rest.
  *
  * A session that must *prove* agreement ends when this replica has everything that the responder
@@ -23,8 +23,9 @@
  * is known only because a later mutation supersedes it.
  *
  * A replica that preserves write order pulls before every range step, which is then answered as of
- * that pull (O7). While it is out of order, it also pulls to learn the peer's watermarks, and runs
- * the range step if the peer's log does not list the removals (O9).
+ * that pull (O7 search-as-of-pull). While it is out of order, it also pulls to learn the peer's
+ * watermarks, and runs the range step if the peer's log does not list the removals
+ * (O9 order-recovery).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -226,7 +227,7 @@ export class RepairSession {
     if (this.#plan.isFutile === true) return this.#afterPull()
     if (!this.#plan.pull) return this.#needsWatermarks ? this.#startPull() : this.#afterPull()
     // A replica at its memory limit lacks many dots, but must still fetch the expiry records among
-    // them (E11).
+    // them (E11 collect-then-evict).
     const small =
       prove && (theirs.dots - mine.dots <= PROOF_PULL_DOTS_MAX || host.replica.memory.leavesOut)
     const start = this.isManual ? 'now' : host.pullStart(small)

@@ -1,5 +1,5 @@
 /**
- * Removals that are held back: how operators see them and decide about them (R13).
+ * Removals that are held back: how operators see them and decide about them (R13 removal-guard).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

@@ -1,4 +1,4 @@
-/** The resync of a reader (L8), as clients see it. */
+/** The resync of a reader (L8 reader-divergence), as clients see it. */
 import path from 'node:path'
 import type { DaemonMap, EntryView, Resynced } from '../../api/daemon.ts'
 import { keyOfCell } from '../../core/data-types/index.ts'

@@ -1,7 +1,8 @@
 /**
- * `conflicts.jsonl` in the data directory. If two contents have the same dot, one of them loses (R14) and is written here,
- * one JSON object per line, so that no acknowledged write disappears silently. The size is limited: a full file is
- * renamed to `conflicts.old.jsonl`, and replaces the previous one.
+ * `conflicts.jsonl` in the data directory. If two contents have the same dot, one of them loses
+ * (R14 dot-conflict) and is written here, one JSON object per line, so that no acknowledged write
+ * disappears silently. The size is limited: a full file is renamed to `conflicts.old.jsonl`, and
+ * replaces the previous one.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

@@ -44,9 +44,9 @@ export interface LoadedEngine {
 }
 
 /**
- * Reads the replica from its store. If the store is damaged, everything intact in it is written to a new store (R8).
- * Throws STORE_OF_OTHER_CLUSTER, or STORE_DAMAGED if nothing shows to which
- * fleet the store belongs.
+ * Reads the replica from its store. If the store is damaged, everything intact in it is written to
+ * a new store (R8 loss-detection). Throws STORE_OF_OTHER_CLUSTER, or STORE_DAMAGED if nothing shows
+ * to which fleet the store belongs.
  */
 export async function loadEngine(
   data: StoreDirectory,

@@ -3,7 +3,8 @@
  *
  * Memory has all acknowledged writes, and none of that commit. So the map stays where it is, and the store is only checked against
  * it: there may be no room for a second copy. Nobody has learned of the failed commit, so it is undone if it has reached the disk.
- * If it has not, the store first gets the unsynced commits that were to be written with it (R18).
+ * If it has not, the store first gets the unsynced commits that were to be written with it
+ * (R18 sync-before-send).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

@@ -2,8 +2,8 @@
  * A consistent copy of the store while the daemon runs, for backups.
  *
  * It is the state between two batches, read from the disk and checked on the way: the checksum of every record, the hash of
- * every item, sums and count (R8). So a backup cannot silently contain damage. If the store is damaged, the copy ends with
- * an error instead of the manifest.
+ * every item, sums and count (R8 loss-detection). So a backup cannot silently contain damage. If
+ * the store is damaged, the copy ends with an error instead of the manifest.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

@@ -1,6 +1,7 @@
 /**
  * Reads the whole store of a running daemon. It checks the checksum of every record, the hash of every item, and their sums
- * and count (R8). `hearsay verify` does it at once, and the scrub does it slowly in the background.
+ * and count (R8 loss-detection). `hearsay verify` does it at once, and the scrub does it slowly in
+ * the background.
  *
  * Disks lose data. If nobody reads a damaged record, the damage is found only at the next start, when the memory is gone.
  * While the daemon runs, memory has everything, so a damaged store is written again from there, and nothing is lost.

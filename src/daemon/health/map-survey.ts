@@ -71,7 +71,10 @@ export class MapSurvey {
     return this.#latest.problems
   }
 
-  /** Why a leaf that holds these maps should prefer another member, by the latest survey (L4). */
+  /**
+   * Why a leaf that holds these maps should prefer another member, by the latest survey
+   * (L4 single-uplink).
+   */
   impairmentOf(names: Iterable<string>): Impairment | undefined {
     if (this.#findings.size === 0) return undefined
     const all = [...names].flatMap((name) => this.#findings.get(name) ?? [])

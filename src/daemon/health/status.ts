@@ -103,7 +103,10 @@ export function lossView(loss: Loss | undefined, lossAt: number): Pick<Status['s
   return { loss: { at, madeUp: lossAt === 0, ...found } }
 }
 
-/** The connected peers, without the times that `health.ts` adds. A reader is no peer (L5). */
+/**
+ * The connected peers, without the times that `health.ts` adds. A reader is no peer
+ * (L5 reader-is-no-peer).
+ */
 export function peersOf(driver: CoreDriver, transport: Transport): PeerStatus[] {
   const peers = driver.peers()
   const neighbours = transport.neighbours().filter(({ role }) => role !== 'reader')

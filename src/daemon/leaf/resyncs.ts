@@ -1,4 +1,7 @@
-/** A reader resyncs once for each record of the roster that says so (L8), and once after it has ceased to be a writer (L9). */
+/**
+ * A reader resyncs once for each record of the roster that says so (L8 reader-divergence), and once
+ * after it has ceased to be a writer (L9 fixed-role).
+ */
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 import { readMapNote, writeMapNote } from '../../store/map-directory.ts'

@@ -142,7 +142,8 @@ export class LeafTracker implements LeafObserver {
 
   /**
    * Another member holds a younger process of a leaf that is connected here. If the older one still
-   * answers, and the younger one does after that, their lives overlap: that needs no clock (L11).
+   * answers, and the younger one does after that, their lives overlap: that needs no clock
+   * (L11 younger-leaf-stops).
    */
   async #challenge({ peer, member, isConnected, run }: LeafRecord): Promise<void> {
     const leaf = this.#local.get(peer)

@@ -44,7 +44,10 @@ export type LeafStanding = z.infer<typeof LeafStanding>
 
 export const MemberMessage = z.discriminatedUnion('type', [
   z.object({ type: z.literal('records'), records: z.array(LeafRecord) }),
-  /** An older process of this leaf has answered the sender after this one had connected (L11). */
+  /**
+   * An older process of this leaf has answered the sender after this one had connected
+   * (L11 younger-leaf-stops).
+   */
   z.object({ type: z.literal('duplicate'), peer: text, run: text }),
   z.object({
     type: z.literal('convergeAsk'),

@@ -201,7 +201,10 @@ export class HostedMap implements DaemonMap {
     if (!this.#hasFailed) this.membership.start(this.driver, this.health)
   }
 
-  /** Broadcasts Pub/Sub messages. Undefined if they stay on this daemon, as on a leaf (L2). */
+  /**
+   * Broadcasts Pub/Sub messages. Undefined if they stay on this daemon, as on a leaf
+   * (L2 no-secret-for-leaves).
+   */
   get publishPubsub(): ((bytes: Uint8Array) => void) | undefined {
     if (this.role !== 'member' || !this.#host.config.gossip.enabled) return undefined
     return (bytes) => this.#parts.transport.publishPubsub?.(bytes)

@@ -1,7 +1,8 @@
 /**
  * The maps of a running daemon. It opens and closes named maps until it has those that the roster gives it.
  *
- * A named map that cannot be opened stops neither the daemon nor another map (N4). Its clients get the reason, and it is tried again.
+ * A named map that cannot be opened stops neither the daemon nor another map (N4 map-isolation).
+ * Its clients get the reason, and it is tried again.
  */
 import { DEFAULT_MAP, OWN_MAP } from '../../api/maps.ts'
 import type { MapRole } from '../../api/maps.ts'
@@ -151,7 +152,10 @@ export class HostedMaps {
     await Promise.all([...this.#named.values()].map((map) => this.#closeLogged(map, imageBy)))
   }
 
-  /** Makes this member's copy of a map complete, on disk. Its record is signed afterwards (N1). */
+  /**
+   * Makes this member's copy of a map complete, on disk. Its record is signed afterwards
+   * (N1 map-creation).
+   */
   found(name: string): Promise<void> {
     return this.exclusive(async () => {
       if (this.#isFrozen) throw stopping()

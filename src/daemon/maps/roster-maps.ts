@@ -68,14 +68,14 @@ export class RosterMaps implements MapSource {
   follow(maps: HostedMaps): void {
     this.#maps = maps
     this.#parts.roster.onChange(() => {
-      // The first leaf or map makes the format final (L3).
+      // The first leaf or map makes the format final (L3 leaf-prerequisites).
       maps.default.driver.handle({ type: 'tick' })
       this.recheckHolders()
       void maps.update()
     })
   }
 
-  /** Call it when the roster has changed, or a member is gone (N3). */
+  /** Call it when the roster has changed, or a member is gone (N3 holder-list). */
   recheckHolders(): void {
     for (const { membership } of this.#maps?.all() ?? []) membership.recheck?.()
   }
@@ -137,7 +137,7 @@ export class RosterMaps implements MapSource {
 
   /**
    * Notes the role in which a store is opened. A reader that may write now begins with an empty store, and a former writer owes a
-   * resync (L9).
+   * resync (L9 fixed-role).
    */
   async takeRole(data: StoreDirectory, name: string, role: MapRole): Promise<void> {
     const before = await readMapNote(data.path)

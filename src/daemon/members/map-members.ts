@@ -1,5 +1,6 @@
 /**
- * The member list of a named map (N3). The roster says who is in it, so it has no file. The core does its upkeep, so it has no timer.
+ * The member list of a named map (N3 holder-list). The roster says who is in it, so it has no file.
+ * The core does its upkeep, so it has no timer.
  *
  * Rules: docs/internals/maps.md#writers
  */

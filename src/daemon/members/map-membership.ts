@@ -21,7 +21,7 @@ export interface MapMembership {
   stop(): Promise<void>
 }
 
-/** A reader keeps no member list (L5). Without its link it is cut off. */
+/** A reader keeps no member list (L5 reader-is-no-peer). Without its link it is cut off. */
 export const NO_MEMBERS: MapMembership = {
   start: () => undefined,
   members: () => [],

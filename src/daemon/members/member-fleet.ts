@@ -92,7 +92,7 @@ export class MemberFleet implements Fleet {
     await this.membership.roster?.stop()
   }
 
-  /** Tracks the leaves. A member that has left `default` has left every map (N3). */
+  /** Tracks the leaves. A member that has left `default` has left every map (N3 holder-list). */
   #watchFleet(): void {
     let known = ''
     this.#stopPolling = everySecond(() => {
@@ -159,7 +159,10 @@ export class MemberFleet implements Fleet {
     })
   }
 
-  /** An older member would neither hold the maps nor serve the leaves (L3). Throws NEEDS_UPGRADE. */
+  /**
+   * An older member would neither hold the maps nor serve the leaves (L3 leaf-prerequisites).
+   * Throws NEEDS_UPGRADE.
+   */
   #assertMapsOffered(): void {
     const older = this.#withoutMaps()
     if (older.length === 0) return

@@ -3,7 +3,7 @@
  * what the others leave, and a named one no more than its size.
  *
  * The shares are set every second. In between, several maps may take the same free memory. So named maps stop growing before
- * `default` does, and that margin also keeps `default` writable (N4).
+ * `default` does, and that margin also keeps `default` writable (N4 map-isolation).
  */
 import type { MapRoom } from '../../api/daemon.ts'
 import type { MemoryBounds } from '../../core/map/memory-bound.ts'

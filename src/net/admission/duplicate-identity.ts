@@ -1,5 +1,6 @@
 /**
- * Two processes with the same peer id: a machine was cloned with its data directory (R14).
+ * Two processes with the same peer id: a machine was cloned with its data directory
+ * (R14 dot-conflict).
  *
  * Each process generates a nonce at its start, which begins with the time, and sends it in the handshake. A restarted peer has
  * a new nonce, and so has a copy. To tell them apart, the process that is linked already is asked: if it still answers,

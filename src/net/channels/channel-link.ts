@@ -1,5 +1,5 @@
 /**
- * One link that carries a channel for each map that both of its ends hold (N2).
+ * One link that carries a channel for each map that both of its ends hold (N2 map-channels).
  *
  * One end *leads*: the member of a leaf, and of two members the one with the smaller id. It offers each map that it has started and
  * that the other end may hold. The other end keeps the offer, and accepts it when it has started that map too. Either end may close the

@@ -1,4 +1,4 @@
-/** What one leaf can cost its member (N4). */
+/** What one leaf can cost its member (N4 map-isolation). */
 import type { LinkLimits } from '../link/link.ts'
 import { MESSAGE_BYTES_MAX } from '../transport.ts'
 import { ENVELOPE_BYTES_MAX } from './messages.ts'

@@ -235,7 +235,7 @@ export class MapTransport implements Transport {
   }
 }
 
-/** Pub/Sub does not cross the link of a leaf (L2). */
+/** Pub/Sub does not cross the link of a leaf (L2 no-secret-for-leaves). */
 function carries({ role }: Channel, kind: Payload['kind']): boolean {
   return kind === 'gossip' || role === 'member'
 }

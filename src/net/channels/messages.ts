@@ -34,13 +34,15 @@ export interface Payload {
   bytes: Uint8Array
 }
 
-/** Why a leaf should prefer another member, the mildest first (L4). */
+/** Why a leaf should prefer another member, the mildest first (L4 single-uplink). */
 export const IMPAIRMENTS = ['cut-off', 'behind', 'store-failing'] as const
 export type Impairment = (typeof IMPAIRMENTS)[number]
 
 export interface MemberStatus {
   impairment?: Impairment | undefined
-  /** An older process has the identity of this leaf, so this one must stop (L11). */
+  /**
+   * An older process has the identity of this leaf, so this one must stop (L11 younger-leaf-stops).
+   */
   isDuplicate?: boolean
 }
 

@@ -1,6 +1,7 @@
 /**
- * The handshake of a leaf (L2). It is that of `admission/admission.ts`, with a secret that is derived from the fingerprint key. A leaf
- * has that key, and none of the fleet's secrets. It never changes, so a leaf that was offline during a rotation still connects.
+ * The handshake of a leaf (L2 no-secret-for-leaves). It is that of `admission/admission.ts`, with a
+ * secret that is derived from the fingerprint key. A leaf has that key, and none of the fleet's
+ * secrets. It never changes, so a leaf that was offline during a rotation still connects.
  *
  * Every leaf has this secret, also a removed one. So it proves nothing of a peer: the roster alone says who is a leaf, and who a member.
  */

@@ -1,5 +1,6 @@
 /**
- * The network of a leaf: one link, to a member (L4). It listens nowhere, and has no muxer, so no stream of libp2p can exist.
+ * The network of a leaf: one link, to a member (L4 single-uplink). It listens nowhere, and has no
+ * muxer, so no stream of libp2p can exist.
  *
  * It looks for a member when it has none, when its member is impaired, and once a day. It keeps its link while it looks, and gives
  * it up only for a healthy or less impaired member. So it does not flap when all are impaired.
@@ -65,7 +66,7 @@ export interface LeafLinkStatus {
 export interface LeafHandlers {
   /** The health of this leaf, for the member of each new link. */
   report(): Uint8Array
-  /** A member says that an older process has this identity (L11). */
+  /** A member says that an older process has this identity (L11 younger-leaf-stops). */
   duplicateIdentity(member: PeerId): void
 }
 

@@ -1,6 +1,7 @@
 /**
  * The leaves that are connected to a member. libp2p never has their connections (`libp2p/hand-over.ts`). So there is no gossipsub,
- * peer exchange or Pub/Sub for them, and they count towards no limit of the members (L2).
+ * peer exchange or Pub/Sub for them, and they count towards no limit of the members
+ * (L2 no-secret-for-leaves).
  */
 import type { NoiseComponents } from '@chainsafe/libp2p-noise'
 import type { ConnectionEncrypter, MessageStream } from '@libp2p/interface'
@@ -149,7 +150,10 @@ export class Leaves {
     return false
   }
 
-  /** Two processes have one identity. The younger one must stop; in doubt, the newcomer (L11). */
+  /**
+   * Two processes have one identity. The younger one must stop; in doubt, the newcomer
+   * (L11 younger-leaf-stops).
+   */
   async #expelDuplicate(incumbent: LeafConnection, newcomer: LeafConnection): Promise<void> {
     await newcomer.awaitRun()
     const [held, offered] = [incumbent.run, newcomer.run]

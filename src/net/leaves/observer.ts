@@ -8,7 +8,7 @@ export interface LeafLink {
   readonly run: { id: string; startedAt: number } | undefined
   /** Whether it answers a ping now. */
   ping(): Promise<boolean>
-  /** Tells it that it is a duplicate, and ends the link (L11). */
+  /** Tells it that it is a duplicate, and ends the link (L11 younger-leaf-stops). */
   expel(): Promise<void>
 }
 

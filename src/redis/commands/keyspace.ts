@@ -95,7 +95,10 @@ function isDeleted(replica: Replica, key: string): boolean {
   return replica.hasOnlyTombstones(key) && replica.cellCounts.of(key) === undefined
 }
 
-/** Adds the keys to `found`, also those that have expired (E4). Called again if it yields. */
+/**
+ * Adds the keys to `found`, also those that have expired (E4 delete-includes-expired). Called again
+ * if it yields.
+ */
 function listing(databases: readonly number[], found: string[]): (txn: WriteTransaction) => void {
   let at = 0
   let from = ''

@@ -1,6 +1,7 @@
 /**
- * Pub/Sub payloads that wait for the writes before them, in the order of each author (O10). A subscriber that gets a message
- * then finds what its publisher wrote first.
+ * Pub/Sub payloads that wait for the writes before them, in the order of each author
+ * (O10 confirm-when-applied). A subscriber that gets a message then finds what its publisher wrote
+ * first.
  *
  * Rules: docs/internals/order.md#the-rules
  */

@@ -54,7 +54,8 @@ export function splitEnvelopes({ items, lengths }: Envelopes): Uint8Array[] | un
 }
 
 /**
- * Returns undefined if the lists differ in length. A bad item is only counted as rejected (R16).
+ * Returns undefined if the lists differ in length. A bad item is only counted as rejected
+ * (R16 fault-containment).
  */
 export function decodeLoneItems(
   wire: LoneItems,

@@ -1,21 +1,21 @@
 /**
  * The responder side of one pull.
  *
- * `ctx0` is a snapshot of the responder's context, taken when the request arrives (R2). The dots of
- * `ctx0` that the initiator lacks are sent in chunks. Each chunk is built synchronously from the
- * items held at that moment. It states which dots it covers (ranges), and which of them are held
- * (their keys, each with all its held dots). All other dots in its ranges are dead. A held dot is
- * always listed in the chunk whose range contains it, so an initiator that rejects the item knows
- * to exclude the dot from its context.
+ * `ctx0` is a snapshot of the responder's context, taken when the request arrives
+ * (R2 context-before-items). The dots of `ctx0` that the initiator lacks are sent in chunks. Each
+ * chunk is built synchronously from the items held at that moment. It states which dots it covers
+ * (ranges), and which of them are held (their keys, each with all its held dots). All other dots in
+ * its ranges are dead. A held dot is always listed in the chunk whose range contains it, so an
+ * initiator that rejects the item knows to exclude the dot from its context.
  *
  * Dots whose items are removed during the session are excluded from the ranges. The next pull
  * reports them (`removed-since.ts`).
  *
  * Dots younger than the pull delay are left to gossip, unless the initiator's link is new.
  *
- * A small pull is *atomic* if the initiator preserves write order (O4): all its chunks are planned
- * when it opens, so together they are a consistent snapshot. They only reference their items until
- * they are encoded and sent.
+ * A small pull is *atomic* if the initiator preserves write order (O4 atomic-pull): all its chunks
+ * are planned when it opens, so together they are a consistent snapshot. They only reference their
+ * items until they are encoded and sent.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -47,7 +47,7 @@ export interface PullScope {
   theirs: ContextPart
   /** Buckets in scope; all if absent. */
   buckets: ReadonlySet<number> | undefined
-  /** Dots whose items the initiator has skipped for lack of memory (R19). */
+  /** Dots whose items the initiator has skipped for lack of memory (R19 skip-when-full). */
   skipped?: ContextPart
 }
 

@@ -59,7 +59,8 @@ export function answerOrder(
     const { applied } = markOf(marks, actor, intervals.head(replica.context.get(actor)))
     if (applied > theirs.applied) missing.set(actor, { from: theirs.applied + 1, to: applied })
   }
-  // Omit the superseded dots from a partial pull: the initiator could not apply them (O6).
+  // Omit the superseded dots from a partial pull: the initiator could not apply them
+  // (O6 exact-watermarks).
   const dots = isPartial ? undefined : supersededBy(replica, missing)
   const superseded = dots && { superseded: { dots: encodeContext(dots), by: [] } }
   return { marks: encodeMarks(marks), isVerified, ...superseded }
@@ -68,8 +69,8 @@ export function answerOrder(
 function unverifiedMarks(replica: Replica, peerHash: string, actors: Iterable<ActorId>): Marks {
   const marks = new Map<ActorId, Mark>()
   const gaps = new Map(Array.from(actors, (one) => [one, intervals.gaps(replica.context.get(one))]))
-  // A replica at its memory limit may never refetch revoked dots (E19). Their writes still count as
-  // applied.
+  // A replica at its memory limit may never refetch revoked dots (E19 tentative-removal). Their
+  // writes still count as applied.
   const lost = replica.tentative.withoutRevoked(gaps)
   for (const actor of gaps.keys()) {
     const exposed = intervals.head(replica.context.get(actor))
@@ -152,7 +153,10 @@ export class PullOrder {
     return marks !== undefined
   }
 
-  /** Raises `exposed` to the responder's. Called in each commit that applies its data (O6). */
+  /**
+   * Raises `exposed` to the responder's. Called in each commit that applies its data
+   * (O6 exact-watermarks).
+   */
   expose(change: Change): void {
     if (!change.watermarks.isVerified) return
     for (const [actor, counter] of this.#exposed) {
@@ -169,7 +173,7 @@ export class PullOrder {
     if (!this.isVerified && !this.#pull.isVerified) return ahead
     for (const [actor, { applied }] of this.theirs) {
       // An unverified responder reports its own writes as applied even if it lacks revoked ones
-      // (E19), so check for gaps.
+      // (E19 tentative-removal), so check for gaps.
       if (!this.isVerified && 'unseen' in own && lacksUpTo(own, actor, applied)) continue
       if (applied > watermarks.of(actor).applied) ahead.set(actor, applied)
     }
@@ -191,8 +195,8 @@ export class PullOrder {
 
   /**
    * Completes a pull whose dots are all covered: removes the superseded items, and advances
-   * `applied` (O5). `next` is `commit` if more than `itemsMax` items must be removed, and `proof`
-   * if the list of superseded dots is missing.
+   * `applied` (O5 superseded-log). `next` is `commit` if more than `itemsMax` items must be
+   * removed, and `proof` if the list of superseded dots is missing.
    */
   finish(change: Change, itemsMax: number): { removed: Item[]; next?: 'commit' | 'proof' } {
     const { watermarks } = change
@@ -214,7 +218,7 @@ export class PullOrder {
 
   /**
    * Advances `applied` once a range step has proven that this replica has everything that the
-   * responder had at `pullOpen` (O9).
+   * responder had at `pullOpen` (O9 order-recovery).
    */
   advance(change: Change): void {
     for (const [actor, applied] of this.ahead(change)) change.watermarks.advance(actor, applied)

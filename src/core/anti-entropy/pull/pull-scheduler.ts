@@ -1,7 +1,7 @@
 /**
  * Fair scheduling of pulls: the least recently served peer gets the next chunk. With first come,
  * first served, a peer that pulls repeatedly could use the whole rate limit and starve the others
- * (R16).
+ * (R16 fault-containment).
  *
  * Each call sends one chunk. A pull gets its first chunk at once. The rest are sent on engine
  * ticks, not when credit arrives: the initiator grants credit for many chunks after each commit,
@@ -20,7 +20,8 @@ import type { TokenBucket } from './token-bucket.ts'
 /**
  * The number of pulls that may begin while the token bucket is overdrawn. A chunk delays the next
  * by at most a third of the session timeout (`token-bucket.ts`). With more pulls, each would time
- * out before its second chunk, and nothing behind a rejected item would ever arrive (R16).
+ * out before its second chunk, and nothing behind a rejected item would ever arrive
+ * (R16 fault-containment).
  */
 const OVERDRAWN_PULLS_MAX = 2
 
@@ -48,7 +49,10 @@ export class PullScheduler {
   #servedAt = -Infinity
   #clientAt = -Infinity
 
-  /** @param readers responders for read-only replicas: lowest priority, and take no slot (L5) */
+  /**
+   * @param readers responders for read-only replicas: lowest priority, and take no slot
+   * (L5 reader-is-no-peer)
+   */
   constructor(
     budget: TokenBucket,
     sessionsMax: number,

@@ -3,8 +3,9 @@
  * dots that are dead there.
  *
  * The chunks of an atomic pull are staged (buffered), and committed together with its removals
- * (O4). If staging takes too long or too much memory, each chunk is committed on arrival, as in any
- * other pull. Its actors are then out of order until the pull ends (O8).
+ * (O4 atomic-pull). If staging takes too long or too much memory, each chunk is committed on
+ * arrival, as in any other pull. Its actors are then out of order until the pull ends
+ * (O8 bounded-wait).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -40,7 +41,10 @@ export class PullStep {
   order: PullOrder | undefined
   /** Whether the responder sent its watermarks, and all dots of its `ctx0` have arrived. */
   isCovered = false
-  /** Whether `applied` can advance only after a range step has found the removals (O9). */
+  /**
+   * Whether `applied` can advance only after a range step has found the removals
+   * (O9 order-recovery).
+   */
   needsProof = false
   /** Monotonic time of the first request. */
   readonly since: number
@@ -57,7 +61,10 @@ export class PullStep {
   readonly #bucketsDone = new Set<number>()
   /** The responder's dots that this replica lacked, over all pulls of this step. */
   readonly missing = new Map<ActorId, Intervals>()
-  /** The number of dead dots for which no chunk reported what their mutation removed (R13). */
+  /**
+   * The number of dead dots for which no chunk reported what their mutation removed
+   * (R13 removal-guard).
+   */
   #unexplained = 0
   /**
    * The buffered chunks of an atomic pull. `bytes` is their memory use; the times are monotonic.

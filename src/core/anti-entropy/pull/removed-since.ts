@@ -4,10 +4,10 @@
  * The session may not deliver the write that superseded such an item: it came after `ctx0`, or
  * after the bucket comparison and into a bucket that matched. So these dots are not reported as
  * dead until the next pull. Otherwise the initiator would learn of the removal without its
- * replacement, and would propagate it that way (R5).
+ * replacement, and would propagate it that way (R5 atomic-replacement).
  *
  * A message built after `pullOpen` can expose the effects of later writes, so it lists the actors
- * whose watermarks have advanced (O6).
+ * whose watermarks have advanced (O6 exact-watermarks).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

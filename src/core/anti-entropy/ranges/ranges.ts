@@ -46,7 +46,7 @@ export interface Candidates {
   partial: boolean
   /**
    * Only for a reader: dots of the responder's items that are dead here, or held with different
-   * content (L8).
+   * content (L8 reader-divergence).
    */
   unmatched?: Dot[]
 }
@@ -217,8 +217,8 @@ function compareLists(
       const isInOtherPart = part !== theirs && other !== undefined && hashPrefix(other) === hash
       if (isInOtherPart) continue
       // If the dot is held elsewhere in the index, or was removed with different content, it is a
-      // dot conflict (R14). If it is simply dead here, the peer learns that in its own session.
-      // Unknown and conflicting dots become candidates for `resolve`.
+      // dot conflict (R14 dot-conflict). If it is simply dead here, the peer learns that in its own
+      // session. Unknown and conflicting dots become candidates for `resolve`.
       const isDropped = replica.dropped.withOtherContent(dot, hash) !== undefined
       if (other !== undefined) found.keys.add(other.key)
       else if (isDropped || !replica.context.covers(dot.actor, dot.counter)) found.dots.push(dot)
@@ -226,7 +226,7 @@ function compareLists(
       continue
     }
     mine.delete(dotText(dot))
-    // Different hashes mean a dot conflict, which `resolve` decides (R14).
+    // Different hashes mean a dot conflict, which `resolve` decides (R14 dot-conflict).
     if (hashPrefix(item) === hash) continue
     found.keys.add(item.key)
     found.unmatched?.push(dot)

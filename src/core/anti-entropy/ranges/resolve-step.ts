@@ -92,12 +92,12 @@ export class ResolveStep {
 
   /**
    * Restricts a key state to what the peer had at the time of the pull. Applying single keys of
-   * later writes would break their order (O7).
+   * later writes would break their order (O7 search-as-of-pull).
    */
   #restrictToPull(state: KeyState, order: PullOrder): KeyState[] {
     const isOld = (dot: Dot): boolean => this.#view.hasSeen(dot) === true
     // A peer that was out of order may have had a removal at the time of the pull, and received its
-    // replacement only later (R5).
+    // replacement only later (R5 atomic-replacement).
     const isDoubtful = !(order.isVerified && order.isInOrder) && state.removed.some(isOld)
     if (isDoubtful && !state.held.every(isOld)) {
       this.#progress.isUndecided = true

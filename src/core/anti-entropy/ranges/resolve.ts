@@ -4,21 +4,22 @@
  * The initiator lists its dots for each key. From one snapshot of its items and context, the
  * responder returns for each key the items to add, and the initiator's dots that are removed (in
  * its context, and held under no key). It also counts the dots that it has never seen and will pull
- * itself. Only a replica whose context has a dot can declare it removed (R4).
+ * itself. Only a replica whose context has a dot can declare it removed (R4 seen-before-removed).
  *
  * If both hold a dot with different hashes, the dot was used twice: by a clone of a running
  * process, or by one restored from a snapshot. The item with the greater hash wins everywhere
- * (R14). If that is the responder's, it sends it, under whatever key it has. Otherwise it fetches
- * the initiator's in its own next session. The same applies if the responder has removed an item
- * that differs from the initiator's (`dropped.ts`): it undoes the removal when it sees the
+ * (R14 dot-conflict). If that is the responder's, it sends it, under whatever key it has. Otherwise
+ * it fetches the initiator's in its own next session. The same applies if the responder has removed
+ * an item that differs from the initiator's (`dropped.ts`): it undoes the removal when it sees the
  * initiator's item. Otherwise a third replica could remove it here again before the initiator's
  * next session, forever.
  *
  * A replica that is catching up may lack the value that superseded a dead dot. So may one that has
  * just restarted, and may have been catching up before. If it reported that dot as removed, the key
- * could become empty at the initiator (R5). So during that time it withholds second-hand (hearsay)
- * removals of keys of which it holds nothing. It also reports when it knows that it is catching up.
- * The initiator then does not empty a key for which the responder holds another value.
+ * could become empty at the initiator (R5 atomic-replacement). So during that time it withholds
+ * second-hand (hearsay) removals of keys of which it holds nothing. It also reports when it knows
+ * that it is catching up. The initiator then does not empty a key for which the responder holds
+ * another value.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -56,9 +57,12 @@ export function encodeResolve(
 }
 
 export interface AnswerState {
-  /** Whether an item was removed after the session's pull, in a request with `asOfPull` (O7). */
+  /**
+   * Whether an item was removed after the session's pull, in a request with `asOfPull`
+   * (O7 search-as-of-pull).
+   */
   isRemovedLater(dot: Dot): boolean
-  /** Dots whose items the initiator has skipped for lack of memory (R19). */
+  /** Dots whose items the initiator has skipped for lack of memory (R19 skip-when-full). */
   skipped: ContextPart
   /** Whether this replica is, or may be, still receiving changes from a peer. */
   catchingUp: boolean
@@ -66,7 +70,7 @@ export interface AnswerState {
   keepsHearsay: boolean
   /**
    * Whether the initiator is a reader. No replica pulls from one, so its item cannot undo a removal
-   * here (L5).
+   * here (L5 reader-is-no-peer).
    */
   isReader?: boolean
   /** Soft size limit of the response: it ends with the key that exceeds the limit. */
@@ -87,7 +91,8 @@ export function answerResolve(
   for (const { key, dots, hashes } of wire.keys) {
     const theirs = decodeDotsWithHashes(dots, hashes, actors)
     if (theirs === undefined) return undefined
-    // An invalid key is skipped, and the other keys of the request are still answered (R16).
+    // An invalid key is skipped, and the other keys of the request are still answered
+    // (R16 fault-containment).
     if (answer.full) break
     if (key.length === 0 || key.length > NAME_BYTES_MAX) answer.skip()
     else answer.addKey(toBinary(key), theirs)

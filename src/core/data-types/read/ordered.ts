@@ -68,7 +68,7 @@ function scoreIn(items: readonly Item[], tag: PartTag, wallMs: number): number |
 
 /**
  * The times at which a score changes without a commit, because a tombstone expires before
- * compaction has renewed it (K3, K14).
+ * compaction has renewed it (K3 repeat-resets, K14 rank-index).
  */
 function scoreChangeTimes(items: readonly Item[], tag: PartTag): number[] {
   if (items.length < 2) return []

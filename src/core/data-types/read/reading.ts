@@ -88,7 +88,7 @@ export function hasValue(items: readonly Item[], wallMs: number): boolean {
 
 /**
  * Adds a counter's increments to its base string. In format 1 they apply only to an integer base,
- * as in the releases that wrote that format (K12).
+ * as in the releases that wrote that format (K12 numeric-base).
  */
 export function numberOf(
   string: Uint8Array | undefined,
@@ -134,7 +134,7 @@ export function readCellOf(
   return readCell(unexpiredIn(view, key, name, wallMs), wallMs)
 }
 
-/** Whether the key's visible value is a string with a fixed TTL (E18). */
+/** Whether the key's visible value is a string with a fixed TTL (E18 fixed-ttl). */
 export function hasFixedTtl(view: MapView, key: string, wallMs: number): boolean {
   if (!view.siblings(key).some(({ isFixed }) => isFixed)) return false
   return readCellOf(view, key, key, wallMs)?.register?.isFixed === true

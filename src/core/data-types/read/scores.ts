@@ -19,7 +19,7 @@ export function encodeScore(score: number, keep?: ScorePolicy): Uint8Array {
 
 /**
  * Merges concurrent scores by applying them in timestamp order, as a single server would.
- * Increments are added to the result (K13).
+ * Increments are added to the result (K13 zadd-order).
  */
 export function scoreOf({ registers, counts }: CellValue): number {
   let base: number | undefined
