@@ -15,7 +15,7 @@ import {
   withoutAbsentKeyFile,
 } from './config/roster-settings.ts'
 import { toBinary, toHex } from './core/dots/bytes.ts'
-import { isDismissed } from './core/members/member-list.ts'
+import { hasDeparted } from './core/members/member-list.ts'
 import type { EngineOptions } from './core/settings.ts'
 import { adoptStore, assertStoreFits } from './daemon/engine/adoption.ts'
 import { AllowList } from './daemon/members/allow-list.ts'
@@ -225,7 +225,7 @@ async function assembleMember(
     options: engineOptions,
     isGone: (peer) => {
       const entry = members.list.get(peer)
-      return entry !== undefined && isDismissed(entry)
+      return entry !== undefined && hasDeparted(entry)
     },
     log: options.log,
   })

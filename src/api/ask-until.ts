@@ -13,7 +13,7 @@ interface PollOptions {
 }
 
 /** Returns the last answer. Each question may take twice as long as the one before. */
-export async function askUntil<T extends { converged: boolean }>(
+export async function pollUntilConverged<T extends { converged: boolean }>(
   { withinMs, firstMs, isOver = () => false }: PollOptions,
   ask: (timeoutMs: number) => Promise<T>,
 ): Promise<T> {

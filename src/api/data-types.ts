@@ -317,12 +317,12 @@ export function columnsOf({ name, value }: CollectionType): Column[] {
 }
 
 /** The shortest text that gives the same double, as Redis writes it. */
-export function scoreText(score: number): string {
+export function formatScore(score: number): string {
   return Number.isFinite(score) ? String(score) : score > 0 ? 'inf' : '-inf'
 }
 
 /** Undefined if it is no number, or a finite one that a double cannot hold. */
-export function scoreOfText(text: string): number | undefined {
+export function parseScoreText(text: string): number | undefined {
   if (/^[+-]?inf(?:inity)?$/i.test(text)) return text.startsWith('-') ? -Infinity : Infinity
   const score = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i.test(text) ? Number(text) : NaN
   // Adding 0 turns -0 into 0.

@@ -83,7 +83,10 @@ export const MAP_RULES: Record<MapProblemKind, MapRule> = {
   behind: { detect: ({ peers }) => lagBehindMembers(peers) >= LASTING_MS },
   'clock-in-doubt': { forMs: CLOCK_TRUSTED_AFTER_MS, detect: ({ clock }) => clock.doubt },
   'extensions-lost': { isNote: true, detect: counted('extensionsLost') },
-  'arrived-expired': { isNote: true, detect: (health, now) => lossyLeaves(health, now).length > 0 },
+  'arrived-expired': {
+    isNote: true,
+    detect: (health, now) => leavesWithExpiredArrivals(health, now).length > 0,
+  },
   overloaded: { isNote: true, detect: counted('writesRefused') },
   'out-of-order': {
     isNote: true,
@@ -126,7 +129,7 @@ export function lagBehindMembers(peers: readonly PeerStatus[]): number {
 }
 
 /** The leaves whose values have lately arrived expired. For members that is usual after a restart. */
-export function lossyLeaves(
+export function leavesWithExpiredArrivals(
   { expiredOnArrival = [] }: Pick<Status, 'expiredOnArrival'>,
   now: number,
 ) {

@@ -30,7 +30,7 @@ export function writeHelpTopics(manual: string, out: string): void {
   }
   mkdirSync(out, { recursive: true })
   for (const topic of Object.keys(TOPICS).filter((name) => pagesOf(name).length > 0)) {
-    writeFileSync(path.join(out, `${topic}.txt`), topicFrom(topic, sections))
+    writeFileSync(path.join(out, `${topic}.txt`), buildTopic(topic, sections))
   }
 }
 
@@ -39,7 +39,7 @@ function pagesOf(topic: string): readonly string[] {
   return typeof source === 'object' ? source : []
 }
 
-function topicFrom(topic: string, all: readonly Section[]): string {
+function buildTopic(topic: string, all: readonly Section[]): string {
   const sections = pagesOf(topic).flatMap((page) => {
     const found = all.filter((section) => section.page === page && section.topics.includes(topic))
     if (found.length === 0) throw new Error(`${page} has no section for the help topic ${topic}`)
@@ -64,30 +64,32 @@ export function markedSections(page: string, markdown: string): Section[] {
     const linkedPages = [...source.matchAll(/\]\(([\w./-]+\.md)[#)]/g)]
       .map((link) => path.join(path.dirname(page), link[1]!))
       .filter((linked) => !linked.startsWith('../'))
-    return [{ page, topics, text: [heading, ...body].map(block).join('\n\n'), linkedPages }]
+    return [{ page, topics, text: [heading, ...body].map(renderBlock).join('\n\n'), linkedPages }]
   })
 }
 
-function block(token: Token): string {
+function renderBlock(token: Token): string {
   const known = token as MarkedToken
-  if (known.type === 'heading') return inline(known.tokens).toUpperCase()
-  if (known.type === 'paragraph') return wrapped(inline(known.tokens))
+  if (known.type === 'heading') return renderInline(known.tokens).toUpperCase()
+  if (known.type === 'paragraph') return wrapped(renderInline(known.tokens))
   if (known.type === 'code') return known.text.replaceAll(/^(?=.)/gm, INDENT)
   if (known.type === 'list') return list(known)
-  if (known.type === 'table') return table(known)
+  if (known.type === 'table') return renderTable(known)
   throw new Error(`a help topic cannot show this: ${token.raw}`)
 }
 
 function list({ ordered, items }: Tokens.List): string {
   return items
-    .map(({ tokens }, at) => wrapped(inline(tokens), `${INDENT}${ordered ? `${at + 1}.` : '-'} `))
+    .map(({ tokens }, at) =>
+      wrapped(renderInline(tokens), `${INDENT}${ordered ? `${at + 1}.` : '-'} `),
+    )
     .join('\n')
 }
 
 /** A table keeps its columns if they fit. Otherwise its first cells become terms, with the other cells below them. */
-function table({ header, rows }: Tokens.Table): string {
+function renderTable({ header, rows }: Tokens.Table): string {
   const [head = [], ...body] = [header, ...rows].map((cells) =>
-    cells.map(({ tokens }, column) => inline(tokens, column > 0)),
+    cells.map(({ tokens }, column) => renderInline(tokens, column > 0)),
   )
   const widths = head.map((_, at) => Math.max(...[head, ...body].map((row) => row[at]!.length)))
   const aligned = [head, widths.map((width) => '-'.repeat(width)), ...body].map((row) =>
@@ -103,12 +105,13 @@ function table({ header, rows }: Tokens.Table): string {
 }
 
 /** Code gets quotation marks where it could be read as prose. A link becomes its text. */
-function inline(tokens: readonly Token[], quotesCode = true): string {
+function renderInline(tokens: readonly Token[], quotesCode = true): string {
   const parts = (tokens as readonly MarkedToken[]).map((token) => {
     if (token.type === 'codespan') {
       return quotesCode && /^[a-z]+$| /.test(token.text) ? `"${token.text}"` : token.text
     }
-    if ('tokens' in token && token.tokens !== undefined) return inline(token.tokens, quotesCode)
+    if ('tokens' in token && token.tokens !== undefined)
+      return renderInline(token.tokens, quotesCode)
     if (token.type === 'text' || token.type === 'escape') return token.text
     throw new Error(`a help topic cannot show this: ${token.raw}`)
   })

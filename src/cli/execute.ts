@@ -3,7 +3,7 @@ import { CommanderError } from 'commander'
 import type { Command } from 'commander'
 
 import { HearsayError } from '../errors.ts'
-import { EXIT, exitCodeOf, refusalText } from './exit.ts'
+import { EXIT, exitCodeOf, formatErrorLine } from './exit.ts'
 import { rejectFlagsAsValues } from './options/flag-values.ts'
 import { say } from './output/output.ts'
 
@@ -29,5 +29,5 @@ function report(error: unknown, json: boolean): void {
   } else if (json) {
     const { code, message } = error
     process.stderr.write(`${JSON.stringify({ error: { code, message } })}\n`)
-  } else say(refusalText(error))
+  } else say(formatErrorLine(error))
 }

@@ -36,6 +36,6 @@ export function exitCodeOf(error: unknown): number {
 }
 
 /** An error on one line and harmless to a terminal, whatever its message quotes from a damaged file or a peer. */
-export function refusalText({ message, code }: HearsayError): string {
+export function formatErrorLine({ message, code }: HearsayError): string {
   return `${printable(message)} (${code})`
 }

@@ -11,9 +11,9 @@ import { formatKey, formOf, parseKey, withFormOptions } from './options/bytes.ts
 import type { Form, FormOptions } from './options/bytes.ts'
 import { parseIndex, parseScore } from './options/numbers.ts'
 import { parseCursor } from './options/score-cursor.ts'
-import { awaitedBy, confirmOptions, withWaitOptions } from './options/waiting.ts'
+import { describeAwaitedCondition, confirmOptions, withWaitOptions } from './options/waiting.ts'
 import type { WaitOptions } from './options/waiting.ts'
-import { printJson, sayOnTerminal, warnIfIncomplete, warnOfClock } from './output/output.ts'
+import { printJson, printIfTerminal, warnIfIncomplete, warnOfClock } from './output/output.ts'
 import { printParts } from './output/printed-parts.ts'
 
 /** An argument or an option, as commander takes it. */
@@ -121,7 +121,7 @@ async function write<Flags>(row: WriteRow<Flags>, input: Input<Flags>): Promise<
   if (notFound !== undefined) return failNotFound(options, notFound)
   if (options.json === true) return
   await row.printValue?.(first, input)
-  if (row.summary !== undefined) sayOnTerminal(row.summary(all, input))
+  if (row.summary !== undefined) printIfTerminal(row.summary(all, input))
 }
 
 /** Writes the operations atomically, and waits for other daemons as `--wait` says. */
@@ -132,7 +132,7 @@ export function writeBatch(
   return withClient(
     options,
     (client) => client.batch(operations, confirmOptions(options)),
-    awaitedBy(options),
+    describeAwaitedCondition(options),
   )
 }
 

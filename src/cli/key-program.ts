@@ -34,7 +34,7 @@ const COMMANDS = [
 /** Undefined if `args` need the whole program. */
 export function keyProgram(args: readonly string[]): Command | undefined {
   const hearsay = rootCommand()
-  const name = afterGlobalOptions(hearsay, args) ?? ''
+  const name = firstArgumentAfterGlobalOptions(hearsay, args) ?? ''
   for (const make of COMMANDS) {
     const command = make()
     if (command.name() !== name && !command.aliases().includes(name)) continue
@@ -45,7 +45,10 @@ export function keyProgram(args: readonly string[]): Command | undefined {
   return undefined
 }
 
-function afterGlobalOptions(root: Command, args: readonly string[]): string | undefined {
+function firstArgumentAfterGlobalOptions(
+  root: Command,
+  args: readonly string[],
+): string | undefined {
   for (let at = 0; at < args.length; at++) {
     const word = args[at]!
     const option = root.options.find(({ long }) => long === word.split('=', 1)[0])

@@ -35,25 +35,28 @@ const flag: Reader = (value, name) => {
   throw wrongType(name, 'a boolean', value)
 }
 
-function accepting(wanted: string, test: (value: unknown) => boolean): Reader {
+function createTypeChecker(wanted: string, test: (value: unknown) => boolean): Reader {
   return (value, name) => {
     if (test(value)) return value
     throw wrongType(name, wanted, value)
   }
 }
 
-const text = accepting('a string', (value) => typeof value === 'string')
-const signal = accepting('an AbortSignal', (value) => value instanceof Object && 'aborted' in value)
-const listener = accepting('a function', (value) => typeof value === 'function')
+const text = createTypeChecker('a string', (value) => typeof value === 'string')
+const signal = createTypeChecker(
+  'an AbortSignal',
+  (value) => value instanceof Object && 'aborted' in value,
+)
+const listener = createTypeChecker('a function', (value) => typeof value === 'function')
 const as: Reader = (value) => {
   if (value === 'text' || value === 'bytes') return value
   throw new TypeError("as must be 'text' or 'bytes'")
 }
-const conditions = accepting('a string or an array of strings', (value) =>
+const conditions = createTypeChecker('a string or an array of strings', (value) =>
   [value].flat().every((one) => typeof one === 'string'),
 )
 
-const cursor = accepting('a { member, score } of the previous page', (value) => {
+const cursor = createTypeChecker('a { member, score } of the previous page', (value) => {
   const { score } = value as { score?: unknown }
   return typeof score === 'number' && !Number.isNaN(score)
 })
@@ -169,13 +172,13 @@ export function checkArgumentsOf<T>(
       try {
         return method.apply(this, checked(name, signature, args))
       } catch (error) {
-        return signature.streams === true ? failing(error) : Promise.reject(error)
+        return signature.streams === true ? throwingGenerator(error) : Promise.reject(error)
       }
     }
   }
 }
 
-async function* failing(error: unknown): AsyncGenerator<never> {
+async function* throwingGenerator(error: unknown): AsyncGenerator<never> {
   yield await Promise.reject(error)
 }
 

@@ -1,6 +1,6 @@
 /** The map, as a program beside its daemon uses it. */
 import { partOfJson } from '../control/format/parts.ts'
-import { COLLECTIONS, isCollection, scoreOfText } from '../api/data-types.ts'
+import { COLLECTIONS, isCollection, parseScoreText } from '../api/data-types.ts'
 import type { Collection, Part } from '../api/data-types.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
 import type { ControlClient, FolderOptions } from '../control/client/client.ts'
@@ -418,7 +418,7 @@ export class Client {
   hgetall(key: string, options?: { as?: 'text' }): Promise<Record<string, string>>
   async hgetall(key: string, { as }: As = {}): Promise<Record<string, Value>> {
     const name = bytesOfKey(key)
-    const fields = await this.#parts(() => this.#control.kinds.fields(name))
+    const fields = await this.#readAllElements(() => this.#control.kinds.fields(name))
     return recordOf(fields, as)
   }
 
@@ -449,7 +449,7 @@ export class Client {
   smembers(key: string, options?: { as?: 'text' }): Promise<string[]>
   async smembers(key: string, { as }: As = {}): Promise<Value[]> {
     const name = bytesOfKey(key)
-    const members = await this.#parts(() => this.#control.kinds.members(name))
+    const members = await this.#readAllElements(() => this.#control.kinds.members(name))
     return members.map((member) => valueAs(member, as))
   }
 
@@ -485,7 +485,7 @@ export class Client {
 
   /** Adds to a score, and gives it as this machine knows it. Concurrent increments add up. */
   async zincr(key: string, member: Value, by = 1): Promise<number> {
-    return scoreOfText((await this.#write({ op: 'zincr', key, member, by })).value!)!
+    return parseScoreText((await this.#write({ op: 'zincr', key, member, by })).value!)!
   }
 
   /** Removes members of a sorted set. Returns how many of them were there. */
@@ -507,7 +507,7 @@ export class Client {
   async zrange(key: string, options: ScoreRangeOptions = {}): Promise<Scored<Value>[]> {
     const { as, cursor: last, ...range } = options
     const cursor = last && { score: last.score, member: bytesOfValue(last.member, 'cursor.member') }
-    const parts = await this.#range(key, 'zset', { ...range, ...(cursor && { cursor }) })
+    const parts = await this.#readRange(key, 'zset', { ...range, ...(cursor && { cursor }) })
     return parts.map(({ member, score }) => ({ member: valueAs(member!, as), score: score! }))
   }
 
@@ -525,7 +525,7 @@ export class Client {
   lrange(key: string, options: RangeOptions & AsBytes): Promise<Uint8Array[]>
   lrange(key: string, options?: RangeOptions & { as?: 'text' }): Promise<string[]>
   async lrange(key: string, { as, ...range }: RangeOptions = {}): Promise<Value[]> {
-    return (await this.#range(key, 'list', range)).map(({ value }) => valueAs(value!, as))
+    return (await this.#readRange(key, 'list', range)).map(({ value }) => valueAs(value!, as))
   }
 
   /** Keeps the elements from `start` to `stop`. Returns how many it has removed. */
@@ -542,23 +542,23 @@ export class Client {
   lpop(key: string, options: AsBytes): Promise<Uint8Array | undefined>
   lpop(key: string, options?: { as?: 'text' }): Promise<string | undefined>
   async lpop(key: string, { as }: As = {}): Promise<Value | undefined> {
-    return popped(await this.#write({ op: 'lpop', key }), as)
+    return decodePoppedValue(await this.#write({ op: 'lpop', key }), as)
   }
 
   /** Removes the last element; undefined if there is none. Two machines can pop the same one. */
   rpop(key: string, options: AsBytes): Promise<Uint8Array | undefined>
   rpop(key: string, options?: { as?: 'text' }): Promise<string | undefined>
   async rpop(key: string, { as }: As = {}): Promise<Value | undefined> {
-    return popped(await this.#write({ op: 'rpop', key }), as)
+    return decodePoppedValue(await this.#write({ op: 'rpop', key }), as)
   }
 
   async #push(op: 'lpush' | 'rpush', key: string, values: Value[]): Promise<number> {
     return (await this.batch(values.map((value) => ({ op, key, value })))).at(-1)!.size!
   }
 
-  async #range(key: string, kind: Collection, range: PartRange): Promise<Part[]> {
+  async #readRange(key: string, kind: Collection, range: PartRange): Promise<Part[]> {
     const [name, type] = [bytesOfKey(key), COLLECTIONS[kind]]
-    const lines = await this.#parts(() => this.#control.kinds.lines(name, type, range))
+    const lines = await this.#readAllElements(() => this.#control.kinds.lines(name, type, range))
     return lines.map((line) => partOfJson(type, line))
   }
 
@@ -568,7 +568,7 @@ export class Client {
   }
 
   /** All fields or members of a key; none if it is absent. */
-  #parts<T>(read: () => Promise<AsyncIterable<T>>): Promise<T[]> {
+  #readAllElements<T>(read: () => Promise<AsyncIterable<T>>): Promise<T[]> {
     return this.#retryRead(async () => {
       const parts: T[] = []
       try {
@@ -625,7 +625,7 @@ function listingOf(prefix: string, options: QueryOptions): FolderOptions {
   }
 }
 
-function popped({ value, valueBase64 }: Written, as: As['as']): Value | undefined {
+function decodePoppedValue({ value, valueBase64 }: Written, as: As['as']): Value | undefined {
   if (value !== undefined) return valueAs(Buffer.from(value), as)
   return valueBase64 === undefined ? undefined : valueAs(Buffer.from(valueBase64, 'base64'), as)
 }

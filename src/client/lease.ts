@@ -121,14 +121,14 @@ export class LeaseKeeper implements Lease {
       const pause = Math.max(0, began + interval - performance.now())
       // A process that has nothing else to do is no service any more, so this timer does not keep it running.
       await setTimeout(pause, undefined, { signal, ref: false }).catch(() => undefined)
-      if (signal.aborted) return this.#withdraw()
+      if (signal.aborted) return this.#deleteOwnValue()
       began = performance.now()
       await this.#renew()
     }
   }
 
   async #renew(): Promise<LeaseStatus> {
-    const status = await this.#attempt()
+    const status = await this.#checkAndWrite()
     const hasChanged = this.#status === undefined || summaryOf(this.#status) !== summaryOf(status)
     this.#status = status
     // Outside of the loop, so that an exception of the listener is the program's own and does not end the renewals.
@@ -136,13 +136,13 @@ export class LeaseKeeper implements Lease {
     return status
   }
 
-  async #attempt(): Promise<LeaseStatus> {
+  async #checkAndWrite(): Promise<LeaseStatus> {
     try {
       await this.#runCheck()
       this.#failures = 0
     } catch (cause) {
       if (++this.#failures > this.#toleratedFailures) {
-        await this.#withdraw()
+        await this.#deleteOwnValue()
         const error = new Error(`the health check failed: ${reasonOf(cause)}`, { cause })
         return { held: false, error }
       }
@@ -178,7 +178,7 @@ export class LeaseKeeper implements Lease {
     }
   }
 
-  async #withdraw(): Promise<void> {
+  async #deleteOwnValue(): Promise<void> {
     const token = this.#token
     if (token === undefined) return
     try {

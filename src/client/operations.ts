@@ -115,16 +115,16 @@ function checkTtl(ttlMs: number): number {
   if (Number.isSafeInteger(ttlMs) && ttlMs > 0) return ttlMs
   throw new HearsayError(
     'BAD_REQUEST',
-    `ttlMs must be an integer of milliseconds above 0, not ${shown(ttlMs)}`,
+    `ttlMs must be an integer of milliseconds above 0, not ${quoteValue(ttlMs)}`,
   )
 }
 
 function checkInteger(by: number | bigint = 1, name = 'by'): bigint {
   if (typeof by === 'bigint' || Number.isSafeInteger(by)) return BigInt(by)
-  throw new HearsayError('BAD_REQUEST', `${name} must be an integer, not ${shown(by)}`)
+  throw new HearsayError('BAD_REQUEST', `${name} must be an integer, not ${quoteValue(by)}`)
 }
 
 /** A value for a message. A string gets quotes, because a number from the environment would look right without them. */
-function shown(value: unknown): string {
+function quoteValue(value: unknown): string {
   return typeof value === 'string' ? `the string ${JSON.stringify(value)}` : String(value)
 }

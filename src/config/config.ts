@@ -195,14 +195,14 @@ export function surroundings(): Surroundings {
   return {
     env: process.env,
     root: process.getuid?.() === 0,
-    home: home(),
+    home: homeDirectory(),
     hostname: hostname(),
     platform: process.platform,
   }
 }
 
 /** A container may run under a user that has neither an entry in /etc/passwd nor $HOME. */
-function home(): string {
+function homeDirectory(): string {
   try {
     return homedir()
   } catch {
@@ -214,7 +214,7 @@ function home(): string {
 export function defaultDataDir(at: Surroundings): string {
   if (at.root) return '/var/lib/hearsay'
   // The XDG convention says that a relative path is invalid here and must be ignored.
-  const state = absolute(at.env['XDG_STATE_HOME']) ?? path.join(at.home, '.local', 'state')
+  const state = ifAbsolutePath(at.env['XDG_STATE_HOME']) ?? path.join(at.home, '.local', 'state')
   return path.join(state, 'hearsay')
 }
 
@@ -230,7 +230,7 @@ export function systemSocket(at: Surroundings): string {
 export function defaultSocket(at: Surroundings, data: string): string {
   if (data === defaultDataDir(at)) {
     if (at.root) return systemSocket(at)
-    const runtime = absolute(at.env['XDG_RUNTIME_DIR'])
+    const runtime = ifAbsolutePath(at.env['XDG_RUNTIME_DIR'])
     if (runtime !== undefined) return path.join(runtime, 'hearsay.sock')
   }
   return path.join(data, 'hearsay.sock')
@@ -243,7 +243,7 @@ export function redisSocketOf({ redis, socket }: Pick<DaemonConfig, 'redis' | 's
   return path.join(dir, `${name}-redis.sock`)
 }
 
-function absolute(text: string | undefined): string | undefined {
+function ifAbsolutePath(text: string | undefined): string | undefined {
   return text !== undefined && path.isAbsolute(text) ? text : undefined
 }
 

@@ -15,14 +15,14 @@ export function pathOfVariable(env: Environment, name: string): string | undefin
   const value = env[name]
   // Empty means unset, as usual in shells and unit files.
   if (value === undefined || value === '') return undefined
-  const fault = pathFault(value)
+  const fault = describePathProblem(value)
   if (fault === undefined || existsSync(path.resolve(value))) return value
   const found = JSON.stringify(value)
   throw new HearsayError('BAD_CONFIG', `${name}: expected a path, found ${found}; ${fault}`)
 }
 
 /** What is wrong with a path that has a newline, quotation marks or spaces at its ends. */
-export function pathFault(value: string): string | undefined {
+export function describePathProblem(value: string): string | undefined {
   if (/[\r\n]$/.test(value)) {
     return 'it ends with a newline: the file that it comes from may have been edited on Windows'
   }

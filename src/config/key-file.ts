@@ -20,7 +20,7 @@ import * as z from 'zod'
 
 import { HearsayError } from '../errors.ts'
 import { nearest } from '../util/nearest.ts'
-import { isPrivate, privacyAdvice, thisProcess } from './secret-file.ts'
+import { isPrivate, privacyAdvice, processCredentials } from './secret-file.ts'
 import type { Permissions } from './secret-file.ts'
 import { holdsSecret, withoutSecrets } from './secrets.ts'
 import { readYamlFile, reasonOf } from './yaml-file.ts'
@@ -141,7 +141,7 @@ const keySchema = z.strictObject(
 
 /** Throws BAD_KEY_FILE. */
 export function readKeyFile(file: string): NetworkKey {
-  return withoutSecrets(() => read(file, (stat) => isPrivate(stat, thisProcess())))
+  return withoutSecrets(() => read(file, (stat) => isPrivate(stat, processCredentials())))
 }
 
 /** As `readKeyFile`, for the user who manages the file, and need not be in the group of the daemon. */
@@ -163,7 +163,7 @@ function read(file: string, isSafe: IsSafe): NetworkKey {
     const at = issue?.path ?? []
     const unknown = issue?.code === 'unrecognized_keys' ? issue.keys[0] : undefined
     const where = unknown === undefined ? yaml.where(at) : yaml.whereKey(at, unknown)
-    const what = unknown === undefined ? issue?.message : unknownKey(unknown)
+    const what = unknown === undefined ? issue?.message : unknownKeyMessage(unknown)
     const name = at.length > 0 ? `${at.join('.')}: ` : ''
     throw new HearsayError('BAD_KEY_FILE', `${where}: ${name}${what}`)
   }
@@ -177,7 +177,7 @@ function read(file: string, isSafe: IsSafe): NetworkKey {
 }
 
 /** The message does not show the unknown key: a secret may be where a name should be. */
-function unknownKey(name: string): string {
+function unknownKeyMessage(name: string): string {
   const known = Object.keys(keySchema.shape)
   const meant = nearest(name, known)
   return meant === undefined

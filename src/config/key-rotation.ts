@@ -22,7 +22,7 @@ import { labelOf } from '../net/admission/admission.ts'
 import { writeFileAtomic } from '../store/durable-files.ts'
 import { hex, readKeyFileToChange, SECRET_BYTES } from './key-file.ts'
 import type { NetworkKey } from './key-file.ts'
-import { yamlText } from './yaml-file.ts'
+import { decodeYamlBytes } from './yaml-file.ts'
 
 export interface RotationStep {
   step: 1 | 2 | 3
@@ -36,7 +36,7 @@ export interface RotationStep {
 /** Takes the next step with a key file. If it throws BAD_KEY_FILE, the file has not changed. */
 export async function rotateKeyFile(file: string): Promise<RotationStep> {
   const key = readKeyFileToChange(file)
-  const doc = parseDocument(yamlText(await readFile(file)), { schema: 'failsafe' })
+  const doc = parseDocument(decodeYamlBytes(await readFile(file)), { schema: 'failsafe' })
   const taken = take(file, key, doc)
   await replaceKeyFile(file, doc.toString({ lineWidth: 0 }))
   return taken
@@ -59,13 +59,14 @@ function take(file: string, key: NetworkKey, doc: Document): RotationStep {
   if (!isSeq(list)) throw new HearsayError('BAD_KEY_FILE', `${file}: "secrets" is not a list`)
   const [first, second] = key.secrets
   if (key.rotation === undefined) {
-    if (second !== undefined) throw undecided(file, key.secrets.length)
+    if (second !== undefined) throw ambiguousRotationError(file, key.secrets.length)
     const secret = randomBytes(SECRET_BYTES)
     list.add(doc.createNode(hex(secret)))
     doc.set('rotation', 'added')
     return step(1, [first, secret], { fresh: secret, old: first })
   }
-  if (second === undefined || key.secrets.length > 2) throw undecided(file, key.secrets.length)
+  if (second === undefined || key.secrets.length > 2)
+    throw ambiguousRotationError(file, key.secrets.length)
   if (key.rotation === 'added') {
     list.items.reverse()
     doc.set('rotation', 'used')
@@ -89,7 +90,7 @@ function step(
   }
 }
 
-function undecided(file: string, secrets: number): HearsayError {
+function ambiguousRotationError(file: string, secrets: number): HearsayError {
   return new HearsayError(
     'BAD_KEY_FILE',
     `${file} has ${secrets} secrets, but does not say which step of the rotation it has reached. With one secret and no line ` +

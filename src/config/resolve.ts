@@ -19,11 +19,11 @@ import { knobPaths, settingsSchema } from './schema.ts'
 import type { Settings } from './schema.ts'
 import { withoutSecrets } from './secrets.ts'
 import { formatSize } from './units.ts'
-import { assignmentsOf } from './variables.ts'
+import { readEnvAssignments } from './variables.ts'
 import type { Assignment } from './variables.ts'
 import { readYamlFile } from './yaml-file.ts'
 
-export { variableOf } from './variables.ts'
+export { envVariableName } from './variables.ts'
 export type { Assignment } from './variables.ts'
 
 export interface Sources {
@@ -58,7 +58,7 @@ function resolve(sources: Sources): Resolved {
   const file = shown === '' ? undefined : path.resolve(cwd, shown)
   const layers = [
     file === undefined ? {} : fromFile(file, shown, at.home),
-    fromAssignments(assignmentsOf(at.env), 'BAD_CONFIG', cwd, at.home),
+    fromAssignments(readEnvAssignments(at.env), 'BAD_CONFIG', cwd, at.home),
     fromAssignments(sources.flags ?? [], 'BAD_ARGUMENT', cwd, at.home),
   ]
   const combined = layers.reduce<Settings>((below, above) => overlay(below, above), {})
@@ -68,7 +68,7 @@ function resolve(sources: Sources): Resolved {
   )
   if (combined.listen === undefined && usesRoster(config)) config.listen = [ROSTER_LISTEN]
   checkTogether(config)
-  const overridden = assignmentsOf(at.env).flatMap(({ path: keys, by }) => {
+  const overridden = readEnvAssignments(at.env).flatMap(({ path: keys, by }) => {
     const [inFile, inEnvironment, inFlags] = layers.map((layer) => valueAt(layer, keys))
     const loses = inFile !== undefined && !isDeepStrictEqual(inFile, inEnvironment)
     // A flag is typed on purpose, and wins over both.

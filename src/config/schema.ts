@@ -12,7 +12,7 @@ import * as z from 'zod'
 import { suggestedAddress, readAddress, ZONE } from '../net/address/address-text.ts'
 import { isPeerId } from '../net/address/addresses.ts'
 import { LOG_LEVELS } from './config.ts'
-import { pathFault } from './environment.ts'
+import { describePathProblem } from './environment.ts'
 import { formatDuration, formatSize, parseDuration, parseSize } from './units.ts'
 import { NAME } from '../api/maps.ts'
 
@@ -37,7 +37,7 @@ export interface PathBase {
  * A setting. `parse` turns its text or value into the setting, or into `undefined` if it is not what is `expected`. `hint`
  * says what is wrong with it, or what was probably meant.
  */
-function setting<T>(
+function defineSetting<T>(
   expected: string,
   parse: (found: unknown) => T | undefined,
   hint: (found: string) => string | undefined = () => undefined,
@@ -66,12 +66,12 @@ export function show(found: unknown): string {
     found !== '' &&
     found === found.trim() &&
     !/[\p{Cc}\p{Cf}]|(?! )\p{Z}/u.test(found)
-  const text = plain ? found : visible(JSON.stringify(found))
+  const text = plain ? found : escapeInvisible(JSON.stringify(found))
   return text.length > FOUND_CHARACTERS_MAX ? `${text.slice(0, FOUND_CHARACTERS_MAX)}…` : text
 }
 
 /** Characters that look like a space or like nothing are shown by their number. */
-function visible(json: string): string {
+function escapeInvisible(json: string): string {
   return json.replaceAll(
     /[\p{Cc}\p{Cf}]|(?! )\p{Z}/gu,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
@@ -82,14 +82,15 @@ const within = (value: number | undefined, min: number, max: number) =>
   value !== undefined && value >= min && value <= max ? value : undefined
 
 const duration = (example: string, min: number, max: number) =>
-  setting(
+  defineSetting(
     `a duration such as ${example}, from ${formatDuration(min)} to ${formatDuration(max)}`,
     (found) => (typeof found === 'string' ? within(parseDuration(found), min, max) : undefined),
   )
 
 const size = (example: string, min: number, max: number) =>
-  setting(`a size such as ${example}, from ${formatSize(min)} to ${formatSize(max)}`, (found) =>
-    typeof found === 'string' ? within(parseSize(found), min, max) : undefined,
+  defineSetting(
+    `a size such as ${example}, from ${formatSize(min)} to ${formatSize(max)}`,
+    (found) => (typeof found === 'string' ? within(parseSize(found), min, max) : undefined),
   )
 
 function toNumber(found: unknown): number | undefined {
@@ -98,13 +99,13 @@ function toNumber(found: unknown): number | undefined {
 }
 
 const count = (min: number, max: number) =>
-  setting(`an integer from ${min} to ${max}`, (found) => {
+  defineSetting(`an integer from ${min} to ${max}`, (found) => {
     const value = within(toNumber(found), min, max)
     return Number.isInteger(value) ? value : undefined
   })
 
 const fraction = (max: number) =>
-  setting(`a number from 0 to ${max}`, (found) => within(toNumber(found), 0, max))
+  defineSetting(`a number from 0 to ${max}`, (found) => within(toNumber(found), 0, max))
 
 const TRUTH = new Map([
   ['true', true],
@@ -119,27 +120,27 @@ const truthOf = (found: unknown): boolean | undefined =>
     ? TRUTH.get(String(found).toLowerCase())
     : undefined
 
-const flag = () => setting('true or false', truthOf)
+const flag = () => defineSetting('true or false', truthOf)
 
 /** `made`: the daemon creates the file at each start, so it does not matter whether it exists. */
 const file = (base: PathBase, { made = false } = {}) =>
-  setting(
+  defineSetting(
     'a path',
     (found) => {
       if (typeof found !== 'string' || found === '' || found.includes('\0')) return undefined
       const home = found === '~' || found.startsWith('~/')
       const at = home ? path.join(base.home, found.slice(1)) : path.resolve(base.dir, found)
-      return made || pathFault(found) === undefined || existsSync(at) ? at : undefined
+      return made || describePathProblem(found) === undefined || existsSync(at) ? at : undefined
     },
-    pathFault,
+    describePathProblem,
   )
 
 const fileOrOff = (base: PathBase) =>
-  setting('a path, or off', (found) =>
+  defineSetting('a path, or off', (found) =>
     found === 'off' || found === false ? 'off' : file(base, { made: true }).safeParse(found).data,
   )
 
-function list(what: string, one: ReturnType<typeof setting<string>>) {
+function list(what: string, one: ReturnType<typeof defineSetting<string>>) {
   return z
     .preprocess(
       (found) =>
@@ -168,7 +169,7 @@ function toMultiaddr(found: unknown): string | undefined {
 /** Without a port, an address would get the one for peers. */
 function addressWithPort(example: string) {
   const hasPort = (text: string): boolean => /:\d+\s*$|\/tcp\//.test(text)
-  return setting(
+  return defineSetting(
     `an address such as ${example}`,
     (found) => (hasPort(String(found)) ? toMultiaddr(found) : undefined),
     (found) => (toMultiaddr(found) === undefined ? undefined : 'it has no port'),
@@ -178,7 +179,7 @@ function addressWithPort(example: string) {
 const addresses = (example: string) =>
   list(
     'addresses',
-    setting(`an address such as ${example}`, toMultiaddr, (found) => {
+    defineSetting(`an address such as ${example}`, toMultiaddr, (found) => {
       if (ZONE.test(found)) return 'zones are not supported: use an address that is not link-local'
       const meant = suggestedAddress(found)
       return meant === undefined ? undefined : `did you mean ${meant}?`
@@ -188,7 +189,7 @@ const addresses = (example: string) =>
 const peerIds = () =>
   list(
     'peer ids',
-    setting('a peer id such as "hearsay id" prints', (found) =>
+    defineSetting('a peer id such as "hearsay id" prints', (found) =>
       typeof found === 'string' && isPeerId(found) ? found : undefined,
     ),
   )
@@ -196,7 +197,7 @@ const peerIds = () =>
 const OWNER_MODE = 0o600
 
 const permissions = () =>
-  setting(
+  defineSetting(
     'permission bits such as 0600 or 0660, with which the owner can read and write',
     (found) => {
       const text = typeof found === 'number' ? String(found) : found
@@ -217,12 +218,12 @@ function suggestedMode(found: string): string | undefined {
 }
 
 const word = (expected: string, pattern: RegExp) =>
-  setting(expected, (found) =>
+  defineSetting(expected, (found) =>
     typeof found === 'string' && pattern.test(found) ? found : undefined,
   )
 
 const group = () =>
-  setting('the name or number of a group', (found) => {
+  defineSetting('the name or number of a group', (found) => {
     if (typeof found === 'number') return /^\d+$/.exec(String(found))?.[0]
     return typeof found === 'string' && /^[\w.-]{1,64}$/.test(found) ? found : undefined
   })
@@ -238,14 +239,14 @@ const section = <S extends z.core.$ZodLooseShape>(shape: S) =>
     .optional()
 
 const oneOf = <W extends string>(...words: W[]) =>
-  setting(words.join(' or '), (found) => words.find((one) => one === found))
+  defineSetting(words.join(' or '), (found) => words.find((one) => one === found))
 
 const EXTRA_SOCKETS_MAX = 16
 
 const mapName = () => word('the name of a map, or "own" for the own map of a leaf', NAME)
 
-/** The setting `extraSockets`. In a variable the list is JSON. */
-function extraSockets(base: PathBase) {
+/** The setting `extraSocketsSetting`. In a variable the list is JSON. */
+function extraSocketsSetting(base: PathBase) {
   const socket = section({
     path: file(base, { made: true }).unwrap(),
     protocol: oneOf('http', 'redis'),
@@ -265,7 +266,7 @@ function extraSockets(base: PathBase) {
 const TOKEN_FILES_MAX = 16
 
 /** The setting `http.tokens`. In a variable the list is JSON. Its messages do not quote the list, because people put tokens there. */
-function tokenFiles(base: PathBase) {
+function tokenFilesSetting(base: PathBase) {
   const error = 'expected a list of files such as [{"file": "write.token", "access": "write"}]'
   const shape = {
     file: file(base).unwrap(),
@@ -303,21 +304,24 @@ export function settingsSchema(base: PathBase) {
       group: group(),
       map: mapName(),
     }),
-    extraSockets: extraSockets(base),
+    extraSockets: extraSocketsSetting(base),
     http: section({
       listen: addressWithPort('0.0.0.0:7480'),
-      tokens: tokenFiles(base),
+      tokens: tokenFilesSetting(base),
       tlsCertFile: file(base),
       tlsKeyFile: file(base),
       behindTlsProxy: flag(),
       allowOrigins: list(
         'origins',
-        setting('an origin such as https://app.example, without a path or a wildcard', toOrigin),
+        defineSetting(
+          'an origin such as https://app.example, without a path or a wildcard',
+          toOrigin,
+        ),
       ),
     }),
     redis: section({
       socket: fileOrOff(base),
-      listen: setting('an address such as 127.0.0.1:6379', toMultiaddr),
+      listen: defineSetting('an address such as 127.0.0.1:6379', toMultiaddr),
       allowRemote: flag(),
       passwordFile: file(base),
       tlsCertFile: file(base),
@@ -349,15 +353,15 @@ export function settingsSchema(base: PathBase) {
       forgetAfter: duration('14d', 10 * SECOND, 3650 * DAY),
     }),
     upgrade: section({
-      format: setting('auto or 1', (found) =>
+      format: defineSetting('auto or 1', (found) =>
         found === 'auto' ? 'auto' : String(found) === '1' ? 1 : undefined,
       ),
     }),
     log: section({
-      level: setting(`one of ${LOG_LEVELS.join(', ')}`, (found) =>
+      level: defineSetting(`one of ${LOG_LEVELS.join(', ')}`, (found) =>
         LOG_LEVELS.find((level) => level === String(found).toLowerCase()),
       ),
-      pretty: setting('true, false or auto', (found) =>
+      pretty: defineSetting('true, false or auto', (found) =>
         found === 'auto' ? 'auto' : truthOf(found),
       ),
     }),

@@ -16,7 +16,7 @@ const GROUP_AND_OTHERS = 0o077
 const GROUP_READ = 0o040
 const OWNER_WRITE = 0o200
 
-export function thisProcess(): Reader {
+export function processCredentials(): Reader {
   return { uid: process.geteuid?.(), groups: process.getgroups?.() ?? [] }
 }
 

@@ -28,7 +28,7 @@ export function readTokens(file: string): string[] {
 }
 
 /** Names a token file with the reason why it cannot be used. The path of a missing file may be a token, so that is masked. */
-export function tokenFileFault(file: string, error: unknown): string {
+export function describeTokenFileError(file: string, error: unknown): string {
   const { code, message } = error as NodeJS.ErrnoException
   return code === 'ENOENT' || code === 'ENAMETOOLONG'
     ? `${file.replaceAll(TOKEN_IN_PATH, '…')}: there is no such file`

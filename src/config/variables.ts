@@ -6,7 +6,7 @@
  * If it looks like a misspelt setting, it is reported.
  */
 import { nearest } from '../util/nearest.ts'
-import { pathFault } from './environment.ts'
+import { describePathProblem } from './environment.ts'
 import type { Environment } from './environment.ts'
 import { knobPaths } from './schema.ts'
 import { masked } from './secrets.ts'
@@ -23,14 +23,14 @@ const SOCKET = 'HEARSAY_SOCKET'
 const PATHS = ['HEARSAY_DATA', SOCKET, 'HEARSAY_NETWORK_KEY', 'HEARSAY_JOIN_FILE', CONFIG]
 
 /** The variable for a setting, which is given as the path of its keys. */
-export function variableOf(keys: readonly string[]): string {
+export function envVariableName(keys: readonly string[]): string {
   if (keys.join('.') === 'socket.path') return SOCKET
   return `HEARSAY_${keys.map((key) => key.replace(/[A-Z]/g, '_$&')).join('_')}`.toUpperCase()
 }
 
-export function assignmentsOf(env: Environment): Assignment[] {
+export function readEnvAssignments(env: Environment): Assignment[] {
   return knobPaths().flatMap((keys) => {
-    const by = variableOf(keys)
+    const by = envVariableName(keys)
     const value = valueOf(env, by)
     // Empty means unset, as everywhere in shells and unit files.
     return value === undefined || value === '' ? [] : [{ path: keys, value, by }]
@@ -50,21 +50,21 @@ const OF_PLATFORMS =
 
 /** Warnings about probable mistakes that do not stop the daemon. */
 export function environmentWarnings(env: Environment): string[] {
-  const known = [...knobPaths().map(variableOf), CONFIG]
+  const known = [...knobPaths().map(envVariableName), CONFIG]
   return Object.entries(env).flatMap(([name, value = '']) => {
     if (value === '' || !/^hearsayd?_/i.test(name) || OF_PLATFORMS.test(name)) return []
     if (known.includes(name)) {
-      const fault = PATHS.includes(name) ? pathFault(value) : undefined
+      const fault = PATHS.includes(name) ? describePathProblem(value) : undefined
       return fault === undefined ? [] : [`${name} is ${masked(JSON.stringify(value))}; ${fault}`]
     }
-    const meant = meantBy(name, known)
+    const meant = suggestVariable(name, known)
     return meant === undefined
       ? []
       : [`the variable ${name} is not a setting, and has no effect; did you mean ${meant}?`]
   })
 }
 
-function meantBy(name: string, known: readonly string[]): string | undefined {
+function suggestVariable(name: string, known: readonly string[]): string | undefined {
   const own = name.toUpperCase().replace(/^HEARSAYD?_/, '')
   const variables = new Map(known.map((variable) => [variable.replace('HEARSAY_', ''), variable]))
   // HEARSAY_DATA_DIR, HEARSAY_SOCKET_PATH

@@ -73,12 +73,12 @@ export function readYamlFile(path: string, code: ErrorCode, options: YamlFileOpt
   const line = (offset: number | undefined) => `${file}:${lines.linePos(offset ?? 0).line}`
   return {
     content: toPlain(doc, options, code),
-    where: (path) => line(nearest(doc, path)),
+    where: (path) => line(nearestNodeOffset(doc, path)),
     whereKey(path, key) {
       const section = path.length === 0 ? doc.contents : doc.getIn(path, true)
       const pairs = isMap(section) ? section.items : []
       const pair = pairs.find((pair) => (isScalar(pair.key) ? pair.key.value : pair.key) === key)
-      return line(isNode(pair?.key) ? pair.key.range?.[0] : nearest(doc, path))
+      return line(isNode(pair?.key) ? pair.key.range?.[0] : nearestNodeOffset(doc, path))
     },
   }
 }
@@ -92,7 +92,7 @@ function readBounded(path: string, file: string, code: ErrorCode): string {
         `${file}: larger than ${FILE_BYTES_MAX} bytes: this is not a file of settings`,
       )
     }
-    return yamlText(bytes)
+    return decodeYamlBytes(bytes)
   } catch (error) {
     if (error instanceof HearsayError) throw error
     const reason = error instanceof TypeError ? 'not UTF-8 text; save it as UTF-8' : reasonOf(error)
@@ -118,7 +118,7 @@ function readStart(path: string, bytesMax: number): Buffer {
 }
 
 /** UTF-8, or UTF-16 with a byte-order mark. Throws TypeError for anything else. */
-export function yamlText(bytes: Uint8Array): string {
+export function decodeYamlBytes(bytes: Uint8Array): string {
   const mark = Buffer.from(bytes.subarray(0, 2)).toString('hex')
   const encoding = mark === 'fffe' ? 'utf-16le' : mark === 'feff' ? 'utf-16be' : 'utf-8'
   const text = new TextDecoder(encoding, { fatal: true }).decode(bytes)
@@ -155,7 +155,7 @@ function toPlain(doc: Document, { shown, secret }: YamlFileOptions, code: ErrorC
   }
 }
 
-function nearest(doc: Document<ParsedNode>, path: YamlPath): number | undefined {
+function nearestNodeOffset(doc: Document<ParsedNode>, path: YamlPath): number | undefined {
   for (let depth = path.length; depth > 0; depth--) {
     const node = doc.getIn(path.slice(0, depth), true)
     if (isNode(node)) return node.range?.[0]

@@ -88,7 +88,7 @@ export interface FleetConvergence {
 }
 
 /** The sync state of a reader relative to its member. */
-export interface ReaderStanding extends Side {
+export interface ReaderSyncState extends Side {
   peer: string
   /** Empty while unknown. */
   name: string
@@ -100,7 +100,7 @@ export interface ReaderConvergence {
    * at that time.
    */
   converged: boolean
-  readers: ReaderStanding[]
+  readers: ReaderSyncState[]
 }
 
 export interface ResyncResult {

@@ -8,7 +8,7 @@ import { ExpiredArrivals } from './expiry/expired-arrivals.ts'
 import { Collector } from './expiry/gc/collector.ts'
 import { KeyDeadlines } from './expiry/key-deadlines.ts'
 import { Compactor } from './data-types/compaction/compactor.ts'
-import { completeIndexes } from './data-types/read/key-ends.ts'
+import { updateKeyIndexes } from './data-types/read/key-ends.ts'
 import { LifeCycle } from './life-cycle.ts'
 import { LocalWrites } from './local-writes.ts'
 import { Purge } from './map/purge.ts'
@@ -89,7 +89,7 @@ export function connectParts(
   const { now, emit, submit, count, commits } = host
   replica.memory.isConfined = policy.isNamedMap
   if (policy.isNamedMap) host.reportLimit = new ReportLimit(replica.memory)
-  completeIndexes(replica, now().wall)
+  updateKeyIndexes(replica, now().wall)
   const lifeCycle = new LifeCycle()
   const peers = new Map<string, Peer>()
   const sender = new LinkSender(host.unsynced, emit)

@@ -14,7 +14,7 @@ import type { RecentDots } from './gossip/recent-dots.ts'
 import type { LifeCycle, Part } from './life-cycle.ts'
 import type { Change } from './map/change.ts'
 import type { Delta } from './map/delta.ts'
-import { isFollowed } from './map/item.ts'
+import { isEarlierDotOfActor } from './map/item.ts'
 import type { Now } from './now.ts'
 import { compareEveryMs } from './pace.ts'
 import { CatchUp } from './peers/catch-up.ts'
@@ -32,7 +32,7 @@ import type { ReaderLinksHost } from './readers/reader-links.ts'
 import type { Completeness } from './self/completeness.ts'
 import type { FormatSwitch } from './self/format.ts'
 import type { MapIdentity } from './self/map-identity.ts'
-import { decodeLink, isForAsker } from './wire/link.ts'
+import { decodeLink, isForInitiator } from './wire/link.ts'
 import type { LinkBodies, LinkMessage } from './wire/link.ts'
 
 /**
@@ -126,7 +126,7 @@ export class PeerLinks implements Part {
     const { mono } = this.#host.now()
     const peer = new Peer(id, this.#createAnswerer(id), {
       linkedAt: mono,
-      nextDigestAt: this.#host.schedule.firstAt(id, this.#host.policy),
+      nextDigestAt: this.#host.schedule.firstComparisonAt(id, this.#host.policy),
       helloBy: mono + HELLO_TIMEOUT_MS,
     })
     peer.dialled = dialled
@@ -210,7 +210,7 @@ export class PeerLinks implements Part {
       if (this.#host.sessions.answer(peer, message.body)) return
       return this.#closeForViolation(peer, 'a malformed digest')
     }
-    if (isForAsker(message)) {
+    if (isForInitiator(message)) {
       const { session } = message.body
       peer.noteProgress(this.#host.now().mono)
       if (peer.session?.id === session) peer.session.handle(message, bytes.length, this.#host.now())
@@ -223,7 +223,7 @@ export class PeerLinks implements Part {
   gossip(author: string, deltas: readonly Delta[]): void {
     const writer = this.#host.writer()
     for (const [index, { dot, announcedBytes }] of deltas.entries()) {
-      if (!isFollowed(dot, deltas[index + 1]?.dot)) this.#host.trust.observeHead(dot)
+      if (!isEarlierDotOfActor(dot, deltas[index + 1]?.dot)) this.#host.trust.observeHead(dot)
       if (dot.actor === writer?.actor && dot.counter > writer.head) {
         this.#host.retireActor('another process wrote under it')
       }
@@ -286,7 +286,7 @@ export class PeerLinks implements Part {
   completeness(now: Now): Completeness {
     const { clock, completeness, options, policy, reader, replica } = this.#host
     const { asOf } = completeness
-    if (asOf > 0 && replica.memory.leavesOut) return { state: 'complete-as-of', asOf }
+    if (asOf > 0 && replica.memory.isSkippingItems) return { state: 'complete-as-of', asOf }
     // If all linked members are metered, they confirm completeness only at their own interval.
     const confirmedMs = CONFIRMED_INTERVALS * Math.max(compareEveryMs(options), this.#idleMs)
     // A writing leaf compares rarely, so losing its only link must take effect at once.
@@ -311,12 +311,12 @@ export class PeerLinks implements Part {
   }
 
   isCaughtUpWithAnyPeer(): boolean {
-    return [...this.peers.values()].some((peer) => peer.hasGivenAll(this.#host.replica.context))
+    return [...this.peers.values()].some((peer) => peer.wasFullyPulled(this.#host.replica.context))
   }
 
   /** Whether peers have reported changes that have not arrived here yet. */
   isCatchingUp(): boolean {
-    return this.#catchUp.isUnderWay(this.#host.replica.context, this.#host.now().mono)
+    return this.#catchUp.isInProgress(this.#host.replica.context, this.#host.now().mono)
   }
 
   /**
@@ -324,8 +324,8 @@ export class PeerLinks implements Part {
    * would empty a key, because the replacement values may not have arrived here yet
    * (R5 atomic-replacement).
    */
-  keepsHearsay(): boolean {
-    return this.#catchUp.mayLackSuccessors(this.#host.replica.context, this.#host.now().mono)
+  withholdsHearsayRemovals(): boolean {
+    return this.#catchUp.mayLackSupersedingWrites(this.#host.replica.context, this.#host.now().mono)
   }
 
   #onHello(peer: Peer, hello: LinkBodies['hello']): void {
@@ -394,7 +394,7 @@ export class PeerLinks implements Part {
       isMetered: this.#host.options.metered === true,
       complete: () => this.#host.complete(),
       isCatchingUp: () => this.isCatchingUp(),
-      keepsHearsay: () => this.keepsHearsay(),
+      withholdsHearsayRemovals: () => this.withholdsHearsayRemovals(),
       serve: () => this.pulls.serve(this.#host.now().mono),
     }
   }

@@ -149,7 +149,7 @@ export interface EngineOptions {
  * Returns the options for a named map. Such a map starts in format 2, and only the event `found`
  * makes its first copy complete (N1 map-creation).
  */
-export function ofNamedMap<T extends Partial<EngineOptions>>(options: T): T {
+export function withNamedMapOptions<T extends Partial<EngineOptions>>(options: T): T {
   const founding = { hasPeers: true, first: false, searches: false, expectsFleet: false }
   return { ...options, ...founding, peersMax: Infinity, isFormatFinal: () => true }
 }
@@ -159,7 +159,7 @@ export function ofNamedMap<T extends Partial<EngineOptions>>(options: T): T {
  * when a member confirms it.
  */
 export function readerOptions(given: EngineOptions): EngineOptions {
-  const options = ofNamedMap(given)
+  const options = withNamedMapOptions(given)
   delete options.members
   return options
 }

@@ -84,7 +84,7 @@ export interface ReaderState {
   isDiverged: boolean
 }
 
-export function stateOfPeer(peer: Peer, context: Context, mono: number): PeerState {
+export function buildPeerState(peer: Peer, context: Context, mono: number): PeerState {
   const { hello, complete, lastDigest, dots, unansweredSince, lastReceipt } = peer
   const waited = unansweredSince === undefined ? undefined : Math.round(mono - unansweredSince)
   return {

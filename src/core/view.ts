@@ -12,7 +12,7 @@ import { makeDigest } from './anti-entropy/digest.ts'
 import type { ClockState } from './self/clock.ts'
 import type { Completeness } from './self/completeness.ts'
 import type { Now } from './now.ts'
-import { stateOfPeer } from './status.ts'
+import { buildPeerState } from './status.ts'
 import type { CoreStatus, PeerState, ReaderState } from './status.ts'
 import type { HeldBackKey } from './trust/removal-guard.ts'
 import type { Doubts } from './trust/trust.ts'
@@ -70,7 +70,10 @@ export class EngineView {
   peers(now: Now): Map<string, PeerState> {
     const { links, replica } = this.#parts
     return new Map(
-      Array.from(links.peers, ([id, peer]) => [id, stateOfPeer(peer, replica.context, now.mono)]),
+      Array.from(links.peers, ([id, peer]) => [
+        id,
+        buildPeerState(peer, replica.context, now.mono),
+      ]),
     )
   }
 

@@ -8,7 +8,7 @@
  * A write acquires all its locks at once, in the commit in which it found them free, so it cannot
  * deadlock.
  */
-import { nameInDatabase } from './data-types/cells/databases.ts'
+import { stripDatabasePrefix } from './data-types/cells/databases.ts'
 import type { WriteRequest } from './data-types/write/transaction.ts'
 
 type Lock = string | object
@@ -70,5 +70,5 @@ export class WriteLocks<W extends WriteRequest> {
  */
 function* locksOf({ stream, keys }: WriteRequest): Generator<Lock> {
   if (stream !== undefined) yield stream
-  for (const key of keys?.() ?? []) yield nameInDatabase(key)
+  for (const key of keys?.() ?? []) yield stripDatabasePrefix(key)
 }

@@ -1,5 +1,5 @@
 import type { Now } from '../core/now.ts'
 
-export function nowOfProcess(): Now {
+export function readSystemClocks(): Now {
   return { wall: Date.now(), mono: performance.now() }
 }

@@ -7,7 +7,7 @@ import { isUtf8 } from 'node:buffer'
 import type { JsonObject } from '../control/format/json.ts'
 import { badFile } from './file-key.ts'
 import type { JsonForm } from './file-key.ts'
-import { base64Field, onlyFields, textField } from './json-fields.ts'
+import { base64Field, requireKnownFields, textField } from './json-fields.ts'
 
 const EXPORTED = ['key', 'flags', 'value', 'namespace', 'partition']
 const ANSWERED = [
@@ -32,7 +32,7 @@ export const consul: JsonForm = {
   read(object, leftOut) {
     const [known, key, value, flags] =
       'Key' in object ? [ANSWERED, 'Key', 'Value', 'Flags'] : [EXPORTED, 'key', 'value', 'flags']
-    onlyFields(object, known)
+    requireKnownFields(object, known)
     const bits = object[flags]
     if (bits === undefined)
       throw badFile(`"${flags}" is missing; if all values are base64, add --format consul`)

@@ -63,8 +63,8 @@ export function readCsv(
   const header =
     keyColumn === undefined
       ? candidates.find(({ names }) => pairColumns(names) !== undefined)
-      : headerWith(keyColumn, candidates, text)
-  if (header === undefined) throw noHeader(text, candidates, keyColumn)
+      : findHeaderWithColumn(keyColumn, candidates, text)
+  if (header === undefined) throw noHeaderError(text, candidates, keyColumn)
   if (header.titles > 0) leftOut.add('line', ' above the header', header.titles)
   const rows = rowsOf(text, header)
   const keys = keyColumn === undefined ? pairsOf(rows, header) : hashesOf(rows, header, keyColumn)
@@ -109,14 +109,18 @@ function headersOf(text: string): Header[] {
 function mayBeTitle(above: Header, below: Header): boolean {
   // pandas and R number the rows in a first column without a name.
   const hasIndex = above.names.lastIndexOf('') === 0 && /^\d+$/.test(below.names[0] ?? '')
-  return width(above) + (hasIndex ? 1 : 0) < width(below)
+  return countNamedColumns(above) + (hasIndex ? 1 : 0) < countNamedColumns(below)
 }
 
-function width({ names }: Header): number {
+function countNamedColumns({ names }: Header): number {
   return names.filter((name) => name !== '').length
 }
 
-function headerWith(column: string, candidates: Header[], text: string): Header | undefined {
+function findHeaderWithColumn(
+  column: string,
+  candidates: Header[],
+  text: string,
+): Header | undefined {
   const naming = candidates.filter(({ names }) => keyColumns(names, column) !== undefined)
   if (naming.length > 0) return naming.find((one) => fitsNextRow(one, text)) ?? naming[0]
   const likely = likelyHeader(candidates, text)
@@ -126,7 +130,7 @@ function headerWith(column: string, candidates: Header[], text: string): Header 
 /** The most likely header, if no line has the names that are looked for. */
 function likelyHeader(candidates: readonly Header[], text: string): Header | undefined {
   const tables = candidates.filter(
-    (one) => width(one) > 1 || (one.names.length === 2 && one.names[0] === ''),
+    (one) => countNamedColumns(one) > 1 || (one.names.length === 2 && one.names[0] === ''),
   )
   return tables.find((one) => fitsNextRow(one, text)) ?? tables[0] ?? candidates[0]
 }
@@ -134,10 +138,10 @@ function likelyHeader(candidates: readonly Header[], text: string): Header | und
 /** Whether the next row has the columns of this header. If not, the line is a title, or that row has a mistake. */
 function fitsNextRow({ at, separator, names }: Header, text: string): boolean {
   const [, cells] = firstRows(text, at, { delimiter: separator, to: 2, relax_quotes: true })
-  return cells !== undefined && fits(cells, names)
+  return cells !== undefined && rowFitsHeader(cells, names)
 }
 
-function fits(cells: readonly string[], names: readonly string[]): boolean {
+function rowFitsHeader(cells: readonly string[], names: readonly string[]): boolean {
   return cells.length >= cellsNeeded(names) && cells.slice(names.length).every((one) => one === '')
 }
 
@@ -190,7 +194,7 @@ function columnList(names: readonly string[]): string {
   return columnsText(columnNames(names.slice(0, cellsNeeded(names))))
 }
 
-function noHeader(text: string, candidates: readonly Header[], keyColumn?: string): Error {
+function noHeaderError(text: string, candidates: readonly Header[], keyColumn?: string): Error {
   const likely = likelyHeader(candidates, text)
   const names = likely?.names ?? []
   if (keyColumn !== undefined) {
@@ -229,11 +233,12 @@ function rowsOf(text: string, { at, line: first, separator, isPadded, names }: H
   let from = 0
   const take = (cells: string[], { bytes: to }: { bytes: number }): undefined => {
     const written = bytes.toString('utf8', from, to)
-    if (written.includes('"') && !isUnambiguous(written, cells, delimiter)) throw badQuotes(line)
+    if (written.includes('"') && !isUnambiguous(written, cells, delimiter))
+      throw badQuotesError(line)
     const isBlank = cells.length === 1 ? cells[0]!.trim() === '' : cells.every((one) => one === '')
     const lines = written.split(/\r\n?|\n/)
     // Many programs write TSV without any quoting. With another separator, they quote.
-    const mayBeSeveral = separator === '\t' && areRows(lines, names)
+    const mayBeSeveral = separator === '\t' && areTsvRows(lines, names)
     if (from > 0 && !isBlank) rows.push({ line, cells, mayBeSeveralRows: mayBeSeveral })
     // The library counts a CRLF inside a cell as two lines.
     line += lines.length - 1
@@ -244,16 +249,16 @@ function rowsOf(text: string, { at, line: first, separator, isPadded, names }: H
     parse(bytes, { ...options, relax_quotes: true, on_record: take })
   } catch (error) {
     if (!(error instanceof CsvError)) throw error
-    throw badQuotes(line)
+    throw badQuotesError(line)
   }
   return rows
 }
 
-function areRows(lines: readonly string[], names: readonly string[]): boolean {
+function areTsvRows(lines: readonly string[], names: readonly string[]): boolean {
   const filled = lines.filter((line) => line !== '')
   return (
     filled.length > 1 &&
-    filled.every((line) => line.includes('\t') && fits(line.split('\t'), names))
+    filled.every((line) => line.includes('\t') && rowFitsHeader(line.split('\t'), names))
   )
 }
 
@@ -279,7 +284,7 @@ function isUnambiguous(
   })
 }
 
-function badQuotes(line: number): BadLine {
+function badQuotesError(line: number): BadLine {
   return new BadLine(
     line,
     'a quotation mark is not closed, or encloses only a part of a cell; put the whole cell in quotation marks, and double the ones inside',
@@ -316,7 +321,7 @@ function hashesOf(rows: readonly Row[], header: Header, keyColumn: string): File
   const needed = cellsNeeded(names)
   const fieldNames = columns.map(({ name }) => Buffer.from(name))
   return rows.map(({ line, cells }) => {
-    if (!fits(cells, names)) {
+    if (!rowFitsHeader(cells, names)) {
       throw new BadLine(line, `${count(cells.length, 'column')}, but the header has ${needed}`)
     }
     const fields = () =>

@@ -30,12 +30,12 @@ export function readEnvFile(content: string, leftOut: LeftOut, literal: boolean)
   let line = 1
   while (at < text.length) {
     const start = at
-    const blank = match(COMMENT, text, at)
+    const blank = matchAt(COMMENT, text, at)
     if (blank === undefined) {
-      const [found, name = '', space] = match(ASSIGNMENT, text, at) ?? []
+      const [found, name = '', space] = matchAt(ASSIGNMENT, text, at) ?? []
       if (found === undefined)
         throw new BadLine(line, text.includes('\\') ? NOT_ENV_BUT_ESCAPES : 'not NAME=value')
-      const value = valueAt(text, at + found.length, space !== '')
+      const value = parseValueAt(text, at + found.length, space !== '')
       if (value.dispute !== undefined && !literal) {
         throw new BadLine(
           line,
@@ -60,15 +60,15 @@ interface Value {
   dispute: string | undefined
 }
 
-function valueAt(text: string, from: number, isAfterSpace: boolean): Value {
+function parseValueAt(text: string, from: number, isAfterSpace: boolean): Value {
   const quote = text.charAt(from)
-  const [line = ''] = match(REST_OF_LINE, text, from) ?? []
+  const [line = ''] = matchAt(REST_OF_LINE, text, from) ?? []
   const end = from + line.length + 1
   if (quote === '#') {
     return { text: isAfterSpace ? '' : withoutComment(line), end, dispute: 'begins with #' }
   }
   const isQuote = quote === '"' || quote === "'" || quote === '`'
-  const quoted = isQuote ? quotedAt(text, from) : undefined
+  const quoted = isQuote ? parseQuotedAt(text, from) : undefined
   if (quoted !== undefined) return quoted
   const bare = withoutComment(line)
   if (quote === '"' || quote === "'") {
@@ -80,17 +80,17 @@ function valueAt(text: string, from: number, isAfterSpace: boolean): Value {
       dispute,
     }
   }
-  return { text: bare, end, dispute: bare.includes('#') ? 'has a #' : variableIn(bare) }
+  return { text: bare, end, dispute: bare.includes('#') ? 'has a #' : describeVariableUse(bare) }
 }
 
 /** Undefined unless only a comment follows the closing quotation mark. */
-function quotedAt(text: string, from: number): Value | undefined {
+function parseQuotedAt(text: string, from: number): Value | undefined {
   const quote = text.charAt(from)
   let close = text.indexOf(quote, from + 1)
-  while (close !== -1 && text[close - 1] === '\\' && !match(COMMENT, text, close + 1)) {
+  while (close !== -1 && text[close - 1] === '\\' && !matchAt(COMMENT, text, close + 1)) {
     close = text.indexOf(quote, close + 1)
   }
-  const rest = close === -1 ? undefined : match(COMMENT, text, close + 1)
+  const rest = close === -1 ? undefined : matchAt(COMMENT, text, close + 1)
   if (rest === undefined) return undefined
   const inside = text.slice(from + 1, close)
   const end = close + 1 + rest[0].length
@@ -99,7 +99,7 @@ function quotedAt(text: string, from: number): Value | undefined {
     return { text: inside, end, dispute: inside.includes("'") ? "has a \\'" : undefined }
   }
   const dispute =
-    variableIn(inside) ?? (DISPUTED_ESCAPE.test(inside) ? 'has a backslash' : undefined)
+    describeVariableUse(inside) ?? (DISPUTED_ESCAPE.test(inside) ? 'has a backslash' : undefined)
   const expanded = inside.replaceAll(/\\[\\nr]/g, (escape) => ESCAPES[escape] ?? escape)
   return { text: expanded, end, dispute }
 }
@@ -110,11 +110,11 @@ function withoutComment(line: string): string {
   return line.replace(/[ \t]#.*$/, '').trim()
 }
 
-function variableIn(value: string): string | undefined {
+function describeVariableUse(value: string): string | undefined {
   return VARIABLE.test(value) ? 'has a $, which may stand for a variable' : undefined
 }
 
-function match(pattern: RegExp, text: string, at: number): RegExpExecArray | undefined {
+function matchAt(pattern: RegExp, text: string, at: number): RegExpExecArray | undefined {
   pattern.lastIndex = at
   return pattern.exec(text) ?? undefined
 }

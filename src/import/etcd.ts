@@ -5,7 +5,7 @@
 import type { JsonObject } from '../control/format/json.ts'
 import { BadLine, badFile } from './file-key.ts'
 import type { FileKey, FileKeys, JsonForm, LeftOut } from './file-key.ts'
-import { base64Field, onlyFields } from './json-fields.ts'
+import { base64Field, requireKnownFields } from './json-fields.ts'
 
 const FIELDS = ['key', 'create_revision', 'mod_revision', 'version', 'value', 'lease']
 const HEADER_FIELDS = ['cluster_id', 'member_id', 'revision', 'raft_term']
@@ -14,7 +14,7 @@ export const etcd: JsonForm = {
   name: "etcd's JSON",
   matches: (object) => 'key' in object && 'mod_revision' in object,
   read(object) {
-    onlyFields(object, FIELDS)
+    requireKnownFields(object, FIELDS)
     const key = base64Field(object, 'key')
     if (Number(object['lease'] ?? 0) !== 0) {
       const name = JSON.stringify(Buffer.from(key).toString('utf8'))
@@ -66,7 +66,7 @@ export async function* withValues(keys: FileKeys['keys']): AsyncGenerator<FileKe
   )
 }
 
-export function keysOfEtcdAnswer(object: JsonObject, leftOut: LeftOut): unknown[] {
+export function parseEtcdResponse(object: JsonObject, leftOut: LeftOut): unknown[] {
   const { kvs = [], count } = object
   if (!Array.isArray(kvs)) throw badFile('"kvs" of etcd must be a list')
   const missing = Number(count ?? 0) - kvs.length

@@ -1,12 +1,12 @@
 /** JSON that hearsay writes: lines of `export`, and of `list`, `get` and `watch` with --json. Also plain {"key":K,"value":V}. */
-import { importedOfObject, isImportable } from '../control/format/import-json.ts'
+import { parseImportedKey, isImportable } from '../control/format/import-json.ts'
 import type { JsonForm } from './file-key.ts'
 
 export const hearsay: JsonForm = {
   name: 'JSON of hearsay',
   matches: isImportable,
   read(object, leftOut) {
-    const { missing, ...imported } = importedOfObject(object)
+    const { missing, ...imported } = parseImportedKey(object)
     const { key, siblings, operations } = imported
     if (missing > 0) leftOut.add('concurrent value', ', which "list" does not write', missing)
     if (operations !== undefined) {

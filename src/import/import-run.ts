@@ -115,7 +115,7 @@ export class Import {
     progressed: (keys: number) => void,
   ): Promise<number> {
     try {
-      const answers = this.#client.writeBlocks(this.#mutations(keys), { anySiblings: true })
+      const answers = this.#client.writeBlocks(this.#generateMutations(keys), { anySiblings: true })
       for await (const answer of answers) {
         this.#settle(answer)
         if (this.#inFlight.size === 0) this.#whenIdle?.()
@@ -125,7 +125,7 @@ export class Import {
       throw this.#explain(error)
     }
     if (this.#clockDoubt !== undefined) this.#onClockDoubt?.(this.#clockDoubt)
-    if (this.#failure !== undefined) throw this.#refusal(this.#failure)
+    if (this.#failure !== undefined) throw this.#rejectionError(this.#failure)
     if (this.#readError === undefined) return this.#keys
     const { code, message } = this.#readError
     throw new HearsayError(code, `${this.#source}: ${message}; ${this.soFar}`, {
@@ -161,7 +161,9 @@ export class Import {
     this.#whenIdle?.()
   }
 
-  async *#mutations(keys: AsyncIterable<FileKey> | Iterable<FileKey>): AsyncGenerator<Operation> {
+  async *#generateMutations(
+    keys: AsyncIterable<FileKey> | Iterable<FileKey>,
+  ): AsyncGenerator<Operation> {
     let firstLine = 0
     for await (const { line, key } of this.#untilError(keys)) {
       if (this.#failure !== undefined) return
@@ -227,7 +229,7 @@ export class Import {
     return (await this.#client.delete(key)).token
   }
 
-  #refusal({ line, key, error }: Failure): HearsayError {
+  #rejectionError({ line, key, error }: Failure): HearsayError {
     const after =
       this.#keysAfterFailure === 0
         ? ''

@@ -5,7 +5,7 @@ import type { JsonObject } from '../control/format/json.ts'
 import { HearsayError } from '../errors.ts'
 import { nearest } from '../util/nearest.ts'
 import { consul, mayBeConsul } from './consul.ts'
-import { etcd, isEtcdAnswer, keysOfEtcdAnswer } from './etcd.ts'
+import { etcd, isEtcdAnswer, parseEtcdResponse } from './etcd.ts'
 import { badFile, onLine, textKey } from './file-key.ts'
 import type { FileKey, JsonForm, LeftOut } from './file-key.ts'
 import { hearsay } from './hearsay.ts'
@@ -16,7 +16,7 @@ import { namedValues } from './named-values.ts'
 /** The most specific kinds first, because all of them have a key. */
 const FORMS = [consul, etcd, hearsay]
 
-export function jsonFormOf(value: unknown): JsonForm | undefined {
+export function detectJsonFormat(value: unknown): JsonForm | undefined {
   return isObject(value) ? FORMS.find((form) => form.matches(value)) : undefined
 }
 
@@ -56,10 +56,10 @@ export function readDocument(
   const mayBe = (form: JsonForm): boolean => (named ?? form) === form
   const isList = /^\s*\[/.test(text)
   const alone = values.length === 1 && !isList
-  if (alone && isObject(value) && jsonFormOf(value) === undefined && !isMisspelt(value)) {
+  if (alone && isObject(value) && detectJsonFormat(value) === undefined && !isMisspelt(value)) {
     if (mayBe(etcd) && isEtcdAnswer(value)) {
       const keys = onLine(line, () =>
-        keysOfEtcdAnswer(value, leftOut).map((one) => ({
+        parseEtcdResponse(value, leftOut).map((one) => ({
           line,
           key: readWith(etcd, one, leftOut),
         })),
@@ -71,7 +71,7 @@ export function readDocument(
   if (Array.isArray(value) && mayBe(namedValues))
     return { form: 'a JSON list of pairs', keys: each(pairOf) }
   const objects = values.map((one) => one.value).filter(isObject)
-  const form = named ?? formOfObjects(objects, alone)
+  const form = named ?? detectObjectFormat(objects, alone)
   const read = { form: form.name, keys: each((one) => readWith(form, one, leftOut)) }
   if (named !== undefined || !isList || !mayBeConsul(objects)) return read
   const warning =
@@ -80,11 +80,11 @@ export function readDocument(
   return { ...read, warning }
 }
 
-function formOfObjects(objects: readonly JsonObject[], alone: boolean): JsonForm {
+function detectObjectFormat(objects: readonly JsonObject[], alone: boolean): JsonForm {
   const [first = {}] = objects
   // Alone, such an object may as well be two settings, called name and value.
   if (!alone && namedValues.matches(first)) return namedValues
-  const form = jsonFormOf(first) ?? hearsay
+  const form = detectJsonFormat(first) ?? hearsay
   return form === hearsay && objects.some((one) => consul.matches(one)) ? consul : form
 }
 

@@ -2,7 +2,7 @@
 import { bytesOfBase64, bytesOfText, refuseUnknownFields } from '../control/format/json.ts'
 import type { JsonObject } from '../control/format/json.ts'
 
-export function onlyFields(object: JsonObject, known: readonly string[]): void {
+export function requireKnownFields(object: JsonObject, known: readonly string[]): void {
   refuseUnknownFields(object, new Set(known))
 }
 

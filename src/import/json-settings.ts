@@ -4,7 +4,7 @@ import { visit } from 'jsonc-parser'
 import { parseJson } from '../control/format/json.ts'
 import { badFile, onLine } from './file-key.ts'
 import type { FileKey, LeftOut } from './file-key.ts'
-import { DEPTH_MAX, keysOfSettings, stringSetting, tooDeep } from './settings.ts'
+import { DEPTH_MAX, keysOfSettings, stringSetting, nestingTooDeepError } from './settings.ts'
 import type { Setting } from './settings.ts'
 
 export const JSON_SETTINGS = 'JSON settings'
@@ -19,7 +19,7 @@ export function readJsonSettings(content: string, leftOut: LeftOut): FileKey[] {
   let member = { name: '', line: 1 }
   const add = (value: Setting): void => open.at(-1)!(value)
   const begin = (value: Setting, take: (value: Setting) => void): void => {
-    if (open.length > DEPTH_MAX) throw tooDeep(member.line)
+    if (open.length > DEPTH_MAX) throw nestingTooDeepError(member.line)
     add(value)
     open.push(take)
   }

@@ -15,9 +15,9 @@ const BACKSLASH = 0x5c
 
 export function* jsonValues(text: string): Generator<JsonValue> {
   const lines = new Lines(text)
-  let at = blankEnd(text, 0)
+  let at = skipWhitespace(text, 0)
   const listAt = text[at] === '[' ? at : undefined
-  if (listAt !== undefined) at = blankEnd(text, at + 1)
+  if (listAt !== undefined) at = skipWhitespace(text, at + 1)
   const listLine = lines.at(listAt ?? 0)
   let closed = listAt === undefined
   let separated = true
@@ -26,7 +26,7 @@ export function* jsonValues(text: string): Generator<JsonValue> {
       throw new BadLine(lines.at(at), 'there is more text after the list')
     if (listAt !== undefined && text[at] === ']') {
       closed = true
-      at = blankEnd(text, at + 1)
+      at = skipWhitespace(text, at + 1)
       continue
     }
     const line = lines.at(at)
@@ -35,10 +35,10 @@ export function* jsonValues(text: string): Generator<JsonValue> {
     if (end === undefined)
       throw new BadLine(line, 'the value that begins here does not end: is the file incomplete?')
     yield { line, column: at - text.lastIndexOf('\n', at), text: text.slice(at, end) }
-    at = blankEnd(text, end)
+    at = skipWhitespace(text, end)
     if (listAt === undefined) continue
     separated = text[at] === ','
-    if (separated) at = blankEnd(text, at + 1)
+    if (separated) at = skipWhitespace(text, at + 1)
   }
   if (!closed) {
     throw new BadLine(listLine, 'the list that begins here does not end: is the file incomplete?')
@@ -65,7 +65,7 @@ class Lines {
   }
 }
 
-function blankEnd(text: string, from: number): number {
+function skipWhitespace(text: string, from: number): number {
   let at = from
   while (at < text.length && /\s/.test(text.charAt(at))) at++
   return at

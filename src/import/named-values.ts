@@ -1,7 +1,7 @@
 /** Lists of {"name": N, "value": V}, as in the environment of a Kubernetes container; with capitals in those of AWS. */
 import { badFile } from './file-key.ts'
 import type { JsonForm } from './file-key.ts'
-import { onlyFields, textField } from './json-fields.ts'
+import { requireKnownFields, textField } from './json-fields.ts'
 
 export const namedValues: JsonForm = {
   name: 'a list of names and values',
@@ -10,7 +10,7 @@ export const namedValues: JsonForm = {
   read(object) {
     const [name, value] = 'Name' in object ? ['Name', 'Value'] : ['name', 'value']
     if (object[value] === undefined) throw badFile(`"${value}" is missing`)
-    onlyFields(object, [name, value])
+    requireKnownFields(object, [name, value])
     return { key: textField(object, name), siblings: [{ value: textField(object, value) }] }
   },
 }

@@ -17,9 +17,9 @@ export function readProperties(text: string, leftOut: LeftOut): FileKey[] {
   for (const { line, content } of logicalLines(text)) {
     onLine(line, () => {
       const [before, written = ''] = NAME.exec(content)!
-      const name = unescaped(written)
+      const name = unescapeProperty(written)
       if (keys.delete(name)) leftOut.add('earlier value', ' of a name that is set again')
-      keys.set(name, { line, key: textKey(name, unescaped(content.slice(before.length))) })
+      keys.set(name, { line, key: textKey(name, unescapeProperty(content.slice(before.length))) })
     })
   }
   return [...keys.values()]
@@ -44,7 +44,7 @@ function* logicalLines(text: string): Generator<{ line: number; content: string 
   if (content !== '') yield { line, content }
 }
 
-function unescaped(text: string): string {
+function unescapeProperty(text: string): string {
   return text.replaceAll(/\\(u[\da-fA-F]{4}|[^])/g, (_, escape: string) => {
     if (escape === 'u')
       throw badFile('\\u needs four hexadecimal digits; write a backslash as \\\\')

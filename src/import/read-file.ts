@@ -22,7 +22,7 @@ import { etcd, withValues } from './etcd.ts'
 import { BadLine, badFile, LeftOut, onLine } from './file-key.ts'
 import type { FileKey, FileKeys, Format, JsonForm, ReadOptions } from './file-key.ts'
 import { hearsay } from './hearsay.ts'
-import { jsonFormOf, readDocument, readWith } from './json-document.ts'
+import { detectJsonFormat, readDocument, readWith } from './json-document.ts'
 import { objectReader } from './json-objects.ts'
 import { readJsonRows } from './json-rows.ts'
 import { JSON_SETTINGS, readJsonSettings } from './json-settings.ts'
@@ -30,7 +30,7 @@ import { jsonValues } from './json-values.ts'
 import { readLongLine } from './long-line.ts'
 import { namedValues } from './named-values.ts'
 import { hasJavaEscapes, readProperties } from './properties.ts'
-import { commandFormOf, TYPED } from './redis/command-file.ts'
+import { detectCommandFormat, TYPED } from './redis/command-file.ts'
 import { readPipedSnapshot } from './redis/files.ts'
 import { loadCommands } from './redis/load.ts'
 import { isRdb } from './redis/rdb.ts'
@@ -80,29 +80,30 @@ export async function readKeys(
     return readObjects(jsonText(), options.key, isLines)
   }
   const asJson = async (named?: JsonForm): Promise<FileKeys> => {
-    const ofLines = whole ? formOfLine(line) : formOfFields(line)
+    const ofLines = whole ? formOfLine(line) : detectFormatByFields(line)
     const read = await readJson(jsonText(), leftOut, { ofLines, named })
     if (read.form !== etcd.name || options.emptyValues === true) return read
     return { ...read, keys: withValues(read.keys) }
   }
-  if (chosen === 'redis') return loadCommands(all, commandFormOf(line) ?? TYPED, leftOut, options)
+  if (chosen === 'redis')
+    return loadCommands(all, detectCommandFormat(line) ?? TYPED, leftOut, options)
   if (chosen !== undefined)
     return isJsonFormat(chosen) ? asJson(JSON_FORMATS[chosen]) : asText(chosen)
   if (isBlank) {
     throw badFile(`its first ${HEAD_BYTES_MAX} bytes are blank or comments: give --format`)
   }
   if (/^(?:\{|\[(?![\w .-]+\]\s*$))/.test(line)) return asJson()
-  const commands = commandFormOf(line)
+  const commands = detectCommandFormat(line)
   if (commands !== undefined) return loadCommands(all, commands, leftOut, options)
   if (/^file \S+ seq \d+ type \w/.test(line)) {
     throw badFile('it is only the list of the files that have the data: import their directory')
   }
-  if (line.includes('\0')) throw unknownKind(line)
+  if (line.includes('\0')) throw unknownFormatError(line)
   if (looksLikeEnvFile(line) && !isSeparatorLine(line)) return asText('env')
   if (looksLikeYaml(line)) return asText('yaml')
   if (looksLikeCsv(line)) return asText('csv')
   const more = await peek(all, (bytes) => bytes.length >= HEAD_BYTES_MAX)
-  if (!hasCsvHeader(more.head.toString('utf8'))) throw unknownKind(line)
+  if (!hasCsvHeader(more.head.toString('utf8'))) throw unknownFormatError(line)
   return readText(await textOf(more.all), 'csv', leftOut, options)
 }
 
@@ -223,7 +224,7 @@ function readText(
   return { ...read, warning }
 }
 
-function unknownKind(line: string): HearsayError {
+function unknownFormatError(line: string): HearsayError {
   return badFile(
     `${nameOf(line)}, which import cannot read. It reads what "hearsay export" writes, JSON, YAML, .env files, Java properties, CSV, ` +
       'exports of Consul and etcd, and snapshots and commands of Redis. --format names the format',
@@ -276,13 +277,13 @@ function nameOf(line: string): string {
 /** Undefined if the first line is not a key: then the file is one document. */
 function formOfLine(line: string): JsonForm | undefined {
   try {
-    return jsonFormOf(parseJson(line))
+    return detectJsonFormat(parseJson(line))
   } catch {
     return undefined
   }
 }
 
-function formOfFields(line: string): JsonForm | undefined {
+function detectFormatByFields(line: string): JsonForm | undefined {
   const [, first, second] = FIELDS.exec(line) ?? []
   if (first === 'key' && second === 'flags') return consul
   if (first === 'key' && second?.endsWith('_revision') === true) return etcd

@@ -18,7 +18,7 @@ export const DEPTH_MAX = 100
 const NODES_MAX = 4_000_000
 const CHARACTERS_MAX = 256 * 1024 * 1024
 
-export function tooDeep(line: number): BadLine {
+export function nestingTooDeepError(line: number): BadLine {
   return new BadLine(line, `the settings are nested more than ${DEPTH_MAX} levels deep`)
 }
 
@@ -33,7 +33,7 @@ export function keysOfSettings(root: Members, leftOut: LeftOut): FileKey[] {
   let nodes = 0
   let characters = 0
   const spend = (text: string, depth: number): string => {
-    if (depth > DEPTH_MAX) throw tooDeep(line)
+    if (depth > DEPTH_MAX) throw nestingTooDeepError(line)
     characters += text.length
     if (++nodes <= NODES_MAX && characters <= CHARACTERS_MAX) return text
     throw new BadLine(

@@ -4,7 +4,7 @@ import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../api/limits.ts'
 import { cellName } from '../core/data-types/cells/cells.ts'
 import { COLLECTION_TYPES } from '../api/data-types.ts'
 import type { CollectionType, Part } from '../api/data-types.ts'
-import { countedLength } from '../core/map/key-length.ts'
+import { lengthForKeyLimit } from '../core/map/key-length.ts'
 import { latin1Of } from '../util/latin1.ts'
 import { BadLine } from './file-key.ts'
 import type { FileKey } from './file-key.ts'
@@ -14,7 +14,7 @@ const ELEMENT_NAME_BYTES = 32
 
 /** What a part takes of `KEY_BYTES_MAX` besides its field or member. */
 export function cellBytes(key: string, { tag, name }: CollectionType): number {
-  return countedLength(cellName(key, tag)) + (name === undefined ? ELEMENT_NAME_BYTES : 0)
+  return lengthForKeyLimit(cellName(key, tag)) + (name === undefined ? ELEMENT_NAME_BYTES : 0)
 }
 
 /** Throws a `BadLine` if a key or one of its values exceeds a size limit. */
@@ -37,7 +37,7 @@ function excessOf({ key, siblings, operations }: ImportedKey): string | undefine
     value = Math.max(value, part.value?.length ?? 0)
   }
   return (
-    over('the key has', countedLength(latin1Of(key)), KEY_BYTES_MAX) ??
+    over('the key has', lengthForKeyLimit(latin1Of(key)), KEY_BYTES_MAX) ??
     over('the key and the field or member together have', cell, KEY_BYTES_MAX) ??
     over('the value has', value, VALUE_BYTES_MAX)
   )

@@ -13,7 +13,7 @@ import { withDefaultExpiry } from './default-ttl.ts'
 import { BadLine, LeftOut } from './file-key.ts'
 import type { FileKey, FileKeys, ReadOptions } from './file-key.ts'
 import { readKeys, readNamedProperties } from './read-file.ts'
-import { isAppendOnlyPart, manifestIn } from './redis/files.ts'
+import { isAppendOnlyPart, findAofManifest } from './redis/files.ts'
 import { readAppendOnlyDirectory, readSnapshot } from './redis/files.ts'
 import { isServerUrl, serverAddress } from './redis/server-address.ts'
 import type { ServerFlags } from './redis/server-address.ts'
@@ -49,7 +49,7 @@ export class Source {
 
   /** Recognises the format. Most formats are also checked as a whole. */
   async open(onChecked: (keys: number) => void, isFormat1 = false): Promise<void> {
-    const read = await this.#reader({ ...this.#options, onChecked, isFormat1 })
+    const read = await this.#createReader({ ...this.#options, onChecked, isFormat1 })
     try {
       this.#read = await read()
       this.#checkSizes()
@@ -129,10 +129,11 @@ export class Source {
   }
 
   /** Throws if there is nothing to read, before anything is read. */
-  async #reader(options: SourceOptions): Promise<() => Promise<FileKeys>> {
+  async #createReader(options: SourceOptions): Promise<() => Promise<FileKeys>> {
     const [argument, leftOut] = [this.#argument, this.leftOut]
     const isNamed = /\.properties(?:\.gz)?$/i.test(argument)
-    const text = () => (isNamed ? readNamedProperties : readKeys)(this.#chunks(), leftOut, options)
+    const text = () =>
+      (isNamed ? readNamedProperties : readKeys)(this.#readChunks(), leftOut, options)
     if (argument === '-') return text
     const found = isServerUrl(argument) ? undefined : await this.#stat()
     // Standard input can be a socket, too, but no server listens there.
@@ -142,7 +143,7 @@ export class Source {
       return async () => (await import('./redis/server.ts')).readServer(address, leftOut, options)
     }
     if (found.isDirectory() || argument.endsWith('.aof.manifest')) {
-      const manifest = found.isDirectory() ? this.#manifest() : argument
+      const manifest = found.isDirectory() ? this.#findManifest() : argument
       return () => readAppendOnlyDirectory(manifest, leftOut, options)
     }
     if (!found.isFile()) return text
@@ -163,10 +164,10 @@ export class Source {
     }
   }
 
-  #manifest(): string {
+  #findManifest(): string {
     let manifest: string | undefined
     try {
-      manifest = manifestIn(this.#argument)
+      manifest = findAofManifest(this.#argument)
     } catch (error) {
       throw this.withLocation(error, 'nothing was imported')
     }
@@ -174,7 +175,7 @@ export class Source {
     throw new HearsayError('BAD_REQUEST', `${this.name}: is a directory`)
   }
 
-  async *#chunks(): Chunks {
+  async *#readChunks(): Chunks {
     const input = this.#argument === '-' ? process.stdin : createReadStream(this.#argument)
     for await (const chunk of input) {
       this.#bytesRead += (chunk as Buffer).length

@@ -24,12 +24,12 @@ const ARCHIVES: [name: string, mark: number[]][] = [
 export async function* utf8Of(input: Chunks, encoding?: string): Chunks {
   const { head, all } = await peek(input, (bytes) => bytes.length >= MARK_BYTES)
   const begins = (...mark: number[]): boolean => mark.every((byte, i) => head[i] === byte)
-  if (begins(0x1f, 0x8b)) yield* utf8Of(unzipped(all), encoding)
+  if (begins(0x1f, 0x8b)) yield* utf8Of(gunzipChunks(all), encoding)
   else if (begins(0xef, 0xbb, 0xbf)) yield* skipBytes(3, all)
   else if (begins(0xff, 0xfe) || (head[0] !== 0 && head[1] === 0 && head[3] === 0)) {
-    yield* converted(all, 'utf-16le')
+    yield* transcodeToUtf8(all, 'utf-16le')
   } else if (begins(0xfe, 0xff) || (head[0] === 0 && head[1] !== 0 && head[2] === 0)) {
-    yield* converted(all, 'utf-16be')
+    yield* transcodeToUtf8(all, 'utf-16be')
   } else {
     const archive = ARCHIVES.find(([, mark]) => begins(...mark))
     if (archive !== undefined) {
@@ -37,7 +37,7 @@ export async function* utf8Of(input: Chunks, encoding?: string): Chunks {
         `it is ${archive[0]}: unpack it first, or save it as text; gzip is read as it is`,
       )
     }
-    yield* encoding === undefined ? all : converted(all, encoding)
+    yield* encoding === undefined ? all : transcodeToUtf8(all, encoding)
   }
 }
 
@@ -70,7 +70,7 @@ export async function peek(
   return { head, all: all() }
 }
 
-async function* unzipped(packed: Chunks): Chunks {
+async function* gunzipChunks(packed: Chunks): Chunks {
   const gunzip = createGunzip()
   // An error of the source or of the unpacking is thrown in this loop.
   pipeline(Readable.from(packed), gunzip, () => undefined)
@@ -90,7 +90,7 @@ async function* skipBytes(bytes: number, chunks: Chunks): Chunks {
   }
 }
 
-async function* converted(chunks: Chunks, encoding: string): Chunks {
+async function* transcodeToUtf8(chunks: Chunks, encoding: string): Chunks {
   const decoder = new TextDecoder(encoding, { fatal: true })
   try {
     for await (const chunk of chunks) yield Buffer.from(decoder.decode(chunk, { stream: true }))

@@ -5,7 +5,7 @@ import type { Document, ParsedNode, Scalar, YAMLMap } from 'yaml'
 import { count } from '../text/quantities.ts'
 import { BadLine, badFile } from './file-key.ts'
 import type { FileKey, LeftOut } from './file-key.ts'
-import { DEPTH_MAX, keysOfSettings, stringSetting, tooDeep } from './settings.ts'
+import { DEPTH_MAX, keysOfSettings, stringSetting, nestingTooDeepError } from './settings.ts'
 import type { Members, Setting } from './settings.ts'
 
 /** The parser needs about a hundred times as much memory. */
@@ -71,7 +71,7 @@ class NodeReader {
   read(node: ParsedNode | null, depth: number): Setting {
     if (node === null) return { type: 'null' }
     const line = this.#lineOf(node)
-    if (depth > DEPTH_MAX + 1) throw tooDeep(line)
+    if (depth > DEPTH_MAX + 1) throw nestingTooDeepError(line)
     if (isAlias(node)) {
       const found = this.#anchors.get(node.source)
       if (found !== undefined) return found
@@ -83,14 +83,14 @@ class NodeReader {
     const setting: Setting = isScalar(node)
       ? scalarSetting(node)
       : isMap(node)
-        ? { type: 'object', members: this.#members(node, depth) }
+        ? { type: 'object', members: this.#mergeMembers(node, depth) }
         : { type: 'array', items: node.items.map((item) => this.read(item, depth + 1)) }
     if (node.anchor !== undefined) this.#anchors.set(node.anchor, setting)
     return setting
   }
 
   /** A mapping's own members win over merged ones, and earlier merged ones over later ones. */
-  #members(map: YAMLMap.Parsed, depth: number): Members {
+  #mergeMembers(map: YAMLMap.Parsed, depth: number): Members {
     const members = new Map<string, { line: number; value: Setting }>()
     const merged: Setting[] = []
     for (const pair of map.items) {

@@ -33,7 +33,7 @@ type Answer = [status: number, body: string, type?: string]
 /** Throws BAD_CONFIG, LISTEN_FAILED. */
 export async function startMetricsPort(options: MetricsPortOptions): Promise<MetricsPort> {
   const { address, log } = options
-  const answer = answerer(options)
+  const answer = createRequestHandler(options)
   const limits = { requestTimeout: TIMEOUT_MS, connectionsCheckingInterval: TIMEOUT_MS }
   const server = createServer(limits, (request, response) => {
     const send = ([status, body, type = TEXT]: Answer): void => {
@@ -59,7 +59,7 @@ export async function startMetricsPort(options: MetricsPortOptions): Promise<Met
   }
 }
 
-function answerer({
+function createRequestHandler({
   daemon,
   isStopping,
 }: MetricsPortOptions): (request: IncomingMessage) => Promise<Answer> {

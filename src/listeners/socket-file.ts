@@ -39,11 +39,11 @@ export function checkSocketPath(path: string, isExtra = false): void {
   throw new HearsayError(
     'SOCKET_PATH_TOO_LONG',
     `the socket path is ${length} bytes long, and this system allows ${SOCKET_PATH_BYTES_MAX}: ${path}. ` +
-      `Choose a shorter one, for instance below /run or /tmp, ${whereToChoose(isExtra)}`,
+      `Choose a shorter one, for instance below /run or /tmp, ${socketSettingHint(isExtra)}`,
   )
 }
 
-function whereToChoose(isExtra = false): string {
+function socketSettingHint(isExtra = false): string {
   return isExtra ? 'in extraSockets' : 'with --socket or HEARSAY_SOCKET'
 }
 
@@ -57,14 +57,18 @@ export async function listenOnSocket(server: Server, file: SocketFile): Promise<
     await chmod(file.socketPath, file.mode)
   } catch (error) {
     await new Promise((resolve) => server.close(resolve))
-    throw error instanceof HearsayError ? error : unusable(file.socketPath, error)
+    throw error instanceof HearsayError ? error : unusableSocketError(file.socketPath, error)
   }
 }
 
 function listen(server: Server, { socketPath: path, isExtra }: SocketFile): Promise<void> {
   return new Promise((resolve, reject) => {
     const failed = (error: NodeJS.ErrnoException): void =>
-      reject(error.code === 'EADDRINUSE' ? inUse(path, isExtra) : unusable(path, error))
+      reject(
+        error.code === 'EADDRINUSE'
+          ? socketInUseError(path, isExtra)
+          : unusableSocketError(path, error),
+      )
     server.once('error', failed)
     // Node binds a unix socket before `listen` returns, so the mask applies to exactly that.
     const umask = process.umask(UMASK)
@@ -86,19 +90,19 @@ async function removeLeftOver({ socketPath: path, isExtra }: SocketFile): Promis
   if (!found.isSocket()) {
     throw new HearsayError(
       'SOCKET_UNUSABLE',
-      `${path} exists, but is not a socket. Remove it, or choose another path ${whereToChoose(isExtra)}`,
+      `${path} exists, but is not a socket. Remove it, or choose another path ${socketSettingHint(isExtra)}`,
     )
   }
   const answer = await probe(path)
-  if (answer === 'listening') throw inUse(path, isExtra)
+  if (answer === 'listening') throw socketInUseError(path, isExtra)
   if (answer === 'gone') return
-  if (answer !== 'dead') throw unusable(path, answer)
+  if (answer !== 'dead') throw unusableSocketError(path, answer)
   // Another daemon may have created a new socket at this path since.
   if (statOf(path)?.ino !== found.ino) return
   try {
     unlinkSync(path)
   } catch (error) {
-    throw unusable(path, error)
+    throw unusableSocketError(path, error)
   }
 }
 
@@ -106,7 +110,7 @@ function statOf(path: string): Stats | undefined {
   try {
     return lstatSync(path, { throwIfNoEntry: false })
   } catch (error) {
-    throw unusable(path, error)
+    throw unusableSocketError(path, error)
   }
 }
 
@@ -146,14 +150,14 @@ async function setGroup({ socketPath: path, isExtra }: SocketFile, group: string
   }
 }
 
-function inUse(path: string, isExtra?: boolean): HearsayError {
+function socketInUseError(path: string, isExtra?: boolean): HearsayError {
   return new HearsayError(
     'SOCKET_IN_USE',
-    `another daemon listens on ${path}. Stop it, or choose another path ${whereToChoose(isExtra)}`,
+    `another daemon listens on ${path}. Stop it, or choose another path ${socketSettingHint(isExtra)}`,
   )
 }
 
-function unusable(path: string, cause: unknown): HearsayError {
+function unusableSocketError(path: string, cause: unknown): HearsayError {
   const { code, message } = cause as NodeJS.ErrnoException
   const refused = code === 'EACCES' || code === 'EPERM'
   // Node also says EACCES if the directory does not exist.

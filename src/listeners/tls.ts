@@ -3,7 +3,7 @@ import { X509Certificate } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
 import type { Server, TlsOptions } from 'node:tls'
-import { fileVersion, isPrivate, privacyAdvice, thisProcess } from '../config/secret-file.ts'
+import { fileVersion, isPrivate, privacyAdvice, processCredentials } from '../config/secret-file.ts'
 import { HearsayError } from '../errors.ts'
 import type { Log } from '../log.ts'
 import { ThrottledLog } from '../util/throttled-log.ts'
@@ -101,14 +101,14 @@ function readPair(
   section: Section,
   { tlsCertFile, tlsKeyFile }: TlsFiles,
 ): { cert: Buffer; key: Buffer } {
-  const cert = blaming(`${section}.tlsCertFile: ${tlsCertFile}`, () => readPem(tlsCertFile))
-  const key = blaming(`${section}.tlsKeyFile: ${tlsKeyFile}`, () => {
+  const cert = withConfigError(`${section}.tlsCertFile: ${tlsCertFile}`, () => readPem(tlsCertFile))
+  const key = withConfigError(`${section}.tlsKeyFile: ${tlsKeyFile}`, () => {
     const stat = statSync(tlsKeyFile)
-    if (isPrivate(stat, thisProcess())) return readPem(tlsKeyFile)
+    if (isPrivate(stat, processCredentials())) return readPem(tlsKeyFile)
     throw new Error(`others can read it; ${privacyAdvice(tlsKeyFile, stat)}`)
   })
   const pair = `${tlsCertFile} and ${tlsKeyFile} are no certificate with its unencrypted key`
-  blaming(`${section}.tlsCertFile, ${section}.tlsKeyFile: ${pair}`, () =>
+  withConfigError(`${section}.tlsCertFile, ${section}.tlsKeyFile: ${pair}`, () =>
     createSecureContext({ cert, key }),
   )
   return { cert, key }
@@ -121,7 +121,7 @@ function readPem(file: string): Buffer {
   return bytes
 }
 
-function blaming<T>(what: string, task: () => T): T {
+function withConfigError<T>(what: string, task: () => T): T {
   try {
     return task()
   } catch (cause) {

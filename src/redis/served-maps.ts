@@ -70,7 +70,7 @@ export class ServedMaps {
   }
 
   /** Ends the states of the maps that are no longer held, and returns them. */
-  endLost(): ServerState[] {
+  closeDroppedMaps(): ServerState[] {
     const lost = [...this.#served.values()].filter(({ name, state }) => this.find(name) !== state)
     return lost.map((one) => this.#end(one))
   }

@@ -121,7 +121,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
       connections.set(socket, { connection, serverState })
       socket.on('close', () => connections.delete(socket))
       if (rights.needsPassword && redis.allowRemote === true)
-        superviseRemote(socket, connection, authMs)
+        enableRemoteTimeouts(socket, connection, authMs)
     }
   const serverFor = (rights: Parameters<typeof accepting>[0]): Server =>
     createServer({ allowHalfOpen: true }, accepting(rights))
@@ -174,7 +174,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
       ...where,
       pubsubOf: (map) => (reachable.has(map) ? maps.find(map)?.messages : undefined),
       mapsChanged: () => {
-        const lost = maps.endLost()
+        const lost = maps.closeDroppedMaps()
         for (const [socket, { serverState }] of lost.length === 0 ? [] : connections)
           if (lost.includes(serverState)) socket.destroy()
       },
@@ -243,7 +243,7 @@ function tcpOf(redis: NonNullable<DaemonConfig['redis']>): TcpAddress | undefine
 }
 
 /** A client on another machine may vanish silently, and an unauthenticated connection must not occupy a client slot. */
-function superviseRemote(socket: Socket, connection: Connection, authMs: number): void {
+function enableRemoteTimeouts(socket: Socket, connection: Connection, authMs: number): void {
   socket.setKeepAlive(true, KEEP_ALIVE_MS)
   const deadline = setTimeout(() => connection.isAuthenticated || socket.destroy(), authMs)
   socket.once('close', () => clearTimeout(deadline))

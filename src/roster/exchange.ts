@@ -110,7 +110,7 @@ function offerOf(
       passed.add(signed.signature)
       return true
     })
-  const records = fitting(roster.recordsBeyond(have).map(({ signed }) => signed))
+  const records = fitting(roster.recordsMissingFrom(have).map(({ signed }) => signed))
   return { records, receipts: fitting(roster.receiptsSince(since, buckets)) }
 }
 

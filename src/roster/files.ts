@@ -17,7 +17,7 @@ import * as z from 'zod'
 import { parseLeafKey } from '../config/key-file.ts'
 import type { LeafKey } from '../config/key-file.ts'
 import { LEAF_KEY_FILE, NETWORK_KEY_FILE, ROSTER_FILE } from '../config/roster-settings.ts'
-import { isPrivate, privacyAdvice, thisProcess } from '../config/secret-file.ts'
+import { isPrivate, privacyAdvice, processCredentials } from '../config/secret-file.ts'
 import { HearsayError } from '../errors.ts'
 import { writeRosterFormat } from '../store/data-dir.ts'
 import { codeOf, writeFileAtomic } from '../store/durable-files.ts'
@@ -95,7 +95,7 @@ export class RosterFiles {
       if (state.roster.maps.isUsed) await writeRosterFormat(this.#directory, true)
       await this.#roster.write(state)
     } catch (cause) {
-      throw notWritten(this.#roster.path, cause)
+      throw writeFailedError(this.#roster.path, cause)
     }
   }
 
@@ -152,7 +152,7 @@ export class RosterFiles {
         )
       },
     )
-    if (!isPrivate(found, thisProcess())) {
+    if (!isPrivate(found, processCredentials())) {
       throw refuse(`other users can read or change ${file}; ${privacyAdvice(file, found)}`)
     }
     try {
@@ -187,7 +187,7 @@ function encode(state: RosterState): string {
     ticketAddresses,
     pendingTicket,
     secrets: Object.fromEntries(secrets),
-    records: roster.recordsBeyond([]).map(({ signed }) => signed),
+    records: roster.recordsMissingFrom([]).map(({ signed }) => signed),
     receipts: roster.receiptsSince(0),
   }
   return `${JSON.stringify({ ...content, checksum: hashOf(JSON.stringify(content)) })}\n`
@@ -195,11 +195,11 @@ function encode(state: RosterState): string {
 
 function writeKey(file: string, text: string): Promise<void> {
   return writeFileAtomic(file, text, KEY_FILE_MODE).catch((cause: unknown) => {
-    throw notWritten(file, cause)
+    throw writeFailedError(file, cause)
   })
 }
 
-function notWritten(file: string, cause: unknown): HearsayError {
+function writeFailedError(file: string, cause: unknown): HearsayError {
   const message = `${file} cannot be written: ${(cause as Error).message}`
   return new HearsayError('STORE_FAILED', message, { cause })
 }

@@ -148,7 +148,7 @@ export class FleetRoster implements RosterAdmin {
       await this.#keeper.exclusive(() => files.write(state))
     }
     await this.#keeper.start({
-      enforce: () => this.#enforce(),
+      enforce: () => this.#enforceRoster(),
       spread: () => this.network.spread(),
       saved: () => this.#listeners.forEach((listener) => listener()),
       addresses: () => this.#addresses(),
@@ -268,7 +268,7 @@ export class FleetRoster implements RosterAdmin {
   }
 
   init({ newKey = false } = {}): Promise<Initialised> {
-    return this.#change(async () => {
+    return this.#runExclusiveChange(async () => {
       const { state: before, files, self } = this.#keeper
       let keptAdminKey = false
       if (before === undefined || newKey) {
@@ -297,7 +297,7 @@ export class FleetRoster implements RosterAdmin {
   }
 
   invite(request: InviteRequest): Promise<Invited> {
-    return this.#change(async () => {
+    return this.#runExclusiveChange(async () => {
       const state = this.#requireState()
       const { roster } = state
       const key = await this.#keeper.files.readAdminKey(roster)
@@ -333,7 +333,10 @@ export class FleetRoster implements RosterAdmin {
     // Also for a map that exists: its creator may have died before anybody had its copy
     // (N1 map-creation).
     const create = async (): Promise<void> => this.#fleet.createMap?.(name)
-    return this.#mapChanged(name, await this.#sign((roster) => toCreate(roster, request), create))
+    return this.#buildMapChangeResult(
+      name,
+      await this.#sign((roster) => toCreate(roster, request), create),
+    )
   }
 
   /** One commit for all maps, so that each leaf gets one update of the roster. */
@@ -354,21 +357,21 @@ export class FleetRoster implements RosterAdmin {
   }
 
   async dropMap(name: string): Promise<MapChanged> {
-    return this.#mapChanged(name, await this.#sign((roster) => toDrop(roster, name)))
+    return this.#buildMapChangeResult(name, await this.#sign((roster) => toDrop(roster, name)))
   }
 
   async resyncMap(name: string): Promise<MapChanged> {
-    return this.#mapChanged(name, await this.#sign((roster) => toResync(roster, name)))
+    return this.#buildMapChangeResult(name, await this.#sign((roster) => toResync(roster, name)))
   }
 
-  #mapChanged(name: string, changed: boolean): MapChanged {
+  #buildMapChangeResult(name: string, changed: boolean): MapChanged {
     const bytesMax = this.#requireState().roster.maps.sizes.get(name)
     return { name, changed, ...(bytesMax !== undefined && { bytesMax }) }
   }
 
   /** Signs and saves the records of `plan`, and returns whether there were any. `prepare` runs after all checks. */
   #sign(plan: (roster: Roster) => MapStatement[], prepare?: () => Promise<void>): Promise<boolean> {
-    return this.#change(async () => {
+    return this.#runExclusiveChange(async () => {
       const { roster } = this.#requireState()
       const key = await this.#keeper.files.readAdminKey(roster)
       const statements = plan(roster)
@@ -388,7 +391,7 @@ export class FleetRoster implements RosterAdmin {
 
   async remove(request: RemoveRequest): Promise<Removed> {
     const { timeoutMs = CONFIRM_MS.usual } = request
-    const result = await this.#change(() => this.#remove(request))
+    const result = await this.#runExclusiveChange(() => this.#remove(request))
     const { roster } = this.#requireState()
     // Listing the members runs their upkeep, which takes the removed one out.
     this.#fleet.members.all()
@@ -422,9 +425,9 @@ export class FleetRoster implements RosterAdmin {
   async #redeem(ticket: string, peer: PeerId): Promise<Welcome> {
     const { log } = this.#host
     try {
-      const welcome = await this.#change(() => this.#list(ticket, peer))
+      const welcome = await this.#runExclusiveChange(() => this.#list(ticket, peer))
       // A turn of its own, so that one write saves all peers that join at the same time.
-      await this.#change(() => this.#keeper.commit())
+      await this.#runExclusiveChange(() => this.#keeper.commit())
       const { roster } = welcome
       log.info({ peer, [roster.standingOf(peer)]: roster.nameOf(peer) }, 'ticket redeemed')
       return welcome
@@ -459,7 +462,7 @@ export class FleetRoster implements RosterAdmin {
     const { files, self } = this.#keeper
     const key = kept ?? (await generateKeyPair('Ed25519'))
     const roster = new Roster(key.publicKey)
-    await roster.append(key, { type: 'member', ...this.#self() })
+    await roster.append(key, { type: 'member', ...this.#selfAsNamedPeer() })
     for (const member of before?.roster.members() ?? this.#knownMembers()) {
       if (member.peer !== self) await roster.append(key, { type: 'member', ...member })
     }
@@ -490,7 +493,7 @@ export class FleetRoster implements RosterAdmin {
   async #addSelf(state: RosterState): Promise<void> {
     const { roster, secrets } = state
     const key = await this.#keeper.files.readAdminKey(roster)
-    await roster.append(key, { type: 'member', ...this.#self() })
+    await roster.append(key, { type: 'member', ...this.#selfAsNamedPeer() })
     await this.#addRestoredMaps(roster, key)
     const inherited = openTickets(roster, Date.now()).filter(({ ticket }) => secrets.has(ticket))
     const tickets = await takeOver(state, { peer: this.#keeper.self, key }, inherited)
@@ -507,25 +510,25 @@ export class FleetRoster implements RosterAdmin {
       await roster.append(key, { type: 'map', map: name, bytesMax })
   }
 
-  #self(): NamedPeer {
-    return named(this.#keeper.self, this.#config.name)
+  #selfAsNamedPeer(): NamedPeer {
+    return toNamedPeer(this.#keeper.self, this.#config.name)
   }
 
   #knownMembers(): NamedPeer[] {
     return this.#fleet.members.all().flatMap(({ peer, name = '', state }) => {
       if (peer === undefined || state === 'replaced') return []
-      return [named(peer, name)]
+      return [toNamedPeer(peer, name)]
     })
   }
 
-  #enforce(): void {
+  #enforceRoster(): void {
     if (this.#rosterInForce() === undefined) return
     const hungUp = this.#fleet.transport.recheckAllowed()
     if (hungUp.length > 0)
       this.#host.log.info({ hungUp }, 'peers are not on the roster; disconnected')
   }
 
-  #change<T>(task: () => Promise<T>): Promise<T> {
+  #runExclusiveChange<T>(task: () => Promise<T>): Promise<T> {
     return this.#keeper.exclusive(() => {
       if (this.#isStopped) throw new HearsayError('STOPPING', 'the daemon is stopping')
       this.assertMember()
@@ -566,6 +569,6 @@ export class FleetRoster implements RosterAdmin {
   }
 }
 
-function named(peer: PeerId, name: string): NamedPeer {
+function toNamedPeer(peer: PeerId, name: string): NamedPeer {
   return { peer, name: NAME.test(name) ? name : withIdEnd('peer', peer) }
 }

@@ -94,7 +94,10 @@ function encrypterOf(sides: { inbound?: Side; outbound?: Side }): ConnectionEncr
   }
 }
 
-export function answerJoins(inviter: Inviter, components: NoiseComponents): ConnectionEncrypter {
+export function createJoinEncrypter(
+  inviter: Inviter,
+  components: NoiseComponents,
+): ConnectionEncrypter {
   const inbound: Side = async (connection, options) => {
     const plain = new StreamChannel(connection, options?.signal, PLAIN_BYTES_MAX)
     const ticket = decodeRequest(await plain.receive())
@@ -197,7 +200,7 @@ export async function askToJoin(
   const ended = new AbortController()
   const until = AbortSignal.any([ended.signal, ...(signal ? [signal] : [])])
   const dialled = dialAny(node.services.rawTransport.dial, ticket.addresses, until).catch(
-    (error: unknown) => answered.reject(refusal ?? notJoined(ticket, error)),
+    (error: unknown) => answered.reject(refusal ?? joinFailedError(ticket, error)),
   )
   try {
     return await answer
@@ -209,7 +212,7 @@ export async function askToJoin(
 }
 
 /** No redeemer has answered. One may later: a hub that is being replaced knows no ticket yet. */
-function notJoined({ addresses }: Ticket, error: unknown): TransientJoinError {
+function joinFailedError({ addresses }: Ticket, error: unknown): TransientJoinError {
   const all = messagesOf(error).join()
   if (all.includes(NO_REDEEMER)) return new TransientJoinError('TICKET_REFUSED', NO_REDEEMER)
   if (all.includes(FOREIGN) || all.includes(`negotiate ${JOIN_PROTOCOL}`)) {

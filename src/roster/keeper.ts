@@ -77,7 +77,7 @@ export class Keeper {
   async commit(): Promise<void> {
     const state = this.#state
     if (state === undefined) return
-    this.#enforce()
+    this.#enforceIfChanged()
     this.#scheduleUpkeep()
     const { roster } = state
     const { size, revision } = roster
@@ -106,13 +106,13 @@ export class Keeper {
     setImmediate(() => {
       this.#isScheduled = false
       if (this.#host === undefined) return
-      this.#enforce()
+      this.#enforceIfChanged()
       this.#host.spread()
       if (this.#state?.roster.size !== this.#saved.size) void this.#upkeep()
     })
   }
 
-  #enforce(): void {
+  #enforceIfChanged(): void {
     const size = this.#state?.roster.size ?? -1
     if (this.#host === undefined || size === this.#enforcedSize) return
     this.#enforcedSize = size

@@ -126,7 +126,7 @@ export class MapTable {
 
   apply(hash: string, statement: MapStatement): void {
     this.isUsed = true
-    this.#emptyCaches()
+    this.#clearCaches()
     switch (statement.type) {
       case 'inviteLeaf':
         return
@@ -153,7 +153,7 @@ export class MapTable {
 
   /** Its own map stays, for the device that replaces it. */
   removeLeaf(peer: PeerId): void {
-    if (this.#leaves.delete(peer)) this.#emptyCaches()
+    if (this.#leaves.delete(peer)) this.#clearCaches()
   }
 
   #addLeaf({ peer, name, ticket, ownMapBytes }: StatementOf<'leaf'>): void {
@@ -176,7 +176,7 @@ export class MapTable {
     for (const [hash, grant] of this.#grants) if (grant.map === map) this.#grants.delete(hash)
   }
 
-  #emptyCaches(): void {
+  #clearCaches(): void {
     this.#access.clear()
     this.#writers = undefined
   }

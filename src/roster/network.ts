@@ -9,7 +9,7 @@ import type { RosterPort } from '../net/roster-port.ts'
 import type { PeerId } from '../net/transport.ts'
 import { StreamChannel } from './channel.ts'
 import { exchange } from './exchange.ts'
-import { answerJoins } from './join-protocol.ts'
+import { createJoinEncrypter } from './join-protocol.ts'
 import type { Inviter } from './join-protocol.ts'
 import { LeafLinks } from './leaf-links.ts'
 import { MESSAGE_MS } from './limits.ts'
@@ -85,7 +85,7 @@ export class RosterNetwork implements RosterPort {
   }
 
   joinEncrypter(components: NoiseComponents): ConnectionEncrypter {
-    return answerJoins(this.#host.inviter, components)
+    return createJoinEncrypter(this.#host.inviter, components)
   }
 
   async exchangeInHandshake(

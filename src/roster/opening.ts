@@ -85,7 +85,7 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   const { roster } = state
   const isLeaf = roster.listsAsLeaf(self)
   const named = { ...given, name: roster.nameOf(self) ?? given.name }
-  const opened = isLeaf ? await asLeaf(named, files) : asMember(named, files, state)
+  const opened = isLeaf ? await openAsLeaf(named, files) : openAsMember(named, files, state)
   await writeRosterFormat(data.path, roster.maps.isUsed)
   if (inviter === undefined) return { files, state, ...opened }
   const members = roster.members().length
@@ -93,7 +93,7 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
   return { files, state, ...opened, inviter }
 }
 
-function asMember(given: DaemonConfig, files: RosterFiles, { adopts }: RosterState) {
+function openAsMember(given: DaemonConfig, files: RosterFiles, { adopts }: RosterState) {
   if (given.networkKey === undefined && !existsSync(files.networkKey)) {
     const message = `the key file ${files.networkKey} is missing. Copy it from another member, or start once with --join and a new ticket`
     throw new HearsayError('BAD_KEY_FILE', message)
@@ -104,7 +104,7 @@ function asMember(given: DaemonConfig, files: RosterFiles, { adopts }: RosterSta
 }
 
 /** A leaf only dials. It ignores the settings for being found, so that it can share its settings with members. */
-async function asLeaf(given: DaemonConfig, files: RosterFiles) {
+async function openAsLeaf(given: DaemonConfig, files: RosterFiles) {
   const leafKey = await files.readLeafKey()
   if (leafKey === undefined) {
     const message = `this daemon is a leaf, and its key file ${files.leafKey} is missing or damaged. Start once with --join and a new ticket of "hearsay fleet invite ${given.name} --leaf"`
@@ -209,7 +209,7 @@ async function join(
   const state = { roster, adopts: false, secrets: new Map<string, string>() }
   if (before?.roster.label === roster.label) {
     // The earlier roster may have a removal that the inviter does not, and tickets that were made here.
-    for (const { signed } of before.roster.recordsBeyond([])) await roster.mergeRecord(signed)
+    for (const { signed } of before.roster.recordsMissingFrom([])) await roster.mergeRecord(signed)
     for (const signed of before.roster.receiptsSince(0)) await roster.mergeReceipt(signed)
     state.secrets = before.secrets
     // A removed redeemer leaves its own removal out.

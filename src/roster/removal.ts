@@ -30,7 +30,7 @@ export function targetOf(
   if (ticketsOnly && keepTickets)
     throw new HearsayError('BAD_ARGUMENT', 'ticketsOnly and keepTickets exclude each other')
   if (ticketsOnly) {
-    if (tickets.length === 0) throw unknown('no open ticket', text)
+    if (tickets.length === 0) throw unknownPeerError('no open ticket', text)
     return { tickets }
   }
   const member = findNamed(roster.membersAndLeaves(), text)
@@ -41,7 +41,7 @@ export function targetOf(
   if (awaited !== undefined) return { earlier: awaited, tickets: [] }
   if (tickets.length > 0) return { tickets }
   if (earlier[0] === undefined)
-    throw unknown(
+    throw unknownPeerError(
       keepTickets
         ? 'no member or leaf'
         : roster.maps.isUsed
@@ -112,7 +112,7 @@ function assertUnambiguous(
   throw new HearsayError('BAD_ARGUMENT', message)
 }
 
-function unknown(what: string, text: string): HearsayError {
+function unknownPeerError(what: string, text: string): HearsayError {
   const message = `the roster has ${what} called ${JSON.stringify(text)}: "hearsay fleet status" lists all`
   return new HearsayError('UNKNOWN_PEER', message)
 }

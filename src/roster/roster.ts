@@ -195,7 +195,7 @@ export class Roster {
   }
 
   /** The records that are neither among `hashes` nor their predecessors, each after its own. */
-  recordsBeyond(hashes: readonly string[]): RosterRecord[] {
+  recordsMissingFrom(hashes: readonly string[]): RosterRecord[] {
     const covered = this.historyOf(hashes)
     return [...this.#records.values()].filter(({ hash }) => !covered.has(hash))
   }
@@ -250,7 +250,7 @@ export class Roster {
     switch (statement.type) {
       case 'member': {
         const { peer, name, ticket } = statement
-        if (ticket !== undefined) this.#ticket(ticket).usedBy.add(peer)
+        if (ticket !== undefined) this.#getOrCreateTicket(ticket).usedBy.add(peer)
         if (this.#leaves.has(peer)) return
         // Two admin machines may have named the peer at the same time.
         if (name <= (this.#names.get(peer) ?? name)) this.#names.set(peer, name)
@@ -258,7 +258,7 @@ export class Roster {
       }
       case 'leaf': {
         const { peer, ticket } = statement
-        if (ticket !== undefined) this.#ticket(ticket).usedBy.add(peer)
+        if (ticket !== undefined) this.#getOrCreateTicket(ticket).usedBy.add(peer)
         // If another admin machine has listed it as a member, the lesser right counts.
         this.#leaves.add(peer)
         this.#names.delete(peer)
@@ -277,15 +277,15 @@ export class Roster {
       case 'invite':
       case 'inviteLeaf': {
         const { ticket, inviter } = statement
-        this.#ticket(ticket).invite = statement
-        if (inviter !== undefined) this.#nameRedeemer({ ticket, peer: inviter, epoch: 0 })
+        this.#getOrCreateTicket(ticket).invite = statement
+        if (inviter !== undefined) this.#assignRedeemer({ ticket, peer: inviter, epoch: 0 })
         if (statement.type === 'inviteLeaf') this.maps.apply(hash, statement)
         return
       }
       case 'handover':
-        return this.#nameRedeemer(statement)
+        return this.#assignRedeemer(statement)
       case 'revoke':
-        this.#ticket(statement.ticket).isRevoked = true
+        this.#getOrCreateTicket(statement.ticket).isRevoked = true
         return
       case 'grant':
       case 'ungrant':
@@ -297,8 +297,8 @@ export class Roster {
   }
 
   /** The peer id breaks the tie of two concurrent handovers. */
-  #nameRedeemer({ ticket, peer, epoch }: Omit<StatementOf<'handover'>, 'type'>): void {
-    const state = this.#ticket(ticket)
+  #assignRedeemer({ ticket, peer, epoch }: Omit<StatementOf<'handover'>, 'type'>): void {
+    const state = this.#getOrCreateTicket(ticket)
     const before = state.redeemer ?? { peer, epoch: -1 }
     if (epoch > before.epoch || (epoch === before.epoch && peer < before.peer))
       state.redeemer = { peer, epoch }
@@ -310,7 +310,7 @@ export class Roster {
     return !['invite', 'inviteLeaf', 'revoke', 'handover'].includes(statement?.type ?? '')
   }
 
-  #ticket(id: string): TicketState {
+  #getOrCreateTicket(id: string): TicketState {
     let state = this.#tickets.get(id)
     if (state === undefined) {
       state = { invite: undefined, isRevoked: false, usedBy: new Set(), redeemer: undefined }

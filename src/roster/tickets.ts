@@ -108,7 +108,7 @@ export async function issue(
     throw badArgument('a ticket is valid for a second to a year')
   }
   const ownMapBytes = ownMapBytesOf(roster, request)
-  const namesake = uses === 1 ? peerCalled(roster, name) : undefined
+  const namesake = uses === 1 ? findPeerByName(roster, name) : undefined
   if (namesake !== undefined && roster.listsAsLeaf(namesake) !== leaf) {
     throw badArgument(
       `${name} is a ${roster.standingOf(namesake)}. To give its name to a ${leaf ? 'leaf' : 'member'}, run "hearsay remove --revoke ${namesake}" first`,
@@ -144,7 +144,7 @@ function growthOf(roster: Roster, leaf: boolean, name: string, ownMapBytes: numb
   return { member: !leaf, leaf, map: ownMapBytes !== undefined && !roster.maps.has(name) }
 }
 
-function peerCalled(roster: Roster, name: string): PeerId | undefined {
+function findPeerByName(roster: Roster, name: string): PeerId | undefined {
   return roster.membersAndLeaves().find((one) => one.name === name)?.peer
 }
 
@@ -208,7 +208,7 @@ export async function redeem(
   // A peer that has joined needs only the key file. It leaves the uses of a shared ticket to new machines.
   const hasJoined = roster.receiptOf(peer) !== undefined || roster.maps.leaf(peer)?.joined === true
   if (invite.uses > 1 && hasJoined) return
-  const name = nameFor(roster, invite, peer)
+  const name = chooseName(roster, invite, peer)
   const ownMapBytes = invite.type === 'inviteLeaf' ? invite.ownMapBytes : undefined
   if (ownMapBytes !== undefined) assertMapName(roster, name)
   const growth = growthOf(roster, type === 'leaf', name, ownMapBytes)
@@ -223,9 +223,9 @@ export async function redeem(
 }
 
 /** A listed peer keeps its name, and no peer gets that of another. */
-function nameFor(roster: Roster, { name, uses, forListed }: Invite, peer: PeerId): string {
+function chooseName(roster: Roster, { name, uses, forListed }: Invite, peer: PeerId): string {
   const listed = roster.nameOf(peer)
-  const namesake = peerCalled(roster, name)
+  const namesake = findPeerByName(roster, name)
   if (forListed && namesake !== undefined && listed !== name) {
     throw refusal(
       `the ticket is for the ${roster.standingOf(namesake)} ${name}, and this data directory has another peer id. To replace that machine, ` +
@@ -236,6 +236,6 @@ function nameFor(roster: Roster, { name, uses, forListed }: Invite, peer: PeerId
   if (uses === 1 && namesake === undefined) return name
   const derived = withIdEnd(name, peer)
   // A device chooses its peer id. With the name of another it would get its grants and its map.
-  if (peerCalled(roster, derived) === undefined && !roster.maps.has(derived)) return derived
+  if (findPeerByName(roster, derived) === undefined && !roster.maps.has(derived)) return derived
   throw refusal(`the name ${derived} is taken. Join with an empty data directory`)
 }

@@ -200,12 +200,12 @@ async function borrowStore(from: string, to: string): Promise<void> {
     }
   } catch (error) {
     const message = `the backup's ${from} cannot be read: ${(error as Error).message}`
-    if (isRefused(error)) throw refused(message, error)
+    if (isRefused(error)) throw accessDeniedError(message, error)
     throw new HearsayError('STORE_DAMAGED', message, { cause: error })
   }
 }
 
-function refused(message: string, cause: unknown): HearsayError {
+function accessDeniedError(message: string, cause: unknown): HearsayError {
   return new HearsayError('BAD_ARGUMENT', `${message}. ${accessAdvice()}`, { cause })
 }
 
@@ -215,7 +215,8 @@ async function readManifests(directory: string): Promise<BackupManifest[]> {
   try {
     text = await readFile(file, 'utf8')
   } catch (error) {
-    if (isRefused(error)) throw refused(`${file} cannot be read: permission denied`, error)
+    if (isRefused(error))
+      throw accessDeniedError(`${file} cannot be read: permission denied`, error)
     const what = codeOf(error) === 'ENOENT' ? 'it is missing' : String(error)
     throw new HearsayError(
       'BAD_ARGUMENT',

@@ -74,7 +74,7 @@ async function writeRecords(
   let manifest: BackupManifest | undefined
   try {
     const checksum = new RecordsChecksum()
-    for await (const puts of batches(parts, (end) => (manifest = end))) {
+    for await (const puts of batchRecords(parts, (end) => (manifest = end))) {
       for (const record of puts) checksum.add(record)
       await store.commit({ puts, deletes: [] }, { sync: true })
     }
@@ -91,7 +91,7 @@ async function writeRecords(
   return manifest
 }
 
-async function* batches(
+async function* batchRecords(
   parts: AsyncIterable<SnapshotPart>,
   onManifest: (manifest: BackupManifest) => void,
 ): AsyncGenerator<StoreRecord[]> {

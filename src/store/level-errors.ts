@@ -99,7 +99,7 @@ export function commitFailed(directory: string, error: unknown): HearsayError {
   )
 }
 
-export function failedBefore(directory: string, failure: HearsayError): HearsayError {
+export function storeFailedError(directory: string, failure: HearsayError): HearsayError {
   return new HearsayError(
     'STORE_FAILED',
     `the store in ${directory} accepts no writes after a failed one, and must be opened again`,

@@ -28,7 +28,7 @@ const EditTag = {
 } as const
 
 /** The size of each table, by its number. Throws if the manifest is damaged. An incomplete edit at the end counts as not made. */
-export function tablesIn(manifest: Buffer): Map<number, number> {
+export function parseManifestTables(manifest: Buffer): Map<number, number> {
   const tables = new Map<number, number>()
   for (const edit of recordsOf(manifest)) applyEdit(tables, new Cursor(edit))
   return tables

@@ -40,7 +40,7 @@ export async function discardUnfinished(directory: string): Promise<void> {
 }
 
 /** What is wrong with its tables. Refuses the store if LevelDB would abort the process because of them. */
-export async function damageOf(directory: string): Promise<string[]> {
+export async function findStoreCorruption(directory: string): Promise<string[]> {
   const damage: string[] = []
   const unreadable = (what: string, error: unknown): never => {
     // Files of another user are not damaged. Moving them away, as for damage, would lose the map.

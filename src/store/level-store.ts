@@ -51,7 +51,7 @@ import {
   closed,
   commitFailed,
   damaged,
-  failedBefore,
+  storeFailedError,
   locked,
   openFailed,
   reasonText,
@@ -67,7 +67,7 @@ import {
   seal,
   unsealed,
 } from './level-records.ts'
-import { damageOf, discardUnfinished, openChained } from './level-salvage.ts'
+import { findStoreCorruption, discardUnfinished, openChained } from './level-salvage.ts'
 import type { Opened } from './level-salvage.ts'
 import { readRawFiles } from './plain-read.ts'
 import { UNSHARED } from './store-budget.ts'
@@ -128,7 +128,7 @@ async function open(directory: string, share: StoreShare): Promise<Store> {
   openDirectories.add(identity)
   try {
     await discardUnfinished(directory)
-    const damage = await damageOf(directory)
+    const damage = await findStoreCorruption(directory)
     const opened = await share.io(() => openChained(directory, share.writeBufferBytes))
     opened.damage.push(...damage)
     return new LevelStore(directory, opened, share, () => openDirectories.delete(identity))
@@ -320,7 +320,7 @@ class LevelStore implements Store {
     await this.#tail
     if (this.#failure !== undefined) {
       await prepared?.batch.close()
-      throw failedBefore(this.#directory, this.#failure)
+      throw storeFailedError(this.#directory, this.#failure)
     }
     if (prepared === undefined) return
     this.#committedBytes += prepared.bytes

@@ -16,7 +16,7 @@ const MERGE_MS_MAX = 5_000
 const POLL_MS = 10
 
 /** Closing the store would end a merge before it has seen all keys. The next process to open the store would begin it again. */
-async function merged(level: Level): Promise<void> {
+async function waitForCompaction(level: Level): Promise<void> {
   const unmerged = (): number => Number(level.getProperty('leveldb.num-files-at-level0'))
   const deadline = performance.now() + MERGE_MS_MAX
   while (unmerged() >= UNMERGED_TABLES_MAX && performance.now() < deadline) await sleep(POLL_MS)
@@ -30,7 +30,7 @@ try {
   const level = await openLevel(directory)
   const iterator = level.iterator({ fillCache: false })
   while ((await iterator.nextv(1000)).length > 0) continue
-  await merged(level)
+  await waitForCompaction(level)
   await level.close()
 } catch {
   process.exit(1)

@@ -31,15 +31,15 @@ async function decode(file: string, encoded: Uint8Array): Promise<PrivateKey> {
   try {
     key = privateKeyFromProtobuf(encoded)
   } catch (error) {
-    throw damagedIdentity(file, `it cannot be decoded (${String(error)})`, error)
+    throw corruptIdentityError(file, `it cannot be decoded (${String(error)})`, error)
   }
-  if (key.type !== 'Ed25519') throw damagedIdentity(file, `it has a key of type ${key.type}`)
-  if (!(await halvesMatch(key)))
-    throw damagedIdentity(file, 'its public half does not belong to its private half')
+  if (key.type !== 'Ed25519') throw corruptIdentityError(file, `it has a key of type ${key.type}`)
+  if (!(await isValidKeyPair(key)))
+    throw corruptIdentityError(file, 'its public half does not belong to its private half')
   return key
 }
 
-async function halvesMatch(key: PrivateKey): Promise<boolean> {
+async function isValidKeyPair(key: PrivateKey): Promise<boolean> {
   try {
     return await key.publicKey.verify(PROBE, await key.sign(PROBE))
   } catch {
@@ -48,7 +48,7 @@ async function halvesMatch(key: PrivateKey): Promise<boolean> {
   }
 }
 
-function damagedIdentity(file: string, what: string, cause?: unknown): HearsayError {
+function corruptIdentityError(file: string, what: string, cause?: unknown): HearsayError {
   return new HearsayError(
     'STORE_DAMAGED',
     `the identity file ${file} is damaged: ${what}. Restore it from a backup, or move it away: the daemon then starts ` +

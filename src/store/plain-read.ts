@@ -9,8 +9,8 @@
 import { readdir, readFile } from 'node:fs/promises'
 import path from 'node:path'
 import { codeOf } from './durable-files.ts'
-import { tablesIn } from './level-manifest.ts'
-import { tableFault } from './table-check.ts'
+import { parseManifestTables } from './level-manifest.ts'
+import { findTableCorruption } from './table-check.ts'
 
 const TABLE = /^(\d+)\.(?:ldb|sst)$/
 const READ_BY_LEVELDB = /^(\d+\.(ldb|sst|log)|MANIFEST-\d+|CURRENT)$/
@@ -49,7 +49,7 @@ export async function* readRawFiles(
     if (number === undefined) continue
     const fault =
       size === undefined || size === bytes.length
-        ? tableFault(bytes)
+        ? findTableCorruption(bytes)
         : `it has ${bytes.length} bytes, and had ${size}`
     if (fault !== undefined) listener.damaged(name, fault)
   }
@@ -66,7 +66,7 @@ async function listedTables(
   let name = 'CURRENT'
   try {
     name = (await readFile(path.join(directory, name), 'utf8')).trimEnd()
-    return tablesIn(await readFile(path.join(directory, name)))
+    return parseManifestTables(await readFile(path.join(directory, name)))
   } catch (error) {
     // Missing and unreadable files are reported when all files are read.
     if (codeOf(error) === undefined) listener.damaged(name, (error as Error).message)

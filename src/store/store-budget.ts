@@ -104,7 +104,7 @@ export class StoreBudget {
       memtableBytesMax: bytesMax,
       release: () => {
         this.#memtables.delete(memtable)
-        this.#bytes -= this.#empty(memtable)
+        this.#bytes -= this.#resetMemtableSize(memtable)
       },
     }
   }
@@ -121,9 +121,9 @@ export class StoreBudget {
   #flushIfDue(): void {
     if (this.#flushing !== undefined) return
     const [memtable] =
-      this.#bytes > FLUSH_SHARE * this.#bytesMax ? [this.#largest()] : this.#outgrown
+      this.#bytes > FLUSH_SHARE * this.#bytesMax ? [this.#largestMemtable()] : this.#outgrown
     if (memtable === undefined) return
-    const bytes = this.#empty(memtable)
+    const bytes = this.#resetMemtableSize(memtable)
     this.#flushing = queueIoFirst(() => memtable.flush())
       // A store that cannot flush fails its next commit, and is then opened again.
       .catch(() => undefined)
@@ -134,12 +134,12 @@ export class StoreBudget {
       })
   }
 
-  #largest(): Memtable {
+  #largestMemtable(): Memtable {
     return [...this.#memtables].reduce((most, one) => (one.bytes > most.bytes ? one : most))
   }
 
   /** Returns what the memtable had. */
-  #empty(memtable: Memtable): number {
+  #resetMemtableSize(memtable: Memtable): number {
     const { bytes } = memtable
     memtable.bytes = 0
     this.#outgrown.delete(memtable)

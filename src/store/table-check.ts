@@ -19,7 +19,7 @@ const SNAPPY = 1
 const INDEX_BYTES_MAX = 64 * 1024 * 1024
 
 /** The first damage that was found; undefined if every block is intact. */
-export function tableFault(table: Buffer): string | undefined {
+export function findTableCorruption(table: Buffer): string | undefined {
   try {
     checkTable(table)
     return undefined
@@ -34,7 +34,7 @@ function checkTable(table: Buffer): void {
   if (!hasMagic) throw new Error('its footer is damaged')
   // The blocks of the filters, then those of the data.
   for (const index of [blockAt(table, footer), blockAt(table, footer)]) {
-    for (const handle of entriesOf(contentsOf(index))) blockAt(table, handle)
+    for (const handle of entriesOf(decompressBlock(index))) blockAt(table, handle)
   }
 }
 
@@ -54,7 +54,7 @@ function blockAt(table: Buffer, cursor: Cursor): Block {
   return { bytes: table.subarray(offset, end), compression: table[end]! }
 }
 
-function contentsOf({ bytes, compression }: Block): Buffer {
+function decompressBlock({ bytes, compression }: Block): Buffer {
   return compression === SNAPPY ? uncompress(bytes, INDEX_BYTES_MAX) : bytes
 }
 

@@ -40,7 +40,7 @@ const PROBLEMS: Partial<Record<LeafProblemKind, [what: string, advice: string]>>
 }
 
 /** A later release may report a kind that this one does not know. */
-export function leafProblemWords(kind: string): { what: string; advice: string } {
+export function describeLeafProblem(kind: string): { what: string; advice: string } {
   const [what, advice] = (Object.hasOwn(PROBLEMS, kind) && PROBLEMS[kind as LeafProblemKind]) || [
     kind,
     ASK,
@@ -49,10 +49,10 @@ export function leafProblemWords(kind: string): { what: string; advice: string }
 }
 
 export function leafProblemText({ kind, detail }: LeafProblem): string {
-  return leafProblemWords(kind).what + (detail === undefined ? '' : ` (${detail})`)
+  return describeLeafProblem(kind).what + (detail === undefined ? '' : ` (${detail})`)
 }
 
-export function offsetWords(offsetMs: number): string {
+export function formatClockOffset(offsetMs: number): string {
   if (Math.abs(offsetMs) < OFFSET_SHOWN_MS) return 'same'
   return `${span(Math.abs(offsetMs))} ${offsetMs > 0 ? 'ahead' : 'behind'}`
 }
@@ -64,13 +64,13 @@ export function leafCells(leaf: Leaf) {
     member: connected ? (leaf.member?.name ?? '-') : '-',
     seen: connected ? 'now' : lastSeen === undefined ? 'never' : `${span(silentMs)} ago`,
     version: leaf.release ?? '-',
-    clock: clockOffsetMs === undefined ? '-' : offsetWords(clockOffsetMs),
-    backlog: backlog === undefined ? '-' : backlogWords(backlog),
+    clock: clockOffsetMs === undefined ? '-' : formatClockOffset(clockOffsetMs),
+    backlog: backlog === undefined ? '-' : describeBacklog(backlog),
     map: ownMap === undefined ? '-' : `${Math.round((100 * ownMap.bytes) / ownMap.bytesMax)}%`,
   }
 }
 
-function backlogWords({ up, down }: NonNullable<Leaf['backlog']>): string {
+function describeBacklog({ up, down }: NonNullable<Leaf['backlog']>): string {
   const parts = [up > 0 && `${number(up)} up`, down > 0 && `${number(down)} down`]
   return parts.filter(Boolean).join(', ') || '0'
 }

@@ -9,18 +9,24 @@ const DAY_MS = 24 * HOUR_MS
 export function span(ms: number): string {
   if (ms < SECOND_MS) return `${Math.max(0, Math.round(ms))}ms`
   if (ms < MINUTE_MS) return `${Math.floor(ms / SECOND_MS)}s`
-  if (ms < HOUR_MS) return two(ms, MINUTE_MS, 'm', SECOND_MS, 's')
-  if (ms < DAY_MS) return two(ms, HOUR_MS, 'h', MINUTE_MS, 'm')
-  return two(ms, DAY_MS, 'd', HOUR_MS, 'h')
+  if (ms < HOUR_MS) return formatTwoUnits(ms, MINUTE_MS, 'm', SECOND_MS, 's')
+  if (ms < DAY_MS) return formatTwoUnits(ms, HOUR_MS, 'h', MINUTE_MS, 'm')
+  return formatTwoUnits(ms, DAY_MS, 'd', HOUR_MS, 'h')
 }
 
-function two(ms: number, large: number, largeName: string, small: number, smallName: string) {
+function formatTwoUnits(
+  ms: number,
+  large: number,
+  largeName: string,
+  small: number,
+  smallName: string,
+) {
   const rest = Math.floor((ms % large) / small)
   return `${Math.floor(ms / large)}${largeName}${rest === 0 ? '' : ` ${rest}${smallName}`}`
 }
 
 /** `3.4 MiB` */
-export function bytesInWords(bytes: number): string {
+export function formatByteSize(bytes: number): string {
   const units = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB']
   const power = bytes < 1024 ? 0 : Math.min(4, Math.floor(Math.log2(bytes) / 10))
   if (power === 0) return bytes === 1 ? '1 byte' : `${bytes} bytes`

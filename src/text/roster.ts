@@ -16,7 +16,7 @@ export function ticketState({ usesLeft, expiresAt, leaf }: Invitation, now: numb
   return `${leaf === true ? 'as a leaf, ' : ''}${uses}expires in ${span(expiresAt - now)}`
 }
 
-export function leavesWords({ listed, connected }: LeavesStatus): string {
+export function describeLeaves({ listed, connected }: LeavesStatus): string {
   return `${number(listed)} listed, ${number(connected)} connected to this member`
 }
 

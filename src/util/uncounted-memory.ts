@@ -3,7 +3,7 @@
 const buffers = new Set<WeakRef<ArrayBuffer>>()
 
 /** Leaves a buffer out of the memory that the daemon counts against its limit. */
-export function leaveUncounted(buffer: ArrayBuffer): void {
+export function excludeFromMemoryLimit(buffer: ArrayBuffer): void {
   buffers.add(new WeakRef(buffer))
 }
 

@@ -15,7 +15,7 @@ export async function enter(): Promise<void> {
   if (given === null) return
   history.replaceState(null, '', `/${location.hash}`)
   try {
-    const response = await fetch('/session', { method: 'POST', headers: bearer(given) })
+    const response = await fetch('/session', { method: 'POST', headers: bearerHeader(given) })
     if (response.ok) store(((await response.json()) as Session).token)
   } catch {
     // The next request fails too, and the page shows why.
@@ -24,11 +24,11 @@ export async function enter(): Promise<void> {
 
 /** Read each time: another tab may have opened the link of a later run. */
 export function authorization(): Record<string, string> {
-  const token = unstored ?? stored()
-  return token === null ? {} : bearer(token)
+  const token = unstored ?? storedToken()
+  return token === null ? {} : bearerHeader(token)
 }
 
-function bearer(token: string): Record<string, string> {
+function bearerHeader(token: string): Record<string, string> {
   return { authorization: `Bearer ${token}` }
 }
 
@@ -40,7 +40,7 @@ function store(token: string): void {
   }
 }
 
-function stored(): string | null {
+function storedToken(): string | null {
   try {
     return localStorage.getItem(ITEM)
   } catch {

@@ -121,7 +121,7 @@ export interface Change {
 /** Sends the writes as one atomic batch. */
 export async function write(...operations: Change[]): Promise<void> {
   const body = operations.map(({ key, ...rest }) =>
-    JSON.stringify({ ...rest, keyBase64: base64(bytesOf(key)) }),
+    JSON.stringify({ ...rest, keyBase64: encodeBase64(bytesOf(key)) }),
   )
   await ask('/v1/batch', { method: 'POST', body: body.join('\n') })
 }
@@ -157,7 +157,7 @@ export function textOf(key: string): string {
   }
 }
 
-function base64(bytes: Uint8Array): string {
+function encodeBase64(bytes: Uint8Array): string {
   return btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(''))
 }
 

@@ -9,8 +9,8 @@
  */
 import { enterNamespace, loopbackBytes } from '../bench/machine.ts'
 import { quantile } from '../bench/meter.ts'
-import { bytesInWords } from '../../src/text/quantities.ts'
-import { namesAmong, program, wholeNumber, wholeNumbers } from '../support/program.ts'
+import { formatByteSize } from '../../src/text/quantities.ts'
+import { createPeerNamer, program, wholeNumber, wholeNumbers } from '../support/program.ts'
 import { campaign, NotPermitted, withFleet } from './campaign.ts'
 import { partition } from './scenarios/partition.ts'
 import { forming } from './scenarios/forming.ts'
@@ -49,7 +49,7 @@ const { daemons, minutes, seed, only } = program(
   .option('--daemons <list>', 'sizes of fleets', wholeNumbers(4), [10])
   .option('--minutes <m>', 'of replacement', wholeNumber(1), 10)
   .option('--seed <s>', 'what is drawn', wholeNumber(0), Date.now() % 1_000_000)
-  .option('--only <names>', 'of the scenarios', namesAmong(NAMES), NAMES)
+  .option('--only <names>', 'of the scenarios', createPeerNamer(NAMES), NAMES)
   .parse()
   .opts<Options>()
 
@@ -97,7 +97,7 @@ async function measure(scenario: Scenario, world: World, plan: Plan): Promise<st
     `yes of the whole fleet ${agreed.toFixed(1)} s after the last write`,
     `${ledger.acknowledged} writes`,
     `converged: yes ${judge.yes} (median ${quantile(judge.yesMs, 0.5).toFixed(0)} ms), no ${judge.no}, not answered ${judge.unanswered}, lies ${judge.lies.length} in ${judge.reads} reads${judge.unread === 0 ? '' : ` (${judge.unread} more were not answered)`}`,
-    ...(wire > 0 ? [`${bytesInWords(wire)} on the wire`] : []),
+    ...(wire > 0 ? [`${formatByteSize(wire)} on the wire`] : []),
     seconds(performance.now() - start),
   ]
 }

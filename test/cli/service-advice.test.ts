@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { pino } from 'pino'
 
 import { evaluateChecks } from '../../src/cli/health/checks.ts'
-import { fitAdvice } from '../../src/cli/output/service-advice.ts'
+import { adaptAdviceToService } from '../../src/cli/output/service-advice.ts'
 import { formatNetworkKey, newNetworkKey } from '../../src/config/key-file.ts'
 import { EmbeddedDaemons } from '../support/embedded.ts'
 import { printed, typingAt } from '../support/typing.ts'
@@ -36,8 +36,11 @@ describe('advice for a service', function () {
 
   it('is added only under systemd, and only for the flags that it knows', () => {
     const advice = 'start once with --join and a new ticket'
-    assert.match(fitAdvice(advice, launch), /"hearsayd --join TICKET --service"$/)
-    assert.equal(fitAdvice(advice, { systemd: false }), advice)
-    assert.equal(fitAdvice('raise --bootstrap-expect', launch), 'raise --bootstrap-expect')
+    assert.match(adaptAdviceToService(advice, launch), /"hearsayd --join TICKET --service"$/)
+    assert.equal(adaptAdviceToService(advice, { systemd: false }), advice)
+    assert.equal(
+      adaptAdviceToService('raise --bootstrap-expect', launch),
+      'raise --bootstrap-expect',
+    )
   })
 })

@@ -2,7 +2,7 @@
  * Human-readable quantities at the boundaries of their units, and suggestions for misspelt names.
  */
 import assert from 'node:assert/strict'
-import { bytesInWords, instant, span } from '../../src/text/quantities.ts'
+import { formatByteSize, instant, span } from '../../src/text/quantities.ts'
 import { nearest } from '../../src/util/nearest.ts'
 
 describe('human-readable formatting', () => {
@@ -12,7 +12,7 @@ describe('human-readable formatting', () => {
   })
 
   it('a size has a unit from bytes to TiB', () => {
-    assert.deepEqual([0, 1, 1023, 1024, 1.5 * 2 ** 20, 2 ** 50].map(bytesInWords), [
+    assert.deepEqual([0, 1, 1023, 1024, 1.5 * 2 ** 20, 2 ** 50].map(formatByteSize), [
       '0 bytes',
       '1 byte',
       '1023 bytes',

@@ -7,7 +7,7 @@ import { parse } from 'yaml'
 
 import { defaultConfig, defaultDataDir, defaultSocket } from '../../src/config/config.ts'
 import type { Surroundings } from '../../src/config/config.ts'
-import { resolveConfig, variableOf } from '../../src/config/resolve.ts'
+import { resolveConfig, envVariableName } from '../../src/config/resolve.ts'
 import type { Assignment } from '../../src/config/resolve.ts'
 import { knobPaths } from '../../src/config/schema.ts'
 import { formatDuration, formatSize, parseDuration, parseSize } from '../../src/config/units.ts'
@@ -270,7 +270,7 @@ describe('config', () => {
         const nested = keys.reduceRight((inner, key) => `{${key}: ${inner}}`, inFile)
         const at = (config: unknown) =>
           keys.reduce<unknown>((part, key) => (part as Record<string, unknown>)[key], config)
-        assert.deepEqual(at(resolve([nested], { [variableOf(keys)]: inEnv })), resolved, knob)
+        assert.deepEqual(at(resolve([nested], { [envVariableName(keys)]: inEnv })), resolved, knob)
         assert.notDeepEqual(at(resolve([nested])), resolved, knob)
       }
     })

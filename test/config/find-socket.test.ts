@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 
 import { systemSocket } from '../../src/config/config.ts'
-import { pathFault } from '../../src/config/environment.ts'
+import { describePathProblem } from '../../src/config/environment.ts'
 import { findSocket } from '../../src/config/find-socket.ts'
 import { pretendFiles, useReplacements } from '../support/replacements.ts'
 
@@ -54,7 +54,9 @@ describe('the socket path of a command', () => {
   })
 
   it('may contain quotes, but not be enclosed in them', () => {
-    for (const path of ['"', '"a', `"a'`, '/a/']) assert.equal(pathFault(path), undefined, path)
-    for (const path of ['"a"', "'a'"]) assert.match(pathFault(path) ?? '', /quotation marks/, path)
+    for (const path of ['"', '"a', `"a'`, '/a/'])
+      assert.equal(describePathProblem(path), undefined, path)
+    for (const path of ['"a"', "'a'"])
+      assert.match(describePathProblem(path) ?? '', /quotation marks/, path)
   })
 })

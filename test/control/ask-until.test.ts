@@ -1,7 +1,7 @@
 /** A question whether the fleet has converged, asked until it has. */
 import assert from 'node:assert/strict'
 import { WAIT_MS_MAX } from '../../src/api/limits.ts'
-import { askUntil } from '../../src/api/ask-until.ts'
+import { pollUntilConverged } from '../../src/api/ask-until.ts'
 import { NOW } from '../support/status-fixture.ts'
 import { useStoppedTime } from '../support/stopped-time.ts'
 
@@ -22,7 +22,7 @@ describe('polling until converged', () => {
     const { asked, ask } = fleet(false, false, true)
     const firstMs = WAIT_MS_MAX / 2 - 1
     const [answer] = await Promise.all([
-      askUntil({ withinMs: 600_000, firstMs }, ask),
+      pollUntilConverged({ withinMs: 600_000, firstMs }, ask),
       time.passAll(),
     ])
     assert.deepEqual(answer, { converged: true })
@@ -31,17 +31,19 @@ describe('polling until converged', () => {
 
   it('polls once with a zero timeout, and stops when the caller has gone', async () => {
     const hurried = fleet(false)
-    assert.deepEqual(await askUntil({ withinMs: 0, firstMs: 1 }, hurried.ask), { converged: false })
+    assert.deepEqual(await pollUntilConverged({ withinMs: 0, firstMs: 1 }, hurried.ask), {
+      converged: false,
+    })
     const left = fleet(false)
     const isOver = (): boolean => true
     const patience = { withinMs: 600_000, firstMs: 1, isOver }
-    assert.deepEqual(await askUntil(patience, left.ask), { converged: false })
+    assert.deepEqual(await pollUntilConverged(patience, left.ask), { converged: false })
   })
 
   it('polls twice a second until the timeout', async () => {
     const times: number[] = []
     const ask = async () => ({ converged: times.push(Date.now() - NOW) > 5 })
-    await Promise.all([askUntil({ withinMs: 1000, firstMs: 1 }, ask), time.passAll()])
+    await Promise.all([pollUntilConverged({ withinMs: 1000, firstMs: 1 }, ask), time.passAll()])
     assert.deepEqual(times, [0, 500, 1000])
   })
 })

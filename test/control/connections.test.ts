@@ -76,13 +76,13 @@ function serverSuite(served: ServedMap): void {
     return caller.send(text)
   }
 
-  it('logs where it listens, but not the mistakes of callers', async () => {
+  it('logs its address, but not client errors', async () => {
     assert.equal(log.take('info', /^control socket open$/)['socket'], control.socketPath)
     await control.raw('GET', '/v1/keys?limit=0')
     assert.equal(log.text(), '')
   })
 
-  it('gives up a body that moved at first and then stopped, also a chunked one', async () => {
+  it('times out a body that stalls midway, also a chunked one', async () => {
     const all = [
       await call(head('PUT /v1/keys/k', 'content-length: 80')),
       await call(head('PUT /v1/keys/k', CHUNKED)),
@@ -98,7 +98,7 @@ function serverSuite(served: ServedMap): void {
     assert.equal(time.timers(), 0, 'a timer is left')
   })
 
-  it('does not give up a write that waits for the disk, or a stream that pauses', async () => {
+  it('does not time out a write that waits for the disk, or an idle stream', async () => {
     const commit = holdCommits()
     const put = await call(PUT)
     const stream = await call(head('POST /v1/write', CHUNKED))
@@ -109,7 +109,7 @@ function serverSuite(served: ServedMap): void {
     for (const caller of [put, stream]) assert.deepEqual(caller.state, ['200', 'open'])
   })
 
-  it('reserves the largest size for a body of unknown length, until it has answered', async () => {
+  it('reserves the maximum size for a body of unknown length, until it has responded', async () => {
     const begin = (request: string, bytes: number): Promise<Caller> =>
       call(`${head(request, `content-length: ${bytes}`)}v`)
     const status = async (request: string, bytes: number): Promise<string | undefined> =>
@@ -127,7 +127,7 @@ function serverSuite(served: ServedMap): void {
     assert.deepEqual((await begin('PUT /v1/keys/k', VALUE_BYTES_MAX)).state, ['open'])
   })
 
-  it('takes requests up to its limit, and again when they are answered', async () => {
+  it('accepts requests up to its concurrency limit, and again once they complete', async () => {
     const commit = holdCommits()
     const ready = async (): Promise<number> => (await control.raw('GET', '/v1/ready')).status
     const many = await call(PUT.repeat(REQUESTS_MAX - 1))
@@ -145,13 +145,13 @@ function serverSuite(served: ServedMap): void {
     assert.deepEqual(caller.state, ['413', '200', 'open'])
   })
 
-  it('does not write a refusal into the middle of an answer', async () => {
+  it('does not write an error into the middle of a response', async () => {
     const caller = await call(head('POST /v1/write', CHUNKED))
     await caller.send('not a chunk\r\n')
     assert.deepEqual(caller.state, ['200', 'closed'])
   })
 
-  it('ends every watch of a connection that is closed, also one that waited behind another', async () => {
+  it('ends every watch of a closed connection, including a pipelined one', async () => {
     const { socket } = await call(head('GET /v1/watch').repeat(2))
     assert.equal(await watcherCount(served), 2, 'watches that have begun')
     socket.destroy()
@@ -171,7 +171,7 @@ function serverSuite(served: ServedMap): void {
     assert.equal(time.timers(), 0, 'a timer is left')
   })
 
-  it('refuses new requests while it closes, and cuts those that take too long', async () => {
+  it('rejects new requests during shutdown, and aborts those that take too long', async () => {
     const stalled = await call(head('PUT /v1/keys/k', CHUNKED))
     const late = await call('GET')
     void control.close()
@@ -184,7 +184,7 @@ function serverSuite(served: ServedMap): void {
     assert.deepEqual(stalled.state, ['closed'])
   })
 
-  it('sends a snapshot for as long as it moves, and ends it with STOPPING', async () => {
+  it('keeps sending a snapshot while it makes progress, and ends it with STOPPING', async () => {
     let parts = 0
     replace(served.map, 'snapshot', async function* () {
       while (++parts < 5) {

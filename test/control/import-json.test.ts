@@ -1,6 +1,6 @@
 /** What a line of an import asks for. */
 import assert from 'node:assert/strict'
-import { importedOfObject, isImportable } from '../../src/control/format/import-json.ts'
+import { parseImportedKey, isImportable } from '../../src/control/format/import-json.ts'
 import type { JsonObject } from '../../src/control/format/json.ts'
 import { restoreOperations } from '../../src/control/format/restore-operations.ts'
 import { utf8 } from '../support/control.ts'
@@ -110,13 +110,13 @@ const REFUSED: [line: JsonObject, message: string | RegExp][] = [
 describe('control: an import', () => {
   for (const [title, line, imported] of READ) {
     it(`reads ${title}`, () => {
-      assert.deepEqual(importedOfObject({ key: 'k', ...line }), { key, missing: 0, ...imported })
+      assert.deepEqual(parseImportedKey({ key: 'k', ...line }), { key, missing: 0, ...imported })
     })
   }
 
   for (const [line, message] of REFUSED) {
     it(`rejects ${JSON.stringify(line)}`, () => {
-      assert.throws(() => importedOfObject({ key: 'k', ...line }), { code: 'BAD_REQUEST', message })
+      assert.throws(() => parseImportedKey({ key: 'k', ...line }), { code: 'BAD_REQUEST', message })
     })
   }
 

@@ -4,7 +4,7 @@ import * as fc from 'fast-check'
 import { HearsayError } from '../../src/errors.ts'
 import type { EntryView, KindMutation, Mutation, SiblingView } from '../../src/api/daemon.ts'
 import * as entryJson from '../../src/control/format/entry-json.ts'
-import { importedOfObject } from '../../src/control/format/import-json.ts'
+import { parseImportedKey } from '../../src/control/format/import-json.ts'
 import { bytesField, parseObject } from '../../src/control/format/json.ts'
 import { mutationJson, mutationOfJson } from '../../src/control/format/mutation-json.ts'
 import { LineSplitter } from '../../src/control/format/lines.ts'
@@ -119,7 +119,7 @@ describe('control: JSON', () => {
         )
         const gone = [...entryJson.changeJsonPieces({ key })].join('')
         assert.deepEqual(plain(entryJson.entryOfJson(parseObject(gone))), plain({ key }))
-        const read = (text: string) => importedOfObject(parseObject(text))
+        const read = (text: string) => parseImportedKey(parseObject(text))
         const imported = read([...entryJson.entryJsonPieces(given)].join(''))
         assert.ok(same(imported.key, key))
         const contents = siblings.map(({ value, expiresAt, kind }) => ({
@@ -203,7 +203,7 @@ describe('control: JSON', () => {
       'x',
     ]) {
       assert.equal(
-        refusal(text, (line) => importedOfObject(parseObject(line))).code,
+        refusal(text, (line) => parseImportedKey(parseObject(line))).code,
         'BAD_REQUEST',
         text,
       )

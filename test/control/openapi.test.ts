@@ -218,7 +218,7 @@ describe('control: OpenAPI of a daemon', () => {
   }
 
   for (const [route, method, target, status, body] of CASES) {
-    it(`is true of ${method} ${target}: ${status}`, async () => {
+    it(`matches the response to ${method} ${target}: ${status}`, async () => {
       const { daemon, far, socketPath, farAddress, nobodyAddress } = world
       const named = body
         ?.replace('OWN_PEER', daemon.peerId)

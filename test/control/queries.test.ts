@@ -133,7 +133,7 @@ function randomQueries(served: ServedMap): void {
   const replace = useReplacements()
 
   /** Writes keys, of which some are deleted or have expired. Returns the visible ones of each database. */
-  async function fill(random: Seeded, hasLookalikes: boolean) {
+  async function fill(random: Seeded, hasKeysWithCellPrefix: boolean) {
     const maps = Array.from({ length: 16 }, () => new Map<string, Fields | undefined>())
     const used = new Set<string>()
     const all: Operation[] = []
@@ -142,7 +142,7 @@ function randomQueries(served: ServedMap): void {
       const database = random.pick(DATABASE_NUMBERS)
       const name = word(random, 1, 4)
       const whole = prefixOf(database) + name
-      if (used.has(whole) || (!hasLookalikes && name.startsWith('\0\xff'))) continue
+      if (used.has(whole) || (!hasKeysWithCellPrefix && name.startsWith('\0\xff'))) continue
       used.add(whole)
       const key = bytes(whole)
       const { writes, fields } = drawKey(random, key)
@@ -153,7 +153,7 @@ function randomQueries(served: ServedMap): void {
       else maps[database]!.set(name, fields)
       if (fate === 'has a TTL') all.push({ op: 'expire', key, expiresAt: now + 9 * HOUR_MS })
     }
-    if (hasLookalikes) {
+    if (hasKeysWithCellPrefix) {
       all.push({ op: 'put', key: bytes('\0\xffaaaaa'), value: bytes('1') })
       maps[0]!.set('\0\xffaaaaa', undefined)
     }
@@ -284,11 +284,11 @@ describeEachMap('queries', (served) => {
     const keys = Array.from({ length: 1000 }, (_, n) => bytes(String(1000 + n)))
     await served.map.write(keys.map((key) => ({ op: 'hset', key, field: bytes('n'), value: key })))
     const scan = served.map.scan.bind(served.map)
-    let [inTurn, most] = [0, 0]
+    let [runAfterDependencies, most] = [0, 0]
     replace(served.map, 'scan', (options: ScanOptions) => {
       const entries = scan(options)
-      most = Math.max(most, (inTurn += entries.length))
-      setImmediate(() => (inTurn = 0))
+      most = Math.max(most, (runAfterDependencies += entries.length))
+      setImmediate(() => (runAfterDependencies = 0))
       return entries
     })
     const listing = await served.client.list({ where: ['n>=1900'], limit: 2 })

@@ -30,7 +30,7 @@ interface Asked {
 /** Routes that accept unknown parameters: probes and scrapers add their own. */
 const TAKES_ANY_NAME = /^\/v1\/(?!keys|watch|converged|batch)/
 
-describeOneMap('control: refusals', (served) => {
+describeOneMap('control: error responses', (served) => {
   let asked: Asked[]
 
   before(async () => {

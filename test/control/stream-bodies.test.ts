@@ -55,7 +55,7 @@ describeOneMap('control: the chunks of a listing', (served) => {
     return { chunks: chunks.map((chunk) => chunk.replaceAll(/\.+/g, '')), limits }
   }
 
-  it('have the keys of the prefix, after the given one', async () => {
+  it('contain the keys with the prefix, after the cursor', async () => {
     const { chunks } = await list({ a1: 0, a2: 0, a3: 0, b: 0 }, () => ({
       prefix: utf8('a'),
       after: utf8('a1'),
@@ -70,7 +70,7 @@ describeOneMap('control: the chunks of a listing', (served) => {
     })
   })
 
-  it('have a large key alone, and count it for the limit', async () => {
+  it('contain a large key alone, and count it towards the limit', async () => {
     assert.deepEqual(
       await list({ a: 0, b: CHUNK_BYTES + 1, c: 0, d: 0, e: 0 }, () => ({ limit: 4 })),
       {
@@ -80,14 +80,14 @@ describeOneMap('control: the chunks of a listing', (served) => {
     )
   })
 
-  it('have a key with a long line alone', async () => {
+  it('contain a key with a long line alone', async () => {
     const { chunks } = await list({ a: 0, b: 0 }, () => ({
       isLong: ({ key }) => text(key) === 'b',
     }))
     assert.deepEqual(chunks, ['a\n', 'b', '\n'])
   })
 
-  it('leave time for other work, and end with the reason when the daemon stops', async () => {
+  it('yield to the event loop, and end with the reason when the daemon stops', async () => {
     const { chunks } = await list({ a: CHUNK_BYTES, b: 0 }, () => ({ signal: stopsInNextTurn() }))
     assert.deepEqual(chunks, ['a\n', STOPPED])
   })
@@ -197,7 +197,7 @@ describeOneMap('control: the lines of a watch', (served) => {
   const watchBody = (events: AsyncIterable<WatchEvent>, stop = signal): WatchBody =>
     new WatchBody(events, stop, 1000)
 
-  it('are a heartbeat after each silence, each change at once, and the reason of the end', async () => {
+  it('are a heartbeat when idle, each change at once, and finally the reason for closing', async () => {
     const { map } = served
     await map.put(utf8('k'), utf8('v'))
     const stop = new AbortController()
@@ -234,7 +234,7 @@ describeOneMap('control: the lines of a watch', (served) => {
     assert.deepEqual(chunks, ['\n', lines.join('')])
   })
 
-  it('wait for a reader that is behind, without a heartbeat in the middle of a line', async () => {
+  it('wait for a slow reader, and never put a heartbeat in the middle of a line', async () => {
     const value = Buffer.alloc(CHUNK_BYTES, 'v')
     let taken = 0
     async function* events(): AsyncGenerator<WatchEvent> {
@@ -253,7 +253,7 @@ describeOneMap('control: the lines of a watch', (served) => {
     )
   })
 
-  it('end the watch of the daemon when their reader leaves', async () => {
+  it("cancel the daemon's watch when their reader disconnects", async () => {
     let isOpen = true
     async function* events(): AsyncGenerator<WatchEvent> {
       try {

@@ -168,7 +168,7 @@ describe('control: a write session', () => {
 
   const withoutMemory = (): Reservation => {
     const memory = new RequestMemory()
-    memory.measureBy(() => ({ heap: 0, all: 0 }))
+    memory.setFreeMemoryProbe(() => ({ heap: 0, all: 0 }))
     return new Reservation(() => memory)
   }
 

@@ -87,9 +87,9 @@ describe('the health of a daemon', () => {
 
   it('reports the uptime, the time since the last change, and the age of a connection', () => {
     time.tick(100)
-    health.withTimes([peer])
+    health.samplePeerTimes([peer])
     time.tick(20)
-    assert.deepEqual(health.withTimes([peer]), [{ ...peer, linkedMs: 20 }])
+    assert.deepEqual(health.samplePeerTimes([peer]), [{ ...peer, linkedMs: 20 }])
     const { upMs, quietMs } = health.view()
     assert.deepEqual({ upMs, quietMs }, { upMs: 120, quietMs: 20 })
   })

@@ -1,7 +1,7 @@
 /** How the state of each member is derived from the member list and local observations. */
 import assert from 'node:assert/strict'
 import type { MemberEntry } from '../../src/core/members/member-list.ts'
-import { blankFields, makeRecord } from '../../src/core/members/record.ts'
+import { emptyMemberFields, makeRecord } from '../../src/core/members/record.ts'
 import type { MemberFields } from '../../src/core/members/record.ts'
 import { membersOf, summaryOf } from '../../src/daemon/members/member-states.ts'
 import type { MemberSources, LinkedMember } from '../../src/daemon/members/member-states.ts'
@@ -23,7 +23,7 @@ function entry(
   fields: Partial<MemberFields>,
   rest: Partial<MemberEntry> = {},
 ): MemberEntry {
-  const record = makeRecord({ ...blankFields(peer), isProxy: false, ...fields }, quickHash)
+  const record = makeRecord({ ...emptyMemberFields(peer), isProxy: false, ...fields }, quickHash)
   const times = { firstSeen: 0, lastSeen: LAST_SEEN, seenAt: 50, unreachableAt: 50 }
   return {
     record,

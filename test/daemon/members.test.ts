@@ -8,7 +8,7 @@ import { mock } from 'node:test'
 import type { LinkedMember } from '../../src/daemon/members/member-states.ts'
 import { Members } from '../../src/daemon/members/members.ts'
 import type { MembersOptions } from '../../src/daemon/members/members.ts'
-import { nowOfProcess } from '../../src/daemon/now.ts'
+import { readSystemClocks } from '../../src/daemon/now.ts'
 import type { About, FleetTransport } from '../../src/net/fleet-transport.ts'
 import { CollectedLog } from '../support/collected-log.ts'
 import { listOptions } from '../support/member-lists.ts'
@@ -89,7 +89,7 @@ describe('the persisted member list', () => {
   function look(members: Members): string[] {
     members.all()
     const legacy = new Map(world.linked.map((one) => [one.peer, one]))
-    members.list.settle({ synced: [], legacy }, nowOfProcess())
+    members.list.settle({ synced: [], legacy }, readSystemClocks())
     return members.all().map(({ peer, state }) => `${peer} ${state}`)
   }
 

@@ -182,7 +182,7 @@ describe('the memory monitor', () => {
 
   it('reports "nearly full" while replicated values are being skipped', () => {
     start()
-    Object.defineProperty(map.memory, 'leavesOut', { value: true })
+    Object.defineProperty(map.memory, 'isSkippingItems', { value: true })
     assert.ok(watch.room().nearlyFull)
   })
 

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import path from 'node:path'
 import { parse } from 'yaml'
 import { FLEET_GAUGES, MEMBER_GAUGES } from '../../src/daemon/metrics/member-metrics.ts'
-import { forTextfile } from '../../src/cli/commands/metrics.ts'
+import { dropProcessMetrics } from '../../src/cli/commands/metrics.ts'
 import { COUNTERS, describedSources } from '../../src/daemon/metrics/counter-list.ts'
 import { GAUGES, PEER_GAUGES } from '../../src/daemon/metrics/metric-list.ts'
 import { FORWARD_METRICS } from '../../src/cli/forward/metrics-file.ts'
@@ -175,7 +175,7 @@ describe('metrics', () => {
   it('omits only the process metrics from a node_exporter textfile', async () => {
     const served = await new Metrics().render(status)
     assert.match(served, /^process_cpu_seconds_total /m)
-    const text = forTextfile(served)
+    const text = dropProcessMetrics(served)
     assert.doesNotMatch(text, /process_/)
     const others = (exposition: string) =>
       exposition.split('\n').filter((line) => line !== '' && !line.includes('process_'))

@@ -1,7 +1,7 @@
 /** The fields of a running daemon's status. */
 import assert from 'node:assert/strict'
 import { renameSync } from 'node:fs'
-import { emptyReceipt } from '../../src/core/anti-entropy/receipt.ts'
+import { emptyRepairResult } from '../../src/core/anti-entropy/receipt.ts'
 import type { RepairResult } from '../../src/core/anti-entropy/receipt.ts'
 import type { CoreStatus, PeerState } from '../../src/core/status.ts'
 import { clusterOf } from '../../src/daemon/engine/cluster.ts'
@@ -130,7 +130,7 @@ describe('the status of an unhealthy daemon', () => {
   const { peerId, transport: counters } = daemonThatIsWell
   const config = { ...defaultConfig('/data'), name: 'sick' }
   const cluster = clusterOf(undefined)
-  const receipt: RepairResult = { ...emptyReceipt(), outcome: 'postponed', rounds: 3 }
+  const receipt: RepairResult = { ...emptyRepairResult(), outcome: 'postponed', rounds: 3 }
   const state: PeerState = {
     hello: undefined,
     complete: false,
@@ -198,7 +198,7 @@ describe('the status of an unhealthy daemon', () => {
       view: () => ({ upMs: 18, quietMs: 19, memory: { rssBytes: 20 }, eventLoop: { stalls: 21 } }),
       counters: () => ({ eventLoopStalls: 21 }),
       disk: () => Promise.resolve({ sizeBytes: 23, freeBytes: 28 }),
-      withTimes: (peers: PeerStatus[]) => peers.map((peer) => ({ ...peer, linkedMs: 22 })),
+      samplePeerTimes: (peers: PeerStatus[]) => peers.map((peer) => ({ ...peer, linkedMs: 22 })),
     }
     const sources = {
       config,

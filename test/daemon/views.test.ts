@@ -68,10 +68,10 @@ describe('the read API of the map', () => {
   it('names the last 4,096 peers as writers, and others by a hash', () => {
     const views = new Views()
     const writer = () => views.get(driver.map, 'k', NOW)?.siblings[0]?.writer
-    views.knowPeer('a')
-    for (let i = 1; i < 4_096; i++) views.knowPeer(`peer ${i}`)
+    views.registerPeerId('a')
+    for (let i = 1; i < 4_096; i++) views.registerPeerId(`peer ${i}`)
     assert.equal(writer(), 'a')
-    views.knowPeer('one more')
+    views.registerPeerId('one more')
     assert.equal(writer(), toHex(toBinary(peerHash('a'))))
   })
 })

@@ -1,5 +1,5 @@
 /** What repair has done for a daemon since its start, as it reports itself. */
-import { bytesInWords, count, span } from '../../src/text/quantities.ts'
+import { formatByteSize, count, span } from '../../src/text/quantities.ts'
 import type { TestDaemon } from '../support/daemons.ts'
 import { until } from '../support/daemons.ts'
 import { claim } from './claims.ts'
@@ -23,7 +23,7 @@ export async function claimRepaired(
     const { keysChanged, messageBytes, rounds, durationMs } = lastReceipt
     const parts = [
       count(keysChanged, 'key'),
-      bytesInWords(messageBytes),
+      formatByteSize(messageBytes),
       count(rounds, 'round'),
       span(durationMs),
     ]

@@ -8,7 +8,7 @@
  */
 import { availableParallelism } from 'node:os'
 import path from 'node:path'
-import { namesAmong, program, wholeNumber } from '../support/program.ts'
+import { createPeerNamer, program, wholeNumber } from '../support/program.ts'
 import { codeHash, fragment, StretchLedger } from '../support/stretch-ledger.ts'
 import type { Stretch } from '../support/stretch-ledger.ts'
 import { corpusOf, keep, writeCorpus } from './corpus.ts'
@@ -47,7 +47,7 @@ function optionsOf(): Options {
       wholeNumber(1),
       100_000,
     )
-    .option('--only <names>', 'of the decoders', namesAmong(names), names)
+    .option('--only <names>', 'of the decoders', createPeerNamer(names), names)
     .option('--ledger <file>', 'keep what passed in a file, and go on from there')
     .option('--minutes <m>', 'stop after so long', wholeNumber(1))
     .option('--jobs <j>', 'threads', wholeNumber(1), availableParallelism())

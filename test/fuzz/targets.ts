@@ -3,11 +3,11 @@ import { createHash } from 'node:crypto'
 import { Change } from '../../src/core/map/change.ts'
 import { applyKeyState } from '../../src/core/anti-entropy/apply-key-state.ts'
 import { decodeKeyState } from '../../src/core/anti-entropy/key-state.ts'
-import type { KeyStateJudge } from '../../src/core/anti-entropy/apply-key-state.ts'
-import { decodeLoneItems } from '../../src/core/anti-entropy/pull/lone-items.ts'
+import type { RemovalChecks } from '../../src/core/anti-entropy/apply-key-state.ts'
+import { decodeSingleItemKeys } from '../../src/core/anti-entropy/pull/lone-items.ts'
 import { Answerer } from '../../src/core/anti-entropy/answerer.ts'
 import { compareDigests, decodeDigest, makeDigest } from '../../src/core/anti-entropy/digest.ts'
-import { PullAsk } from '../../src/core/anti-entropy/pull/pull-ask.ts'
+import { PullInitiator } from '../../src/core/anti-entropy/pull/pull-ask.ts'
 import { nextClaims } from '../../src/core/anti-entropy/ranges/ranges.ts'
 import { decodeRangeClaims } from '../../src/core/anti-entropy/ranges/range-codec.ts'
 import { Loader } from '../../src/core/map/records/loader.ts'
@@ -22,13 +22,13 @@ import type { KeyState as WireKeyState } from '../../src/core/wire/messages.ts'
 import { applyDelta } from '../../src/core/map/delta.ts'
 import { MemberList } from '../../src/core/members/member-list.ts'
 import {
-  blankFields,
+  emptyMemberFields,
   decodeRecord as decodeMember,
   makeRecord,
   shortId,
 } from '../../src/core/members/record.ts'
 import { ZodError } from 'zod'
-import { importedOfObject } from '../../src/control/format/import-json.ts'
+import { parseImportedKey } from '../../src/control/format/import-json.ts'
 import { parseObject } from '../../src/control/format/json.ts'
 import { mutationOfJson } from '../../src/control/format/mutation-json.ts'
 import { LineSplitter } from '../../src/control/format/lines.ts'
@@ -66,9 +66,9 @@ const TOKEN_SEAL_BYTES = 5
 const LINE_BYTES_MAX = 64
 
 /** Removes everything that it is told to remove. */
-const BELIEVER: KeyStateJudge = {
+const BELIEVER: RemovalChecks = {
   isDead: () => true,
-  mayGo: () => 'heard',
+  judgeUnprovenRemovals: () => 'heard',
   catchingUp: false,
   hasExpired: () => false,
 }
@@ -100,8 +100,15 @@ export function fuzzTargets(): Target[] {
 function memberTarget(): Target {
   const links = ['a', 'b'].map((peer) => shortId(peer, hash))
   const samples = [
-    { ...blankFields('a'), name: 'a', release: '0.3.0', secrets: ['s'], links, leaves: links },
-    { ...blankFields('b'), version: 2 ** 40, isGone: true, replacedBy: 'a' },
+    {
+      ...emptyMemberFields('a'),
+      name: 'a',
+      release: '0.3.0',
+      secrets: ['s'],
+      links,
+      leaves: links,
+    },
+    { ...emptyMemberFields('b'), version: 2 ** 40, isGone: true, replacedBy: 'a' },
   ].map((fields) => makeRecord(fields, hash).bytes)
   const now = { wall: 0, mono: MONO }
   return {
@@ -152,7 +159,7 @@ class LinkUse {
     isSentToNeighbour: () => false,
     complete: () => true,
     isCatchingUp: () => false,
-    keepsHearsay: () => false,
+    withholdsHearsayRemovals: () => false,
     serve: () => undefined,
     violation: () => this.#violations++,
   })
@@ -163,11 +170,11 @@ class LinkUse {
       case 'digestAnswer':
         return this.#digest(message.body)
       case 'pullBuckets': {
-        const pull = new PullAsk(message.body.session, FRESH, this.#replica, SIZES)
+        const pull = new PullInitiator(message.body.session, FRESH, this.#replica, SIZES)
         return pull.narrow(message.body, new Set()) !== 'malformed'
       }
       case 'pullOpen': {
-        const pull = new PullAsk(message.body.session, FRESH, this.#replica, SIZES)
+        const pull = new PullInitiator(message.body.session, FRESH, this.#replica, SIZES)
         return pull.open(message.body) !== 'malformed'
       }
       case 'chunk':
@@ -232,7 +239,7 @@ class LinkUse {
   #chunk(wire: Extract<LinkMessage, { type: 'chunk' }>['body']): boolean {
     const actors = decodeActors(wire.actors)
     const ranges = actors && decodeRanges(wire.ranges, actors)
-    const lone = actors && decodeLoneItems(wire, actors, hash)
+    const lone = actors && decodeSingleItemKeys(wire, actors, hash)
     if (ranges === undefined || lone === undefined) return false
     if (!this.#keyStates(wire.actors, wire.keys)) return false
     const change = new Change(this.#replica)
@@ -319,7 +326,7 @@ function textTargets(): Target[] {
     [
       'import line',
       [entry, { key: 'k', valueBase64: '/wA=' }],
-      (text) => importedOfObject(parseObject(text)),
+      (text) => parseImportedKey(parseObject(text)),
     ],
   ]
   return lines.map(([name, samples, read]) => ({

@@ -20,13 +20,13 @@ describeEachMap('hearsay import', (served) => {
   const { disk, hearsay, map, beforeWrite, replace } = useFileCommands(served)
   const file = (...lines: unknown[]): void => writeFileSync(disk.at('file'), jsonLines(...lines))
 
-  it('writes the keys of a file, and names its format', async () => {
+  it('writes the keys of a file, and reports the detected format', async () => {
     file(A, B)
     assert.deepEqual(await hearsay('import ~/file'), ended(0, `imported ${TWO_KEYS}`))
     assert.deepEqual(map(), { a: '1', b: '2' })
   })
 
-  it('puts --prefix before each key, inside its database', async () => {
+  it('prepends --prefix to each key, within its database', async () => {
     writeFileSync(disk.at('file'), 'SET a 1\nSELECT 1\nSET b 2\n')
     const { out } = await hearsay('import ~/file --prefix p/ --dry-run')
     assert.match(out, /^p\/a\n\$'.+d.+p\/b'\n$/)
@@ -44,7 +44,7 @@ describeEachMap('hearsay import', (served) => {
     })
   }
 
-  it('leaves out the locks of Consul, and says so', async () => {
+  it('skips Consul locks, and reports that', async () => {
     const key = (Key: string, more: string) => `{"Key":"${Key}","Value":"MQ==",${more}}`
     const keys = [
       key('a', '"Flags":0,"LockIndex":1'),
@@ -75,7 +75,7 @@ describeEachMap('hearsay import', (served) => {
     '--document 1 --format csv',
     '--document 0',
   ]) {
-    it(`refuses ${flags}`, async () => {
+    it(`rejects ${flags}`, async () => {
       file(A)
       assert.deepEqual([(await hearsay(`import ~/file ${flags}`)).code, map()], [2, {}])
     })
@@ -95,13 +95,13 @@ describeEachMap('hearsay import', (served) => {
     })
   }
 
-  it('takes the longest key, and skips a longer one before --from-line', async () => {
+  it('accepts a key of the maximum length, and skips a longer one before --from-line', async () => {
     writeFileSync(disk.at('file'), `${LONG}12345=1\n${LONG}1234=2\n`)
     await hearsay('import ~/file --from-line 2')
     assert.deepEqual(map(), { [`${LONG}1234`]: '2' })
   })
 
-  it('finds a long key in lines of JSON with --dry-run', async () => {
+  it('finds an overlong key in JSON Lines with --dry-run', async () => {
     file(A, { key: `${LONG}12345`, value: '' })
     const { code, err } = await hearsay('import ~/file --dry-run')
     assert.match(err, /file:2: the key has 1025 bytes.*before it: 1 key/)
@@ -134,7 +134,7 @@ describeEachMap('hearsay import', (served) => {
     assert.deepEqual(map(), {})
   })
 
-  it('ends at a bad line, and says how to continue', async () => {
+  it('stops at an invalid line, and says how to resume', async () => {
     file(A, 5, B)
     const reason = '~/file:2: not a JSON object, but a number'
     assert.deepEqual(await hearsay('import ~/file --dry-run'), {
@@ -151,7 +151,7 @@ describeEachMap('hearsay import', (served) => {
     assert.deepEqual(map(), { a: '1' })
   })
 
-  it('reads standard input, and calls it by this name', async () => {
+  it('reads standard input, and names it in messages', async () => {
     const stdin = Object.getOwnPropertyDescriptor(process, 'stdin')!
     Object.defineProperty(process, 'stdin', { value: Readable.from([Buffer.from('A=1\nB\n')]) })
     try {
@@ -165,7 +165,7 @@ describeEachMap('hearsay import', (served) => {
   })
 
   for (const command of ['import', 'import --dry-run']) {
-    it(`${command} refuses a missing file and a directory`, async () => {
+    it(`${command} rejects a missing file and a directory`, async () => {
       assert.deepEqual(
         await hearsay(`${command} ~/file`),
         ended(1, '~/file: no such file or directory (BAD_REQUEST)'),
@@ -174,12 +174,12 @@ describeEachMap('hearsay import', (served) => {
     })
   }
 
-  it('looks for the daemon before it reads anything', async () => {
+  it('checks that the daemon is reachable before it reads any input', async () => {
     const { err } = await hearsay('import ~/file', { socketPath: disk.at('nobody') })
     assert.match(err, /\(NO_DAEMON\)/)
   })
 
-  it('shows on a terminal how much of the file it has read', async () => {
+  it('shows its progress on a terminal', async () => {
     file(A, B)
     assert.match(
       (await hearsay('import ~/file', { terminal: true })).err,
@@ -187,7 +187,7 @@ describeEachMap('hearsay import', (served) => {
     )
   })
 
-  it('says where to continue when it is interrupted', async () => {
+  it('says where to resume when it is interrupted', async () => {
     file(A, B)
     beforeWrite(hangUp)
     assert.match(
@@ -252,7 +252,7 @@ describeOneMap('hearsay import of oversized keys and values', (served) => {
 describeEachMap('hearsay import of keys with a TTL', (served) => {
   const { disk, hearsay, map } = useFileCommands(served)
 
-  it('skips a value from the moment when it expires, and says all that it skips', async () => {
+  it('skips a value from its expiry time on, and reports everything that it skips', async () => {
     // The daemon would report a jump of its clock, so the clock stops at the real time.
     const now = Date.now()
     writeFileSync(

@@ -61,7 +61,7 @@ describeEachMap('an import', (served) => {
     assert.equal(String(Buffer.concat(siblings.map(({ value }) => value))), 'zyx')
   })
 
-  it('never deletes a key that it replaces, and replaces also a value that arrives meanwhile', async () => {
+  it('never deletes a key that it replaces, and also replaces a value that arrives meanwhile', async () => {
     await served.map.put(utf8('a'), utf8('old'))
     const write = served.map.writeBlock.bind(served.map)
     const asked: string[] = []

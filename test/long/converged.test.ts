@@ -75,7 +75,8 @@ class Run {
     const { fleet, check } = this
     fleet.heal()
     // What a replica has only heard of empties no key for a while after its start (R5).
-    const speaks = (): boolean => fleet.nodes.every(({ live }) => !live.links.keepsHearsay())
+    const speaks = (): boolean =>
+      fleet.nodes.every(({ live }) => !live.links.withholdsHearsayRemovals())
     fleet.until(speaks, PERSISTENT_MS)
     fleet.pass(40_000)
     for (const node of fleet.nodes) {

@@ -8,7 +8,7 @@ import {
   kindOf,
   readCellOf,
   runStep,
-  shownOf,
+  readVisibleValues,
   UNFINISHED,
   viewOf,
 } from '../../src/core/data-types/index.ts'
@@ -216,7 +216,7 @@ describe('Redis: a large RENAME that is repeated after a crash', () => {
     await say(set('a'))
     await crashInRename('SCARD')
     assert.equal(await say('DEL a; KEYS *; DBSIZE'), ':1; *["b"]; :1')
-    assert.deepEqual(shownOf(redis.driver.map, 'a', Date.now()), [])
+    assert.deepEqual(readVisibleValues(redis.driver.map, 'a', Date.now()), [])
     assert.equal(await say('INCR a; INCR a; GET a'), ':1; :2; "2"')
   })
 })

@@ -225,7 +225,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'the index ignores that a tombstone expires',
     world,
     file: 'data-types/read/ordered.js',
-    find: `|| !order.holdsAt(wallMs)`,
+    find: `|| !order.isValidAt(wallMs)`,
     replace: ``,
   },
   {

@@ -51,7 +51,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'EXPIRE is only for one of the visible generations',
     world,
     file: 'data-types/write/format2.js',
-    find: `of shownGenerations(txn, key, txn.wall).keys()) {`,
+    find: `of visibleGenerations(txn, key, txn.wall).keys()) {`,
     replace: `of [lifetimeToJoin(txn, key, true).generation]) {`,
   },
   {
@@ -118,15 +118,15 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'an increment takes the trace of a reset into its generation',
     world,
     file: 'data-types/write/format2.js',
-    find: `isPartOf(item, txn.peer) && !isTombstone(item)`,
-    replace: `isPartOf(item, txn.peer)`,
+    find: `hasOnlyShardsOf(item, txn.peer) && !isTombstone(item)`,
+    replace: `hasOnlyShardsOf(item, txn.peer)`,
   },
   {
     name: 'E5 apart',
     what: 'an increment takes earlier ones into its generation',
     world,
     file: 'data-types/counter/own-counts.js',
-    find: `return hasPast(own, txn.wall) ? items`,
+    find: `return hasOldShards(own, txn.wall) ? items`,
     replace: `return true ? items`,
   },
   {
@@ -300,7 +300,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'a full daemon evicts the keys of others',
     world,
     file: 'expiry/gc/eviction.js',
-    find: `creator === undefined || peerOf(creatorOf(id).actor) === creator`,
+    find: `creator === undefined || peerOf(generationCreatorDot(id).actor) === creator`,
     replace: `true`,
   },
   {
@@ -364,7 +364,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'EXPIRE does not convert a key with an old TTL',
     world,
     file: 'data-types/write/format2.js',
-    find: `        convertTimed(txn, key, deadline, progress);`,
+    find: `        convertFormat1Ttl(txn, key, deadline, progress);`,
     replace: `        ;`,
   },
   {
@@ -396,7 +396,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'a quorum does not raise the mark',
     world,
     file: 'expiry/gc/collector.js',
-    find: `this.#mark.raiseOver(forced);`,
+    find: `this.#mark.raiseToCover(forced);`,
     replace: `;`,
   },
   {
@@ -404,7 +404,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'an eviction does not raise the mark',
     world,
     file: 'expiry/gc/eviction.js',
-    find: `this.#mark.raiseOver(evicted);`,
+    find: `this.#mark.raiseToCover(evicted);`,
     replace: `;`,
   },
   {

@@ -57,7 +57,7 @@ const MUTATIONS: readonly Mutation[] = [
     name: 'O5 list',
     what: 'a pull does not remove what the missing mutations have superseded',
     file: 'anti-entropy/pull/pull-order.js',
-    find: `const items = this.supersededIn(change, itemsMax + 1);`,
+    find: `const items = this.findSupersededItems(change, itemsMax + 1);`,
     replace: `const items = [];`,
   },
   {

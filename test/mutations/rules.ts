@@ -107,8 +107,8 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R5 hearsay',
     what: 'a peer that may lack the successor of a dot vouches that it is dead',
     file: 'peers/catch-up.js',
-    find: `isUnderWay(context, mono) {`,
-    replace: `isUnderWay(context, mono) {
+    find: `isInProgress(context, mono) {`,
+    replace: `isInProgress(context, mono) {
         if (mono >= 0)
             return false;`,
   },
@@ -123,8 +123,8 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R5 asks',
     what: 'a pull removes what nothing shows to be removed but a context',
     file: 'anti-entropy/pull/pull-step.js',
-    find: `mayGo: () => 'ask',`,
-    replace: `mayGo: (items, vouched) => this.#channel.host.mayGo(items, vouched),`,
+    find: `judgeUnprovenRemovals: () => 'ask',`,
+    replace: `judgeUnprovenRemovals: (items, vouched) => this.#channel.host.judgeUnprovenRemovals(items, vouched),`,
   },
   {
     name: 'R5 shown',
@@ -369,13 +369,13 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     features: ['poisoned item'],
     what: 'a message with an item in it that does not decode is refused as a whole',
     file: 'anti-entropy/key-state.js',
-    find: `return wire.items.length > 0 ? refusedWhole(held, wire.items.length) : undefined;`,
+    find: `return wire.items.length > 0 ? rejectedKeyState(held, wire.items.length) : undefined;`,
     replace: `return undefined;`,
     also: [
       {
         file: 'anti-entropy/pull/lone-items.js',
         find: `return envelopes.map(`,
-        replace: `if (envelopes.some((bytes, index) => !decodeChecked(bytes, checks, index, hash)))
+        replace: `if (envelopes.some((bytes, index) => !decodeItemWithChecksum(bytes, checks, index, hash)))
         return undefined;
     return envelopes.map(`,
       },

@@ -7,7 +7,7 @@ import { until } from '../contract/libp2p-world.ts'
 import { isUp } from '../contract/transport.ts'
 import type { RosterPort } from '../../src/net/roster-port.ts'
 import { StreamChannel } from '../../src/roster/channel.ts'
-import { answerJoins } from '../../src/roster/join-protocol.ts'
+import { createJoinEncrypter } from '../../src/roster/join-protocol.ts'
 
 /** A roster that lists everybody, and sends a large message in each handshake. */
 const LARGE_ROSTER: RosterPort = {
@@ -23,7 +23,7 @@ const LARGE_ROSTER: RosterPort = {
     channel.release()
   },
   joinEncrypter: (components) =>
-    answerJoins({ secretOf: () => undefined, redeem: () => assert.fail() }, components),
+    createJoinEncrypter({ secretOf: () => undefined, redeem: () => assert.fail() }, components),
   attach: () => Promise.resolve(),
 }
 

@@ -10,7 +10,7 @@ import { connect } from 'node:net'
 import type { AddressInfo, Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { WebSocket } from 'ws'
-import { diagnose, reachAll } from '../../src/cli/health/doctor.ts'
+import { diagnose, probeBootstrapAddresses } from '../../src/cli/health/doctor.ts'
 import { formatNetworkKey, newNetworkKey } from '../../src/config/key-file.ts'
 import type { Daemon, DaemonConfig } from '../../src/index.ts'
 import { endpointOf, parseAddress } from '../../src/net/address/addresses.ts'
@@ -124,7 +124,11 @@ describe('peers over WebSockets', function () {
     const device = await start('device', { bootstrap: [`${at}/404`, `${at}/502`] })
     await until('doctor to name both', async () => {
       const status = await device.status()
-      const findings = diagnose(status, { reach: await reachAll(status), crowded: [] }, Date.now())
+      const findings = diagnose(
+        status,
+        { reach: await probeBootstrapAddresses(status), crowded: [] },
+        Date.now(),
+      )
       return findings.some(({ text }) => /404 Not Found.*502 Bad Gateway/.test(text))
     })
     assert.match(log.text(), /"warn".*the web server answered 502 Bad Gateway/)

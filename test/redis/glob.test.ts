@@ -1,6 +1,6 @@
 /** The patterns of KEYS, SCAN and PSUBSCRIBE. */
 import assert from 'node:assert/strict'
-import { globOf } from '../../src/redis/resp/glob.ts'
+import { compileGlob } from '../../src/redis/resp/glob.ts'
 
 const CASES: [pattern: string, matches: string[], others: string[]][] = [
   ['ab', ['ab'], ['', 'a', 'b', 'abc', 'xab']],
@@ -25,7 +25,7 @@ const CASES: [pattern: string, matches: string[], others: string[]][] = [
 describe('a Redis pattern', () => {
   for (const [pattern, matches, others] of CASES) {
     it(`${pattern} matches ${matches.join(' and ')}`, () => {
-      assert.deepEqual([...matches, ...others].filter(globOf(pattern)), matches)
+      assert.deepEqual([...matches, ...others].filter(compileGlob(pattern)), matches)
     })
   }
 })

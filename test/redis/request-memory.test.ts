@@ -16,8 +16,8 @@ describe('the Redis server with little free memory', () => {
   beforeEach(async () => {
     await say(`SADD s ${words(1_000)}; SETRANGE v 4000 x`)
     // The driver's monitor would put the real numbers back.
-    memory().measureBy(() => SPARE)
-    memory().measureBy = () => undefined
+    memory().setFreeMemoryProbe(() => SPARE)
+    memory().setFreeMemoryProbe = () => undefined
   })
   afterEach(() => assert.equal(memory().freeHeap, SPARE.heap))
 

@@ -47,9 +47,9 @@ describe('Redis: a command within the limit of a transaction', () => {
     await client.say(`SADD big ${words(5_001)}`)
     assert.ok(await isSplit('RENAME big live'))
     const { requests } = redis.driver.map.memory
-    requests.measureBy(() => ({ heap: 3e6, all: 3e6 }))
+    requests.setFreeMemoryProbe(() => ({ heap: 3e6, all: 3e6 }))
     // The driver's monitor would restore the real figures at its next measurement.
-    requests.measureBy = () => undefined
+    requests.setFreeMemoryProbe = () => undefined
     assert.ok(await isSplit('COPY live big'))
     assert.ok(await isSplit('DEL live'))
     assert.equal(await client.say('SCARD big; SCARD live'), ':5001; :0')

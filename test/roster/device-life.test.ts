@@ -9,7 +9,7 @@ import { pino } from 'pino'
 import { formatNetworkKey, newNetworkKey } from '../../src/config/key-file.ts'
 import { defaultConfig } from '../../src/index.ts'
 import type { Daemon, DaemonConfig } from '../../src/index.ts'
-import { answerJoins, askToJoin } from '../../src/roster/join-protocol.ts'
+import { createJoinEncrypter, askToJoin } from '../../src/roster/join-protocol.ts'
 import { bytes, freePort } from '../support/daemons.ts'
 import { EmbeddedDaemons } from '../support/embedded.ts'
 import { printed, typingAt } from '../support/typing.ts'
@@ -217,7 +217,7 @@ describe('F6: a device that joins', () => {
         privateKey: identity,
         addresses: { listen: ['/ip4/127.0.0.1/tcp/0'] },
         transports: [tcp()],
-        connectionEncrypters: [(components) => answerJoins(inviter, components)],
+        connectionEncrypters: [(components) => createJoinEncrypter(inviter, components)],
       })
       const addresses = node.getMultiaddrs().map((one) => String(one).replace(/\/p2p\/.*/, ''))
       const ticket = { id, secret, cluster: '', admin: roster.label, peer: hub.peer, addresses }

@@ -61,7 +61,8 @@ class History {
     if (this.#outsiders.length === 0) return
     const old = this.#random.pick(this.#outsiders)
     const next = await old.outsider()
-    for (const { signed } of old.roster.recordsBeyond([])) await next.roster.mergeRecord(signed)
+    for (const { signed } of old.roster.recordsMissingFrom([]))
+      await next.roster.mergeRecord(signed)
     this.#outsiders.push(next)
     for (const admin of this.#admins) {
       if (admin.roster.standingOf(old.peer) !== 'removed') continue

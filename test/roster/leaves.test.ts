@@ -23,7 +23,7 @@ const create = (on: Machine, name: string, bytesMax?: number) =>
 const grant = (on: Machine, request: GrantRequest) => append(on, toGrant(on.roster, request))
 const accessOf = (on: Machine, leaf: Machine) =>
   Object.fromEntries(on.roster.maps.accessOf(leaf.peer))
-const allOf = ({ roster }: Machine) => roster.recordsBeyond([]).map(({ signed }) => signed)
+const allOf = ({ roster }: Machine) => roster.recordsMissingFrom([]).map(({ signed }) => signed)
 /** For rosters that are loaded, and so check no signature. */
 const unsigned = (statement: object): Signed => ({
   body: JSON.stringify({ ...statement, parents: [] }),

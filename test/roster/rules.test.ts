@@ -12,7 +12,7 @@ import { Seeded } from '../support/seeded.ts'
 import { Machine, meet, MemoryChannel } from './machines.ts'
 
 const recordsIn = (messages: Buffer[] = []) => messages.flatMap((one) => decodeMessage(one).records)
-const allOf = ({ roster }: Machine) => roster.recordsBeyond([]).map(({ signed }) => signed)
+const allOf = ({ roster }: Machine) => roster.recordsMissingFrom([]).map(({ signed }) => signed)
 
 describe('the roster', function () {
   this.timeout(60_000)

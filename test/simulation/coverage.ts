@@ -95,7 +95,7 @@ export class Coverage implements Observer {
     const { memory, watermarks } = node.live.replica
     const pullMs = this.#fleet.now(node).mono - (pullUnderWay(node)?.since ?? Infinity)
     if (pullMs > PERSISTENT_MS) this.#seen.add('pull over two minutes')
-    if (memory.leavesOut) this.#seen.add('items skipped')
+    if (memory.isSkippingItems) this.#seen.add('items skipped')
     if (!watermarks.isKept) this.#seen.add('out of order')
   }
 }

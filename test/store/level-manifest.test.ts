@@ -6,7 +6,7 @@ import path from 'node:path'
 import { crc32c } from '@node-rs/crc32'
 import { ClassicLevel } from 'classic-level'
 import { masked } from '../../src/store/level-format.ts'
-import { tablesIn } from '../../src/store/level-manifest.ts'
+import { parseManifestTables } from '../../src/store/level-manifest.ts'
 
 const KiB = 1024
 const FLUSHES = 60
@@ -26,7 +26,7 @@ const sorted = (tables: Map<number, number>): [number, number][] =>
 /** Undefined if it is damaged. */
 function listIn(manifest: Buffer): string | undefined {
   try {
-    return JSON.stringify(sorted(tablesIn(manifest)))
+    return JSON.stringify(sorted(parseManifestTables(manifest)))
   } catch {
     return undefined
   }
@@ -36,7 +36,7 @@ function listIn(manifest: Buffer): string | undefined {
 function listsOfPrefixes(manifest: Buffer): Set<string> {
   const lists = new Set<string>()
   for (let length = 0; length < manifest.length + STEP; length += STEP) {
-    lists.add(JSON.stringify(sorted(tablesIn(manifest.subarray(0, length)))))
+    lists.add(JSON.stringify(sorted(parseManifestTables(manifest.subarray(0, length)))))
   }
   return lists
 }
@@ -67,7 +67,7 @@ describe('the LevelDB manifest parser', () => {
   it('lists the tables that LevelDB has', () => {
     assert.ok(manifest.length > 2 * 32 * KiB, `${manifest.length} bytes`)
     assert.ok(tables.size > 0)
-    assert.deepEqual(sorted(tablesIn(manifest)), sorted(tables))
+    assert.deepEqual(sorted(parseManifestTables(manifest)), sorted(tables))
   })
 
   it('lists the tables of an earlier state if the file is truncated', () => {
@@ -142,7 +142,8 @@ describe('a manifest as doc/log_format.md of LevelDB describes it', () => {
     'space that was never written': [filler(100), Buffer.alloc(100), five],
   }
   for (const [what, parts] of Object.entries(withTableFive)) {
-    it(`may have ${what}`, () => assert.deepEqual([...tablesIn(Buffer.concat(parts))], [[5, 100]]))
+    it(`may have ${what}`, () =>
+      assert.deepEqual([...parseManifestTables(Buffer.concat(parts))], [[5, 100]]))
   }
 
   const damaged: Record<string, Buffer[]> = {
@@ -152,6 +153,6 @@ describe('a manifest as doc/log_format.md of LevelDB describes it', () => {
   }
   for (const [message, parts] of Object.entries(damaged)) {
     it(`is rejected if ${message}`, () =>
-      assert.throws(() => tablesIn(Buffer.concat(parts)), { message }))
+      assert.throws(() => parseManifestTables(Buffer.concat(parts)), { message }))
   }
 })

@@ -4,7 +4,7 @@ import { mkdtemp, readFile, readdir, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { openLevelStore } from '../../src/store/level-store.ts'
-import { tableFault } from '../../src/store/table-check.ts'
+import { findTableCorruption } from '../../src/store/table-check.ts'
 import { put } from '../contract/store-model.ts'
 
 const FOOTER_BYTES = 48
@@ -32,7 +32,7 @@ describe('the checksum check of a LevelDB table', () => {
 
   it('accepts intact tables', () => {
     assert.ok(tables.length > 1)
-    for (const table of tables) assert.equal(tableFault(table), undefined)
+    for (const table of tables) assert.equal(findTableCorruption(table), undefined)
   })
 
   it('detects every corrupt byte, except in the padding of the footer', () => {
@@ -41,7 +41,7 @@ describe('the checksum check of a LevelDB table', () => {
     for (let at = 0; at < largest!.length; at++) {
       const damaged = Buffer.from(largest!)
       damaged[at]! ^= 1 << (at % 8)
-      if (tableFault(damaged) === undefined) missed.push(at)
+      if (findTableCorruption(damaged) === undefined) missed.push(at)
     }
     const padding = { from: largest!.length - FOOTER_BYTES, to: largest!.length - MAGIC_BYTES }
     for (const at of missed) assert.ok(at >= padding.from && at < padding.to, `byte ${at}`)
@@ -50,17 +50,17 @@ describe('the checksum check of a LevelDB table', () => {
   it('detects a table truncated at any length', () => {
     const [largest] = tables.toSorted((a, b) => b.length - a.length)
     for (let length = 0; length < largest!.length; length++) {
-      assert.notEqual(tableFault(largest!.subarray(0, length)), undefined)
+      assert.notEqual(findTableCorruption(largest!.subarray(0, length)), undefined)
     }
   })
 
   it('names the part that is damaged', () => {
     const table = tables[0]!
-    assert.equal(tableFault(table.subarray(0, -1)), 'its footer is damaged')
-    assert.equal(tableFault(table.subarray(-MAGIC_BYTES)), 'its footer is damaged')
-    assert.equal(tableFault(table.subarray(-FOOTER_BYTES)), 'its index is damaged')
+    assert.equal(findTableCorruption(table.subarray(0, -1)), 'its footer is damaged')
+    assert.equal(findTableCorruption(table.subarray(-MAGIC_BYTES)), 'its footer is damaged')
+    assert.equal(findTableCorruption(table.subarray(-FOOTER_BYTES)), 'its index is damaged')
     assert.equal(
-      tableFault(Buffer.from(table).fill(0xff, 0, 4)),
+      findTableCorruption(Buffer.from(table).fill(0xff, 0, 4)),
       'the checksum of the block at 0 is wrong',
     )
   })

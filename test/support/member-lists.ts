@@ -44,7 +44,7 @@ export class MemberLists {
   /** The list of a named map, which is not stored. */
   openNamed(node: SimNode, holders: readonly MapWriter[], now: Now): MemberList {
     const list = new MemberList(listOptions(node.id, this.#forgetAfterMs), [], now)
-    list.setHolders(holders, now)
+    list.setMapWriters(holders, now)
     this.#lists.set(node, list)
     return list
   }

@@ -1,6 +1,6 @@
 /** The replica in its simplest form: a set of dots and a map of items, without an index. */
 import type { Dot, Item } from '../../src/core/map/item.ts'
-import { compareDots, winnerFirst } from '../../src/core/map/item.ts'
+import { compareDots, compareWinnerFirst } from '../../src/core/map/item.ts'
 import type { KeyState } from '../../src/core/anti-entropy/key-state.ts'
 import type { Replica } from '../../src/core/map/replica.ts'
 import type { Delta } from '../../src/core/map/delta.ts'
@@ -20,7 +20,7 @@ export class Naive {
   }
 
   siblings(key: string): Item[] {
-    return [...this.held.values()].filter((item) => item.key === key).sort(winnerFirst)
+    return [...this.held.values()].filter((item) => item.key === key).sort(compareWinnerFirst)
   }
 
   /** The dots that a local mutation replaces, each once. */

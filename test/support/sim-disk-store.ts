@@ -1,5 +1,5 @@
 /** The simulated disk as a store, so that the contract suite can check its promises. */
-import { closed, commitFailed, failedBefore, locked } from '../../src/store/level-errors.ts'
+import { closed, commitFailed, storeFailedError, locked } from '../../src/store/level-errors.ts'
 import type { HearsayError } from '../../src/errors.ts'
 import type { KeyRange, Store, StoreBatch, StoreRecord } from '../../src/store/store.ts'
 import type { SimDisk } from './sim-disk.ts'
@@ -55,7 +55,7 @@ class SimDiskStore implements Store {
   }
 
   #write(batch: StoreBatch, sync: boolean): void {
-    if (this.#failure !== undefined) throw failedBefore(NAME, this.#failure)
+    if (this.#failure !== undefined) throw storeFailedError(NAME, this.#failure)
     if (this.#disk.full) {
       this.#failure = commitFailed(NAME, new Error('no space left'))
       throw this.#failure

@@ -75,7 +75,7 @@ export class SimRoster {
     if (!node.isOn || node.role === 'reader') return
     const [list, now] = [this.lists.of(node), this.#host.now(node)]
     if (this.isNamed) {
-      list.setHolders(this.#holders(node), now)
+      list.setMapWriters(this.#holders(node), now)
       return this.#host.dispatch(node, { type: 'tick' })
     }
     for (const { id } of this.removed) list.retire(id, now)

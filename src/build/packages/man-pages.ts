@@ -15,7 +15,7 @@ export function manPages(home: string): Map<string, string> {
   const pages = new Map<string, string>()
   const add = (name: string, section: number, about: string, body: string[]): void => {
     const title = `.TH "${name.toUpperCase()}" ${section} "" "hearsay ${VERSION}" "hearsay manual"`
-    const lines = [title, '.nh', '.ad l', '.SH NAME', `${name} \\- ${escaped(about)}`, ...body]
+    const lines = [title, '.nh', '.ad l', '.SH NAME', `${name} \\- ${escapeRoff(about)}`, ...body]
     pages.set(`man${section}/${name}.${section}`, `${lines.join('\n')}\n`)
   }
   const hearsay = program()
@@ -23,7 +23,7 @@ export function manPages(home: string): Map<string, string> {
   add('hearsay', 1, 'read, write and administer a peer-to-peer key-value store', [
     ...commandSections(hearsay),
     '.SH COMMANDS',
-    ...subcommandsOf(hearsay).flatMap(subsection),
+    ...subcommandsOf(hearsay).flatMap(renderSubsection),
     ...seeAlso(['hearsayd(1)', ...topics]),
   ])
   add('hearsayd', 1, 'daemon of a peer-to-peer key-value store', [
@@ -35,7 +35,7 @@ export function manPages(home: string): Map<string, string> {
       `${PACKAGE_ROOT.replace(/\/$/, '')}/config/`,
       `${home}/config/`,
     )
-    add(`hearsay-${topic}`, 7, about, ['.SH DESCRIPTION', ...verbatim(text)])
+    add(`hearsay-${topic}`, 7, about, ['.SH DESCRIPTION', ...renderVerbatim(text)])
   }
   return pages
 }
@@ -43,12 +43,12 @@ export function manPages(home: string): Map<string, string> {
 function commandSections(command: Command): string[] {
   return [
     '.SH SYNOPSIS',
-    escaped(command.createHelp().commandUsage(command)),
+    escapeRoff(command.createHelp().commandUsage(command)),
     '.SH DESCRIPTION',
-    escaped(command.description()),
-    ...verbatim(epilogueOf(command)),
+    escapeRoff(command.description()),
+    ...renderVerbatim(epilogueOf(command)),
     '.SH OPTIONS',
-    ...parameters(command),
+    ...renderParameters(command),
   ]
 }
 
@@ -60,23 +60,23 @@ function subcommandsOf(command: Command): Command[] {
     .flatMap((one) => [one, ...subcommandsOf(one)])
 }
 
-function subsection(command: Command): string[] {
+function renderSubsection(command: Command): string[] {
   return [
-    `.SS ${escaped(command.createHelp().commandUsage(command))}`,
-    escaped(command.description()),
-    ...parameters(command),
-    ...verbatim(epilogueOf(command)),
+    `.SS ${escapeRoff(command.createHelp().commandUsage(command))}`,
+    escapeRoff(command.description()),
+    ...renderParameters(command),
+    ...renderVerbatim(epilogueOf(command)),
   ]
 }
 
-function parameters(command: Command): string[] {
+function renderParameters(command: Command): string[] {
   const help = command.createHelp()
   const isRoot = command.parent === null
   const options = help.visibleOptions(command).filter(({ long }) => isRoot || long !== '--help')
   return [
     ...help.visibleArguments(command).map((one) => [one.name(), help.argumentDescription(one)]),
     ...options.map((one) => [help.optionTerm(one), help.optionDescription(one)]),
-  ].flatMap(([term = '', about = '']) => ['.TP', `\\fB${escaped(term)}\\fR`, escaped(about)])
+  ].flatMap(([term = '', about = '']) => ['.TP', `\\fB${escapeRoff(term)}\\fR`, escapeRoff(about)])
 }
 
 /** What `addHelpText` has added. Commander gives it only to the output of the help. */
@@ -87,12 +87,12 @@ function epilogueOf(command: Command): string {
   return text
 }
 
-function verbatim(text: string): string[] {
+function renderVerbatim(text: string): string[] {
   const lines = text.replace(/^\n+/, '').trimEnd()
-  return lines === '' ? [] : ['.PP', '.nf', escaped(lines), '.fi']
+  return lines === '' ? [] : ['.PP', '.nf', escapeRoff(lines), '.fi']
 }
 
-const seeAlso = (pages: string[]): string[] => ['.SH SEE ALSO', escaped(pages.join(', '))]
+const seeAlso = (pages: string[]): string[] => ['.SH SEE ALSO', escapeRoff(pages.join(', '))]
 
 /** Without these escapes, roff prints typographic hyphens and quotes, which a shell does not take. */
 const GLYPHS: Record<string, string> = {
@@ -105,7 +105,7 @@ const GLYPHS: Record<string, string> = {
   '~': '\\(ti',
 }
 
-function escaped(text: string): string {
+function escapeRoff(text: string): string {
   const unicode = (glyph: string): string =>
     `\\[u${glyph.codePointAt(0)!.toString(16).toUpperCase().padStart(4, '0')}]`
   return text

@@ -98,7 +98,7 @@ export function writeTree(tree: string, architecture: Architecture, scratch: str
     'LICENSES',
     [
       `Node.js ${NODE_VERSION}\n\n${readFileSync(path.join(node, 'LICENSE'), 'utf8')}`,
-      ...licences(),
+      ...collectLicences(),
     ].join('\n\n'),
   )
   copyUnbundled(tree, architecture, scratch)
@@ -110,7 +110,7 @@ function copyUnbundled(tree: string, architecture: Architecture, scratch: string
   for (const folder of folders) {
     cpSync(inProject(folder), path.join(tree, folder), { recursive: true, dereference: true })
     for (const name of Object.keys(LOCKED[folder]!.dependencies ?? {}))
-      folders.add(resolved(name, folder))
+      folders.add(resolvePackageDirectory(name, folder))
   }
   const level = path.join(tree, 'node_modules/classic-level')
   const foreign = readdirSync(path.join(level, 'prebuilds')).filter(
@@ -125,15 +125,15 @@ function copyUnbundled(tree: string, architecture: Architecture, scratch: string
 }
 
 /** The folder in which Node finds `name` for the package in `from`. */
-function resolved(name: string, from: string): string {
+function resolvePackageDirectory(name: string, from: string): string {
   const folder = path.join(from, 'node_modules', name)
   if (folder in LOCKED) return folder
   if (from === '.') throw new Error(`package-lock.json lacks ${name}`)
-  return resolved(name, path.dirname(from))
+  return resolvePackageDirectory(name, path.dirname(from))
 }
 
 /** The programs contain these packages, without their files. */
-function licences(): string[] {
+function collectLicences(): string[] {
   return Object.entries(LOCKED)
     .filter(([folder, { dev }]) => folder !== '' && dev !== true && existsSync(inProject(folder)))
     .map(([folder, { version, license = '' }]) => {

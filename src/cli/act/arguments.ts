@@ -40,7 +40,7 @@ export function commandTimeoutOption(): Option {
 }
 
 /** Parses the flags that take times. Without `timeout`, the command waits forever. Throws BAD_ARGUMENT. */
-export function timingOf(
+export function parseTimingFlags(
   { debounce, commandTimeout }: { debounce: string; commandTimeout?: string },
   timeout: string | undefined,
 ): Timing {

@@ -81,7 +81,7 @@ export async function runChild(words: readonly string[], options: RunOptions): P
       child = own
       own.on('error', (error) => own.pid === undefined && reject(error))
       own.once('exit', (code, signal) => {
-        if (!hasTimedOut) return resolve(exited(name, code, signal))
+        if (!hasTimedOut) return resolve(exitOutcome(name, code, signal))
         killGroup(own.pid!, 'SIGKILL')
         const problem = `${name} was ended after ${span(limitMs!)}`
         resolve({ code: TIMED_OUT_CODE, problem, started: true })
@@ -97,7 +97,7 @@ export async function runChild(words: readonly string[], options: RunOptions): P
         // A command need not read its input.
         if (input !== undefined) pipeline(Readable.from(input), own.stdin!).catch(() => undefined)
       })
-    }).catch((error: unknown) => notStarted(program, error as NodeJS.ErrnoException))
+    }).catch((error: unknown) => spawnFailureOutcome(program, error as NodeJS.ErrnoException))
     await cleanUp?.()
     return { ...outcome, ...stopped }
   } finally {
@@ -119,7 +119,7 @@ export async function runStep(
   )
   const outcome = await runChild(words, { input: [], ...options }).finally(() => clearTimeout(slow))
   const { stoppedBy: signal } = outcome
-  if (signal !== undefined) exitLike({ code: codeOf(signal), signal })
+  if (signal !== undefined) exitWithChildStatus({ code: codeOf(signal), signal })
   return outcome
 }
 
@@ -151,7 +151,7 @@ export function checkOfCommand(command: string): HealthCheck {
     const [code, killedBy] = (await once(child, 'exit').finally(() =>
       signal.removeEventListener('abort', end),
     )) as [number | null, NodeJS.Signals | null]
-    const { problem } = exited('its command', code, killedBy)
+    const { problem } = exitOutcome('its command', code, killedBy)
     if (problem !== undefined) throw new Error(problem)
   }
 }
@@ -165,13 +165,13 @@ function killGroup(leader: number, signal: NodeJS.Signals): void {
 }
 
 /** Exits with the code or the signal of the command, so that a supervisor sees the same as without this process in between. */
-export function exitLike({ code, signal }: Pick<Outcome, 'code' | 'signal'>): never {
+export function exitWithChildStatus({ code, signal }: Pick<Outcome, 'code' | 'signal'>): never {
   if (signal !== undefined && RAISABLE_SIGNALS.includes(signal)) process.kill(process.pid, signal)
   // Process 1 of a container survives its own signal.
   process.exit(code)
 }
 
-function exited(name: string, code: number | null, signal: NodeJS.Signals | null): Outcome {
+function exitOutcome(name: string, code: number | null, signal: NodeJS.Signals | null): Outcome {
   if (signal !== null) {
     return {
       code: codeOf(signal),
@@ -184,7 +184,7 @@ function exited(name: string, code: number | null, signal: NodeJS.Signals | null
   return { code: code ?? 1, ...problem, started: true }
 }
 
-function notStarted(program: string, { code, message }: NodeJS.ErrnoException): Outcome {
+function spawnFailureOutcome(program: string, { code, message }: NodeJS.ErrnoException): Outcome {
   const hint = /\s/.test(program) ? '; no shell reads it, so give each word as an argument' : ''
   const reasons: Record<string, string> = {
     ENOENT: `no such program${hint}`,

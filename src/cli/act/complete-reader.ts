@@ -42,7 +42,7 @@ export class CompleteReader {
     const deadline = performance.now() + this.#timeoutMs
     for (;;) {
       try {
-        await this.#caughtUp(Math.min(deadline, performance.now() + CATCH_UP_MS))
+        await this.#waitUntilComplete(Math.min(deadline, performance.now() + CATCH_UP_MS))
         const result = await this.#moment.read((client) => task(new View(client)), begin)
         if (this.#awaited !== undefined) say('the daemon is ready')
         this.#awaited = undefined
@@ -50,7 +50,7 @@ export class CompleteReader {
       } catch (error) {
         const isSyncing = error instanceof HearsayError && error.code === 'NOT_HERE_YET'
         if (!this.#hasAnswered || !(isSyncing || isOutage(error))) throw error
-        if (performance.now() >= deadline) throw isSyncing ? this.#tooLate() : error
+        if (performance.now() >= deadline) throw isSyncing ? this.#syncTimeoutError() : error
         this.lost()
         this.#await(isSyncing ? 'to finish syncing' : 'to return')
       }
@@ -58,7 +58,7 @@ export class CompleteReader {
     }
   }
 
-  async #caughtUp(deadline: number): Promise<void> {
+  async #waitUntilComplete(deadline: number): Promise<void> {
     for (;;) {
       const { completeness } = await this.#client.ready()
       this.#hasAnswered = true
@@ -81,7 +81,7 @@ export class CompleteReader {
     this.#awaited = what
   }
 
-  #tooLate(): HearsayError {
+  #syncTimeoutError(): HearsayError {
     return new HearsayError(
       'NOT_HERE_YET',
       `the daemon is still syncing after ${span(this.#timeoutMs)}, so keys may be missing; "hearsay status" says why`,

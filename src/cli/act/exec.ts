@@ -7,7 +7,7 @@ import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { bytesField } from '../../control/format/json.ts'
 import { say } from '../output/output.ts'
-import { exitLike, runStep } from './child.ts'
+import { exitWithChildStatus, runStep } from './child.ts'
 import { react } from './react.ts'
 import type { Timing } from './react.ts'
 import type { Item } from './view.ts'
@@ -32,9 +32,9 @@ export function execOnChange(
         limitMs: timing.commandTimeoutMs,
       })
       // The command shares the output of this process, whose reader has gone: `watch --exec -- cat | head -1`.
-      if (outcome.signal === 'SIGPIPE' && isPiped()) exitLike(outcome)
+      if (outcome.signal === 'SIGPIPE' && isPiped()) exitWithChildStatus(outcome)
       if (outcome.problem !== undefined) say(outcome.problem)
-      if (!outcome.started && latest === undefined) exitLike(outcome)
+      if (!outcome.started && latest === undefined) exitWithChildStatus(outcome)
       // A program that is being replaced, or a full process table, must not cost a change.
       if (!outcome.started) return 'retry'
       latest = digest

@@ -100,7 +100,7 @@ class Changes {
       if (await this.#ensureWatched(view.prefixes)) this.#changedAt = -Infinity
       this.#view = view
       const early = [...(this.#eventsDuringRead?.values() ?? [])]
-      if (early.some((event) => view.isOutdatedBy(event))) this.#changed()
+      if (early.some((event) => view.isOutdatedBy(event))) this.#onChange()
       return result
     } finally {
       this.#eventsDuringRead = undefined
@@ -140,7 +140,9 @@ class Changes {
    */
   async #ensureWatched(prefixes: string[]): Promise<boolean> {
     const watched = [...this.#watches.keys()]
-    let missing = outermost([...watched, ...prefixes]).filter((one) => !this.#watches.has(one))
+    let missing = removeNestedPrefixes([...watched, ...prefixes]).filter(
+      (one) => !this.#watches.has(one),
+    )
     if (watched.length + missing.length > WATCHES_MAX) {
       missing = [commonPrefix([...watched, ...missing])]
       this.close()
@@ -166,20 +168,20 @@ class Changes {
     if (event.notice === 'caught-up') return
     if (event.notice !== undefined) {
       this.#lost()
-      this.#changed()
+      this.#onChange()
     } else if (this.#eventsDuringRead !== undefined)
       this.#eventsDuringRead.set(latin1Of(event.key), event)
-    else if (this.#view?.isOutdatedBy(event) === true) this.#changed()
+    else if (this.#view?.isOutdatedBy(event) === true) this.#onChange()
   }
 
-  #changed(): void {
+  #onChange(): void {
     this.#changedAt = performance.now()
     this.#wake?.()
   }
 }
 
 /** The prefixes that do not begin with another one of them. */
-function outermost(prefixes: string[]): string[] {
+function removeNestedPrefixes(prefixes: string[]): string[] {
   const kept: string[] = []
   for (const prefix of prefixes.toSorted()) {
     if (kept.length === 0 || !prefix.startsWith(kept.at(-1)!)) kept.push(prefix)

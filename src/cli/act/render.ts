@@ -6,10 +6,10 @@ import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import { writeFileAtomic } from '../../store/durable-files.ts'
 import { printable } from '../options/bytes.ts'
-import { refusalText } from '../exit.ts'
+import { formatErrorLine } from '../exit.ts'
 import { writeOutputFile } from '../output/output-file.ts'
 import { print, printLine, say } from '../output/output.ts'
-import { exitLike, runStep } from './child.ts'
+import { exitWithChildStatus, runStep } from './child.ts'
 import type { Outcome } from './child.ts'
 import { CompleteReader } from './complete-reader.ts'
 import { react } from './react.ts'
@@ -38,7 +38,7 @@ export async function renderOnce(client: ControlClient, rendering: Rendering): P
   const outcome = await runCommand(rendering)
   if (outcome.problem === undefined) return
   say(outcome.problem)
-  exitLike(outcome)
+  exitWithChildStatus(outcome)
 }
 
 export function renderOnChange(client: ControlClient, rendering: Rendering): Promise<never> {
@@ -49,7 +49,8 @@ export function renderOnChange(client: ControlClient, rendering: Rendering): Pro
   /** Why the file is out of date. Each reason is said once. */
   let problem: string | undefined
   const keepOld = (error: HearsayError): void => {
-    if (error.message !== problem) say(`${refusalText(error)}; ${printable(file)} stays as it is`)
+    if (error.message !== problem)
+      say(`${formatErrorLine(error)}; ${printable(file)} stays as it is`)
     problem = error.message
   }
   const write = async (text: string): Promise<boolean> => {

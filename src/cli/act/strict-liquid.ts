@@ -15,7 +15,14 @@ import {
 } from 'liquidjs'
 import type { Context, Operators, Value } from 'liquidjs'
 
-import { booleanOf, Compared, Decimal, decimalOf, Flag, likeDefault } from './template-values.ts'
+import {
+  booleanOf,
+  Compared,
+  Decimal,
+  decimalOf,
+  Flag,
+  coerceByDefaultType,
+} from './template-values.ts'
 
 const RENDER_MS_MAX = 60_000
 /** Characters and array elements that one rendering may create. */
@@ -44,7 +51,7 @@ export function strictLiquid(warn: Warn): Liquid {
     // As in the original Liquid, `{%-` and `-%}` take all white space on their side.
     greedy: true,
     outputEscape: (value) => printable(value) as string,
-    operators: operators(warn),
+    operators: createStrictOperators(warn),
     renderLimit: RENDER_MS_MAX,
     memoryLimit: RENDER_MEMORY_MAX,
   })
@@ -94,7 +101,7 @@ function guardFilters(liquid: Liquid, warn: Warn): void {
       if (name === 'default') {
         // Liquid would replace false, so that `default: true` could never be off.
         const isKept = input instanceof Compared || (input === false && args[0] === true)
-        return likeDefault(isKept ? input : handler.call(this, input, ...args), args[0])
+        return coerceByDefaultType(isKept ? input : handler.call(this, input, ...args), args[0])
       }
       const own = JOINING.has(name) && Array.isArray(input) ? input.map(text) : text(input)
       const others = args.map(text)
@@ -141,7 +148,7 @@ function isNumberAsText(value: unknown): boolean {
   return typeof value === 'string' && decimalOf(value) !== undefined
 }
 
-function operators(warn: Warn): Operators {
+function createStrictOperators(warn: Warn): Operators {
   const all = { ...defaultOperators }
   const guard = (name: string, check: (left: unknown, right: unknown) => void): void => {
     const operator = defaultOperators[name] as (...operands: unknown[]) => boolean

@@ -1,7 +1,7 @@
 /** The named arguments of the filters `list`, `count` and `zrange`, as in `list: reverse: true, limit: 10`. */
 import { toValue } from 'liquidjs'
 
-import { scoreOfText } from '../../api/data-types.ts'
+import { parseScoreText } from '../../api/data-types.ts'
 import type { RangeOptions } from '../../api/daemon.ts'
 import type { FolderOptions } from '../../control/client/client.ts'
 import { parseCursor } from '../options/score-cursor.ts'
@@ -11,7 +11,7 @@ import { booleanOf, Compared } from './template-values.ts'
 /** Undefined if there is no argument. An unknown one is only a warning, because earlier releases ignored all. */
 export function listingOf(args: unknown[], warn: Warn): FolderOptions | undefined {
   const query: Partial<FolderOptions> = {}
-  for (const [name, value] of args.map(named)) {
+  for (const [name, value] of args.map(parseNamedArgument)) {
     if (name === 'from' || name === 'before' || name === 'after' || name === 'delimiter') {
       query[name] = Buffer.from(textOf(name, value))
     } else if (name === 'where') query.where = [...(query.where ?? []), textOf(name, value)]
@@ -29,7 +29,7 @@ export function listingOf(args: unknown[], warn: Warn): FolderOptions | undefine
 
 export function scoreRangeOf(args: unknown[]): RangeOptions {
   const range: RangeOptions = {}
-  for (const [name, value] of args.map(named)) {
+  for (const [name, value] of args.map(parseNamedArgument)) {
     if (name === 'from' || name === 'before' || name === 'start' || name === 'stop') {
       range[name] = numberOf(name, value)
     } else if (name === 'reverse') range.reverse = flagOf(name, value)
@@ -40,7 +40,7 @@ export function scoreRangeOf(args: unknown[]): RangeOptions {
 }
 
 /** Liquid passes a named argument as a pair. */
-function named(argument: unknown): [name: string, value: unknown] {
+function parseNamedArgument(argument: unknown): [name: string, value: unknown] {
   if (Array.isArray(argument) && argument.length === 2) return [String(argument[0]), argument[1]]
   return ['an argument without a name', argument]
 }
@@ -52,7 +52,7 @@ function textOf(name: string, given: unknown): string {
 }
 
 function numberOf(name: string, given: unknown): number {
-  const number = scoreOfText(textOf(name, given))
+  const number = parseScoreText(textOf(name, given))
   if (number === undefined) throw new Error(`${name} needs a number`)
   return number
 }

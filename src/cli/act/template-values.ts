@@ -124,7 +124,7 @@ export class Flag extends Compared {
  * Makes a `Flag` of a value that was read with a boolean default. Other text stays text, because `get: false` may also stand
  * for "a path, or none".
  */
-export function likeDefault(value: unknown, fallback: unknown): unknown {
+export function coerceByDefaultType(value: unknown, fallback: unknown): unknown {
   if (typeof fallback !== 'boolean') return value
   // Every other counter is true already.
   if (value instanceof Decimal && value.equals(0)) return new Flag(String(value))

@@ -14,7 +14,7 @@ import { formatKey } from '../options/bytes.ts'
 import { say } from '../output/output.ts'
 import { fieldOf, strictLiquid } from './strict-liquid.ts'
 import { listingOf, scoreRangeOf } from './template-queries.ts'
-import { booleanOf, Decimal, decimalOf, Flag, likeDefault } from './template-values.ts'
+import { booleanOf, Decimal, decimalOf, Flag, coerceByDefaultType } from './template-values.ts'
 import type { Item, View } from './view.ts'
 
 /** Matches the strings and numbers of valid JSON. */
@@ -48,7 +48,7 @@ export async function loadTemplate(file: string): Promise<Template> {
   liquid.registerFilter('get', (key: unknown, ...fallback: unknown[]) =>
     get(view, bytesOf(key, 'get'), fallback, counters),
   )
-  liquid.registerFilter('env', env)
+  liquid.registerFilter('env', readEnvVariable)
   liquid.registerFilter('parse_json', parseJson)
   liquid.registerFilter('to_boolean', toBoolean)
   liquid.registerFilter('to_number', toNumber)
@@ -118,7 +118,7 @@ async function get(
   counters: Counters,
 ): Promise<unknown> {
   const item = await view.get(key)
-  if (item !== undefined) return likeDefault(valueOf(item, counters), fallback[0])
+  if (item !== undefined) return coerceByDefaultType(valueOf(item, counters), fallback[0])
   if (fallback.length > 0) return fallback[0]
   throw new Error(`${formatKey(key, 'text')} is not in the map ("get: DEFAULT" allows that)`)
 }
@@ -144,9 +144,10 @@ function valueOf({ key, kind, value, parts = [] }: Item, counters: Counters): un
   return rows.map((row) => Object.fromEntries(columns.map((column, at) => [column, row[at]])))
 }
 
-function env(name: unknown, ...fallback: unknown[]): unknown {
+function readEnvVariable(name: unknown, ...fallback: unknown[]): unknown {
   const variable = textOf(bytesOf(name, 'env'))
-  if (Object.hasOwn(process.env, variable)) return likeDefault(process.env[variable], fallback[0])
+  if (Object.hasOwn(process.env, variable))
+    return coerceByDefaultType(process.env[variable], fallback[0])
   if (fallback.length > 0) return fallback[0]
   throw new Error(`the environment variable ${variable} is not set ("env: DEFAULT" allows that)`)
 }
@@ -185,7 +186,9 @@ function parseJson(text: unknown, ...fallback: unknown[]): unknown {
     if (Array.isArray(text) && text.length > 1) throw new Error('a collection has no text')
     const json = String(toValue(text))
     const data: unknown = JSON.parse(json)
-    return /\d{16}/.test(json) ? JSON.parse(json.replace(STRING_OR_NUMBER, keepDigits)) : data
+    return /\d{16}/.test(json)
+      ? JSON.parse(json.replace(STRING_OR_NUMBER, preserveLargeIntegers))
+      : data
   } catch (cause) {
     if (fallback.length > 0) return fallback[0]
     throw new Error(`parse_json: ${(cause as Error).message}`, { cause })
@@ -193,6 +196,6 @@ function parseJson(text: unknown, ...fallback: unknown[]): unknown {
 }
 
 /** A JavaScript number would round a 64-bit id. */
-function keepDigits(token: string): string {
+function preserveLargeIntegers(token: string): string {
   return /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `"${token}"` : token
 }

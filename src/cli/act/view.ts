@@ -13,7 +13,7 @@ import type { Collection, Part } from '../../api/data-types.ts'
 import type { Completeness, RangeOptions, SiblingView, WatchEvent } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { latin1Of } from '../../util/latin1.ts'
-import { bytesInWords } from '../../text/quantities.ts'
+import { formatByteSize } from '../../text/quantities.ts'
 
 /** A view is held in memory as a whole. */
 const VIEW_BYTES_MAX = 256 * 1024 * 1024
@@ -54,7 +54,10 @@ export class View {
     let items = this.#lists.get(latin1Of(prefix))
     if (items === undefined) {
       items = new Map()
-      const listed = await this.#all(this.#client.list({ prefix, values: true }), sizeOfListed)
+      const listed = await this.#collectStream(
+        this.#client.list({ prefix, values: true }),
+        sizeOfListed,
+      )
       for (const { key, kind = 'register', value = NO_BYTES } of listed) {
         const item = await this.#withParts({ key, kind, value })
         if (item !== undefined) items.set(latin1Of(key), item)
@@ -69,7 +72,7 @@ export class View {
     this.#queried.add(latin1Of(prefix))
     const asked = this.#client.list({ ...options, prefix, values: true, fields: true })
     const items: Item[] = []
-    for (const listed of await this.#all(asked, sizeOfListed)) {
+    for (const listed of await this.#collectStream(asked, sizeOfListed)) {
       if ('folder' in listed) {
         items.push({ key: listed.folder, kind: 'register', value: NO_BYTES, isFolder: true })
         continue
@@ -91,7 +94,7 @@ export class View {
   /** A range of a sorted set; empty if the key is absent. Throws WRONG_KIND. */
   async zrange(key: Uint8Array, range: RangeOptions): Promise<Item> {
     this.#queried.add(latin1Of(key))
-    const parts = await this.#parts(key, 'zset', range).catch(async (error: unknown) => {
+    const parts = await this.#fetchElements(key, 'zset', range).catch(async (error: unknown) => {
       if (!(error instanceof HearsayError && error.code === 'NOT_FOUND')) throw error
       refuseSyncing((await this.#client.ready()).completeness)
       return []
@@ -136,7 +139,7 @@ export class View {
   async #withParts(item: Item): Promise<Item | undefined> {
     if (!isCollection(item.kind)) return item
     try {
-      return { ...item, parts: await this.#parts(item.key, item.kind) }
+      return { ...item, parts: await this.#fetchElements(item.key, item.kind) }
     } catch (error) {
       const code = error instanceof HearsayError ? error.code : undefined
       if (code === 'NOT_FOUND' || code === 'WRONG_KIND') return undefined
@@ -144,13 +147,13 @@ export class View {
     }
   }
 
-  async #parts(key: Uint8Array, kind: Collection, range?: RangeOptions): Promise<Part[]> {
+  async #fetchElements(key: Uint8Array, kind: Collection, range?: RangeOptions): Promise<Part[]> {
     const type = COLLECTIONS[kind]
-    const lines = await this.#all(this.#client.kinds.lines(key, type, range), sizeOfLine)
+    const lines = await this.#collectStream(this.#client.kinds.lines(key, type, range), sizeOfLine)
     return lines.map((line) => partOfJson(type, line))
   }
 
-  async #all<T>(asked: Promise<Stream<T>>, bytesOf: (one: T) => number): Promise<T[]> {
+  async #collectStream<T>(asked: Promise<Stream<T>>, bytesOf: (one: T) => number): Promise<T[]> {
     const stream = await asked
     const all: T[] = []
     for await (const one of stream) {
@@ -168,7 +171,7 @@ export class View {
     if (this.#bytes <= VIEW_BYTES_MAX) return
     throw new HearsayError(
       'VALUE_TOO_LARGE',
-      `the keys and values have more than ${bytesInWords(VIEW_BYTES_MAX)}: choose a longer prefix`,
+      `the keys and values have more than ${formatByteSize(VIEW_BYTES_MAX)}: choose a longer prefix`,
     )
   }
 }

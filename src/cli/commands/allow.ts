@@ -7,7 +7,7 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { HearsayError } from '../../errors.ts'
 import { printJson, printLine, say } from '../output/output.ts'
-import { fleetNames, peerNamed } from '../options/peer-argument.ts'
+import { fleetNames, resolvePeerArgument } from '../options/peer-argument.ts'
 import { count } from '../../text/quantities.ts'
 
 interface AddOptions extends GlobalOptions {
@@ -70,7 +70,7 @@ function addCommand(): Command {
           'name a peer, or use --connected to add all connected peers',
         )
       }
-      return change(options, {
+      return changeAllowList(options, {
         add: peers,
         ...(connected === true ? { addLinked: true } : {}),
         ...(force === true ? { force: true } : {}),
@@ -83,7 +83,7 @@ function removeCommand(): Command {
     .description('remove peers from the list and disconnect them')
     .argument('<peer...>', 'names or peer ids')
     .action(async (peers: string[], _options: unknown, self: Command) =>
-      change(self.optsWithGlobals<GlobalOptions>(), { remove: peers }),
+      changeAllowList(self.optsWithGlobals<GlobalOptions>(), { remove: peers }),
     )
 }
 
@@ -91,7 +91,7 @@ function offCommand(): Command {
   return new Command('off')
     .description('remove the list: every peer that has the network key may connect')
     .action(async (_options: unknown, self: Command) =>
-      change(self.optsWithGlobals<GlobalOptions>(), { off: true }),
+      changeAllowList(self.optsWithGlobals<GlobalOptions>(), { off: true }),
     )
 }
 
@@ -104,7 +104,7 @@ async function list(options: GlobalOptions): Promise<void> {
       const name = nameOf(peer) === peer ? '' : `  ${nameOf(peer)}`
       await printLine(`${peer}${name}${from === 'configuration' ? '  (configuration)' : ''}`)
     }
-    summary(view)
+    printSummary(view)
     if (view.removed.length > 0) {
       say(
         `in the configuration, but removed with "hearsay allow remove": ${view.removed.join(', ')}`,
@@ -113,21 +113,22 @@ async function list(options: GlobalOptions): Promise<void> {
   })
 }
 
-async function change(options: GlobalOptions, what: AllowChange): Promise<void> {
+async function changeAllowList(options: GlobalOptions, what: AllowChange): Promise<void> {
   await withClient(options, async (client) => {
     // Before the change, because a removed peer is no member afterwards.
     const nameOf = await fleetNames(client)
     const changed = await client.changeAllowList(await withIds(client, what))
     if (options.json === true) return printJson(changed)
     for (const peer of changed.hungUp) await printLine(`disconnected ${nameOf(peer)}`)
-    summary(changed)
+    printSummary(changed)
   })
 }
 
 /** The list has only the ids of peers, not their names. */
 async function withIds(client: ControlClient, what: AllowChange): Promise<AllowChange> {
   if ('off' in what) return what
-  const idsOf = (names: string[]) => Promise.all(names.map((name) => peerNamed(client, name)))
+  const idsOf = (names: string[]) =>
+    Promise.all(names.map((name) => resolvePeerArgument(client, name)))
   return {
     ...what,
     ...(what.add === undefined ? {} : { add: await idsOf(what.add) }),
@@ -135,7 +136,7 @@ async function withIds(client: ControlClient, what: AllowChange): Promise<AllowC
   }
 }
 
-function summary({ inForce, peers }: AllowView): void {
+function printSummary({ inForce, peers }: AllowView): void {
   if (!inForce) say('there is no allow list: every peer that has the network key may connect')
   else if (peers.length === 0) say('the allow list is empty: no peer may connect')
   else say(`${count(peers.length, 'peer')} may connect, and no others`)

@@ -8,12 +8,12 @@ import { HearsayError } from '../../errors.ts'
 import { count } from '../../text/quantities.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { refusalText } from '../exit.ts'
+import { formatErrorLine } from '../exit.ts'
 import { lineBatches } from '../input-lines.ts'
 import { whenInterrupted } from '../interrupt.ts'
 import { parseBytes, parseKey } from '../options/bytes.ts'
 import { parseDurationFlag } from '../options/durations.ts'
-import { printLine, say, sayOnTerminal, warnOfClock } from '../output/output.ts'
+import { printLine, say, printIfTerminal, warnOfClock } from '../output/output.ts'
 
 interface Options extends GlobalOptions {
   ttl?: string
@@ -119,14 +119,14 @@ class AppendRun {
   async store(
     batches: AsyncIterable<Uint8Array[] | 'too-long'> | Iterable<Uint8Array[]>,
   ): Promise<void> {
-    const stopListening = whenInterrupted(() => say(`interrupted: ${this.#summary()}`))
+    const stopListening = whenInterrupted(() => say(`interrupted: ${this.#formatSummary()}`))
     try {
       for await (const batch of batches) {
         if (batch === 'too-long') this.#skip(`it has more than ${VALUE_BYTES_MAX} bytes`)
         else await this.#producer.send(batch)
       }
     } catch (error) {
-      say(`stopped: ${this.#summary()}`)
+      say(`stopped: ${this.#formatSummary()}`)
       throw error
     } finally {
       await this.#producer.close()
@@ -134,12 +134,12 @@ class AppendRun {
     }
     const { stored, dropped } = this.#producer.total
     if (stored === 0 || this.#skipped > 0) await this.#printTotals()
-    if (this.#skipped > 0) throw new HearsayError('VALUE_TOO_LARGE', this.#summary())
-    if (dropped > 0) say(this.#summary())
-    else if (!this.#isJson) sayOnTerminal(this.#summary())
+    if (this.#skipped > 0) throw new HearsayError('VALUE_TOO_LARGE', this.#formatSummary())
+    if (dropped > 0) say(this.#formatSummary())
+    else if (!this.#isJson) printIfTerminal(this.#formatSummary())
   }
 
-  #summary(): string {
+  #formatSummary(): string {
     const { total, inDoubt } = this.#producer
     return [
       `stored ${count(total.stored, 'line')}`,
@@ -156,7 +156,7 @@ class AppendRun {
   #onWait(cause: HearsayError): void {
     const what = cause.code === 'MEMORY_FULL' ? 'room in the map' : 'the daemon'
     if (!this.#isDue(what)) return
-    say(`waiting for ${what}: ${refusalText(cause)}`)
+    say(`waiting for ${what}: ${formatErrorLine(cause)}`)
     this.#hasSaidWait = true
   }
 

@@ -10,7 +10,7 @@ import type { GlobalOptions } from '../command.ts'
 import { clientsByMap } from '../options/all-maps.ts'
 import { printJson, say, warnIfIncomplete } from '../output/output.ts'
 import { count } from '../../text/quantities.ts'
-import { someOf } from '../../text/some-of.ts'
+import { formatFirstNames } from '../../text/some-of.ts'
 
 type Options = GlobalOptions & { withIdentity?: boolean }
 
@@ -20,7 +20,7 @@ export function backupCommand(): Command {
     .argument('<dir>', 'a new or empty directory')
     .option('--with-identity', "also copy the peer's private key; never use it on two machines")
     .action(async (dir: string, _options: unknown, self: Command) =>
-      backup(dir, self.optsWithGlobals<Options>()),
+      runBackup(dir, self.optsWithGlobals<Options>()),
     )
     .addHelpText(
       'after',
@@ -44,7 +44,7 @@ starts only with the key file of its fleet: keep a copy of that file.`,
   ])
 }
 
-async function backup(dir: string, options: Options): Promise<void> {
+async function runBackup(dir: string, options: Options): Promise<void> {
   // Loaded only here: no other command opens a store.
   const { writeBackup } = await import('../../store/backup-writer.ts')
   const { jsonOf, nameOf, totalOf } = await import('../restore/manifests.ts')
@@ -59,7 +59,7 @@ async function backup(dir: string, options: Options): Promise<void> {
     return [found, await writeBackup(dir, snapshots, identity)] as const
   })
   const namesOf = (is: (map: BackupManifest) => boolean): string =>
-    someOf(maps.filter(is).map(nameOf))
+    formatFirstNames(maps.filter(is).map(nameOf))
   const behind = namesOf(({ completeness }) => completeness.state !== 'complete')
   if (maps.length > 1 && behind !== '')
     say(`this daemon may lack the latest changes of these maps: ${behind}`)

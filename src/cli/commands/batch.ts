@@ -11,7 +11,7 @@ import type { GlobalOptions } from '../command.ts'
 import { writeBatch } from '../key-command.ts'
 import { withWaitOptions } from '../options/waiting.ts'
 import type { WaitOptions } from '../options/waiting.ts'
-import { printJson, say, sayOnTerminal, warnOfClock } from '../output/output.ts'
+import { printJson, say, printIfTerminal, warnOfClock } from '../output/output.ts'
 import { count } from '../../text/quantities.ts'
 import { readAtMost } from '../input.ts'
 
@@ -25,7 +25,7 @@ export function batchCommand(): Command {
     .addOption(new Option('--hex').hideHelp())
     .addOption(new Option('--base64').hideHelp())
     .action(async (file: string, _options: unknown, self: Command) =>
-      batch(file, self.optsWithGlobals<Options>()),
+      runBatch(file, self.optsWithGlobals<Options>()),
     )
     .addHelpText(
       'after',
@@ -55,14 +55,14 @@ merge key by key.`,
   ])
 }
 
-async function batch(file: string, options: Options): Promise<void> {
+async function runBatch(file: string, options: Options): Promise<void> {
   const name = file === '-' ? 'standard input' : file
   const all = await withFileInError(name, async () =>
     writeBatch(options, mutationsOfLines(file === '-' ? await readInput() : await readFile(file))),
   )
   warnOfClock(all.find(({ clockDoubt }) => clockDoubt !== undefined)?.clockDoubt)
   if (options.json === true) return printJson(all)
-  sayOnTerminal(`done: ${count(all.length, 'write')}`)
+  printIfTerminal(`done: ${count(all.length, 'write')}`)
 }
 
 /** The errors that the content of the file causes. */

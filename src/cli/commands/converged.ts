@@ -3,7 +3,7 @@ import { Command, Option } from 'commander'
 import type { ControlClient } from '../../control/client/client.ts'
 import { CONVERGED_FLEET_TIMEOUT_MS, CONVERGED_TIMEOUT_MS } from '../../api/limits.ts'
 import { HearsayError } from '../../errors.ts'
-import { askUntil } from '../../api/ask-until.ts'
+import { pollUntilConverged } from '../../api/ask-until.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import {
@@ -11,9 +11,9 @@ import {
   convergedLeavesLines,
   convergedLines,
 } from '../output/converged-text.ts'
-import { olderWaitOption, parseTimeout } from '../options/durations.ts'
+import { legacyWaitOption, parseTimeout } from '../options/durations.ts'
 import type { TimeoutOptions } from '../options/durations.ts'
-import { printJson, printLine, sayOnTerminal } from '../output/output.ts'
+import { printJson, printLine, printIfTerminal } from '../output/output.ts'
 import { notifyIfSlow } from '../output/slow-notice.ts'
 import { fleetNames } from '../options/peer-argument.ts'
 import { span } from '../../text/quantities.ts'
@@ -28,7 +28,7 @@ export function convergedCommand(): Command {
   const command = new Command('converged')
     .description('is everything written so far on every connected daemon? exit code 1 if not')
     .option('--timeout <duration>', 'ask again until the answer is yes, at most this long: 30s, 5m')
-    .addOption(olderWaitOption('--wait <seconds>'))
+    .addOption(legacyWaitOption('--wait <seconds>'))
     .option('--fleet', 'ask every daemon that can be reached, also through others')
     .addOption(
       new Option('--leaves', 'also ask the leaves; an absent one means no').conflicts('fleet'),
@@ -39,7 +39,9 @@ export function convergedCommand(): Command {
         'leaves',
       ]),
     )
-    .action(async (_options: unknown, self: Command) => converged(self.optsWithGlobals<Options>()))
+    .action(async (_options: unknown, self: Command) =>
+      runConverged(self.optsWithGlobals<Options>()),
+    )
     .addHelpText(
       'after',
       `
@@ -66,47 +68,51 @@ whichever member it is connected to. If leaves may be offline, use
   ])
 }
 
-async function converged(options: Options): Promise<void> {
+async function runConverged(options: Options): Promise<void> {
   const waitMs = parseTimeout(options) ?? 0
   const asksLeaves = options.leaves ?? options.connectedLeaves
-  const ask = asksLeaves ? ofLeaves : options.fleet === true ? ofFleet : ofPeers
+  const ask = asksLeaves
+    ? checkLeavesConverged
+    : options.fleet === true
+      ? checkFleetConverged
+      : checkPeersConverged
   const answer = withClient(options, (client) => ask(client, options, waitMs), null)
   const isYes = await notifyIfSlow(answer, () => {
-    if (options.json !== true) sayOnTerminal('waiting for the other daemons')
+    if (options.json !== true) printIfTerminal('waiting for the other daemons')
   })
   if (isYes) return
   const waited = waitMs === 0 ? 'not converged' : `not converged within ${span(waitMs)}`
   throw new HearsayError('NOT_CONVERGED', waited)
 }
 
-async function ofPeers(
+async function checkPeersConverged(
   client: ControlClient,
   options: Options,
   withinMs: number,
 ): Promise<boolean> {
   const ask = (timeoutMs: number) => client.converged({ timeoutMs })
-  const answer = await askUntil({ withinMs, firstMs: CONVERGED_TIMEOUT_MS }, ask)
+  const answer = await pollUntilConverged({ withinMs, firstMs: CONVERGED_TIMEOUT_MS }, ask)
   return show(options, answer, convergedLines(answer, await fleetNames(client)))
 }
 
-async function ofFleet(
+async function checkFleetConverged(
   client: ControlClient,
   options: Options,
   withinMs: number,
 ): Promise<boolean> {
   const ask = (timeoutMs: number) => client.convergedFleet({ timeoutMs })
-  const answer = await askUntil({ withinMs, firstMs: CONVERGED_FLEET_TIMEOUT_MS }, ask)
+  const answer = await pollUntilConverged({ withinMs, firstMs: CONVERGED_FLEET_TIMEOUT_MS }, ask)
   return show(options, answer, convergedFleetLines(answer, await fleetNames(client)))
 }
 
-async function ofLeaves(
+async function checkLeavesConverged(
   client: ControlClient,
   options: Options,
   withinMs: number,
 ): Promise<boolean> {
   const connected = options.connectedLeaves === true
   const ask = (timeoutMs: number) => client.convergedLeaves({ timeoutMs, connected })
-  const answer = await askUntil({ withinMs, firstMs: CONVERGED_FLEET_TIMEOUT_MS }, ask)
+  const answer = await pollUntilConverged({ withinMs, firstMs: CONVERGED_FLEET_TIMEOUT_MS }, ask)
   return show(options, answer, convergedLeavesLines(answer, await fleetNames(client)))
 }
 

@@ -22,7 +22,7 @@ the same number, so do not use it as a unique id.`,
       'hearsay incr energy/kwh 0.25 --float',
       'hearsay incr visits --wait 1    # done when another daemon has it on disk, too',
     ],
-    operations: (input) => increment(input, 1n),
+    operations: (input) => buildIncrement(input, 1n),
     printValue: ({ value = '' }) => printLine(value),
   }),
   writeCommand<Flags>({
@@ -31,18 +31,18 @@ the same number, so do not use it as a unique id.`,
     arguments: [['[n]', 'an integer', '1']],
     options: [['--float', 'N and the value may have a fraction']],
     examples: ['hearsay decr jobs/open', 'hearsay decr credits/anna 20'],
-    operations: (input) => increment(input, -1n),
+    operations: (input) => buildIncrement(input, -1n),
     printValue: ({ value = '' }) => printLine(value),
   }),
 ]
 
-function increment({ key, args: [n], options }: Input<Flags>, sign: 1n | -1n): Operation {
+function buildIncrement({ key, args: [n], options }: Input<Flags>, sign: 1n | -1n): Operation {
   if (options.float !== true) return { op: 'incr', key, by: sign * parseBigInt(n!, 'N') }
   const by = checkFinite(n!, 'N')
-  return { op: 'incrfloat', key, by: sign > 0 ? by : negated(by) }
+  return { op: 'incrfloat', key, by: sign > 0 ? by : negateDecimalText(by) }
 }
 
 /** Works on the text, so that every digit stays. */
-function negated(decimal: string): string {
+function negateDecimalText(decimal: string): string {
   return decimal.startsWith('-') ? decimal.slice(1) : decimal.replace(/^\+?/, '-')
 }

@@ -4,7 +4,7 @@ import type { ControlClient } from '../../control/client/client.ts'
 import { bytesField } from '../../control/format/json.ts'
 import type { KeyRange, Written } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { awaitedBy, confirmOptions, withWaitOptions } from '../options/waiting.ts'
+import { describeAwaitedCondition, confirmOptions, withWaitOptions } from '../options/waiting.ts'
 import type { WaitOptions } from '../options/waiting.ts'
 import { formatKey, formOf, parseKey, withFormOptions } from '../options/bytes.ts'
 import type { FormOptions } from '../options/bytes.ts'
@@ -14,7 +14,7 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { EXIT } from '../exit.ts'
 import { confirm } from '../input.ts'
-import { LineWriter, printJson, say, sayOnTerminal, warnIfIncomplete } from '../output/output.ts'
+import { LineWriter, printJson, say, printIfTerminal, warnIfIncomplete } from '../output/output.ts'
 import { withFlagInTokenError, parseToken } from '../options/tokens.ts'
 import { count } from '../../text/quantities.ts'
 
@@ -54,7 +54,7 @@ export function delCommand(): Command {
       const options = self.optsWithGlobals<Options>()
       if (RANGE_FLAGS.some((name) => options[name] !== undefined)) return delRange(keys, options)
       if (keys.length === 0) self.error("error: missing required argument 'key'")
-      return del(keys, options)
+      return runDelete(keys, options)
     })
   return withExamples(withWaitOptions(withFormOptions(command)), [
     'hearsay del greeting',
@@ -65,7 +65,7 @@ export function delCommand(): Command {
   ])
 }
 
-async function del(texts: string[], options: Options): Promise<void> {
+async function runDelete(texts: string[], options: Options): Promise<void> {
   if (options.dryRun === true)
     throw new HearsayError('BAD_ARGUMENT', '--dry-run needs --prefix, --from or --before')
   const form = formOf(options)
@@ -76,7 +76,11 @@ async function del(texts: string[], options: Options): Promise<void> {
       '--version-token: a token belongs to one key, so name only that key',
     )
   }
-  await withClient(options, (client) => deleteAll(client, keys, options), awaitedBy(options))
+  await withClient(
+    options,
+    (client) => deleteAll(client, keys, options),
+    describeAwaitedCondition(options),
+  )
 }
 
 async function delRange(keys: string[], options: Options): Promise<void> {
@@ -101,7 +105,7 @@ async function delRange(keys: string[], options: Options): Promise<void> {
         : 'is in this range'
     throw new HearsayError('NOT_FOUND', `nothing to delete: no key ${what}`)
   }
-  await withClient(options, task, awaitedBy(options))
+  await withClient(options, task, describeAwaitedCondition(options))
 }
 
 /** One bound without a prefix reaches to an end of the map: asks a person, and warns a script. */
@@ -185,7 +189,7 @@ async function deleteAll(client: ControlClient, keys: Uint8Array[], options: Opt
   if (deleted > 0 && options.json !== true) {
     const what = keys.length === 1 ? formatKey(keys[0]!, form) : count(deleted, 'key')
     const values = options.versionToken === undefined ? '' : `${count(superseded, 'value')} of `
-    sayOnTerminal(`deleted ${values}${what}`)
+    printIfTerminal(`deleted ${values}${what}`)
   }
   if (missing.length === 0) return
   // This delete has not seen a value that arrives later, so that value stays.

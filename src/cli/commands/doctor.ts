@@ -18,7 +18,7 @@ export function doctorCommand(): Command {
   const command = new Command('doctor')
     .description('check everything, and say what to do; exit code 1 if something needs attention')
     .action(async (_options: unknown, self: Command) =>
-      doctor(self.optsWithGlobals<GlobalOptions>()),
+      runDoctor(self.optsWithGlobals<GlobalOptions>()),
     )
     .addHelpText(
       'after',
@@ -37,11 +37,11 @@ prints {"well", "findings": [{"check", "level", "text"}]}.`,
   ])
 }
 
-async function doctor(options: GlobalOptions): Promise<void> {
+async function runDoctor(options: GlobalOptions): Promise<void> {
   const findings = await withClient(options, examine)
   const problems = findings.filter(({ level }) => level === 'problem')
   if (options.json === true) await printJson({ well: problems.length === 0, findings })
-  else await show(findings, problems.length)
+  else await printFindings(findings, problems.length)
   // No error message: the lines above have said what is wrong.
   if (problems.length > 0) process.exitCode = EXIT.failed
 }
@@ -49,15 +49,21 @@ async function doctor(options: GlobalOptions): Promise<void> {
 export async function examine(client: ControlClient): Promise<Finding[]> {
   const status = await client.status()
   // Loaded only here: the parser of addresses takes longer to load than the other commands take to run.
-  const { diagnose, reachAll } = await import('../health/doctor.ts')
-  const [reach, crowded] = await Promise.all([reachAll(status), crowdedKeys(client, status)])
+  const { diagnose, probeBootstrapAddresses } = await import('../health/doctor.ts')
+  const [reach, crowded] = await Promise.all([
+    probeBootstrapAddresses(status),
+    findKeysNearSiblingLimit(client, status),
+  ])
   return diagnose(status, { reach, crowded }, Date.now())
 }
 
 /** A key with more than this share of the allowed siblings is near the limit. */
 const NEAR_BOUND = 0.9
 
-async function crowdedKeys(client: ControlClient, status: Status): Promise<Probes['crowded']> {
+async function findKeysNearSiblingLimit(
+  client: ControlClient,
+  status: Status,
+): Promise<Probes['crowded']> {
   const near = Math.max(2, Math.floor(status.siblingsMax * NEAR_BOUND))
   // With so few siblings in total, no key can have that many: the map need not be listed.
   if (holdsNoMap(status) || status.digest.items - status.keys < near - 1) return []
@@ -74,7 +80,7 @@ const MARKS = {
   problem: ['yellow', '!!  '],
 } as const
 
-async function show(findings: readonly Finding[], problems: number): Promise<void> {
+async function printFindings(findings: readonly Finding[], problems: number): Promise<void> {
   const style = styleFor(process.stdout)
   const width = Math.max(...findings.map(({ check }) => check.length))
   for (const { check, level, text } of findings) {

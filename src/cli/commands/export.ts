@@ -91,7 +91,7 @@ async function writeMaps(
   for (const name of names) {
     const bytes = await client.map(name).exportBytes(range)
     states.push(bytes.completeness)
-    for await (const text of withMapField(name, decoded(bytes))) {
+    for await (const text of withMapField(name, decodeUtf8Stream(bytes))) {
       const chunk = Buffer.from(text)
       await write(chunk)
       counter.add(chunk)
@@ -101,7 +101,7 @@ async function writeMaps(
   return counter.keys
 }
 
-async function* decoded(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
+async function* decodeUtf8Stream(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
   const decoder = new StringDecoder()
   for await (const chunk of chunks) yield decoder.write(chunk)
 }
@@ -148,12 +148,13 @@ export class KeyCounter {
 
   add(chunk: Uint8Array): void {
     const bytes = Buffer.concat([this.#tail, chunk])
-    this.keys += occurrences(bytes, LINE_FEED, this.#tail.length) - occurrences(bytes, CONTINUED, 0)
+    this.keys +=
+      countOccurrences(bytes, LINE_FEED, this.#tail.length) - countOccurrences(bytes, CONTINUED, 0)
     this.#tail = bytes.subarray(1 - CONTINUED.length)
   }
 }
 
-function occurrences(bytes: Buffer, of: Buffer | number, from: number): number {
+function countOccurrences(bytes: Buffer, of: Buffer | number, from: number): number {
   let found = 0
   for (let at = bytes.indexOf(of, from); at !== -1; at = bytes.indexOf(of, at + 1)) found++
   return found

@@ -8,15 +8,15 @@ import { CONFIRM_MS, MAP_BYTES, TICKET_TTL_MS } from '../../api/limits.ts'
 import { withClient, withExamples } from '../command.ts'
 import { parseCount, parseSizeFlag } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
-import { olderWaitOption, parseDurationFlag, parseTimeout } from '../options/durations.ts'
+import { legacyWaitOption, parseDurationFlag, parseTimeout } from '../options/durations.ts'
 import type { TimeoutOptions } from '../options/durations.ts'
-import { printJson, printLine, say, sayOnTerminal } from '../output/output.ts'
+import { printJson, printLine, say, printIfTerminal } from '../output/output.ts'
 import { rosterViewLines } from '../output/roster-lines.ts'
-import { fitAdvice, RESTART, settingsFileOf } from '../output/service-advice.ts'
+import { adaptAdviceToService, RESTART, settingsFileOf } from '../output/service-advice.ts'
 import { namesOf } from '../../text/roster.ts'
 import { quote, invocationOf } from '../output/shell-words.ts'
-import { bytesInWords, count, span } from '../../text/quantities.ts'
-import { someOf } from '../../text/some-of.ts'
+import { formatByteSize, count, span } from '../../text/quantities.ts'
+import { formatFirstNames } from '../../text/some-of.ts'
 import { capacityText } from '../output/map-capacity.ts'
 import { grantCommand } from './grant.ts'
 import { withKeptTickets, withMaps, withRoster } from './with-roster.ts'
@@ -24,7 +24,7 @@ import { withKeptTickets, withMaps, withRoster } from './with-roster.ts'
 export function fleetCommand(): Command {
   const command = new Command('fleet')
     .description('the roster: who may connect, and tickets for new machines')
-    .action(async (_options: unknown, self: Command) => status(self.optsWithGlobals()))
+    .action(async (_options: unknown, self: Command) => runFleetStatus(self.optsWithGlobals()))
     .addCommand(initCommand())
     .addCommand(inviteCommand())
     .addCommand(grantCommand())
@@ -33,7 +33,7 @@ export function fleetCommand(): Command {
       new Command('status')
         .description('who is listed, invited or removed, and what leaves are granted')
         .option('--all', 'in a fleet with leaves or maps: show more than ten of each kind')
-        .action(async (_options: unknown, self: Command) => status(self.optsWithGlobals())),
+        .action(async (_options: unknown, self: Command) => runFleetStatus(self.optsWithGlobals())),
     )
     .addHelpText(
       'after',
@@ -85,7 +85,7 @@ function inviteCommand(): Command {
       (value: string, before: string[] | undefined) => [...(before ?? []), value],
     )
     .action(async (name: string, _options: unknown, self: Command) =>
-      invite(name, self.optsWithGlobals()),
+      runInvite(name, self.optsWithGlobals()),
     )
 }
 
@@ -95,7 +95,7 @@ function olderRemoveCommand(): Command {
     .argument('<name>', 'its name, or its peer id')
     .option('--ticket', 'only revoke the tickets of this name; remove no member')
     .option('--timeout <duration>', 'how long to wait for the members to confirm (10s)')
-    .addOption(olderWaitOption('--wait <duration>'))
+    .addOption(legacyWaitOption('--wait <duration>'))
     .action(async (name: string, _options: unknown, self: Command) =>
       revoke(name, self.optsWithGlobals()),
     )
@@ -130,8 +130,8 @@ function initLines(
       : `The admin key is ${adminKeyFile}. Keep a copy in a safe place.`,
   ]
   if (maps.length > 0) {
-    const sized = maps.map(({ name, bytesMax }) => `${name} (${bytesInWords(bytesMax)})`)
-    lines.splice(1, 0, `It has ${count(maps.length, 'named map')}: ${someOf(sized)}.`)
+    const sized = maps.map(({ name, bytesMax }) => `${name} (${formatByteSize(bytesMax)})`)
+    lines.splice(1, 0, `It has ${count(maps.length, 'named map')}: ${formatFirstNames(sized)}.`)
   }
   if (members.length > 1 && keptAdminKey !== true) {
     lines.push(
@@ -160,7 +160,7 @@ interface InviteOptions extends GlobalOptions {
   size?: string
 }
 
-async function invite(name: string, options: InviteOptions): Promise<void> {
+async function runInvite(name: string, options: InviteOptions): Promise<void> {
   const { leaf = false, ownMap = false, size } = options
   if (ownMap && !leaf) throw new HearsayError('BAD_ARGUMENT', '--own-map: works only with --leaf')
   if (size !== undefined && !ownMap)
@@ -179,7 +179,7 @@ async function invite(name: string, options: InviteOptions): Promise<void> {
   )
   if (options.json === true) return printJson(made)
   const times = request.uses === 1 ? 'once' : `${request.uses} times`
-  sayOnTerminal(
+  printIfTerminal(
     `run this on the new machine, with --service at its end if that has the systemd unit; it works ${times}, within ${span(request.ttlMs)}. Keep it secret`,
   )
   await printLine(`hearsayd --join ${made.ticket}`)
@@ -206,7 +206,7 @@ async function invite(name: string, options: InviteOptions): Promise<void> {
     const { launch } = await withClient(options, (client) => client.status())
     const advice =
       'this daemon listens on loopback, so the ticket works only on this machine; for others, restart it with --listen 0.0.0.0:4001'
-    say(fitAdvice(advice, launch))
+    say(adaptAdviceToService(advice, launch))
   }
 }
 
@@ -235,7 +235,7 @@ export async function revoke(
     if (ticketsRevoked > 0)
       await printLine(`revoked ${count(ticketsRevoked, 'ticket')} of ${removed?.name ?? member}`)
     if (ticketsRevoked > 0 && removed !== undefined)
-      sayOnTerminal(
+      printIfTerminal(
         'it knows the ticket with which it joined, so other machines need a new one too',
       )
     if (ticketsTakenOver !== undefined)
@@ -262,7 +262,7 @@ export async function revoke(
   )
 }
 
-async function status(options: GlobalOptions & { all?: boolean }): Promise<void> {
+async function runFleetStatus(options: GlobalOptions & { all?: boolean }): Promise<void> {
   const view = await withRoster(options, (client) => client.roster())
   if (options.json === true) return printJson(view)
   for (const line of rosterViewLines(view, options.all === true, Date.now())) await printLine(line)

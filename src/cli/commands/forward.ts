@@ -10,7 +10,7 @@ import { EXIT } from '../exit.ts'
 import { chooseTarget } from '../forward/choose-target.ts'
 import type { TargetOptions } from '../forward/choose-target.ts'
 import { Forwarder } from '../forward/forwarder.ts'
-import { keepMetricsFile } from '../forward/metrics-file.ts'
+import { startMetricsFileWriter } from '../forward/metrics-file.ts'
 import { Outbox } from '../forward/outbox.ts'
 import { ndjsonOf, TargetError } from '../forward/target.ts'
 import type { Target } from '../forward/target.ts'
@@ -112,7 +112,7 @@ async function forward(
   const stopMetrics =
     metricsFile === undefined
       ? undefined
-      : keepMetricsFile(metricsFile, source, () => forwarder.progress)
+      : startMetricsFileWriter(metricsFile, source, () => forwarder.progress)
   if (!once)
     say(`delivering the keys with the prefix ${source.prefix} to ${target.name}, and deleting them`)
   let isComplete = false

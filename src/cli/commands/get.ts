@@ -16,7 +16,7 @@ import { quote } from '../output/shell-words.ts'
 import { printAllParts, printLines } from '../output/printed-parts.ts'
 import { printValue, valueText } from '../output/printed-value.ts'
 import { withFlagInTokenError } from '../options/tokens.ts'
-import { awaitedBy, readOptions } from '../options/waiting.ts'
+import { describeAwaitedCondition, readOptions } from '../options/waiting.ts'
 import { span } from '../../text/quantities.ts'
 
 type NameOf = (peer: PeerId) => string
@@ -78,7 +78,7 @@ async function getWinner(key: Uint8Array, form: Form, options: Options): Promise
   const found = await withClient(
     options,
     (client) => withFlagInTokenError('--after', client.get(key, readOptions(options))),
-    awaitedBy(options),
+    describeAwaitedCondition(options),
   )
   if (!found.found)
     throw new HearsayError('NOT_FOUND', found.message + hintOfPrefix(formatKey(key, form)))
@@ -114,7 +114,7 @@ async function getAll(key: Uint8Array, form: Form, options: Options): Promise<vo
     await printAllParts(client, entry, form)
     await printLine(`token    ${entry.token}`)
   }
-  await withClient(options, print, awaitedBy(options))
+  await withClient(options, print, describeAwaitedCondition(options))
 }
 
 /** The entry as export and watch write it, and its completeness. It has no siblings if the key is not there. */
@@ -142,23 +142,24 @@ async function printEntry(entry: EntryView, form: Form, nameOf: NameOf): Promise
 function siblingRows(sibling: SiblingView, form: Form, now: number, nameOf: NameOf): string[][] {
   const { dot, time, expiresAt } = sibling
   const fixed = sibling.fixed === true ? ', fixed' : ''
-  const expiry = expiresAt === undefined ? [] : [['expires', whenWithSpan(expiresAt, now) + fixed]]
+  const expiry =
+    expiresAt === undefined ? [] : [['expires', formatTimeWithAge(expiresAt, now) + fixed]]
   return [
     ['value  ', valueText(sibling, form)],
-    ['written', `${whenWithSpan(time.ms, now)} by ${nameOf(sibling.writer)}`],
+    ['written', `${formatTimeWithAge(time.ms, now)} by ${nameOf(sibling.writer)}`],
     ['dot', `${dot.actor}:${dot.counter}`],
     ...expiry,
   ]
 }
 
-function whenWithSpan(ms: number, now: number): string {
+function formatTimeWithAge(ms: number, now: number): string {
   const passed = now - ms
   const relative = passed >= 0 ? `${span(passed)} ago` : `in ${span(-passed)}`
-  return `${instant(ms)} (${relative})`
+  return `${formatTimestamp(ms)} (${relative})`
 }
 
 /** The clock of a writer may have been so wrong that no calendar has the time. */
-function instant(ms: number): string {
+function formatTimestamp(ms: number): string {
   const date = new Date(ms)
   return Number.isNaN(date.getTime()) ? `${ms} ms` : date.toISOString()
 }

@@ -24,11 +24,11 @@ export function grantCommand(): Command {
     .option('--write <map>', 'they may also change it; not for the map "default"')
     .option('--undo', 'take back exactly this grant')
     .action(async (pattern: string, _options: unknown, self: Command) =>
-      grant(pattern, self.optsWithGlobals()),
+      runGrant(pattern, self.optsWithGlobals()),
     )
 }
 
-async function grant(pattern: string, options: Options): Promise<void> {
+async function runGrant(pattern: string, options: Options): Promise<void> {
   const { read, write, undo = false } = options
   const map = read ?? write
   if (map === undefined) throw new HearsayError('BAD_ARGUMENT', 'give --read MAP or --write MAP')

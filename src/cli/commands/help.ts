@@ -9,7 +9,7 @@ export function helpCommand(): Command {
   return new Command('help')
     .description('explain a command or a topic')
     .argument('[topic...]', 'a command, an error code, or one of the topics below')
-    .action(async (words: string[], _options: unknown, self: Command) => help(words, self))
+    .action(async (words: string[], _options: unknown, self: Command) => runHelp(words, self))
     .addHelpText('after', `\n${topicList()}`)
 }
 
@@ -21,7 +21,7 @@ export function topicList(): string {
   return ['Topics ("hearsay help TOPIC"):', ...lines].join('\n')
 }
 
-async function help(words: string[], self: Command): Promise<void> {
+async function runHelp(words: string[], self: Command): Promise<void> {
   const root = self.parent
   if (root === null) throw new TypeError('help belongs to a program')
   const command = commandOf(root, words)

@@ -12,7 +12,7 @@ export function idCommand(): Command {
   const command = new Command('id')
     .description('print the peer id of the daemon')
     .option('--addresses', 'print its addresses instead, one per line, as --bootstrap takes them')
-    .action(async (_options: unknown, self: Command) => id(self.optsWithGlobals<Options>()))
+    .action(async (_options: unknown, self: Command) => runId(self.optsWithGlobals<Options>()))
   return withExamples(command, [
     'hearsay id',
     'hearsayd --bootstrap "$(hearsay id --addresses | head -1)" --data /tmp/second',
@@ -20,7 +20,7 @@ export function idCommand(): Command {
   ])
 }
 
-async function id(options: Options): Promise<void> {
+async function runId(options: Options): Promise<void> {
   await withClient(options, async (client) => {
     const identity = await client.id()
     if (options.json === true) return printJson(identity)

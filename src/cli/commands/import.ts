@@ -18,7 +18,7 @@ import type { Source } from '../../import/source.ts'
 import { whenInterrupted } from '../interrupt.ts'
 import { LineWriter, printJson, say, warnOfClock } from '../output/output.ts'
 import { Progress } from '../output/progress.ts'
-import { wholeMapWait, withWholeMapOptions } from '../options/whole-map.ts'
+import { createInitialSyncWaiter, withInitialSyncOptions } from '../options/whole-map.ts'
 import type { WholeMapOptions } from '../options/whole-map.ts'
 import { count } from '../../text/quantities.ts'
 
@@ -97,7 +97,7 @@ skipped. An error ends the import with exit code 1, and says what was written.
 A counter or a collection waits for a daemon that is syncing, because it would
 merge with the one that arrives later; after --timeout the exit code is 5.`,
     )
-  return withExamples(withWholeMapOptions(command), [
+  return withExamples(withInitialSyncOptions(command), [
     'hearsay import backup.ndjson.gz',
     'hearsay import appendonlydir',
     'hearsay import redis://cache.internal:6379 --password-file redis.password',
@@ -113,7 +113,7 @@ merge with the one that arrives later; after --timeout the exit code is 5.`,
 async function runImport(file: string, options: Options): Promise<void> {
   const { fromLine, prefix, document, ttl, ...flags } = options
   checkFlags(options)
-  const awaitWholeMap = wholeMapWait(options)
+  const awaitWholeMap = createInitialSyncWaiter(options)
   // Loaded only here, because its parsers would slow down the start of every command.
   const { Source } = await import('../../import/source.ts')
   const source = new Source(file, {

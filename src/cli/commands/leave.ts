@@ -13,7 +13,7 @@ export function leaveCommand(): Command {
   const command = new Command('leave')
     .description('hand over the last writes, leave the fleet, and stop the daemon')
     .action(async (_options: unknown, self: Command) =>
-      leave(self.optsWithGlobals<GlobalOptions>()),
+      runLeave(self.optsWithGlobals<GlobalOptions>()),
     )
     .addHelpText(
       'after',
@@ -33,7 +33,7 @@ is dead already: "hearsay remove NAME" on any other one.`,
   return withExamples(command, ['hearsay leave', 'hearsay leave && poweroff'])
 }
 
-async function leave(options: GlobalOptions): Promise<void> {
+async function runLeave(options: GlobalOptions): Promise<void> {
   const [{ members, roster }, result] = await withClient(
     options,
     async (client) => [await client.membersAndRoster(), await client.leave()] as const,
@@ -44,7 +44,7 @@ async function leave(options: GlobalOptions): Promise<void> {
   const peers = result.peers.map(namesOf(members)).join(', ')
   if (options.json === true) await printJson(result)
   if (result.outcome !== 'stored' && !(result.outcome === 'no-peer' && isAlone)) {
-    throw notHandedOver(result, peers)
+    throw handoverFailedError(result, peers)
   }
   if (options.json === true) return
   if (isLeaf)
@@ -55,7 +55,7 @@ async function leave(options: GlobalOptions): Promise<void> {
   await printLine(`left the fleet; all changes are on ${peers}. The daemon stops now`)
 }
 
-function notHandedOver({ outcome, unconfirmed, maps }: Drained, peers: string): HearsayError {
+function handoverFailedError({ outcome, unconfirmed, maps }: Drained, peers: string): HearsayError {
   const why =
     outcome === 'no-peer'
       ? 'no peer was connected'

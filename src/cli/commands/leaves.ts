@@ -1,9 +1,9 @@
 import { Command } from 'commander'
 
 import type { LeafList } from '../../api/leaves.ts'
-import { leafCells, leafProblemText, leafProblemWords } from '../../text/leaves.ts'
+import { leafCells, leafProblemText, describeLeafProblem } from '../../text/leaves.ts'
 import { count, number } from '../../text/quantities.ts'
-import { someOf } from '../../text/some-of.ts'
+import { formatFirstNames } from '../../text/some-of.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printable } from '../options/bytes.ts'
@@ -20,7 +20,7 @@ export function leavesCommand(): Command {
     .description('every leaf of the fleet: its member, clock, backlog and problems')
     .option('--silent <duration>', 'only those that no member has seen for this long: 10m, 1d')
     .option('--problems', 'only those with a problem')
-    .action(async (_options: unknown, self: Command) => leaves(self.optsWithGlobals<Options>()))
+    .action(async (_options: unknown, self: Command) => runLeaves(self.optsWithGlobals<Options>()))
     .addHelpText(
       'after',
       `
@@ -42,7 +42,7 @@ Silence is a problem after a day. With both flags it is one after the time of
   ])
 }
 
-async function leaves(options: Options): Promise<void> {
+async function runLeaves(options: Options): Promise<void> {
   const { silent, problems } = options
   const silentMs =
     silent === undefined ? undefined : parseDurationFlag('--silent', silent, { like: '10m or 1d' })
@@ -64,12 +64,12 @@ function leafLines({ listed, connected, leaves: some, unheard }: LeafList): stri
     problems.map((problem) => printable(`${name}: ${leafProblemText(problem)}`)),
   )
   const kinds = new Set(some.flatMap(({ problems }) => problems.map(({ kind }) => kind)))
-  const advice = [...kinds].map((kind) => printable(`${kind}: ${leafProblemWords(kind).advice}`))
+  const advice = [...kinds].map((kind) => printable(`${kind}: ${describeLeafProblem(kind).advice}`))
   const shown = some.length < listed ? `, ${number(some.length)} shown` : ''
   const totals = [`${count(listed, 'leaf', 'leaves')}, ${number(connected)} connected${shown}`]
   if (unheard.length > 0) {
     totals.push(
-      `Leaves of ${printable(someOf(unheard))} look offline: a member that is away or runs 0.4.0 reports none.`,
+      `Leaves of ${printable(formatFirstNames(unheard))} look offline: a member that is away or runs 0.4.0 reports none.`,
     )
   }
   const sections = [some.length > 0 ? table([header, ...rows]) : [], causes, advice, totals]

@@ -32,12 +32,12 @@ import {
   printLine,
   say,
   styleFor,
-  sayOnTerminal,
+  printIfTerminal,
   warnIfIncomplete,
 } from '../output/output.ts'
 import { noCandidateHint, typoHints } from '../output/filter-hints.ts'
 import { valueText } from '../output/printed-value.ts'
-import { bytesInWords, count } from '../../text/quantities.ts'
+import { formatByteSize, count } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions, FormOptions, KeyRangeOptions {
   values?: boolean
@@ -161,7 +161,7 @@ async function list(prefix: string, options: Options): Promise<void> {
       const range = (from ?? before) === undefined ? '' : ' in this range'
       const page = after === undefined ? '' : ' after that one'
       const star = prefix.endsWith('*') ? '; "list" takes a prefix, without a star' : ''
-      sayOnTerminal(`there is no key${like}${range}${page}${star}`)
+      printIfTerminal(`there is no key${like}${range}${page}${star}`)
     }
   })
 }
@@ -206,14 +206,18 @@ function textOf(listed: ListedKey, form: Form): string {
   const key = formatKey(listed.key, form)
   const columns =
     listed.fields?.map((one) => `${formatKey(one.field, form)}=${shorten(one.value, form)}`) ??
-    (listed.value === undefined ? [] : [shown(listed, listed.value, form)])
+    (listed.value === undefined ? [] : [formatListedValue(listed, listed.value, form)])
   const value = columns.map((column) => `\t${column}`).join('')
   if (!process.stdout.isTTY || listed.siblingCount === 1) return key + value
   const mark = `(${listed.siblingCount} concurrent values)`
   return `${key}${value}  ${styleFor(process.stdout)('yellow', mark)}`
 }
 
-function shown({ kind = 'register', size }: ListedKey, value: Uint8Array, form: Form): string {
+function formatListedValue(
+  { kind = 'register', size }: ListedKey,
+  value: Uint8Array,
+  form: Form,
+): string {
   return size === undefined ? shorten(value, form) : valueText({ kind, size, value }, form)
 }
 
@@ -222,5 +226,5 @@ function shorten(value: Uint8Array, form: Form): string {
   let end = SHOWN_BYTES_MAX
   // Not inside a character of UTF-8: half of one would make the rest look like binary.
   while (end > SHOWN_BYTES_MAX - 4 && ((value[end] ?? 0) & 0xc0) === 0x80) end--
-  return `${formatValue(value.subarray(0, end), form)}… (${bytesInWords(value.length)})`
+  return `${formatValue(value.subarray(0, end), form)}… (${formatByteSize(value.length)})`
 }

@@ -4,11 +4,11 @@ import { Command } from 'commander'
 import type { HeldMap } from '../../api/held-maps.ts'
 import { formatSize } from '../../config/units.ts'
 import { HearsayError } from '../../errors.ts'
-import { bytesInWords, count, number, span } from '../../text/quantities.ts'
+import { formatByteSize, count, number, span } from '../../text/quantities.ts'
 import { withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseSizeFlag } from '../options/numbers.ts'
-import { printJson, printLine, say, sayOnTerminal, styleFor, table } from '../output/output.ts'
+import { printJson, printLine, say, printIfTerminal, styleFor, table } from '../output/output.ts'
 import { withMapPatterns, withMaps } from './with-roster.ts'
 
 export function mapCommand(): Command {
@@ -21,17 +21,17 @@ export function mapCommand(): Command {
         .action(async (_options: unknown, self: Command) => list(self.optsWithGlobals())),
     )
     .addCommand(
-      aboutOneMap('create', create)
+      singleMapCommand('create', create)
         .description('make an empty map on all members, or raise the size of maps')
         .option('--size <size>', 'how large it may grow in memory (64MiB)'),
     )
     .addCommand(
-      aboutOneMap('drop', drop)
+      singleMapCommand('drop', drop)
         .description('delete a map on every daemon; its name is never used again')
         .option('--force', 'confirm that its keys are lost'),
     )
     .addCommand(
-      aboutOneMap('resync', resync).description(
+      singleMapCommand('resync', runResync).description(
         'make the readers of a map drop what their member lacks',
       ),
     )
@@ -57,7 +57,7 @@ leaf it needs no key, and cures only that leaf.`,
   ])
 }
 
-function aboutOneMap(
+function singleMapCommand(
   name: string,
   run: (map: string, options: GlobalOptions) => Promise<void>,
 ): Command {
@@ -78,8 +78,8 @@ async function list(options: GlobalOptions): Promise<void> {
       map.name,
       map.role,
       number(map.keys),
-      bytesInWords(map.bytes),
-      bytesInWords(map.bytesMax),
+      formatByteSize(map.bytes),
+      formatByteSize(map.bytesMax),
       stateOf(map),
     ]),
   ])
@@ -100,7 +100,7 @@ async function create(name: string, options: GlobalOptions & { size?: string }):
   if (matched !== undefined) {
     const rest = resized < matched ? `; ${number(matched - resized)} had at least that already` : ''
     await printLine(`raised ${count(resized, 'map')} to ${formatSize(size.bytesMax!)}${rest}`)
-    return sayOnTerminal('a leaf that joins later gets the size of its ticket')
+    return printIfTerminal('a leaf that joins later gets the size of its ticket')
   }
   await printLine(
     `the map ${name} ${changed ? 'now has' : 'exists already, with'} a size of ${formatSize(bytesMax)}`,
@@ -118,7 +118,7 @@ async function drop(name: string, options: GlobalOptions & { force?: boolean }):
   await printLine(dropped.changed ? `dropped ${name}` : `${name} was dropped already`)
 }
 
-async function resync(name: string, options: GlobalOptions): Promise<void> {
+async function runResync(name: string, options: GlobalOptions): Promise<void> {
   const done = await withMaps(
     options,
     async (client) =>

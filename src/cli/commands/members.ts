@@ -2,7 +2,7 @@ import { Command } from 'commander'
 
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { silentIfAlone } from '../options/peer-argument.ts'
+import { fetchSilentMembersIfAlone } from '../options/peer-argument.ts'
 import { memberLines } from '../output/member-lines.ts'
 import { printJson, printLine, styleFor } from '../output/output.ts'
 import { rosterLines } from '../../text/roster.ts'
@@ -11,7 +11,7 @@ export function membersCommand(): Command {
   const command = new Command('members')
     .description('every known daemon of the fleet, and who is missing')
     .action(async (_options: unknown, self: Command) =>
-      members(self.optsWithGlobals<GlobalOptions>()),
+      runMembers(self.optsWithGlobals<GlobalOptions>()),
     )
     .addHelpText(
       'after',
@@ -44,11 +44,11 @@ confirmed a removal. "hearsay fleet status --json" has that for programs.`,
   ])
 }
 
-async function members(options: GlobalOptions): Promise<void> {
+async function runMembers(options: GlobalOptions): Promise<void> {
   await withClient(options, async (client) => {
     const { members: all, roster } = await client.membersAndRoster()
     if (options.json === true) return printJson(all)
-    const silent = await silentIfAlone(client, all)
+    const silent = await fetchSilentMembersIfAlone(client, all)
     for (const line of memberLines(all, Date.now(), styleFor(process.stdout), silent))
       await printLine(line)
     for (const line of roster === undefined ? [] : rosterLines(roster, Date.now()))

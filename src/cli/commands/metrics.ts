@@ -9,7 +9,7 @@ export function metricsCommand(): Command {
     .description('print metrics in the Prometheus text format')
     .action(async (_options: unknown, self: Command) => {
       const options = self.optsWithGlobals<GlobalOptions>()
-      await print(forTextfile(await withClient(options, (client) => client.metrics())))
+      await print(dropProcessMetrics(await withClient(options, (client) => client.metrics())))
     })
     .addHelpText(
       'after',
@@ -30,7 +30,7 @@ command leaves them out, because node_exporter has metrics with these names.`,
  */
 const OF_THE_PROCESS = /^(?:# (?:HELP|TYPE) )?process_/
 
-export function forTextfile(exposition: string): string {
+export function dropProcessMetrics(exposition: string): string {
   return exposition
     .split('\n')
     .filter((line) => !OF_THE_PROCESS.test(line))

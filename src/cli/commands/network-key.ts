@@ -6,7 +6,7 @@ import type { HungUp, NetworkKeyView } from '../../api/membership.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { isMissing } from '../output/member-lines.ts'
-import { print, printJson, printLine, say, sayOnTerminal } from '../output/output.ts'
+import { print, printJson, printLine, say, printIfTerminal } from '../output/output.ts'
 import { fleetNames, namesOf } from '../options/peer-argument.ts'
 import type { NameOfPeer } from '../options/peer-argument.ts'
 import { count } from '../../text/quantities.ts'
@@ -14,7 +14,7 @@ import { count } from '../../text/quantities.ts'
 export function networkKeyCommand(): Command {
   const command = new Command('network-key')
     .description('print a key file for a new fleet; the subcommands rotate its secret')
-    .action(async () => newKey())
+    .action(async () => generateKeyFile())
     .addCommand(rotateCommand())
     .addCommand(statusCommand())
     .addCommand(reloadCommand())
@@ -52,7 +52,7 @@ function statusCommand(): Command {
   return new Command('status')
     .description('which secrets the members accept; exit code 1 if they differ')
     .action(async (_options: unknown, self: Command) =>
-      status(self.optsWithGlobals<GlobalOptions>()),
+      runKeyStatus(self.optsWithGlobals<GlobalOptions>()),
     )
 }
 
@@ -64,12 +64,12 @@ function reloadCommand(): Command {
     )
 }
 
-async function newKey(): Promise<void> {
-  keepPrivate()
+async function generateKeyFile(): Promise<void> {
+  restrictOutputPermissions()
   // Loaded only here: the YAML parser would double the start time of all other commands.
   const { formatNetworkKey, newNetworkKey } = await import('../../config/key-file.ts')
   await print(formatNetworkKey(newNetworkKey()))
-  sayOnTerminal(
+  printIfTerminal(
     'this key is not saved anywhere; "hearsay network-key > fleet.key" makes one in a file',
   )
 }
@@ -78,7 +78,7 @@ async function newKey(): Promise<void> {
  * The shell has created the file with the usual mode, which lets other users read it. Change that before the secret is
  * written.
  */
-function keepPrivate(): void {
+function restrictOutputPermissions(): void {
   const stdout = fstatSync(process.stdout.fd)
   if (!stdout.isFile() || (stdout.mode & 0o077) === 0) return
   try {
@@ -108,7 +108,7 @@ async function rotate(file: string, options: GlobalOptions): Promise<void> {
   await printLine(`  hearsay network-key rotate ${file}`)
 }
 
-async function status(options: GlobalOptions): Promise<void> {
+async function runKeyStatus(options: GlobalOptions): Promise<void> {
   const [view, nameOf, missing] = await withClient(options, async (client) => {
     const members = await client.members().catch(() => [])
     return [await client.networkKey(), namesOf(members), members.filter(isMissing)] as const
@@ -167,13 +167,15 @@ function peersWithOtherSecrets(view: NetworkKeyView): NetworkKeyView['peers'] {
 }
 
 async function printView(view: NetworkKeyView, nameOf: NameOfPeer): Promise<void> {
-  await printLine(`this daemon: ${secrets(view.labels)}`)
+  await printLine(`this daemon: ${describeSecrets(view.labels)}`)
   for (const { peer, labels: theirs } of reportingPeers(view)) {
-    await printLine(`${nameOf(peer)}: ${theirs === undefined ? 'not known yet' : secrets(theirs)}`)
+    await printLine(
+      `${nameOf(peer)}: ${theirs === undefined ? 'not known yet' : describeSecrets(theirs)}`,
+    )
   }
 }
 
-function secrets([used, ...others]: readonly string[]): string {
+function describeSecrets([used, ...others]: readonly string[]): string {
   if (used === undefined) return 'no network key'
   return others.length === 0 ? `uses ${used}` : `uses ${used}, accepts ${others.join(', ')}`
 }

@@ -2,7 +2,7 @@ import { Command } from 'commander'
 
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { namesAmong } from '../output/names.ts'
+import { createPeerNamer } from '../output/names.ts'
 import { printJson, printLine, say, styleFor, table } from '../output/output.ts'
 import { peerLines } from '../output/peer-lines.ts'
 import { span } from '../../text/quantities.ts'
@@ -17,7 +17,7 @@ export function peersCommand(): Command {
     .option('--known', 'instead: every daemon in the address book, connected or not')
     .action(async (_options: unknown, self: Command) => {
       const options = self.optsWithGlobals<Options>()
-      return options.known === true ? known(options) : peers(options)
+      return options.known === true ? listKnownPeers(options) : runPeers(options)
     })
   return withExamples(command, [
     'hearsay peers',
@@ -26,18 +26,23 @@ export function peersCommand(): Command {
   ])
 }
 
-async function peers(options: GlobalOptions): Promise<void> {
+async function runPeers(options: GlobalOptions): Promise<void> {
   await withClient(options, async (client) => {
     const isOfAMap = daemonAddress(options).map !== undefined
     const connected = isOfAMap ? (await client.status()).peers : await client.peers()
     if (options.json === true) return printJson(connected)
     if (connected.length === 0) say('no peer is connected; "hearsay members" says who is missing')
-    const lines = peerLines(connected, namesAmong(connected), Date.now(), styleFor(process.stdout))
+    const lines = peerLines(
+      connected,
+      createPeerNamer(connected),
+      Date.now(),
+      styleFor(process.stdout),
+    )
     for (const line of lines) await printLine(line)
   })
 }
 
-async function known(options: GlobalOptions): Promise<void> {
+async function listKnownPeers(options: GlobalOptions): Promise<void> {
   await withClient(options, async (client) => {
     const book = await client.knownPeers()
     if (options.json === true) return printJson(book)

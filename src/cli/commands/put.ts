@@ -3,16 +3,16 @@ import { Command } from 'commander'
 
 import { EXPIRY_MS_MAX } from '../../api/limits.ts'
 import { HearsayError } from '../../errors.ts'
-import { awaitedBy, confirmOptions, withWaitOptions } from '../options/waiting.ts'
+import { describeAwaitedCondition, confirmOptions, withWaitOptions } from '../options/waiting.ts'
 import type { WaitOptions } from '../options/waiting.ts'
 import { formatKey, formOf, parseBytes, parseKey, withFormOptions } from '../options/bytes.ts'
 import type { Form, FormOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
-import { printJson, sayOnTerminal, warnOfClock } from '../output/output.ts'
+import { printJson, printIfTerminal, warnOfClock } from '../output/output.ts'
 import { withFlagInTokenError, parseToken } from '../options/tokens.ts'
-import { bytesInWords, count, span } from '../../text/quantities.ts'
+import { formatByteSize, count, span } from '../../text/quantities.ts'
 import { readValue } from '../input-value.ts'
 
 interface Options extends GlobalOptions, FormOptions, WaitOptions {
@@ -59,7 +59,7 @@ async function put(key: string, value: string, options: Options): Promise<void> 
   const { versionToken: token, fixed = false } = options
   if (fixed && ttl === undefined) throw new HearsayError('BAD_ARGUMENT', '--fixed needs --ttl')
   if (value.startsWith('@') && existsSync(value.slice(1))) {
-    sayOnTerminal(
+    printIfTerminal(
       `the value is the text ${value}; to write the content of the file, type - < ${value.slice(1)}`,
     )
   }
@@ -75,17 +75,17 @@ async function put(key: string, value: string, options: Options): Promise<void> 
           ...confirmOptions(options),
         }),
       ),
-    awaitedBy(options),
+    describeAwaitedCondition(options),
   )
   warnOfClock(written.clockDoubt)
   if (options.json === true) return printJson(written)
   const { durableOn = [] } = written
   const parts = [
-    `wrote ${formatKey(keyBytes, form)}, ${bytesInWords(valueBytes.length)}`,
+    `wrote ${formatKey(keyBytes, form)}, ${formatByteSize(valueBytes.length)}`,
     ...(ttl === undefined ? [] : [`it expires in ${span(ttl)}`]),
     ...(durableOn.length === 0 ? [] : [`saved by ${count(durableOn.length, 'other daemon')}, too`]),
   ]
-  sayOnTerminal(parts.join('; '))
+  printIfTerminal(parts.join('; '))
 }
 
 /** The bytes of the value argument; for "-", those of standard input. */

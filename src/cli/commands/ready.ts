@@ -6,7 +6,7 @@ import { awaitReady } from '../../control/client/await-ready.ts'
 import { notReady } from '../../control/client/http.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { olderWaitOption, parseTimeout } from '../options/durations.ts'
+import { legacyWaitOption, parseTimeout } from '../options/durations.ts'
 import { printJson, printLine } from '../output/output.ts'
 
 const POLL_MS = 200
@@ -20,8 +20,8 @@ export function readyCommand(): Command {
   const command = new Command('ready')
     .description('has this daemon copied the map? exit code 1 if not')
     .option('--timeout <duration>', 'wait at most this long until it has: 90s, 5m or "forever"')
-    .addOption(olderWaitOption('--wait [seconds]'))
-    .action(async (_options: unknown, self: Command) => ready(self.optsWithGlobals<Options>()))
+    .addOption(legacyWaitOption('--wait [seconds]'))
+    .action(async (_options: unknown, self: Command) => runReady(self.optsWithGlobals<Options>()))
     .addHelpText(
       'after',
       `
@@ -35,7 +35,7 @@ if it is ready, 1 if it is syncing, and 4 if there is no daemon.`,
   return withExamples(command, ['hearsay ready', 'hearsay ready --timeout 60s && ./start-app'])
 }
 
-async function ready(options: Options): Promise<void> {
+async function runReady(options: Options): Promise<void> {
   const withinMs = await awaitSocket(options, waitMsOf(options))
   const answer = await withClient(options, (client) => awaitReady(client, withinMs), null)
   if (options.json === true) await printJson(answer)

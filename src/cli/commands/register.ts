@@ -10,7 +10,7 @@ import { HearsayError } from '../../errors.ts'
 import { ControlClient } from '../../control/client/client.ts'
 import { checkSocketPath } from '../../listeners/socket-file.ts'
 import { splitAtDashes } from '../act/arguments.ts'
-import { checkOfCommand, exitLike, runChild, runUntilStopped } from '../act/child.ts'
+import { checkOfCommand, exitWithChildStatus, runChild, runUntilStopped } from '../act/child.ts'
 import {
   formatKey,
   formOf,
@@ -101,12 +101,12 @@ async function register(self: Command): Promise<void> {
   process.stderr.removeAllListeners('error').on('error', () => undefined)
   const giveUp = (): void => {
     say(`giving up on ${name}`)
-    if (command.length === 0) exitLike({ code: 1 })
+    if (command.length === 0) exitWithChildStatus({ code: 1 })
   }
   const hooks = { onStart: () => void lease.start().catch(giveUp), cleanUp: () => lease.release() }
   const outcome = await (command.length === 0 ? runUntilStopped(hooks) : runChild(command, hooks))
   if (!outcome.started) say(outcome.problem!)
-  exitLike(outcome)
+  exitWithChildStatus(outcome)
 }
 
 async function checkOf({

@@ -22,7 +22,7 @@ export function removalsCommand(): Command {
     .addArgument(new Argument('[decision]', 'what to do with them').choices(['approve', 'refuse']))
     .action(async (decision: RemovalDecision | undefined, _options: unknown, self: Command) => {
       const options = self.optsWithGlobals<Options>()
-      await (decision === undefined ? show(options) : decide(decision, options))
+      await (decision === undefined ? show(options) : decideHeldRemovals(decision, options))
     })
     .addHelpText(
       'after',
@@ -70,7 +70,7 @@ async function show(options: Options): Promise<void> {
   })
 }
 
-async function decide(decision: RemovalDecision, options: Options): Promise<void> {
+async function decideHeldRemovals(decision: RemovalDecision, options: Options): Promise<void> {
   const keys = await withClient(options, (client) => client.decideRemovals(decision))
   if (options.json === true) return printJson({ keys })
   const done = decision === 'approve' ? 'being deleted' : 'being written again'

@@ -73,7 +73,7 @@ remove the silent ones, too. "hearsay doctor" names them.`,
   ])
 }
 
-export function olderForgetCommand(): Command {
+export function legacyForgetCommand(): Command {
   const command = new Command('forget')
     .description('with --fleet, the older spelling of "hearsay remove"')
     .argument('[peer]', PEER_ABOUT)

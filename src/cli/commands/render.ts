@@ -2,7 +2,12 @@ import { stat } from 'node:fs/promises'
 import { Command } from 'commander'
 
 import { HearsayError } from '../../errors.ts'
-import { commandTimeoutOption, debounceOption, splitAtDashes, timingOf } from '../act/arguments.ts'
+import {
+  commandTimeoutOption,
+  debounceOption,
+  splitAtDashes,
+  parseTimingFlags,
+} from '../act/arguments.ts'
 import { renderOnce, renderOnChange } from '../act/render.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
@@ -85,7 +90,7 @@ async function render(self: Command): Promise<void> {
   const { own, command } = splitAtDashes(self, expected)
   const [source = '', file = ''] = own
   const { watch = false, json = false, check } = options
-  const timing = timingOf(options, options.timeout ?? (watch ? undefined : '1m'))
+  const timing = parseTimingFlags(options, options.timeout ?? (watch ? undefined : '1m'))
   if (file === '-' && (watch || check !== undefined || command.length > 0)) {
     throw new HearsayError('BAD_ARGUMENT', '--watch, --check and a command need a file, not "-"')
   }

@@ -6,8 +6,8 @@ import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine } from '../output/output.ts'
-import { fleetNames, peerNamed } from '../options/peer-argument.ts'
-import { bytesInWords, count, span } from '../../text/quantities.ts'
+import { fleetNames, resolvePeerArgument } from '../options/peer-argument.ts'
+import { formatByteSize, count, span } from '../../text/quantities.ts'
 
 export function repairCommand(): Command {
   const command = new Command('repair')
@@ -32,7 +32,7 @@ async function repair(
   text: string | undefined,
   options: GlobalOptions,
 ): Promise<void> {
-  const peer = text === undefined ? undefined : await peerNamed(client, text)
+  const peer = text === undefined ? undefined : await resolvePeerArgument(client, text)
   const receipts = await client.repair(peer)
   const nameOf = await fleetNames(client)
   if (options.json === true) await printJson(receipts)
@@ -56,7 +56,7 @@ function outcome(receipt: RepairReceipt): string {
     return `failed: ${receipt.reason ?? 'no reason given'} (${statisticsText(receipt)})`
   }
   if (receipt.outcome === 'repaired') return `repaired ${statisticsText(receipt)}`
-  return `equal, nothing to do (${bytesInWords(receipt.messageBytes)}, ${span(receipt.durationMs)})`
+  return `equal, nothing to do (${formatByteSize(receipt.messageBytes)}, ${span(receipt.durationMs)})`
 }
 
 function statisticsText(receipt: RepairReceipt): string {
@@ -64,7 +64,7 @@ function statisticsText(receipt: RepairReceipt): string {
     `${count(receipt.keysChanged, 'key')} changed`,
     `${count(receipt.itemsReceived, 'item')} received`,
     `${count(receipt.itemsRemoved, 'item')} removed`,
-    bytesInWords(receipt.messageBytes),
+    formatByteSize(receipt.messageBytes),
     count(receipt.rounds, 'round'),
     span(receipt.durationMs),
   ]

@@ -8,16 +8,16 @@ import { chosenMap } from '../../config/find-daemon.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import type { BackedUpMap } from '../../store/backup-dir.ts'
-import { someOf } from '../../text/some-of.ts'
+import { formatFirstNames } from '../../text/some-of.ts'
 import { clientsByMap } from '../options/all-maps.ts'
 import { formOf, parseKey, withFormOptions } from '../options/bytes.ts'
 import type { FormOptions } from '../options/bytes.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine, say, warnIfIncomplete } from '../output/output.ts'
-import { fitAdvice, isServiceDirectory, UNIT } from '../output/service-advice.ts'
+import { adaptAdviceToService, isServiceDirectory, UNIT } from '../output/service-advice.ts'
 import { count } from '../../text/quantities.ts'
-import { withWholeMapOptions } from '../options/whole-map.ts'
+import { withInitialSyncOptions } from '../options/whole-map.ts'
 import type { WholeMapOptions } from '../options/whole-map.ts'
 import type { Forecast } from '../restore/forecast.ts'
 
@@ -77,7 +77,7 @@ The copy of a map that a leaf could only read is good only for --revive.
 A damaged backup is refused. The backup is not changed, and may be on a
 read-only disk.`,
     )
-  return withExamples(withFormOptions(withWholeMapOptions(command)), [
+  return withExamples(withFormOptions(withInitialSyncOptions(command)), [
     'hearsay restore /backup/2026-01-02 --dry-run',
     'hearsay restore /backup/2026-01-02 --data /var/lib/hearsay',
     'hearsay restore /backup/2026-01-02 --revive users/',
@@ -102,7 +102,7 @@ async function reviveMaps(dir: string, text: string | true, options: Options): P
   if (options.from !== undefined && target === undefined)
     throw new HearsayError('BAD_ARGUMENT', '--from goes with --map, which names the map to write')
   const isOtherMap = options.from !== undefined && options.from !== target
-  return inEachMap(
+  return forEachBackedUpMap(
     dir,
     options,
     (client, map) => revive(client, map, { ...options, prefix, overwrite, isOtherMap }),
@@ -116,7 +116,7 @@ async function reviveMaps(dir: string, text: string | true, options: Options): P
 
 async function forecastMaps(dir: string, options: Options): Promise<void> {
   const { forecast } = await import('../restore/forecast.ts')
-  return inEachMap(
+  return forEachBackedUpMap(
     dir,
     dryRunDaemon(options),
     async (client, map) => {
@@ -128,7 +128,7 @@ async function forecastMaps(dir: string, options: Options): Promise<void> {
 }
 
 /** Runs `task` for each chosen map of the backup, with the daemon's map of that name. Throws NO_SUCH_MAP at the end if it lacks some. */
-async function inEachMap<T extends object>(
+async function forEachBackedUpMap<T extends object>(
   dir: string,
   options: Options,
   task: (client: ControlClient, map: BackedUpMap) => Promise<T>,
@@ -158,7 +158,7 @@ async function inEachMap<T extends object>(
     await printJson(maps.length === 1 ? only : { ...results.get(DEFAULT_MAP), maps: each })
   }
   if (lacking.length === 0) return
-  const message = `left out, because this daemon has no such map: ${someOf(lacking)}. "hearsay map create" makes one, and "--map NEW --revive --from OLD" writes the values of a dropped map into another`
+  const message = `left out, because this daemon has no such map: ${formatFirstNames(lacking)}. "hearsay map create" makes one, and "--map NEW --revive --from OLD" writes the values of a dropped map into another`
   throw new HearsayError('NO_SUCH_MAP', message)
 }
 
@@ -189,7 +189,7 @@ async function rejoinMaps(dir: string, options: Options): Promise<void> {
   if (maps.every(({ mapName }) => mapName === undefined)) return
   const advice =
     'a named map is served when the roster lists it. If this directory has none, start with --join and a new ticket, or, if all disks were lost, run "hearsay fleet init"'
-  say(fitAdvice(advice, { systemd }))
+  say(adaptAdviceToService(advice, { systemd }))
 }
 
 /** A dry run asks a running daemon. `--data` may name the directory to restore into, on which none runs. */

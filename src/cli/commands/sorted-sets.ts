@@ -1,5 +1,5 @@
 /** The commands for sorted sets. */
-import { scoreText } from '../../api/data-types.ts'
+import { formatScore } from '../../api/data-types.ts'
 import { HearsayError } from '../../errors.ts'
 import { count } from '../../text/quantities.ts'
 import { withClient } from '../command.ts'
@@ -113,6 +113,6 @@ async function printScore({ key, args: [name], form, piped, options }: Input): P
   warnIfIncomplete(found.completeness)
   if (!found.found) throw new HearsayError('NOT_FOUND', found.message)
   const { score, rank } = found
-  if (options.json !== true) return printLine(scoreText(score))
-  return printJson({ score: Number.isFinite(score) ? score : scoreText(score), rank })
+  if (options.json !== true) return printLine(formatScore(score))
+  return printJson({ score: Number.isFinite(score) ? score : formatScore(score), rank })
 }

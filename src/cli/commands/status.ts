@@ -9,7 +9,7 @@ export function statusCommand(): Command {
   const command = new Command('status')
     .description('show the health of this daemon, and whether it agrees with its peers')
     .action(async (_options: unknown, self: Command) =>
-      status(self.optsWithGlobals<GlobalOptions>()),
+      runStatus(self.optsWithGlobals<GlobalOptions>()),
     )
   return withExamples(command, [
     'hearsay status',
@@ -18,7 +18,7 @@ export function statusCommand(): Command {
   ])
 }
 
-async function status(options: GlobalOptions): Promise<void> {
+async function runStatus(options: GlobalOptions): Promise<void> {
   await withClient(options, async (client) => {
     const current = await client.status()
     if (options.json === true) await printJson(current)

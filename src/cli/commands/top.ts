@@ -6,7 +6,7 @@ import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { refusalText } from '../exit.ts'
+import { formatErrorLine } from '../exit.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { printLine, say, styleFor } from '../output/output.ts'
 import { notifyIfSlow } from '../output/slow-notice.ts'
@@ -32,7 +32,7 @@ export function topCommand(): Command {
     .description('show this daemon and its peers live, on the full screen')
     .option('--once', 'print a single frame, for pipes and tests')
     .option('--interval <duration>', 'time between two updates', '1s')
-    .action(async (_options: unknown, self: Command) => top(self.optsWithGlobals<Options>()))
+    .action(async (_options: unknown, self: Command) => runTop(self.optsWithGlobals<Options>()))
     .addHelpText(
       'after',
       `
@@ -48,17 +48,18 @@ space to update now.`,
   ])
 }
 
-async function top(options: Options): Promise<void> {
+async function runTop(options: Options): Promise<void> {
   const expected = { like: '2s', least: INTERVAL_MS_MIN }
   const intervalMs = parseDurationFlag('--interval', options.interval, expected)
-  if (options.once === true) return withClient(options, (client) => once(client, intervalMs))
+  if (options.once === true)
+    return withClient(options, (client) => printOneFrame(client, intervalMs))
   if (!process.stdout.isTTY) {
     throw new HearsayError(
       'BAD_ARGUMENT',
       'standard output is not a terminal; --once prints a single frame',
     )
   }
-  await withClient(options, (client) => live(client, intervalMs), null)
+  await withClient(options, (client) => runLiveView(client, intervalMs), null)
 }
 
 async function sample(client: ControlClient): Promise<Sample> {
@@ -66,7 +67,7 @@ async function sample(client: ControlClient): Promise<Sample> {
 }
 
 /** Prints one frame. It reads two statuses, because rates need two. */
-async function once(client: ControlClient, intervalMs: number): Promise<void> {
+async function printOneFrame(client: ControlClient, intervalMs: number): Promise<void> {
   const before = await sample(client)
   await pause(intervalMs)
   const now = await sample(client)
@@ -90,7 +91,7 @@ function unlessAborted<T>(answer: Promise<T>, signal: AbortSignal): Promise<T | 
   })
 }
 
-async function live(client: ControlClient, intervalMs: number): Promise<void> {
+async function runLiveView(client: ControlClient, intervalMs: number): Promise<void> {
   // Before the screen is switched: if there is no daemon, the usual error is printed.
   let now = await notifyIfSlow(sample(client), () => say(`waiting: ${NO_ANSWER}`))
   let before: Sample | undefined
@@ -130,7 +131,7 @@ async function live(client: ControlClient, intervalMs: number): Promise<void> {
       } catch (error) {
         if (!(error instanceof HearsayError)) throw error
         // The old frame stays; its time shows how old it is.
-        problem = `${refusalText(error)}; retrying`
+        problem = `${formatErrorLine(error)}; retrying`
       }
     }
   } finally {

@@ -6,7 +6,7 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { clientsByMap } from '../options/all-maps.ts'
 import { printJson, printLine } from '../output/output.ts'
-import { bytesInWords, count, span } from '../../text/quantities.ts'
+import { formatByteSize, count, span } from '../../text/quantities.ts'
 
 export function verifyCommand(): Command {
   const command = new Command('verify')
@@ -49,7 +49,7 @@ async function verify(options: GlobalOptions): Promise<void> {
         await printJson(isOne ? check : { ...check, maps: [...checks.keys()] })
       else
         await printLine(checkText(check, isOne ? '' : ` in ${checks.size} of ${clients.size} maps`))
-      if (check.damage.length > 0) throw damaged(check)
+      if (check.damage.length > 0) throw storeCorruptError(check)
       if (failure !== undefined) throw failure
     },
     'the daemon to read its whole store',
@@ -72,13 +72,13 @@ function sumOf(checks: Map<string, StoreCheck>): StoreCheck {
 }
 
 function checkText({ records, bytes, durationMs, damage }: StoreCheck, inMaps: string): string {
-  const read = `${count(records, 'record')}${inMaps}, ${bytesInWords(bytes)}, read in ${span(durationMs)}`
+  const read = `${count(records, 'record')}${inMaps}, ${formatByteSize(bytes)}, read in ${span(durationMs)}`
   return damage.length === 0
     ? `OK: ${read}`
     : ['DAMAGED: ' + read, ...damage.map((what) => `  ${what}`)].join('\n')
 }
 
-function damaged({ rewritten, failure }: StoreCheck): HearsayError {
+function storeCorruptError({ rewritten, failure }: StoreCheck): HearsayError {
   const message = rewritten
     ? 'the store was damaged. The daemon has written it again from memory, and nothing is lost. The damaged store is kept as store.damaged in the data directory. Look at the disk'
     : `the store is damaged, and the daemon could not write it again: ${failure ?? 'no reason given'}. Everything is still in memory, so do not restart hearsayd yet: correct the cause and run "hearsay verify" until it succeeds, or save a copy with "hearsay export"`

@@ -5,7 +5,12 @@ import { parseDuration } from '../../config/units.ts'
 import type { FollowEvent } from '../../control/client/client.ts'
 import { changeJsonPieces } from '../../control/format/entry-json.ts'
 import { HearsayError } from '../../errors.ts'
-import { commandTimeoutOption, debounceOption, splitAtDashes, timingOf } from '../act/arguments.ts'
+import {
+  commandTimeoutOption,
+  debounceOption,
+  splitAtDashes,
+  parseTimingFlags,
+} from '../act/arguments.ts'
 import { execOnChange } from '../act/exec.ts'
 import { formatKey, formOf, parseKey, PIPED_VALUES, withFormOptions } from '../options/bytes.ts'
 import type { Form, FormOptions } from '../options/bytes.ts'
@@ -45,7 +50,7 @@ export function watchCommand(): Command {
     .action(
       async (prefix: string | undefined, command: string[], _options: unknown, self: Command) => {
         const options = self.optsWithGlobals<Options>()
-        if (options.exec === true) return exec(self, options)
+        if (options.exec === true) return runWatchExec(self, options)
         const flag = self.options.find(
           (one) =>
             /^(?:debounce|command-timeout)$/.test(one.name()) &&
@@ -98,12 +103,12 @@ To keep a config file up to date, see "hearsay help render".`,
   ])
 }
 
-async function exec(self: Command, options: Options): Promise<void> {
+async function runWatchExec(self: Command, options: Options): Promise<void> {
   const expected = { usage: EXEC_USAGE, least: 0, most: 1, needsCommand: true }
   const { own, command } = splitAtDashes(self, expected)
   const prefix = parseKey(own[0] ?? '', formOf(options), 'PREFIX')
   const isLimited = self.getOptionValueSource('timeout') === 'cli'
-  const timing = timingOf(options, isLimited ? options.timeout : undefined)
+  const timing = parseTimingFlags(options, isLimited ? options.timeout : undefined)
   await withClient(options, (client) => execOnChange(client, prefix, command, timing))
 }
 

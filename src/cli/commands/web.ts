@@ -20,7 +20,7 @@ export function webCommand(): Command {
     .option('--open', 'also open the web UI in the browser')
     .option('--port <number>', 'port on 127.0.0.1; any free one if 0', '0')
     .option('--read-only', 'the link can read everything, and change nothing')
-    .action(async (_options: unknown, self: Command) => web(self.optsWithGlobals<Options>()))
+    .action(async (_options: unknown, self: Command) => runWeb(self.optsWithGlobals<Options>()))
     .addHelpText(
       'after',
       `
@@ -39,7 +39,7 @@ Then open the link.`,
   return withExamples(command, ['hearsay web --open', 'hearsay web --port 8642'])
 }
 
-async function web(options: Options): Promise<void> {
+async function runWeb(options: Options): Promise<void> {
   const port = /^\d{1,5}$/.test(options.port) ? Number(options.port) : Infinity
   if (port > PORT_MAX) {
     const message = `--port: expected a number up to ${PORT_MAX}, found ${options.port}`

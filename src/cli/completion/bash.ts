@@ -45,15 +45,15 @@ _hearsay() {
     word=\${COMP_WORDS[i]}
     case $word in
       --socket | --data | --url | --token-file | --ca-file) socket+=("$word" "\${COMP_WORDS[++i]}") ;;
-      ${flags(withOther)} | [:=]) i=$((i + 1)) ;;
+      ${flagPattern(withOther)} | [:=]) i=$((i + 1)) ;;
       -*) ;;
       *) if [[ -z $command ]]; then command=$word; else place=$((place + 1)); fi ;;
     esac
   done
   if [[ $cur == [:=] || $previous == [:=] ]]; then place=$((place - 1)); fi
   case $previous in
-    ${flags(withFile)}) return ;;
-    ${flags(withOther)}) compopt +o default 2>/dev/null; return ;;
+    ${flagPattern(withFile)}) return ;;
+    ${flagPattern(withOther)}) compopt +o default 2>/dev/null; return ;;
   esac
   if [[ -z $command ]]; then
     _hearsay_words "${[...commands.map(({ name }) => name), ...flagsOf(program)].join(' ')}"
@@ -75,7 +75,7 @@ complete -o default -o nosort -F _hearsay hearsay
 `
 }
 
-function flags(options: readonly OptionWords[]): string {
+function flagPattern(options: readonly OptionWords[]): string {
   return [...new Set(options.map(({ flag }) => flag))].join(' | ')
 }
 

@@ -56,7 +56,10 @@ if [[ $funcstack[1] == _hearsay ]]; then _hearsay "$@"; else compdef _hearsay he
 }
 
 function commandCase(command: CommandWords, program: CommandWords): string {
-  const options = [...command.options, ...program.options.filter(({ flag }) => !has(command, flag))]
+  const options = [
+    ...command.options,
+    ...program.options.filter(({ flag }) => !hasFlag(command, flag)),
+  ]
   const places =
     command.commands.length > 0 ? [command.commands.map(({ name }) => name)] : command.places
   const specs = [
@@ -66,7 +69,7 @@ function commandCase(command: CommandWords, program: CommandWords): string {
   return `        ${[command.name, ...command.aliases].join(' | ')}) _arguments ${specs.join(' ')} && ret=0 ;;`
 }
 
-function has({ options }: CommandWords, flag: string): boolean {
+function hasFlag({ options }: CommandWords, flag: string): boolean {
   return options.some((option) => option.flag === flag)
 }
 

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { hasCode } from '../../control/client/retries.ts'
 import { HearsayError } from '../../errors.ts'
 import { span } from '../../text/quantities.ts'
-import { refusalText } from '../exit.ts'
+import { formatErrorLine } from '../exit.ts'
 import { placeOf } from './outbox.ts'
 import type { Outbox, Pass } from './outbox.ts'
 import { Quarantine } from './quarantine.ts'
@@ -82,7 +82,7 @@ export class Forwarder {
         // An overflow is the normal end of a watch that has waited for the target.
         if (error.code === 'WATCH_OVERFLOW') await sleep(BACKOFF_MS.first)
         else if (once) throw error
-        else await this.#daemonBackoff.failed(refusalText(error))
+        else await this.#daemonBackoff.failed(formatErrorLine(error))
       }
     }
   }
@@ -185,7 +185,7 @@ export class Forwarder {
       this.#quarantine.defer(performance.now())
       if (this.#deleteErrors.get(map) === error.code) continue
       this.#deleteErrors.set(map, error.code)
-      this.#options.say(`delivered values stay in the map ${map}: ${refusalText(error)}`)
+      this.#options.say(`delivered values stay in the map ${map}: ${formatErrorLine(error)}`)
     }
   }
 }

@@ -29,7 +29,7 @@ export const FORWARD_METRICS = [
 ]
 
 /** Writes the file now, and then at intervals until the returned function is called. Throws BAD_ARGUMENT. */
-export function keepMetricsFile(
+export function startMetricsFileWriter(
   file: string,
   labels: Record<string, string>,
   progress: () => Progress,

@@ -80,7 +80,7 @@ export class Outbox {
     const { siblings, token } = entry
     const other = siblings.find(({ kind }) => kind !== 'register')
     if (other !== undefined) {
-      this.#nameOtherType(map, key, other.kind)
+      this.#warnOfOtherType(map, key, other.kind)
       return []
     }
     if (siblings.some(({ expiresAt }) => expiresAt !== undefined)) this.#warnOfTtl(map, key)
@@ -99,7 +99,7 @@ export class Outbox {
     )
   }
 
-  #nameOtherType(map: string, key: Uint8Array, kind: string): void {
+  #warnOfOtherType(map: string, key: Uint8Array, kind: string): void {
     const named = this.#namedKeys.get(map) ?? new Set()
     const place = placeOf({ map, key })
     if (named.has(place) || named.size >= NAMED_KEYS_MAX) return

@@ -143,7 +143,7 @@ export class PostgresTarget implements Target {
       from unnest($1::text[], $2::text[], $3::text[], $4::bytea[], $5::text[], $6::bytea[], $7::bigint[], $8::text[])
         as batch (id, map, key, key_bytes, value, value_bytes, ms, writer)
       order by id collate "C"
-      on conflict on constraint ${escapeIdentifier(await this.#primaryKey(client))} do nothing`
+      on conflict on constraint ${escapeIdentifier(await this.#ensureTable(client))} do nothing`
     return { client, insert, isText: (bytes) => fits(bytes) && !bytes.includes(0) }
   }
 
@@ -163,7 +163,7 @@ export class PostgresTarget implements Target {
   }
 
   /** The name of the constraint. It creates the table if there is none. */
-  async #primaryKey(client: Client): Promise<string> {
+  async #ensureTable(client: Client): Promise<string> {
     const table = [this.#table]
     // `create table if not exists` needs the right to create, and fails if two hubs run it at once.
     await client.query(begin(this.#timeoutMs))

@@ -84,8 +84,10 @@ export class Quarantine {
       else if ((this.#suspectUntil.get(value.map) ?? 0) > now) suspects.push(value)
       else shared.push(value)
     }
-    for (const some of byMap(suspects).values()) this.#offer({ values: some, isRetry: false }, now)
-    for (const some of byMap(retries).values()) this.#offer({ values: some, isRetry: true }, now)
+    for (const some of byMap(suspects).values())
+      this.#enqueueIfRoom({ values: some, isRetry: false }, now)
+    for (const some of byMap(retries).values())
+      this.#enqueueIfRoom({ values: some, isRetry: true }, now)
     return shared
   }
 
@@ -120,13 +122,13 @@ export class Quarantine {
     const rejections = lane === SHARED ? 0 : (this.#rejectionsByLane.get(lane) ?? 0) + 1
     this.#rejectionsByLane.set(lane, rejections)
     if (lane !== SHARED && !isRetry) this.#suspectUntil.set(lane, now + SUSPECT_MS)
-    if (values.length === 1) return this.#remember(values[0]!, now)
+    if (values.length === 1) return this.#recordRejection(values[0]!, now)
     if (rejections > REJECTIONS_MAX || !this.#hasRoom(1)) this.defer(now)
     else for (const half of halvesOf(values)) this.#push({ values: half, isRetry })
     return undefined
   }
 
-  #remember(value: Value, now: number): Value | undefined {
+  #recordRejection(value: Value, now: number): Value | undefined {
     const known = this.#rejected.get(value.id)
     const backoffMs = Math.min(known ? 2 * known.backoffMs : this.#retryMs, RETRY_MS_MAX)
     this.defer(now, now + backoffMs)
@@ -135,7 +137,7 @@ export class Quarantine {
     return known === undefined ? value : undefined
   }
 
-  #offer(part: Part, now: number): void {
+  #enqueueIfRoom(part: Part, now: number): void {
     if (this.#hasRoom(0.5)) this.#push(part)
     else this.defer(now)
   }

@@ -159,7 +159,7 @@ const REACH_MAX = 16
  * Tries the bootstrap addresses of peers that are not connected. Connected peers are not tried, because they would count a
  * connection without a handshake as an unauthenticated one.
  */
-export function reachAll(status: Status): Promise<Probes['reach']> {
+export function probeBootstrapAddresses(status: Status): Promise<Probes['reach']> {
   const { peers, leaf } = status
   const bootstrap = leaf === undefined ? status.bootstrap : []
   return Promise.all(

@@ -1,8 +1,8 @@
 /** Checks of the format, and of expired data that waits for absent members. */
 import type { Status } from '../../api/daemon.ts'
-import { lossyLeaves } from '../../api/map-health.ts'
-import { bytesInWords, count } from '../../text/quantities.ts'
-import { someOf } from '../../text/some-of.ts'
+import { leavesWithExpiredArrivals } from '../../api/map-health.ts'
+import { formatByteSize, count } from '../../text/quantities.ts'
+import { formatFirstNames } from '../../text/some-of.ts'
 import { printable } from '../options/bytes.ts'
 import type { Check } from './check.ts'
 import { nameList } from '../output/names.ts'
@@ -19,14 +19,14 @@ export function formatWords({ format }: Status): string {
   return `1, held back by ${holders.join(' and by ')}`
 }
 
-export function garbageWords({ garbage }: Status): string | undefined {
+export function describeGarbage({ garbage }: Status): string | undefined {
   if (garbage === undefined || garbage.waitsFor.length === 0) return undefined
-  return `${bytesInWords(garbage.bytes)} wait for ${nameList(garbage.waitsFor)}`
+  return `${formatByteSize(garbage.bytes)} wait for ${nameList(garbage.waitsFor)}`
 }
 
-export function tombstoneWords({ tombstones }: Status): string | undefined {
+export function describeTombstones({ tombstones }: Status): string | undefined {
   if (tombstones === undefined || tombstones.items === 0) return undefined
-  return `${count(tombstones.items, 'tombstone')} of counters, ${bytesInWords(tombstones.bytes)}`
+  return `${count(tombstones.items, 'tombstone')} of counters, ${formatByteSize(tombstones.bytes)}`
 }
 
 export const format: Check = {
@@ -43,7 +43,7 @@ export const expired: Check = {
     if (!isShort || garbage.bytes < GARBAGE_SHARE * (memory.mapBytesMax ?? 0)) return undefined
     const gone = leaf ? '' : ' If one is gone for good: "hearsay remove NAME".'
     return (
-      `Memory is short, and ${bytesInWords(garbage.bytes)} of expired data cannot be freed without ${nameList(garbage.waitsFor)}, ` +
+      `Memory is short, and ${formatByteSize(garbage.bytes)} of expired data cannot be freed without ${nameList(garbage.waitsFor)}, ` +
       `which may have extended these TTLs. Bring them back.${gone} To delete such data rather than refuse writes, set expiry.evict to all.`
     )
   },
@@ -51,11 +51,11 @@ export const expired: Check = {
     if (extensionsLost === 0) return undefined
     return `${count(extensionsLost, 'key')} whose TTL was extended had been deleted elsewhere. The log names them under EXTENSION_LOST.`
   },
-  fine: (status) => garbageWords(status) ?? 'waits for no absent member',
+  fine: (status) => describeGarbage(status) ?? 'waits for no absent member',
 }
 
-function arrivalWords(arrivals: Status['expiredOnArrival'] = []): string {
-  return someOf(
+function describeArrivals(arrivals: Status['expiredOnArrival'] = []): string {
+  return formatFirstNames(
     arrivals.map((one) => `${count(one.count, 'value')} of ${printable(one.name ?? one.writer)}`),
   )
 }
@@ -65,12 +65,12 @@ export const arrivals: Check = {
   name: 'arrivals',
   problem: () => undefined,
   note(status, now) {
-    const lossy = lossyLeaves(status, now)
+    const lossy = leavesWithExpiredArrivals(status, now)
     if (lossy.length === 0) return undefined
     return (
-      `Expired on arrival, and never shown here: ${arrivalWords(lossy)}. The writer's clock is ` +
+      `Expired on arrival, and never shown here: ${describeArrivals(lossy)}. The writer's clock is ` +
       'slow ("hearsay leaves" shows it), or it was offline for longer than the TTL.'
     )
   },
-  fine: ({ expiredOnArrival }) => `expired on arrival: ${arrivalWords(expiredOnArrival)}`,
+  fine: ({ expiredOnArrival }) => `expired on arrival: ${describeArrivals(expiredOnArrival)}`,
 }

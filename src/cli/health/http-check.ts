@@ -4,7 +4,7 @@ import { count } from '../../text/quantities.ts'
 import { expiryCheck } from './certificate-check.ts'
 import type { Check } from './check.ts'
 
-export function httpWords({ url, tokens, clients }: HttpStatus): string {
+export function describeHttpStatus({ url, tokens, clients }: HttpStatus): string {
   return `${url}, ${count(tokens, 'token')}, ${count(clients, 'connection')}`
 }
 
@@ -22,7 +22,7 @@ export function httpCheck(http: HttpStatus): Check {
     },
     note: (status, now) => expiry.note(status, now),
     fine: () =>
-      `${httpWords(http)}; since the start ${count(http.unauthorized, 'request')} without a valid token, ` +
+      `${describeHttpStatus(http)}; since the start ${count(http.unauthorized, 'request')} without a valid token, ` +
       `${count(http.rejectedConnections, 'connection')} closed at a limit and ${http.timeouts} for being slow`,
   }
 }

@@ -3,7 +3,7 @@ import type { PeerStatus } from '../../api/daemon.ts'
 import { stuckPeers } from '../../api/map-health.ts'
 import { count, span } from '../../text/quantities.ts'
 import { memberNames } from '../output/member-lines.ts'
-import { missingOf, namesIn } from '../output/names.ts'
+import { missingOf, createStatusPeerNamer } from '../output/names.ts'
 import { isLag } from '../output/peer-lines.ts'
 import type { Check } from './check.ts'
 
@@ -15,7 +15,7 @@ export const MTU_HINT =
 export const lag: Check = {
   name: 'lag',
   problem(status) {
-    const nameOf = namesIn(status)
+    const nameOf = createStatusPeerNamer(status)
     const stuck = stuckPeers(status.peers)
     if (stuck.length === 0) return undefined
     const each = stuck.map((peer) => {
@@ -29,14 +29,14 @@ export const lag: Check = {
     )
   },
   note(status) {
-    const nameOf = namesIn(status)
-    const here = worst(status.peers, 'behindMs')
+    const nameOf = createStatusPeerNamer(status)
+    const here = laggingPeers(status.peers, 'behindMs')
       .slice(0, 1)
       .map(
         (peer) =>
           `This daemon has been behind ${nameOf(peer)} for ${span(peer.behindMs ?? 0)}, and lacks ${count(peer.dotsBehind ?? 0, 'change')}.`,
       )
-    const others = worst(status.peers, 'aheadMs')
+    const others = laggingPeers(status.peers, 'aheadMs')
     const there = others
       .slice(0, NAMED_MAX)
       .map(
@@ -54,7 +54,7 @@ export const lag: Check = {
 }
 
 /** The peers whose lag is worth mentioning, the longest first. */
-function worst(peers: readonly PeerStatus[], time: 'behindMs' | 'aheadMs'): PeerStatus[] {
+function laggingPeers(peers: readonly PeerStatus[], time: 'behindMs' | 'aheadMs'): PeerStatus[] {
   return peers.filter((peer) => isLag(peer[time])).sort((a, b) => (b[time] ?? 0) - (a[time] ?? 0))
 }
 
@@ -68,7 +68,10 @@ export const packets: Check = {
     const linked = status.peers.filter(({ stalledLinks = 0 }) => stalledLinks >= STALLS_NOTED)
     // The exchange of rosters is large enough to stall before there is a link.
     const missing = missingOf(status).filter(({ stalled }) => stalled === true)
-    const names = [...linked.map(namesIn(status)), ...missing.map(memberNames(missingOf(status)))]
+    const names = [
+      ...linked.map(createStatusPeerNamer(status)),
+      ...missing.map(memberNames(missingOf(status))),
+    ]
     if (names.length === 0) return undefined
     return (
       `Connections with ${names.slice(0, NAMED_MAX).join(', ')} open, and then stall as soon as data is sent. Small packets pass, and large ones seem to ` +

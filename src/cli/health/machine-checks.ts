@@ -2,16 +2,16 @@
 import type { Check } from './check.ts'
 import type { EventLoop, Status } from '../../api/daemon.ts'
 import { CLOCK_TRUSTED_AFTER_MS } from '../../api/map-health.ts'
-import { clockIsOff } from '../output/peer-lines.ts'
-import { fitAdvice, overrideWarnings } from '../output/service-advice.ts'
-import { bytesInWords, count, span } from '../../text/quantities.ts'
+import { isClockSkewed } from '../output/peer-lines.ts'
+import { adaptAdviceToService, overrideWarnings } from '../output/service-advice.ts'
+import { formatByteSize, count, span } from '../../text/quantities.ts'
 
 const MiB = 1024 * 1024
 
 export const clock: Check = {
   name: 'clock',
   problem({ clock: { doubt, reason }, peers, startedAt, upMs }, now) {
-    const apart = peers.some((peer) => clockIsOff(peer.clockOffsetMs))
+    const apart = peers.some((peer) => isClockSkewed(peer.clockOffsetMs))
     if (!doubt || (!apart && (upMs ?? now - startedAt) < CLOCK_TRUSTED_AFTER_MS)) return undefined
     return (
       `The clock is in doubt: ${reason ?? 'no reason given'}. Expired values are hidden, but may not be deleted until the clock ` +
@@ -65,13 +65,13 @@ export const heap: Check = {
     const refused = 'Writes that make the map larger are refused, or will be soon.'
     if (nearlyFull === true) {
       return (
-        `The ${memory.boundBy === 'size' ? 'map' : 'memory'} is nearly full: the map has ${bytesInWords(mapBytes)} of at most ${bytesInWords(mapBytesMax)}. ` +
+        `The ${memory.boundBy === 'size' ? 'map' : 'memory'} is nearly full: the map has ${formatByteSize(mapBytes)} of at most ${formatByteSize(mapBytesMax)}. ` +
         `${refused} ${memoryAdvice(status, memory.boundBy)}`
       )
     }
     if (heapUsedBytes < HEAP_SHARE_MAX * heapLimitBytes) return undefined
     return (
-      `The heap is nearly full: ${bytesInWords(heapUsedBytes)} of ${bytesInWords(heapLimitBytes)}. ` +
+      `The heap is nearly full: ${formatByteSize(heapUsedBytes)} of ${formatByteSize(heapLimitBytes)}. ` +
       `${refused} ${memoryAdvice(status, 'heap')}`
     )
   },
@@ -86,7 +86,7 @@ export const heap: Check = {
     )
   },
   fine: ({ memory: { rssBytes, heapUsedBytes, heapLimitBytes } }) =>
-    `${bytesInWords(rssBytes)}, heap ${bytesInWords(heapUsedBytes)} of ${bytesInWords(heapLimitBytes)}`,
+    `${formatByteSize(rssBytes)}, heap ${formatByteSize(heapUsedBytes)} of ${formatByteSize(heapLimitBytes)}`,
 }
 
 /** An override is only a note: the environment wins by design, and the daemon works. */
@@ -100,7 +100,7 @@ const settings: Check = {
 /** Fits the advice of all checks to the way that the daemon was started, and checks that too. */
 export function withLaunch(checks: readonly Check[], { launch }: Status): readonly Check[] {
   if (launch === undefined) return checks
-  const fitted = (advice: string | undefined) => advice && fitAdvice(advice, launch)
+  const fitted = (advice: string | undefined) => advice && adaptAdviceToService(advice, launch)
   const fit = (check: Check): Check => ({
     ...check,
     problem: (...args) => fitted(check.problem(...args)),
@@ -130,7 +130,7 @@ function memoryAdvice(
   const orDelete =
     bytes < TOMBSTONES_DOMINANT_SHARE * mapBytes ? ', or delete keys other than counters' : ''
   return (
-    `${count(items, 'tombstone')} of deleted counters take ${bytesInWords(bytes)} of the map. Each stays for up to seven days, ` +
+    `${count(items, 'tombstone')} of deleted counters take ${formatByteSize(bytes)} of the map. Each stays for up to seven days, ` +
     `and deleting a counter makes more: give such counters a TTL instead. ${ways[boundBy]}${orDelete}.`
   )
 }

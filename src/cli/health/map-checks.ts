@@ -3,9 +3,9 @@ import type { Completeness, MapProblem, Status } from '../../api/daemon.ts'
 import { MAP_RULES } from '../../api/map-health.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { MapProblemKind } from '../../api/problems.ts'
-import { leafProblemWords } from '../../text/leaves.ts'
+import { describeLeafProblem } from '../../text/leaves.ts'
 import { count, instant, number, placeOf, span } from '../../text/quantities.ts'
-import { leavesWords, namesOf } from '../../text/roster.ts'
+import { describeLeaves, namesOf } from '../../text/roster.ts'
 import { printable } from '../options/bytes.ts'
 import { nameList } from '../output/names.ts'
 import type { Check } from './check.ts'
@@ -16,13 +16,13 @@ export function holdsNoMap({ map }: Status): boolean {
   return map !== undefined && map.role === undefined
 }
 
-export function completenessWords(completeness: Completeness, now: number): string {
+export function describeCompleteness(completeness: Completeness, now: number): string {
   if (completeness.state === 'complete') return 'complete'
   if (completeness.state === 'syncing') return 'syncing: missing keys may arrive soon'
   return `complete as of ${instant(completeness.asOf, now)}`
 }
 
-export function memberWords({ leaf }: Status): string {
+export function describeLeafMember({ leaf }: Status): string {
   const member = leaf?.member
   return member ? `${printable(member.name)} at ${placeOf(member.address)}` : 'none'
 }
@@ -52,7 +52,7 @@ export const link: Check = {
     const why = IMPAIRMENTS.get(impairment) ?? 'is impaired'
     return `Its member ${printable(member!.name)} ${why}. This leaf looks for another one.`
   },
-  fine: memberWords,
+  fine: describeLeafMember,
 }
 
 export function resyncAdvice(map: string): string {
@@ -99,13 +99,13 @@ export const leaves: Check = {
     ]
     return texts.filter(Boolean).join(' ') || undefined
   },
-  fine: ({ leaves: all }) => leavesWords(all!),
+  fine: ({ leaves: all }) => describeLeaves(all!),
 }
 
 /** One check for each kind of problem that leaves have, anywhere in the fleet. */
 export function leafChecks({ leaves: all }: Status): Check[] {
   return (all?.problems ?? []).map(({ kind, count: many, names }) => {
-    const { what, advice } = leafProblemWords(kind)
+    const { what, advice } = describeLeafProblem(kind)
     const who = `${count(many, 'leaf', 'leaves')}, ${listOf(names, many)}`
     const text = `${who}: ${printable(what)}. ${advice} "hearsay leaves --problems" says more.`
     return summaryCheck(`leaves ${printable(kind)}`, text, kind === 'silent')

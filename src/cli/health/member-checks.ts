@@ -3,7 +3,7 @@ import type { PeerStatus, Status } from '../../api/daemon.ts'
 import type { Member } from '../../api/membership.ts'
 import { printable } from '../options/bytes.ts'
 import type { Check } from './check.ts'
-import { awayFor, memberNames } from '../output/member-lines.ts'
+import { formatAbsence, memberNames } from '../output/member-lines.ts'
 import { missingOf } from '../output/names.ts'
 import { isWebSocket } from '../../text/addresses.ts'
 import { count } from '../../text/quantities.ts'
@@ -13,16 +13,16 @@ const AWAY_LONG_MS = 3 * 60_000
 const NAMED_MAX = 5
 
 /** Daemons that have another network key. */
-export function otherKey(status: Status): Member[] {
+export function membersWithOtherNetworkKey(status: Status): Member[] {
   return missingOf(status).filter(({ cause }) => cause === 'network-key')
 }
 
 const networkKey: Check = {
   name: 'network key',
   problem(status) {
-    const others = otherKey(status)
+    const others = membersWithOtherNetworkKey(status)
     if (others.length === 0) return undefined
-    const who = listed(others, missingOf(status))
+    const who = formatNames(others, missingOf(status))
     const [hold, them] = others.length === 1 ? ['holds', 'it'] : ['hold', 'them']
     if (status.cluster.local) {
       return (
@@ -65,7 +65,7 @@ export const members: Check = {
       const gone =
         away.length > 0 ? '"hearsay remove NAME"' : 'remove it from the setting bootstrap'
       texts.push(
-        `${nobody}${absences(missing, status, now)} Check that the machine is on, that hearsayd runs there, and the network ` +
+        `${nobody}${describeAbsences(missing, status, now)} Check that the machine is on, that hearsayd runs there, and the network ` +
           `between. It catches up when it is back. If it will not return: ${gone}.`,
       )
     }
@@ -73,25 +73,25 @@ export const members: Check = {
   },
   note(status, now) {
     const missing = missingOf(status).filter(({ state }) => state !== 'refused')
-    return missing.length === 0 ? cutOff(status) : absences(missing, status, now)
+    return missing.length === 0 ? describePartition(status) : describeAbsences(missing, status, now)
   },
   fine(status) {
     const { peers } = status
     const known = status.members?.known ?? peers.length + 1
     if (known === 1) return `no other ${status.leaves ? 'member' : 'daemon'} is known`
     // Any other missing daemon is a problem or a note of this check.
-    const refused = otherKey(status).length
+    const refused = membersWithOtherNetworkKey(status).length
     const missing = refused === 0 ? 'none is missing' : `${refused} with another network key`
-    return `${count(known, 'daemon')}, ${missing}; ${connected(peers)}`
+    return `${count(known, 'daemon')}, ${missing}; ${describeConnectedPeers(peers)}`
   },
 }
 
 /** A note and no problem: `members.forgetAfter` ends the alarm about a silent member. */
-function cutOff(status: Status): string | undefined {
+function describePartition(status: Status): string | undefined {
   const silent = status.members?.silent ?? []
   if (status.peers.length > 0 || silent.length === 0) return undefined
   return (
-    `No other member is connected, and ${listed(silent, silent)} fell silent. So this daemon is not converged or fresh. ` +
+    `No other member is connected, and ${formatNames(silent, silent)} fell silent. So this daemon is not converged or fresh. ` +
     'If it is the whole fleet now: "hearsay remove --away 0s".'
   )
 }
@@ -103,7 +103,7 @@ const versions: Check = {
     if (old.length === 0) return undefined
     const has = old.length === 1 ? 'has' : 'have'
     return (
-      `${listed(old, old)} ${has} version 0.1.0, which is too old for the counters, hashes and sets in this map. A put or delete ` +
+      `${formatNames(old, old)} ${has} version 0.1.0, which is too old for the counters, hashes and sets in this map. A put or delete ` +
       'made there can bring back a part of an old count. Upgrade all daemons before you count.'
     )
   },
@@ -115,21 +115,21 @@ export function sentence(text: string): string {
   return /[.?]$/.test(text) ? text : `${text}.`
 }
 
-function connected(peers: readonly PeerStatus[]): string {
+function describeConnectedPeers(peers: readonly PeerStatus[]): string {
   const agreeing = peers.filter((peer) => peer.lastDigest?.agreed === true).length
   return `${peers.length} connected, ${agreeing} agreed at the last comparison`
 }
 
 /** `c has been away for 3h, d for 2m. No daemon has answered yet at ADDRESS.` */
-function absences(missing: readonly Member[], status: Status, now: number): string {
+function describeAbsences(missing: readonly Member[], status: Status, now: number): string {
   const nameOf = memberNames(missingOf(status))
   const away = missing.filter(({ state }) => state === 'away')
   const unreached = missing.filter(({ state }) => state === 'unreached')
   const each = away
     .slice(0, NAMED_MAX)
-    .map((one, i) => `${nameOf(one)}${i === 0 ? ' has been away' : ''}${awayFor(one, now)}`)
+    .map((one, i) => `${nameOf(one)}${i === 0 ? ' has been away' : ''}${formatAbsence(one, now)}`)
   return [
-    ...(away.length === 0 ? [] : [`${each.join(', ')}${more(away)}.`]),
+    ...(away.length === 0 ? [] : [`${each.join(', ')}${andMoreSuffix(away)}.`]),
     // Behind a proxy or a web server, the cause is often not the member itself.
     ...away
       .slice(0, NAMED_MAX)
@@ -137,16 +137,16 @@ function absences(missing: readonly Member[], status: Status, now: number): stri
       .map((one) => sentence(`The last dial of ${nameOf(one)}: ${printable(one.reason ?? '')}`)),
     ...(unreached.length === 0
       ? []
-      : [`No daemon has answered yet at ${listed(unreached, missingOf(status))}.`]),
+      : [`No daemon has answered yet at ${formatNames(unreached, missingOf(status))}.`]),
   ].join(' ')
 }
 
 /** The names of `some`, unambiguous among `all`. */
-function listed(some: readonly Member[], all: readonly Member[]): string {
-  return some.slice(0, NAMED_MAX).map(memberNames(all)).join(', ') + more(some)
+function formatNames(some: readonly Member[], all: readonly Member[]): string {
+  return some.slice(0, NAMED_MAX).map(memberNames(all)).join(', ') + andMoreSuffix(some)
 }
 
-function more({ length }: readonly Member[]): string {
+function andMoreSuffix({ length }: readonly Member[]): string {
   return length > NAMED_MAX ? ` and ${length - NAMED_MAX} more` : ''
 }
 

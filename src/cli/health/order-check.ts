@@ -9,7 +9,7 @@ const NOTED_AFTER_MS = 5_000
 
 const TORN = 'can show in part, or before earlier ones'
 
-export function orderWords({ order }: Status): string {
+export function describeWriteOrder({ order }: Status): string {
   if (order === undefined) return 'not kept by this release'
   const { state, members, isPartial, forMs, waitingWrites } = order
   if (state === 'off') return `off, while ${nameList(members)} must be upgraded`
@@ -35,5 +35,5 @@ export const order: Check = {
     if (orderWrittenOff === 0) return undefined
     return 'Some writes were lost with their only disk, and later ones are shown without them. The log names them under ORDER_BROKEN.'
   },
-  fine: (status) => `of writes: ${orderWords(status)}`,
+  fine: (status) => `of writes: ${describeWriteOrder(status)}`,
 }

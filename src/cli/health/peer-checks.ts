@@ -4,8 +4,8 @@ import type { Formation, PeerStatus, Status } from '../../api/daemon.ts'
 import { differingPeers } from '../../api/map-health.ts'
 import { printable } from '../options/bytes.ts'
 import { MTU_HINT } from './lag-checks.ts'
-import { otherKey } from './member-checks.ts'
-import { namesIn } from '../output/names.ts'
+import { membersWithOtherNetworkKey } from './member-checks.ts'
+import { createStatusPeerNamer } from '../output/names.ts'
 import { isSilent } from '../output/peer-lines.ts'
 import { count, instant, span } from '../../text/quantities.ts'
 import { resyncAdvice } from './map-checks.ts'
@@ -48,7 +48,7 @@ function completenessProblem(status: Status, now: number): string | undefined {
   if (state.state === 'complete-as-of') {
     const then =
       peers.length === 0
-        ? nobodyConnected(status)
+        ? describeNoPeers(status)
         : 'This ends when a complete peer confirms the data again.'
     return (
       `Complete as of ${instant(state.asOf, now)}, when a complete peer last confirmed it. Later writes from other ` +
@@ -56,14 +56,14 @@ function completenessProblem(status: Status, now: number): string | undefined {
     )
   }
   if (status.formation !== undefined && !peers.some(({ complete }) => complete === true)) {
-    return `Syncing: ${waitingFor(status.formation)}`
+    return `Syncing: ${describeAwaitedMembers(status.formation)}`
   }
-  return `Syncing: data is still being copied, so missing keys may arrive soon. ${peers.length === 0 ? nobodyConnected(status) : copying(status)}`
+  return `Syncing: data is still being copied, so missing keys may arrive soon. ${peers.length === 0 ? describeNoPeers(status) : describeInitialSync(status)}`
 }
 
 const NAMED_MAX = 5
 
-function waitingFor({ expected, met, unanswered, existing }: Formation): string {
+function describeAwaitedMembers({ expected, met, unanswered, existing }: Formation): string {
   const some = (texts: readonly string[]): string =>
     texts.slice(0, NAMED_MAX).map(printable).join('; ') +
     (texts.length > NAMED_MAX ? `; and ${texts.length - NAMED_MAX} more` : '')
@@ -78,16 +78,16 @@ function waitingFor({ expected, met, unanswered, existing }: Formation): string 
   return `a new fleet is forming. ${met} of ${expected} expected daemons have met${more}.${addresses}`
 }
 
-function nobodyConnected(status: Status): string {
+function describeNoPeers(status: Status): string {
   const nobody = 'No peer is connected'
   // A person who starts a separate fleet now would have two.
-  if (otherKey(status).length > 0) return `${nobody}, because of the network key.`
+  if (membersWithOtherNetworkKey(status).length > 0) return `${nobody}, because of the network key.`
   const hint = `${nobody}: look at the network and the log, or connect to a daemon with "hearsay connect ADDRESS".`
   if (status.completeness.state !== 'syncing') return hint
   return `${hint} Only if no other daemon of this fleet exists yet, start this one with --first.`
 }
 
-function copying(status: Status): string {
+function describeInitialSync(status: Status): string {
   const source = status.peers.find((peer) => peer.complete === true)
   if (source === undefined) {
     return (
@@ -95,7 +95,7 @@ function copying(status: Status): string {
       'connect to a daemon that is complete.'
     )
   }
-  return `${namesIn(status)(source)} is complete, and this daemon is copying from it${toGo(source.dotsBehind)}.`
+  return `${createStatusPeerNamer(status)(source)} is complete, and this daemon is copying from it${toGo(source.dotsBehind)}.`
 }
 
 function toGo(dots: number | undefined): string {
@@ -119,7 +119,7 @@ export const silence: Check = {
 export const difference: Check = {
   name: 'agreement',
   problem(status) {
-    const nameOf = namesIn(status)
+    const nameOf = createStatusPeerNamer(status)
     const differing = differingPeers(status)
     if (differing.length === 0) return undefined
     const each = differing.map((peer) => `${nameOf(peer)} for ${span(peer.differsMs ?? 0)}`)
@@ -165,5 +165,5 @@ export const gossip: Check = {
 }
 
 function namesOf(peers: readonly PeerStatus[], status: Status): string {
-  return peers.map(namesIn(status)).join(', ')
+  return peers.map(createStatusPeerNamer(status)).join(', ')
 }

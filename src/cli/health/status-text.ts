@@ -4,17 +4,17 @@
  */
 import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { evaluateChecks } from './checks.ts'
-import { formatWords, garbageWords, tombstoneWords } from './expiry-checks.ts'
-import { missingCount, namesIn } from '../output/names.ts'
+import { formatWords, describeGarbage, describeTombstones } from './expiry-checks.ts'
+import { missingCount, createStatusPeerNamer } from '../output/names.ts'
 import { table } from '../output/output.ts'
 import type { Style } from '../output/output.ts'
 import { peerLines } from '../output/peer-lines.ts'
-import { bytesInWords, count, number, span } from '../../text/quantities.ts'
+import { formatByteSize, count, number, span } from '../../text/quantities.ts'
 import { lag } from './lag-checks.ts'
-import { orderWords } from './order-check.ts'
-import { httpWords } from './http-check.ts'
-import { completenessWords, holdsNoMap, memberWords } from './map-checks.ts'
-import { leavesWords } from '../../text/roster.ts'
+import { describeWriteOrder } from './order-check.ts'
+import { describeHttpStatus } from './http-check.ts'
+import { describeCompleteness, holdsNoMap, describeLeafMember } from './map-checks.ts'
+import { describeLeaves } from '../../text/roster.ts'
 
 export function statusText(status: Status, now: number, style: Style): string {
   const title = `${status.name}  hearsay ${status.version}, up ${span(status.upMs ?? now - status.startedAt)}`
@@ -22,20 +22,22 @@ export function statusText(status: Status, now: number, style: Style): string {
   const lines = [
     style('bold', title),
     '',
-    ...verdict(status, now, style),
+    ...formatVerdict(status, now, style),
     '',
-    ...table(facts(status, now), '  '),
+    ...table(statusRows(status, now), '  '),
     '',
     style(
       'bold',
       `${count(status.peers.length, 'peer')} connected${missing === 0 ? '' : `, ${missing} missing: "hearsay members"`}`,
     ),
-    ...peerLines(status.peers, namesIn(status), now, style).map((line) => `  ${line}`),
+    ...peerLines(status.peers, createStatusPeerNamer(status), now, style).map(
+      (line) => `  ${line}`,
+    ),
   ]
   return `${lines.join('\n')}\n`
 }
 
-function verdict(status: Status, now: number, style: Style): string[] {
+function formatVerdict(status: Status, now: number, style: Style): string[] {
   const { problems, notes } = evaluateChecks(status, now)
   if (problems.length > 0) {
     const marked = problems.map((problem) => `${style(['bold', 'yellow'], '!')} ${problem}`)
@@ -44,7 +46,7 @@ function verdict(status: Status, now: number, style: Style): string[] {
   if (holdsNoMap(status)) {
     const { completeness } = status
     const isWell = completeness.state === 'complete' && notes.length === 0
-    const said = `This leaf is connected to ${memberWords(status)}`
+    const said = `This leaf is connected to ${describeLeafMember(status)}`
     return isWell ? [style('green', `All is well. ${said}.`)] : [`${said}.`, ...notes]
   }
   const { peers } = status
@@ -52,15 +54,16 @@ function verdict(status: Status, now: number, style: Style): string[] {
   // The note of the lag says more than the comparisons do.
   if (lag.note?.(status, now) !== undefined)
     return ['Complete, but not all have caught up.', ...notes]
-  if (agreeing < peers.length) return [`Complete, and ${differing(peers, agreeing)}`, ...notes]
-  const state = peers.length === 0 ? 'no peer is connected' : agreement(agreeing)
+  if (agreeing < peers.length)
+    return [`Complete, and ${describeDifferingPeers(peers, agreeing)}`, ...notes]
+  const state = peers.length === 0 ? 'no peer is connected' : describeAgreement(agreeing)
   if (notes.length > 0) return [`Complete, and ${state}.`, ...notes]
   const alone = status.leaves ? 'no peer is connected' : 'no other daemon is known'
   return [style('green', `All is well: complete, and ${peers.length === 0 ? alone : state}.`)]
 }
 
 /** A comparison often differs because changes are still arriving. One that differed is no problem by itself. */
-function differing(peers: readonly PeerStatus[], agreeing: number): string {
+function describeDifferingPeers(peers: readonly PeerStatus[], agreeing: number): string {
   const behind = peers.reduce((dots, peer) => Math.max(dots, peer.dotsBehind ?? 0), 0)
   const lacks =
     behind === 0
@@ -76,7 +79,7 @@ function differing(peers: readonly PeerStatus[], agreeing: number): string {
   )
 }
 
-function agreement(peers: number): string {
+function describeAgreement(peers: number): string {
   return peers === 1 ? 'the connected peer agrees' : `all ${peers} connected peers agree`
 }
 
@@ -92,15 +95,15 @@ const OF_A_MAP = new Set([
   'actor',
 ])
 
-function facts(status: Status, now: number): string[][] {
-  const own = ownFacts(status, now).filter(([name = '']) => {
+function statusRows(status: Status, now: number): string[][] {
+  const own = daemonRows(status, now).filter(([name = '']) => {
     if (name === 'address') return status.leaf === undefined
     return !(holdsNoMap(status) && OF_A_MAP.has(name))
   })
-  return [...mapFacts(status, now), ...own]
+  return [...mapRows(status, now), ...own]
 }
 
-function mapFacts(status: Status, now: number): string[][] {
+function mapRows(status: Status, now: number): string[][] {
   const { map, maps, leaf, leaves } = status
   if (map === undefined) return []
   const readers = map.readers?.connected ?? 0
@@ -111,20 +114,20 @@ function mapFacts(status: Status, now: number): string[][] {
       : ''
   const each = (maps?.each ?? []).map(({ name, role, completeness, diverged }) => [
     '',
-    `${name} (${role}): ${diverged ? 'DIVERGED, ' : ''}${completenessWords(completeness, now)}`,
+    `${name} (${role}): ${diverged ? 'DIVERGED, ' : ''}${describeCompleteness(completeness, now)}`,
   ])
   return [
-    ...(leaf ? [['leaf of', memberWords(status)]] : []),
-    ...(leaves ? [['leaves', leavesWords(leaves)]] : []),
+    ...(leaf ? [['leaf of', describeLeafMember(status)]] : []),
+    ...(leaves ? [['leaves', describeLeaves(leaves)]] : []),
     ...(maps ? [['maps', `${number(maps.held)} held: "hearsay map list"`], ...each] : []),
     ...(holdsNoMap(status) ? [] : [['map', map.name + as]]),
   ]
 }
 
-function ownFacts(status: Status, now: number): string[][] {
+function daemonRows(status: Status, now: number): string[][] {
   const { context, digest, cluster, store } = status
-  const waits = garbageWords(status)
-  const tombstones = tombstoneWords(status)
+  const waits = describeGarbage(status)
+  const tombstones = describeTombstones(status)
   const expired =
     status.itemsExpired === 0
       ? ''
@@ -133,24 +136,24 @@ function ownFacts(status: Status, now: number): string[][] {
   const more = context.catchingUp ? '; more are arriving' : ''
   const addresses = status.addresses.length === 0 ? ['none'] : status.addresses
   return [
-    ['answers', completenessWords(status.completeness, now)],
-    ['order', orderWords(status)],
+    ['answers', describeCompleteness(status.completeness, now)],
+    ['order', describeWriteOrder(status)],
     ['keys', `${number(status.keys)}${expired}`],
     [
       'changes',
       `${number(context.dots)} seen, of ${count(context.actors, 'writer')}, ${gaps}${more}`,
     ],
     ['digest', `context ${digest.context}  fingerprint ${digest.fingerprint}`],
-    ['clock', clockWords(status.clock)],
+    ['clock', describeClock(status.clock)],
     [
       'data',
-      `${status.dataDir}, ${bytesInWords(store.sizeBytes)}${store.failing === undefined ? '' : ', FAILED'}`,
+      `${status.dataDir}, ${formatByteSize(store.sizeBytes)}${store.failing === undefined ? '' : ', FAILED'}`,
     ],
     ['format', formatWords(status)],
-    ['memory', memoryWords(status)],
+    ['memory', describeMemory(status)],
     ...(tombstones === undefined ? [] : [['resets', tombstones]]),
     ...(status.socket === undefined ? [] : [['socket', status.socket]]),
-    ...(status.http === undefined ? [] : [['http', httpWords(status.http)]]),
+    ...(status.http === undefined ? [] : [['http', describeHttpStatus(status.http)]]),
     ['cluster', cluster.local ? 'local: no network key, this machine only' : cluster.id],
     ['peer id', status.peerId],
     ['actor', status.actor ?? 'none yet: nothing was written since the start'],
@@ -158,14 +161,14 @@ function ownFacts(status: Status, now: number): string[][] {
   ]
 }
 
-function memoryWords(status: Status): string {
+function describeMemory(status: Status): string {
   const { rssBytes, mapBytes, mapBytesMax } = status.memory
   if (holdsNoMap(status) || mapBytes === undefined || mapBytesMax === undefined)
-    return bytesInWords(rssBytes)
-  return `${bytesInWords(rssBytes)}; the map has ${bytesInWords(mapBytes)} of at most ${bytesInWords(mapBytesMax)}`
+    return formatByteSize(rssBytes)
+  return `${formatByteSize(rssBytes)}; the map has ${formatByteSize(mapBytes)} of at most ${formatByteSize(mapBytesMax)}`
 }
 
-function clockWords({ doubt, reason }: Status['clock']): string {
+function describeClock({ doubt, reason }: Status['clock']): string {
   if (!doubt) return 'fine'
   return `not trusted yet${reason === undefined ? '' : `: ${reason}`}; expired keys are hidden and will be deleted later`
 }

@@ -1,7 +1,7 @@
 /** Checks of the store and its disk. */
 import type { Check } from './check.ts'
 import { freeBytesNeeded } from '../../api/map-health.ts'
-import { bytesInWords, count, instant, span } from '../../text/quantities.ts'
+import { formatByteSize, count, instant, span } from '../../text/quantities.ts'
 
 export const store: Check = {
   name: 'store',
@@ -18,7 +18,7 @@ export const store: Check = {
       '(dmesg, iostat -x 1): is it overloaded or broken?'
     )
   },
-  fine: ({ store: { sizeBytes }, dataDir }) => `works, ${bytesInWords(sizeBytes)} in ${dataDir}`,
+  fine: ({ store: { sizeBytes }, dataDir }) => `works, ${formatByteSize(sizeBytes)} in ${dataDir}`,
 }
 
 /** A disk answers within milliseconds. After this time the check reports it. */
@@ -82,9 +82,9 @@ export const space: Check = {
     const wanted = freeBytesNeeded(sizeBytes)
     if (freeBytes >= wanted) return undefined
     return (
-      `Only ${bytesInWords(freeBytes)} are free for ${dataDir}, but the store needs ${bytesInWords(wanted)} to rewrite its files. ` +
+      `Only ${formatByteSize(freeBytes)} are free for ${dataDir}, but the store needs ${formatByteSize(wanted)} to rewrite its files. ` +
       'Make room before it fails: delete old logs or other data (df -h), or use a larger disk.'
     )
   },
-  fine: ({ store: { freeBytes } }) => `${bytesInWords(freeBytes)} free`,
+  fine: ({ store: { freeBytes } }) => `${formatByteSize(freeBytes)} free`,
 }

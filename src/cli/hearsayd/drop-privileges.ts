@@ -47,7 +47,7 @@ export function dropPrivileges(
     }
   }
   giveFiles()
-  const obstacle = privilegedSetting(config) ?? obstacleFor(owner, config, created)
+  const obstacle = privilegedSetting(config) ?? findInaccessiblePath(owner, config, created)
   if (obstacle !== undefined) {
     log.warn(
       { uid: owner.uid },
@@ -86,7 +86,7 @@ function privilegedSetting(config: DaemonConfig): string | undefined {
 }
 
 /** Tries, as the owner, each file and directory that the daemon needs. */
-function obstacleFor(
+function findInaccessiblePath(
   { uid, gid }: DirectoryOwner,
   config: DaemonConfig,
   created: readonly string[],

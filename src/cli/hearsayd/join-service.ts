@@ -55,7 +55,7 @@ export function joinService({ ticket, adopt }: ServiceJoin, { runtimeUnits, env 
   } catch (error) {
     // Before the ticket goes: an automatic restart without it would begin a fleet of its own.
     systemctl('stop', UNIT)
-    const reason = lastRefusal(since, env) ?? (error as Error).message
+    const reason = lastStartupError(since, env) ?? (error as Error).message
     failure = new HearsayError('DAEMON_FAILED', `the service has not joined: ${reason}`)
   } finally {
     for (const file of [dropIn, variables]) rmSync(file, { force: true })
@@ -74,7 +74,7 @@ function runSystemctl(args: string[], env: NodeJS.ProcessEnv): string {
 }
 
 /** The line with which the daemon refused to start. */
-function lastRefusal(sinceSeconds: number, env: NodeJS.ProcessEnv): string | undefined {
+function lastStartupError(sinceSeconds: number, env: NodeJS.ProcessEnv): string | undefined {
   spawnSync('journalctl', ['--sync'], { env })
   const args = ['--unit', UNIT, '--since', `@${sinceSeconds}`, '--output', 'cat', '--no-pager']
   const { stdout } = spawnSync('journalctl', args, { encoding: 'utf8', env })

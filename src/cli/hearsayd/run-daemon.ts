@@ -20,14 +20,19 @@ import type { DaemonOptions } from '../../daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { VERSION } from '../../version.ts'
 import { rejectFlagsAsValues } from '../options/flag-values.ts'
-import { fitAdvice, overrideWarnings, RUNTIME_UNITS, UNIT } from '../output/service-advice.ts'
+import {
+  adaptAdviceToService,
+  overrideWarnings,
+  RUNTIME_UNITS,
+  UNIT,
+} from '../output/service-advice.ts'
 import { daemonCommand, settingsOf } from './daemon-flags.ts'
 import type { Flags } from './daemon-flags.ts'
 import { dropPrivileges } from './drop-privileges.ts'
 import { ServiceManager } from './service-manager.ts'
 import { welcome } from './welcome.ts'
 import { count } from '../../text/quantities.ts'
-import { EXIT, exitCodeOf, refusalText } from '../exit.ts'
+import { EXIT, exitCodeOf, formatErrorLine } from '../exit.ts'
 import { createLogger } from './log.ts'
 import { MAP_RULES } from '../../api/map-health.ts'
 import type { MapProblemKind } from '../../api/problems.ts'
@@ -194,7 +199,7 @@ function exitOnUncaughtErrors(log: Logger): void {
 }
 
 /** Throws BAD_ARGUMENT, BAD_TICKET, DAEMON_FAILED. */
-async function letServiceJoin({ join, joinFile, adopt = false }: Flags): Promise<void> {
+async function joinAsService({ join, joinFile, adopt = false }: Flags): Promise<void> {
   if ((join === undefined) === (joinFile === undefined))
     throw new HearsayError('BAD_ARGUMENT', '--service: needs either --join or --join-file')
   const { joinService } = await import('./join-service.ts')
@@ -216,7 +221,7 @@ export async function runDaemon(onStarted?: () => void): Promise<number> {
     rejectFlagsAsValues(command, process.argv.slice(2))
     command.parse()
     const flags = command.opts<Flags>()
-    if (flags.service === true) return await letServiceJoin(flags).then(() => EXIT.done)
+    if (flags.service === true) return await joinAsService(flags).then(() => EXIT.done)
     warnings = environmentWarnings(process.env)
     const { config, file, overridden } = settingsOf(flags)
     Object.assign(launch, { overridden }, file !== undefined && { settingsFile: file })
@@ -255,7 +260,9 @@ export async function runDaemon(onStarted?: () => void): Promise<number> {
     if (!(error instanceof CommanderError)) {
       const text =
         error instanceof HearsayError
-          ? refusalText(new HearsayError(error.code, fitAdvice(error.message, launch)))
+          ? formatErrorLine(
+              new HearsayError(error.code, adaptAdviceToService(error.message, launch)),
+            )
           : String((error as Error).stack)
       process.stderr.write(`hearsayd: ${text}\n`)
     }

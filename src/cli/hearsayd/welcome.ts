@@ -52,8 +52,8 @@ export function welcome(
     ...table(next, '  '),
     '',
     ...(status.roster === undefined
-      ? otherMachine(config, status, typedArguments)
-      : invitation(config, status.roster)),
+      ? joinInstructions(config, status, typedArguments)
+      : nextStepLines(config, status.roster)),
     '',
     '',
   ].join('\n')
@@ -67,7 +67,7 @@ function cliCommandFor(config: DaemonConfig): string {
   return found ? command : `${command} --socket ${quote(config.socket.path)}`
 }
 
-function invitation(config: DaemonConfig, { isAdmin, isLeaf }: RosterSummary): string[] {
+function nextStepLines(config: DaemonConfig, { isAdmin, isLeaf }: RosterSummary): string[] {
   if (isLeaf === true)
     return [
       'This daemon is a leaf. From now on it starts without a ticket. Its maps:',
@@ -88,7 +88,7 @@ function secondDaemonCommand(config: DaemonConfig, address: string | undefined):
  * The command for another machine. If this daemon cannot be reached from there yet, it says how to start this one so that
  * it can.
  */
-function otherMachine(
+function joinInstructions(
   { networkKey, listen }: DaemonConfig,
   { addresses }: Status,
   typedArguments: readonly string[],

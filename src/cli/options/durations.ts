@@ -37,7 +37,7 @@ export interface TimeoutOptions {
 }
 
 /** A released `--wait` that takes a time. Help hides it, because everywhere else `--wait` is a number of peers. */
-export function olderWaitOption(flags: string): Option {
+export function legacyWaitOption(flags: string): Option {
   return new Option(flags).hideHelp().conflicts('timeout')
 }
 

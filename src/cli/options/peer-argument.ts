@@ -13,7 +13,7 @@ export function isPeerIdText(text: string): boolean {
 }
 
 /** Throws UNKNOWN_PEER, or BAD_ARGUMENT if several daemons have the name. */
-export async function peerNamed(client: ControlClient, text: string): Promise<PeerId> {
+export async function resolvePeerArgument(client: ControlClient, text: string): Promise<PeerId> {
   return isPeerIdText(text) ? text : findPeer(await client.members(), text)
 }
 
@@ -42,11 +42,11 @@ export function findPeer(members: readonly Member[], text: string): PeerId {
  */
 export async function fleetNames(client: ControlClient): Promise<NameOfPeer> {
   const members = await client.members().catch(() => [])
-  return namesOf([...members, ...(await silentIfAlone(client, members))])
+  return namesOf([...members, ...(await fetchSilentMembersIfAlone(client, members))])
 }
 
 /** The members that are no longer listed after `members.forgetAfter`. They matter only to a daemon without a link. */
-export async function silentIfAlone(
+export async function fetchSilentMembersIfAlone(
   client: ControlClient,
   members: readonly Member[],
 ): Promise<Member[]> {

@@ -1,6 +1,6 @@
 /** The cursor of a sorted set as people type it: SCORE:MEMBER. */
 import type { RangeOptions } from '../../api/daemon.ts'
-import { scoreOfText } from '../../api/data-types.ts'
+import { parseScoreText } from '../../api/data-types.ts'
 import { HearsayError } from '../../errors.ts'
 import { parseKey } from './bytes.ts'
 import type { Form } from './bytes.ts'
@@ -9,7 +9,7 @@ import type { Form } from './bytes.ts'
 export function parseCursor(text: string, form: Form, name: string): Pick<RangeOptions, 'cursor'> {
   if (text === '') return {}
   const colon = text.indexOf(':')
-  const score = colon === -1 ? undefined : scoreOfText(text.slice(0, colon))
+  const score = colon === -1 ? undefined : parseScoreText(text.slice(0, colon))
   if (score === undefined) {
     const message = `${name}: expected SCORE:MEMBER of the last line of the previous page, found ${text}`
     throw new HearsayError('BAD_ARGUMENT', message)

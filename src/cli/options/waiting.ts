@@ -36,7 +36,7 @@ export function confirmOptions(options: WaitOptions): ConfirmOptions {
 }
 
 /** What these options let a command wait for, for the notice after a second. */
-export function awaitedBy(options: {
+export function describeAwaitedCondition(options: {
   wait?: string
   after?: string
   maxStaleness?: string

@@ -14,14 +14,14 @@ export interface WholeMapOptions {
   force?: boolean
 }
 
-export function withWholeMapOptions(command: Command): Command {
+export function withInitialSyncOptions(command: Command): Command {
   return command
     .option('--timeout <duration>', 'how long to wait for a daemon that is syncing (1m)')
     .option('--force', 'write at once, even if the daemon lacks a part of the map')
 }
 
 /** Checks the flags now. The result waits until the daemon has the map, or throws NOT_HERE_YET. */
-export function wholeMapWait({
+export function createInitialSyncWaiter({
   timeout,
   force,
 }: WholeMapOptions): (client: ControlClient) => Promise<void> {

@@ -1,7 +1,7 @@
 /** The members of the fleet as aligned lines: missing ones first, with the reason. */
 import type { Member } from '../../api/membership.ts'
 import { printable } from '../options/bytes.ts'
-import { namesAmong } from './names.ts'
+import { createPeerNamer } from './names.ts'
 import { table } from './output.ts'
 import type { Style } from './output.ts'
 import { lagTime } from './peer-lines.ts'
@@ -28,8 +28,8 @@ export function memberLines(
     style('dim', first),
     ...coloured,
     '',
-    ...totals(members, silent),
-    ...reasons(members, nameOf),
+    ...formatTotals(members, silent),
+    ...formatReasons(members, nameOf),
   ]
 }
 
@@ -50,7 +50,7 @@ export type MemberName = (member: Member) => string
 
 /** Names of members. A member of which only the address is known is called by its address. */
 export function memberNames(members: readonly Member[]): MemberName {
-  const nameOf = namesAmong(members)
+  const nameOf = createPeerNamer(members)
   return (member) => nameOf(member) ?? member.addresses[0] ?? '?'
 }
 
@@ -59,7 +59,7 @@ export function isMissing({ state }: Member): boolean {
 }
 
 /** For how long it has been away, as text; empty if that is not known. */
-export function awayFor({ lastSeen }: Member, now: number): string {
+export function formatAbsence({ lastSeen }: Member, now: number): string {
   return lastSeen === undefined ? '' : ` for ${span(now - lastSeen)}`
 }
 
@@ -80,13 +80,13 @@ function stateOf(
   now: number,
 ): string {
   const { state, cause, replacedBy } = member
-  if (state === 'away') return `away${awayFor(member, now)}`
+  if (state === 'away') return `away${formatAbsence(member, now)}`
   if (state === 'refused' && cause === 'network-key') return 'other network key'
   const successor = members.find(({ peer }) => peer !== undefined && peer === replacedBy)
   return successor === undefined ? STATES[state] : `replaced by ${nameOf(successor)}`
 }
 
-function totals(members: readonly Member[], silent: readonly Member[]): string[] {
+function formatTotals(members: readonly Member[], silent: readonly Member[]): string[] {
   const present = members.filter(({ state }) => state !== 'replaced')
   const missing = present.filter(isMissing).length
   const all = count(present.length, 'daemon')
@@ -97,7 +97,7 @@ function totals(members: readonly Member[], silent: readonly Member[]): string[]
   ]
 }
 
-function reasons(members: readonly Member[], nameOf: MemberName): string[] {
+function formatReasons(members: readonly Member[], nameOf: MemberName): string[] {
   return members.flatMap((member) =>
     member.reason === undefined ? [] : [`  ${nameOf(member)}: ${printable(member.reason)}`],
   )

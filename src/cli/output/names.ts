@@ -18,7 +18,7 @@ const ID_CHARACTERS = 8
 const LISTED_MAX = 5
 
 /** Names for all daemons in `all`, which may contain one more than once. A daemon without a peer id gets none. */
-export function namesAmong(
+export function createPeerNamer(
   all: Iterable<Partial<Named>>,
 ): NameOf & ((peer: Partial<Named>) => string | undefined) {
   const owners = new Map<string, Set<PeerId>>()
@@ -38,9 +38,9 @@ export function namesAmong(
 }
 
 /** Names for all daemons in a status. */
-export function namesIn(status: Status): NameOf {
+export function createStatusPeerNamer(status: Status): NameOf {
   const { name, peerId, peers } = status
-  return namesAmong([{ peer: peerId, name }, ...peers, ...missingOf(status)])
+  return createPeerNamer([{ peer: peerId, name }, ...peers, ...missingOf(status)])
 }
 
 export function missingCount({ members }: Status): number {

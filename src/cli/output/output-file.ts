@@ -79,7 +79,7 @@ async function replaceAtomically<T>(
   const handle = await open(part, 'wx', forOthers && old === undefined ? 0o666 : 0o600)
   const removeHandler = whenInterrupted(() => rmSync(part, { force: true }))
   try {
-    if (old !== undefined) await inherit(handle, old)
+    if (old !== undefined) await inheritOwnership(handle, old)
     const result = await fill((bytes) => handle.appendFile(bytes))
     await handle.sync()
     await check?.(part)
@@ -96,7 +96,7 @@ async function replaceAtomically<T>(
   }
 }
 
-async function inherit(handle: FileHandle, { uid, gid, mode }: Stats): Promise<void> {
+async function inheritOwnership(handle: FileHandle, { uid, gid, mode }: Stats): Promise<void> {
   // Only root may give a file away. Others may still keep its group, if they are in it.
   await handle
     .chown(uid, gid)

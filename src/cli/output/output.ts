@@ -46,7 +46,7 @@ export function say(text: string): void {
 }
 
 /** Writes a message only on a terminal: programs do not see it, nor does anybody who redirects the output. */
-export function sayOnTerminal(text: string): void {
+export function printIfTerminal(text: string): void {
   if (process.stdout.isTTY && process.stderr.isTTY) say(text)
 }
 

@@ -33,7 +33,7 @@ export function peerLines(
   const header = ['PEER', 'STATE', 'COMPARED', 'CLOCK', 'LINK', 'ADDRESS']
   const [first = '', ...lines] = table([
     header,
-    ...peers.map((peer) => [nameOf(peer), ...row(peer, now)]),
+    ...peers.map((peer) => [nameOf(peer), ...peerRow(peer, now)]),
   ])
   const coloured = lines.map((line, i) => {
     const peer = peers[i]
@@ -44,7 +44,7 @@ export function peerLines(
   return [style('dim', first), ...coloured]
 }
 
-function row(peer: PeerStatus, now: number): string[] {
+function peerRow(peer: PeerStatus, now: number): string[] {
   return [
     stateOf(peer),
     peer.lastDigest === undefined ? 'not yet' : `${span(now - peer.lastDigest.at)} ago`,
@@ -61,7 +61,7 @@ export function isSilent(peer: PeerStatus): boolean {
 
 export function stateOf(peer: PeerStatus): string {
   if (isSilent(peer)) return `no answer for ${span(peer.unansweredMs ?? 0)}`
-  const lacks = lacking(peer)
+  const lacks = describeLag(peer)
   if (peer.repairing) return ['repairing', ...lacks].join(', ')
   if (peer.lastDigest === undefined) return 'not compared'
   if (peer.lastDigest.agreed) return peer.complete === false ? 'agrees, syncing itself' : 'agrees'
@@ -70,7 +70,7 @@ export function stateOf(peer: PeerStatus): string {
   return peer.dotsBehind === 0 ? 'differed, we lack nothing' : 'differs'
 }
 
-function lacking({ dotsBehind = 0, behindMs, dotsAhead = 0, aheadMs }: PeerStatus): string[] {
+function describeLag({ dotsBehind = 0, behindMs, dotsAhead = 0, aheadMs }: PeerStatus): string[] {
   return [
     ...(dotsBehind > 0 ? [`we lack ${count(dotsBehind, 'change')}${lagTime(behindMs)}`] : []),
     ...(isLag(aheadMs) ? [`it lacks ${count(dotsAhead, 'change')}${lagTime(aheadMs)}`] : []),
@@ -81,13 +81,13 @@ function colourOf(peer: PeerStatus): 'green' | 'yellow' {
   return peer.lastDigest?.agreed === true && !peer.repairing && !isSilent(peer) ? 'green' : 'yellow'
 }
 
-export function clockIsOff(offsetMs: number | undefined): boolean {
+export function isClockSkewed(offsetMs: number | undefined): boolean {
   return Math.abs(offsetMs ?? 0) >= CLOCK_OFFSET_SHOWN_MS
 }
 
 export function clockOf(offsetMs: number | undefined): string {
   if (offsetMs === undefined) return '?'
-  if (!clockIsOff(offsetMs)) return 'same'
+  if (!isClockSkewed(offsetMs)) return 'same'
   return `${span(Math.abs(offsetMs))} ${offsetMs > 0 ? 'ahead' : 'behind'}`
 }
 

@@ -4,7 +4,7 @@ import type { ControlClient } from '../../control/client/client.ts'
 import { parseObject } from '../../control/format/json.ts'
 import type { JsonObject } from '../../control/format/json.ts'
 import { fieldPartOfJson, partOfJson } from '../../control/format/parts.ts'
-import { COLLECTION_TYPES, COLLECTIONS, columnsOf, scoreText } from '../../api/data-types.ts'
+import { COLLECTION_TYPES, COLLECTIONS, columnsOf, formatScore } from '../../api/data-types.ts'
 import type { Collection, CollectionType } from '../../api/data-types.ts'
 import { withClient } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
@@ -37,7 +37,7 @@ function partText(type: CollectionType, object: JsonObject, form: Form): string 
   const part = partOfJson(type, object)
   const { kind = 'register' } = object as Partial<SiblingView>
   const texts = columnsOf(type).map((column) => {
-    if (column === 'score') return scoreText(part.score!)
+    if (column === 'score') return formatScore(part.score!)
     return column === 'value'
       ? valueText({ kind, value: part.value! }, form)
       : formatKey(part[column]!, form)

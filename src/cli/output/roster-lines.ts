@@ -57,7 +57,7 @@ export function rosterViewLines(view: RosterView, showsAll: boolean, now: number
     ...sections,
     ...(dropped === '' ? [] : [`dropped maps: ${dropped}`]),
     ...(leftOut.length === 0 ? [] : [`not shown without --all: ${leftOut.join(', ')}`]),
-    totals(view),
+    formatTotals(view),
   ]
 }
 
@@ -73,7 +73,7 @@ function leafState({ ownMap, joined, connected, lastSeen }: RosterLeaf, now: num
   return `leaf${ownMap ? ' with its own map' : ''}${joined ? '' : ', has not joined'}${link}`
 }
 
-function totals({ members, leaves, maps = [], admin, isAdmin, isLeaf }: RosterView): string {
+function formatTotals({ members, leaves, maps = [], admin, isAdmin, isLeaf }: RosterView): string {
   const more =
     leaves === undefined
       ? ''

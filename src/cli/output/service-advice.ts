@@ -30,7 +30,10 @@ export const settingsFileOf = ({ settingsFile }: Pick<Launch, 'settingsFile'>): 
   settingsFile ?? 'the settings file'
 
 /** Adds to advice for a daemon in a shell what that means for the service. */
-export function fitAdvice(advice: string, launch: Omit<Launch, 'overridden'> | undefined): string {
+export function adaptAdviceToService(
+  advice: string,
+  launch: Omit<Launch, 'overridden'> | undefined,
+): string {
   if (launch?.systemd !== true) return advice
   const names = (flag: string): boolean => new RegExp(`${flag}(?![\\w-])`).test(advice)
   const settings = Object.entries(SETTINGS).filter(([flag]) => names(flag))

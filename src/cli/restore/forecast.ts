@@ -7,7 +7,7 @@ import type { ControlClient } from '../../control/client/client.ts'
 import { fromBinary } from '../../core/dots/bytes.ts'
 import * as intervals from '../../core/dots/intervals.ts'
 import type { Intervals } from '../../core/dots/intervals.ts'
-import { isRecordName, keyOfCell } from '../../core/data-types/cells/cells.ts'
+import { isExpiryRecordName, keyOfCell } from '../../core/data-types/cells/cells.ts'
 import { isTombstone } from '../../core/data-types/counter/item-counts.ts'
 import { compareDots } from '../../core/map/item.ts'
 import type { Item } from '../../core/map/item.ts'
@@ -107,7 +107,8 @@ class Contents {
       if (typeof content === 'string') continue
       if (!('item' in content)) this.#context.set(content.actor, content.seen)
       // An expiry record is no value, nor is what a deleted counter leaves.
-      else if (!isRecordName(content.item.key) && !isTombstone(content.item)) return content.item
+      else if (!isExpiryRecordName(content.item.key) && !isTombstone(content.item))
+        return content.item
     }
   }
 

@@ -6,7 +6,7 @@ import { HearsayError } from '../../errors.ts'
 import { manifestOfMaps, mapsOfBackup } from '../../store/backup-dir.ts'
 import type { BackedUpMap } from '../../store/backup-dir.ts'
 import { count } from '../../text/quantities.ts'
-import { someOf } from '../../text/some-of.ts'
+import { formatFirstNames } from '../../text/some-of.ts'
 
 export const nameOf = ({ mapName }: BackupManifest): string => mapName ?? DEFAULT_MAP
 
@@ -20,7 +20,7 @@ export async function chooseMaps(directory: string, name?: string): Promise<Back
   }
   const chosen = all.filter(({ manifest }) => name === undefined || nameOf(manifest) === name)
   if (chosen.length > 0) return chosen
-  const names = someOf(all.map(({ manifest }) => nameOf(manifest)))
+  const names = formatFirstNames(all.map(({ manifest }) => nameOf(manifest)))
   const message = `the backup in ${directory} has no map ${JSON.stringify(name)}, only ${names}`
   throw new HearsayError('NO_SUCH_MAP', message)
 }

@@ -17,7 +17,7 @@ import { mapPath, openMapDirectory, writeMapNote } from '../../store/map-directo
 import { writeRestoredAt } from '../../store/restored-at.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import type { StoreBatch } from '../../store/store.ts'
-import { someOf } from '../../text/some-of.ts'
+import { formatFirstNames } from '../../text/some-of.ts'
 import { whenInterrupted } from '../interrupt.ts'
 import { say } from '../output/output.ts'
 import { nameOf } from './manifests.ts'
@@ -39,7 +39,7 @@ export async function rejoin(
   const maps = withoutReaders(chosen)
   const identity = withIdentity ? await identityFor(maps[0]!.directory, data) : undefined
   // Opening gives the directory a private key, which would be in the way of the next attempt with another backup.
-  await forEach(maps, (map) => withBackup(map, check))
+  await forEachMap(maps, (map) => withBackup(map, check))
   // A backup is private, so root must read it as root. Its files change their owner afterwards.
   const owner = foreignOwnerOf(data)
   const opened = await openDataDirectory(data, identity)
@@ -47,7 +47,7 @@ export async function rejoin(
   try {
     const named = maps.filter(({ manifest }) => manifest.mapName !== undefined)
     if (named.length > 0) await writeMapsFormat(opened.path)
-    await forEach(named, (map) => restoreNamed(map, opened.path))
+    await forEachMap(named, (map) => restoreNamed(map, opened.path))
     // Last, because replacing this store gives up the lock for a moment.
     const ofDefault = maps.find(({ manifest }) => manifest.mapName === undefined)
     if (ofDefault !== undefined) await replace(opened, ofDefault)
@@ -65,7 +65,7 @@ export async function rejoin(
  */
 function withoutReaders(maps: readonly BackedUpMap[]): BackedUpMap[] {
   const read = maps.filter(({ manifest }) => manifest.role === 'reader')
-  const names = someOf(read.map(({ manifest }) => nameOf(manifest)))
+  const names = formatFirstNames(read.map(({ manifest }) => nameOf(manifest)))
   const message = `not restored, because the leaf could only read them: ${names}. A reader copies its maps from a member. If no member has the values, use --revive`
   if (read.length === maps.length) throw new HearsayError('BAD_ARGUMENT', message)
   if (read.length > 0) say(message)
@@ -73,7 +73,7 @@ function withoutReaders(maps: readonly BackedUpMap[]): BackedUpMap[] {
 }
 
 /** After a failure it begins no further step, and throws when the others have ended: they need the lock. */
-async function forEach<T>(all: readonly T[], step: (one: T) => Promise<void>): Promise<void> {
+async function forEachMap<T>(all: readonly T[], step: (one: T) => Promise<void>): Promise<void> {
   const todo = all.values()
   const errors: unknown[] = []
   const work = async (): Promise<void> => {
@@ -106,13 +106,14 @@ async function restoreNamed(map: BackedUpMap, data: string): Promise<void> {
 function replace(directory: StoreDirectory, map: BackedUpMap): Promise<unknown> {
   return withBackup(map, async (backup) => {
     await writeRestoredAt(directory.path, Date.now())
-    const write = (): Promise<unknown> => directory.replaceStore(batches(backup), 'store.replaced')
+    const write = (): Promise<unknown> =>
+      directory.replaceStore(storeBatchesOf(backup), 'store.replaced')
     await directory.inFormat(backup.manifest.format, write)
     await directory.setNew(false)
   })
 }
 
-async function* batches(backup: Backup): AsyncGenerator<StoreBatch> {
+async function* storeBatchesOf(backup: Backup): AsyncGenerator<StoreBatch> {
   for await (const puts of backup.records()) yield { puts, deletes: [] }
 }
 

@@ -3,11 +3,11 @@ import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { Collection, Part } from '../../api/data-types.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { restorableSiblings, restoreOperations } from '../../control/format/restore-operations.ts'
-import { partPages, restoringParts } from '../../control/format/parts.ts'
+import { partPages, elementRestoreWrites } from '../../control/format/parts.ts'
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
-import { isOfKinds, keyOfCell } from '../../core/data-types/cells/cells.ts'
+import { isNonStringItem, keyOfCell } from '../../core/data-types/cells/cells.ts'
 import { KNOWN_KINDS } from '../../core/data-types/write/renewing.ts'
-import { shownOf } from '../../core/data-types/read/shown.ts'
+import { readVisibleValues } from '../../core/data-types/read/shown.ts'
 import { DATABASES } from '../../core/data-types/cells/databases.ts'
 import { keysFrom } from '../../core/data-types/cells/user-keys.ts'
 import type { Item } from '../../core/map/item.ts'
@@ -24,7 +24,7 @@ import { whenInterrupted } from '../interrupt.ts'
 import { say, warnOfClock } from '../output/output.ts'
 import { Progress } from '../output/progress.ts'
 import { count } from '../../text/quantities.ts'
-import { wholeMapWait } from '../options/whole-map.ts'
+import { createInitialSyncWaiter } from '../options/whole-map.ts'
 import type { WholeMapOptions } from '../options/whole-map.ts'
 import { compare } from './forecast.ts'
 import { withBackup } from './with-backup.ts'
@@ -49,7 +49,7 @@ export function revive(
   map: BackedUpMap,
   { prefix, overwrite, isOtherMap, ...options }: ReviveOptions,
 ): Promise<Revived> {
-  const awaitWholeMap = wholeMapWait(options)
+  const awaitWholeMap = createInitialSyncWaiter(options)
   return withBackup(map, async (backup) => {
     await client.ready()
     const { replica, expired } = await readMap(backup, toBinary(prefix))
@@ -66,7 +66,7 @@ export function revive(
     const removeHandler = whenInterrupted(() => say(`interrupted; ${run.soFar}`))
     const progress = new Progress('reviving', undefined)
     try {
-      const done = await run.run(imported(replica, keys), (written) =>
+      const done = await run.run(toImportedKeys(replica, keys), (written) =>
         progress.at(written, written),
       )
       return { keys: done, present: before - keys.size, expired }
@@ -102,8 +102,8 @@ async function readMap(
       if (typeof content === 'string' || !('item' in content)) continue
       const { item } = content
       if (!keyOfCell(item.key).startsWith(prefix)) continue
-      if (!KNOWN_KINDS.has(item.kind)) throw unknownKind(item)
-      if (!isOfKinds(item) && item.expiry !== 0 && item.expiry <= Date.now()) expired++
+      if (!KNOWN_KINDS.has(item.kind)) throw unknownTypeError(item)
+      if (!isNonStringItem(item) && item.expiry !== 0 && item.expiry <= Date.now()) expired++
       else items.push(item)
     }
   }
@@ -113,7 +113,7 @@ async function readMap(
     (replica.generations.of(item)?.deadline ?? Infinity) <= Date.now()
   return {
     replica,
-    expired: expired + items.filter((item) => !isOfKinds(item) && isExpired(item)).length,
+    expired: expired + items.filter((item) => !isNonStringItem(item) && isExpired(item)).length,
   }
 }
 
@@ -122,15 +122,15 @@ function* keysUnder(replica: Replica, prefix: string): Generator<string> {
   if (prefix === '') yield* keysUnder(replica, DATABASES)
   for (const key of keysFrom(replica, prefix)) {
     if (!key.startsWith(prefix)) return
-    if (shownOf(replica, key, Date.now()).length > 0) yield key
+    if (readVisibleValues(replica, key, Date.now()).length > 0) yield key
   }
 }
 
-function* imported(replica: Replica, keys: Iterable<string>): Generator<FileKey> {
+function* toImportedKeys(replica: Replica, keys: Iterable<string>): Generator<FileKey> {
   let line = 0
   for (const name of keys) {
     const key = fromBinary(name)
-    const shown = restorableSiblings(shownOf(replica, name, Date.now()))
+    const shown = restorableSiblings(readVisibleValues(replica, name, Date.now()))
     const siblings = shown.map(({ value, expiry, item }) => ({
       value,
       ...(expiry === 0 ? {} : { expiresAt: expiry }),
@@ -148,10 +148,10 @@ function* imported(replica: Replica, keys: Iterable<string>): Generator<FileKey>
 function partsOf(replica: Replica, key: Uint8Array, kind: Collection): Part[] {
   const type = COLLECTIONS[kind]
   const pages = partPages(new KindsView(new Views(), () => replica), key, type)
-  return [...pages].flat().flatMap((part) => restoringParts(type, part))
+  return [...pages].flat().flatMap((part) => elementRestoreWrites(type, part))
 }
 
-function unknownKind({ kind, key }: Item): HearsayError {
+function unknownTypeError({ kind, key }: Item): HearsayError {
   return new HearsayError(
     'STORE_FROM_FUTURE',
     `the backup has ${formatKey(fromBinary(key), 'text')}, of a type (${kind}) that this version cannot write; use the version that made the backup`,

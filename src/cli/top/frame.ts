@@ -5,11 +5,11 @@
  */
 import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { evaluateChecks } from '../health/checks.ts'
-import { missingCount, namesIn } from '../output/names.ts'
+import { missingCount, createStatusPeerNamer } from '../output/names.ts'
 import { table } from '../output/output.ts'
 import type { Style } from '../output/output.ts'
-import { clockIsOff, clockOf, isSilent } from '../output/peer-lines.ts'
-import { bytesInWords, count, number, span } from '../../text/quantities.ts'
+import { isClockSkewed, clockOf, isSilent } from '../output/peer-lines.ts'
+import { formatByteSize, count, number, span } from '../../text/quantities.ts'
 import { holdsNoMap } from '../health/map-checks.ts'
 import { printable } from '../options/bytes.ts'
 
@@ -35,9 +35,9 @@ export function frame(sample: Sample, before: Sample | undefined, options: Frame
     line.length > columns ? `${line.slice(0, columns - 1)}…` : line
   const { status, at } = sample
   const head = [
-    style('bold', truncate(title(status, at))),
-    ...summary(sample, before).map(truncate),
-    ...problems(status, at).map((line) => style('yellow', truncate(line))),
+    style('bold', truncate(renderTitle(status, at))),
+    ...renderSummary(sample, before).map(truncate),
+    ...renderProblems(status, at).map((line) => style('yellow', truncate(line))),
     '',
   ]
   const [header, ...peers] = peerTable(status, at)
@@ -53,15 +53,15 @@ export function frame(sample: Sample, before: Sample | undefined, options: Frame
   return [...filled, style('dim', truncate(footer))]
 }
 
-function title(status: Status, at: number): string {
+function renderTitle(status: Status, at: number): string {
   const { name, version, startedAt, upMs, completeness } = status
   const state =
     completeness.state === 'complete-as-of' ? 'not complete as of now' : completeness.state
-  const fleet = fleetWords(status)
+  const fleet = describeFleet(status)
   return `${name}  hearsay ${version}  up ${span(upMs ?? at - startedAt)}  ${state}  ${fleet}  ${new Date(at).toISOString().slice(11, 19)}Z`
 }
 
-function fleetWords(status: Status): string {
+function describeFleet(status: Status): string {
   const { peers, leaf, leaves } = status
   if (leaf !== undefined)
     return leaf.member ? `leaf of ${printable(leaf.member.name)}` : 'no member'
@@ -73,7 +73,7 @@ function fleetWords(status: Status): string {
   ].join(', ')
 }
 
-function summary(sample: Sample, before: Sample | undefined): string[] {
+function renderSummary(sample: Sample, before: Sample | undefined): string[] {
   const { status } = sample
   const { context, store, memory, counters, transport, eventLoop } = status
   const rate = rates(sample, before)
@@ -90,7 +90,7 @@ function summary(sample: Sample, before: Sample | undefined): string[] {
     ],
     [
       'host',
-      `store ${bytesInWords(store.sizeBytes)}, ${bytesInWords(store.freeBytes)} free; memory ${bytesInWords(memory.rssBytes)}; stalls ${stalls}`,
+      `store ${formatByteSize(store.sizeBytes)}, ${formatByteSize(store.freeBytes)} free; memory ${formatByteSize(memory.rssBytes)}; stalls ${stalls}`,
     ],
     [
       'writes',
@@ -119,13 +119,13 @@ function rates(sample: Sample, before: Sample | undefined) {
     if (before === undefined || seconds <= 0) return '-'
     // The count is lower than before: the daemon was restarted.
     const grown = Math.max(0, (read(sample.status) ?? 0) - (read(before.status) ?? 0)) / seconds
-    if (unit === 'bytes') return `${bytesInWords(Math.round(grown))}/s`
+    if (unit === 'bytes') return `${formatByteSize(Math.round(grown))}/s`
     return `${grown < 10 ? grown.toFixed(1) : number(Math.round(grown))}/s`
   }
 }
 
 /** The first few problems. `hearsay doctor` has the rest. */
-function problems(status: Status, now: number): string[] {
+function renderProblems(status: Status, now: number): string[] {
   const { problems: wrong, notes } = evaluateChecks(status, now)
   const all = [...wrong, ...notes]
   const more = all.length - PROBLEMS_MAX
@@ -137,26 +137,26 @@ function peerTable(
   status: Status,
   now: number,
 ): [header: string, ...peers: { line: string; well: boolean }[]] {
-  const nameOf = namesIn(status)
+  const nameOf = createStatusPeerNamer(status)
   const sorted = [...status.peers].sort(
-    (a, b) => weight(b) - weight(a) || (nameOf(a) < nameOf(b) ? -1 : 1),
+    (a, b) => attentionScore(b) - attentionScore(a) || (nameOf(a) < nameOf(b) ? -1 : 1),
   )
   const header = ['PEER', 'STATE', 'LACK', 'FOR', 'COMPARED', 'CLOCK', 'GOSSIP', 'LAST REPAIR']
   const [first = '', ...lines] = table([
     header,
-    ...sorted.map((peer) => [nameOf(peer), ...row(peer, now)]),
+    ...sorted.map((peer) => [nameOf(peer), ...peerRow(peer, now)]),
   ])
-  return [first, ...lines.map((line, i) => ({ line, well: weight(sorted[i]!) === 0 }))]
+  return [first, ...lines.map((line, i) => ({ line, well: attentionScore(sorted[i]!) === 0 }))]
 }
 
 /** How much a peer needs attention. */
-function weight(peer: PeerStatus): number {
+function attentionScore(peer: PeerStatus): number {
   if (isSilent(peer)) return Infinity
   if ((peer.dotsBehind ?? 0) > 0) return 2 + (peer.behindMs ?? 0)
-  return peer.lastDigest?.agreed === true && !clockIsOff(peer.clockOffsetMs) ? 0 : 1
+  return peer.lastDigest?.agreed === true && !isClockSkewed(peer.clockOffsetMs) ? 0 : 1
 }
 
-function row(peer: PeerStatus, now: number): string[] {
+function peerRow(peer: PeerStatus, now: number): string[] {
   const { lastDigest, dotsBehind, behindMs, lastReceipt } = peer
   return [
     stateOf(peer),
@@ -185,5 +185,5 @@ function repairOf({
 }: NonNullable<PeerStatus['lastReceipt']>) {
   return outcome === 'failed'
     ? `failed: ${reason ?? '?'}`
-    : `${count(keysChanged, 'key')}, ${bytesInWords(messageBytes)}`
+    : `${count(keysChanged, 'key')}, ${formatByteSize(messageBytes)}`
 }

@@ -40,7 +40,7 @@ export class Screen {
       events.redraw()
     })
     process.stdout.on('resize', () => events.redraw())
-    this.#input?.on('data', (bytes: Buffer) => this.#typed(bytes.toString()))
+    this.#input?.on('data', (bytes: Buffer) => this.#onKeypress(bytes.toString()))
   }
 
   get size(): { columns: number; rows: number } {
@@ -68,7 +68,7 @@ export class Screen {
     write(HOME + lines.map((line) => line + CLEAR_LINE).join('\r\n') + CLEAR_BELOW)
   }
 
-  #typed(keys: string): void {
+  #onKeypress(keys: string): void {
     for (const key of keys) {
       if (key === CTRL_C || key === 'q') this.#events.quit()
       else if (key === CTRL_Z) {

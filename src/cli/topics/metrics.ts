@@ -8,7 +8,15 @@ import { GAUGES, PEER_GAUGES } from '../../daemon/metrics/metric-list.ts'
 import { REDIS_METRICS } from '../../daemon/metrics/redis-metrics.ts'
 import { definitions } from './layout.ts'
 
-function labelled({ name, label, help }: { name: string; label?: string; help: string }) {
+function formatLabelledMetric({
+  name,
+  label,
+  help,
+}: {
+  name: string
+  label?: string
+  help: string
+}) {
   return [label === undefined ? name : `${name}{${label}="..."}`, help] as const
 }
 
@@ -49,7 +57,7 @@ ${definitions(counters)}
 
 LEAVES AND NAMED MAPS
 
-${definitions(MAP_METRICS.map(labelled))}
+${definitions(MAP_METRICS.map(formatLabelledMetric))}
 
 THE HTTP PORT
 
@@ -57,10 +65,10 @@ ${definitions(HTTP_METRICS.map(({ name, help }) => [name, help]))}
 
 TLS
 
-${definitions([labelled(CERTIFICATE_METRIC)])}
+${definitions([formatLabelledMetric(CERTIFICATE_METRIC)])}
 
 REDIS CLIENTS
 
-${definitions(REDIS_METRICS.map(labelled))}
+${definitions(REDIS_METRICS.map(formatLabelledMetric))}
 `
 }

@@ -38,7 +38,7 @@ export class Guard {
   }
 
   /** A token that works only once, for the arguments of a browser: other users of this machine can read those. */
-  singleToken(): string {
+  createOneTimeToken(): string {
     const token = newToken()
     this.#single.add(token)
     return token

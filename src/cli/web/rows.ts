@@ -8,7 +8,7 @@ import type { ControlClient } from '../../control/client/client.ts'
 import type { ListedKey } from '../../control/format/entry-json.ts'
 import { KEY_BYTES_MAX } from '../../api/limits.ts'
 import { percentDecode, percentEncode } from '../../control/format/percent.ts'
-import { nameInDatabase } from '../../core/data-types/cells/databases.ts'
+import { stripDatabasePrefix } from '../../core/data-types/cells/databases.ts'
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatKey } from '../options/bytes.ts'
@@ -89,7 +89,7 @@ export async function matchingRows(
     ...(after === undefined ? {} : { after }),
   })) {
     signal.throwIfAborted()
-    if (textOf(nameIn(listed.key)).toLowerCase().includes(wanted)) found.push(listed)
+    if (textOf(stripDatabase(listed.key)).toLowerCase().includes(wanted)) found.push(listed)
     if (found.length === ROWS_MAX) break
   }
   const rows: Row[] = []
@@ -111,8 +111,8 @@ function folderOf(key: Uint8Array, from: number): Uint8Array | undefined {
 }
 
 /** A key without the prefix of its database. */
-function nameIn(key: Uint8Array): Uint8Array {
-  return fromBinary(nameInDatabase(toBinary(key)))
+function stripDatabase(key: Uint8Array): Uint8Array {
+  return fromBinary(stripDatabasePrefix(toBinary(key)))
 }
 
 function startsWith(key: Uint8Array, start: Uint8Array): boolean {
@@ -135,7 +135,7 @@ function keyRow(listed: ListedKey, { length }: Uint8Array): Row {
   const value = Buffer.from(listed.value ?? [])
   return {
     key: percentEncode(key),
-    name: formatKey(key.length === length ? nameIn(key) : key.subarray(length), 'text'),
+    name: formatKey(key.length === length ? stripDatabase(key) : key.subarray(length), 'text'),
     kind,
     ...(size === undefined ? {} : { size }),
     siblings: siblingCount,
@@ -147,12 +147,12 @@ function keyRow(listed: ListedKey, { length }: Uint8Array): Row {
 }
 
 function previewOf(value: Buffer): string {
-  const start = wholeCharacters(value, PREVIEW_BYTES)
+  const start = truncateAtUtf8Boundary(value, PREVIEW_BYTES)
   return escaped(isUtf8(start) ? Buffer.from(start.toString().replaceAll(/\s+/g, ' ')) : start)
 }
 
 /** The beginning of a text, without a part of a character at its end. */
-function wholeCharacters(text: Buffer, bytes: number): Buffer {
+function truncateAtUtf8Boundary(text: Buffer, bytes: number): Buffer {
   let end = bytes
   // At most three bytes follow the first one of a character.
   while (end > bytes - 3 && ((text[end] ?? 0) & 0xc0) === 0x80) end -= 1

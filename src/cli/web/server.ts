@@ -13,7 +13,7 @@ import { pipeline } from 'node:stream/promises'
 
 import type { DaemonAddress } from '../../config/find-daemon.ts'
 import { endpointOf } from '../../control/client/endpoint.ts'
-import { openAnswer } from '../../control/client/http.ts'
+import { sendAndAwaitHeaders } from '../../control/client/http.ts'
 import type { Call, Endpoint } from '../../control/client/http.ts'
 import { ControlClient } from '../../control/client/client.ts'
 import { httpError } from '../../control/format/http-errors.ts'
@@ -94,7 +94,7 @@ export async function startWeb(
   const linkWith = (token: string): string => `http://${HOST}:${own}/?token=${token}`
   return {
     link: linkWith(guard.token),
-    singleLink: () => linkWith(guard.singleToken()),
+    singleLink: () => linkWith(guard.createOneTimeToken()),
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve())
@@ -172,17 +172,17 @@ async function answer(
     throw new HearsayError('READ_ONLY', 'the web UI is read-only: it was started with --read-only')
   }
   if (PROXIED.has(name) || name === WRITE) return proxy(context, request, response, url)
-  if (name === 'GET /access') return sendJson(response, await access(context))
+  if (name === 'GET /access') return sendJson(response, await detectAccess(context))
   if (name === 'GET /maps') return sendJson(response, await mapNames(context))
   if (name === 'GET /key') return proxy(context, request, response, keyPath(url))
-  if (name === 'GET /rows') return sendJson(response, await rows(context, url, response))
+  if (name === 'GET /rows') return sendJson(response, await fetchRows(context, url, response))
   if (name === 'GET /doctor') return sendJson(response, await examine(context.client))
   if (name === 'GET /changes') return sendChanges(context, url, response)
   response.writeHead(404).end()
 }
 
 /** Finds out whether the socket is read-only, with an empty batch: that changes nothing. */
-async function access({ client, readOnly }: Context): Promise<Access> {
+async function detectAccess({ client, readOnly }: Context): Promise<Access> {
   if (readOnly) return { readOnly }
   const refusal: unknown = await client.batch([]).catch((error: unknown) => error)
   return { readOnly: refusal instanceof HearsayError && refusal.code === 'READ_ONLY' }
@@ -205,7 +205,11 @@ function sendJson(response: ServerResponse, value: unknown): void {
   response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(value))
 }
 
-async function rows({ client }: Context, url: string, response: ServerResponse): Promise<Rows> {
+async function fetchRows(
+  { client }: Context,
+  url: string,
+  response: ServerResponse,
+): Promise<Rows> {
   const prefix = queryBytes(url, 'prefix') ?? new Uint8Array()
   const after = queryBytes(url, 'after')
   const text = new URL(url, ORIGIN).searchParams.get('search') ?? ''
@@ -234,7 +238,7 @@ async function proxy(
   const ended = new AbortController()
   response.once('close', () => ended.abort())
   const body = request.method === 'POST' ? await bodyOf(request) : undefined
-  const { status, message } = await openAnswer(endpoint, {
+  const { status, message } = await sendAndAwaitHeaders(endpoint, {
     method: request.method as Call['method'],
     path: target,
     timeoutMs: request.method === 'GET' ? READ_TIMEOUT_MS : CLIENT_TIMEOUT_MS,

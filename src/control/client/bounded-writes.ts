@@ -13,7 +13,7 @@ import {
   WRITE_LINES_IN_FLIGHT_MAX,
 } from '../format/limits.ts'
 import { mutationJson } from '../format/mutation-json.ts'
-import { bodyLines, connectionBroke } from './http.ts'
+import { bodyLines, connectionLostError } from './http.ts'
 import { isGatewayError, isRateLimited, ProxyError } from './proxy-error.ts'
 import type { Requests } from './requests.ts'
 import { hasCode, isIdempotent, retry, wasNotAccepted } from './retries.ts'
@@ -35,7 +35,7 @@ export async function* boundedWrites<A extends WriteAnswer | BlockAnswer>(
 ): AsyncGenerator<A> {
   /** Sends the lines that have no answer yet, and adds their answers. */
   async function send(block: Line[], answers: A[]): Promise<void> {
-    const lines = unanswered(block, answers).map(({ text }) => text)
+    const lines = unacknowledgedLines(block, answers).map(({ text }) => text)
     const answer = await requests.open({
       method: 'POST',
       path: writePath(call),
@@ -46,10 +46,10 @@ export async function* boundedWrites<A extends WriteAnswer | BlockAnswer>(
     try {
       for await (const text of bodyLines(answer)) answers.push(call.decode(text))
     } catch (error) {
-      if (unanswered(block, answers).length > 0 || block.length === 0) throw error
+      if (unacknowledgedLines(block, answers).length > 0 || block.length === 0) throw error
     }
     // A proxy that speaks HTTP/1.0 to the daemon takes a crash for the end of the response.
-    if (unanswered(block, answers).length > 0) throw connectionBroke(undefined)
+    if (unacknowledgedLines(block, answers).length > 0) throw connectionLostError(undefined)
   }
 
   // An empty request comes first: if writing is refused, no mutation has been taken yet.
@@ -64,7 +64,7 @@ export async function* boundedWrites<A extends WriteAnswer | BlockAnswer>(
       try {
         await retry(
           requests.timeoutMs,
-          (error) => mayRepeat(error, unanswered(block, answers)),
+          (error) => mayRepeat(error, unacknowledgedLines(block, answers)),
           () => send(block, answers),
         )
       } finally {
@@ -81,7 +81,7 @@ function linesOf(answer: WriteAnswer | BlockAnswer): number {
   return 'writes' in answer ? answer.writes : 1
 }
 
-function unanswered(block: Line[], answers: (WriteAnswer | BlockAnswer)[]): Line[] {
+function unacknowledgedLines(block: Line[], answers: (WriteAnswer | BlockAnswer)[]): Line[] {
   return block.slice(answers.reduce((sum, answer) => sum + linesOf(answer), 0))
 }
 

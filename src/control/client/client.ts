@@ -32,7 +32,7 @@ import type { Answer } from './http.ts'
 import { KindsClient } from './data-types-client.ts'
 import { completenessOf, parseAnswer, Requests } from './requests.ts'
 import type { Call, ClientOptions, Found, Stream } from './requests.ts'
-import { answerOfLine, blockAnswerOfLine, streamWrites } from './streaming-writes.ts'
+import { parseWriteResponse, parseBlockResponse, streamWrites } from './streaming-writes.ts'
 import type { BlockAnswer, WriteAnswer, WriteCall, WritesOptions } from './streaming-writes.ts'
 import { bodyOfValues } from '../format/append.ts'
 import type { Appended } from '../format/append.ts'
@@ -388,7 +388,7 @@ export class ControlClient extends DaemonClient {
     mutations: AsyncIterable<Operation> | Iterable<Operation>,
     options: WritesOptions = {},
   ): AsyncIterable<WriteAnswer> {
-    return this.#write(mutations, { ...options, decode: answerOfLine })
+    return this.#write(mutations, { ...options, decode: parseWriteResponse })
   }
 
   /** As `write`, but faster: a run of written mutations gets one answer, without tokens. */
@@ -396,7 +396,7 @@ export class ControlClient extends DaemonClient {
     mutations: AsyncIterable<Operation> | Iterable<Operation>,
     options: Pick<WritesOptions, 'anySiblings'> = {},
   ): AsyncIterable<BlockAnswer> {
-    return this.#write(mutations, { ...options, blocks: true, decode: blockAnswerOfLine })
+    return this.#write(mutations, { ...options, blocks: true, decode: parseBlockResponse })
   }
 
   #write<A extends WriteAnswer | BlockAnswer>(

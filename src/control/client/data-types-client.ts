@@ -1,5 +1,5 @@
 /** The client's side of the collections. */
-import { scoreOfText, scoreText } from '../../api/data-types.ts'
+import { parseScoreText, formatScore } from '../../api/data-types.ts'
 import type { CollectionType, PartsName } from '../../api/data-types.ts'
 import type { Completeness, PartView, RangeOptions, SiblingView } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
@@ -57,7 +57,7 @@ export class KindsClient {
     query: RangeOptions & { all?: boolean } = {},
   ): Promise<Stream<JsonObject>> {
     const { cursor: last, ...range } = query
-    const cursor = last && Buffer.concat([Buffer.from(`${scoreText(last.score)}:`), last.member])
+    const cursor = last && Buffer.concat([Buffer.from(`${formatScore(last.score)}:`), last.member])
     return this.#keys.stream(key, { parts, ...range, cursor }, (object) => object)
   }
 
@@ -99,7 +99,7 @@ export class KindsClient {
   async score(key: Uint8Array, member: Uint8Array): Promise<Scored> {
     const found = await this.#keys.get(key, { member, parts: 'scores' })
     if (!found.found) return found
-    const score = scoreOfText(Buffer.from(found.value).toString())!
+    const score = parseScoreText(Buffer.from(found.value).toString())!
     return { found: true, completeness: found.completeness, score, rank: found.rank! }
   }
 

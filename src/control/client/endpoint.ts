@@ -39,17 +39,17 @@ function socketEndpoint(socketPath: string): Endpoint {
       checkSocketPath(socketPath)
       return request({ ...outgoing, socketPath })
     },
-    unreachable: (error) => unreachableSocket(socketPath, error),
+    unreachable: (error) => unreachableSocketError(socketPath, error),
   }
 }
 
-function unreachableSocket(
+function unreachableSocketError(
   socketPath: string,
   cause: NodeJS.ErrnoException,
 ): HearsayError | undefined {
   const { code = '' } = cause
   if (['ENOENT', 'ENOTDIR', 'ECONNREFUSED', 'ENOTSOCK'].includes(code))
-    return new HearsayError('NO_DAEMON', `no daemon: ${whatIsAt(socketPath)}`, { cause })
+    return new HearsayError('NO_DAEMON', `no daemon: ${describePathEntry(socketPath)}`, { cause })
   if (code !== 'EACCES' && code !== 'EPERM') return undefined
   const message = `no access to the socket ${socketPath}: it belongs to another user. Run as that user, or give the daemon a socket group or mode that lets you in`
   return new HearsayError('NO_DAEMON', message, { cause })
@@ -65,7 +65,7 @@ function statOf(file: string): Stats | undefined {
 }
 
 /** Connecting fails in the same way if nobody listens at the socket and if the file is not a socket. */
-function whatIsAt(socketPath: string): string {
+function describePathEntry(socketPath: string): string {
   const found = statOf(socketPath)
   if (found === undefined) return `there is no socket ${socketPath}`
   if (found.isSocket()) return `the daemon of the socket ${socketPath} has exited`

@@ -78,19 +78,23 @@ interface Sent {
  * Sends a request, and resolves when the headers of the response have arrived. It reuses a connection of `kept`, if that is
  * given. No daemon has seen a request that a proxy rejects for its rate, so that is retried.
  */
-export async function openAnswer(endpoint: Endpoint, call: Call, kept?: Agent): Promise<Answer> {
+export async function sendAndAwaitHeaders(
+  endpoint: Endpoint,
+  call: Call,
+  kept?: Agent,
+): Promise<Answer> {
   for (const backoffMs of RATE_LIMIT_BACKOFFS_MS) {
     try {
-      return await attempt(endpoint, call, kept)
+      return await sendWithRetry(endpoint, call, kept)
     } catch (error) {
       if (!isRateLimited(error)) throw error
     }
     await sleep(backoffMs, undefined, { signal: call.signal })
   }
-  return attempt(endpoint, call, kept)
+  return sendWithRetry(endpoint, call, kept)
 }
 
-async function attempt(endpoint: Endpoint, call: Call, kept?: Agent): Promise<Answer> {
+async function sendWithRetry(endpoint: Endpoint, call: Call, kept?: Agent): Promise<Answer> {
   const first = sendWithBody(endpoint, call, kept)
   try {
     return await first.answered
@@ -136,7 +140,7 @@ export function send(endpoint: Endpoint, call: Call, kept?: Agent): Sent {
   // The reader of an answer that has begun does not get the errors of the request.
   let awaited: ClientRequest | IncomingMessage = sent
   sent.once('response', (message) => (awaited = message))
-  sent.setTimeout(timeoutMs, () => awaited.destroy(timedOut(endpoint, timeoutMs)))
+  sent.setTimeout(timeoutMs, () => awaited.destroy(timeoutError(endpoint, timeoutMs)))
   if (call.stream === true) {
     sent.once('response', (message) => {
       sent.setTimeout(0)
@@ -198,13 +202,13 @@ async function answerOf(
   }
   const answer = { status, header, message }
   if (status < 400 || accept.includes(status)) return answer
-  throw await errorOfAnswer(answer)
+  throw await readErrorResponse(answer)
 }
 
 /** Reads the body of a response with an error status. */
-export async function errorOfAnswer(answer: Answer): Promise<HearsayError> {
+export async function readErrorResponse(answer: Answer): Promise<HearsayError> {
   const error = errorOfBody(await readBody(answer), answer.status)
-  return versionMismatch(error, answer.header(VERSION_HEADER)) ?? error
+  return versionMismatchError(error, answer.header(VERSION_HEADER)) ?? error
 }
 
 export function notReady(): HearsayError {
@@ -213,7 +217,7 @@ export function notReady(): HearsayError {
 }
 
 /** Explains a BAD_REQUEST from a daemon of another version. Undefined for any other error. */
-function versionMismatch(error: HearsayError, running = ''): HearsayError | undefined {
+function versionMismatchError(error: HearsayError, running = ''): HearsayError | undefined {
   if (error.code !== 'BAD_REQUEST' || running === VERSION) return undefined
   return new HearsayError(
     error.code,
@@ -248,7 +252,7 @@ export async function* bodyLines(answer: Answer): AsyncGenerator<string> {
   }
   for (const line of splitter.end()) {
     // Streams without an end marker can be truncated unnoticed, also within a line.
-    if (!isJson(line.text)) throw connectionBroke(undefined)
+    if (!isJson(line.text)) throw connectionLostError(undefined)
     yield lineText(line)
   }
 }
@@ -283,14 +287,14 @@ export async function* bodyChunks(answer: Answer): AsyncGenerator<Buffer> {
     }
     if (awaitsMarker) throw new Error('the body has no end marker')
   } catch (error) {
-    throw connectionBroke(error)
+    throw connectionLostError(error)
   } finally {
     answer.message.destroy()
   }
 }
 
 /** The error for an answer that broke off. A `HearsayError`, such as a timeout, stays as it is. */
-export function connectionBroke(cause: unknown): HearsayError {
+export function connectionLostError(cause: unknown): HearsayError {
   if (cause instanceof HearsayError) return cause
   return new HearsayError(
     'DAEMON_FAILED',
@@ -320,7 +324,7 @@ export function errorOfJson(value: unknown): HearsayError {
   return new HearsayError('DAEMON_FAILED', `${message} (${code})`)
 }
 
-function timedOut(endpoint: Endpoint, timeoutMs: number): HearsayError {
+function timeoutError(endpoint: Endpoint, timeoutMs: number): HearsayError {
   return new HearsayError(
     'TIMEOUT',
     `the daemon at ${endpoint.name} did not answer within ${timeoutMs / 1000} s; is it stopped or overloaded? If this was a write, it may be done or not`,
@@ -338,5 +342,5 @@ export function connectionError(
     const message = `what answers at ${endpoint.name} does not speak HTTP`
     return new HearsayError('DAEMON_FAILED', message, { cause: error })
   }
-  return endpoint.unreachable(error, sent) ?? connectionBroke(error)
+  return endpoint.unreachable(error, sent) ?? connectionLostError(error)
 }

@@ -6,7 +6,7 @@ import { findDaemon } from '../../config/find-daemon.ts'
 import type { DaemonAddress, MapOptions, UrlOptions } from '../../config/find-daemon.ts'
 import { HearsayError } from '../../errors.ts'
 import { endpointOf } from './endpoint.ts'
-import { readBody, bodyLines, errorOfAnswer, openAnswer } from './http.ts'
+import { readBody, bodyLines, readErrorResponse, sendAndAwaitHeaders } from './http.ts'
 import type { Answer, Call as HttpCall, Endpoint } from './http.ts'
 import * as header from '../format/headers.ts'
 import { isOfAMap } from '../format/map-path.ts'
@@ -90,7 +90,7 @@ export class Requests {
     if (answer.header(header.COMPLETENESS_HEADER) === undefined) {
       const version = answer.header(header.VERSION_HEADER) ?? ''
       // A later daemon has maps, and lacks only this route.
-      if (!WITHOUT_MAPS.test(version)) throw await errorOfAnswer(answer)
+      if (!WITHOUT_MAPS.test(version)) throw await readErrorResponse(answer)
       answer.message.destroy()
       const message = `hearsayd runs version ${version}, in which no map can be chosen: restart it to run the installed version`
       throw new HearsayError('NO_SUCH_MAP', message)
@@ -105,7 +105,7 @@ export class Requests {
     let { path } = call
     if (this.#view !== undefined && readsKeys(call))
       path += `${path.includes('?') ? '&' : '?'}view=${encodeURIComponent(this.#view)}`
-    return openAnswer(
+    return sendAndAwaitHeaders(
       this.endpoint,
       { timeoutMs: this.timeoutMs, refusesSyncing, ...call, path },
       kept,

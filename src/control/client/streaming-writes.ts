@@ -74,7 +74,7 @@ export async function* streamWrites<A>(
   }
 }
 
-export function answerOfLine(text: string): WriteAnswer {
+export function parseWriteResponse(text: string): WriteAnswer {
   const object = parseObject(text)
   const line = object.line as number
   if (object.error !== undefined) return { line, error: errorOfJson(object.error) }
@@ -82,7 +82,7 @@ export function answerOfLine(text: string): WriteAnswer {
 }
 
 /** Daemons up to 0.4.0 answer each line, which is a run of one. */
-export function blockAnswerOfLine(text: string): BlockAnswer {
+export function parseBlockResponse(text: string): BlockAnswer {
   const object = parseObject(text)
   const line = object.line as number
   if (object.error !== undefined) return { line, error: errorOfJson(object.error) }

@@ -4,7 +4,7 @@ import http from 'node:http'
 import type { Agent, AgentOptions, ClientRequest } from 'node:http'
 import type { TLSSocket } from 'node:tls'
 import type { AtUrl } from '../../config/find-daemon.ts'
-import { readTokens, tokenFileFault } from '../../config/token-file.ts'
+import { readTokens, describeTokenFileError } from '../../config/token-file.ts'
 import { HearsayError } from '../../errors.ts'
 import { trusting, USER_AGENT } from '../../util/outbound.ts'
 import { END_MARKER_HEADER, SENT_PATH_HEADER } from '../format/headers.ts'
@@ -116,7 +116,7 @@ function firstToken(file: string): string {
     if (token === undefined) throw new Error('it has no token')
     return token
   } catch (error) {
-    throw badArgument(`the token file ${tokenFileFault(file, error)}`)
+    throw badArgument(`the token file ${describeTokenFileError(file, error)}`)
   }
 }
 

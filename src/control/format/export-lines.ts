@@ -15,7 +15,7 @@ import type { DaemonMap, EntryView } from '../../api/daemon.ts'
 import { metadataFields, entryJsonPieces } from './entry-json.ts'
 import { bytesField } from './json.ts'
 import { CHUNK_BYTES } from './limits.ts'
-import { partPages, partJson, restoringParts } from './parts.ts'
+import { partPages, partJson, elementRestoreWrites } from './parts.ts'
 import { restorableSiblings } from './restore-operations.ts'
 
 /** The lines of one key. They have no token, because what this daemon has seen means nothing to the reader of an export. */
@@ -27,7 +27,7 @@ export function* exportedLines(map: DaemonMap, entry: EntryView): Generator<stri
   const type = COLLECTIONS[shown.kind]
   const key = `${bytesField('key', entry.key)},"siblings":[{${metadataFields(shown)}}]`
   let continued = ''
-  for (const parts of chunks(map, entry.key, type)) {
+  for (const parts of exportChunks(map, entry.key, type)) {
     if (continued !== '') yield '\n'
     yield `{${key},"${type.parts}":[${parts}]${continued}}`
     continued = ',"continued":true'
@@ -42,11 +42,11 @@ export function isLong({ siblings }: EntryView): boolean {
   return (siblings[0]?.size ?? 0) > SHORT_SIZE_MAX
 }
 
-function* chunks(map: DaemonMap, key: Uint8Array, type: CollectionType): Generator<string> {
+function* exportChunks(map: DaemonMap, key: Uint8Array, type: CollectionType): Generator<string> {
   let text = ''
   for (const page of partPages(map.kinds, key, type)) {
     for (const part of page) {
-      for (const one of restoringParts(type, part)) {
+      for (const one of elementRestoreWrites(type, part)) {
         text += `${text === '' ? '' : ','}${partJson(type, one)}`
       }
       if (text.length < CHUNK_BYTES) continue

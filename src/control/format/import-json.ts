@@ -53,13 +53,13 @@ const ENTRY_FIELDS = new Set([
 ])
 const SIBLING_FIELDS = new Set(['value', 'valueBase64', ...STAMP_FIELDS])
 
-/** Whether it is meant for `importedOfObject`. */
+/** Whether it is meant for `parseImportedKey`. */
 export function isImportable(object: JsonObject): boolean {
   return 'siblings' in object || BYTE_FIELDS.some((name) => name in object)
 }
 
 /** `missing`: concurrent values of the key that are not in the object, as in a listing. Throws BAD_REQUEST. */
-export function importedOfObject(object: JsonObject): ImportedKey & { missing: number } {
+export function parseImportedKey(object: JsonObject): ImportedKey & { missing: number } {
   if (!('siblings' in object)) {
     refuseUnknownFields(object, VALUE_FIELDS)
     if ((object.op ?? 'put') !== 'put')

@@ -42,14 +42,14 @@ export class LineSplitter {
     const lines: Line[] = []
     const first = chunk.indexOf(LINE_FEED)
     if (first === -1) {
-      this.#carry(chunk)
+      this.#bufferPartialLine(chunk)
       return lines
     }
-    this.#carry(chunk.subarray(0, first))
+    this.#bufferPartialLine(chunk.subarray(0, first))
     this.#finishCarried(lines)
     const last = chunk.lastIndexOf(LINE_FEED)
     if (last > first) this.#split(chunk.subarray(first + 1, last), lines)
-    this.#carry(chunk.subarray(last + 1))
+    this.#bufferPartialLine(chunk.subarray(last + 1))
     return lines
   }
 
@@ -71,7 +71,7 @@ export class LineSplitter {
     this.#carriedBytes = 0
   }
 
-  #carry(part: Buffer): void {
+  #bufferPartialLine(part: Buffer): void {
     if (this.#skipping !== undefined || part.length === 0) return
     if (this.#carriedBytes + part.length > this.#bytesMax) return this.#skip('too-long')
     this.#carried.push(part)
@@ -125,7 +125,7 @@ export function lineCount(bytes: Buffer): number {
 }
 
 /** Heap for JSON text and the strings that are parsed from it. Long ASCII text is outside of the heap. Other text may take two bytes a character. */
-export function parsedBytes(json: Buffer): number {
+export function estimateParsedJsonBytes(json: Buffer): number {
   if (!isAscii(json)) return 4 * json.length
   return (json.includes('\\u') ? 2 : 1) * json.length
 }

@@ -7,7 +7,7 @@
  *
  * An integer that has too many digits for a JSON number is written as text.
  */
-import { argumentOf, OPERATIONS, scoreOfText, scoreText } from '../../api/data-types.ts'
+import { argumentOf, OPERATIONS, parseScoreText, formatScore } from '../../api/data-types.ts'
 import type { ArgumentType, OperationName } from '../../api/data-types.ts'
 import type { Operation } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
@@ -49,7 +49,7 @@ const CODECS: Record<ArgumentType, Codec> = {
     write: (name, score: number) =>
       Number.isFinite(score)
         ? plainField(name, score)
-        : `"${name}":"${Number.isNaN(score) ? score : scoreText(score)}"`,
+        : `"${name}":"${Number.isNaN(score) ? score : formatScore(score)}"`,
   },
   index: { read: indexOf, write: plainField },
   moment: { read: (object) => requestedExpiryOf(object).expiresAt, write: plainField },
@@ -158,7 +158,7 @@ export function isOp(op: unknown): op is Op {
 /** Throws BAD_REQUEST. */
 export function mutationOfObject(object: JsonObject): Operation {
   const { op } = object
-  if (!isOp(op)) throw unknownOp(op)
+  if (!isOp(op)) throw unknownOpError(op)
   refuseUnknownFields(object, FIELDS[op]!)
   const key = requiredBytes(object, 'key')
   if (op === 'delete') return { op, key, ...tokenOf(object) }
@@ -170,7 +170,7 @@ export function mutationOfObject(object: JsonObject): Operation {
 /** Names that other programs have. */
 const OTHER_NAMES: Record<string, Op> = { set: 'put', del: 'delete', remove: 'delete' }
 
-function unknownOp(op: unknown): Error {
+function unknownOpError(op: unknown): Error {
   const known = Object.keys(FIELDS)
   const text = typeof op === 'string' ? op.toLowerCase() : ''
   const meant = Object.hasOwn(OTHER_NAMES, text) ? OTHER_NAMES[text] : nearest(text, known)
@@ -196,14 +196,14 @@ function decimalOf(object: JsonObject, name: string): string | undefined {
   const value = object[name]
   if (value === undefined) return undefined
   const text = typeof value === 'number' || typeof value === 'string' ? String(value) : ''
-  if (Number.isFinite(scoreOfText(text))) return text
+  if (Number.isFinite(parseScoreText(text))) return text
   throw badRequest(`"${name}" must be a finite number; as text it keeps all its digits`)
 }
 
 function scoreOf(object: JsonObject, name: string): number | undefined {
   const value = object[name]
   if (value === undefined) return undefined
-  const score = typeof value === 'string' ? scoreOfText(value) : value
+  const score = typeof value === 'string' ? parseScoreText(value) : value
   if (typeof score === 'number') return score
   throw badRequest(`"${name}" must be a number, "inf" or "-inf"`)
 }

@@ -9,7 +9,7 @@
  * S is as in `entry-json.ts`. They are read in steps, like a listing.
  */
 import { setImmediate } from 'node:timers/promises'
-import { COLLECTIONS, scoreOfText } from '../../api/data-types.ts'
+import { COLLECTIONS, parseScoreText } from '../../api/data-types.ts'
 import type { CollectionType, Part } from '../../api/data-types.ts'
 import type { DaemonMap, PartView, SiblingView } from '../../api/daemon.ts'
 import { failureLine } from './http-errors.ts'
@@ -40,12 +40,15 @@ export function partOf(
   name: Uint8Array,
   value: Uint8Array | undefined,
 ): Part {
-  const held = type.value === 'score' ? scoreOfText(Buffer.from(value!).toString()) : value
+  const held = type.value === 'score' ? parseScoreText(Buffer.from(value!).toString()) : value
   return { ...(type.name && { [type.name]: name }), ...(type.value && { [type.value]: held }) }
 }
 
 /** The writes that restore a part: one for each of its concurrent values, the winner last. */
-export function restoringParts(type: CollectionType, { name, siblings, value }: PartView): Part[] {
+export function elementRestoreWrites(
+  type: CollectionType,
+  { name, siblings, value }: PartView,
+): Part[] {
   const [shown, ...others] = siblings
   if (shown === undefined) return [partOf(type, name, value)]
   // Counts that a string hides would come back as strings.

@@ -1,5 +1,5 @@
 /** The writes that create a counter or a collection again, as it is in an export or a backup. */
-import { integerOf } from '../../core/data-types/index.ts'
+import { parseRedisInteger } from '../../core/data-types/index.ts'
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { Part } from '../../api/data-types.ts'
 import type { Operation, SiblingView } from '../../api/daemon.ts'
@@ -29,7 +29,7 @@ export function restoreOperations(key: Uint8Array, whole: Restorable): Operation
   const expiry = expiresAt === undefined ? {} : { expiresAt }
   if (kind === 'counter') {
     // If nothing were added to it, the string would not be a counter.
-    const isWhole = integerOf(value) !== undefined
+    const isWhole = parseRedisInteger(value) !== undefined
     return [
       { op: 'put', key, value, ...expiry },
       isWhole ? { op: 'incr', key, by: 0n } : { op: 'incrfloat', key, by: '0' },

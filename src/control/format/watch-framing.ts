@@ -31,19 +31,19 @@ export const SERVER_SENT_EVENTS: Framing = {
   heartbeat: ':\n\n',
   opening({ notice, cursor }) {
     const id = cursor ?? (notice === 'anew' || notice === 'caught-up' ? NO_CURSOR : undefined)
-    return `${field('event', notice)}${field('id', id)}data: `
+    return `${formatEventField('event', notice)}${formatEventField('id', id)}data: `
   },
   closing: '\n\n',
   // EventSource has the name `error` for a lost connection.
   failure: (error) => `event: failure\ndata: ${JSON.stringify(errorBody(error))}\n\n`,
 }
 
-function field(name: string, value: string | undefined): string {
+function formatEventField(name: string, value: string | undefined): string {
   return value === undefined ? '' : `${name}: ${value}\n`
 }
 
 /** Only a request that accepts nothing else gets events: others have always got NDJSON. */
-export function asksForEvents(accept = ''): boolean {
+export function acceptsOnlyEventStream(accept = ''): boolean {
   return /^text\/event-stream *(?:;[^,]*)?$/i.test(accept)
 }
 

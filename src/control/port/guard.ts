@@ -5,7 +5,7 @@ import type { Log } from '../../log.ts'
 import { ThrottledLog } from '../../util/throttled-log.ts'
 import { httpError } from '../format/http-errors.ts'
 import { WRITE_ROUTE } from '../routes/write.ts'
-import { tokenRefusal } from '../server/access.ts'
+import { checkTokenAccess } from '../server/access.ts'
 import { overloaded } from '../server/context.ts'
 import { mapInPath } from '../server/map-choice.ts'
 import { onRequestEnd } from '../server/request-end.ts'
@@ -52,7 +52,7 @@ export class Guard {
     if (grant === undefined) return this.#refuse(connection, reply, token !== undefined)
     connections.authenticate(connection, grant)
     if (request.is404) return done()
-    const refusal = tokenRefusal(request, grant) ?? this.#reserve(request, reply)
+    const refusal = checkTokenAccess(request, grant) ?? this.#reserve(request, reply)
     // A program may keep its stream of writes open, and write occasionally.
     if (refusal === undefined && request.routeOptions.url === WRITE_ROUTE)
       connection.incoming = undefined

@@ -32,7 +32,7 @@ export type PortLimits = typeof PORT_LIMITS
 const DESCRIPTOR_SHARE = 1 / 4
 
 /** `connectionsMax`, or less if this process may open only few files. */
-export function affordableConnections(connectionsMax: number): number {
+export function capConnectionsByFileLimit(connectionsMax: number): number {
   return Math.min(connectionsMax, Math.floor(openFilesMax() * DESCRIPTOR_SHARE))
 }
 

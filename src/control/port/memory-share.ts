@@ -3,7 +3,7 @@ import { RequestMemory, SMALL_BYTES } from '../../core/map/request-memory.ts'
 import type { Footprint } from '../../core/map/request-memory.ts'
 
 /** `whole` gives a new `RequestMemory` after a failed commit. The share is then new, too. */
-export function halfOf(whole: () => RequestMemory): () => RequestMemory {
+export function halfMemoryShare(whole: () => RequestMemory): () => RequestMemory {
   let half: Half | undefined
   return () => (half = half?.whole === whole() ? half : new Half(whole()))
 }

@@ -18,9 +18,9 @@ import type { ApiOptions, ControlServer } from '../server/server.ts'
 import { Connections } from './connections.ts'
 import { allowOrigin } from './cors.ts'
 import { Guard } from './guard.ts'
-import { affordableConnections, PORT_LIMITS } from './limits.ts'
+import { capConnectionsByFileLimit, PORT_LIMITS } from './limits.ts'
 import type { PortLimits } from './limits.ts'
-import { halfOf } from './memory-share.ts'
+import { halfMemoryShare } from './memory-share.ts'
 import { Tokens } from './tokens.ts'
 
 type Settings = NonNullable<DaemonConfig['http']>
@@ -42,7 +42,7 @@ export async function startHttpPort(options: HttpPortOptions): Promise<HttpPort>
   const { http, log, memory } = options
   const { allowOrigins: origins = [] } = http
   const limits = { ...PORT_LIMITS, ...options.limits }
-  limits.connectionsMax = affordableConnections(limits.connectionsMax)
+  limits.connectionsMax = capConnectionsByFileLimit(limits.connectionsMax)
   const certificate = certificateOf('http', http, log)
   const tcp = tcpOf(http, certificate !== undefined)
   const connections = new Connections(limits)
@@ -54,7 +54,7 @@ export async function startHttpPort(options: HttpPortOptions): Promise<HttpPort>
   const guard = new Guard({ tokens, connections, limits, origins, watchesMax, log })
   const api: ApiOptions = {
     ...options,
-    ...(memory && { memory: halfOf(memory) }),
+    ...(memory && { memory: halfMemoryShare(memory) }),
     tcp: {
       timeouts: { headersTimeout: limits.headersMs, connectionsCheckingInterval: limits.checkMs },
       tls: certificate?.options,

@@ -8,8 +8,13 @@ import { createHash, timingSafeEqual } from 'node:crypto'
 import { statSync } from 'node:fs'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { TokenFile } from '../../config/config.ts'
-import { fileVersion, isPrivate, privacyAdvice, thisProcess } from '../../config/secret-file.ts'
-import { readTokens, tokenFileFault } from '../../config/token-file.ts'
+import {
+  fileVersion,
+  isPrivate,
+  privacyAdvice,
+  processCredentials,
+} from '../../config/secret-file.ts'
+import { readTokens, describeTokenFileError } from '../../config/token-file.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
 
@@ -100,12 +105,12 @@ function load({ file, access, map = DEFAULT_MAP }: TokenFile): Loaded {
   try {
     const stat = statSync(file)
     if (!stat.isFile()) throw new Error('it is not a regular file')
-    if (!isPrivate(stat, thisProcess()))
+    if (!isPrivate(stat, processCredentials()))
       throw new Error(`others can read it; ${privacyAdvice(file, stat)}`)
     const grants = readTokens(file).map((token) => ({ hash: hashOf(token), access, map }))
     return { file, access, map, version, grants }
   } catch (error) {
-    const fault = `http.tokens: ${tokenFileFault(file, error)}`
+    const fault = `http.tokens: ${describeTokenFileError(file, error)}`
     return { file, access, map, version, grants: [], fault }
   }
 }

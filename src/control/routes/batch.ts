@@ -5,7 +5,7 @@
  */
 import { NDJSON } from '../format/headers.ts'
 import { LINE_BYTES_MAX } from '../format/limits.ts'
-import { lineCount, parsedBytes } from '../format/lines.ts'
+import { lineCount, estimateParsedJsonBytes } from '../format/lines.ts'
 import { mutationsOfLines } from '../format/mutation-json.ts'
 import type { App } from '../schemas/openapi.ts'
 import { WaitQuery } from '../schemas/parameters.ts'
@@ -46,7 +46,7 @@ export function batchRoute(app: App, context: ControlContext): void {
     },
     async (request, reply) => {
       const body = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
-      const heap = WRITE_HEAP_BYTES * lineCount(body) + parsedBytes(body)
+      const heap = WRITE_HEAP_BYTES * lineCount(body) + estimateParsedJsonBytes(body)
       if (!context.reservation(reply).grow({ heap, external: 2 * body.length })) {
         throw noMemory('a batch of this size', 'send several smaller ones')
       }

@@ -23,8 +23,8 @@ import {
   COLLECTIONS,
   isCollection,
   labelOf,
-  scoreOfText,
-  scoreText,
+  parseScoreText,
+  formatScore,
   VALUE_KINDS,
 } from '../../api/data-types.ts'
 import type { Collection } from '../../api/data-types.ts'
@@ -196,7 +196,7 @@ function scoresOf(query: { from?: string; before?: string }): { from?: number; b
   for (const name of ['from', 'before'] as const) {
     const given = query[name]
     if (given === undefined) continue
-    const score = scoreOfText(given)
+    const score = parseScoreText(given)
     if (score === undefined) {
       throw new HearsayError(
         'BAD_REQUEST',
@@ -213,7 +213,7 @@ function cursorOf(url: string): ScoreCursor | undefined {
   const bytes = Buffer.from(queryBytes(url, 'cursor') ?? [])
   if (bytes.length === 0) return undefined
   const colon = bytes.indexOf(':')
-  const score = colon === -1 ? undefined : scoreOfText(bytes.toString('latin1', 0, colon))
+  const score = colon === -1 ? undefined : parseScoreText(bytes.toString('latin1', 0, colon))
   if (score !== undefined) return { score, member: bytes.subarray(colon + 1) }
   throw new HearsayError('BAD_REQUEST', `cursor: expected SCORE:MEMBER, found ${bytes.toString()}`)
 }
@@ -259,7 +259,7 @@ function sendScore(
   return reply
     .header(header.RANK_HEADER, found.rank)
     .type(header.BYTES)
-    .send(Buffer.from(scoreText(found.score)))
+    .send(Buffer.from(formatScore(found.score)))
 }
 
 /** Throws WRONG_KIND unless the key shows this type. */

@@ -8,7 +8,7 @@ import type { ControlContext } from '../server/context.ts'
 import { sendNdjson } from './streams.ts'
 
 /** The lines of a snapshot. Calls `giveUp` if the reader stops reading. */
-async function* snapshot(
+async function* streamSnapshot(
   map: DaemonMap,
   snapshotReadTimeoutMs: number,
   signal: AbortSignal,
@@ -69,7 +69,7 @@ export function storeRoutes(app: App, context: ControlContext): void {
       const signal = context.streamSignal(reply)
       sendNdjson(
         reply,
-        snapshot(context.mapOf(request), context.snapshotReadTimeoutMs, signal, giveUp),
+        streamSnapshot(context.mapOf(request), context.snapshotReadTimeoutMs, signal, giveUp),
       )
     },
   )

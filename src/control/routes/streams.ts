@@ -21,13 +21,18 @@ import { badRequest, bytesField } from '../format/json.ts'
 import { CHUNK_BYTES, PAGE_ITEMS } from '../format/limits.ts'
 import { withFields } from '../format/parts.ts'
 import { queryBytes, queryValues } from '../format/percent.ts'
-import { asksForEvents, LINES, resumeAfter, SERVER_SENT_EVENTS } from '../format/watch-framing.ts'
+import {
+  acceptsOnlyEventStream,
+  LINES,
+  resumeAfter,
+  SERVER_SENT_EVENTS,
+} from '../format/watch-framing.ts'
 import type { App } from '../schemas/openapi.ts'
 import { ViewId } from '../schemas/parameters.ts'
 import { answer, COMPLETENESS_HEADERS, lines, named, orFailure } from '../schemas/responses.ts'
 import { filterOf } from '../server/conditions.ts'
 import type { ControlContext } from '../server/context.ts'
-import { refuseWithoutEffect } from '../server/ignored-parameters.ts'
+import { rejectIneffectiveParameters } from '../server/ignored-parameters.ts'
 import { decodeCursor, pageBody } from '../server/listing-page.ts'
 import type { Source } from '../server/listing-page.ts'
 import { mapsMatching, PatternWatch, withMapField } from '../server/many-maps.ts'
@@ -45,7 +50,7 @@ export function sendNdjson(
   const { httpVersion, headers } = reply.request.raw
   const isMarked = httpVersion === '1.0' && headers[END_MARKER_HEADER] !== undefined
   if (isMarked) void reply.header(END_MARKER_HEADER, 'true')
-  const all = isMarked ? oneAfterAnother([chunks, [END_MARKER]]) : chunks
+  const all = isMarked ? concatStreams([chunks, [END_MARKER]]) : chunks
   void reply.type(type).send(Readable.from(all, { objectMode: false, highWaterMark: CHUNK_BYTES }))
 }
 
@@ -134,7 +139,7 @@ function listingOf(
   }
 }
 
-async function* oneAfterAnother(
+async function* concatStreams(
   bodies: (Iterable<string> | AsyncIterable<string>)[],
 ): AsyncGenerator<string> {
   for (const body of bodies) yield* body
@@ -184,7 +189,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
       },
     },
     (request, reply) => {
-      sendNdjson(reply, oneAfterAnother(sourcesOf(reply, request.query).map(linesOf)))
+      sendNdjson(reply, concatStreams(sourcesOf(reply, request.query).map(linesOf)))
     },
   )
 
@@ -207,7 +212,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
   app.get(
     '/v1/export',
     {
-      onRequest: refuseWithoutEffect({
+      onRequest: rejectIneffectiveParameters({
         after: ONLY_RANGE,
         limit: ONLY_RANGE,
         where: ONLY_RANGE,
@@ -275,7 +280,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
       const signal = context.streamSignal(reply)
       const pattern = context.patternOf(request)
       const { query, headers } = request
-      const isEvents = asksForEvents(headers.accept)
+      const isEvents = acceptsOnlyEventStream(headers.accept)
       const after = isEvents ? resumeAfter(headers['last-event-id'], query.after) : query.after
       const framing = isEvents ? SERVER_SENT_EVENTS : LINES
       const events =

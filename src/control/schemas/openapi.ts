@@ -15,7 +15,7 @@ import type {
   FastifyTypeProvider,
 } from 'fastify'
 import * as z from 'zod'
-import { programReplaced } from '../../errors.ts'
+import { throwProgramReplaced } from '../../errors.ts'
 import type { Components } from './components.ts'
 import { completePaths } from './operations.ts'
 import type { Paths } from './operations.ts'
@@ -69,11 +69,13 @@ export function jsonSchema(schema: z.ZodType, components: object = {}, defined?:
 }
 
 /** A copy of `value` with JSON Schema in place of each zod schema. */
-function described(value: unknown, all: Components): unknown {
+function toJsonSchemas(value: unknown, all: Components): unknown {
   if (typeof value === 'function') return jsonSchema((value as Deferred)(all), all)
   if (value instanceof z.ZodType) return jsonSchema(value)
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
-  return Object.fromEntries(Object.entries(value).map(([key, one]) => [key, described(one, all)]))
+  return Object.fromEntries(
+    Object.entries(value).map(([key, one]) => [key, toJsonSchemas(one, all)]),
+  )
 }
 
 let ajv: Ajv | undefined
@@ -102,7 +104,7 @@ export function useSchemas(app: FastifyInstance, version: string): () => Promise
   app.register(swagger, {
     exposeHeadRoutes: true,
     transform: ({ schema: { sent, ...rest }, url }) => ({
-      schema: described({ ...rest, ...(sent && { body: sent }) }, all) as FastifySchema,
+      schema: toJsonSchemas({ ...rest, ...(sent && { body: sent }) }, all) as FastifySchema,
       url,
     }),
     openapi: {
@@ -122,7 +124,7 @@ export function useSchemas(app: FastifyInstance, version: string): () => Promise
     },
   })
   return async () => {
-    all = (await import('./components.ts').catch(programReplaced)).COMPONENTS
+    all = (await import('./components.ts').catch(throwProgramReplaced)).COMPONENTS
     for (const [name, one] of Object.entries(all)) schemas[name] ??= jsonSchema(one, all, name)
     const document = app.swagger()
     return { ...document, paths: completePaths(document.paths as Paths) }

@@ -59,14 +59,17 @@ export function readOnlyRefusal(request: FastifyRequest): HearsayError | undefin
 }
 
 /** The NO_SUCH_MAP or NEEDS_SOCKET error, unless the socket of this map may serve the request. */
-export function confinedRefusal(request: FastifyRequest, map: string): HearsayError | undefined {
+export function checkMapSocketAccess(
+  request: FastifyRequest,
+  map: string,
+): HearsayError | undefined {
   if (isRead(request, READS) || isWrite(request)) return confine(request, map, 'socket')
   const message = `${nameOf(request)} is administration, and this socket is only for the map ${map}: use the daemon's main socket`
   return new HearsayError('NEEDS_SOCKET', message)
 }
 
 /** The NO_SUCH_MAP, READ_ONLY or NEEDS_SOCKET error, unless a token with these rights may use the route of the request. */
-export function tokenRefusal(
+export function checkTokenAccess(
   request: FastifyRequest,
   { access, map }: Required<Omit<TokenFile, 'file'>>,
 ): HearsayError | undefined {

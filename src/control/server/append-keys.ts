@@ -56,7 +56,7 @@ export function nextStamp(map: DaemonMap, prefix: Uint8Array, self: string, now:
 }
 
 /** What follows the prefix in the keys of one batch. */
-export function suffixesFrom(first: Stamp, count: number): string[] {
+export function generateKeySuffixes(first: Stamp, count: number): string[] {
   const random = randomBytes(RANDOM_BYTES).toString('hex')
   const [ms, counter] = [Number(first / BigInt(COUNTERS)), Number(first % BigInt(COUNTERS))]
   let time = ''

@@ -4,7 +4,13 @@ import { HearsayError } from '../../errors.ts'
 import type { Appended } from '../format/append.ts'
 import { badRequest } from '../format/json.ts'
 import { SCAN_KEYS_MAX } from '../format/limits.ts'
-import { appendedRange, nextStamp, stampOf, stampOfSuffix, suffixesFrom } from './append-keys.ts'
+import {
+  appendedRange,
+  nextStamp,
+  stampOf,
+  stampOfSuffix,
+  generateKeySuffixes,
+} from './append-keys.ts'
 import type { Stamp } from './append-keys.ts'
 import { checkPrefix, putReceipt, readReceipt, staleReceipts } from './append-receipts.ts'
 
@@ -78,7 +84,7 @@ export class Appends {
     ].reduce((a, b) => (a > b ? a : b))
     const end = first + BigInt(values.length)
     this.#reserved.set(lane, end)
-    const write = writeOf(batch, suffixesFrom(first, values.length), stale)
+    const write = writeOf(batch, generateKeySuffixes(first, values.length), stale)
     try {
       return await write([])
     } catch (error) {
@@ -141,7 +147,7 @@ async function writeDropping({ map, prefix, values }: Batch, write: Write): Prom
     const wanted = batchBytes + slack - map.room().free
     const oldest: EntryView[] = []
     let freed = 0
-    for (const entry of oldestFirst(map, prefix)) {
+    for (const entry of appendedEntriesOldestFirst(map, prefix)) {
       if (freed >= wanted) break
       oldest.push(entry)
       freed += bytesOf(prefix, entry.siblings[0]!.value)
@@ -156,7 +162,7 @@ async function writeDropping({ map, prefix, values }: Batch, write: Write): Prom
 }
 
 /** The keys of the prefix that an append has made. */
-function* oldestFirst(map: DaemonMap, prefix: Uint8Array): Generator<EntryView> {
+function* appendedEntriesOldestFirst(map: DaemonMap, prefix: Uint8Array): Generator<EntryView> {
   for (let after: Uint8Array | undefined; ;) {
     const page = map.scan({ ...appendedRange(prefix), after, limit: SCAN_KEYS_MAX })
     yield* page.filter((entry) => isString(entry) && stampOf(entry, prefix) !== undefined)

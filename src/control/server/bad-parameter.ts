@@ -66,11 +66,12 @@ function messageOf(
   if (part === 'querystring' && Array.isArray((request.query as Record<string, unknown>)[name])) {
     return `${name} is given more than once; give it once`
   }
-  const found = part === 'querystring' ? foundIn(request, name) : fieldOf(request[part], name)
-  return `${name}: expected ${expectedBy(property) ?? message}, found ${found === '' ? 'nothing' : found}`
+  const found =
+    part === 'querystring' ? receivedValueText(request, name) : fieldOf(request[part], name)
+  return `${name}: expected ${describeExpected(property) ?? message}, found ${found === '' ? 'nothing' : found}`
 }
 
-function expectedBy({
+function describeExpected({
   type,
   minimum,
   maximum,
@@ -87,16 +88,16 @@ function expectedBy({
   return `an integer from ${minimum ?? 0}${most}`
 }
 
-function foundIn(request: FastifyRequest, name: string): string {
-  return shortened(Buffer.from(queryBytes(request.originalUrl, name) ?? []).toString('utf8'))
+function receivedValueText(request: FastifyRequest, name: string): string {
+  return truncateValue(Buffer.from(queryBytes(request.originalUrl, name) ?? []).toString('utf8'))
 }
 
 /** A body that is checked against a schema never has a secret. */
 function fieldOf(fields: unknown, name: string): string {
   const value = (fields as Record<string, unknown>)[name]
-  return shortened(typeof value === 'string' ? value : JSON.stringify(value))
+  return truncateValue(typeof value === 'string' ? value : JSON.stringify(value))
 }
 
-function shortened(text: string): string {
+function truncateValue(text: string): string {
   return text.length > FOUND_CHARACTERS_MAX ? `${text.slice(0, FOUND_CHARACTERS_MAX)}…` : text
 }

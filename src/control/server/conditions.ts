@@ -6,7 +6,7 @@
  */
 import { Big } from 'big.js'
 import type { EntryView, Kinds } from '../../api/daemon.ts'
-import { decimalIn, parseDecimal } from '../../core/data-types/index.ts'
+import { parseDecimalBytes, parseDecimal } from '../../core/data-types/index.ts'
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { HearsayError } from '../../errors.ts'
 import { quoted } from '../../text/escapes.ts'
@@ -72,10 +72,10 @@ function parseCondition(text: Uint8Array): Condition {
   }
   const [field, operand] = [fromBinary(name), fromBinary(rest)]
   if (operator === '=') return { field, accepts: (value) => Buffer.compare(value, operand) === 0 }
-  const bound = decimalIn(operand)
+  const bound = parseDecimalBytes(operand)
   if (bound === undefined) throw refused(`a number after ${operator}`)
   const accepts = (value: Uint8Array): boolean => {
-    const number = decimalIn(value)
+    const number = parseDecimalBytes(value)
     return number !== undefined && SIGNS[operator]!.includes(new Big(number).cmp(bound))
   }
   return { field, accepts }

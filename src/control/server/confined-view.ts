@@ -68,7 +68,7 @@ export class ConfinedView {
     const { members, roster, http, leaves } = status
     return {
       ...pick(status, [...ALLOWED.ofDaemon, ...ALLOWED.ofMap]),
-      ...(members && { members: this.#summary(members) }),
+      ...(members && { members: this.#confineSummary(members) }),
       ...(leaves && { leaves: pick(leaves, ALLOWED.leaves) }),
       ...(roster && { roster: confinedRoster(roster) }),
       ...(http && { http: confinedPort(http, status.map !== undefined) }),
@@ -96,22 +96,22 @@ export class ConfinedView {
   members(): { members: Member[]; roster?: RosterSummary } {
     const { membership } = this.#daemon
     const roster = membership.roster?.summary()
-    const members = this.#members(membership.members())
+    const members = this.#confineMembers(membership.members())
     return { members, ...(roster && { roster: confinedRoster(roster) }) }
   }
 
-  #summary({ known, missing, named, tooOld, silent }: MemberSummary): MemberSummary {
+  #confineSummary({ known, missing, named, tooOld, silent }: MemberSummary): MemberSummary {
     return {
       known,
       missing,
-      named: this.#members(named),
-      ...(tooOld && { tooOld: this.#members(tooOld) }),
-      ...(silent && { silent: this.#members(silent) }),
+      named: this.#confineMembers(named),
+      ...(tooOld && { tooOld: this.#confineMembers(tooOld) }),
+      ...(silent && { silent: this.#confineMembers(silent) }),
     }
   }
 
   /** The member list has the replication lag of `default`. A named map has its own in its peers. */
-  #members(all: Member[]): Member[] {
+  #confineMembers(all: Member[]): Member[] {
     const peers = new Map(this.peers().map((peer) => [peer.peer, peer]))
     const lagOf = (member: Member): Lag =>
       this.#map === DEFAULT_MAP || member.state === 'self'

@@ -2,7 +2,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import type { Daemon, DaemonMap, MapReader } from '../../api/daemon.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
-import { noMemoryFor, RequestMemory, Reservation } from '../../core/map/request-memory.ts'
+import { outOfMemoryMessage, RequestMemory, Reservation } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
 import { ConfinedView } from './confined-view.ts'
 import { confinedTo, mapInPath } from './map-choice.ts'
@@ -120,7 +120,7 @@ export function stopping(): HearsayError {
 }
 
 export function noMemory(what: string, advice: string): HearsayError {
-  return new HearsayError('MEMORY_FULL', noMemoryFor(what, advice))
+  return new HearsayError('MEMORY_FULL', outOfMemoryMessage(what, advice))
 }
 
 export function overloaded(what: string): HearsayError {

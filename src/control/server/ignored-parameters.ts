@@ -6,7 +6,7 @@ import type { FastifyRequest } from 'fastify'
 import { HearsayError } from '../../errors.ts'
 
 /** @param instead for each parameter that is refused, what has this effect */
-export function refuseWithoutEffect(instead: Record<string, string>) {
+export function rejectIneffectiveParameters(instead: Record<string, string>) {
   return (request: FastifyRequest, _reply: unknown, done: (error?: Error) => void): void => {
     const name = Object.keys(request.query as object).find((one) => Object.hasOwn(instead, one))
     if (name === undefined) return done()

@@ -6,7 +6,7 @@
  */
 import type { IncomingMessage } from 'node:http'
 import type { FastifyRequest } from 'fastify'
-import { countedLength } from '../../core/map/key-length.ts'
+import { lengthForKeyLimit } from '../../core/map/key-length.ts'
 import { HearsayError } from '../../errors.ts'
 import { latin1Of } from '../../util/latin1.ts'
 import { KEY_BYTES_MAX } from '../../api/limits.ts'
@@ -23,7 +23,7 @@ const ORIGIN = /^[a-z][a-z0-9+.-]*:\/\/[^/?#]*/i
 
 export function rewriteKeyPath(request: IncomingMessage): string {
   const target = splitMapPath(pathOf(request.url ?? '/')).path
-  if (keyIn(target) === undefined) return target
+  if (extractKeyFromPath(target) === undefined) return target
   const query = target.indexOf('?')
   return query === -1 ? KEY_ROUTE : KEY_ROUTE + target.slice(query)
 }
@@ -36,7 +36,7 @@ export function pathOf(url: string): string {
 }
 
 /** Everything after `/v1/keys/`, unchanged; undefined for other paths. The part before may be escaped, too. */
-function keyIn(target: string): string | undefined {
+function extractKeyFromPath(target: string): string | undefined {
   if (target.startsWith(KEYS)) return target.slice(KEYS.length)
   const [, before, key] = /^(\/[^/?]*\/[^/?]*\/)([^]*)$/.exec(target) ?? []
   if (before?.includes('%') !== true) return undefined
@@ -48,7 +48,7 @@ function keyIn(target: string): string | undefined {
 
 function decodeKey(url: string): Uint8Array {
   const [path = ''] = splitMapPath(pathOf(url)).path.split('?', 1)
-  return percentDecode(keyIn(path) ?? '', 'key')
+  return percentDecode(extractKeyFromPath(path) ?? '', 'key')
 }
 
 /** The key that the path of a request names. Throws EMPTY_KEY, KEY_TOO_LARGE, BAD_REQUEST. */
@@ -65,7 +65,7 @@ export function keyOf(request: FastifyRequest): Uint8Array {
   if (key.length === 0) {
     throw new HearsayError('EMPTY_KEY', 'the key is empty; a key has at least one byte')
   }
-  const length = key.length <= KEY_BYTES_MAX ? key.length : countedLength(latin1Of(key))
+  const length = key.length <= KEY_BYTES_MAX ? key.length : lengthForKeyLimit(latin1Of(key))
   if (length <= KEY_BYTES_MAX) return key
   throw new HearsayError(
     'KEY_TOO_LARGE',

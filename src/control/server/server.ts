@@ -36,7 +36,7 @@ import {
   WATCH_HEARTBEAT_MS,
 } from '../format/limits.ts'
 import { CLOSE_GRACE_MS, VALUE_BYTES_MAX } from '../../api/limits.ts'
-import { confinedRefusal, readOnlyRefusal } from './access.ts'
+import { checkMapSocketAccess, readOnlyRefusal } from './access.ts'
 import { appendRoute } from '../routes/append.ts'
 import { BATCH_ROUTE, batchRoute } from '../routes/batch.ts'
 import { convergedRoutes } from '../routes/converged.ts'
@@ -185,7 +185,7 @@ function createApp(
       tcp.admit(request, reply.header(VERSION_HEADER, context.version), done),
     )
   }
-  app.addHook('onRequest', admission(app, context))
+  app.addHook('onRequest', createAdmissionHook(app, context))
   const methodsByRoute = new Map<string, string[]>()
   app.addHook('onRoute', ({ url, method }) => {
     methodsByRoute.set(url, [...(methodsByRoute.get(url) ?? []), method].flat())
@@ -194,7 +194,7 @@ function createApp(
   app.addHook('onRequest', (request, reply, done) => {
     if (request.is404) return notFound(methodsByRoute, request, reply)
     const refusal =
-      (isConfined === true ? confinedRefusal(request, context.mapName) : undefined) ??
+      (isConfined === true ? checkMapSocketAccess(request, context.mapName) : undefined) ??
       (isReadOnly === true ? readOnlyRefusal(request) : undefined)
     done(refusal)
   })
@@ -209,7 +209,10 @@ function createApp(
     // Fastify closes the connection after a bad body. If the caller is still sending, Node then drops the answer before it
     // was read. If the connection stays open, Node skips the rest of the body instead.
     reply.removeHeader('connection')
-    const { status } = sendError(reply, badParameter(error, request) ?? tooLarge(error, request))
+    const { status } = sendError(
+      reply,
+      badParameter(error, request) ?? translateBodyTooLarge(error, request),
+    )
     if (status >= 500 && !(error instanceof HearsayError))
       log.error({ err: error }, 'control request failed')
   })
@@ -258,7 +261,7 @@ function registerRoutes(app: FastifyInstance, context: ControlContext): void {
 }
 
 /** Counts the requests in progress, and closes idle connections while the server closes. */
-function admission(app: FastifyInstance, context: ControlContext): Hook {
+function createAdmissionHook(app: FastifyInstance, context: ControlContext): Hook {
   let inFlight = 0
   return (request, reply, done) => {
     void reply.header(VERSION_HEADER, context.version)
@@ -290,7 +293,7 @@ function sendError(reply: FastifyReply, error: unknown): { status: number } {
   return { status }
 }
 
-function tooLarge(error: unknown, request: FastifyRequest): unknown {
+function translateBodyTooLarge(error: unknown, request: FastifyRequest): unknown {
   if ((error as { code?: string }).code !== 'FST_ERR_CTP_BODY_TOO_LARGE') return error
   if (request.routeOptions.url === BATCH_ROUTE) {
     const message = `the batch is larger than ${LINE_BYTES_MAX} bytes: send several smaller ones, or use POST /v1/write`

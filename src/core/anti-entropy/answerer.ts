@@ -16,15 +16,15 @@ import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
 import type { PullRequest } from '../wire/messages.ts'
 import { packNumbers, unpackNumbers } from '../wire/numbers.ts'
 import { keysOf } from './pull/lone-items.ts'
-import { PullAnswer } from './pull/pull-answer.ts'
-import { answerRanges } from './ranges/ranges.ts'
+import { PullResponder } from './pull/pull-answer.ts'
+import { respondToRanges } from './ranges/ranges.ts'
 import { decodeRangeClaims, encodeRangeClaims } from './ranges/range-codec.ts'
-import { answerResolve } from './ranges/resolve.ts'
+import { respondToResolve } from './ranges/resolve.ts'
 import { RemovedSince } from './pull/removed-since.ts'
 import type { RepairSizes } from './sizes.ts'
 import { decodeMarks } from '../order/watermarks.ts'
 import type { Marks } from '../order/watermarks.ts'
-import { answerOrder } from './pull/pull-order.ts'
+import { buildOrderResponse } from './pull/pull-order.ts'
 import type { InitiatorState } from './pull/pull-order.ts'
 import type { PullScope } from './pull/pull-answer.ts'
 import { Transfer } from './pull/transfer.ts'
@@ -64,7 +64,7 @@ export interface AnswererHost {
   /** Whether this replica is, or may be, still receiving changes from a peer. */
   isCatchingUp(): boolean
   /** Whether to withhold second-hand removals that could leave a key empty at the initiator. */
-  keepsHearsay(): boolean
+  withholdsHearsayRemovals(): boolean
   /** Lets the `PullScheduler` send the next chunk. */
   serve(): void
   violation(what: string): void
@@ -72,7 +72,7 @@ export interface AnswererHost {
 
 export class Answerer {
   readonly #host: AnswererHost
-  #pull: PullAnswer | undefined
+  #pull: PullResponder | undefined
   /**
    * The transfer of the latest pull. It outlives the pull, whose last chunks are still in flight.
    */
@@ -176,7 +176,7 @@ export class Answerer {
     return this.#pull !== undefined && !this.#pull.done && this.#transfer!.isOpen
   }
 
-  /** Sends the next chunk to a waiting asker, and returns its size. */
+  /** Sends the next chunk, and returns its size in bytes and in keys. */
   sendChunk(isIdle = false): { bytes: number; keys: number } {
     const pull = this.#pull!
     const chunk = pull.nextChunk(isIdle && this.#transfer!.isFast)
@@ -235,7 +235,7 @@ export class Answerer {
     this.#transfer = transfer
     this.hasSkippedGossip = false
     const order = asker && {
-      ...answerOrder(replica, this.#host.peerHash, asker, pull),
+      ...buildOrderResponse(replica, this.#host.peerHash, asker, pull),
       isAtomic: pull.makeAtomic(),
     }
     this.#host.send('pullOpen', { ...pull.opening(), ...(order && { order }) })
@@ -251,13 +251,13 @@ export class Answerer {
     scope: PullScope,
     marks: Marks,
     removed: RemovedSince,
-  ): { pull: PullAnswer; asker?: InitiatorState } {
+  ): { pull: PullResponder; asker?: InitiatorState } {
     const { replica, sizes } = this.#host
     const context = order && !replica.watermarks.isOff && this.#reconstructContext(scope)
     this.#compared = undefined
     const isFresh = fresh || this.hasSkippedGossip
     if (!context || !isFresh) {
-      const pull = new PullAnswer(
+      const pull = new PullResponder(
         replica,
         removed,
         scope,
@@ -272,7 +272,7 @@ export class Answerer {
     this.#removed = new RemovedSince(session, true)
     const whole = { ...scope, theirs: context, buckets: undefined }
     const asker = { context, marks, isVerified: order.isVerified }
-    return { pull: new PullAnswer(replica, this.#removed, whole, NOTHING, sizes), asker }
+    return { pull: new PullResponder(replica, this.#removed, whole, NOTHING, sizes), asker }
   }
 
   /**
@@ -332,7 +332,7 @@ export class Answerer {
   #onRanges(wire: LinkBodies['rangesAsk']): void {
     const claims = decodeRangeClaims(wire)
     if (claims === undefined) return this.#host.violation('ranges')
-    const answer = answerRanges(this.#host.replica, claims, this.#host.sizes)
+    const answer = respondToRanges(this.#host.replica, claims, this.#host.sizes)
     this.#host.send('rangesAnswer', encodeRangeClaims(answer, wire.session, wire.clock))
   }
 
@@ -340,16 +340,18 @@ export class Answerer {
     const { replica, sizes } = this.#host
     const since = this.#removed?.session === wire.session ? this.#removed : undefined
     const asOfPull = wire.asOfPull && since?.isOrdered === true
-    const answer = answerResolve(replica, wire, {
+    const answer = respondToResolve(replica, wire, {
       isRemovedLater: (dot) => asOfPull && since.has(dot),
       skipped: this.#skipped?.session === wire.session ? this.#skipped.dots : NOTHING,
       isReader: this.#host.isReader === true,
       catchingUp: this.#host.isCatchingUp(),
-      keepsHearsay: this.#host.keepsHearsay(),
+      withholdsHearsayRemovals: this.#host.withholdsHearsayRemovals(),
       bytesMax: sizes.resolvedBytes,
     })
     if (answer === undefined) return this.#host.violation('resolve')
-    const later = asOfPull ? { exposure: { marks: [] } } : since?.takeExposure(replica.watermarks)
+    const later = asOfPull
+      ? { exposure: { marks: [] } }
+      : since?.takeExposedWatermarks(replica.watermarks)
     this.#host.send('resolved', { ...answer, ...later })
   }
 }

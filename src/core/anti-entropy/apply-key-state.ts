@@ -11,14 +11,14 @@
 import { isReplaced } from '../data-types/hooks/item-rules.ts'
 import type { Change } from '../map/change.ts'
 import { winsDotConflict } from '../map/dropped.ts'
-import { compareDots, dotText, hashPrefix } from '../map/item.ts'
+import { compareDots, dotToMapKey, hashPrefix } from '../map/item.ts'
 import type { Dot, Item } from '../map/item.ts'
 import type { KeyState } from './key-state.ts'
 
-export type BareVerdict = 'ask' | 'hold' | 'heard' | 'confirmed'
+export type UnprovenRemovalVerdict = 'ask' | 'hold' | 'heard' | 'confirmed'
 
 /** The checks that the initiator makes before it removes a sibling. */
-export interface KeyStateJudge {
+export interface RemovalChecks {
   /**
    * Whether the responder has seen this dot. If it has, and does not hold the item, the item was
    * removed.
@@ -29,7 +29,10 @@ export interface KeyStateJudge {
    * (R13 removal-guard). `vouched` tells whether the responder knows of a removal first-hand. The
    * verdict `ask` means that the responder must be queried first.
    */
-  mayGo(items: readonly Item[], vouched: (item: Item) => boolean): BareVerdict
+  judgeUnprovenRemovals(
+    items: readonly Item[],
+    vouched: (item: Item) => boolean,
+  ): UnprovenRemovalVerdict
   /** Whether the responder is still receiving changes from its other peers. */
   catchingUp: boolean
   /** Whether an item has expired by the responder's clock. */
@@ -61,7 +64,7 @@ export interface KeyMergeResult {
 export function applyKeyState(
   change: Change,
   state: KeyState,
-  judge: KeyStateJudge,
+  judge: RemovalChecks,
 ): KeyMergeResult {
   const applied: KeyMergeResult = {
     itemsAdded: 0,
@@ -90,15 +93,15 @@ function excludeDots(items: readonly Item[], dots: readonly Dot[]): Item[] {
   const [only] = dots
   // Fast path: a key nearly always has one dot, and an initial sync runs this for every key.
   if (dots.length === 1) return items.filter((item) => compareDots(item, only!) !== 0)
-  const texts = new Set(dots.map(dotText))
-  return items.filter((item) => !texts.has(dotText(item)))
+  const texts = new Set(dots.map(dotToMapKey))
+  return items.filter((item) => !texts.has(dotToMapKey(item)))
 }
 
 interface KeyComparison {
   state: KeyState
   /** The siblings that both replicas hold now. */
   shown: readonly Item[]
-  judge: KeyStateJudge
+  judge: RemovalChecks
   applied: KeyMergeResult
 }
 
@@ -119,11 +122,11 @@ function removeMissingSiblings(
   comparison: KeyComparison,
 ): void {
   const { state, shown, judge, applied } = comparison
-  const mutations = new Map(state.logged.map((one) => [dotText(one.removed), one.mutation]))
+  const mutations = new Map(state.logged.map((one) => [dotToMapKey(one.removed), one.mutation]))
   for (const mutation of mutations.values()) change.noteDelete(mutation, state.key)
   const bare: Item[] = []
   for (const own of gone) {
-    const mutation = mutations.get(dotText(own))
+    const mutation = mutations.get(dotToMapKey(own))
     if (mutation === undefined && !isReplaced(own, shown)) {
       const left = judge.hasExpired(own) ? applied.leftToExpire : bare
       left.push(own)
@@ -142,9 +145,9 @@ function removeMissingSiblings(
   const empties = state.held.length > 0 && change.siblings(state.key).length === bare.length
   applied.toAsk = empties && judge.catchingUp
   if (applied.toAsk) return
-  const own = new Set(state.removed.map(dotText))
-  for (const dot of state.hearsay) own.delete(dotText(dot))
-  const verdict = judge.mayGo(bare, (item) => own.has(dotText(item)))
+  const own = new Set(state.removed.map(dotToMapKey))
+  for (const dot of state.hearsay) own.delete(dotToMapKey(dot))
+  const verdict = judge.judgeUnprovenRemovals(bare, (item) => own.has(dotToMapKey(item)))
   applied.heldBack = verdict === 'hold'
   applied.toAsk = verdict === 'ask'
   if (verdict === 'hold' || verdict === 'ask') return
@@ -176,7 +179,7 @@ function applyItem(change: Change, item: Item, { held }: KeyState, applied: KeyM
   // removed, unless the removed item differs from this one.
   const own = change.held(item.actor, item.counter)
   if (own === undefined) return resolveDroppedConflict(change, item, applied)
-  if (hashPrefix(own) >= hashPrefix(item) || change.isBeyondCeiling(item)) return
+  if (hashPrefix(own) >= hashPrefix(item) || change.exceedsHardLimit(item)) return
   change.replace(own, item)
   applied.conflicts.push({ kept: item, lost: own })
   applied.itemsAdded++
@@ -187,8 +190,8 @@ function applyItem(change: Change, item: Item, { held }: KeyState, applied: KeyM
  * stored again (R14 dot-conflict).
  */
 function resolveDroppedConflict(change: Change, item: Item, applied: KeyMergeResult): void {
-  const dropped = change.replica.dropped.withOtherContent(item, hashPrefix(item))
-  if (dropped === undefined || change.isBeyondCeiling(item)) return
+  const dropped = change.replica.dropped.findConflictingItem(item, hashPrefix(item))
+  if (dropped === undefined || change.exceedsHardLimit(item)) return
   const [kept, lost] = winsDotConflict(dropped, hashPrefix(item))
     ? [dropped, item]
     : [item, dropped]

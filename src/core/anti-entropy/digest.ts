@@ -65,7 +65,7 @@ export interface Scope {
   expiringStart: Bound
 }
 
-export function scopeOf(clock: number): Scope {
+export function computeDigestScope(clock: number): Scope {
   return {
     settledEnd: boundAt(0, clock - SETTLED_MS),
     persistentEnd: boundAt(1, 0),
@@ -87,7 +87,7 @@ export function makeDigest(
   scopeClock: number,
   clock: number,
 ): Digest {
-  const scope = scopeOf(scopeClock)
+  const scope = computeDigestScope(scopeClock)
   const settled = sumOf(replica, undefined, scope.settledEnd)
   const persistent = sumOf(replica, undefined, scope.persistentEnd)
   const expiring = sumOf(replica, scope.expiringStart, undefined)
@@ -103,7 +103,7 @@ export function makeDigest(
     clock,
     complete: self.complete,
     ...(self.age && { age: self.age }),
-    ...(replica.memory.leavesOut && { isFull: true }),
+    ...(replica.memory.isSkippingItems && { isFull: true }),
     ...(self.isDiverged === true && { isDiverged: true }),
   }
 }

@@ -95,7 +95,7 @@ export function checksOf(items: readonly Item[], arena: Arena): Uint8Array<Array
 }
 
 /** Upper bound of a key state's encoded size, excluding the actor table. */
-export function keyStateBytes(parts: KeyStateParts): number {
+export function estimateKeyStateBytes(parts: KeyStateParts): number {
   const { held, removed = NONE, logged = NONE, hearsay = NONE } = parts
   const dots = held.length + removed.length + 2 * logged.length + hearsay.length
   let bytes = STATE_BYTES + parts.key.length + DOT_BYTES * dots
@@ -104,7 +104,7 @@ export function keyStateBytes(parts: KeyStateParts): number {
 }
 
 /** Upper bound of the encoded size of a key that has only this item. */
-export function loneItemBytes({ key, envelopeBytes }: Item): number {
+export function estimateSingleItemBytes({ key, envelopeBytes }: Item): number {
   return STATE_BYTES + key.length + DOT_BYTES + ITEM_BYTES + envelopeBytes
 }
 
@@ -125,13 +125,15 @@ export function decodeKeyState(
   if (logged === undefined || hearsay === undefined) return undefined
   const named = wire.key !== undefined && wire.key.length > 0 ? wire.key : undefined
   if (named !== undefined && named.length > NAME_BYTES_MAX)
-    return refusedWhole(held, wire.items.length)
+    return rejectedKeyState(held, wire.items.length)
   const checks = wire.checks !== undefined && wire.checks.length > 0 ? wire.checks : undefined
   if (checks !== undefined && checks.length !== CHECK_BYTES * wire.items.length) return undefined
-  const decoded = wire.items.map((bytes, index) => decodeChecked(bytes, checks, index, hash))
+  const decoded = wire.items.map((bytes, index) =>
+    decodeItemWithChecksum(bytes, checks, index, hash),
+  )
   const key = named === undefined ? decoded.find(Boolean)?.key : toBinary(named)
   if (key === undefined) {
-    return wire.items.length > 0 ? refusedWhole(held, wire.items.length) : undefined
+    return wire.items.length > 0 ? rejectedKeyState(held, wire.items.length) : undefined
   }
   const items = filterOrSame(decoded, (item): item is Item => item?.key === key)
   const itemsRefused = decoded.length - items.length
@@ -139,7 +141,7 @@ export function decodeKeyState(
 }
 
 /** Decodes an item. Returns undefined if it is malformed or fails its checksum. */
-export function decodeChecked(
+export function decodeItemWithChecksum(
   bytes: Uint8Array,
   checks: Uint8Array | undefined,
   index: number,
@@ -161,7 +163,7 @@ function decodeLogged(wire: WireKeyState, actors: readonly ActorId[]): LoggedRem
  * The state of a key whose name or items are all malformed. Applying it changes nothing, so its
  * dots stay out of the context.
  */
-export function refusedWhole(held: readonly Dot[], itemsRefused: number): KeyState {
+export function rejectedKeyState(held: readonly Dot[], itemsRefused: number): KeyState {
   return { key: '', held, items: [], removed: [], logged: [], hearsay: [], itemsRefused }
 }
 

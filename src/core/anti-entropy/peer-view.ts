@@ -10,14 +10,14 @@ import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import type { Change } from '../map/change.ts'
 import type { Dot, Item } from '../map/item.ts'
-import type { BareVerdict } from './apply-key-state.ts'
-import type { PullAsk } from './pull/pull-ask.ts'
+import type { UnprovenRemovalVerdict } from './apply-key-state.ts'
+import type { PullInitiator } from './pull/pull-ask.ts'
 import type { SessionHost } from './session-host.ts'
 
 export class PeerView {
   readonly #host: SessionHost
   /** The finished pulls of this session. They show which dots the peer has seen. */
-  readonly #pulls: PullAsk[] = []
+  readonly #pulls: PullInitiator[] = []
   /** The peer's highest counter for each actor in which the two contexts differ. */
   readonly #heads = new Map<ActorId, number>()
   /** Whether the peer reports an implausibly high counter for some actor (R15 far-range). */
@@ -35,7 +35,7 @@ export class PeerView {
     this.#heads.set(actor, intervals.head(seen))
   }
 
-  notePull(pull: PullAsk): void {
+  notePull(pull: PullInitiator): void {
     this.#pulls.push(pull)
   }
 
@@ -77,8 +77,11 @@ export class PeerView {
    * Decides whether unproven removals may be applied. An implausible context allows none, because
    * the superseding writes may lie in its bogus part.
    */
-  mayGo(items: readonly Item[], vouched: (item: Item) => boolean): BareVerdict {
-    return this.#hasImplausibleContext ? 'ask' : this.#host.mayGo(items, vouched)
+  judgeUnprovenRemovals(
+    items: readonly Item[],
+    vouched: (item: Item) => boolean,
+  ): UnprovenRemovalVerdict {
+    return this.#hasImplausibleContext ? 'ask' : this.#host.judgeUnprovenRemovals(items, vouched)
   }
 
   hasExpired({ expiry }: Item): boolean {

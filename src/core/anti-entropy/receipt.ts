@@ -19,7 +19,7 @@ export interface RepairResult {
 }
 
 /** The initial result of a session, with all counters at zero. */
-export function emptyReceipt(): RepairResult {
+export function emptyRepairResult(): RepairResult {
   return {
     outcome: 'equal',
     keysChanged: 0,

@@ -8,14 +8,14 @@ import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
 import type { Now } from '../now.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
-import { emptyReceipt } from './receipt.ts'
+import { emptyRepairResult } from './receipt.ts'
 import type { RepairResult } from './receipt.ts'
 import type { SessionHost } from './session-host.ts'
 
 export class SessionChannel {
   readonly id: number
   readonly host: SessionHost
-  readonly receipt = emptyReceipt()
+  readonly receipt = emptyRepairResult()
   /** Monotonic time when the session began. */
   readonly startedAt: number
   /** The time of the peer's latest message, or of the abort. */

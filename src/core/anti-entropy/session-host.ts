@@ -3,7 +3,7 @@ import type { ActorId } from '../dots/bytes.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import type { Hash } from '../map/item.ts'
 import type { Replica } from '../map/replica.ts'
-import type { TrustInPeer } from '../trust/trust.ts'
+import type { PeerReportChecks } from '../trust/trust.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 import type { Work } from '../work.ts'
 import type { Comparison, Digest, Self } from './digest.ts'
@@ -25,14 +25,14 @@ export interface Plan {
  * Callbacks by which a reader's sessions report divergence. Its member never pulls from it, so only
  * the reader can detect that (L8 reader-divergence).
  */
-export interface ReaderFindings {
+export interface DivergenceListener {
   /** A pull has ended. `ahead` has the local dots that the member lacks. */
   pulled(ahead: ContextPart): void
   /** A range step has ended; see `Candidates.unmatched`. `isWhole`: it compared all items. */
   searched(unmatched: readonly Dot[], isWhole: boolean): void
 }
 
-export interface SessionHost extends TrustInPeer {
+export interface SessionHost extends PeerReportChecks {
   replica: Replica
   sizes: RepairSizes
   hash: Hash
@@ -42,7 +42,7 @@ export interface SessionHost extends TrustInPeer {
   /** How long an atomic pull may buffer its chunks. If negative, each is committed on arrival. */
   stagingMs: number
   /** Absent unless this replica is a reader, and the peer is complete. */
-  readonly reader: ReaderFindings | undefined
+  readonly reader: DivergenceListener | undefined
   self(): Self
   mono(): number
   send<T extends LinkType>(type: T, body: LinkBodies[T]): number
@@ -52,7 +52,7 @@ export interface SessionHost extends TrustInPeer {
    * Whether a pull may begin (`peers/parallel-pulls.ts`). `isUrgent`: the pull is small, and a
    * convergence proof is waiting for it.
    */
-  pullStart(isUrgent: boolean): 'now' | 'probe' | 'later'
+  decidePullStart(isUrgent: boolean): 'now' | 'probe' | 'later'
   /** Whether a probe (a paused pull) may proceed, now that its `pullOpen` has arrived. */
   mayContinue(): boolean
   /**
@@ -71,8 +71,8 @@ export interface SessionHost extends TrustInPeer {
   /** A full comparison with this peer has verified the local watermarks. */
   onVerified(): void
   /** Whether an unplanned range step may run. */
-  maySearch(): boolean
-  rangesBegin(): void
+  mayStartRangeStep(): boolean
+  onRangeStepStart(): void
   itemsRefused(count: number): void
   onFinished(receipt: RepairResult): void
 }

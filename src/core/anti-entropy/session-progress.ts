@@ -7,7 +7,7 @@ import type { Change } from '../map/change.ts'
 import type { Dot, Item } from '../map/item.ts'
 import type { SessionChannel } from './session-channel.ts'
 import { applyKeyState } from './apply-key-state.ts'
-import type { KeyStateJudge } from './apply-key-state.ts'
+import type { RemovalChecks } from './apply-key-state.ts'
 import type { KeyState } from './key-state.ts'
 import type { PeerView } from './peer-view.ts'
 import type { Candidates } from './ranges/ranges.ts'
@@ -64,7 +64,7 @@ export class SessionProgress {
    * Applies the peer's state of a key, and returns the dots whose items did not arrive. `judge`
    * comes from `withPlausibilityCheck`.
    */
-  applyKey(change: Change, state: KeyState, judge: KeyStateJudge): Dot[] {
+  applyKey(change: Change, state: KeyState, judge: RemovalChecks): Dot[] {
     const applied = applyKeyState(change, state, judge)
     const { receipt, now, host, conflicts } = this.#channel
     conflicts.push(...applied.conflicts)
@@ -113,7 +113,7 @@ export class SessionProgress {
    * Wraps `judge` so that it ignores removals in any actor for which the peer reports an
    * implausible counter (R15 far-range).
    */
-  withPlausibilityCheck(change: Change, judge: KeyStateJudge): KeyStateJudge {
+  withPlausibilityCheck(change: Change, judge: RemovalChecks): RemovalChecks {
     const isDead = (dot: Dot): boolean => {
       if (!judge.isDead(dot)) return false
       const isPlausible = this.#view.isPlausible(change, dot.actor)

@@ -118,7 +118,7 @@ export class RepairSession {
 
   /** The pull in progress, if any. */
   get pull(): PullStep | undefined {
-    return this.#pull?.isUnderWay === true ? this.#pull : undefined
+    return this.#pull?.isInProgress === true ? this.#pull : undefined
   }
 
   // This getter and the next three are documented in `SessionProgress`.
@@ -152,7 +152,7 @@ export class RepairSession {
   /**
    * Starts the session from the digest in the peer's own request. `clock` set that digest's scope.
    */
-  askFrom(theirs: Digest, mine: Digest, clock: number): void {
+  startFromPeerDigest(theirs: Digest, mine: Digest, clock: number): void {
     this.#scopeClock = clock
     this.#compare(theirs, mine)
   }
@@ -229,8 +229,9 @@ export class RepairSession {
     // A replica at its memory limit lacks many dots, but must still fetch the expiry records among
     // them (E11 collect-then-evict).
     const small =
-      prove && (theirs.dots - mine.dots <= PROOF_PULL_DOTS_MAX || host.replica.memory.leavesOut)
-    const start = this.isManual ? 'now' : host.pullStart(small)
+      prove &&
+      (theirs.dots - mine.dots <= PROOF_PULL_DOTS_MAX || host.replica.memory.isSkippingItems)
+    const start = this.isManual ? 'now' : host.decidePullStart(small)
     if (start !== 'later') return this.#startPull(start === 'probe')
     this.#channel.end('postponed', 'another pull is in progress, or the store has failed')
   }
@@ -251,7 +252,7 @@ export class RepairSession {
 
   #afterPull(): void {
     if (this.#plan.pull && this.isManual && this.#digestsAsked === 1) return this.ask()
-    if (this.#mayProveOrder && this.#channel.host.maySearch()) {
+    if (this.#mayProveOrder && this.#channel.host.mayStartRangeStep()) {
       this.#plan = { ...this.#plan, ranges: 'all' }
     }
     const failsToProve = this.#options.prove && this.#pull?.isBehind === true
@@ -292,7 +293,7 @@ export class RepairSession {
 
   #onResolved(): void {
     const ranges = this.#ranges
-    if (ranges?.findsMore === true) return this.#startRanges(ranges)
+    if (ranges?.shouldRepeat === true) return this.#startRanges(ranges)
     const { isUndecided, heldBack, hasSkipped, changes } = this.#progress
     if (ranges !== undefined && this.#plan.ranges === 'all' && changes === 0 && !heldBack)
       this.emptySearch = { isConclusive: ranges.isWhole && !isUndecided }

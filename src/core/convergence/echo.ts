@@ -17,7 +17,7 @@ export const ECHO_ID_BYTES = 8
 /** How many requests each caller remembers, including finished ones. */
 export const ECHOES_MAX = 64
 
-export interface EchoSteps {
+export interface EchoCallbacks {
   /** Sends the request to a peer. */
   ask(peer: Peer): void
   /** Called for a peer that has timed out or disconnected without reporting. */
@@ -34,14 +34,14 @@ type Fold = (done: () => void) => void
 
 export class Echo {
   readonly #reportsBy: number
-  readonly #steps: EchoSteps
+  readonly #steps: EchoCallbacks
   /** Peers that were asked, and have not reported. */
   readonly #awaited = new Set<Peer>()
   #folding = 0
   #state: 'new' | 'running' | 'finished' = 'new'
 
   /** @param reportsBy monotonic time when silent peers are abandoned */
-  constructor(reportsBy: number, steps: EchoSteps) {
+  constructor(reportsBy: number, steps: EchoCallbacks) {
     this.#reportsBy = reportsBy
     this.#steps = steps
   }
@@ -73,18 +73,18 @@ export class Echo {
   }
 
   linkLost(peer: Peer): void {
-    if (this.#awaited.has(peer)) this.#abandon([peer], 'link-lost')
+    if (this.#awaited.has(peer)) this.#abandonPeers([peer], 'link-lost')
   }
 
   tick(mono: number): void {
-    if (mono >= this.deadline()) this.#abandon([...this.#awaited], 'no-answer')
+    if (mono >= this.deadline()) this.#abandonPeers([...this.#awaited], 'no-answer')
   }
 
   deadline(): number {
     return this.#awaited.size > 0 ? this.#reportsBy : Infinity
   }
 
-  #abandon(peers: readonly Peer[], why: 'no-answer' | 'link-lost'): void {
+  #abandonPeers(peers: readonly Peer[], why: 'no-answer' | 'link-lost'): void {
     for (const peer of peers) {
       this.#awaited.delete(peer)
       this.#steps.abandon?.(peer, why)

@@ -40,7 +40,7 @@ const LEVEL_FRACTION = 0.85
 /** The kinds of report. `already`: the sender has another parent. */
 const STEP = { already: 1, gathered: 2, done: 3 } as const
 
-export interface FleetConvergeHost extends ConvergeHost {
+export interface FleetConvergenceCheckHost extends ConvergeHost {
   self: { peer: string; name: string }
   randomBytes(count: number): Uint8Array
 }
@@ -69,15 +69,15 @@ interface Question {
   laggards: Laggard[]
 }
 
-export class FleetConverge {
-  readonly #host: FleetConvergeHost
+export class FleetConvergenceCheck {
+  readonly #host: FleetConvergenceCheckHost
   /**
    * By request id. Except at the root, an entry stays until its deadline, so that a late duplicate
    * does not restart the check.
    */
   readonly #questions = new Map<string, Question>()
 
-  constructor(host: FleetConvergeHost) {
+  constructor(host: FleetConvergenceCheckHost) {
     this.#host = host
   }
 
@@ -91,7 +91,7 @@ export class FleetConverge {
       within * GATHER_FRACTION,
       within,
     )
-    if (this.#makeRoom()) return this.#gather(question)
+    if (this.#makeRoom()) return this.#startGatherPhase(question)
     this.#addLaggard(question, { ...this.#host.self, why: 'busy' })
     this.#end(question)
   }
@@ -107,7 +107,9 @@ export class FleetConverge {
     else if (this.#makeRoom()) {
       const withinMs = Math.min(wire.withinMs, WITHIN_MS_MAX)
       const gatherMs = Math.min(wire.gatherMs, withinMs)
-      this.#gather(this.#create({ id, parent: peer, client: undefined }, gatherMs, withinMs))
+      this.#startGatherPhase(
+        this.#create({ id, parent: peer, client: undefined }, gatherMs, withinMs),
+      )
     }
     return true
   }
@@ -120,7 +122,7 @@ export class FleetConverge {
     else if (wire.step === STEP.gathered) {
       gather?.onReport(peer, (done) => {
         question.children.add(peer)
-        this.#prove(question, peer, question.gatherBy, done)
+        this.#proveCaughtUp(question, peer, question.gatherBy, done)
       })
     } else if (wire.step === STEP.done) {
       spread?.onReport(peer, (done) => {
@@ -137,15 +139,15 @@ export class FleetConverge {
     question.isSpreadAsked = true
     const { mono } = this.#host.now()
     question.by = Math.min(question.by, mono + wire.withinMs)
-    this.#prove(question, peer, mono + (question.by - mono) * LEVEL_FRACTION, () =>
-      this.#afterSyncedCommit(question, () => this.#spread(question)),
+    this.#proveCaughtUp(question, peer, mono + (question.by - mono) * LEVEL_FRACTION, () =>
+      this.#afterSyncedCommit(question, () => this.#startSpreadPhase(question)),
     )
   }
 
   linkLost(peer: Peer): void {
     for (const question of this.#questions.values()) {
       if (question.parent === peer) this.#questions.delete(question.id)
-      else if (question.children.delete(peer)) this.#abandon(question, peer, 'link-lost')
+      else if (question.children.delete(peer)) this.#markUnresponsive(question, peer, 'link-lost')
       else (question.spread ?? question.gather)?.linkLost(peer)
     }
   }
@@ -201,7 +203,7 @@ export class FleetConverge {
     }
   }
 
-  #gather(question: Question): void {
+  #startGatherPhase(question: Question): void {
     const { id, parent, gatherBy, by } = question
     const times = { gatherMs: this.#childTimeoutMs(gatherBy), withinMs: this.#childTimeoutMs(by) }
     this.#questions.set(id, question)
@@ -211,23 +213,23 @@ export class FleetConverge {
         if (peer.hello !== undefined)
           this.#host.send(peer, 'tourAsk', { tour: fromBinary(id), ...times })
       },
-      abandon: (peer, why) => this.#abandon(question, peer, why),
+      abandon: (peer, why) => this.#markUnresponsive(question, peer, why),
       finish: () =>
         this.#afterSyncedCommit(question, () => {
-          if (parent === undefined) this.#spread(question)
+          if (parent === undefined) this.#startSpreadPhase(question)
           else this.#report(parent, id, STEP.gathered)
         }),
     })
     question.gather.start([...question.linked].filter((peer) => peer !== parent))
   }
 
-  #spread(question: Question): void {
+  #startSpreadPhase(question: Question): void {
     const { id, by, children } = question
     const withinMs = this.#childTimeoutMs(by)
     question.children = new Set()
     question.spread = new Echo(by, {
       ask: (peer) => this.#host.send(peer, 'tourSpread', { tour: fromBinary(id), withinMs }),
-      abandon: (peer, why) => this.#abandon(question, peer, why),
+      abandon: (peer, why) => this.#markUnresponsive(question, peer, why),
       finish: () => this.#end(question),
     })
     question.spread.start(children)
@@ -254,7 +256,7 @@ export class FleetConverge {
   }
 
   /** Proves that this replica has all changes of the peer. On failure this daemon is a laggard. */
-  #prove(question: Question, peer: Peer, by: number, done: () => void): void {
+  #proveCaughtUp(question: Question, peer: Peer, by: number, done: () => void): void {
     this.#host.proofs.want(peer, by, (outcome) => {
       if (outcome !== 'has-all') this.#addLaggard(question, this.#selfAsLaggard(peer, outcome))
       done()
@@ -303,7 +305,7 @@ export class FleetConverge {
     }
   }
 
-  #abandon(question: Question, { id, hello }: Peer, why: SyncState): void {
+  #markUnresponsive(question: Question, { id, hello }: Peer, why: SyncState): void {
     this.#addLaggard(question, { peer: id, name: hello?.name ?? '', why })
   }
 

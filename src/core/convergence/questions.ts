@@ -6,8 +6,8 @@ import { Converge } from './converge.ts'
 import { Drain } from './drain.ts'
 import type { DrainHost } from './drain.ts'
 import { WriteConfirmations } from './write-confirmations.ts'
-import { FleetConverge } from './fleet-converge.ts'
-import type { FleetConvergeHost } from './fleet-converge.ts'
+import { FleetConvergenceCheck } from './fleet-converge.ts'
+import type { FleetConvergenceCheckHost } from './fleet-converge.ts'
 import { Freshness } from './freshness.ts'
 import type { Dispatched } from '../life-cycle.ts'
 import type { Peer } from '../peers/peer.ts'
@@ -15,12 +15,12 @@ import { Proofs } from '../peers/proofs.ts'
 import type { ProofsHost } from '../peers/proofs.ts'
 import type { LinkMessage } from '../wire/link.ts'
 
-type QuestionsHost = Omit<FleetConvergeHost & DrainHost, 'proofs'> & ProofsHost
+type QuestionsHost = Omit<FleetConvergenceCheckHost & DrainHost, 'proofs'> & ProofsHost
 
 export class Questions {
   readonly proofs: Proofs
   readonly converge: Converge
-  readonly fleet: FleetConverge
+  readonly fleet: FleetConvergenceCheck
   readonly confirmations: WriteConfirmations
   readonly freshness: Freshness
   readonly drain: Drain
@@ -29,7 +29,7 @@ export class Questions {
     this.proofs = new Proofs(host)
     const withProofs = { ...host, proofs: this.proofs }
     this.converge = new Converge(withProofs)
-    this.fleet = new FleetConverge(withProofs)
+    this.fleet = new FleetConvergenceCheck(withProofs)
     this.confirmations = new WriteConfirmations(withProofs)
     this.freshness = new Freshness(withProofs)
     this.drain = new Drain(withProofs)

@@ -4,40 +4,46 @@
  */
 export { cellName, cellPrefix, isCell, keyOfCell, parseCell } from './cells/cells.ts'
 export type { Cell } from './cells/cells.ts'
-export { DATABASE_COUNT, DATABASES, databaseOf, isOfDatabase, prefixOf } from './cells/databases.ts'
+export {
+  DATABASE_COUNT,
+  DATABASES,
+  databaseOf,
+  belongsToDatabase,
+  prefixOf,
+} from './cells/databases.ts'
 export { CommittedView, viewOf } from './cells/map-view.ts'
 export type { MapView } from './cells/map-view.ts'
 export { compareRanked } from './cells/orders.ts'
 export type { Ranked, Ranks } from './cells/orders.ts'
-export { keysFrom, keysIn, mergedNames, sizeOfKey, snapshotOfSet } from './cells/user-keys.ts'
+export { keysFrom, keysIn, mergeSortedNames, sizeOfKey, snapshotOfSet } from './cells/user-keys.ts'
 export type { KeyInterval } from './cells/user-keys.ts'
 export { parseDecimal } from './counter/decimals.ts'
 export { isTombstone } from './counter/item-counts.ts'
 export { isInGenerations, isOver, keyTtlOf, keyTtlState } from './cells/ttl-cell.ts'
 export { countKeys } from './read/key-count.ts'
-export { completeIndexes } from './read/key-ends.ts'
-export { PastView } from './read/past-view.ts'
-export { rankRange, ranksOf } from './read/ordered.ts'
+export { updateKeyIndexes } from './read/key-ends.ts'
+export { SnapshotView } from './read/past-view.ts'
+export { normalizeRankRange, ranksOf } from './read/ordered.ts'
 export {
   bytesOf,
-  decimalIn,
+  parseDecimalBytes,
   entriesInOrder,
   entriesOf,
   expiryOf,
   hasFixedTtl,
-  integerOf,
+  parseRedisInteger,
   isVisible,
   kindOf,
   readCellOf,
 } from './read/reading.ts'
 export type { CellValue, KeyKind } from './read/reading.ts'
 export { encodeScore, scoreOf } from './read/scores.ts'
-export { shownOf, shownOfCell } from './read/shown.ts'
+export { readVisibleValues, readVisibleCellValues } from './read/shown.ts'
 export type { VisibleValue } from './read/shown.ts'
 export { MODULES } from './types/all.ts'
 export { increment, incrementFloat } from './types/counter.ts'
 export { setField } from './types/hash.ts'
-export { elementAt, pushedTo, pushElements, removeElements, trimList } from './types/list.ts'
+export { elementAt, listEndOf, pushElements, removeElements, trimList } from './types/list.ts'
 export type { End } from './types/list.ts'
 export { addMember } from './types/set.ts'
 export { incrementScore, scoreAt, setScore } from './types/sorted-set.ts'
@@ -45,7 +51,7 @@ export { setString } from './types/string.ts'
 export { Operations } from './write/operations.ts'
 export type { LocalOperation, LocalResult } from './write/operations.ts'
 export { clearCell } from './write/format2.ts'
-export { removePart, removeKey, removeRanked, setExpiry } from './write/key-writes.ts'
+export { removePart, removeKey, removeElementsByRank, setExpiry } from './write/key-writes.ts'
 export { replacing } from './write/replacement.ts'
 export type { NewCollection } from './write/replacement.ts'
 export { transferring } from './write/transfer.ts'

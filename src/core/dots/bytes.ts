@@ -16,11 +16,11 @@ const SHORT_BYTES_MAX = 12
 const LOOP_BYTES_MAX = 64
 
 export function toBinary(bytes: Uint8Array): string {
-  return binaryAt(bytes, 0, bytes.length)
+  return sliceToBinary(bytes, 0, bytes.length)
 }
 
 /** `toBinary` of a byte range, without allocating a subarray. */
-export function binaryAt(bytes: Uint8Array, from: number, length: number): string {
+export function sliceToBinary(bytes: Uint8Array, from: number, length: number): string {
   if (length === 16) return toBinary16(bytes, from)
   if (length > SHORT_BYTES_MAX) return latin1At(bytes, from, length)
   let text = ''

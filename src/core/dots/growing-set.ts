@@ -13,7 +13,7 @@ import type { Intervals } from './intervals.ts'
  */
 const RECENT_MAX = 1024
 
-export class GrowingSet {
+export class MutableIntervalSet {
   #merged = intervals.EMPTY
   #recent = intervals.EMPTY
 
@@ -48,9 +48,9 @@ export class GrowingSet {
   }
 }
 
-/** A set of dots, with a `GrowingSet` for each actor. */
-export class GrowingDots implements Iterable<[ActorId, Intervals]> {
-  readonly #sets = new Map<ActorId, GrowingSet>()
+/** A set of dots, with a `MutableIntervalSet` for each actor. */
+export class MutableDotSet implements Iterable<[ActorId, Intervals]> {
+  readonly #sets = new Map<ActorId, MutableIntervalSet>()
 
   /** Number of actors. */
   get size(): number {
@@ -63,7 +63,7 @@ export class GrowingDots implements Iterable<[ActorId, Intervals]> {
 
   addRange(actor: ActorId, from: number, to: number): void {
     let set = this.#sets.get(actor)
-    if (set === undefined) this.#sets.set(actor, (set = new GrowingSet()))
+    if (set === undefined) this.#sets.set(actor, (set = new MutableIntervalSet()))
     set.addRange(from, to)
   }
 

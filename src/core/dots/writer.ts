@@ -21,7 +21,7 @@ const COUNTED_BYTES_MAX = 2 * 1024 * 1024
 /** Eviction shrinks the cache to this fraction of its limits. */
 const KEPT_SHARE = 15 / 16
 
-export function rememberCount(writer: Writer, name: string, counter: number): void {
+export function cacheLatestIncrement(writer: Writer, name: string, counter: number): void {
   const counted = (writer.counted ??= new Map())
   let bytes = (writer.countedBytes ?? 0) + (counted.delete(name) ? 0 : name.length)
   counted.set(name, counter)

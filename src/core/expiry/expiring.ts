@@ -12,7 +12,7 @@ import {
   followsGeneration,
   generationOf,
   latestDeadline,
-  recordName,
+  expiryRecordName,
 } from './generation.ts'
 import type { MapView } from '../data-types/cells/map-view.ts'
 
@@ -23,8 +23,10 @@ import type { MapView } from '../data-types/cells/map-view.ts'
 function deadlineOf(view: MapView, key: string, id: string, written: () => number): number {
   const past = view.pastDeadlines?.(key)
   if (past !== undefined) return past.get(id) ?? written()
-  if (view.changed(key, 'e').some((names) => names.size > 0 && names.has(recordName(key, id)))) {
-    const records = view.siblings(recordName(key, id))
+  if (
+    view.changed(key, 'e').some((names) => names.size > 0 && names.has(expiryRecordName(key, id)))
+  ) {
+    const records = view.siblings(expiryRecordName(key, id))
     if (records.length > 0) return latestDeadline(records)
   }
   const known = view.committed.generations.get(key, id)
@@ -67,7 +69,7 @@ export function unexpired(view: MapView, key: string, wallMs: number): (item: It
 }
 
 /** The items in one cell of a key that the key's TTL has not expired. */
-export function unexpiredIn(
+export function unexpiredCellItems(
   view: MapView,
   key: string,
   name: string,

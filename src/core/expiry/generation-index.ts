@@ -20,7 +20,7 @@ import {
   followsGeneration,
   generationOf,
   latestDeadline,
-  recordName,
+  expiryRecordName,
 } from './generation.ts'
 import { GenerationTable } from './generation-table.ts'
 
@@ -71,7 +71,7 @@ export class Generation {
 
   /** The name of the cell that holds the expiry records. */
   get name(): string {
-    return recordName(this.key, this.id)
+    return expiryRecordName(this.key, this.id)
   }
 
   /** An alias of `deadline` for `KeyCounts`. */
@@ -201,7 +201,7 @@ export class GenerationIndex {
     if (cell === undefined) return this.#countString(item)
     const { key, tag, field } = cell
     if (tag === 't') return
-    const generation = this.#entryToChange(key, tag === 'e' ? field : generationOf(item))
+    const generation = this.#getOrCreateForUpdate(key, tag === 'e' ? field : generationOf(item))
     if (tag === 'e') generation.records += by
     else this.#countCell(generation, item, tag, by)
   }
@@ -213,10 +213,10 @@ export class GenerationIndex {
     const generation =
       item.generation === undefined
         ? this.of(item)
-        : this.#entryToChange(item.key, generationOf(item))
+        : this.#getOrCreateForUpdate(item.key, generationOf(item))
     if (generation === undefined) return
     this.#markChanged(generation)
-    share(generation, item)
+    internGenerationId(generation, item)
   }
 
   #countCell(generation: Generation, item: Item, tag: PartTag, by: 1 | -1): void {
@@ -228,7 +228,7 @@ export class GenerationIndex {
     const { cells } = generation
     cells.count(item, tag, by)
     if (!followsGeneration(item)) return
-    share(generation, item)
+    internGenerationId(generation, item)
     cells.writtenAt = Math.max(cells.writtenAt, item.ms)
     cells.items += by
     cells.bytes += by * sizeOf(item)
@@ -237,7 +237,7 @@ export class GenerationIndex {
     else if (deadline === cells.latest) cells.atLatest += by
   }
 
-  #entryToChange(key: string, id: string): Generation {
+  #getOrCreateForUpdate(key: string, id: string): Generation {
     let generation = this.#table.get(key, id)
     if (generation === undefined) this.#table.add((generation = new Generation(key, id)))
     this.#markChanged(generation)
@@ -325,6 +325,6 @@ export class GenerationIndex {
 }
 
 /** Interns the generation id, so that all items of a generation share one string. */
-function share({ id }: Generation, item: Item): void {
+function internGenerationId({ id }: Generation, item: Item): void {
   if (item.generation !== undefined) item.generation = id
 }

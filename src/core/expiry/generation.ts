@@ -15,7 +15,13 @@
 import { ACTOR_BYTES } from '../dots/dot.ts'
 import { GENERATION_BYTES, KIND_REGISTER, OWN_GENERATION } from '../map/item.ts'
 import type { Dot, Item } from '../map/item.ts'
-import { cellName, isOfKinds, parseCell, sumByTag, zeroByTag } from '../data-types/cells/cells.ts'
+import {
+  cellName,
+  isNonStringItem,
+  parseCell,
+  sumByTag,
+  zeroByTag,
+} from '../data-types/cells/cells.ts'
 import { isPartTag, PART_TAGS } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
 import { isTombstone } from '../data-types/counter/item-counts.ts'
@@ -25,7 +31,7 @@ export const GENERATION_ZERO = '\0'.repeat(GENERATION_BYTES)
 export function generationOf(item: Item): string {
   const { generation } = item
   if (generation !== undefined) return generation === OWN_GENERATION ? idOf(item) : generation
-  const isOwn = item.expiry === 0 && item.kind === KIND_REGISTER && !isOfKinds(item)
+  const isOwn = item.expiry === 0 && item.kind === KIND_REGISTER && !isNonStringItem(item)
   return isOwn ? idOf(item) : GENERATION_ZERO
 }
 
@@ -47,7 +53,7 @@ function idOf({ actor, counter }: Dot): string {
   return String.fromCharCode(...codes)
 }
 
-export function creatorOf(generation: string): Dot {
+export function generationCreatorDot(generation: string): Dot {
   let counter = 0
   for (let i = ACTOR_BYTES; i < GENERATION_BYTES; i++) {
     counter = counter * 256 + generation.charCodeAt(i)
@@ -56,13 +62,13 @@ export function creatorOf(generation: string): Dot {
 }
 
 /**
- * Caches the last result of `recordName`. A large write calls it for every cell, and a reused
+ * Caches the last result of `expiryRecordName`. A large write calls it for every cell, and a reused
  * string is hashed only once.
  */
 let record = { key: '', generation: '', name: cellName('', 'e') }
 
 /** The name of the cell that holds a generation's expiry records. */
-export function recordName(key: string, generation: string): string {
+export function expiryRecordName(key: string, generation: string): string {
   if (record.key !== key || record.generation !== generation) {
     record = { key, generation, name: cellName(key, 'e', generation) }
   }

@@ -38,7 +38,7 @@ export class KeyDeadlines {
     this.#changed = changed
     this.#replica = replica
     this.#notifiedUntil = Math.floor(wall)
-    for (const key of replica.cellCounts.names()) this.#refresh(key)
+    for (const key of replica.cellCounts.names()) this.#refreshDeadline(key)
   }
 
   get notifiedUntil(): number {
@@ -62,7 +62,7 @@ export class KeyDeadlines {
     for (const items of [change.added, change.removed]) {
       for (const { key: name } of items) {
         const cell = isCell(name) ? parseCell(name) : undefined
-        if (cell?.tag === 't') this.#refresh(cell.key)
+        if (cell?.tag === 't') this.#refreshDeadline(cell.key)
       }
     }
   }
@@ -98,7 +98,7 @@ export class KeyDeadlines {
     return this.#inOrder.from(({ deadline }) => deadline - moment, { inclusive: false })
   }
 
-  #refresh(key: string): void {
+  #refreshDeadline(key: string): void {
     const before = this.#ends.get(key)
     if (before !== undefined) {
       this.#ends.delete(key)

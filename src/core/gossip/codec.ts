@@ -41,7 +41,7 @@ export function encodeGossip(
     bytes = 0
   }
   for (const delta of deltas) {
-    const size = gossipSizeOf(delta, inlineBytesMax)
+    const size = estimateGossipBytes(delta, inlineBytesMax)
     if (bytes + size > bytesMax || batch.length === DELTAS_MAX) flush()
     batch.push(toWire(delta, inlineBytesMax, table))
     bytes += size
@@ -56,7 +56,7 @@ function inlineItem(delta: Delta, inlineBytesMax: number): Item | undefined {
 }
 
 /** The largest number of bytes that a delta can add to a payload, including new actors. */
-export function gossipSizeOf(delta: Delta, inlineBytesMax: number): number {
+export function estimateGossipBytes(delta: Delta, inlineBytesMax: number): number {
   const dots = delta.supersedes.length + (delta.follows === undefined ? 1 : 2)
   return 32 + dots * 32 + (inlineItem(delta, inlineBytesMax)?.envelopeBytes ?? 0)
 }

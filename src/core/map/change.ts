@@ -9,17 +9,17 @@
  */
 import type { ActorId } from '../dots/bytes.ts'
 import { intervalsIn } from '../dots/context.ts'
-import { GrowingDots } from '../dots/growing-set.ts'
+import { MutableDotSet } from '../dots/growing-set.ts'
 import * as intervals from '../dots/intervals.ts'
 import { invariant } from '../invariant.ts'
-import { CellChanges, renewedIn } from '../data-types/hooks/cell-changes.ts'
+import { CellChanges, findRenewedCells } from '../data-types/hooks/cell-changes.ts'
 import { isPlainString } from '../data-types/hooks/item-rules.ts'
 import type { Intervals } from '../dots/intervals.ts'
-import { isOfFormat2, sizeOf, winnerFirst } from './item.ts'
+import { requiresFormat2, sizeOf, compareWinnerFirst } from './item.ts'
 import type { Dot, Format, Item } from './item.ts'
 import type { Removal } from './removal-log.ts'
 import type { Replica } from './replica.ts'
-import { addLast, inWriteOrder } from './write-order.ts'
+import { addLast, sortInWriteOrder } from './write-order.ts'
 import type { CellMutation } from './write-order.ts'
 import { TentativeChange } from './tentative-log.ts'
 import { WatermarkChange } from '../order/watermark-change.ts'
@@ -36,9 +36,9 @@ export class Change {
    * or a peer's garbage collection.
    */
   readonly removers = new Map<Item, 'command' | 'collector'>()
-  readonly #seen = new GrowingDots()
+  readonly #seen = new MutableDotSet()
   /** Dots known to be dead only from a peer's report (`hearsay-dots.ts`). */
-  readonly hearsay = new GrowingDots()
+  readonly hearsay = new MutableDotSet()
   readonly cells: CellChanges
   readonly watermarks: WatermarkChange
   readonly tentative: TentativeChange
@@ -56,7 +56,7 @@ export class Change {
   #hasFormat2 = false
   #touched = false
   #forgetsDeadDots = false
-  /** Set inside `admitTogether` when the whole write or pull has passed the memory check. */
+  /** Set inside `admitAsBatch` when the whole write or pull has passed the memory check. */
   #hasRoom = false
   /**
    * Whether a held item was replaced by a conflicting item with the same dot (R14 dot-conflict).
@@ -122,12 +122,12 @@ export class Change {
     if (added === undefined) return kept
     return kept.length === 0 && added.length <= 1
       ? [...added]
-      : [...kept, ...added].sort(winnerFirst)
+      : [...kept, ...added].sort(compareWinnerFirst)
   }
 
   /** Whether a peer's item fits the memory limit: see `MemoryBound.admits`. */
   admits(item: Item, replaced: () => readonly Item[], replaceable = replaced): boolean {
-    if (this.isBeyondCeiling(item)) return false
+    if (this.exceedsHardLimit(item)) return false
     return this.#hasRoom || this.replica.memory.admits(this, item, replaced, replaceable)
   }
 
@@ -135,20 +135,20 @@ export class Change {
    * Whether a peer's item exceeds the hard limit of a named map and must be skipped
    * (N4 map-isolation).
    */
-  isBeyondCeiling(item: Item): boolean {
+  exceedsHardLimit(item: Item): boolean {
     const { replica } = this
     if (!replica.memory.isConfined) return false
     const siblings = replica.siblingCount(item.key) + (this.#addedByKey.get(item.key)?.length ?? 0)
-    return replica.memory.isBeyondCeiling(this, item, siblings)
+    return replica.memory.exceedsHardLimit(this, item, siblings)
   }
 
   /**
    * Runs `take`, which adds a peer's related items, under one memory check. If the items fit as a
    * whole, none is skipped because of their order.
    */
-  admitTogether(items: readonly Item[], replaced: () => readonly Item[], take: () => void): void {
+  admitAsBatch(items: readonly Item[], replaced: () => readonly Item[], take: () => void): void {
     const unseen = items.filter(({ actor, counter }) => !this.covers(actor, counter))
-    this.#hasRoom = this.replica.memory.takesAll(this, unseen, replaced)
+    this.#hasRoom = this.replica.memory.fitsAll(this, unseen, replaced)
     take()
     this.#hasRoom = false
   }
@@ -247,7 +247,7 @@ export class Change {
 
   #insert(item: Item): void {
     this.added.add(item)
-    this.#hasFormat2 ||= isOfFormat2(item)
+    this.#hasFormat2 ||= requiresFormat2(item)
     this.#growth += sizeOf(item)
     this.cells.add(item)
     const byKey = this.#addedByKey.get(item.key)
@@ -387,12 +387,12 @@ export class Change {
    * and before `apply`.
    */
   get renewed(): ReadonlySet<string> {
-    return (this.#renewed ??= renewedIn(this))
+    return (this.#renewed ??= findRenewedCells(this))
   }
 
   /** Added items and known deletes, in write order. Cached like `renewed`. */
   get mutations(): readonly CellMutation[] {
-    return (this.#mutations ??= inWriteOrder(
+    return (this.#mutations ??= sortInWriteOrder(
       [...this.added, ...this.#removals, ...this.#deletes],
       this.replica.context,
     ))

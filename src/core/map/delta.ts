@@ -38,8 +38,9 @@ export function applyDeltas(
   if (deltas.length === 1) unexplained = applyDelta(change, deltas[0]!)
   else {
     const items = deltas.flatMap(({ item }) => item ?? [])
-    const replaced = (): Item[] => deltas.flatMap(({ supersedes }) => heldOf(change, supersedes))
-    change.admitTogether(items, replaced, () => {
+    const replaced = (): Item[] =>
+      deltas.flatMap(({ supersedes }) => findHeldItems(change, supersedes))
+    change.admitAsBatch(items, replaced, () => {
       for (const delta of deltas) unexplained += applyDelta(change, delta)
     })
   }
@@ -96,11 +97,11 @@ function hasRoomFor(change: Change, item: Item, supersedes: readonly Dot[]): boo
   if (change.covers(item.actor, item.counter)) return true
   return change.admits(
     item,
-    () => heldOf(change, supersedes),
+    () => findHeldItems(change, supersedes),
     () => change.siblings(item.key),
   )
 }
 
-function heldOf(change: Change, dots: readonly Dot[]): Item[] {
+function findHeldItems(change: Change, dots: readonly Dot[]): Item[] {
   return dots.flatMap(({ actor, counter }) => change.held(actor, counter) ?? [])
 }

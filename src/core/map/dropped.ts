@@ -9,7 +9,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { dotText, hashPrefix, sizeOf } from './item.ts'
+import { dotToMapKey, hashPrefix, sizeOf } from './item.ts'
 import type { Dot, Item } from './item.ts'
 
 const ITEMS_MAX = 4096
@@ -30,7 +30,7 @@ export class Dropped {
   add(item: Item): void {
     this.delete(item)
     item.detach()
-    this.#byDot.set(dotText(item), item)
+    this.#byDot.set(dotToMapKey(item), item)
     this.#bytes += sizeOf(item)
     const bytesMax = Math.min(BYTES_MAX, this.#bytesMax())
     for (const oldest of this.#byDot.values()) {
@@ -40,7 +40,7 @@ export class Dropped {
   }
 
   delete(dot: Dot): void {
-    const text = dotText(dot)
+    const text = dotToMapKey(dot)
     const item = this.#byDot.get(text)
     if (item === undefined) return
     this.#byDot.delete(text)
@@ -48,8 +48,8 @@ export class Dropped {
   }
 
   /** The dropped item with this dot, if its hash differs from `prefix`. */
-  withOtherContent(dot: Dot, prefix: string): Item | undefined {
-    const item = this.#byDot.get(dotText(dot))
+  findConflictingItem(dot: Dot, prefix: string): Item | undefined {
+    const item = this.#byDot.get(dotToMapKey(dot))
     return item === undefined || hashPrefix(item) === prefix ? undefined : item
   }
 }

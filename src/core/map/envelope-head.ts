@@ -7,7 +7,7 @@
  */
 import { reader } from 'protons-runtime'
 import type { Reader } from 'protons-runtime'
-import { binaryAt } from '../dots/bytes.ts'
+import { sliceToBinary } from '../dots/bytes.ts'
 
 /**
  * The fields of `Envelope` in `wire/messages.proto`. Absent byte fields default to empty, except
@@ -68,5 +68,5 @@ function skipBytes(input: Reader): number {
 
 function readName(input: Reader, envelope: Uint8Array): string {
   const length = skipBytes(input)
-  return binaryAt(envelope, input.pos - length, Math.min(length, NAME_BYTES_READ))
+  return sliceToBinary(envelope, input.pos - length, Math.min(length, NAME_BYTES_READ))
 }

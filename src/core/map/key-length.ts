@@ -15,13 +15,13 @@ const OF_CELL = '\0\xff\0\xff\xff\0\xffd'
 const CELL_MARK_BYTES = 2
 
 /** The length that counts towards `KEY_BYTES_MAX`: that of the same name in database 0. */
-export function countedLength(name: string): number {
+export function lengthForKeyLimit(name: string): number {
   if (name.startsWith(OF_KEY)) return name.length - OF_KEY.length - 1
   return name.startsWith(OF_CELL) ? name.length - OF_CELL.length - 1 + CELL_MARK_BYTES : name.length
 }
 
 /** Whether a name is too long for format 1. */
-export function isLongName(name: string): boolean {
+export function isTooLongForFormat1(name: string): boolean {
   return name.length > KEY_BYTES_MAX
 }
 

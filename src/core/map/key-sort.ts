@@ -25,32 +25,32 @@ export function sortedByKey<T extends Keyed>(items: readonly T[]): readonly T[] 
   if (items.every(({ key }, at) => at === 0 || items[at - 1]!.key <= key)) return items
   const keys = items.map(({ key }) => key)
   const numbers = new Float64Array(items.length).map((_, position) => position)
-  const keyAt = (at: number): string => keys[positionIn(numbers[at]!)]!
+  const keyAt = (at: number): string => keys[unpackPosition(numbers[at]!)]!
 
   /** Sorts the range [from, to), whose keys share their first `depth` characters. */
   function sort(from: number, to: number, depth: number): void {
     const first = keyAt(from)
     let common = Math.min(first.length, depth + LOOKAHEAD)
     for (let at = from + 1; at < to && common > depth; at++) {
-      common = commonLength(first, keyAt(at), depth, common)
+      common = commonPrefixLength(first, keyAt(at), depth, common)
     }
     for (let at = from; at < to; at++) {
-      numbers[at] = digitOf(keyAt(at), common) * POSITIONS + positionIn(numbers[at]!)
+      numbers[at] = digitOf(keyAt(at), common) * POSITIONS + unpackPosition(numbers[at]!)
     }
     numbers.subarray(from, to).sort()
     for (let start = from, end = from; start < to; start = end) {
-      const digit = digitIn(numbers[start]!)
-      while (end < to && digitIn(numbers[end]!) === digit) end++
+      const digit = unpackDigit(numbers[start]!)
+      while (end < to && unpackDigit(numbers[end]!) === digit) end++
       const haveEnded = digit % CHARACTER_VALUES === 0
       if (end - start > 1 && !haveEnded) sort(start, end, common + DIGIT_CHARACTERS)
     }
   }
 
   sort(0, items.length, 0)
-  return items.map((_, at) => items[positionIn(numbers[at]!)]!)
+  return items.map((_, at) => items[unpackPosition(numbers[at]!)]!)
 }
 
-function commonLength(a: string, b: string, min: number, max: number): number {
+function commonPrefixLength(a: string, b: string, min: number, max: number): number {
   let length = min
   while (length < max && a.charCodeAt(length) === b.charCodeAt(length)) length++
   return length
@@ -64,10 +64,10 @@ function digitOf(key: string, from: number): number {
   return digit
 }
 
-function digitIn(number: number): number {
+function unpackDigit(number: number): number {
   return Math.floor(number / POSITIONS)
 }
 
-function positionIn(number: number): number {
+function unpackPosition(number: number): number {
   return number & (POSITIONS - 1)
 }

@@ -117,13 +117,13 @@ export class MemoryBound {
   }
 
   /** Whether items from peers are currently being skipped for lack of memory. */
-  get leavesOut(): boolean {
+  get isSkippingItems(): boolean {
     return !this.skipped.isEmpty
   }
 
   /** Whether items are being skipped, and none of them can be an expiry record. */
-  get leavesOutOnlyValues(): boolean {
-    return this.leavesOut && !this.skipped.mayHaveRecords
+  get isSkippingOnlyValues(): boolean {
+    return this.isSkippingItems && !this.skipped.mayHaveRecords
   }
 
   /**
@@ -173,7 +173,7 @@ export class MemoryBound {
    * Whether a peer's item exceeds a hard limit of a named map; if so, it is recorded as skipped. No
    * item is exempt. `siblings` is the number of items of its key.
    */
-  isBeyondCeiling(change: Sized, item: Item, siblings: number): boolean {
+  exceedsHardLimit(change: Sized, item: Item, siblings: number): boolean {
     const ceiling = 2 * Math.max(this.#bounds.peers, BUFFER_BYTES_MIN)
     if (change.bytes + sizeOf(item) <= ceiling && siblings < CONFINED_SIBLINGS_MAX) return false
     this.#skip(item, this.#bounds.peers - change.bytes + sizeOf(item), true)
@@ -187,7 +187,7 @@ export class MemoryBound {
   }
 
   /** Whether all of these items fit together. Unlike `admits`, it records nothing as skipped. */
-  takesAll(change: Sized, items: readonly Item[], replaced: () => readonly Item[]): boolean {
+  fitsAll(change: Sized, items: readonly Item[], replaced: () => readonly Item[]): boolean {
     const size = items.reduce((bytes, item) => bytes + sizeOf(item), 0)
     return this.#fits(change, size, replaced)
   }
@@ -201,7 +201,7 @@ export class MemoryBound {
 
   /** Whether a map of this size has room for an item that was skipped. */
   hasRoomForSkipped(bytes: number): boolean {
-    return this.leavesOut && this.skipped.roomNeeded <= this.#bounds.peers - bytes
+    return this.isSkippingItems && this.skipped.roomNeeded <= this.#bounds.peers - bytes
   }
 
   /** Lets the next pull bring the skipped items for which a map of this size has room. */
@@ -214,7 +214,7 @@ export class MemoryBound {
    * `omitsSkipped`: the peer honours the skip list.
    */
   mayPull(bytes: number, mono: number, omitsSkipped: boolean): boolean {
-    if (!this.leavesOut || (omitsSkipped && !this.skipped.hasOverflowed)) return true
+    if (!this.isSkippingItems || (omitsSkipped && !this.skipped.hasOverflowed)) return true
     const hasRoom = bytes < this.#bounds.writes && this.hasRoomForSkipped(bytes)
     if (!hasRoom && mono < this.#pulledAt + PULL_AGAIN_MS) return false
     this.#pulledAt = mono

@@ -71,7 +71,7 @@ export class Purge {
     this.#host = host
     this.#replica = replica
     this.#settings = settings
-    this.#notifiedBefore = afterExpiry(now.wall)
+    this.#notifiedBefore = boundAfterExpiry(now.wall)
     this.#nextPurgeAt = now.mono + settings.purgeInterval
   }
 
@@ -98,7 +98,7 @@ export class Purge {
 
   advance(now: Now): void {
     const host = this.#host
-    const until = afterExpiry(now.wall)
+    const until = boundAfterExpiry(now.wall)
     // Skip the scan within the same millisecond: this method runs on every event.
     if (!this.#replica.expires) this.#notifiedBefore = until
     else if (compareBounds(this.#notifiedBefore, until) !== 0) {
@@ -154,7 +154,7 @@ export class Purge {
 
   /** Whether the clock was set back to before the time up to which expiries were reported. */
   #clockWentBack(now: Now): boolean {
-    return compareBounds(this.#notifiedBefore, afterExpiry(now.wall)) > 0
+    return compareBounds(this.#notifiedBefore, boundAfterExpiry(now.wall)) > 0
   }
 
   #listExpiredBefore(wall: number): Item[] {
@@ -199,6 +199,6 @@ export function expirySince(
 }
 
 /** The bound just after all items that have expired at `wall`. */
-function afterExpiry(wall: number): Bound {
+function boundAfterExpiry(wall: number): Bound {
   return boundAt(1, Math.floor(wall) + 1)
 }

@@ -130,16 +130,16 @@ export class RangeIndex<T> implements Iterable<T> {
     }
     const index = new RangeIndex(options)
     if (items.length === 0) return index
-    let level = evenRuns(items.length).map(
+    let level = splitEvenly(items.length).map(
       ([start, end]) => new Node(items.slice(start, end), undefined, end - start),
     )
     level.forEach((leaf, i) => (leaf.next = level[i + 1]))
     for (const leaf of level) index.#recount(leaf)
     while (level.length > 1) {
       const below = level
-      level = evenRuns(below.length).map(([start, end]) => {
+      level = splitEvenly(below.length).map(([start, end]) => {
         const children = below.slice(start, end)
-        return new Node(children.map(least), children, end - start)
+        return new Node(children.map(leastItem), children, end - start)
       })
       for (const node of level) index.#recount(node)
     }
@@ -166,7 +166,7 @@ export class RangeIndex<T> implements Iterable<T> {
   insert(item: T, meet?: (neighbour: T) => void): boolean {
     if (!this.#insert(this.root, item, meet)) return false
     if (this.root.length === NODE_SLOTS) {
-      const root = new Node([least(this.root)], [this.root], 1)
+      const root = new Node([leastItem(this.root)], [this.root], 1)
       this.#recount(root)
       this.root = root
       this.#split(root, 0)
@@ -321,7 +321,7 @@ export class RangeIndex<T> implements Iterable<T> {
       const at = found < 0 ? Math.max(~found - 1, 0) : found
       const child = node.children[at]!
       if (!this.#insert(child, item, meet)) return false
-      node.slots[at] = least(child)
+      node.slots[at] = leastItem(child)
       if (child.length === NODE_SLOTS) this.#split(node, at)
     }
     this.#addItem(node, item)
@@ -337,7 +337,7 @@ export class RangeIndex<T> implements Iterable<T> {
       const at = this.#childFor(node, old)
       const child = node.children[at]!
       if (!this.#replace(child, old, item)) return false
-      node.slots[at] = least(child)
+      node.slots[at] = leastItem(child)
     }
     this.#subtractItem(node, old)
     this.#addItem(node, item)
@@ -357,7 +357,7 @@ export class RangeIndex<T> implements Iterable<T> {
       removed = this.#delete(child, probe)
       if (removed === undefined) return undefined
       if (child.length < NODE_SLOTS_MIN) this.#rebalance(node, at)
-      else node.slots[at] = least(child)
+      else node.slots[at] = leastItem(child)
     }
     this.#subtractItem(node, removed!)
     return removed
@@ -414,7 +414,7 @@ export class RangeIndex<T> implements Iterable<T> {
     }
     this.#recount(right)
     subtractTotals(left, right)
-    parent.slots = insertEntry(parent.slots, parent.length, at + 1, least(right))
+    parent.slots = insertEntry(parent.slots, parent.length, at + 1, leastItem(right))
     parent.children = insertEntry(parent.children!, parent.length, at + 1, right)
     parent.length++
   }
@@ -436,7 +436,7 @@ export class RangeIndex<T> implements Iterable<T> {
     const merge = slots.length <= NODE_SLOTS - NODE_SLOTS_MIN
     const splitAt = merge ? slots.length : slots.length >>> 1
     this.#setSlots(left, slots.slice(0, splitAt), below?.slice(0, splitAt))
-    parent.slots[first] = least(left)
+    parent.slots[first] = leastItem(left)
     if (merge) {
       if (below === undefined) left.next = right.next
       parent.slots = removeEntry(parent.slots, parent.length, first + 1)
@@ -444,7 +444,7 @@ export class RangeIndex<T> implements Iterable<T> {
       parent.length--
     } else {
       this.#setSlots(right, slots.slice(splitAt), below?.slice(splitAt))
-      parent.slots[first + 1] = least(right)
+      parent.slots[first + 1] = leastItem(right)
     }
   }
 
@@ -456,7 +456,7 @@ export class RangeIndex<T> implements Iterable<T> {
   }
 }
 
-function least<T>(node: Node<T>): T {
+function leastItem<T>(node: Node<T>): T {
   return node.slots[0]!
 }
 
@@ -512,7 +512,7 @@ function removeEntry<E>(array: E[], length: number, at: number): E[] {
 }
 
 /** Divides 0..length into runs of nearly equal size for the nodes of a new tree. */
-function evenRuns(length: number): [start: number, end: number][] {
+function splitEvenly(length: number): [start: number, end: number][] {
   const runs = Math.ceil(length / NODE_SLOTS_BULK)
   return Array.from({ length: runs }, (_, i) => [
     Math.floor((i * length) / runs),

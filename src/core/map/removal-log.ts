@@ -51,7 +51,7 @@ export class RemovalLog {
     else if (compare(ofActor[at]!, removal) === 0) return
     else ofActor.splice(at, 0, removal)
     this.#arrivals.push(removal.actor)
-    if (this.#byRemoved !== undefined) index(this.#byRemoved, removal)
+    if (this.#byRemoved !== undefined) indexRemoval(this.#byRemoved, removal)
     this.#bytes += sizeOf(removal)
     const bytesMax = Math.max(0, this.#bytesMax())
     while (this.#arrivals.length > REMOVALS_MAX || this.#bytes > bytesMax) {
@@ -84,7 +84,7 @@ export class RemovalLog {
     if (this.#byRemoved === undefined) {
       this.#byRemoved = new Map()
       for (const ofActor of this.#byActor.values()) {
-        for (const removal of ofActor) index(this.#byRemoved, removal)
+        for (const removal of ofActor) indexRemoval(this.#byRemoved, removal)
       }
     }
     return this.#byRemoved.get(removed.actor)?.get(removed.counter)
@@ -105,7 +105,7 @@ export class RemovalLog {
   }
 }
 
-function index(byRemoved: ByRemoved, removal: Removal): void {
+function indexRemoval(byRemoved: ByRemoved, removal: Removal): void {
   const { actor, counter } = removal.removed
   let ofActor = byRemoved.get(actor)
   if (ofActor === undefined) byRemoved.set(actor, (ofActor = new Map()))

@@ -25,7 +25,7 @@ import { Context } from '../dots/context.ts'
 import { Dropped } from './dropped.ts'
 import { HearsayDots } from './hearsay-dots.ts'
 import { ReplicaIndexes } from '../data-types/hooks/replica-indexes.ts'
-import { compareDots, compareStamps, isOfFormat2, sizeOf, winnerFirst } from './item.ts'
+import { compareDots, compareStamps, requiresFormat2, sizeOf, compareWinnerFirst } from './item.ts'
 import type { Dot, Format, Hash, Item } from './item.ts'
 import { sortedByKey } from './key-sort.ts'
 import { LOAD_STEP_ITEMS, MemoryBound } from './memory-bound.ts'
@@ -237,7 +237,7 @@ export class Replica {
     // and V8 allocates 17 slots on the first push.
     const items = [first]
     for (let item = cursor.take(); item?.key === key; item = cursor.take()) items.push(item)
-    return items.length > 1 ? items.sort(winnerFirst) : items
+    return items.length > 1 ? items.sort(compareWinnerFirst) : items
   }
 
   /** Held items in byte order of their keys, from the first key at or after `key`. */
@@ -334,7 +334,7 @@ export class Replica {
       this.#internActor(item)
       if (!item.isIn(this.slabs)) item.moveTo(this.slabs)
       this.#updateCounts(item, 1)
-      this.#index(item, item.key === last)
+      this.#addToIndexes(item, item.key === last)
       last = item.key
       if (++count % LOAD_STEP_ITEMS > 0) continue
       this.#indexes.settle()
@@ -357,7 +357,7 @@ export class Replica {
     this.#updateCounts(item, 1)
     let hasSiblings = false
     this.#byKey.insert(item, ({ key }) => (hasSiblings ||= key === item.key))
-    this.#index(item, hasSiblings)
+    this.#addToIndexes(item, hasSiblings)
     if (hasSiblings) this.#recent.forget(item.key)
     this.#byDot.insert(item)
     this.#byOrder.insert(item)
@@ -370,7 +370,7 @@ export class Replica {
     this.#byDot.delete(item)
     this.#byOrder.delete(item)
     this.#updateCounts(item, -1)
-    this.#unindex(item)
+    this.#removeFromIndexes(item)
     this.#release(item)
   }
 
@@ -399,18 +399,18 @@ export class Replica {
 
   #updateCounts(item: Item, by: 1 | -1): void {
     this.#bytes += by * sizeOf(item)
-    if (isOfFormat2(item)) this.#itemsOfFormat2 += by
+    if (requiresFormat2(item)) this.#itemsOfFormat2 += by
     if (item.expiry !== 0) this.#expiringItems += by
     if (item.isFixed) this.#fixedItems += by
   }
 
-  #index(item: Item, hasSiblings: boolean): void {
+  #addToIndexes(item: Item, hasSiblings: boolean): void {
     const others = hasSiblings ? this.siblingCount(item.key) : 0
     if (hasSiblings) this.#siblingCounts.set(item.key, others + 1)
     this.#indexes.insert(item, others)
   }
 
-  #unindex(item: Item): void {
+  #removeFromIndexes(item: Item): void {
     const others = this.siblingCount(item.key) - 1
     if (others === 1) this.#siblingCounts.delete(item.key)
     else if (others > 1) this.#siblingCounts.set(item.key, others)

@@ -34,7 +34,7 @@ export const SMALL_BYTES = 64 * 1024
  */
 const WAITING_SHARE = 1 / 8
 
-export function noMemoryFor(what: string, advice: string): string {
+export function outOfMemoryMessage(what: string, advice: string): string {
   return `this daemon has too little free memory for ${what}: ${advice}, or give the daemon more memory`
 }
 
@@ -45,7 +45,7 @@ export class RequestMemory {
   #peak = 0
 
   /** Sets the callback that reports free memory. */
-  measureBy(spare: () => FreeMemory): void {
+  setFreeMemoryProbe(spare: () => FreeMemory): void {
     this.#spare = spare
   }
 

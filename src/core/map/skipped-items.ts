@@ -9,7 +9,7 @@
  */
 import type { ContextPart, ContextView } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
-import { GrowingDots } from '../dots/growing-set.ts'
+import { MutableDotSet } from '../dots/growing-set.ts'
 import { countWithin, rangesOf } from '../dots/intervals.ts'
 
 /** Total item size per batch: a fraction of the map's capacity, with a minimum. */
@@ -35,7 +35,7 @@ export interface Skip {
 
 /** A group of skipped items. `bytes` is their total, and `roomNeeded` their minimum. */
 class Batch implements Skip {
-  readonly dots = new GrowingDots()
+  readonly dots = new MutableDotSet()
   bytes = 0
   roomNeeded = Infinity
   isAnyKind = false

@@ -13,7 +13,7 @@ import type { ContextPart } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
 import { subtract, union } from '../dots/intervals.ts'
 import { TentativeRecord } from '../wire/messages.ts'
-import { sideRecord, sideRecordIn } from './change-log/change-log.ts'
+import { sideRecord, decodeSideRecord } from './change-log/change-log.ts'
 import type { RawBatch, RawRecord } from './records/raw-batch.ts'
 
 /** The first slot of this log's side records, outside the ring buffer of the change log. */
@@ -33,7 +33,7 @@ export interface TentativeEntry {
   dots: TentativeRecord['dots']
 }
 
-export function dotsIn({ dots }: TentativeEntry): ContextPart {
+export function decodeTentativeDots({ dots }: TentativeEntry): ContextPart {
   return decodeContext(dots) ?? new Map()
 }
 
@@ -54,7 +54,7 @@ export class TentativeLog {
   withoutRevoked(dots: ContextPart): ContextPart {
     const rest = new Map(dots)
     for (const entry of this.entries.values()) {
-      for (const [actor, set] of entry.isRevoked ? dotsIn(entry) : [])
+      for (const [actor, set] of entry.isRevoked ? decodeTentativeDots(entry) : [])
         rest.set(actor, subtract(intervalsIn(rest, actor), set))
     }
     return rest
@@ -62,7 +62,7 @@ export class TentativeLog {
 
   /** Loads a record from the store. False if it is not an entry of this log. */
   load(record: RawRecord): boolean {
-    const found = sideRecordIn(record, FIRST_SLOT, FIRST_SLOT + ENTRIES_MAX)
+    const found = decodeSideRecord(record, FIRST_SLOT, FIRST_SLOT + ENTRIES_MAX)
     if (found === undefined) return false
     try {
       this.entries.set(found.slot, TentativeRecord.decode(found.bytes))
@@ -99,7 +99,7 @@ export class TentativeChange {
     if (slot === undefined) return
     const before = this.entries.get(slot)
     const dots = gather(removed.map(rangeOf))
-    for (const [actor, set] of before === undefined ? [] : dotsIn(before))
+    for (const [actor, set] of before === undefined ? [] : decodeTentativeDots(before))
       dots.set(actor, union(set, intervalsIn(dots, actor)))
     const latest = Math.max(Math.floor(expiredBy), before?.expiredBy ?? 0)
     this.entries.set(slot, { isRevoked: false, expiredBy: latest, dots: encodeContext(dots) })

@@ -19,7 +19,7 @@ export interface CellMutation extends Dot {
  * one cannot be in `before`, the context before the commit (O3 run-chaining), so known actors come
  * first. New actors are ordered by timestamp.
  */
-export function inWriteOrder(mutations: CellMutation[], before: Context): CellMutation[] {
+export function sortInWriteOrder(mutations: CellMutation[], before: Context): CellMutation[] {
   mutations.sort((a, b) => a.counter - b.counter)
   if (mutations.every(({ actor }) => actor === mutations[0]!.actor)) return mutations
   const runs = new Map<ActorId, { ms: number; mutations: CellMutation[] }>()

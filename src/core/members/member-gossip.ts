@@ -65,7 +65,7 @@ export class MemberGossip {
     this.#list.linked(peer.id)
     if (!peer.hasMemberList) return
     this.#exchanges.set(peer, { isSynced: false, unsent: new Set() })
-    this.#host.send(peer, 'memberDigest', { buckets: this.#digest() })
+    this.#host.send(peer, 'memberDigest', { buckets: this.#computeDigest() })
   }
 
   /** Called when a peer's link has closed. `silentMs`: how long the peer had been silent. */
@@ -91,7 +91,7 @@ export class MemberGossip {
   #onDigest(peer: Peer, { buckets }: LinkBodies['memberDigest']): boolean {
     if (buckets.length !== BUCKETS * BUCKET_HASH_BYTES) return false
     const differing = new Set<number>()
-    for (const [at, byte] of this.#digest().entries()) {
+    for (const [at, byte] of this.#computeDigest().entries()) {
       if (byte !== buckets[at]) differing.add(Math.floor(at / BUCKET_HASH_BYTES))
     }
     const entries = [...this.#list.entries()].filter((entry) => differing.has(bucketOf(entry)))
@@ -195,13 +195,13 @@ export class MemberGossip {
         bytes = 0
       }
       const record = entry.record.bytes as Uint8Array<ArrayBuffer>
-      updates.push({ record, ...this.#list.agesOf(entry, this.#host.now()) })
+      updates.push({ record, ...this.#list.computeMemberAges(entry, this.#host.now()) })
       bytes += record.length
     }
     this.#host.send(peer, 'memberUpdates', { updates, endsSync: isSync })
   }
 
-  #digest(): Uint8Array<ArrayBuffer> {
+  #computeDigest(): Uint8Array<ArrayBuffer> {
     const digest = new Uint8Array(BUCKETS * BUCKET_HASH_BYTES)
     for (const entry of this.#list.entries()) {
       const at = bucketOf(entry) * BUCKET_HASH_BYTES

@@ -23,7 +23,14 @@
 import { evictOldest } from '../evict-oldest.ts'
 import type { Hash } from '../map/item.ts'
 import type { Now } from '../now.ts'
-import { blankFields, decodeRecord, isNewer, makeRecord, MEMBERS_MAX, shortId } from './record.ts'
+import {
+  emptyMemberFields,
+  decodeRecord,
+  isNewer,
+  makeRecord,
+  MEMBERS_MAX,
+  shortId,
+} from './record.ts'
 import type { MemberFields, MemberRecord } from './record.ts'
 
 /** All members detect a daemon's failure within this time after the first one does. */
@@ -102,10 +109,10 @@ export interface MemberListOptions {
   /** An unreachable member is no longer expected after this time. */
   forgetAfterMs: number
   /**
-   * Whether a member stays in the list after `forgetAfterMs`. `isDismissed`: the member is gone, or
+   * Whether a member stays in the list after `forgetAfterMs`. `hasDeparted`: the member is gone, or
    * an operator has forgotten it.
    */
-  keeps?: (peer: string, isDismissed: boolean) => boolean
+  keeps?: (peer: string, hasDeparted: boolean) => boolean
 }
 
 export type SilentMember = Pick<MemberEntry, 'record' | 'firstSeen' | 'lastSeen'>
@@ -132,7 +139,7 @@ export class MemberList {
   readonly #changed = new Set<string>()
   /** The members that legacy neighbours (releases without a member list) report as linked. */
   #legacyReported: ReadonlyMap<string, About> = new Map()
-  /** Whether `setHolders` determines the entries, and whether any of them is a leaf. */
+  /** Whether `setMapWriters` determines the entries, and whether any of them is a leaf. */
   hasHolders = false
   hasLeaves = false
   #expectsMembers = { revision: -1, answer: false }
@@ -168,7 +175,7 @@ export class MemberList {
     // clock is wrong, this daemon refutes those records when it sees them.
     const version = Math.max(Math.floor(now.wall), before ? this.#recordOf(before).version + 1 : 1)
     const offers = { isOrdered: true, holdsMaps: true }
-    const fields = { ...blankFields(self.peer), ...self, ...offers, version, isProxy: false }
+    const fields = { ...emptyMemberFields(self.peer), ...self, ...offers, version, isProxy: false }
     this.#self = this.#add(makeRecord(fields, hash), now)
     this.#self.isReachable = true
     // A daemon that joined before it stored its own record is at least as old as the members that
@@ -181,7 +188,7 @@ export class MemberList {
   #recordOf({ peer, record, name = '', release }: StoredMember): MemberRecord {
     const decoded = record && decodeRecord(record, this.#options.hash)
     if (decoded?.peer === peer) return decoded
-    return makeRecord({ ...blankFields(peer), name, release }, this.#options.hash)
+    return makeRecord({ ...emptyMemberFields(peer), name, release }, this.#options.hash)
   }
 
   get self(): Readonly<MemberEntry> {
@@ -190,14 +197,14 @@ export class MemberList {
 
   /** Whether some other member is neither gone nor overdue. */
   get hasOthers(): boolean {
-    return this.#notOverdue().some((entry) => entry !== this.#self && !entry.record.isGone)
+    return this.#entriesNotOverdue().some((entry) => entry !== this.#self && !entry.record.isGone)
   }
 
   /** Whether this daemon is a leaf, or some other member is not known to be gone. */
   get expectsMembers(): boolean {
     if (this.#expectsMembers.revision !== this.revision) {
       const answer = [...this.#entries.values()].some((entry) =>
-        entry === this.#self ? entry.isLeaf === true : entry.isLeaf !== true && !isDismissed(entry),
+        entry === this.#self ? entry.isLeaf === true : entry.isLeaf !== true && !hasDeparted(entry),
       )
       this.#expectsMembers = { revision: this.revision, answer }
     }
@@ -206,15 +213,15 @@ export class MemberList {
 
   /** The number of members, including this daemon and gone members, but not overdue ones. */
   get size(): number {
-    return this.#notOverdue().length
+    return this.#entriesNotOverdue().length
   }
 
   /** The other members that are running, or may return soon. */
   expected(): Readonly<MemberEntry>[] {
-    return this.#notOverdue().filter((entry) => entry !== this.#self && !isDismissed(entry))
+    return this.#entriesNotOverdue().filter((entry) => entry !== this.#self && !hasDeparted(entry))
   }
 
-  #notOverdue(): Entry[] {
+  #entriesNotOverdue(): Entry[] {
     return [...this.#entries.values()].filter(({ isOverdue }) => !isOverdue)
   }
 
@@ -238,7 +245,7 @@ export class MemberList {
     return changed
   }
 
-  agesOf({ isReachable, firstSeen, lastSeen, seenAt }: MemberEntry, now: Now): Ages {
+  computeMemberAges({ isReachable, firstSeen, lastSeen, seenAt }: MemberEntry, now: Now): Ages {
     // Include this daemon's downtime, so that it does not resurrect members that the fleet has
     // removed meanwhile.
     const silentMs = isReachable ? 0 : Math.max(now.mono - seenAt, now.wall - lastSeen)
@@ -253,13 +260,13 @@ export class MemberList {
   }
 
   /** Replaces the membership with exactly these holders and this daemon. */
-  setHolders(holders: readonly MapWriter[], now: Now): void {
+  setMapWriters(holders: readonly MapWriter[], now: Now): void {
     this.hasHolders = true
     this.hasLeaves = holders.some(({ isLeaf }) => isLeaf)
     const unlisted = new Set(this.#entries.values())
     unlisted.delete(this.#self)
     for (const { peer, name, isLeaf, isGone } of holders) {
-      const fields = { ...blankFields(peer), name, isOrdered: true, format: 2 }
+      const fields = { ...emptyMemberFields(peer), name, isOrdered: true, format: 2 }
       const entry =
         this.#entries.get(peer) ?? this.#add(makeRecord(fields, this.#options.hash), now)
       unlisted.delete(entry)
@@ -298,7 +305,7 @@ export class MemberList {
    */
   forget(peer: string, now: Now): void {
     let entry = this.#entries.get(peer)
-    if (entry === undefined && (this.#silent.has(peer) || this.#keeps(peer, true))) {
+    if (entry === undefined && (this.#silent.has(peer) || this.#shouldKeep(peer, true))) {
       entry = this.#addUnlisted(peer, now)
       // Backdate the entry, so that peers do not treat the member as recently seen.
       if (entry !== undefined) this.#setLastSeen(entry, this.#options.forgetAfterMs + 1, now)
@@ -315,7 +322,7 @@ export class MemberList {
     const entry = this.#entries.get(record.peer)
     if (entry === undefined) {
       const isOverdue = silentMs > this.#options.forgetAfterMs
-      if ((isOverdue && !this.#keeps(record.peer, record.isGone)) || !this.#makeRoom()) return
+      if ((isOverdue && !this.#shouldKeep(record.peer, record.isGone)) || !this.#makeRoom()) return
       const added = this.#add(record, now)
       added.firstSeen = now.wall - knownMs
       this.#setLastSeen(added, silentMs, now)
@@ -370,19 +377,19 @@ export class MemberList {
       const hasStayed = entry.isReachable && mono - (entry.forgottenAt ?? 0) > NOTICED_WITHIN_MS
       if (hasStayed) entry.isForgotten = false
     }
-    const old = this.#notOverdue().filter(
+    const old = this.#entriesNotOverdue().filter(
       ({ isReachable, seenAt }) => !isReachable && mono - seenAt > this.#options.forgetAfterMs,
     )
     for (const entry of old) entry.isOverdue = true
     this.revision += old.length
     for (const entry of this.#entries.values()) {
-      if (entry.isOverdue && !this.#keeps(entry.record.peer, isDismissed(entry)))
+      if (entry.isOverdue && !this.#shouldKeep(entry.record.peer, hasDeparted(entry)))
         this.#remove(entry)
     }
     return old.map(({ record }) => record.peer)
   }
 
-  #keeps(peer: string, dismissed: boolean): boolean {
+  #shouldKeep(peer: string, dismissed: boolean): boolean {
     return this.hasHolders || this.#options.keeps?.(peer, dismissed) === true
   }
 
@@ -424,7 +431,8 @@ export class MemberList {
   #writeProxyRecords(legacy: Neighbours['legacy'], now: Now): void {
     for (const [peer, { name = '', release }] of legacy) {
       const entry = this.#entries.get(peer) ?? this.#addProxy(peer, { name, release }, now)
-      if (entry !== undefined) this.#updateRecord(entry, { ...blankFields(peer), name, release })
+      if (entry !== undefined)
+        this.#updateRecord(entry, { ...emptyMemberFields(peer), name, release })
     }
     for (const [peer, { name, release }] of this.#legacyReported) {
       const entry = this.#entries.get(peer) ?? this.#addProxy(peer, { name, release }, now)
@@ -481,7 +489,10 @@ export class MemberList {
 
   #addProxy(peer: string, { name = '', release }: About, now: Now): Entry | undefined {
     if (!this.#makeRoom()) return undefined
-    return this.#add(makeRecord({ ...blankFields(peer), name, release }, this.#options.hash), now)
+    return this.#add(
+      makeRecord({ ...emptyMemberFields(peer), name, release }, this.#options.hash),
+      now,
+    )
   }
 
   /**
@@ -531,7 +542,7 @@ export class MemberList {
     const { record, firstSeen, lastSeen } = entry
     this.#entries.delete(record.peer)
     this.#changed.delete(record.peer)
-    if (!isDismissed(entry) && !this.hasHolders) this.#noteSilent({ record, firstSeen, lastSeen })
+    if (!hasDeparted(entry) && !this.hasHolders) this.#noteSilent({ record, firstSeen, lastSeen })
     this.revision++
   }
 
@@ -544,7 +555,7 @@ export class MemberList {
 /**
  * Whether the member has left, was replaced, or was forgotten by an operator, and has not returned.
  */
-export function isDismissed({ record, isReachable, isForgotten }: MemberEntry): boolean {
+export function hasDeparted({ record, isReachable, isForgotten }: MemberEntry): boolean {
   return !isReachable && (record.isGone || isForgotten)
 }
 

@@ -61,7 +61,7 @@ export interface MemberRecord extends Readonly<MemberFields> {
   readonly hash: string
 }
 
-export function blankFields(peer: string): MemberFields {
+export function emptyMemberFields(peer: string): MemberFields {
   const flags = { isProxy: true, isGone: false, isNew: false, isOrdered: false, holdsMaps: false }
   const lists = { secrets: [], links: [], leaves: [] }
   return {
@@ -111,7 +111,7 @@ export function decodeRecord(bytes: Uint8Array, hash: Hash): MemberRecord | unde
     return undefined
   }
   const { peer, version, name, release, replacedBy, secrets, format = 1 } = wire
-  const [links, leaves] = [shortIds(wire.links), shortIds(wire.leaves)]
+  const [links, leaves] = [decodeShortIds(wire.links), decodeShortIds(wire.leaves)]
   const texts = [peer, name, release ?? '', replacedBy ?? '', ...secrets]
   if (peer === '' || texts.some(({ length }) => length > TEXT_MAX)) return undefined
   if (!(version >= 0 && version < VERSION_MAX) || !links || !leaves) return undefined
@@ -128,7 +128,7 @@ export function decodeRecord(bytes: Uint8Array, hash: Hash): MemberRecord | unde
   }
 }
 
-function shortIds(bytes: Uint8Array): string[] | undefined {
+function decodeShortIds(bytes: Uint8Array): string[] | undefined {
   if (bytes.length % SHORT_ID_BYTES !== 0) return undefined
   return Array.from({ length: bytes.length / SHORT_ID_BYTES }, (_, i) =>
     toBinary(bytes.subarray(i * SHORT_ID_BYTES, (i + 1) * SHORT_ID_BYTES)),

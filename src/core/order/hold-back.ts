@@ -117,7 +117,7 @@ export class HoldBack {
       }
       const isAlone = span.first === span.last && delta.announcedBytes === 0
       if (isAlone && isNextInOrder(change, span, [delta])) this.#apply(change, span, [delta], true)
-      else this.#hold(change, author, delta, span)
+      else this.#holdDelta(change, author, delta, span)
     }
     this.notePeerAlive(author)
   }
@@ -146,7 +146,7 @@ export class HoldBack {
     })
   }
 
-  #hold(change: Change, author: string, delta: Delta, span: WriteSpan): void {
+  #holdDelta(change: Change, author: string, delta: Delta, span: WriteSpan): void {
     const { dot, item, supersedes } = delta
     const isFull = this.#queues.size * QUEUE_BYTES > STAGING_SHARE * this.#host.staging.bytesMax
     if (isFull && !this.#queues.has(dot.actor)) return this.#host.count('gossipDropped', 1)
@@ -341,7 +341,7 @@ export class HoldBack {
   tick(): void {
     const { mono } = this.#host.now()
     for (const [actor, queue] of this.#queues) {
-      if (mono >= queue.heardAt + SILENT_MS_MAX) this.#abandon(actor, queue)
+      if (mono >= queue.heardAt + SILENT_MS_MAX) this.#abandonQueue(actor, queue)
       else if (mono >= this.#overdueAt(queue)) this.#markOverdue(queue)
       else if (mono >= queue.pullAt) this.#requestPull(queue, mono)
     }
@@ -366,7 +366,7 @@ export class HoldBack {
     queue.pullAt = mono + Math.min(gapDelay * 2 ** ++queue.pulls, PULL_RETRY_MS_MAX)
   }
 
-  #abandon(actor: ActorId, queue: Queue): void {
+  #abandonQueue(actor: ActorId, queue: Queue): void {
     const writes = queue.hidden.size
     this.#closeQueue(actor, queue)
     if (writes === 0) return

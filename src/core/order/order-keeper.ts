@@ -16,7 +16,7 @@ import type { Peer } from '../peers/peer.ts'
 import type { MapPolicy } from '../policy.ts'
 import type { EngineOptions } from '../settings.ts'
 import type { Work } from '../work.ts'
-import { presumedMarks } from './watermarks.ts'
+import { presumedWatermarks } from './watermarks.ts'
 import type { OrderVerdict } from './watermarks.ts'
 
 export interface Member {
@@ -122,7 +122,7 @@ export class OrderKeeper {
       if (isVerified) this.#commit((change) => change.watermarks.markUnverified())
     } else if (isVerified) this.#writeOffLost()
     else if (this.#host.peers.size === 0 && this.#host.isAlone()) {
-      this.#commit((change) => change.watermarks.verify(presumedMarks(change.replica.context)))
+      this.#commit((change) => change.watermarks.verify(presumedWatermarks(change.replica.context)))
       this.logIfPresumed()
     }
   }

@@ -172,7 +172,7 @@ export function markOf(marks: Marks, actor: ActorId, head: number): Mark {
 }
 
 /** The marks of a replica that presumes order: each actor counts as applied up to its first gap. */
-export function presumedMarks(context: ContextView): Marks {
+export function presumedWatermarks(context: ContextView): Marks {
   const marks = new Map<ActorId, Mark>()
   for (const [actor, seen] of context) {
     const [missing] = intervals.gaps(seen)

@@ -40,13 +40,13 @@ export class CatchUp {
   }
 
   /** Whether the value that replaced a hearsay removal may still be missing here. */
-  mayLackSuccessors(context: Context, mono: number): boolean {
+  mayLackSupersedingWrites(context: Context, mono: number): boolean {
     const hasJustBegun = this.#beganAt !== undefined && mono - this.#beganAt <= PERSISTENT_MS
-    return hasJustBegun || this.isUnderWay(context, mono)
+    return hasJustBegun || this.isInProgress(context, mono)
   }
 
   /** @param mono monotonic milliseconds */
-  isUnderWay(context: Context, mono: number): boolean {
+  isInProgress(context: Context, mono: number): boolean {
     for (const peer of this.#disconnected) {
       if (peer.isAhead(context, mono)) return true
       this.#disconnected.delete(peer)

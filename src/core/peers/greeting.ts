@@ -6,7 +6,7 @@ import type { FormatOffer } from '../self/format.ts'
 import type { MapIdentity } from '../self/map-identity.ts'
 import { NONCE_BYTES } from './neighbours.ts'
 import { Nonces } from './nonces.ts'
-import { helloOf } from './peer.ts'
+import { sanitizeHello } from './peer.ts'
 import type { Peer } from './peer.ts'
 import type { EngineOptions } from '../settings.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
@@ -129,7 +129,7 @@ export class Greeting {
       return false
     }
     peer.formatMax = hello.versionMax
-    peer.hello = helloOf(hello)
+    peer.hello = sanitizeHello(hello)
     peer.hasMemberList = hello.memberList === true
     peer.isOrdered = hello.isOrdered === true
     peer.omitsSkipped = hello.omitsSkipped === true

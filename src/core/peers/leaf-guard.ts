@@ -16,7 +16,7 @@ import type { Delta } from '../map/delta.ts'
 import { ENVELOPE_BYTES_MAX } from '../map/item.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
-import { isForAsker } from '../wire/link.ts'
+import { isForInitiator } from '../wire/link.ts'
 import type { LinkMessage, LinkType } from '../wire/link.ts'
 import type { Work } from '../work.ts'
 import type { Peer } from './peer.ts'
@@ -107,7 +107,7 @@ export class LeafGuard {
    */
   #fitsSession(leaf: Peer, message: LinkMessage, cost: { bytes: number; growth: number }): boolean {
     const { session } = leaf
-    if (session === undefined || !isForAsker(message) || message.body.session !== session.id)
+    if (session === undefined || !isForInitiator(message) || message.body.session !== session.id)
       return true
     const { bytes = 0, growth = 0 } = this.#sessions.get(session) ?? {}
     const sum = { bytes: bytes + cost.bytes, growth: growth + cost.growth }

@@ -30,7 +30,7 @@ function otherPulls(peer: Peer, peers: Iterable<Peer>): PullStep[] {
  * Decides when a pull from `peer` may start. `isUrgent`: a proof is pending, and receiving a few
  * dots twice costs less than waiting.
  */
-export function pullStart(
+export function decidePullStart(
   peer: Peer,
   peers: Iterable<Peer>,
   isUrgent: boolean,

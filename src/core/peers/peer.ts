@@ -56,7 +56,7 @@ export interface Hello {
 }
 
 /** Extracts the fields of a hello message that are retained, and bounds their length. */
-export function helloOf({ name, nonce, release }: messages.Hello): Hello {
+export function sanitizeHello({ name, nonce, release }: messages.Hello): Hello {
   return {
     name: name.slice(0, 256),
     nonce: toBinary(nonce),
@@ -184,7 +184,7 @@ export class Peer {
   #unreportedSince: number | undefined
   /** Monotonic time of the latest progress of a long pull. */
   #deliveredAt = -Infinity
-  #hasGivenAll = false
+  #wasFullyPulled = false
   /**
    * The number of consecutive comparisons that differed, or found the peer not up to date. It sets
    * the backoff.
@@ -251,11 +251,12 @@ export class Peer {
   }
 
   #planRanges(contextsEqual: boolean, now: Now): Plan['ranges'] {
-    if (!contextsEqual && this.standstill.phase === 'due' && this.maySearch(now.mono)) return 'all'
+    if (!contextsEqual && this.standstill.phase === 'due' && this.mayStartRangeStep(now.mono))
+      return 'all'
     const isPersistent =
       this.#differsSince !== undefined && now.mono - this.#differsSince > PERSISTENT_MS
     if (this.#settledDiffers < 2 && !isPersistent) return 'none'
-    if (!this.maySearch(now.mono)) return 'none'
+    if (!this.mayStartRangeStep(now.mono)) return 'none'
     return contextsEqual || isPersistent ? 'all' : 'settled'
   }
 
@@ -265,7 +266,7 @@ export class Peer {
   }
 
   /** Whether the minimum interval since the last range reconciliation has passed. */
-  maySearch(mono: number): boolean {
+  mayStartRangeStep(mono: number): boolean {
     const every =
       this.onlyHeldBack || this.#isUnrepairable ? RANGES_EVERY_WHEN_HELD_BACK_MS : RANGES_EVERY_MS
     return mono - this.#rangesAt >= every
@@ -275,7 +276,7 @@ export class Peer {
    * Records the start of range reconciliation. A session that is postponed before this point does
    * not count towards the rate limit.
    */
-  rangesBegin(mono: number): void {
+  onRangeStepStart(mono: number): void {
     this.#rangesAt = mono
   }
 
@@ -296,7 +297,7 @@ export class Peer {
   }
 
   /** Assigns the pending proof requests to the new session. Returns whether there are any. */
-  takeProofs(): boolean {
+  assignPendingProofs(): boolean {
     this.proving.push(...this.proofs.splice(0))
     return this.proving.length > 0
   }
@@ -347,8 +348,8 @@ export class Peer {
   /**
    * Whether this replica has received all dots that the peer had at some comparison on this link.
    */
-  hasGivenAll(context: Context): boolean {
-    return (this.#hasGivenAll ||= !this.#sentPartialContext && this.dotsBehind(context) === 0)
+  wasFullyPulled(context: Context): boolean {
+    return (this.#wasFullyPulled ||= !this.#sentPartialContext && this.dotsBehind(context) === 0)
   }
 
   /**
@@ -361,12 +362,12 @@ export class Peer {
   }
 
   /** Resets the backoff between comparisons, however long the replicas have differed. */
-  expectChange(): void {
+  resetComparisonBackoff(): void {
     this.#backoffAttempts = 0
   }
 
   /** The delay until the next comparison, given the regular `interval`. */
-  nextIn(interval: number): number {
+  nextComparisonDelay(interval: number): number {
     if (this.#isUnrepairable) return interval
     // One persistent difference proves nothing yet. The second starts range reconciliation.
     if (this.#settledDiffers > 0) return Math.min(PROVISIONAL_RETRY_MS, interval)

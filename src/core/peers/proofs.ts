@@ -41,10 +41,10 @@ export class Proofs {
     const settled = receipt.outcome === 'equal' || receipt.outcome === 'repaired'
     if (this.#host.peers.get(peer.id) !== peer) settle(proofs, 'link-lost')
     else if (!settled) peer.proofs.unshift(...proofs)
-    else settle(proofs, this.#outcome(peer, session))
+    else settle(proofs, this.#proofOutcome(peer, session))
   }
 
-  #outcome(peer: Peer, session: RepairSession | undefined): ProofOutcome {
+  #proofOutcome(peer: Peer, session: RepairSession | undefined): ProofOutcome {
     if (session?.proven === true) return 'has-all'
     if ((peer.dotsBehind(this.#host.replica.context) ?? 0) > 0) return 'behind'
     return session?.heldBack === true ? 'held-removals' : 'unsettled'

@@ -47,7 +47,7 @@ export class Schedule {
   }
 
   /** Monotonic time of the first comparison on a new link. */
-  firstAt(peer: string, { followsMember }: MapPolicy): number {
+  firstComparisonAt(peer: string, { followsMember }: MapPolicy): number {
     const asksFirst = followsMember || this.#options.peerId < peer
     return this.#now().mono + (asksFirst ? 0 : SECOND_ASK_MS)
   }
@@ -84,7 +84,7 @@ export class Schedule {
   /** Schedules a digest for a peer whose gossip was dropped, so that the peer pulls. */
   gossipSkipped(peer: Peer): void {
     peer.answerer.hasSkippedGossip = true
-    peer.expectChange()
+    peer.resetComparisonBackoff()
     this.#compareSoon(peer)
   }
 
@@ -98,7 +98,7 @@ export class Schedule {
   /** Schedules the next comparison after a session with the peer has ended. */
   ended(peer: Peer, receipt: RepairResult): void {
     const { mono } = this.#now()
-    peer.nextDigestAt = mono + this.#delayAfter(peer, receipt)
+    peer.nextDigestAt = mono + this.#delayAfterSession(peer, receipt)
     if (receipt.outcome === 'equal' || receipt.outcome === 'repaired') peer.includeRecent = false
     if (!peer.askAgain) return
     peer.askAgain = false
@@ -106,7 +106,7 @@ export class Schedule {
     peer.nextDigestAt = mono
   }
 
-  #delayAfter(peer: Peer, receipt: RepairResult): number {
+  #delayAfterSession(peer: Peer, receipt: RepairResult): number {
     const { settings, random } = this.#options
     const { jitter } = settings.repair
     const interval = compareEveryMs(this.#options)
@@ -120,7 +120,7 @@ export class Schedule {
     const alike = [...this.#peers.values()].filter(({ isLeaf }) => isLeaf === peer.isLeaf)
     const stretch = Math.max(1, alike.length / PEERS_PER_INTERVAL)
     return (
-      peer.nextIn(Math.max(interval * stretch, peer.idleMs)) *
+      peer.nextComparisonDelay(Math.max(interval * stretch, peer.idleMs)) *
       (1 + jitter * (2 * random.float() - 1))
     )
   }

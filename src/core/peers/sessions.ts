@@ -5,7 +5,7 @@
  */
 import { decodeDigest, encodeDigest, makeDigest } from '../anti-entropy/digest.ts'
 import type { Comparison, Digest, Self } from '../anti-entropy/digest.ts'
-import { emptyReceipt } from '../anti-entropy/receipt.ts'
+import { emptyRepairResult } from '../anti-entropy/receipt.ts'
 import type { RepairResult } from '../anti-entropy/receipt.ts'
 import type { Plan, SessionHost } from '../anti-entropy/session-host.ts'
 import { RepairSession } from '../anti-entropy/session.ts'
@@ -31,7 +31,7 @@ import type { Trust } from '../trust/trust.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 import type { Work } from '../work.ts'
 import { gapsOf } from './gaps.ts'
-import { mayContinue, pullStart } from './parallel-pulls.ts'
+import { mayContinue, decidePullStart } from './parallel-pulls.ts'
 import type { Peer } from './peer.ts'
 import type { Proofs } from './proofs.ts'
 import type { Schedule } from './schedule.ts'
@@ -109,18 +109,18 @@ export class Sessions {
     const peer = this.#parts.peers.get(id)
     if (peer?.hello === undefined) {
       const receipt = {
-        ...emptyReceipt(),
+        ...emptyRepairResult(),
         outcome: 'failed' as const,
         reason: 'the peer is not connected',
       }
       return this.#host.emit({ type: 'repaired', id: command, peer: id, receipt })
     }
     peer.waiting.push(command)
-    if (peer.session === undefined) this.#initiate(peer, true)
+    if (peer.session === undefined) this.#initiateSession(peer, true)
   }
 
   compare(peer: Peer): void {
-    this.#initiate(peer, false)
+    this.#initiateSession(peer, false)
   }
 
   deadline(): number {
@@ -174,7 +174,7 @@ export class Sessions {
     if (peer.session === undefined) {
       const session = this.#createSession(peer, { isManual: false, prove: false })
       session.isOutdated = now.mono < this.#stalledAt + BUFFERED_MS
-      session.askFrom(theirs, mine, theirs.clock)
+      session.startFromPeerDigest(theirs, mine, theirs.clock)
     } else if (
       (peer.session.pull?.isSlow(now.mono) === true || this.#host.policy.followsMember) &&
       theirs.dots > (peer.dots?.seen ?? 0)
@@ -186,9 +186,9 @@ export class Sessions {
     return true
   }
 
-  #initiate(peer: Peer, isManual: boolean): void {
+  #initiateSession(peer: Peer, isManual: boolean): void {
     peer.unansweredSince ??= this.#host.now().mono
-    const prove = !isManual && peer.takeProofs()
+    const prove = !isManual && peer.assignPendingProofs()
     const itemsOnly = prove && peer.proving.every((one) => one.itemsOnly)
     this.#createSession(peer, { isManual, prove, itemsOnly }).ask()
   }
@@ -249,9 +249,9 @@ export class Sessions {
       send: (type, body) => send(peer, type, body),
       submit: (work) => this.#host.submit(work),
       compared: (theirs, comparison) => this.#onCompared(peer, theirs, comparison, began),
-      pullStart: (isUrgent) => {
+      decidePullStart: (isUrgent) => {
         const { mono } = this.#host.now()
-        const start = pullStart(peer, peers.values(), isUrgent, mono)
+        const start = decidePullStart(peer, peers.values(), isUrgent, mono)
         if (isUrgent || start === 'later') return start
         return !this.#host.storeFailed() &&
           replica.memory.mayPull(replica.bytes, mono, peer.omitsSkipped)
@@ -278,8 +278,8 @@ export class Sessions {
       onWatermarks: (isVerified, offered) => order.noteWatermarks(peer, isVerified, offered),
       mayVerify: () => order.mayVerify(peer),
       onVerified: () => order.logIfPresumed(peer),
-      maySearch: () => peer.maySearch(this.#host.now().mono),
-      rangesBegin: () => peer.rangesBegin(this.#host.now().mono),
+      mayStartRangeStep: () => peer.mayStartRangeStep(this.#host.now().mono),
+      onRangeStepStart: () => peer.onRangeStepStart(this.#host.now().mono),
       itemsRefused: (count) => this.#host.count('itemsRefused', count),
       ...trust.forPeer(peer.id),
       // A reader has no second peer to confirm a far range (R15 far-range). A false range harms
@@ -327,7 +327,7 @@ export class Sessions {
     const isSuspected = this.#host.reader?.divergence.isSuspected === true
     if (!complete || ((isLeaf || isSuspected) && this.#host.complete())) return undefined
     // A full replica has skipped items, which this peer may lack too.
-    if (this.#host.replica.memory.leavesOut && this.#host.complete()) return undefined
+    if (this.#host.replica.memory.isSkippingItems && this.#host.complete()) return undefined
     const wall = Math.max(1, Math.min(began.wall, this.#host.now().wall) - (age?.ms ?? 0))
     const isRecent = !isLeaf && age?.isStale !== true && session?.isOutdated !== true
     return isRecent ? { wall, mono: began.mono } : { wall }
@@ -386,7 +386,8 @@ export class Sessions {
     if (peer.waiting.length === 0) return this.#proveNext(peer, receipt)
     // A `repair` command arrived during an automatic session. It gets a session of its own, if the
     // link is still up.
-    if (session?.isManual !== true && peers.get(peer.id) === peer) return this.#initiate(peer, true)
+    if (session?.isManual !== true && peers.get(peer.id) === peer)
+      return this.#initiateSession(peer, true)
     for (const id of peer.waiting.splice(0)) {
       this.#host.emit({ type: 'repaired', id, peer: peer.id, receipt })
     }
@@ -401,7 +402,7 @@ export class Sessions {
     const answered = receipt.outcome === 'equal' || receipt.outcome === 'repaired'
     const linked = this.#parts.peers.get(peer.id) === peer
     if (answered && linked && peer.proofs.length > 0 && peer.session === undefined) {
-      this.#initiate(peer, false)
+      this.#initiateSession(peer, false)
     }
   }
 

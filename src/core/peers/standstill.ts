@@ -29,9 +29,17 @@ export class Standstill {
   #searches = 0
 
   compared(theirs: Digest, { memory, context, bytes }: Replica, mono: number): void {
-    const isFull = memory.leavesOut ? !memory.hasRoomForSkipped(bytes) : theirs.isFull === true
+    const isFull = memory.isSkippingItems
+      ? !memory.hasRoomForSkipped(bytes)
+      : theirs.isFull === true
     const states = isFull
-      ? [theirs.contextHash, theirs.settled, theirs.complete, context.dots, memory.leavesOut].join()
+      ? [
+          theirs.contextHash,
+          theirs.settled,
+          theirs.complete,
+          context.dots,
+          memory.isSkippingItems,
+        ].join()
       : undefined
     if (isFull && states === this.#states) {
       this.phase = mono < this.#searchAt ? 'reached' : 'due'

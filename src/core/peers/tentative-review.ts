@@ -13,7 +13,7 @@ import * as intervals from '../dots/intervals.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Change } from '../map/change.ts'
 import type { Replica } from '../map/replica.ts'
-import { dotsIn } from '../map/tentative-log.ts'
+import { decodeTentativeDots } from '../map/tentative-log.ts'
 import type { TentativeEntry } from '../map/tentative-log.ts'
 import type { Now } from '../now.ts'
 import type { Peer } from './peer.ts'
@@ -60,7 +60,7 @@ export class TentativeReview {
   /** Records the clock from a peer's digest, and checks the tentative removals against it. */
   noteClock(peer: Peer, clock: number): void {
     this.#clocks.set(peer, clock - this.#host.now().mono)
-    this.#review(peer, (entry) => this.#verdictByClock(entry, peer))
+    this.#commitVerdicts(peer, (entry) => this.#verdictByClock(entry, peer))
   }
 
   /** Records that a peer has the same causal context, and so no more revoked items to send back. */
@@ -70,9 +70,9 @@ export class TentativeReview {
     this.#peersInSync.add(peer.id).add(options.peerId)
     const expected = options.members?.expected() ?? []
     const isLast = expected.every(({ record }) => this.#peersInSync.has(record.peer))
-    this.#review(peer, (entry) => {
+    this.#commitVerdicts(peer, (entry) => {
       if (!entry.isRevoked) return 'keep'
-      return isLast || replica.context.includes(dotsIn(entry)) ? 'close' : 'keep'
+      return isLast || replica.context.includes(decodeTentativeDots(entry)) ? 'close' : 'keep'
     })
   }
 
@@ -83,7 +83,7 @@ export class TentativeReview {
   }
 
   /** Commits the verdicts, one commit at a time. A skipped review is retried at the next digest. */
-  #review(peer: Peer, verdictOn: (entry: TentativeEntry) => Verdict): void {
+  #commitVerdicts(peer: Peer, verdictOn: (entry: TentativeEntry) => Verdict): void {
     if (this.#isCommitting || this.#entries.every((entry) => verdictOn(entry) === 'keep')) return
     this.#isCommitting = true
     let revoked = 0
@@ -117,11 +117,11 @@ function applyVerdicts(change: Change, verdictOn: (entry: TentativeEntry) => Ver
   let revoked = 0
   for (const [slot, entry] of entries) {
     const verdict = verdictOn(entry)
-    if (verdict === 'close') markDead(change, dotsIn(entry))
+    if (verdict === 'close') markDead(change, decodeTentativeDots(entry))
     if (verdict === 'close' || verdict === 'drop') entries.delete(slot)
     if (verdict !== 'revoke') continue
     entries.set(slot, { ...entry, isRevoked: true })
-    for (const [actor, set] of dotsIn(entry)) {
+    for (const [actor, set] of decodeTentativeDots(entry)) {
       change.forget(actor, set)
       revoked += intervals.count(set)
     }

@@ -10,8 +10,8 @@
  * Rules: docs/internals/maps.md#readers
  */
 import { keyOfCell } from '../data-types/cells/cells.ts'
-import { resetsRemovedEarly } from '../data-types/counter/forgetting.ts'
-import { recordsRemovedEarly } from '../expiry/gc/deleting.ts'
+import { findPrematurelyRemovedTombstones } from '../data-types/counter/forgetting.ts'
+import { findPrematurelyRemovedExpiryRecords } from '../expiry/gc/deleting.ts'
 import type { Change } from '../map/change.ts'
 import type { Item } from '../map/item.ts'
 import type { Replica } from '../map/replica.ts'
@@ -41,7 +41,10 @@ export class EarlyRemovals {
     for (const { key: name } of this.#kept.size > 0 ? [...change.added, ...change.removed] : []) {
       for (const item of this.#byKey.get(keyOfCell(name)) ?? []) change.remove(item)
     }
-    for (const item of [...recordsRemovedEarly(change), ...resetsRemovedEarly(change)]) {
+    for (const item of [
+      ...findPrematurelyRemovedExpiryRecords(change),
+      ...findPrematurelyRemovedTombstones(change),
+    ]) {
       // Do not restore an item that has lost a dot conflict (R14 dot-conflict).
       if (released.has(item) || change.held(item.actor, item.counter) !== undefined) continue
       change.restore(item)
@@ -56,8 +59,10 @@ export class EarlyRemovals {
    * The names of the expiry records that a change removes while their values remain, so that the
    * values may become visible again. Must be called before `apply`.
    */
-  recordsUncoveringValues(change: Change): string[] {
-    return change.cells.hasKinds ? Array.from(recordsRemovedEarly(change), ({ key }) => key) : []
+  findExpiryRecordsStillNeeded(change: Change): string[] {
+    return change.cells.hasKinds
+      ? Array.from(findPrematurelyRemovedExpiryRecords(change), ({ key }) => key)
+      : []
   }
 
   committed({ removed }: Change): void {

@@ -4,7 +4,7 @@
  *
  * Rules: docs/internals/maps.md#readers
  */
-import type { ReaderStanding } from '../answers.ts'
+import type { ReaderSyncState } from '../answers.ts'
 import { ANSWER_PART, QUERIES_MAX, sideOf, WITHIN_MS_MAX } from '../convergence/converge.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Now } from '../now.ts'
@@ -21,12 +21,12 @@ interface Query {
   id: number
   /** The deadline, in monotonic time. */
   by: number
-  rows: ReaderStanding[]
+  rows: ReaderSyncState[]
   /** The rows that still wait for a response, by peer id. */
-  open: Map<string, ReaderStanding>
+  open: Map<string, ReaderSyncState>
 }
 
-export class ReaderConverge {
+export class ReaderConvergenceCheck {
   readonly #host: ReaderConvergeHost
   readonly #queries = new Set<Query>()
 
@@ -37,7 +37,7 @@ export class ReaderConverge {
   ask(id: number, withinMs: number, readers: readonly ReaderState[]): void {
     const within = Math.min(Math.max(withinMs, 0), WITHIN_MS_MAX)
     const standing = this.#queries.size < QUERIES_MAX ? 'no-answer' : 'not-asked'
-    const rows = readers.map(({ peer, name }): ReaderStanding => ({ peer, name, standing }))
+    const rows = readers.map(({ peer, name }): ReaderSyncState => ({ peer, name, standing }))
     const open = new Map(standing === 'not-asked' ? [] : rows.map((row) => [row.peer, row]))
     const query = { id, by: this.#host.now().mono + within, rows, open }
     if (open.size === 0) return this.#end(query)
@@ -67,7 +67,7 @@ export class ReaderConverge {
     return deadline
   }
 
-  #settle(query: Query, peer: string, side: Omit<ReaderStanding, 'peer' | 'name'>): void {
+  #settle(query: Query, peer: string, side: Omit<ReaderSyncState, 'peer' | 'name'>): void {
     const row = query.open.get(peer)
     if (row === undefined) return
     Object.assign(row, side)

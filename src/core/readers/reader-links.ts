@@ -18,12 +18,12 @@ import type { CoreEffect, CoreEvent } from '../events.ts'
 import type { Change } from '../map/change.ts'
 import type { Now } from '../now.ts'
 import { HELLO_TIMEOUT_MS, REFUSED_RETRY_MS } from '../peers/greeting.ts'
-import { helloOf } from '../peers/peer.ts'
+import { sanitizeHello } from '../peers/peer.ts'
 import type { Hello } from '../peers/peer.ts'
 import type { ReaderState } from '../status.ts'
 import { decodeLink } from '../wire/link.ts'
 import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
-import { ReaderConverge } from './reader-converge.ts'
+import { ReaderConvergenceCheck } from './reader-converge.ts'
 
 /** The largest valid request is a causal context with a gap after each of a few million items. */
 const MESSAGE_BYTES_MAX = 8 * 1024 * 1024
@@ -83,7 +83,7 @@ interface Reader {
 }
 
 export class ReaderLinks {
-  readonly converge: ReaderConverge
+  readonly converge: ReaderConvergenceCheck
   readonly #host: ReaderLinksHost
   readonly #all = new Map<string, Reader>()
   readonly #awaitingHello = new Set<Reader>()
@@ -97,7 +97,7 @@ export class ReaderLinks {
 
   constructor(host: ReaderLinksHost) {
     this.#host = host
-    this.converge = new ReaderConverge(host)
+    this.converge = new ReaderConvergenceCheck(host)
   }
 
   get size(): number {
@@ -231,7 +231,7 @@ export class ReaderLinks {
   /** Only the reader checks the versions. The member responds in whatever format it has. */
   #onHello(reader: Reader, hello: LinkBodies['hello']): void {
     if (!sameBytes(hello.map, this.#host.map)) return this.#closeForViolation(reader, 'another map')
-    reader.hello = helloOf({ ...hello, nonce: new Uint8Array(0) })
+    reader.hello = sanitizeHello({ ...hello, nonce: new Uint8Array(0) })
     this.#awaitingHello.delete(reader)
   }
 

@@ -57,7 +57,7 @@ export class Resync {
     const run = { id, by, saving: undefined, file: undefined, itemsDropped: 0, itemsReceived: 0 }
     if (this.#run !== undefined) return this.#end(run, 'busy')
     this.#run = run
-    this.#prove(run, (member) => {
+    this.#runProof(run, (member) => {
       if (member === undefined) this.#end(run, 'no-member')
       else if (member.complete) this.#plan(run)
       else this.#end(run, 'member-incomplete')
@@ -80,7 +80,7 @@ export class Resync {
   }
 
   /** Runs a proof. `done` receives the member, or undefined if no session completed in time. */
-  #prove({ by }: Run, done: (member: Peer | undefined) => void): void {
+  #runProof({ by }: Run, done: (member: Peer | undefined) => void): void {
     const [member] = this.#host.peers.values()
     if (member === undefined) return done(undefined)
     this.#host.proofs.want(member, by, (outcome) =>
@@ -118,7 +118,7 @@ export class Resync {
         this.#abortSessions()
         this.#host.completeness.reset()
         this.#host.divergence.clear()
-        this.#prove(run, () => this.#end(run, 'resynced'))
+        this.#runProof(run, () => this.#end(run, 'resynced'))
       },
     })
   }

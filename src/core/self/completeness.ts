@@ -95,7 +95,7 @@ export class CompletenessTracker {
     if (this.mayAssumeComplete(() => false)) this.assumeComplete(wall, mono)
   }
 
-  markPeerSearchDone(): void {
+  markDiscoveryDone(): void {
     this.#isSearched = true
   }
 

@@ -15,7 +15,7 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import type { CoreEffect } from '../events.ts'
-import { revertingToFormat1 } from '../data-types/format1/index.ts'
+import { revertToFormat1Command } from '../data-types/format1/index.ts'
 import type { Command } from '../data-types/write/transaction.ts'
 import type { Format } from '../map/item.ts'
 import type { Meta } from '../map/records/record-layout.ts'
@@ -132,24 +132,25 @@ export class FormatSwitch {
    */
   met(theirs: FormatOffer): boolean {
     if (this.#isShared) {
-      if (theirs.versionMin >= 2 && this.#active === 1) this.#switch('a peer has switched')
+      if (theirs.versionMin >= 2 && this.#active === 1) this.#switchToFormat2('a peer has switched')
       return true
     }
     const mayFollow =
       theirs.versionMin >= 2 || theirs.isProvisional === true || theirs.isNew === true
     if (mayFollow && !this.#isReverting) {
-      this.#switch('it has its first peer')
+      this.#switchToFormat2('it has its first peer')
       return true
     }
     this.#hasMetFormat1 = true
-    this.#revert()
+    this.#revertToFormat1()
     return this.#isShared
   }
 
   /** Runs after every event, and switches or reverts if that is due. */
   advance(): void {
-    if (this.#mustSwitch) this.#switch('the fleet has leaves or named maps')
-    if (!this.#isShared && this.#offered === 1 && this.#blockingKey === undefined) this.#revert()
+    if (this.#mustSwitch) this.#switchToFormat2('the fleet has leaves or named maps')
+    if (!this.#isShared && this.#offered === 1 && this.#blockingKey === undefined)
+      this.#revertToFormat1()
     if (this.#active === 2 || this.#offered === 1 || !this.#host.isComplete()) return
     const { members } = this.#host.options
     if (members === undefined || this.#heldBy().length > 0) return
@@ -157,13 +158,14 @@ export class FormatSwitch {
     if (peers.length === 0) {
       if (!members.hasOthers && !this.#hasMetFormat1) this.#switchProvisionally()
     } else if (this.#host.now().mono >= this.#settledAt && this.#host.knowsMembers()) {
-      if (peers.every(({ formatMax }) => formatMax >= 2)) this.#switch('all members can read it')
+      if (peers.every(({ formatMax }) => formatMax >= 2))
+        this.#switchToFormat2('all members can read it')
     }
   }
 
   /** Switches because a commit contains an item of format 2 that overtook its writer's hello. */
   follow(): void {
-    this.#switch('a peer has switched')
+    this.#switchToFormat2('a peer has switched')
   }
 
   #heldBy(): MemberEntry[] {
@@ -201,14 +203,14 @@ export class FormatSwitch {
     this.#host.store()
   }
 
-  #switch(reason: string): void {
+  #switchToFormat2(reason: string): void {
     const level = this.#isShared ? 'info' : 'debug'
     this.#makeFinal()
     this.#host.emit({ type: 'log', level, message: `switched to format 2: ${reason}`, fields: {} })
     this.#host.switched()
   }
 
-  #revert(): void {
+  #revertToFormat1(): void {
     const { replica } = this.#host
     if (this.#isReverting) return
     this.#isReverting = true
@@ -233,7 +235,7 @@ export class FormatSwitch {
     if (!replica.hasFormat2 && this.#host.isIdle()) done()
     else
       this.#host.runExclusively(
-        revertingToFormat1((key) => (blockingKey = key)),
+        revertToFormat1Command((key) => (blockingKey = key)),
         done,
       )
   }

@@ -13,7 +13,7 @@ import type { Replica } from '../map/replica.ts'
 
 interface SourcePeer {
   /** Whether this replica has received all dots that the peer had at some comparison. */
-  hasGivenAll(context: Context): boolean
+  wasFullyPulled(context: Context): boolean
 }
 
 export class LossTracker {
@@ -47,6 +47,6 @@ export class LossTracker {
   #isRepaired(): boolean {
     if (!this.#hasPeers() && this.#peers.size === 0) return true
     const peers = [...this.#peers.values()]
-    return peers.length > 0 && peers.every((peer) => peer.hasGivenAll(this.#replica.context))
+    return peers.length > 0 && peers.every((peer) => peer.wasFullyPulled(this.#replica.context))
   }
 }

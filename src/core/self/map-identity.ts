@@ -69,12 +69,14 @@ export class MapIdentity {
     const { wall } = this.#host.now()
     const ours = this.#current
     if (theirs === undefined) {
-      if (ours === undefined && wasDialled) this.#adopt(generateIdentity(wall, this.#host.random))
+      if (ours === undefined && wasDialled)
+        this.#adoptIdentity(generateIdentity(wall, this.#host.random))
       return true
     }
     if (ours === theirs) return true
-    if (ours !== undefined && !yieldsTo(ours, theirs, wall)) return yieldsTo(theirs, ours, wall)
-    this.#adopt(theirs)
+    if (ours !== undefined && !isSupersededBy(ours, theirs, wall))
+      return isSupersededBy(theirs, ours, wall)
+    this.#adoptIdentity(theirs)
     return true
   }
 
@@ -86,7 +88,7 @@ export class MapIdentity {
     this.#durable = undefined
   }
 
-  #adopt(identity: string): void {
+  #adoptIdentity(identity: string): void {
     this.#current = identity
     this.#host.store(() => {
       if (this.#current !== identity) return
@@ -115,6 +117,6 @@ function isSettling(identity: string, wall: number): boolean {
  * Whether identity `one` is replaced by `to`. The timestamp comes first and binary strings compare
  * bytewise, so the older identity is the smaller.
  */
-function yieldsTo(one: string, to: string, wall: number): boolean {
+function isSupersededBy(one: string, to: string, wall: number): boolean {
   return isSettling(one, wall) && (!isSettling(to, wall) || to < one)
 }

@@ -46,7 +46,7 @@ export interface RangeVerdict {
   overdue: boolean
 }
 
-export class FarRanges {
+export class ImplausibleRanges {
   readonly #heads = new Map<ActorId, number>()
   readonly #claims = new Map<ActorId, PendingClaim>()
 

@@ -200,7 +200,7 @@ export class RemovalGuard {
 
   judge(claim: RemovalClaim, mono: number): Verdict {
     const { items } = claim
-    const verdicts = items.map((item) => this.#judgeOne(claim, item, mono))
+    const verdicts = items.map((item) => this.#judgeItem(claim, item, mono))
     const isHeldBack = verdicts.includes('hold')
     if (isHeldBack && mono >= this.#approvedUntil && !this.#tryCountRemoval(mono)) return 'hold'
     for (const item of items) this.#drop(item)
@@ -209,7 +209,7 @@ export class RemovalGuard {
     return verdicts.includes('overdue') ? 'overdue' : 'confirmed'
   }
 
-  #judgeOne(claim: RemovalClaim, item: Item, mono: number): Verdict {
+  #judgeItem(claim: RemovalClaim, item: Item, mono: number): Verdict {
     const { peer } = claim
     const known = this.#heldBack.get(item)
     const voucher = claim.vouched(item) ? peer : undefined

@@ -7,7 +7,7 @@
  */
 import { toHex } from '../dots/bytes.ts'
 import type { CoreEffect } from '../events.ts'
-import { FarRanges } from './far-ranges.ts'
+import { ImplausibleRanges } from './far-ranges.ts'
 import type { Change } from '../map/change.ts'
 import type { Dot, Item } from '../map/item.ts'
 import { RemovalGuard } from './removal-guard.ts'
@@ -37,8 +37,11 @@ export interface Doubts {
 }
 
 /** The checks that an anti-entropy session applies to its peer's reports. */
-export interface TrustInPeer {
-  mayGo(items: readonly Item[], vouched: (item: Item) => boolean): 'hold' | 'heard' | 'confirmed'
+export interface PeerReportChecks {
+  judgeUnprovenRemovals(
+    items: readonly Item[],
+    vouched: (item: Item) => boolean,
+  ): 'hold' | 'heard' | 'confirmed'
   /**
    * The part of a range to accept, given the actor's highest locally known counter (R15 far-range).
    */
@@ -59,7 +62,7 @@ export interface TrustInPeer {
 export class Trust {
   readonly #host: TrustHost
   readonly #guard: RemovalGuard
-  readonly #farRanges = new FarRanges()
+  readonly #farRanges = new ImplausibleRanges()
   readonly #reportedAt = new Map<string, number>()
   #countsFirstSync = false
 
@@ -97,9 +100,9 @@ export class Trust {
     this.#farRanges.observeHead(actor, counter)
   }
 
-  forPeer(peer: string): TrustInPeer {
+  forPeer(peer: string): PeerReportChecks {
     return {
-      mayGo: (items, vouched) => this.#judgeRemoval({ peer, items, vouched }),
+      judgeUnprovenRemovals: (items, vouched) => this.#judgeRemoval({ peer, items, vouched }),
       believed: (range, seen) => this.#judgeRange(peer, range, seen),
       dotConflict: (kept, lost) => this.#reportDotConflict(peer, kept, lost),
       countUnexplainedMutations: (mutations) => this.countUnexplainedMutations(mutations),

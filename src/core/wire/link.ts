@@ -164,7 +164,7 @@ const FOR_ASKER: ReadonlySet<LinkType> = new Set<LinkType>([
 ])
 
 /** Whether a message is addressed to the initiator of its session. */
-export function isForAsker(message: LinkMessage): message is AskerMessage {
+export function isForInitiator(message: LinkMessage): message is AskerMessage {
   if (message.type === 'sessionEnd') return !message.body.fromAsker
   return FOR_ASKER.has(message.type)
 }

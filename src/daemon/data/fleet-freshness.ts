@@ -5,7 +5,7 @@
 import type { FleetConvergence } from '../../core/answers.ts'
 import type { Now } from '../../core/now.ts'
 import { settlesWithin } from '../../util/settles-within.ts'
-import { nowOfProcess } from '../now.ts'
+import { readSystemClocks } from '../now.ts'
 
 export interface FleetEcho {
   began: Now
@@ -43,7 +43,7 @@ export class FleetFreshness {
   }
 
   async #begin(withinMs: number): Promise<FleetEcho> {
-    const began = nowOfProcess()
+    const began = readSystemClocks()
     this.#running = this.#ask(withinMs)
       .then((result) => (this.#latest = { began, result }))
       .finally(() => (this.#running = undefined))

@@ -15,11 +15,11 @@ export function checkTypes(operation: Operation): void {
   if (operation.op === 'put') {
     // Without a value it writes an empty one.
     if (operation.value !== undefined) bytes('value', operation.value)
-    moment(operation.expiresAt ?? 0)
+    checkExpiryTime(operation.expiresAt ?? 0)
     const { fixed = false } = operation
     if (typeof fixed !== 'boolean') throw wrongType('fixed', 'a boolean', fixed)
   }
-  return token(operation.token)
+  return checkToken(operation.token)
 }
 
 const CHECKS: Record<ArgumentType, (name: string, value: unknown) => void> = {
@@ -36,7 +36,7 @@ const CHECKS: Record<ArgumentType, (name: string, value: unknown) => void> = {
   index: (name, value) => {
     if (!Number.isSafeInteger(value)) throw wrongType(name, 'an integer', value)
   },
-  moment: (_, value) => moment(value),
+  moment: (_, value) => checkExpiryTime(value),
   flag: () => undefined,
 }
 
@@ -56,11 +56,11 @@ function bytes(name: string, value: unknown): void {
   if (!types.isUint8Array(value)) throw wrongType(name, 'a Uint8Array', value)
 }
 
-function token(value: unknown): void {
+function checkToken(value: unknown): void {
   if (value !== undefined && typeof value !== 'string') throw wrongType('token', 'a string', value)
 }
 
-function moment(expiresAt: unknown): void {
+function checkExpiryTime(expiresAt: unknown): void {
   const wanted = 'a number of milliseconds since 1970'
   if (typeof expiresAt !== 'number') throw wrongType('expiresAt', wanted, expiresAt)
   if (expiresAt >= 0 && expiresAt <= Number.MAX_SAFE_INTEGER) return

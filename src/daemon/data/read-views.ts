@@ -4,7 +4,7 @@
  */
 import { randomUUID } from 'node:crypto'
 import type { Kinds, MapReader, ReadView } from '../../api/daemon.ts'
-import { PastView } from '../../core/data-types/index.ts'
+import { SnapshotView } from '../../core/data-types/index.ts'
 import { toBinary } from '../../core/dots/bytes.ts'
 import type { ItemChanges, Replica } from '../../core/map/replica.ts'
 import { HearsayError } from '../../errors.ts'
@@ -23,7 +23,7 @@ export class ReadViews {
   readonly #replica: () => Replica
   readonly #map: Verdicts
   /** The only references to old values, so that a stalled reader of an ended view keeps none. */
-  readonly #pasts = new Map<string, { past: PastView; timer: NodeJS.Timeout }>()
+  readonly #pasts = new Map<string, { past: SnapshotView; timer: NodeJS.Timeout }>()
   readonly #open = new Map<string, ReadView>()
 
   constructor(views: Views, replica: () => Replica, map: Verdicts) {
@@ -41,7 +41,7 @@ export class ReadViews {
     }
     const id = this.#begin()
     const [wall, completeness, order] = [Date.now(), this.#map.completeness(), this.#map.order()]
-    const past = (): PastView => this.#pasts.get(id)?.past ?? throwEnded()
+    const past = (): SnapshotView => this.#pasts.get(id)?.past ?? throwEnded()
     const view: ReadView = {
       id,
       get: (key) => this.#views.get(past(), toBinary(key), wall),
@@ -81,12 +81,12 @@ export class ReadViews {
     const id = randomUUID()
     const replica = this.#replica()
     const timer = setTimeout(() => this.#close(id), VIEW_TIMEOUT_MS).unref()
-    this.#pasts.set(id, { past: new PastView(replica, onlyKey), timer })
-    replica.beforeChange = (change) => this.#preserve(change, replica.memory.readerBytes)
+    this.#pasts.set(id, { past: new SnapshotView(replica, onlyKey), timer })
+    replica.beforeChange = (change) => this.#saveCellsForViews(change, replica.memory.readerBytes)
     return id
   }
 
-  #preserve(change: ItemChanges, bytesMax: number): void {
+  #saveCellsForViews(change: ItemChanges, bytesMax: number): void {
     let bytes = 0
     const smallestFirst = [...this.#pasts].sort(([, a], [, b]) => a.past.bytes - b.past.bytes)
     for (const [id, { past }] of smallestFirst) {

@@ -26,7 +26,7 @@ export class TokenWaits {
    * Calls `start` when the values that the tokens name have arrived, and earlier writes of the same keys or stream have
    * started. If there is nothing to wait for, it calls it synchronously.
    */
-  inTurn<T>(
+  runAfterDependencies<T>(
     operations: readonly LocalOperation[],
     stream: object | undefined,
     start: () => Promise<T>,

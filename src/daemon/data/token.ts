@@ -43,10 +43,10 @@ export function encodeToken(
   deleted?: { made: Dot; gone: readonly Dot[] },
 ): string {
   const dots = observed.slice(0, DOTS_MAX)
-  if (deleted === undefined) return seal(FORMAT, key, encodeDots(dots))
+  if (deleted === undefined) return encodeWithChecksum(FORMAT, key, encodeDots(dots))
   const gone = deleted.gone.slice(0, DOTS_MAX)
-  const head = encodeDots([deleted.made]) + varint(gone.length)
-  return seal(FORMAT_OF_DELETE, key, head + encodeDots([...gone, ...dots]))
+  const head = encodeDots([deleted.made]) + encodeVarint(gone.length)
+  return encodeWithChecksum(FORMAT_OF_DELETE, key, head + encodeDots([...gone, ...dots]))
 }
 
 /**
@@ -86,21 +86,21 @@ export function readToken(key: string, token: string): TokenParts {
  * Adds the format and the checksum. It works on binary strings: every write and read makes a token, and a small array costs
  * more than its hash.
  */
-function seal(format: number, key: string, payload: string): string {
+function encodeWithChecksum(format: number, key: string, payload: string): string {
   const sealed = String.fromCharCode(format) + checksum(key, payload) + payload
   return Buffer.from(sealed, 'latin1').toString('base64url')
 }
 
 function encodeDots(dots: readonly Dot[]): string {
   let text = ''
-  for (const { actor, counter } of dots) text += actor + varint(counter)
+  for (const { actor, counter } of dots) text += actor + encodeVarint(counter)
   return text
 }
 
-function varint(number: number): string {
+function encodeVarint(number: number): string {
   return number < 0x80
     ? String.fromCharCode(number)
-    : String.fromCharCode(0x80 + (number % 0x80)) + varint(Math.floor(number / 0x80))
+    : String.fromCharCode(0x80 + (number % 0x80)) + encodeVarint(Math.floor(number / 0x80))
 }
 
 function decodeParts(format: number, payload: Uint8Array): TokenParts | undefined {

@@ -23,7 +23,7 @@ import type { CoreDriver } from '../engine/core-driver.ts'
 import { ageOf, FleetFreshness } from './fleet-freshness.ts'
 import type { LeafStanding } from '../leaves/messages.ts'
 import { isMissing } from '../members/member-states.ts'
-import { nowOfProcess } from '../now.ts'
+import { readSystemClocks } from '../now.ts'
 import { TokenWaits } from './token-waits.ts'
 import { DOTS_MAX, readToken } from './token.ts'
 
@@ -65,7 +65,7 @@ export class Waits {
   async converged({ timeoutMs }: WaitOptions): Promise<Converged> {
     const asked = { type: 'converged', withinMs: timeoutMs } as const
     const { result } = await this.#host.driver().ask(asked)
-    return convergedView(result, this.#othersOrSilent(), this.#host.expectsPeers())
+    return convergedView(result, this.#otherOrSilentMembers(), this.#host.expectsPeers())
   }
 
   async convergedFleet({ timeoutMs }: WaitOptions): Promise<ConvergedFleet> {
@@ -73,7 +73,7 @@ export class Waits {
       throw new HearsayError('NOT_A_MEMBER', `${READER_SEES}: ask a member about the fleet`)
     const asked = { type: 'fleetConverged', withinMs: timeoutMs } as const
     const { result } = await this.#host.driver().ask(asked)
-    return convergedFleetView(result, this.#othersOrSilent(), this.#host.expectsPeers())
+    return convergedFleetView(result, this.#otherOrSilentMembers(), this.#host.expectsPeers())
   }
 
   async convergedLeaves(options: LeavesWaitOptions): Promise<ConvergedLeaves> {
@@ -110,7 +110,7 @@ export class Waits {
     const until = performance.now() + timeoutMs
     for (let wanted = peers; ; wanted++) {
       const withinMs = Math.max(0, Math.ceil(until - performance.now()))
-      const asked = parts.map((target) => this.#confirmedBy(target, wanted, withinMs))
+      const asked = parts.map((target) => this.#awaitAcknowledgements(target, wanted, withinMs))
       const confirmed = await Promise.all(asked)
       // Each part may have been confirmed by other peers; with one more of them, more have all parts.
       const [first = [], ...rest] = confirmed
@@ -120,7 +120,7 @@ export class Waits {
     }
   }
 
-  async #confirmedBy(target: Target, peers: number, withinMs: number): Promise<PeerId[]> {
+  async #awaitAcknowledgements(target: Target, peers: number, withinMs: number): Promise<PeerId[]> {
     const asked = { type: 'confirm', target, peers, withinMs } as const
     return (await this.#host.driver().ask(asked)).peers
   }
@@ -144,9 +144,9 @@ export class Waits {
       throw new HearsayError('TOO_STALE', message)
     }
     const { staleMs, timeoutMs } = options
-    const asked = nowOfProcess()
+    const asked = readSystemClocks()
     const { peers } = await this.#host.driver().ask({ type: 'fresh', staleMs, withinMs: timeoutMs })
-    const others = this.#others()
+    const others = this.#otherWriters()
     const names = new Map(others.map(({ peer, name }) => [peer, name]))
     const refuse = (reasons: [PeerId, string][], hint = ''): never => {
       const texts = reasons.map(([peer, why]) => `${peerLabel(peer, names.get(peer))} ${why}`)
@@ -169,17 +169,21 @@ export class Waits {
     const near = new Set(peers.map(({ peer }) => peer))
     const far = others.map(({ peer }) => peer).filter((peer) => !near.has(peer))
     if (far.length === 0) return { ageMs: Math.ceil(ageMs) }
-    const echo = await this.#fleet.since(asked, options, (one) => unproven(far, one).length === 0)
+    const echo = await this.#fleet.since(
+      asked,
+      options,
+      (one) => unprovenMembers(far, one).length === 0,
+    )
     if (echo === undefined) return refuse(far.map((peer) => [peer, 'has not been compared yet']))
-    const open = unproven(far, echo.result)
+    const open = unprovenMembers(far, echo.result)
     if (open.length > 0) refuse(open)
     return { ageMs: Math.ceil(Math.max(ageMs, ageOf(echo, asked))) }
   }
 
   /** A daemon without a link is cut off from the silent members, too. */
-  #othersOrSilent(): Other[] {
+  #otherOrSilentMembers(): Other[] {
     const leaves = new Map(this.#host.leaves?.().map((leaf) => [leaf.peer, leaf]))
-    const others = this.#others().map(({ peer, linked }): Other => {
+    const others = this.#otherWriters().map(({ peer, linked }): Other => {
       return { peer, linked, leaf: leaves.get(peer) }
     })
     if (others.some(({ linked }) => linked)) return others
@@ -193,7 +197,7 @@ export class Waits {
   }
 
   /** The members that may have writes: not this daemon, and none that was replaced. */
-  #others(): (Member & { peer: PeerId; linked: boolean })[] {
+  #otherWriters(): (Member & { peer: PeerId; linked: boolean })[] {
     return this.#host.members().flatMap((member) => {
       const { peer, state } = member
       if (peer === undefined || state === 'self' || state === 'replaced') return []
@@ -203,7 +207,7 @@ export class Waits {
 }
 
 /** The members whose writes an echo does not prove to be here, each with the reason. */
-function unproven(members: readonly PeerId[], result: FleetConvergence): [PeerId, string][] {
+function unprovenMembers(members: readonly PeerId[], result: FleetConvergence): [PeerId, string][] {
   // Everything behind a laggard is unproven too, but it is the one to look at.
   if (!result.converged)
     return result.laggards.map(({ peer, why }) => [peer, `did not confirm (${why})`])

@@ -18,7 +18,7 @@ import type { Dot } from '../../core/map/item.ts'
 import type { WriteRejection, WriteLimits } from '../../core/map/refusal.ts'
 import { HearsayError } from '../../errors.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
-import { nowOfProcess } from '../now.ts'
+import { readSystemClocks } from '../now.ts'
 import type { Waits } from './waits.ts'
 import { hasTtl, toCoreOperation } from './writes.ts'
 
@@ -35,7 +35,9 @@ export async function writeBlock(
   const block = new Block(local, limits)
   if (local.length > 0) {
     const options = { ...new Operations(local).request(stream), isWhole: false }
-    await waits.tokens.inTurn(local, stream, () => driver.command((txn) => block.run(txn), options))
+    await waits.tokens.runAfterDependencies(local, stream, () =>
+      driver.command((txn) => block.run(txn), options),
+    )
   }
   let next = 0
   const outcomes = checked.map((one) => {
@@ -44,7 +46,7 @@ export async function writeBlock(
     return typeof outcome === 'boolean' ? outcome : driver.errorOf(outcome)
   })
   const expires = requested.some((one, at) => typeof outcomes[at] === 'boolean' && hasTtl(one))
-  const clockDoubt = expires ? driver.view.clockObjection(nowOfProcess()) : undefined
+  const clockDoubt = expires ? driver.view.clockObjection(readSystemClocks()) : undefined
   return { outcomes, ...(clockDoubt !== undefined && { clockDoubt }) }
 }
 

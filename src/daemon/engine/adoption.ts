@@ -26,10 +26,10 @@ export async function adoptStore(data: StoreDirectory, cluster: Cluster, log: Lo
   const { local, loader } = await readAsLocal(data)
   if (loader.map === undefined || Buffer.compare(loader.map, local.map) !== 0) return
   const damage = loader.check()
-  if (damage.length > 0) throw damaged(data, damage)
+  if (damage.length > 0) throw corruptStoreError(data, damage)
   const { items } = loader.summary()
   log.info({ items }, 'the store is being taken into the fleet of the network key')
-  await data.replaceStore(rehashed(data, local, cluster), 'store.local')
+  await data.replaceStore(rehashRecords(data, local, cluster), 'store.local')
   log.info(
     { items, kept: 'store.local' },
     'the store now belongs to the fleet of the network key; the old store is kept until you delete it',
@@ -48,7 +48,7 @@ export async function adoptEmptyStore(
   const rehash = new Rehash(local.hash, hash)
   const deletes: Uint8Array[] = []
   const records = data.store.load((what) => {
-    throw damaged(data, [what])
+    throw corruptStoreError(data, [what])
   })
   for await (const some of records) deletes.push(...rehash.add(some).deletes)
   await data.store.commit({ puts: rehash.end(map).puts, deletes }, { sync: true })
@@ -86,20 +86,20 @@ async function readAsLocal({ store }: StoreDirectory): Promise<{ local: Cluster;
   return { local, loader }
 }
 
-async function* rehashed(
+async function* rehashRecords(
   data: StoreDirectory,
   from: Cluster,
   to: Cluster,
 ): AsyncGenerator<RawBatch> {
   const rehash = new Rehash(from.hash, to.hash)
   const records = data.store.load((what) => {
-    throw damaged(data, [what])
+    throw corruptStoreError(data, [what])
   })
   for await (const some of records) yield rehash.add(some)
   yield rehash.end(to.map)
 }
 
-function damaged({ path }: StoreDirectory, damage: readonly string[]): HearsayError {
+function corruptStoreError({ path }: StoreDirectory, damage: readonly string[]): HearsayError {
   return new HearsayError(
     'STORE_DAMAGED',
     `the store in ${path} is damaged (${damage.slice(0, 3).join('; ')}), and a damaged store cannot be adopted: start the daemon once ` +

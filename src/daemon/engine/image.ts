@@ -21,7 +21,7 @@ export const IMAGE_ITEMS_MIN = 20_000
 const BESIDE_ITEMS = [{ before: Uint8Array.of(ITEM) }, { from: Uint8Array.of(ITEM + 1) }]
 
 /** Call it when the replica no longer changes. It gives up at the monotonic time `deadline`, and never throws. */
-export async function leaveImage(
+export async function writeShutdownImage(
   data: StoreDirectory,
   replica: Replica,
   deadline: number,

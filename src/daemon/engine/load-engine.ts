@@ -3,7 +3,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { completeIndexes } from '../../core/data-types/index.ts'
+import { updateKeyIndexes } from '../../core/data-types/index.ts'
 import { toBinary } from '../../core/dots/bytes.ts'
 import { Engine } from '../../core/engine.ts'
 import type { Hash } from '../../core/map/item.ts'
@@ -21,7 +21,7 @@ import { adoptEmptyStore } from './adoption.ts'
 import { clusterOf } from './cluster.ts'
 import { loadWithImage } from './image.ts'
 import { LoadGuard } from '../memory/load-guard.ts'
-import { nowOfProcess } from '../now.ts'
+import { readSystemClocks } from '../now.ts'
 
 export const REWRITTEN =
   'the store is damaged. It is written again from memory, and nothing is lost. The old one is in store.damaged. Check the disk'
@@ -67,17 +67,17 @@ async function load(data: StoreDirectory, options: EngineOptions, log: Log): Pro
   // Checked first: with the key of another fleet, everything else looks damaged.
   if (map !== undefined && Buffer.compare(map, options.map) !== 0) {
     if (await adoptEmptyStore(data, options, log)) return load(data, options, log)
-    throw ofOtherCluster(data.path, map, options)
+    throw wrongClusterError(data.path, map, options)
   }
-  completeIndexes(replica, Date.now(), guard.check)
+  updateKeyIndexes(replica, Date.now(), guard.check)
   // The first commit outdates the image. If it stays all the same, its label tells.
   await removeImage(data.path).catch(() => undefined)
-  const now = nowOfProcess()
+  const now = readSystemClocks()
   if (loaded.damage.length === 0) {
     await data.store.releaseMemory()
     if (map === undefined) {
       if (!data.isNew) log.warn({ code: 'STORE_MISSING' }, missingStoreWarning(data.path))
-      const identity = firstIdentity(options)
+      const identity = initialMapIdentity(options)
       await data.store.commit(encodeBirth(options.map, options.hash, identity), { sync: true })
       const meta = identity === undefined ? loaded.meta : { ...loaded.meta, identity }
       return { engine: new Engine(options, replica, meta, now), loss: undefined }
@@ -85,7 +85,7 @@ async function load(data: StoreDirectory, options: EngineOptions, log: Log): Pro
     const engine = new Engine(options, replica, loaded.meta, now)
     return { engine, loss: undefined, isFromImage: withImage !== undefined }
   }
-  if (loader.strange) throw unreadableStore(data.path, loaded.damage)
+  if (loader.strange) throw unreadableStoreError(data.path, loaded.damage)
   const loss = { at: Math.floor(now.wall), items: loaded.itemsLost, damage: loaded.damage }
   const { damage, items } = loss
   log.error(
@@ -107,7 +107,7 @@ async function loadStore({ store }: StoreDirectory, hash: Hash, guard: LoadGuard
 }
 
 /** If the daemon knows a peer, it takes the identity of that peer's map (`map-identity.ts`). */
-function firstIdentity({ keyless, hasPeers, random }: EngineOptions): string | undefined {
+function initialMapIdentity({ keyless, hasPeers, random }: EngineOptions): string | undefined {
   return keyless === true && !hasPeers ? toBinary(random.bytes(IDENTITY_BYTES)) : undefined
 }
 
@@ -120,7 +120,7 @@ export async function rewrite(
   await data.replaceStore(encodeAll(replica, meta, map, hash), 'store.damaged')
 }
 
-export function ofOtherCluster(
+export function wrongClusterError(
   path: string,
   map: Uint8Array,
   { keyless }: EngineOptions,
@@ -144,7 +144,7 @@ function missingStoreWarning(path: string): string {
   )
 }
 
-function unreadableStore(path: string, damage: readonly string[]): HearsayError {
+function unreadableStoreError(path: string, damage: readonly string[]): HearsayError {
   return new HearsayError(
     'STORE_DAMAGED',
     `the store in ${path} is damaged (${damage.slice(0, 3).join('; ')}), and nothing in it can be read with this network key. Start with the key file with which it was created. If that is this one, move ${path}/store away: then the daemon copies the map from its peers`,

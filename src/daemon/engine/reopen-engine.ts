@@ -21,8 +21,8 @@ import type { Replica } from '../../core/map/replica.ts'
 import type { EngineOptions } from '../../core/settings.ts'
 import type { Log } from '../../log.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
-import { nowOfProcess } from '../now.ts'
-import { ofOtherCluster, rewrite, REWRITTEN } from './load-engine.ts'
+import { readSystemClocks } from '../now.ts'
+import { wrongClusterError, rewrite, REWRITTEN } from './load-engine.ts'
 import type { FailedCommit } from './store-writer.ts'
 
 const OUTDATED = 'commits that were acknowledged are missing'
@@ -45,7 +45,7 @@ export async function reopenEngine(
   const { loader, stored } = await readStore(data, options, failed)
   const { map } = loader
   if (map !== undefined && !sameBytes(map, options.map)) {
-    throw ofOtherCluster(data.path, map, options)
+    throw wrongClusterError(data.path, map, options)
   }
   const { replica } = memory
   let { meta } = memory
@@ -66,7 +66,7 @@ export async function reopenEngine(
   await data.store.releaseMemory()
   // As at a start: a switch of the format counts only if `meta` has it.
   if (!replica.hasFormat2) replica.format = 1
-  return new Engine(options, replica, meta, nowOfProcess())
+  return new Engine(options, replica, meta, readSystemClocks())
 }
 
 async function readStore(

@@ -52,7 +52,7 @@ export async function* snapshot(
     await setImmediate()
   }
   const damage = loader.check()
-  if (damage.length > 0) throw damagedStore(damage)
+  if (damage.length > 0) throw corruptStoreError(damage)
   const { format, items, fingerprint, context, dots, actors } = loader.summary()
   yield {
     manifest: {
@@ -70,7 +70,7 @@ export async function* snapshot(
   }
 }
 
-function damagedStore(damage: readonly string[]): HearsayError {
+function corruptStoreError(damage: readonly string[]): HearsayError {
   return new HearsayError(
     'STORE_DAMAGED',
     `the store is damaged (${damage.slice(0, 3).join('; ')}) so it cannot be backed up: run "hearsay verify", which writes it again from memory, and then make the backup`,

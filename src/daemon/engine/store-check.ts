@@ -86,7 +86,7 @@ export class StoreChecker {
 
   /** Stops the current check. */
   async stop(): Promise<void> {
-    this.#stop.abort(stopping())
+    this.#stop.abort(stoppingError())
     await Promise.allSettled([this.#scrubbing, this.#verifying])
   }
 
@@ -223,6 +223,6 @@ function unreadable(cause: unknown): HearsayError {
   return new HearsayError('STORE_FAILED', message, { cause })
 }
 
-function stopping(): HearsayError {
+function stoppingError(): HearsayError {
   return new HearsayError('STOPPING', 'the daemon is stopping')
 }

@@ -88,12 +88,12 @@ export class EventLoopMonitor {
     const now = performance.now()
     const cpuMs = cpuTimeMs()
     const lateMs = now - this.#dueAt
-    if (lateMs >= STALL_MS_MIN) this.#stalled(lateMs, cpuMs - this.#cpuMs)
+    if (lateMs >= STALL_MS_MIN) this.#recordStall(lateMs, cpuMs - this.#cpuMs)
     this.#dueAt = now + TICK_MS
     this.#cpuMs = cpuMs
   }
 
-  #stalled(lateMs: number, cpuMs: number): void {
+  #recordStall(lateMs: number, cpuMs: number): void {
     this.#forgetOld()
     const cause: StallCause = cpuMs >= lateMs * BUSY_SHARE_MIN ? 'busy' : 'not-scheduled'
     const ms = Math.round(lateMs)

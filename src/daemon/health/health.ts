@@ -32,18 +32,18 @@ export class Health {
   }
 
   /** Adds to each peer for how long it has been linked, behind or different. It also samples them, so call it every second or so. */
-  withTimes(peers: PeerStatus[]): PeerStatus[] {
+  samplePeerTimes(peers: PeerStatus[]): PeerStatus[] {
     const mono = performance.now()
     this.#peers.observe(peers, this.#sources.dots(), mono)
     return peers.map((peer) => ({ ...peer, ...this.#peers.times(peer, mono) }))
   }
 
-  /** The times of a peer, by the last sample of `withTimes`. */
+  /** The times of a peer, by the last sample of `samplePeerTimes`. */
   timesOf(peer: string): PeerTimes {
     return this.#peers.times({ peer }, performance.now())
   }
 
-  /** Time since the map last changed, by the samples of `withTimes`. */
+  /** Time since the map last changed, by the samples of `samplePeerTimes`. */
   get quietMs(): number {
     return this.#peers.quietMs(performance.now())
   }

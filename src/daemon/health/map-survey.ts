@@ -11,7 +11,7 @@ import type { Impairment } from '../../net/channels/messages.ts'
 import { FILES_RESERVED, openFilesLimit } from '../../store/open-files.ts'
 import type { HostedMap } from '../maps/hosted-map.ts'
 import type { HostedMaps } from '../maps/hosted-maps.ts'
-import { nowOfProcess } from '../now.ts'
+import { readSystemClocks } from '../now.ts'
 
 /** To see how long a state lasts, the maps are surveyed this often without a request, too. */
 const EVERY_MS = 10_000
@@ -50,7 +50,7 @@ export class MapSurvey {
 
   /** Call it every second. */
   poll(): void {
-    this.#survey(EVERY_MS)
+    this.#surveyMaps(EVERY_MS)
   }
 
   /** @param leaves how many leaves may connect; undefined on a leaf */
@@ -67,7 +67,7 @@ export class MapSurvey {
   }
 
   problems(): MapProblem[] {
-    this.#survey(Math.min(EVERY_MS, REUSE_MS_PER_MAP * this.#latest.held))
+    this.#surveyMaps(Math.min(EVERY_MS, REUSE_MS_PER_MAP * this.#latest.held))
     return this.#latest.problems
   }
 
@@ -83,8 +83,8 @@ export class MapSurvey {
     return all.some(({ isFarBehind }) => isFarBehind) ? 'behind' : undefined
   }
 
-  #survey(reuseMs: number): void {
-    const now = nowOfProcess()
+  #surveyMaps(reuseMs: number): void {
+    const now = readSystemClocks()
     if (now.mono - this.#latest.at < reuseMs) return
     const findings = new Map<string, MapFindings>()
     const add = (name: string, kind: MapProblemKind, reason: string | true): void =>

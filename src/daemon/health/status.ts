@@ -69,7 +69,7 @@ export async function statusOf(sources: StatusSources): Promise<Status> {
       ...(checker.latest === undefined ? {} : { check: checker.latest }),
       ...(core.rolledBack === undefined ? {} : { rolledBack: core.rolledBack }),
     },
-    peers: health.withTimes(peersOf(driver, transport)),
+    peers: health.samplePeerTimes(peersOf(driver, transport)),
     counters: {
       ...core.counters,
       ...health.counters(),
@@ -126,7 +126,7 @@ export function peersOf(driver: CoreDriver, transport: Transport): PeerStatus[] 
       ...(unansweredMs === undefined ? {} : { unansweredMs }),
       ...(lastReceipt === undefined
         ? {}
-        : { lastReceipt: receiptView(neighbour.peer, lastReceipt) }),
+        : { lastReceipt: toRepairReceipt(neighbour.peer, lastReceipt) }),
     }
   })
 }
@@ -137,7 +137,7 @@ export function dotsAhead({ dots, dotsBehind = 0, lastDigest }: PeerState): numb
   return Math.max(0, dots.behind + dotsBehind)
 }
 
-export function receiptView(peer: PeerId, receipt: RepairResult): RepairReceipt {
+export function toRepairReceipt(peer: PeerId, receipt: RepairResult): RepairReceipt {
   const { outcome } = receipt
   return { peer, ...receipt, outcome: outcome === 'postponed' ? 'busy' : outcome }
 }

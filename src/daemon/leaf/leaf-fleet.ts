@@ -76,7 +76,7 @@ export class LeafFleet implements Fleet {
     this.#reporter = reporter
     await network.start({
       report: () => reporter.report(),
-      duplicateIdentity: (member) => fatal(this.#duplicateIdentity(member)),
+      duplicateIdentity: (member) => fatal(this.#duplicateIdentityError(member)),
     })
     resyncs.check()
   }
@@ -117,10 +117,10 @@ export class LeafFleet implements Fleet {
   status(): Partial<Status> {
     const roster = this.#parts.roster.summary()
     const members = summaryOf(this.#members(), false)
-    return { members, leaf: this.#link(), ...(roster && { roster }) }
+    return { members, leaf: this.#linkStatus(), ...(roster && { roster }) }
   }
 
-  #link(): LeafStatus {
+  #linkStatus(): LeafStatus {
     const { member, failure } = this.#parts.network.status()
     if (member === undefined) return failure === undefined ? {} : { failure }
     const isCutOff = member.impairment === 'cut-off'
@@ -131,7 +131,7 @@ export class LeafFleet implements Fleet {
     return this.#parts.roster.listed().find(({ peer }) => peer === member)?.name ?? member
   }
 
-  #duplicateIdentity(member: PeerId): HearsayError {
+  #duplicateIdentityError(member: PeerId): HearsayError {
     return new HearsayError(
       'DUPLICATE_IDENTITY',
       `the member ${this.#nameOf(member)} says that another process, which has run for longer, has this leaf's peer id ${this.self}: one data directory is a copy of the other. This one may be the original, and ${this.#parts.config.data} is kept, since it may hold unsent writes. If it is the original, stop the copy and start this one again. If it is the copy, export its writes while it is offline, and join with an empty data directory and a ticket`,

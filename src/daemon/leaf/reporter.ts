@@ -2,11 +2,11 @@
 import type { LeafProblem, MapProblem } from '../../api/daemon.ts'
 import { freeBytesNeeded } from '../../api/map-health.ts'
 import { REPORTED_MAP_PROBLEMS } from '../../api/problems.ts'
-import { bytesInWords } from '../../text/quantities.ts'
+import { formatByteSize } from '../../text/quantities.ts'
 import { VERSION } from '../../version.ts'
 import { everySecond } from '../every-second.ts'
 import { clip, encode } from '../leaves/messages.ts'
-import { nowOfProcess } from '../now.ts'
+import { readSystemClocks } from '../now.ts'
 
 const DISK_EVERY_MS = 10_000
 /** A step of the wall clock, such as that of NTP after booting. */
@@ -34,18 +34,18 @@ export class Reporter {
   }
 
   report(): Uint8Array {
-    const { wall, mono } = nowOfProcess()
-    const problems = this.#problems()
+    const { wall, mono } = readSystemClocks()
+    const problems = this.#collectProblems()
     this.#sent = { kinds: kindsOf(problems), clockBase: wall - mono }
     return encode({ release: VERSION, clock: Math.round(wall), problems })
   }
 
   #poll(): void {
-    const { wall, mono } = nowOfProcess()
+    const { wall, mono } = readSystemClocks()
     if (mono >= this.#diskDueAt) void this.#readDisk()
     const sent = this.#sent
     const hasStepped = Math.abs(wall - mono - sent.clockBase) >= CLOCK_STEP_MS
-    if (!hasStepped && kindsOf(this.#problems()) === sent.kinds) return
+    if (!hasStepped && kindsOf(this.#collectProblems()) === sent.kinds) return
     if (!this.#host.send()) this.#sent = sent
   }
 
@@ -55,7 +55,7 @@ export class Reporter {
     this.#diskDueAt = performance.now() + DISK_EVERY_MS
   }
 
-  #problems(): LeafProblem[] {
+  #collectProblems(): LeafProblem[] {
     const ofMaps = this.#host
       .problems()
       .filter(({ kind }) => REPORTED_MAP_PROBLEMS.some((reported) => reported === kind))
@@ -63,7 +63,7 @@ export class Reporter {
         return { kind, detail: clip(`map ${names.join(', ')}${reason ? `: ${reason}` : ''}`) }
       })
     if (this.#freeBytes >= freeBytesNeeded(0)) return ofMaps
-    return [...ofMaps, { kind: 'disk-low', detail: `${bytesInWords(this.#freeBytes)} free` }]
+    return [...ofMaps, { kind: 'disk-low', detail: `${formatByteSize(this.#freeBytes)} free` }]
   }
 }
 

@@ -33,7 +33,7 @@ export class Resyncs {
     for (const map of this.#maps.held()) {
       if (map.role !== 'reader' || this.#running.has(map)) continue
       this.#running.add(map)
-      void this.#obey(map)
+      void this.#runRequestedResyncs(map)
         .catch((err: unknown) => this.#onFailure(map, err))
         .finally(() => this.#running.delete(map))
     }
@@ -44,7 +44,7 @@ export class Resyncs {
     clearTimeout(this.#retry)
   }
 
-  async #obey(map: HostedMap): Promise<void> {
+  async #runRequestedResyncs(map: HostedMap): Promise<void> {
     let note = await readMapNote(map.path)
     while (note !== undefined && note.resyncs < this.#wanted(map.name)) {
       note = { ...note, resyncs: this.#wanted(map.name) }

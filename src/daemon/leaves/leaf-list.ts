@@ -5,7 +5,7 @@ import type { Member } from '../../api/membership.ts'
 import type { RosterLeaf } from '../../api/roster.ts'
 import type { MapRoom } from '../../api/status.ts'
 import type { PeerId } from '../../net/transport.ts'
-import { offsetWords } from '../../text/leaves.ts'
+import { formatClockOffset } from '../../text/leaves.ts'
 import { count, span } from '../../text/quantities.ts'
 import type { LeafRecord } from './messages.ts'
 
@@ -116,7 +116,7 @@ function problemsOf(
     problems.push({ kind: 'cloned', detail: `at ${clone.address}, ${span(now - clone.at)} ago` })
   if (Math.abs(clockOffsetMs) > skewMs) {
     const lost = arrivedExpired ? `; ${count(arrivedExpired, 'value')} arrived expired` : ''
-    problems.push({ kind: 'clock-skew', detail: offsetWords(clockOffsetMs) + lost })
+    problems.push({ kind: 'clock-skew', detail: formatClockOffset(clockOffsetMs) + lost })
   }
   // Silence is this member's verdict, and comes last.
   problems.push(...reported.filter(({ kind }) => kind !== 'silent'))

@@ -96,7 +96,7 @@ export class LeafTracker implements LeafObserver {
         leaf.report = { ...report, receivedAt: Date.now() }
         this.#write(leaf)
         // The run is known by now: a leaf sends it before its first report.
-        if (isFirst && previous !== undefined) void this.#challenge(previous)
+        if (isFirst && previous !== undefined) void this.#challengeDuplicate(previous)
       },
       close: () => {
         if (this.#local.get(peer) !== leaf) return
@@ -128,11 +128,11 @@ export class LeafTracker implements LeafObserver {
       case 'records':
         for (const record of message.records) {
           this.records.merge(record)
-          void this.#challenge(record)
+          void this.#challengeDuplicate(record)
         }
         return
       case 'duplicate':
-        return void this.#expel(message.peer, message.run)
+        return void this.#expelDuplicate(message.peer, message.run)
       case 'convergeAsk':
         return void this.convergence.onRequest(from, message)
       case 'convergeAnswer':
@@ -145,7 +145,7 @@ export class LeafTracker implements LeafObserver {
    * answers, and the younger one does after that, their lives overlap: that needs no clock
    * (L11 younger-leaf-stops).
    */
-  async #challenge({ peer, member, isConnected, run }: LeafRecord): Promise<void> {
+  async #challengeDuplicate({ peer, member, isConnected, run }: LeafRecord): Promise<void> {
     const leaf = this.#local.get(peer)
     const own = leaf?.link.run
     if (!leaf || !own || !run || !member || !isConnected || leaf.isChallenging === true) return
@@ -155,7 +155,7 @@ export class LeafTracker implements LeafObserver {
     leaf.isChallenging = false
   }
 
-  async #expel(peer: PeerId, run: string): Promise<void> {
+  async #expelDuplicate(peer: PeerId, run: string): Promise<void> {
     const link = this.#local.get(peer)?.link
     if (link?.run?.id !== run || !(await link.ping())) return
     this.leafDuplicated(peer, link.neighbour.address)
@@ -170,7 +170,7 @@ export class LeafTracker implements LeafObserver {
     for (const [peer, leaf] of this.#local) {
       leaf.replication = replication.get(peer)
       this.#write(leaf)
-      void this.#challenge(this.records.get(peer)!)
+      void this.#challengeDuplicate(this.records.get(peer)!)
     }
     const now = Date.now()
     for (const { peer, member, isConnected, seenAt } of this.records.all()) {

@@ -36,7 +36,7 @@ export class RemoteConvergence {
   /** The leaves of other members that have answered in time, each with what it has. */
   ask(map: string, withinMs: number): Promise<LeafStanding[]> {
     const asked = [this.#host.self]
-    return this.#spread({ type: 'convergeAsk', id: randomUUID(), map, withinMs, asked })
+    return this.#forwardToMembers({ type: 'convergeAsk', id: randomUUID(), map, withinMs, asked })
   }
 
   async onRequest(from: PeerId, request: Request): Promise<void> {
@@ -61,7 +61,7 @@ export class RemoteConvergence {
     const writers = peers.filter(({ peer }) => this.#host.isLeaf(peer))
     const [{ result }, further] = await Promise.all([
       driver.ask({ type: 'readersConverged', withinMs }),
-      this.#spread({ ...request, withinMs }),
+      this.#forwardToMembers({ ...request, withinMs }),
     ])
     const leaves = [
       ...writers.map(({ peer, there }) => ({ peer, ...there })),
@@ -72,7 +72,7 @@ export class RemoteConvergence {
     return hasAll ? leaves : leaves.map(({ peer }) => ({ peer, standing: 'member-behind' }))
   }
 
-  async #spread(request: Request): Promise<LeafStanding[]> {
+  async #forwardToMembers(request: Request): Promise<LeafStanding[]> {
     const members = this.#host.links.responsive().filter((one) => !request.asked.includes(one))
     const next = { ...request, asked: [...request.asked, ...members] }
     return (await Promise.all(members.map((member) => this.#request(member, next)))).flat()

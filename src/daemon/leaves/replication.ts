@@ -1,5 +1,5 @@
 /** What the engines of a member know of its connected leaves. This also covers leaves of 0.4.0. */
-import { lossyLeaves } from '../../api/map-health.ts'
+import { leavesWithExpiredArrivals } from '../../api/map-health.ts'
 import type { PeerId } from '../../net/transport.ts'
 import type { HostedMap } from '../maps/hosted-map.ts'
 
@@ -45,7 +45,7 @@ export function replicationOfLeaves(maps: readonly HostedMap[]): Map<PeerId, Rep
       leaf.backlog.down += dotsBehind
       if (isDiverged) leaf.diverged.push(map.name)
     }
-    for (const { writer, count } of lossyLeaves(map.expiredOnArrival(), Date.now()))
+    for (const { writer, count } of leavesWithExpiredArrivals(map.expiredOnArrival(), Date.now()))
       of(writer).arrivedExpired += count
   }
   return all

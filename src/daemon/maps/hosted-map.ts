@@ -49,19 +49,19 @@ import { writeAll } from '../data/writes.ts'
 import type { Cluster } from '../engine/cluster.ts'
 import { CoreDriver, stopping } from '../engine/core-driver.ts'
 import type { CoreDriverHost } from '../engine/core-driver.ts'
-import { leaveImage } from '../engine/image.ts'
+import { writeShutdownImage } from '../engine/image.ts'
 import type { LoadedEngine } from '../engine/load-engine.ts'
 import { snapshot } from '../engine/snapshot.ts'
 import { StoreChecker } from '../engine/store-check.ts'
 import type { EventLoopMonitor } from '../health/event-loop-monitor.ts'
 import { Health } from '../health/health.ts'
-import { lossView, peersOf, receiptView, statusOf, storeState } from '../health/status.ts'
+import { lossView, peersOf, toRepairReceipt, statusOf, storeState } from '../health/status.ts'
 import type { LeafStanding } from '../leaves/messages.ts'
 import type { MapMembership } from '../members/map-membership.ts'
 import type { MemoryBudget } from '../memory/memory-budget.ts'
 import { networkEvents } from '../network-events.ts'
 import type { PubsubPort } from '../network-events.ts'
-import { nowOfProcess } from '../now.ts'
+import { readSystemClocks } from '../now.ts'
 
 /** What all maps of a daemon share. */
 export interface MapHost {
@@ -181,7 +181,7 @@ export class HostedMap implements DaemonMap {
       isUnchecked: loaded.isFromImage === true,
       random: () => options.random.float(),
     })
-    host.views.knowPeer(transport.self)
+    host.views.registerPeerId(transport.self)
   }
 
   /** Connects the map with its peers. Throws LISTEN_FAILED. */
@@ -193,7 +193,7 @@ export class HostedMap implements DaemonMap {
         transport,
         hash: options.hash,
         isGossipEnabled: this.#host.config.gossip.enabled,
-        onPeerConnected: (peer) => this.#host.views.knowPeer(peer),
+        onPeerConnected: (peer) => this.#host.views.registerPeerId(peer),
         redis: () => this.#host.pubsubOf(this.name),
         fatal: this.#fatal,
       }),
@@ -273,7 +273,7 @@ export class HostedMap implements DaemonMap {
   }
 
   completeness(): Completeness {
-    return this.driver.view.completeness(nowOfProcess())
+    return this.driver.view.completeness(readSystemClocks())
   }
 
   room(): ReturnType<DaemonMap['room']> {
@@ -304,7 +304,7 @@ export class HostedMap implements DaemonMap {
     const { view } = driver
     const { rolledBack, dotsLost } = view
     const check = this.#checker.latest
-    const now = nowOfProcess()
+    const now = readSystemClocks()
     return {
       completeness: view.completeness(now),
       order: view.order(now),
@@ -350,7 +350,7 @@ export class HostedMap implements DaemonMap {
   }
 
   peers(): PeerStatus[] {
-    return this.health.withTimes(peersOf(this.driver, this.#parts.transport))
+    return this.health.samplePeerTimes(peersOf(this.driver, this.#parts.transport))
   }
 
   async repair(peer?: PeerId): Promise<RepairReceipt[]> {
@@ -362,13 +362,13 @@ export class HostedMap implements DaemonMap {
     const receipts: RepairReceipt[] = []
     for (const one of peer === undefined ? linked : [peer]) {
       const { receipt } = await this.driver.ask({ type: 'repair', peer: one })
-      receipts.push(receiptView(one, receipt))
+      receipts.push(toRepairReceipt(one, receipt))
     }
     return receipts
   }
 
   removals(): HeldRemovals {
-    return removalsView(this.driver.view, nowOfProcess())
+    return removalsView(this.driver.view, readSystemClocks())
   }
 
   decideRemovals(decision: RemovalDecision): number {
@@ -441,7 +441,7 @@ export class HostedMap implements DaemonMap {
     await this.driver.stop()
     const { transport, data, log } = this.#parts
     await transport.close()
-    if (imageBy !== undefined) await leaveImage(data, this.driver.map, imageBy, log)
+    if (imageBy !== undefined) await writeShutdownImage(data, this.driver.map, imageBy, log)
     await data.close()
   }
 }

@@ -72,7 +72,7 @@ export class HostedMaps {
   get(asked: string): HostedMap {
     const map = this.find(asked)
     if (map !== undefined) return map
-    throw this.#notHeld(this.#nameOf(asked))
+    throw this.#notHeldError(this.#nameOf(asked))
   }
 
   /** `default` first if it is held, the others in the order of their names. */
@@ -128,7 +128,7 @@ export class HostedMaps {
   update(): Promise<void> {
     return (this.#nextUpdate ??= this.exclusive(() => {
       this.#nextUpdate = undefined
-      return this.#update()
+      return this.#reconcileMaps()
     }))
   }
 
@@ -160,7 +160,7 @@ export class HostedMaps {
     return this.exclusive(async () => {
       if (this.#isFrozen) throw stopping()
       const running = this.#named.get(name)
-      const map = running ?? this.#hosted(await this.#source.open(name, 'member'))
+      const map = running ?? this.#createHostedMap(await this.#source.open(name, 'member'))
       try {
         if ((await map.driver.ask({ type: 'found' })).isComplete) return
         const message = `the map ${name} is still being copied, or its disk has failed: see "hearsay --map ${name} status"`
@@ -171,13 +171,13 @@ export class HostedMaps {
     })
   }
 
-  async #update(): Promise<void> {
+  async #reconcileMaps(): Promise<void> {
     const wanted = this.#source.wanted()
     this.#host.memory.resize()
     if (wanted.has(DEFAULT_MAP) !== this.#holdsDefault) {
       this.#holdsDefault = !this.#holdsDefault
-      if (!this.#holdsDefault) this.default.endWatches(this.#notHeld(DEFAULT_MAP))
-      this.#changed(DEFAULT_MAP)
+      if (!this.#holdsDefault) this.default.endWatches(this.#notHeldError(DEFAULT_MAP))
+      this.#notifyChanged(DEFAULT_MAP)
     }
     for (const name of this.#failures.keys()) if (!wanted.has(name)) this.#failures.delete(name)
     const outdated = [...this.#named.values()].filter(
@@ -216,11 +216,11 @@ export class HostedMaps {
 
   async #open(name: string, role: MapRole): Promise<void> {
     try {
-      const map = this.#hosted(await this.#source.open(name, role))
+      const map = this.#createHostedMap(await this.#source.open(name, role))
       this.#named.set(name, map)
       this.#failures.delete(name)
       await map.start()
-      this.#changed(name)
+      this.#notifyChanged(name)
     } catch (cause) {
       const code = cause instanceof HearsayError ? cause.code : 'STORE_FAILED'
       const message = `the map ${name} cannot be opened: ${(cause as Error).message}`
@@ -233,8 +233,8 @@ export class HostedMaps {
 
   async #close(map: HostedMap): Promise<void> {
     this.#named.delete(map.name)
-    map.endWatches(this.#notHeld(map.name))
-    this.#changed(map.name)
+    map.endWatches(this.#notHeldError(map.name))
+    this.#notifyChanged(map.name)
     await this.#closeLogged(map)
   }
 
@@ -245,7 +245,7 @@ export class HostedMaps {
   }
 
   /** Nothing in a named map ends the daemon. */
-  #hosted(parts: MapParts): HostedMap {
+  #createHostedMap(parts: MapParts): HostedMap {
     const map: HostedMap = new HostedMap(parts, this.#host, {
       fatal: ({ code, message }) => parts.log.error({ code }, message),
       crashed: (err) => {
@@ -271,13 +271,13 @@ export class HostedMaps {
       this.#retry = setTimeout(() => void this.update(), RETRY_MS)
   }
 
-  #notHeld(name: string): HearsayError {
+  #notHeldError(name: string): HearsayError {
     return (
       this.#failures.get(name) ?? new HearsayError('NO_SUCH_MAP', this.#source.whyNotHeld(name))
     )
   }
 
-  #changed(name: string): void {
+  #notifyChanged(name: string): void {
     for (const listener of this.#listeners) listener(name)
   }
 }

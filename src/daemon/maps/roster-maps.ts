@@ -25,7 +25,7 @@ import {
 import { readRestoredAt } from '../../store/restored-at.ts'
 import { StoreBudget } from '../../store/store-budget.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
-import { someOf } from '../../text/some-of.ts'
+import { formatFirstNames } from '../../text/some-of.ts'
 import { VERSION } from '../../version.ts'
 import { mapId } from '../engine/cluster.ts'
 import type { Cluster } from '../engine/cluster.ts'
@@ -165,13 +165,13 @@ export class RosterMaps implements MapSource {
   /** The restored maps of this fleet that its roster does not know. */
   async unlisted(): Promise<RosterMap[]> {
     const { roster, cluster, data } = this.#parts
-    return (await this.#unserved())
+    return (await this.#findUnservedRestoredMaps())
       .filter(({ at, name }) => at === mapPath(data, mapId(cluster.id, name)))
       .filter(({ name }) => !roster.droppedMaps().has(name))
       .map(({ name, bytesMax }) => ({ name, bytesMax }))
   }
 
-  #unserved(): ReturnType<typeof restoredMaps> {
+  #findUnservedRestoredMaps(): ReturnType<typeof restoredMaps> {
     const { cluster, data } = this.#parts
     return restoredMaps(
       data,
@@ -182,19 +182,19 @@ export class RosterMaps implements MapSource {
   /** Whoever has restored a map expects it to be served. */
   async #reportUnserved(): Promise<void> {
     const { roster, log } = this.#parts
-    const names = (await this.#unserved()).map(({ name }) => name).sort()
+    const names = (await this.#findUnservedRestoredMaps()).map(({ name }) => name).sort()
     const dropped = names.filter((name) => roster.droppedMaps().has(name))
     const unlisted = names.filter((name) => !roster.droppedMaps().has(name))
     if (dropped.length > 0) {
       log.warn(
         { code: 'NO_SUCH_MAP' },
-        `restored maps are deleted, because the fleet has dropped them: ${someOf(dropped)}. "hearsay --map NEW restore BACKUP --revive --from OLD" writes their values into another map`,
+        `restored maps are deleted, because the fleet has dropped them: ${formatFirstNames(dropped)}. "hearsay --map NEW restore BACKUP --revive --from OLD" writes their values into another map`,
       )
     }
     if (unlisted.length > 0) {
       log.warn(
         { code: 'NO_SUCH_MAP' },
-        `restored maps are kept, but not served until the roster gives them to this daemon: ${someOf(unlisted)}. After the loss of all disks run "hearsay fleet init", or else "hearsay map create NAME"`,
+        `restored maps are kept, but not served until the roster gives them to this daemon: ${formatFirstNames(unlisted)}. After the loss of all disks run "hearsay fleet init", or else "hearsay map create NAME"`,
       )
     }
   }

@@ -69,7 +69,7 @@ export class AllowList {
   static async open(path: string, configured: readonly PeerId[] | undefined): Promise<AllowList> {
     const file = new StateFile(path, { decode, encode })
     const changes = await file.read((cause) => {
-      throw badFile(path, cause)
+      throw badFileError(path, cause)
     })
     return new AllowList(file, configured, changes ?? NO_CHANGES)
   }
@@ -79,10 +79,10 @@ export class AllowList {
   }
 
   allows(peer: PeerId): boolean {
-    return !this.inForce || this.#lists(peer)
+    return !this.inForce || this.#isListed(peer)
   }
 
-  #lists(peer: PeerId): boolean {
+  #isListed(peer: PeerId): boolean {
     const { added, removed } = this.#changes
     if (removed.has(peer)) return false
     return added.has(peer) || this.#configured?.has(peer) === true
@@ -91,7 +91,7 @@ export class AllowList {
   view(): AllowView {
     const { added, removed } = this.#changes
     const configured = [...(this.#configured ?? [])]
-    const named = [...new Set([...configured, ...added])].filter((peer) => this.#lists(peer))
+    const named = [...new Set([...configured, ...added])].filter((peer) => this.#isListed(peer))
     return {
       inForce: this.inForce,
       peers: named.map((peer) => ({
@@ -113,7 +113,8 @@ export class AllowList {
   }
 
   async #apply(change: AllowChange, linked: readonly PeerId[]): Promise<void> {
-    const changes = 'off' in change ? this.#turnedOff() : this.#changedBy(change, linked)
+    const changes =
+      'off' in change ? this.#changesForTurningOff() : this.#computeChanges(change, linked)
     if (changes.added.size + changes.removed.size > PEERS_MAX) {
       throw new HearsayError('BAD_ARGUMENT', `an allow list has at most ${PEERS_MAX} peers`)
     }
@@ -126,7 +127,7 @@ export class AllowList {
     this.#changes = changes
   }
 
-  #changedBy(change: Exclude<AllowChange, { off: true }>, linked: readonly PeerId[]): Changes {
+  #computeChanges(change: Exclude<AllowChange, { off: true }>, linked: readonly PeerId[]): Changes {
     const add = [...(change.add ?? []), ...(change.addLinked === true ? linked : [])]
     const remove = change.remove ?? []
     for (const peer of [...add, ...remove]) {
@@ -167,7 +168,7 @@ export class AllowList {
     )
   }
 
-  #turnedOff(): Changes {
+  #changesForTurningOff(): Changes {
     if (this.#configured !== undefined) {
       throw new HearsayError(
         'BAD_ARGUMENT',
@@ -199,7 +200,7 @@ function checksumOf({ version, inForce, added, removed }: AllowFileContent): str
   return crc32(JSON.stringify([version, inForce, added, removed])).toString(16)
 }
 
-function badFile(file: string, cause: unknown): HearsayError {
+function badFileError(file: string, cause: unknown): HearsayError {
   if (isRefused(cause)) {
     const message = `the allow list ${file} cannot be read: permission denied. ${accessAdvice()}`
     return new HearsayError('BAD_ALLOW_LIST', message, { cause })

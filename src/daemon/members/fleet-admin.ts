@@ -53,7 +53,7 @@ export class FleetAdmin implements Membership, MapMembership {
   }
 
   known(): KnownPeer[] {
-    const linked = new Set(this.#linked())
+    const linked = new Set(this.#linkedPeers())
     return this.#parts.transport.known().map((entry) => ({
       ...entry,
       linked: linked.has(entry.peer),
@@ -137,7 +137,7 @@ export class FleetAdmin implements Membership, MapMembership {
 
   async changeAllowList(change: AllowChange): Promise<AllowView & HungUp> {
     const { allow, transport, log } = this.#parts
-    await allow.change(change, () => this.#linked())
+    await allow.change(change, () => this.#linkedPeers())
     const hungUp = transport.recheckAllowed()
     const view = allow.view()
     log.info({ inForce: view.inForce, peers: view.peers.length, hungUp }, 'allow list changed')
@@ -156,7 +156,7 @@ export class FleetAdmin implements Membership, MapMembership {
     return {
       ...(others.length === 0 ? {} : { others }),
       labels: transport.labels(),
-      peers: this.#linked().map((peer) => {
+      peers: this.#linkedPeers().map((peer) => {
         const labels = transport.labelsOf(peer)
         return labels === undefined ? { peer } : { peer, labels }
       }),
@@ -187,7 +187,7 @@ export class FleetAdmin implements Membership, MapMembership {
     return { ...this.networkKey(), hungUp }
   }
 
-  #linked(): PeerId[] {
+  #linkedPeers(): PeerId[] {
     return this.#parts.transport.neighbours().map(({ peer }) => peer)
   }
 }

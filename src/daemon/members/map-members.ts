@@ -10,7 +10,7 @@ import { MemberList } from '../../core/members/member-list.ts'
 import type { MemberListOptions } from '../../core/members/member-list.ts'
 import type { PeerId, Transport } from '../../net/transport.ts'
 import type { Health } from '../health/health.ts'
-import { nowOfProcess } from '../now.ts'
+import { readSystemClocks } from '../now.ts'
 import { linkedMembers } from './fleet-admin.ts'
 import type { Driver, MapMembership } from './map-membership.ts'
 import { membersOf } from './member-states.ts'
@@ -32,7 +32,7 @@ export class MapMembers implements MapMembership {
 
   constructor(options: MapMembersOptions) {
     this.#options = options
-    this.list = new MemberList(options, [], nowOfProcess())
+    this.list = new MemberList(options, [], readSystemClocks())
     this.recheck()
   }
 
@@ -47,7 +47,7 @@ export class MapMembers implements MapMembership {
     const holders = options.holders().map(({ peer, name }) => {
       return { peer, name, isLeaf: options.isLeaf(peer), isGone: options.isGone?.(peer) === true }
     })
-    this.list.setHolders(holders, nowOfProcess())
+    this.list.setMapWriters(holders, readSystemClocks())
     if (this.list.revision !== revision) this.#running?.driver.handle({ type: 'tick' })
   }
 
@@ -60,7 +60,7 @@ export class MapMembers implements MapMembership {
     return membersOf({
       self: self.peer,
       addresses: transport.addresses(),
-      now: nowOfProcess(),
+      now: readSystemClocks(),
       dots: driver.dotCount,
       entries: [...this.list.entries()],
       linked: new Map(linked.map((member) => [member.peer, member])),

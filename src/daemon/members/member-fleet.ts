@@ -11,13 +11,13 @@ import type {
 } from '../../api/daemon.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { DaemonConfig } from '../../config/config.ts'
-import { isDismissed } from '../../core/members/member-list.ts'
+import { hasDeparted } from '../../core/members/member-list.ts'
 import type { MemberEntry } from '../../core/members/member-list.ts'
 import { HearsayError } from '../../errors.ts'
 import { readAddress } from '../../net/address/address-text.ts'
 import type { Impairment } from '../../net/channels/messages.ts'
 import type { FleetTransport } from '../../net/fleet-transport.ts'
-import { someOf } from '../../text/some-of.ts'
+import { formatFirstNames } from '../../text/some-of.ts'
 import { everySecond } from '../every-second.ts'
 import type { Fleet, FleetHost } from '../fleet.ts'
 import { listLeaves, summariseProblems } from '../leaves/leaf-list.ts'
@@ -98,7 +98,7 @@ export class MemberFleet implements Fleet {
     this.#stopPolling = everySecond(() => {
       if (!this.hasMaps()) return
       this.#tracker.poll()
-      const gone = this.membership.entries().filter(isDismissed)
+      const gone = this.membership.entries().filter(hasDeparted)
       const now = gone.map(({ record }) => record.peer).join()
       if (now !== known) this.maps.recheckHolders()
       known = now
@@ -150,7 +150,7 @@ export class MemberFleet implements Fleet {
   }
 
   /** The listed members that have not offered maps, each with its record if one has arrived. */
-  #withoutMaps(): (NamedPeer & { record: MemberEntry['record'] | undefined })[] {
+  #membersWithoutMapSupport(): (NamedPeer & { record: MemberEntry['record'] | undefined })[] {
     const records = new Map(this.membership.entries().map(({ record }) => [record.peer, record]))
     return (this.membership.roster?.listed() ?? []).flatMap(({ peer, name }) => {
       const record = records.get(peer)
@@ -164,9 +164,9 @@ export class MemberFleet implements Fleet {
    * Throws NEEDS_UPGRADE.
    */
   #assertMapsOffered(): void {
-    const older = this.#withoutMaps()
+    const older = this.#membersWithoutMapSupport()
     if (older.length === 0) return
-    const names = someOf(older.map(({ name }) => name))
+    const names = formatFirstNames(older.map(({ name }) => name))
     throw new HearsayError(
       'NEEDS_UPGRADE',
       `leaves and named maps need 0.4.0 or later on every member, without the setting upgrade.format. This daemon has not heard that of ${names}. Upgrade and start them, or run "hearsay remove --revoke NAME"`,
@@ -209,7 +209,7 @@ export class MemberFleet implements Fleet {
       problems: summariseProblems(this.#list(holders).leaves),
       connected: this.#transport.leaves().length,
       connectedMax: networkTuning(this.#config).leavesMax,
-      olderMembers: this.#withoutMaps().flatMap(({ record, ...member }) =>
+      olderMembers: this.#membersWithoutMapSupport().flatMap(({ record, ...member }) =>
         record ? [member] : [],
       ),
     }

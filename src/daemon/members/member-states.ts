@@ -57,7 +57,7 @@ export function membersOf(sources: MemberSources): Member[] {
     return peer !== self && isThere && sources.allows(peer)
   })
   const members: Member[] = [
-    { peer: self, ...aboutOf(entries.get(self)), addresses, state: 'self', behind: 0 },
+    { peer: self, ...nameAndReleaseOf(entries.get(self)), addresses, state: 'self', behind: 0 },
     ...shown.map((peer) =>
       memberOf(peer, sources, {
         entry: entries.get(peer),
@@ -65,7 +65,7 @@ export function membersOf(sources: MemberSources): Member[] {
         hasBlindSpot,
       }),
     ),
-    ...neverMet(sources, new Set([...shown, ...goneOf(sources)])),
+    ...neverConnectedAddresses(sources, new Set([...shown, ...goneOf(sources)])),
   ]
   return withReplaced(members, entries).sort(
     (a, b) => +isMissing(b) - +isMissing(a) || nameOf(a).localeCompare(nameOf(b)),
@@ -82,7 +82,7 @@ function goneOf({ entries }: MemberSources): PeerId[] {
   return entries.flatMap(({ record }) => (record.isGone ? [record.peer] : []))
 }
 
-export function aboutOf(entry: Pick<MemberEntry, 'record'> | undefined): About {
+export function nameAndReleaseOf(entry: Pick<MemberEntry, 'record'> | undefined): About {
   const { name = '', release } = entry?.record ?? {}
   return { ...(name === '' ? {} : { name }), ...(release === undefined ? {} : { release }) }
 }
@@ -133,7 +133,7 @@ function memberOf(peer: PeerId, sources: MemberSources, evidence: Evidence): Mem
   const { configuredAt, dots: theirDots } = notes.get(peer) ?? {}
   const member = {
     peer,
-    ...aboutOf(entry),
+    ...nameAndReleaseOf(entry),
     ...(link?.name === undefined ? {} : { name: link.name }),
     ...(link?.release === undefined ? {} : { release: link.release }),
     addresses: book.get(peer)?.addresses ?? [],
@@ -191,7 +191,7 @@ function failuresByPeer({ failures, notes }: MemberSources): Map<PeerId, Failure
 }
 
 /** Configured addresses where no daemon was met yet, or only one that was forgotten. */
-function neverMet(
+function neverConnectedAddresses(
   { failures, notes, book, linked }: MemberSources,
   members: ReadonlySet<PeerId>,
 ): Member[] {

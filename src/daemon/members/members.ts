@@ -2,7 +2,7 @@
  * The member list of a running daemon (`core/members/`): stores it, keeps the address book in step with it, and adds what
  * only this daemon knows. `member-states.ts` decides how each member is shown.
  */
-import { isDismissed, MemberList } from '../../core/members/member-list.ts'
+import { hasDeparted, MemberList } from '../../core/members/member-list.ts'
 import type { MemberEntry, MemberListOptions } from '../../core/members/member-list.ts'
 import type { Member, MemberSummary } from '../../api/membership.ts'
 import type { NamedPeer } from '../../api/roster.ts'
@@ -12,9 +12,9 @@ import type { PeerId } from '../../net/transport.ts'
 import type { CacheFile } from '../../store/state-file.ts'
 import { memberFile } from './member-file.ts'
 import type { MemberLists, LocalNotes, SavedMember } from './member-file.ts'
-import { aboutOf, isHidden, membersOf, summaryOf } from './member-states.ts'
+import { nameAndReleaseOf, isHidden, membersOf, summaryOf } from './member-states.ts'
 import type { LinkedMember } from './member-states.ts'
-import { nowOfProcess } from '../now.ts'
+import { readSystemClocks } from '../now.ts'
 
 /** How often the last-seen times are written, so that they are in the file if the process crashes. */
 const SAVE_EVERY_MS = 3600 * 1000
@@ -74,7 +74,7 @@ export class Members implements MemberView {
     // The roster does not say who has left, so the list must.
     const keeps = (peer: PeerId, dismissed: boolean): boolean =>
       (keepsRoster || dismissed) && roster?.lists(peer) === true
-    this.list = new MemberList({ ...options, keeps }, stored, nowOfProcess())
+    this.list = new MemberList({ ...options, keeps }, stored, readSystemClocks())
     for (const { peer, dots, configuredAt } of stored) this.#notes.set(peer, { dots, configuredAt })
     this.#saved = { revision: -1, at: performance.now() }
   }
@@ -113,7 +113,7 @@ export class Members implements MemberView {
 
   about(peer: PeerId): About {
     const entry = this.list.get(peer)
-    return entry === undefined ? {} : aboutOf(entry)
+    return entry === undefined ? {} : nameAndReleaseOf(entry)
   }
 
   isReachable(peer: PeerId): boolean {
@@ -133,7 +133,7 @@ export class Members implements MemberView {
   /** Whether some other member may have data. Only an operator or the member itself ends that, never silence. */
   hasFleet(): boolean {
     const isOther = (entry: MemberEntry): boolean =>
-      entry !== this.list.self && !isDismissed(entry) && this.#allows(entry.record.peer)
+      entry !== this.list.self && !hasDeparted(entry) && this.#allows(entry.record.peer)
     return [...this.list.entries()].some(isOther) || this.silent().length > 0
   }
 
@@ -154,7 +154,7 @@ export class Members implements MemberView {
       if (this.list.get(peer) === undefined) silent.set(peer, { name })
     }
     for (const one of this.list.silent()) {
-      silent.set(one.record.peer, { ...aboutOf(one), lastSeen: Math.round(one.lastSeen) })
+      silent.set(one.record.peer, { ...nameAndReleaseOf(one), lastSeen: Math.round(one.lastSeen) })
     }
     return [...silent]
       .filter(([peer]) => this.#allows(peer))
@@ -198,7 +198,7 @@ export class Members implements MemberView {
     const members = membersOf({
       self: transport.self,
       addresses: transport.addresses(),
-      now: nowOfProcess(),
+      now: readSystemClocks(),
       dots: host.dots(),
       entries: [...this.list.entries()],
       notes: this.#notes,
@@ -211,7 +211,7 @@ export class Members implements MemberView {
     // Announced to the fleet, so that it stays replaced when its successor is gone, too.
     for (const { peer = '', replacedBy } of members) {
       if (replacedBy === undefined || this.isGone(peer)) continue
-      this.list.retire(peer, nowOfProcess(), replacedBy)
+      this.list.retire(peer, readSystemClocks(), replacedBy)
     }
     if (this.list.isUnsettled) host.changed()
     const isChanged = this.#hasNewNotes || this.list.revision !== this.#saved.revision
@@ -228,9 +228,9 @@ export class Members implements MemberView {
 
   /** Forgets a member here, or in the whole fleet. Its configured addresses count as missing again only in the first case. */
   forget(peer: PeerId, inFleet: boolean): void {
-    if (inFleet) this.list.retire(peer, nowOfProcess())
+    if (inFleet) this.list.retire(peer, readSystemClocks())
     else {
-      this.list.forget(peer, nowOfProcess())
+      this.list.forget(peer, readSystemClocks())
       this.#notes.delete(peer)
     }
     this.#host?.changed()
@@ -260,7 +260,7 @@ export class Members implements MemberView {
     for (const { record } of [...this.list.entries(), ...this.list.silent()]) {
       if (record.isGone || this.isReachable(record.peer) || host.isRemoved?.(record.peer) !== true)
         continue
-      this.list.retire(record.peer, nowOfProcess())
+      this.list.retire(record.peer, readSystemClocks())
     }
   }
 
@@ -274,7 +274,7 @@ export class Members implements MemberView {
 
   /** Drops the addresses of members that are gone or have been silent for too long, so that nobody dials them. */
   #purge(transport: FleetTransport, linked: ReadonlyMap<PeerId, LinkedMember>): void {
-    const old = this.list.expire(nowOfProcess())
+    const old = this.list.expire(readSystemClocks())
     for (const peer of this.#notes.keys()) {
       if (this.list.get(peer) === undefined && !linked.has(peer)) this.#notes.delete(peer)
     }
@@ -304,7 +304,7 @@ export class Members implements MemberView {
     const { record, isReachable, isForgotten, isOverdue, firstSeen, lastSeen } = entry
     return {
       peer: record.peer,
-      ...aboutOf(entry),
+      ...nameAndReleaseOf(entry),
       record: record.bytes,
       ...(isForgotten ? { isForgotten } : {}),
       ...(isOverdue ? { isOverdue } : {}),

@@ -16,7 +16,7 @@ export function cgroupLimit(root = '/'): number {
   for (const line of read('proc/self/cgroup').split('\n')) {
     const [, controllers, own] = /^\d+:([^:]*):(\/.*)$/.exec(line) ?? []
     if (controllers === undefined || own === undefined) continue
-    for (const group of withParents(own)) {
+    for (const group of listCgroupAncestors(own)) {
       if (controllers === '') {
         // Version 2. Above `memory.high` the process is throttled until it hardly runs.
         limits.push(read('sys/fs/cgroup', group, 'memory.max'))
@@ -31,7 +31,7 @@ export function cgroupLimit(root = '/'): number {
 }
 
 /** A group and all above it. None for a group outside of the cgroup namespace: the visible ones are not its parents. */
-function withParents(group: string): string[] {
+function listCgroupAncestors(group: string): string[] {
   const names = group.split('/').filter((name) => name !== '')
   if (names.includes('..')) return []
   return Array.from({ length: names.length + 1 }, (_, depth) => names.slice(0, depth).join('/'))

@@ -25,10 +25,10 @@ export class LoadGuard {
   /** Call it after each small step of a load. `bytesToCome`: what a later step will take at once. */
   readonly check = (bytesToCome = 0): void => {
     for (const collection of ['young', 'full'] as const) {
-      if (this.#used() + bytesToCome < this.#next) return
+      if (this.#usedHeapBytes() + bytesToCome < this.#next) return
       this.#memory.collect(collection)
     }
-    const needed = this.#used() + bytesToCome
+    const needed = this.#usedHeapBytes() + bytesToCome
     this.#next = Math.max(LOAD_SHARE * this.#limit, needed + LOAD_STEP * this.#limit)
     if (needed < LOAD_SHARE * this.#limit) return
     const has = Math.round(this.#limit / MiB)
@@ -40,7 +40,7 @@ export class LoadGuard {
   }
 
   /** Young objects count: those of a load survive, and one collection may move more of them than the old generation can take. */
-  #used(): number {
+  #usedHeapBytes(): number {
     return this.#memory.heapUsed() + this.#memory.youngUsed()
   }
 }

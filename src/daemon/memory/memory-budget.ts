@@ -71,7 +71,9 @@ export class MemoryBudget {
         const { bytes: mapBytes, memory } = map.replica()
         const mapBytesMax = Math.max(0, Math.floor(memory.capacity))
         const nearlyFull =
-          mapBytes >= (1 - NEARLY_FULL_SHARE) * mapBytesMax || wasRefused() || memory.leavesOut
+          mapBytes >= (1 - NEARLY_FULL_SHARE) * mapBytesMax ||
+          wasRefused() ||
+          memory.isSkippingItems
         return { mapBytes, mapBytesMax, nearlyFull, boundBy: isAtSize() ? 'size' : monitor.boundBy }
       },
       onWriteRefused: () => {
@@ -102,17 +104,17 @@ export class MemoryBudget {
       mapBytes: () => sum(({ bytes }) => bytes),
       takeRequestPeak: () => sum(({ memory }) => memory.requests.takePeak()),
       measured: (bounds: MemoryBounds, spare: () => FreeMemory) =>
-        this.#divide(bounds, host.mapBytes(), spare),
+        this.#divideBudget(bounds, host.mapBytes(), spare),
     }
     return new MemoryMonitor(host, this.#memory)
   }
 
-  #divide({ writes, peers }: MemoryBounds, total: number, spare: () => FreeMemory): void {
+  #divideBudget({ writes, peers }: MemoryBounds, total: number, spare: () => FreeMemory): void {
     this.#setBounds = (map) => {
       const { bytes, memory } = map.replica()
       const others = total - bytes
       const size = map.bytesMax?.()
-      memory.requests.measureBy(spare)
+      memory.requests.setFreeMemoryProbe(spare)
       if (size === undefined) memory.set({ writes: writes - others, peers: peers - others })
       else {
         memory.set({

@@ -129,7 +129,7 @@ export class MemoryMonitor {
     return Math.max(before, this.#requestPeak)
   }
 
-  #spare(): FreeMemory {
+  #freeMemory(): FreeMemory {
     const map = this.#host.mapBytes()
     const { heap, all } = this.#requestBounds
     return {
@@ -176,6 +176,6 @@ export class MemoryMonitor {
       const other = this.#host.limit === undefined ? 'machine' : 'limits.memory'
       this.#boundBy = ofHeap(WRITES_SHARE) <= ofAll(WRITES_SHARE) ? 'heap' : other
     }
-    this.#host.measured(this.#bounds, () => this.#spare())
+    this.#host.measured(this.#bounds, () => this.#freeMemory())
   }
 }

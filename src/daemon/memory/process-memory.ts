@@ -24,15 +24,15 @@ export type ProcessMemory = typeof processMemory
 
 /** What is in use in the old generation of the heap. */
 function heapUsed(): number {
-  return usedIn((space) => !space.startsWith('new'))
+  return usedBytesInSpaces((space) => !space.startsWith('new'))
 }
 
 /** What is in use in the young generation, with garbage. */
 function youngUsed(): number {
-  return usedIn((space) => space.startsWith('new'))
+  return usedBytesInSpaces((space) => space.startsWith('new'))
 }
 
-function usedIn(includesSpace: (space: string) => boolean): number {
+function usedBytesInSpaces(includesSpace: (space: string) => boolean): number {
   let bytes = 0
   for (const { space_name: name, space_used_size: used } of getHeapSpaceStatistics()) {
     if (includesSpace(name)) bytes += used

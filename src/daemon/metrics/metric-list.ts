@@ -18,7 +18,10 @@ export interface PeerGaugeEntry {
 
 const SECOND_MS = 1000
 
-function greatest(peers: readonly PeerStatus[], read: (peer: PeerStatus) => number | undefined) {
+function maxOverPeers(
+  peers: readonly PeerStatus[],
+  read: (peer: PeerStatus) => number | undefined,
+) {
   return peers.reduce((most, peer) => Math.max(most, read(peer) ?? 0), 0)
 }
 
@@ -189,17 +192,17 @@ export const GAUGES: readonly GaugeEntry[] = [
   {
     name: 'hearsay_dots_behind',
     help: 'Replication lag in changes: the most that one connected peer has and this daemon lacks.',
-    read: (s) => greatest(s.peers, (peer) => peer.dotsBehind),
+    read: (s) => maxOverPeers(s.peers, (peer) => peer.dotsBehind),
   },
   {
     name: 'hearsay_behind_seconds',
     help: 'Replication lag in time: the longest that changes of a connected peer have been missing here without a pause.',
-    read: (s) => greatest(s.peers, (peer) => peer.behindMs) / SECOND_MS,
+    read: (s) => maxOverPeers(s.peers, (peer) => peer.behindMs) / SECOND_MS,
   },
   {
     name: 'hearsay_stuck_seconds',
     help: 'Longest time for which replication from a connected peer has made no progress.',
-    read: (s) => greatest(s.peers, (peer) => peer.stuckMs) / SECOND_MS,
+    read: (s) => maxOverPeers(s.peers, (peer) => peer.stuckMs) / SECOND_MS,
   },
   {
     name: 'hearsay_quiet_seconds',

@@ -35,15 +35,19 @@ export class Metrics {
     collectDefaultMetrics({ register: this.#registry })
     this.#setters = [
       this.#buildInfo(),
-      ...this.#gauges(),
-      ...this.#counters(),
-      ...MAP_METRICS.map((metric) => this.#sampled({ ...metric, type: 'gauge' }, metric.read)),
-      ...REDIS_METRICS.map((metric) =>
-        this.#sampled(metric, ({ redis }) => (redis === undefined ? [] : metric.read(redis))),
+      ...this.#registerGauges(),
+      ...this.#registerCounters(),
+      ...MAP_METRICS.map((metric) =>
+        this.#registerHistogram({ ...metric, type: 'gauge' }, metric.read),
       ),
-      this.#sampled(CERTIFICATE_METRIC, CERTIFICATE_METRIC.read),
+      ...REDIS_METRICS.map((metric) =>
+        this.#registerHistogram(metric, ({ redis }) =>
+          redis === undefined ? [] : metric.read(redis),
+        ),
+      ),
+      this.#registerHistogram(CERTIFICATE_METRIC, CERTIFICATE_METRIC.read),
       ...HTTP_METRICS.map((metric) =>
-        this.#sampled(metric, ({ http }) => {
+        this.#registerHistogram(metric, ({ http }) => {
           const value = http && metric.read(http)
           return value === undefined ? [] : [{ labels: {}, value }]
         }),
@@ -64,28 +68,28 @@ export class Metrics {
     return this.#registry.metrics()
   }
 
-  #gauge(name: string, help: string, labelNames: string[] = []): Gauge {
+  #createGauge(name: string, help: string, labelNames: string[] = []): Gauge {
     return new Gauge({ name, help, labelNames, registers: [this.#registry] })
   }
 
-  #counter(name: string, help: string, labelNames: string[] = []): Counter {
+  #createCounter(name: string, help: string, labelNames: string[] = []): Counter {
     return new Counter({ name, help, labelNames, registers: [this.#registry] })
   }
 
   #buildInfo(): Setter {
-    const info = this.#gauge('hearsay_build_info', 'Always 1; the label has the version.', [
+    const info = this.#createGauge('hearsay_build_info', 'Always 1; the label has the version.', [
       'version',
     ])
     return ({ version }) => info.set({ version }, 1)
   }
 
-  #gauges(): Setter[] {
+  #registerGauges(): Setter[] {
     const ofDaemon = [...GAUGES, ...FLEET_GAUGES].map(({ name, help, read }): Setter => {
-      const gauge = this.#gauge(name, help)
+      const gauge = this.#createGauge(name, help)
       return (status) => gauge.set(read(status) ?? 0)
     })
     const ofPeers = PEER_GAUGES.map(({ name, help, read }): Setter => {
-      const gauge = this.#gauge(name, help, ['peer'])
+      const gauge = this.#createGauge(name, help, ['peer'])
       return ({ peers }) => {
         gauge.reset()
         for (const peer of peers) {
@@ -95,7 +99,7 @@ export class Metrics {
       }
     })
     const ofMembers = MEMBER_GAUGES.map(({ name, help, read }): Setter => {
-      const gauge = this.#gauge(name, help, ['peer', 'name'])
+      const gauge = this.#createGauge(name, help, ['peer', 'name'])
       return ({ members }) => {
         gauge.reset()
         for (const member of members?.named ?? []) {
@@ -108,17 +112,17 @@ export class Metrics {
     return [...ofDaemon, ...ofPeers, ...ofMembers]
   }
 
-  #counters(): Setter[] {
+  #registerCounters(): Setter[] {
     return COUNTERS.map(({ name, help, from }): Setter => {
       if (typeof from === 'string') {
-        const counter = this.#counter(name, help)
+        const counter = this.#createCounter(name, help)
         return (status) => {
           counter.reset()
           counter.inc(countOf(status, from))
         }
       }
       const { label, values } = from
-      const counter = this.#counter(name, help, [label])
+      const counter = this.#createCounter(name, help, [label])
       return (status) => {
         counter.reset()
         for (const [value, source] of Object.entries(values)) {
@@ -129,7 +133,7 @@ export class Metrics {
   }
 
   /** The histogram of prom-client takes only single observations. Its registry takes whatever has `get`. */
-  #sampled(
+  #registerHistogram(
     { name, help, type }: { name: string; help: string; type: string },
     read: (status: Status, leaves: readonly Leaf[]) => Sample[],
   ): Setter {
@@ -147,7 +151,7 @@ export class Metrics {
       let counter = this.#undescribed.get(source)
       if (counter === undefined) {
         const name = source.replace(/^counters\./, '')
-        counter = this.#counter(`hearsay_${snakeCase(name)}_total`, `${name} since start.`)
+        counter = this.#createCounter(`hearsay_${snakeCase(name)}_total`, `${name} since start.`)
         this.#undescribed.set(source, counter)
       }
       counter.inc(countOf(status, source))

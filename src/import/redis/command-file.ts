@@ -33,7 +33,7 @@ const HASH = 0x23
 const NO_LIMITS = { arguments: Infinity, argumentBytes: Infinity, bytes: Infinity }
 
 /** The form of a file with this first line; undefined where it has no Redis commands. */
-export function commandFormOf(line: string): CommandForm | undefined {
+export function detectCommandFormat(line: string): CommandForm | undefined {
   if (/^\*\d+$/.test(line)) return IN_PROTOCOL
   const [, word = ''] = /^\s*"?(\w+)"?(?=\s|$)(?!\s*=)/.exec(line) ?? []
   return isRedisWrite(word) ? TYPED : undefined

@@ -69,7 +69,7 @@ function inTemporaryDirectory<T>(task: () => T): T {
 }
 
 /** Undefined if the directory has nothing of Redis. */
-export function manifestIn(directory: string): string | undefined {
+export function findAofManifest(directory: string): string | undefined {
   const names = readdirSync(directory)
   const manifests = names.filter((name) => name.endsWith('.manifest') && !name.startsWith('temp-'))
   if (manifests.length === 1) return path.join(directory, manifests[0]!)

@@ -6,7 +6,7 @@ import { isCell } from '../../core/data-types/cells/cells.ts'
 import { DATABASE_COUNT, prefixOf } from '../../core/data-types/cells/databases.ts'
 import { COLLECTIONS } from '../../api/data-types.ts'
 import type { Collection, CollectionType } from '../../api/data-types.ts'
-import { countedLength } from '../../core/map/key-length.ts'
+import { lengthForKeyLimit } from '../../core/map/key-length.ts'
 import { bytesOfLatin1, latin1Of } from '../../util/latin1.ts'
 import type { FileKey, LeftOut, ReadOptions } from '../file-key.ts'
 import { cellBytes } from '../sizes.ts'
@@ -98,7 +98,7 @@ export class Converter {
     const sibling = { value: NOTHING, ...expiry }
     let continued = false
     const type = COLLECTIONS[value.type]
-    for (const part of this.#parts(this.#fullName(redisKey), type, value.entries)) {
+    for (const part of this.#splitIntoBatches(this.#fullName(redisKey), type, value.entries)) {
       const parts = part.map((entry) => partOf(type, entry.name, entry.value))
       const operations = restoreOperations(key, { kind: value.type, ...sibling, parts, continued })!
       yield {
@@ -125,11 +125,15 @@ export class Converter {
     }
     if (name === '') return skipped('key', ' without a name')
     if (database === 0 && isCell(name)) return skipped('key', ' beginning with the bytes 00 ff')
-    if (countedLength(this.#fullName(key)) > KEY_BYTES_MAX) return skipped('key', LONG_NAME)
+    if (lengthForKeyLimit(this.#fullName(key)) > KEY_BYTES_MAX) return skipped('key', LONG_NAME)
     return value.type === 'string' && value.bytes.length > VALUE_BYTES_MAX ? TOO_LARGE : undefined
   }
 
-  *#parts(key: string, type: CollectionType, entries: Iterable<Entry>): Generator<Entry[]> {
+  *#splitIntoBatches(
+    key: string,
+    type: CollectionType,
+    entries: Iterable<Entry>,
+  ): Generator<Entry[]> {
     const nameBytesMax = KEY_BYTES_MAX - cellBytes(key, type)
     let part: Entry[] = []
     let bytes = 0

@@ -13,7 +13,7 @@ import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8'
 import { oldGenerationLimit } from '../../daemon/memory/heap-limit.ts'
 import { HearsayError } from '../../errors.ts'
 import { latin1Of } from '../../util/latin1.ts'
-import { bytesInWords } from '../../text/quantities.ts'
+import { formatByteSize } from '../../text/quantities.ts'
 import { BadLine, badFile } from '../file-key.ts'
 import type { FileKey, FileKeys, LeftOut, ReadOptions } from '../file-key.ts'
 import type { Chunks } from '../text.ts'
@@ -49,7 +49,7 @@ export async function loadCommands(
 ): Promise<FileKeys> {
   const replay = new Replay()
   countUnfinished(
-    await readCommands(whileMemoryLasts(chunks), form, running(replay, leftOut)),
+    await readCommands(withMemoryCheck(chunks), form, createStepRunner(replay, leftOut)),
     leftOut,
   )
   const converter = new Converter(leftOut, options)
@@ -84,7 +84,7 @@ export async function loadFiles(
     })
     if (named.size > 0) await restore(snapshot, named, replay)
   }
-  countUnfinished(await readLogs(logs, running(replay, leftOut)), leftOut)
+  countUnfinished(await readLogs(logs, createStepRunner(replay, leftOut)), leftOut)
 
   const converter = new Converter(leftOut, options)
   async function* keys(): AsyncGenerator<FileKey> {
@@ -136,7 +136,7 @@ async function restore(file: OpenFile, named: ReadonlySet<string>, replay: Repla
   }
 }
 
-function running(replay: Replay, leftOut: LeftOut): (step: Step, line: number) => void {
+function createStepRunner(replay: Replay, leftOut: LeftOut): (step: Step, line: number) => void {
   return (step, line) => {
     if (step.is === 'skip' && step.isScript === true) leftOut.add('script')
     replay.run(step, line)
@@ -152,7 +152,7 @@ async function readLogs(
   for (const [at, { file, from }] of logs.entries()) {
     run({ is: 'select', database: 0 }, 0)
     await withErrorLocation(file, from, async () => {
-      unfinished = await readCommands(whileMemoryLasts(chunksOf(file, from)), IN_PROTOCOL, run)
+      unfinished = await readCommands(withMemoryCheck(chunksOf(file, from)), IN_PROTOCOL, run)
       if (unfinished === undefined || at === logs.length - 1) return
       const reason = `the file ends inside this ${unfinished.what}, but more files follow`
       throw new BadLine(unfinished.line, reason)
@@ -182,7 +182,7 @@ async function withErrorLocation<T>(
   }
 }
 
-async function* whileMemoryLasts(chunks: Chunks): Chunks {
+async function* withMemoryCheck(chunks: Chunks): Chunks {
   for await (const chunk of chunks) {
     checkMemory()
     yield chunk
@@ -196,7 +196,7 @@ function checkMemory(): void {
   const limit = oldGenerationLimit()
   if (used <= HEAP_SHARE_MAX * limit) return
   throw badFile(
-    `the keys that its commands name do not fit into a heap of ${bytesInWords(limit)}. ` +
+    `the keys that its commands name do not fit into a heap of ${formatByteSize(limit)}. ` +
       'Import a snapshot or the running server, or raise the limit with NODE_OPTIONS=--max-old-space-size=MEGABYTES',
   )
 }

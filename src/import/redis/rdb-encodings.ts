@@ -58,11 +58,11 @@ class Cursor {
   /** A signed little-endian integer. */
   integer(width: number): Buffer {
     const bytes = this.take(width)
-    return digits(width === 8 ? bytes.readBigInt64LE() : bytes.readIntLE(0, width))
+    return numberToBuffer(width === 8 ? bytes.readBigInt64LE() : bytes.readIntLE(0, width))
   }
 }
 
-function digits(number: number | bigint): Buffer {
+function numberToBuffer(number: number | bigint): Buffer {
   return Buffer.from(String(number), 'latin1')
 }
 
@@ -87,10 +87,10 @@ export function decodeListpack(bytes: Buffer): Buffer[] {
 const LISTPACK_WIDTHS: Readonly<Record<number, number>> = { 0xf1: 2, 0xf2: 3, 0xf3: 4, 0xf4: 8 }
 
 function listpackElement(cursor: Cursor, first: number): Buffer {
-  if (first < 0x80) return digits(first)
+  if (first < 0x80) return numberToBuffer(first)
   if (first < 0xc0) return cursor.take(first & 0x3f)
   // A signed integer of 13 bits.
-  if (first < 0xe0) return digits((((first << 8) | cursor.byte()) << 19) >> 19)
+  if (first < 0xe0) return numberToBuffer((((first << 8) | cursor.byte()) << 19) >> 19)
   if (first < 0xf0) return cursor.take(((first & 0x0f) << 8) | cursor.byte())
   if (first === 0xf0) return cursor.take(cursor.take(4).readUInt32LE())
   const width = LISTPACK_WIDTHS[first]
@@ -134,7 +134,7 @@ function ziplistElement(cursor: Cursor, first: number): Buffer {
   if (first < 0x40) return cursor.take(first)
   if (first < 0x80) return cursor.take(((first & 0x3f) << 8) | cursor.byte())
   if (first === 0x80) return cursor.take(cursor.take(4).readUInt32BE())
-  if (first >= 0xf1 && first <= 0xfd) return digits(first - 0xf1)
+  if (first >= 0xf1 && first <= 0xfd) return numberToBuffer(first - 0xf1)
   const width = ZIPLIST_WIDTHS[first]
   cursor.check(width !== undefined)
   return cursor.integer(width!)

@@ -56,7 +56,7 @@ export class RdbReader {
   }
 
   skip(count: number): void {
-    this.#need(count)
+    this.#requireBytes(count)
     for (let left = count; left > 0; left -= BLOCK_BYTES) this.bytes(Math.min(left, BLOCK_BYTES))
   }
 
@@ -72,26 +72,28 @@ export class RdbReader {
   /** The number of elements that follow. Each takes at least one byte. */
   count(): number {
     const count = this.length()
-    this.#need(count)
+    this.#requireBytes(count)
     return count
   }
 
   string(): Buffer {
-    return this.#string(VALUE_BYTES_MAX) ?? (oversized ??= Buffer.alloc(VALUE_BYTES_MAX + 1))
+    return (
+      this.#readStringUpTo(VALUE_BYTES_MAX) ?? (oversized ??= Buffer.alloc(VALUE_BYTES_MAX + 1))
+    )
   }
 
   skipString(): void {
-    this.#string(0)
+    this.#readStringUpTo(0)
   }
 
   /** Reads a string that holds many elements. */
   packed(decode: (bytes: Buffer) => Buffer[]): Buffer[] {
     const at = this.position
-    const bytes = this.#string(PACKED_BYTES_MAX)
+    const bytes = this.#readStringUpTo(PACKED_BYTES_MAX)
     if (bytes === undefined) {
       throw badFile(`the value at byte ${at} is packed into more than ${PACKED_BYTES_MAX} bytes`)
     }
-    return this.#decoded(at, () => decode(bytes))
+    return this.#decodeOrThrow(at, () => decode(bytes))
   }
 
   /** Reads the checksum that ends the snapshot. Zero means that the server had `rdbchecksum no`. */
@@ -105,12 +107,12 @@ export class RdbReader {
   }
 
   /** Skips a string of more than `bytesMax` bytes, and returns undefined. */
-  #string(bytesMax: number): Buffer | undefined {
+  #readStringUpTo(bytesMax: number): Buffer | undefined {
     const at = this.position
     const first = this.byte()
-    if (first === 0xc0) return digits(this.bytes(1).readInt8())
-    if (first === 0xc1) return digits(this.bytes(2).readInt16LE())
-    if (first === 0xc2) return digits(this.bytes(4).readInt32LE())
+    if (first === 0xc0) return numberToBuffer(this.bytes(1).readInt8())
+    if (first === 0xc1) return numberToBuffer(this.bytes(2).readInt16LE())
+    if (first === 0xc2) return numberToBuffer(this.bytes(4).readInt32LE())
     const isCompressed = first === 0xc3
     const stored = this.length(isCompressed ? this.byte() : first)
     const length = isCompressed ? this.length() : stored
@@ -119,10 +121,10 @@ export class RdbReader {
       return undefined
     }
     const bytes = this.bytes(stored)
-    return isCompressed ? this.#decoded(at, () => unpackLzf(bytes, length)) : bytes
+    return isCompressed ? this.#decodeOrThrow(at, () => unpackLzf(bytes, length)) : bytes
   }
 
-  #decoded<T>(at: number, decode: () => T): T {
+  #decodeOrThrow<T>(at: number, decode: () => T): T {
     try {
       return decode()
     } catch (error) {
@@ -130,11 +132,11 @@ export class RdbReader {
     }
   }
 
-  #need(count: number): void {
-    if (this.position + count > this.#file.size) throw this.#endsEarly()
+  #requireBytes(count: number): void {
+    if (this.position + count > this.#file.size) throw this.#truncatedError()
   }
 
-  #endsEarly(): HearsayError {
+  #truncatedError(): HearsayError {
     return badFile(
       `the snapshot is incomplete or damaged at byte ${this.position}: what begins there does not fit into its ${this.#file.size} bytes`,
     )
@@ -142,14 +144,14 @@ export class RdbReader {
 
   /** Begins a block of at least `count` bytes. The checksum covers all bytes before it. */
   #fill(count: number): void {
-    this.#need(count)
+    this.#requireBytes(count)
     const { fd, size } = this.#file
     const start = this.position
     this.#crc?.add(this.#block.subarray(0, this.#at))
     const block = Buffer.allocUnsafe(Math.min(Math.max(count, BLOCK_BYTES), size - start))
     for (let filled = 0; filled < block.length;) {
       const read = readSync(fd, block, filled, block.length - filled, start + filled)
-      if (read === 0) throw this.#endsEarly()
+      if (read === 0) throw this.#truncatedError()
       filled += read
     }
     this.#block = block
@@ -158,7 +160,7 @@ export class RdbReader {
   }
 }
 
-function digits(number: number): Buffer {
+function numberToBuffer(number: number): Buffer {
   return Buffer.from(String(number), 'latin1')
 }
 

@@ -2,7 +2,7 @@
  * A streaming parser of RDB snapshots, as Redis 6 to 8 and Valkey write them. A value has no length of its own. So the layout
  * of every type is here, also of those that import only skips.
  */
-import { scoreOfText, scoreText } from '../../api/data-types.ts'
+import { parseScoreText, formatScore } from '../../api/data-types.ts'
 import { badFile } from '../file-key.ts'
 import { ARRAY, elementEntry, FIELD_TTL, MODULE_VALUE, STREAM, stringValue } from './keys.ts'
 import type { Entry, RedisKey, RedisValue, Skipped } from './keys.ts'
@@ -62,9 +62,9 @@ export class RdbParser {
       if (type === OPCODE.selectDatabase) database = reader.length()
       else if (type === OPCODE.expiryInMs) expiresAt = Number(reader.bytes(8).readBigInt64LE())
       else if (type === OPCODE.expiryInSeconds) expiresAt = 1000 * reader.bytes(4).readInt32LE()
-      else if (!this.#metadata(type, valkey !== undefined)) {
+      else if (!this.#readMetadataRecord(type, valkey !== undefined)) {
         const read = SHARED_TYPES[type] ?? (valkey === undefined ? REDIS_TYPES : VALKEY_TYPES)[type]
-        if (read === undefined) throw unknownType(type, header, reader.position - 1)
+        if (read === undefined) throw unknownTypeError(type, header, reader.position - 1)
         const name = reader.string().toString('latin1')
         const value = read(reader)
         yield { database, name, expiresAt, value }
@@ -77,7 +77,7 @@ export class RdbParser {
   }
 
   /** Reads a record that is no key. False if `opcode` is the type of a key. */
-  #metadata(opcode: number, isValkey: boolean): boolean {
+  #readMetadataRecord(opcode: number, isValkey: boolean): boolean {
     const reader = this.#reader
     if (opcode === OPCODE.aux) {
       const [name, value] = [reader.string(), reader.string()].map(String)
@@ -91,7 +91,7 @@ export class RdbParser {
       reader.skipString()
       this.functions++
     } else if (opcode === OPCODE.keyMetadata && !isValkey) {
-      each(reader, () => {
+      skipEach(reader, () => {
         reader.skip(4)
         skipModuleFields(reader)
       })
@@ -109,7 +109,7 @@ const RETIRED_TYPES: Readonly<Record<number, string>> = {
   246: 'a function of a release candidate of Redis 7.0',
 }
 
-function unknownType(type: number, header: string, at: number): Error {
+function unknownTypeError(type: number, header: string, at: number): Error {
   const retired = header.startsWith('REDIS') ? RETIRED_TYPES[type] : undefined
   if (retired !== undefined) {
     return badFile(
@@ -128,33 +128,33 @@ type Types = Readonly<Record<number, ReadValue>>
 const SHARED_TYPES: Types = {
   0: (reader) => stringValue(reader.string()),
   1: (reader) => list(reader, () => [reader.string()]),
-  2: (reader) => ({ type: 'set', entries: plainEntries(reader, 'set') }),
-  3: (reader) => ({ type: 'zset', entries: scoredEntries(reader, textScore) }),
-  4: (reader) => ({ type: 'hash', entries: plainEntries(reader, 'hash') }),
-  5: (reader) => ({ type: 'zset', entries: scoredEntries(reader, binaryScore) }),
-  7: skipping(MODULE_VALUE, skipModuleValue),
+  2: (reader) => ({ type: 'set', entries: readPlainEntries(reader, 'set') }),
+  3: (reader) => ({ type: 'zset', entries: readScoredEntries(reader, readTextScore) }),
+  4: (reader) => ({ type: 'hash', entries: readPlainEntries(reader, 'hash') }),
+  5: (reader) => ({ type: 'zset', entries: readScoredEntries(reader, readBinaryScore) }),
+  7: createSkipper(MODULE_VALUE, skipModuleValue),
   10: (reader) => ({ type: 'list', entries: reader.packed(decodeZiplist).map(elementEntry) }),
   11: (reader) => packedSet(reader.packed(decodeIntset)),
   12: (reader) => packedScores(reader, reader.packed(decodeZiplist)),
   13: (reader) => packedHash(reader, reader.packed(decodeZiplist), 2),
   14: (reader) => list(reader, () => reader.packed(decodeZiplist)),
-  15: skipping(STREAM, (reader) => skipStream(reader, 1)),
+  15: createSkipper(STREAM, (reader) => skipStream(reader, 1)),
   16: (reader) => packedHash(reader, reader.packed(decodeListpack), 2),
   17: (reader) => packedScores(reader, reader.packed(decodeListpack)),
   18: (reader) =>
     list(reader, () =>
       reader.length() === PLAIN_NODE ? [reader.string()] : reader.packed(decodeListpack),
     ),
-  19: skipping(STREAM, (reader) => skipStream(reader, 2)),
+  19: createSkipper(STREAM, (reader) => skipStream(reader, 2)),
   20: (reader) => packedSet(reader.packed(decodeListpack)),
-  21: skipping(STREAM, (reader) => skipStream(reader, 3)),
+  21: createSkipper(STREAM, (reader) => skipStream(reader, 3)),
 }
 
 /** From 22 on, Redis and Valkey use the same numbers for different layouts. */
 const REDIS_TYPES: Types = {
-  24: skipping(FIELD_TTL, (reader) => {
+  24: createSkipper(FIELD_TTL, (reader) => {
     reader.skip(8)
-    each(reader, () => {
+    skipEach(reader, () => {
       reader.length()
       reader.skipString()
       reader.skipString()
@@ -167,13 +167,13 @@ const REDIS_TYPES: Types = {
     const hasTtl = elements.some((element, at) => at % 3 === 2 && String(element) !== '0')
     return hasTtl ? FIELD_TTL : packedHash(reader, elements, 3)
   },
-  26: skipping(STREAM, (reader) => skipStream(reader, 4)),
-  27: skipping(STREAM, (reader) => skipStream(reader, 5)),
-  28: skipping(ARRAY, skipArray),
+  26: createSkipper(STREAM, (reader) => skipStream(reader, 4)),
+  27: createSkipper(STREAM, (reader) => skipStream(reader, 5)),
+  28: createSkipper(ARRAY, skipArray),
 }
 
 const VALKEY_TYPES: Types = {
-  22: skipping(FIELD_TTL, (reader) =>
+  22: createSkipper(FIELD_TTL, (reader) =>
     skipPairs(reader, () => {
       reader.skipString()
       reader.skip(8)
@@ -181,7 +181,7 @@ const VALKEY_TYPES: Types = {
   ),
 }
 
-function* plainEntries(reader: RdbReader, type: 'hash' | 'set'): Generator<Entry> {
+function* readPlainEntries(reader: RdbReader, type: 'hash' | 'set'): Generator<Entry> {
   for (let left = reader.count(); left > 0; left--) {
     const name = reader.string()
     yield type === 'set' ? { name } : { name, value: reader.string() }
@@ -213,37 +213,40 @@ function list(reader: RdbReader, node: () => Buffer[]): RedisValue {
   return { type: 'list', entries: entries() }
 }
 
-function* scoredEntries(reader: RdbReader, score: (reader: RdbReader) => string): Generator<Entry> {
+function* readScoredEntries(
+  reader: RdbReader,
+  score: (reader: RdbReader) => string,
+): Generator<Entry> {
   for (let left = reader.count(); left > 0; left--) {
-    yield scored(reader, reader.string(), score(reader))
+    yield toScoredEntry(reader, reader.string(), score(reader))
   }
 }
 
 function packedScores(reader: RdbReader, elements: Buffer[]): RedisValue {
   const entries: Entry[] = []
   for (let at = 0; at < elements.length; at += 2) {
-    entries.push(scored(reader, elements[at]!, String(elements[at + 1])))
+    entries.push(toScoredEntry(reader, elements[at]!, String(elements[at + 1])))
   }
   return { type: 'zset', entries }
 }
 
-function scored(reader: RdbReader, name: Buffer, score: string): Entry {
-  if (scoreOfText(score) === undefined) throw reader.damaged('a score is no number')
+function toScoredEntry(reader: RdbReader, name: Buffer, score: string): Entry {
+  if (parseScoreText(score) === undefined) throw reader.damaged('a score is no number')
   return { name, value: Buffer.from(score) }
 }
 
-function binaryScore(reader: RdbReader): string {
+function readBinaryScore(reader: RdbReader): string {
   const score = reader.bytes(8).readDoubleLE()
-  return Number.isNaN(score) ? 'nan' : scoreText(score)
+  return Number.isNaN(score) ? 'nan' : formatScore(score)
 }
 
 /** The lengths from 253 on stand for NaN and the infinities. */
-function textScore(reader: RdbReader): string {
+function readTextScore(reader: RdbReader): string {
   const length = reader.byte()
   return ['nan', 'inf', '-inf'][length - 253] ?? String(reader.bytes(length))
 }
 
-function skipping(value: Skipped, skip: (reader: RdbReader) => void): ReadValue {
+function createSkipper(value: Skipped, skip: (reader: RdbReader) => void): ReadValue {
   return (reader) => {
     skip(reader)
     return value
@@ -251,7 +254,7 @@ function skipping(value: Skipped, skip: (reader: RdbReader) => void): ReadValue 
 }
 
 /** A count, then so many elements. */
-function each(reader: RdbReader, skipOne: () => void): void {
+function skipEach(reader: RdbReader, skipOne: () => void): void {
   for (let left = reader.count(); left > 0; left--) skipOne()
 }
 
@@ -261,7 +264,7 @@ function skipLengths(reader: RdbReader, count: number): void {
 
 /** A count, then for each element a string and something else. */
 function skipPairs(reader: RdbReader, skipRest: () => void): void {
-  each(reader, () => {
+  skipEach(reader, () => {
     reader.skipString()
     skipRest()
   })
@@ -271,14 +274,14 @@ const STREAM_ID_BYTES = 16
 const TIME_BYTES = 8
 
 function skipStream(reader: RdbReader, version: number): void {
-  const skipIds = (): void => each(reader, () => reader.skip(STREAM_ID_BYTES))
+  const skipIds = (): void => skipEach(reader, () => reader.skip(STREAM_ID_BYTES))
   // Nodes; the length and the last id; then the first id, the last deleted id, and the number of entries ever added.
   skipPairs(reader, () => reader.skipString())
   skipLengths(reader, version >= 2 ? 8 : 3)
   // Consumer groups: the position, pending entries, consumers, and entries that were given back.
   skipPairs(reader, () => {
     skipLengths(reader, version >= 2 ? 3 : 2)
-    each(reader, () => {
+    skipEach(reader, () => {
       reader.skip(STREAM_ID_BYTES + TIME_BYTES)
       reader.length()
     })

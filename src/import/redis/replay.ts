@@ -7,7 +7,7 @@
  * Invariant: a key in the map has the value that it has in Redis. Where that value is unknown, the key is marked as skipped,
  * and so is every key whose value depends on it. A mark stays until the key is deleted or overwritten.
  */
-import { COLLECTIONS, scoreOfText, scoreText } from '../../api/data-types.ts'
+import { COLLECTIONS, parseScoreText, formatScore } from '../../api/data-types.ts'
 import { bytesOfLatin1, latin1Of } from '../../util/latin1.ts'
 import type { ReadCommand, WriteCommand } from '../../redis/commands/command.ts'
 import { failureOf } from '../../redis/connection/failures.ts'
@@ -59,7 +59,7 @@ export class Replay {
   restore({ database, name, expiresAt, value }: RedisKey): void {
     this.#selected = database
     const key = bytesOfLatin1(name)
-    if (value.type === 'skipped') return this.#skip(this.#slot(key), value)
+    if (value.type === 'skipped') return this.#skip(this.#getOrCreateSlot(key), value)
     if (value.type === 'string') this.#write(call('set', key, value.bytes))
     else {
       const words: Uint8Array[] = []
@@ -88,19 +88,19 @@ export class Replay {
       case 'transfer':
         return this.#transfer(step)
       case 'skip':
-        for (const key of step.keys) this.#skip(this.#slot(key), step.value)
+        for (const key of step.keys) this.#skip(this.#getOrCreateSlot(key), step.value)
         return
       case 'select':
         this.#selected = step.database
         return
       case 'swapdb': {
         const [a, b] = step.databases
-        const [first, second] = [this.#database(a), this.#database(b)]
+        const [first, second] = [this.#getOrCreateDatabase(a), this.#getOrCreateDatabase(b)]
         this.#databases.set(a, second).set(b, first)
         return
       }
       case 'flushdb':
-        return this.#flush(this.#database(this.#selected))
+        return this.#flush(this.#getOrCreateDatabase(this.#selected))
       case 'flushall':
         this.#isFlushed = true
         for (const database of this.#databases.values()) this.#flush(database)
@@ -141,7 +141,7 @@ export class Replay {
     }
   }
 
-  #database(number: number): Database {
+  #getOrCreateDatabase(number: number): Database {
     let database = this.#databases.get(number)
     if (database === undefined) {
       database = { origin: this.#isFlushed ? undefined : number, slots: new Map() }
@@ -150,8 +150,8 @@ export class Replay {
     return database
   }
 
-  #slot(key: Uint8Array, database = this.#selected): Slot {
-    const { slots } = this.#database(database)
+  #getOrCreateSlot(key: Uint8Array, database = this.#selected): Slot {
+    const { slots } = this.#getOrCreateDatabase(database)
     const name = latin1Of(key)
     let slot = slots.get(name)
     if (slot === undefined) {
@@ -166,7 +166,7 @@ export class Replay {
   }
 
   #slotsOf(one: Call): Slot[] {
-    return keyPositions(one).map((at) => this.#slot(one.words[at]!))
+    return keyPositions(one).map((at) => this.#getOrCreateSlot(one.words[at]!))
   }
 
   /** Deletes a key, and marks it as skipped. An earlier reason stays. */
@@ -192,7 +192,7 @@ export class Replay {
     const slots = this.#slotsOf(condition)
     const unknown = firstSkipped(slots)
     if (unknown === undefined) {
-      const { words } = this.#aliased(condition, slots)
+      const { words } = this.#aliasLongNames(condition, slots)
       return condition.holds(this.#map.read(COMMANDS[condition.name] as ReadCommand, words))
     }
     for (const slot of calls.flatMap((one) => this.#slotsOf(one))) this.#skip(slot, unknown)
@@ -208,7 +208,9 @@ export class Replay {
     const targets = isStore ? slots.slice(0, 1) : slots
     const unknown = overwrites(one) ? undefined : firstSkipped(isStore ? slots.slice(1) : slots)
     const reason =
-      unknown ?? longMember(one) ?? this.#run(this.#inDoubles(this.#aliased(one, slots)))
+      unknown ??
+      checkLongMember(one) ??
+      this.#run(this.#toDoubleArithmetic(this.#aliasLongNames(one, slots)))
     for (const slot of targets) {
       slot.line = this.#line
       if (reason === undefined) slot.skipped = undefined
@@ -220,24 +222,25 @@ export class Replay {
       slot.expiresAt = undefined
     }
     if (one.name !== 'del' && one.name !== 'unlink') return
-    const { slots: all } = this.#database(this.#selected)
+    const { slots: all } = this.#getOrCreateDatabase(this.#selected)
     for (const key of one.words.slice(1)) all.delete(latin1Of(key))
   }
 
   /** Redis adds scores as doubles, and hearsay exactly. So an increment becomes a ZADD of the sum that Redis has. */
-  #inDoubles(one: Call): Call {
+  #toDoubleArithmetic(one: Call): Call {
     const { name, words } = one
     const options = words.slice(2, -2).map((word) => latin1Of(word).toUpperCase())
     const isIncrement =
       name === 'zadd' &&
       options.includes('INCR') &&
       options.every((word) => /^[A-Z]+$/.test(word) && word !== 'INF')
-    const by = name === 'zincrby' || isIncrement ? scoreOfText(latin1Of(words.at(-2)!)) : undefined
+    const by =
+      name === 'zincrby' || isIncrement ? parseScoreText(latin1Of(words.at(-2)!)) : undefined
     if (by === undefined) return one
     const [key, member] = [words[1]!, words.at(-1)!]
     const sum = this.#map.score(latin1Of(key), latin1Of(member)) + by
     if (Number.isNaN(sum)) return one
-    return call('zadd', key, ...options.filter((word) => word !== 'INCR'), scoreText(sum), member)
+    return call('zadd', key, ...options.filter((word) => word !== 'INCR'), formatScore(sum), member)
   }
 
   /** Runs the command on a string that has the TTL of the collection. */
@@ -253,7 +256,7 @@ export class Replay {
 
   /** A missing source changes nothing. */
   #transfer({ keys, database, replaces, keepsSource }: Step & { is: 'transfer' }): void {
-    const [from, to] = [this.#slot(keys[0]), this.#slot(keys[1], database)]
+    const [from, to] = [this.#getOrCreateSlot(keys[0]), this.#getOrCreateSlot(keys[1], database)]
     if (from === to || (from.skipped === undefined && !this.#map.has(from.alias))) return
     if (!replaces && this.#map.has(to.alias)) return
     if (!replaces && to.skipped !== undefined) {
@@ -283,7 +286,7 @@ export class Replay {
     }
   }
 
-  #aliased(one: Call, slots: readonly Slot[]): Call {
+  #aliasLongNames(one: Call, slots: readonly Slot[]): Call {
     const words = one.words.map((word, at) =>
       word.length > NAME_BYTES_MAX && isEntryName(one.name, at) ? this.#nameAlias(word) : word,
     )
@@ -319,7 +322,7 @@ function firstSkipped(slots: readonly Slot[]): Skipped | undefined {
 const LONG_MEMBER = skipped('sorted set', ` with a member of more than ${NAME_BYTES_MAX} bytes`)
 
 /** The reason to skip a member of a sorted set that is too long. It gets no alias, because its name decides its rank. */
-function longMember({ name, words }: Call): Skipped | undefined {
+function checkLongMember({ name, words }: Call): Skipped | undefined {
   const isAdded = name === 'zadd' || name === 'zincrby'
   return isAdded && words.slice(2).some(({ length }) => length > NAME_BYTES_MAX)
     ? LONG_MEMBER

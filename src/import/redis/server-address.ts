@@ -45,9 +45,9 @@ export function serverAddress(source: string, flags: ServerFlags): ServerAddress
   if (password !== undefined && password !== '') address.password = password
   if ((tlsCa ?? tlsCert ?? tlsKey) === undefined) return address
   if (address.tls === undefined)
-    throw bad('--tls-ca, --tls-cert and --tls-key need a rediss:// URL')
+    throw badArgumentError('--tls-ca, --tls-cert and --tls-key need a rediss:// URL')
   if ((tlsCert === undefined) !== (tlsKey === undefined)) {
-    throw bad('give --tls-cert and --tls-key together')
+    throw badArgumentError('give --tls-cert and --tls-key together')
   }
   if (tlsCa !== undefined) Object.assign(address.tls, trusting(read(tlsCa, '--tls-ca')))
   if (tlsCert !== undefined) address.tls.cert = read(tlsCert, '--tls-cert')
@@ -56,11 +56,13 @@ export function serverAddress(source: string, flags: ServerFlags): ServerAddress
 }
 
 function addressOfUrl(text: string): ServerAddress {
-  const invalid = bad('expected redis://[USER@]HOST[:PORT][/DATABASE], rediss://… or unix:///PATH')
+  const invalid = badArgumentError(
+    'expected redis://[USER@]HOST[:PORT][/DATABASE], rediss://… or unix:///PATH',
+  )
   if (!URL.canParse(text)) throw invalid
   const url = new URL(text)
   if (url.password !== '') {
-    throw bad(
+    throw badArgumentError(
       'the URL has a password, which every user of this machine can see: give it with --password-file or REDISCLI_AUTH',
     )
   }
@@ -91,7 +93,7 @@ function addressOfUrl(text: string): ServerAddress {
 
 function readPassword(content: string): string {
   const password = content.replace(/^\uFEFF/, '').replace(/\r?\n$/, '')
-  if (password === '') throw bad('--password-file: the file is empty')
+  if (password === '') throw badArgumentError('--password-file: the file is empty')
   return password
 }
 
@@ -100,10 +102,10 @@ function read(file: string, flag: string): string {
   try {
     return readFileSync(file, 'utf8')
   } catch (error) {
-    throw bad(`${flag}: ${reasonOf(error)}`)
+    throw badArgumentError(`${flag}: ${reasonOf(error)}`)
   }
 }
 
-function bad(message: string): HearsayError {
+function badArgumentError(message: string): HearsayError {
   return new HearsayError('BAD_ARGUMENT', message)
 }

@@ -82,12 +82,13 @@ class Server {
   /** Returns the number of keys of each database that has any. */
   async connect({ onWarning }: ReadOptions): Promise<Map<number, number>> {
     await this.#client.connect().catch((error: unknown) => {
-      throw this.#explained(error)
+      throw this.#explainError(error)
     })
     const info = String(await this.#ask('INFO'))
-    if (/^loading:1/m.test(info)) throw failed('the server is still loading its data: try again')
+    if (/^loading:1/m.test(info))
+      throw requestError('the server is still loading its data: try again')
     if (!/^# Keyspace/m.test(info))
-      throw failed(
+      throw requestError(
         'INFO lists no keyspace: for a Sentinel, name its primary; for hearsay, use "export"',
       )
     if (/^cluster_enabled:1/m.test(info)) {
@@ -96,8 +97,8 @@ class Server {
     if (/^master_link_status:down/m.test(info)) {
       onWarning?.('this replica is not connected to its primary: its data may be stale')
     }
-    this.#hasExpireTime = await this.#knows('PEXPIRETIME')
-    this.#hasFieldTtl = await this.#knows('HPEXPIRETIME')
+    this.#hasExpireTime = await this.#supportsCommand('PEXPIRETIME')
+    this.#hasFieldTtl = await this.#supportsCommand('HPEXPIRETIME')
     const lines = info.matchAll(/^db(\d+):keys=(\d+)/gm)
     return new Map(Array.from(lines, ([, database, size]) => [Number(database), Number(size)]))
   }
@@ -110,15 +111,15 @@ class Server {
     // Proxies have only database 0, and refuse SELECT. INFO lists it first.
     if (database !== 0) await this.#ask('SELECT', database)
     for await (const names of this.#scan(SCAN_KEYS, 'SCAN')) {
-      for (const key of await Promise.all(names.map((name) => this.#key(database, name)))) {
+      for (const key of await Promise.all(names.map((name) => this.#readKey(database, name)))) {
         if (key !== undefined) yield key
       }
     }
   }
 
   /** Undefined if the key is gone. The expiry is read last: a key that expires in between must not become permanent. */
-  async #key(database: number, name: Buffer): Promise<RedisKey | undefined> {
-    const value = await this.#value(name)
+  async #readKey(database: number, name: Buffer): Promise<RedisKey | undefined> {
+    const value = await this.#readValue(name)
     if (value === undefined) return undefined
     const time = Number(await this.#ask(this.#hasExpireTime ? 'PEXPIRETIME' : 'PTTL', name))
     if (time === -2) return undefined
@@ -126,11 +127,11 @@ class Server {
     return { database, name: name.toString('latin1'), expiresAt, value }
   }
 
-  async #value(key: Buffer): Promise<RedisValue | undefined> {
+  async #readValue(key: Buffer): Promise<RedisValue | undefined> {
     const type = String(await this.#ask('TYPE', key))
     if (type === 'none') return undefined
     if (type === 'list') return this.#list(key)
-    if (type === 'hash' || type === 'set' || type === 'zset') return this.#collection(key, type)
+    if (type === 'hash' || type === 'set' || type === 'zset') return this.#readCollection(key, type)
     if (type !== 'string') return OTHER_TYPES.get(type) ?? MODULE_VALUE
     if (Number(await this.#ask('STRLEN', key)) > VALUE_BYTES_MAX) return TOO_LARGE
     const bytes = (await this.#ask('GET', key)) as Buffer | null
@@ -138,7 +139,7 @@ class Server {
   }
 
   /** Read as a whole, because its last field may have a TTL. */
-  async #collection(key: Buffer, type: keyof typeof SCANS): Promise<RedisValue> {
+  async #readCollection(key: Buffer, type: keyof typeof SCANS): Promise<RedisValue> {
     const entries: Entry[] = []
     for await (const words of this.#scan(SCAN_ENTRIES, SCANS[type], key)) {
       const names = type === 'set' ? words : words.filter((_, at) => at % 2 === 0)
@@ -173,7 +174,7 @@ class Server {
   }
 
   /** Whether the server has a command. It is sent without arguments, so the server only complains. */
-  #knows(command: string): Promise<boolean> {
+  #supportsCommand(command: string): Promise<boolean> {
     return this.#client.call(command).then(
       () => true,
       (error: Error) => !/unknown command/i.test(error.message),
@@ -184,16 +185,16 @@ class Server {
     try {
       return await this.#client.callBuffer(command, args)
     } catch (error) {
-      throw this.#explained(error)
+      throw this.#explainError(error)
     }
   }
 
-  #explained(error: unknown): HearsayError {
+  #explainError(error: unknown): HearsayError {
     const cause = this.#cause ?? (error as Error)
     const { code = '' } = cause as NodeJS.ErrnoException
     const reason = cause.message.trim().replace(/\.$/, '') || code
     const hint = HINTS.find(([pattern]) => pattern.test(`${code} ${reason}`))?.[1]
-    return failed(hint === undefined ? reason : `${reason} (${hint})`, cause)
+    return requestError(hint === undefined ? reason : `${reason} (${hint})`, cause)
   }
 }
 
@@ -207,6 +208,6 @@ const HINTS: readonly [RegExp, string][] = [
   [/ECONNRESET|EPIPE|Connection is closed/, 'the server closed the connection'],
 ]
 
-function failed(message: string, cause?: unknown): HearsayError {
+function requestError(message: string, cause?: unknown): HearsayError {
   return new HearsayError('BAD_REQUEST', message, { cause })
 }

@@ -118,7 +118,7 @@ function skip(value: Skipped, keys: readonly Uint8Array[]): Step {
   return { is: 'skip', keys, value }
 }
 
-function writtenBy(args: Arguments): Skipped {
+function skippedAsWrittenBy(args: Arguments): Skipped {
   return skipped('key', ` written by ${args.upperCase(0)}`)
 }
 
@@ -162,10 +162,15 @@ function optionAt(args: Arguments, from: number, options: readonly string[]): nu
 }
 
 /** Runs `write` if the key has this value (IFEQ) or another one (IFNE). Digests (IFDEQ, IFDNE) are not computed. */
-function comparing(args: Arguments, option: string, value: Uint8Array | undefined, write: Call) {
+function withValueCondition(
+  args: Arguments,
+  option: string,
+  value: Uint8Array | undefined,
+  write: Call,
+) {
   const key = args.bytes(1)
   if (value === undefined) throw new Failure(SYNTAX)
-  if (option !== 'IFEQ' && option !== 'IFNE') return skip(writtenBy(args), [key])
+  if (option !== 'IFEQ' && option !== 'IFNE') return skip(skippedAsWrittenBy(args), [key])
   const holds = (reply: Reply): boolean =>
     (reply instanceof Uint8Array && Buffer.compare(reply, value) === 0) === (option === 'IFEQ')
   return { is: 'write', calls: [write], condition: { ...call('get', key), holds } } satisfies Step
@@ -176,7 +181,7 @@ function set(args: Arguments, now: number): Step {
   const words = at === -1 ? args.all : args.all.toSpliced(at, 2)
   const write = withAbsoluteTtl({ name: 'set', words }, now)
   if (at === -1) return { is: 'write', calls: [write] }
-  return comparing(args, args.upperCase(at), args.all[at + 1], write)
+  return withValueCondition(args, args.upperCase(at), args.all[at + 1], write)
 }
 
 /** MSETEX count key value ... [NX | XX] [TTL] */
@@ -210,7 +215,7 @@ function hsetex(args: Arguments): Step {
   const calls = [{ name: 'hset', words: [args.bytes(0), key, ...pairs] }]
   const option = options.join(' ')
   if (option === '') return { is: 'write', calls }
-  if (option !== 'FNX' && option !== 'FXX') return skip(writtenBy(args), [key])
+  if (option !== 'FNX' && option !== 'FXX') return skip(skippedAsWrittenBy(args), [key])
   const words = [args.bytes(0), key, ...pairs.filter((_, at) => at % 2 === 0)]
   const holds = (values: Reply): boolean =>
     (values as Reply[]).every((value) => (value === null) === (option === 'FNX'))
@@ -223,7 +228,7 @@ function databaseAt(args: Arguments, at: number): number {
   return database
 }
 
-function transfer(args: Arguments, replaces: boolean): Step & { is: 'transfer' } {
+function transferStep(args: Arguments, replaces: boolean): Step & { is: 'transfer' } {
   return { is: 'transfer', keys: [args.bytes(1), args.bytes(2)], replaces, keepsSource: false }
 }
 
@@ -233,25 +238,25 @@ function copy(args: Arguments): Step {
     target = { database: databaseAt(args, at) }
     return 0
   })
-  return { ...transfer(args, replaces), ...target, keepsSource: true }
+  return { ...transferStep(args, replaces), ...target, keepsSource: true }
 }
 
 /** The keys that follow STORE. */
-function stored(args: Arguments): Step {
+function storeOptionStep(args: Arguments): Step {
   const isTarget = (at: number) => at > 2 && /^STORE(?:DIST)?$/.test(args.upperCase(at - 1))
   return skip(
-    writtenBy(args),
+    skippedAsWrittenBy(args),
     args.all.filter((_, at) => isTarget(at)),
   )
 }
 
 /** The keys that follow their number, which is at this position. */
-function countedKeys(at: number): Rule['step'] {
-  return (args) => skip(writtenBy(args), args.all.slice(at + 1, at + 1 + args.integer(at)))
+function countedKeysStep(at: number): Rule['step'] {
+  return (args) => skip(skippedAsWrittenBy(args), args.all.slice(at + 1, at + 1 + args.integer(at)))
 }
 
 /** The script is not run, so the keys that it declares are unknown afterwards. */
-function script(args: Arguments): Step {
+function scriptStep(args: Arguments): Step {
   const declares = /^(?:EVAL|FCALL)/.test(args.upperCase(0)) && args.length > 2
   const keys = declares ? args.all.slice(3, 3 + args.integer(2)) : []
   return { is: 'skip', keys, value: skipped('key', ' written by a script'), isScript: true }
@@ -262,13 +267,15 @@ interface Rule {
   step: (args: Arguments, now: number) => Step
 }
 
-function rules(names: string, wordsMin: number, step: Rule['step']): [string, Rule][] {
+function defineRules(names: string, wordsMin: number, step: Rule['step']): [string, Rule][] {
   return names.split(/\s+/).map((name) => [name, { wordsMin, step }])
 }
 
 /** The key at this position is left out. Without `value`, it is counted by the name of the command. */
-function skipping(names: string, value?: Skipped, at = 1): [string, Rule][] {
-  return rules(names, at + 1, (args) => skip(value ?? writtenBy(args), [args.bytes(at)]))
+function defineSkipRules(names: string, value?: Skipped, at = 1): [string, Rule][] {
+  return defineRules(names, at + 1, (args) =>
+    skip(value ?? skippedAsWrittenBy(args), [args.bytes(at)]),
+  )
 }
 
 const SCRIPT_COMMANDS = ['eval', 'evalsha', 'fcall', 'function', 'script']
@@ -278,61 +285,61 @@ const SCRIPT_COMMANDS = ['eval', 'evalsha', 'fcall', 'function', 'script']
  * a server on the file.
  */
 const RULES = new Map<string, Rule>([
-  ...rules('select', 2, (args) => ({ is: 'select', database: databaseAt(args, 1) })),
-  ...rules('swapdb', 3, (args) => ({
+  ...defineRules('select', 2, (args) => ({ is: 'select', database: databaseAt(args, 1) })),
+  ...defineRules('swapdb', 3, (args) => ({
     is: 'swapdb',
     databases: [databaseAt(args, 1), databaseAt(args, 2)],
   })),
-  ...rules('flushdb', 1, () => ({ is: 'flushdb' })),
-  ...rules('flushall', 1, () => ({ is: 'flushall' })),
-  ...rules('rename', 3, (args) => transfer(args, true)),
-  ...rules('renamenx', 3, (args) => transfer(args, false)),
-  ...rules('copy', 3, copy),
-  ...rules('move', 3, (args) => ({
-    ...transfer(args, false),
+  ...defineRules('flushdb', 1, () => ({ is: 'flushdb' })),
+  ...defineRules('flushall', 1, () => ({ is: 'flushall' })),
+  ...defineRules('rename', 3, (args) => transferStep(args, true)),
+  ...defineRules('renamenx', 3, (args) => transferStep(args, false)),
+  ...defineRules('copy', 3, copy),
+  ...defineRules('move', 3, (args) => ({
+    ...transferStep(args, false),
     keys: [args.bytes(1), args.bytes(1)],
     database: databaseAt(args, 2),
   })),
 
-  ...rules('set', 3, set),
-  ...rules('msetex', 4, msetex),
-  ...rules('hsetex', 6, hsetex),
-  ...rules('hgetdel', 5, (args) => ({
+  ...defineRules('set', 3, set),
+  ...defineRules('msetex', 4, msetex),
+  ...defineRules('hsetex', 6, hsetex),
+  ...defineRules('hgetdel', 5, (args) => ({
     is: 'write',
     calls: [{ name: 'hdel', words: args.all.toSpliced(2, 2) }],
   })),
-  ...rules('delifeq', 3, (args) =>
-    comparing(args, 'IFEQ', args.all[2], call('del', args.bytes(1))),
+  ...defineRules('delifeq', 3, (args) =>
+    withValueCondition(args, 'IFEQ', args.all[2], call('del', args.bytes(1))),
   ),
-  ...rules('delex', 2, (args) => {
+  ...defineRules('delex', 2, (args) => {
     const del = call('del', args.bytes(1))
     if (args.length === 2) return { is: 'write', calls: [del] }
-    return comparing(args, args.upperCase(2), args.all[3], del)
+    return withValueCondition(args, args.upperCase(2), args.all[3], del)
   }),
 
-  ...skipping('setbit bitfield incrbyfloat hincrbyfloat increx spop restore restore-asking'),
-  ...skipping('bitop', undefined, 2),
-  ...skipping('hexpire hexpireat hpexpire hpexpireat hgetex', FIELD_TTL),
-  ...skipping('lset linsert geoadd geosearchstore zunionstore zinterstore zdiffstore'),
-  ...rules('lmove blmove rpoplpush brpoplpush', 3, (args) =>
-    skip(writtenBy(args), args.all.slice(1, 3)),
+  ...defineSkipRules('setbit bitfield incrbyfloat hincrbyfloat increx spop restore restore-asking'),
+  ...defineSkipRules('bitop', undefined, 2),
+  ...defineSkipRules('hexpire hexpireat hpexpire hpexpireat hgetex', FIELD_TTL),
+  ...defineSkipRules('lset linsert geoadd geosearchstore zunionstore zinterstore zdiffstore'),
+  ...defineRules('lmove blmove rpoplpush brpoplpush', 3, (args) =>
+    skip(skippedAsWrittenBy(args), args.all.slice(1, 3)),
   ),
   // Redis logs these as plain pops.
-  ...rules('blpop brpop bzpopmin bzpopmax', 3, (args) =>
-    skip(writtenBy(args), args.all.slice(1, -1)),
+  ...defineRules('blpop brpop bzpopmin bzpopmax', 3, (args) =>
+    skip(skippedAsWrittenBy(args), args.all.slice(1, -1)),
   ),
-  ...rules('lmpop zmpop', 4, countedKeys(1)),
-  ...rules('blmpop bzmpop', 5, countedKeys(2)),
-  ...rules('sort georadius georadiusbymember', 2, stored),
-  ...skipping('xadd', STREAM),
-  ...skipping('xgroup', STREAM, 2),
-  ...skipping('pfadd pfmerge pfcount', HYPERLOGLOG),
-  ...skipping('arset armset arinsert arring', ARRAY),
-  ...skipping('vadd', MODULE_VALUE),
-  ...rules(SCRIPT_COMMANDS.join(' '), 2, script),
+  ...defineRules('lmpop zmpop', 4, countedKeysStep(1)),
+  ...defineRules('blmpop bzmpop', 5, countedKeysStep(2)),
+  ...defineRules('sort georadius georadiusbymember', 2, storeOptionStep),
+  ...defineSkipRules('xadd', STREAM),
+  ...defineSkipRules('xgroup', STREAM, 2),
+  ...defineSkipRules('pfadd pfmerge pfcount', HYPERLOGLOG),
+  ...defineSkipRules('arset armset arinsert arring', ARRAY),
+  ...defineSkipRules('vadd', MODULE_VALUE),
+  ...defineRules(SCRIPT_COMMANDS.join(' '), 2, scriptStep),
 
   // These change only keys that are left out already.
-  ...rules(
+  ...defineRules(
     `xack xackdel xautoclaim xcfgset xclaim xdel xdelex xidmprecord xnack xreadgroup xsetid xtrim
      ardel ardelrange arseek vrem vsetattr pfdebug hpersist`,
     2,

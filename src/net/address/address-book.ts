@@ -136,7 +136,12 @@ export class AddressBook {
 
   /** Notes that a peer was met, the addresses that worked, and others that it reports. All without peer id. */
   markSeen(peer: PeerId, met: readonly string[], reported: readonly string[] = []): void {
-    this.#put({ peer, ...this.#merged(peer, met, reported), seenAt: performance.now(), offMs: 0 })
+    this.#put({
+      peer,
+      ...this.#mergeAddresses(peer, met, reported),
+      seenAt: performance.now(),
+      offMs: 0,
+    })
     this.#saveSoon()
   }
 
@@ -154,12 +159,12 @@ export class AddressBook {
       seenAt: performance.now() - this.#forgetAfterMs / 2,
       offMs: 0,
     }
-    this.#entries.set(peer, { peer, ...this.#merged(peer, [], addresses), seenAt, offMs })
+    this.#entries.set(peer, { peer, ...this.#mergeAddresses(peer, [], addresses), seenAt, offMs })
     this.#saveSoon()
     return true
   }
 
-  #merged(
+  #mergeAddresses(
     peer: PeerId,
     met: readonly string[],
     reported: readonly string[],

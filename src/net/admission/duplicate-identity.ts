@@ -96,9 +96,9 @@ export class DuplicateIdentity {
         const address = String(connection.remoteAddr)
         this.#host.log.warn({ peer, address }, 'two processes run with the identity of this peer')
         if (this.#processes.isLater(connection, linked[0]!)) {
-          return this.#dismiss(peer, connection, stream)
+          return this.#dismissDuplicate(peer, connection, stream)
         }
-        this.#host.send(peer, refusalOfCopy(peer))
+        this.#host.send(peer, duplicateRejectionMessage(peer))
       }
       this.#quarantined.delete(connection)
       this.#host.leave(peer, linked, isCopy ? 'it is a copy of the peer' : 'the peer was restarted')
@@ -109,12 +109,12 @@ export class DuplicateIdentity {
   }
 
   /** Tells a copy that it must not run. The link to the first process stays. */
-  #dismiss(peer: PeerId, connection: Connection, stream: Promise<Stream>): void {
+  #dismissDuplicate(peer: PeerId, connection: Connection, stream: Promise<Stream>): void {
     const reason = 'it is a copy of the peer'
     const end = (): void => connection.abort(new Error(reason))
     const link: Link = this.#host.linkOn(connection, {
       up: () => {
-        link.send('control', refusalOfCopy(peer))
+        link.send('control', duplicateRejectionMessage(peer))
         link.leave(reason, LEAVE_MS, end)
       },
       message: () => undefined,
@@ -174,6 +174,6 @@ function answersPing(connections: readonly Connection[]): Promise<boolean> {
 }
 
 /** The message that makes the later process exit, in every release. */
-function refusalOfCopy(peer: PeerId): Uint8Array {
+function duplicateRejectionMessage(peer: PeerId): Uint8Array {
   return encodeLink('refused', { ...duplicateIdentity(peer), retryMs: RETRY_MS })
 }

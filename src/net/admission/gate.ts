@@ -69,7 +69,7 @@ export class FleetGate {
 
   onRefused(peer: PeerId): void {
     this.#host.counters.peersTurnedAway++
-    this.#host.log.debug({ peer }, `refused: ${this.#whyNot(peer)}`)
+    this.#host.log.debug({ peer }, `refused: ${this.#rejectionReason(peer)}`)
   }
 
   /** Accepts exactly these secrets from now on. Returns the peers whose connections were closed. */
@@ -87,13 +87,13 @@ export class FleetGate {
     this.#admission.offerRoster()
     const ending = (reason: string): PeerId[] =>
       this.#endConnections(
-        ({ remotePeer }) => this.#whyNot(remotePeer.toString()) === reason,
+        ({ remotePeer }) => this.#rejectionReason(remotePeer.toString()) === reason,
         reason,
       )
     return [...ending(NOT_LISTED), ...ending(NOT_ALLOWED)]
   }
 
-  #whyNot(peer: PeerId): string | undefined {
+  #rejectionReason(peer: PeerId): string | undefined {
     if (this.allows(peer)) return undefined
     return this.#options.roster?.admits(peer) === false ? NOT_LISTED : NOT_ALLOWED
   }

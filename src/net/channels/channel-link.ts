@@ -130,9 +130,9 @@ export class ChannelLink {
     if (this.#options.leads) {
       if (channel !== undefined) return
       const { id } = this.#add(++this.#lastId, map, role)
-      this.#announce({ kind: 'offer', channel: id, role, map })
+      this.#sendOrClose({ kind: 'offer', channel: id, role, map })
     } else if (channel?.role === role && channel.connectedAt === undefined) {
-      if (this.#announce({ kind: 'accept', channel: channel.id })) this.#open(channel)
+      if (this.#sendOrClose({ kind: 'accept', channel: channel.id })) this.#open(channel)
     }
   }
 
@@ -141,7 +141,7 @@ export class ChannelLink {
     const channel = this.#byMap.get(map)
     if (channel === undefined || (!this.#options.leads && channel.connectedAt === undefined)) return
     this.#remove(channel, reason)
-    this.#announce({ kind: 'close', channel: channel.id })
+    this.#sendOrClose({ kind: 'close', channel: channel.id })
   }
 
   send({ id }: Channel, lane: Lane, bytes: Uint8Array): boolean {
@@ -162,15 +162,15 @@ export class ChannelLink {
   }
 
   sendRoster(bytes: Uint8Array): void {
-    this.#announce({ kind: 'roster', channel: 0, bytes })
+    this.#sendOrClose({ kind: 'roster', channel: 0, bytes })
   }
 
   sendStatus(status: MemberStatus): void {
-    this.#announce({ kind: 'status', channel: 0, ...status })
+    this.#sendOrClose({ kind: 'status', channel: 0, ...status })
   }
 
   sendRun(run: Run): void {
-    this.#announce({ kind: 'run', channel: 0, ...run })
+    this.#sendOrClose({ kind: 'run', channel: 0, ...run })
   }
 
   /** False if the link has no room for it now. */
@@ -198,7 +198,7 @@ export class ChannelLink {
   }
 
   /** Sends a message that must not be lost, or ends the link. */
-  #announce(message: ChannelMessage): boolean {
+  #sendOrClose(message: ChannelMessage): boolean {
     if (!this.#link.send('control', encodeChannelMessage(message), message.channel)) {
       this.#link.end('the peer reads too slowly')
     }

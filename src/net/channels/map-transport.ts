@@ -99,7 +99,7 @@ export class MapTransport implements Transport {
   /** Sends a payload on every channel that carries its kind. */
   spread(author: PeerId, bytes: Uint8Array, kind: Payload['kind'] = 'gossip'): void {
     if (this.#channels.size === 0 || bytes.byteLength > GOSSIP_BYTES_MAX) return
-    this.#passOn({ kind, id: this.#newId(), author, bytes }, this.self, 'forward')
+    this.#forwardPayload({ kind, id: this.#newId(), author, bytes }, this.self, 'forward')
   }
 
   async connect(address: string): Promise<PeerId> {
@@ -174,7 +174,7 @@ export class MapTransport implements Transport {
 
   onGossip(channel: Channel, received: Payload): void {
     const { kind, bytes } = received
-    if (!carries(channel, kind)) return
+    if (!carriesTopic(channel, kind)) return
     const { link, role } = channel
     const counters = this.#counters
     const { peer: from, isPeerLeaf } = link
@@ -196,15 +196,15 @@ export class MapTransport implements Transport {
       if (isPeerLeaf) this.disconnect(from, 'it sent malformed gossip', REJECTED_PAUSE_MS)
     } else if (verdict !== undefined) {
       const id = isPeerLeaf ? this.#newId() : received.id
-      this.#passOn({ kind, id, author, bytes }, from, verdict)
+      this.#forwardPayload({ kind, id, author, bytes }, from, verdict)
     }
   }
 
   /** Leaves have no other source, so they get each payload. Members get it if the engine thinks that they need it. */
-  #passOn(payload: Payload, from: PeerId, verdict: GossipVerdict): void {
+  #forwardPayload(payload: Payload, from: PeerId, verdict: GossipVerdict): void {
     const sent = payload.author === this.self ? { ...payload, author: '' } : payload
     for (const [peer, channel] of this.#channels) {
-      if (peer === from || peer === payload.author || !carries(channel, payload.kind)) continue
+      if (peer === from || peer === payload.author || !carriesTopic(channel, payload.kind)) continue
       if (channel.link.isPeerLeaf || verdict === 'forward') channel.link.sendGossip(channel, sent)
     }
   }
@@ -236,6 +236,6 @@ export class MapTransport implements Transport {
 }
 
 /** Pub/Sub does not cross the link of a leaf (L2 no-secret-for-leaves). */
-function carries({ role }: Channel, kind: Payload['kind']): boolean {
+function carriesTopic({ role }: Channel, kind: Payload['kind']): boolean {
   return kind === 'gossip' || role === 'member'
 }

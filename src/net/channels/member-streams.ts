@@ -63,7 +63,7 @@ export class MemberStreams {
   streamOpened(stream: Stream, connection: Connection): void {
     const peer = connection.remotePeer.toString()
     const linked = this.#linked.get(peer)
-    if (linked?.connection !== connection || this.#leads(peer)) {
+    if (linked?.connection !== connection || this.#isLeaderFor(peer)) {
       return stream.abort(new Error('not the stream that was waited for'))
     }
     linked.link?.end('the peer opened another stream')
@@ -74,14 +74,14 @@ export class MemberStreams {
     for (const peer of this.#linked.keys()) this.linkDown(peer, 'closing')
   }
 
-  #leads(peer: PeerId): boolean {
+  #isLeaderFor(peer: PeerId): boolean {
     return this.#host.self < peer
   }
 
   #open(peer: PeerId): void {
     const { channels, options, tuning } = this.#host
     const linked = this.#linked.get(peer)
-    if (linked?.isAttempted !== false || !this.#leads(peer)) return
+    if (linked?.isAttempted !== false || !this.#isLeaderFor(peer)) return
     if (!channels.hasNamedMaps && options.leaves?.hasLeaves?.() !== true) return
     linked.isAttempted = true
     const { signal, clear } = timeoutSignal(tuning.linkSetupMs)
@@ -98,7 +98,7 @@ export class MemberStreams {
   }
 
   #openLater(peer: PeerId, linked: Linked): void {
-    if (this.#linked.get(peer) !== linked || !this.#leads(peer)) return
+    if (this.#linked.get(peer) !== linked || !this.#isLeaderFor(peer)) return
     const delayMs = this.#host.tuning.reopenMs * 2 ** Math.min(linked.failures++, DOUBLINGS_MAX)
     linked.timer = setTimeout(() => {
       linked.isAttempted = false
@@ -117,7 +117,7 @@ export class MemberStreams {
       address: String(remoteAddr),
       direction,
       stream,
-      leads: this.#leads(peer),
+      leads: this.#isLeaderFor(peer),
       isPeerLeaf: false,
       tuning,
       // Each map counts its own messages.

@@ -124,7 +124,7 @@ export class Bootstrap {
 
   failed(address: string, error: unknown): void {
     if (this.addresses().includes(address))
-      this.#results.set(address, { failure: failureNow(error) })
+      this.#results.set(address, { failure: timestampedFailure(error) })
   }
 
   /** Resolves the name of a lost peer again soon, because its successor may have another address. */
@@ -146,7 +146,7 @@ export class Bootstrap {
     } catch (error) {
       const isFirst = source.failure === undefined
       source.addresses ??= []
-      source.failure = failureNow(error)
+      source.failure = timestampedFailure(error)
       const fields = { address: configured, reason: source.failure.reason }
       if (isFirst) this.#host.log.warn(fields, 'bootstrap peer not reached; retrying')
     }
@@ -179,6 +179,6 @@ async function addressesOfName(configured: string, resolve: Resolve): Promise<st
   return [...new Set(addresses)].slice(0, ADDRESSES_MAX)
 }
 
-function failureNow(error: unknown): Failure {
+function timestampedFailure(error: unknown): Failure {
   return { ...failureOf(error), at: Date.now(), mono: performance.now() }
 }

@@ -144,7 +144,7 @@ export class Dialler {
    * each other would connect repeatedly without a pause.
    */
   linkDown(peer: PeerId, stable: boolean): void {
-    if (this.#deps.book.get(peer) !== undefined) this.#bookTarget(peer)
+    if (this.#deps.book.get(peer) !== undefined) this.#targetFromAddressBook(peer)
     if (stable) {
       this.#cutOffReasons.clear()
       Object.assign(this.#fallback, { rounds: 0, pauseMs: 0 })
@@ -283,7 +283,7 @@ export class Dialler {
       (one) => !needed.has(one) && this.#mayDialBootstrap(one, busy),
     )
     if (isFull() && exploring) {
-      const book = this.#unlinked(busy).map((peer) => this.#bookTarget(peer))
+      const book = this.#unlinkedPeers(busy).map((peer) => this.#targetFromAddressBook(peer))
       yield* shuffled([...bootstrap, ...book], Math.random).slice(0, 1)
     }
     for (const target of bootstrap) {
@@ -291,15 +291,15 @@ export class Dialler {
       if (target.peer !== undefined) busy.add(target.peer)
       yield target
     }
-    const unlinked = this.#unlinked(busy)
+    const unlinked = this.#unlinkedPeers(busy)
     const likely = unlinked.filter((peer) => this.#isLikely(peer))
     const unlikely = unlinked.filter((peer) => !this.#isLikely(peer))
     // A neighbour that is being dialled is still a neighbour. Without it, the next one would be dialled in its place.
     const { ring, others } = toDial({ self, linked: busy, likely, unlikely }, Math.random)
-    for (const peer of ring) yield this.#bookTarget(peer)
+    for (const peer of ring) yield this.#targetFromAddressBook(peer)
     for (const peer of others) {
       if (isFull()) return
-      yield this.#bookTarget(peer)
+      yield this.#targetFromAddressBook(peer)
     }
   }
 
@@ -320,7 +320,7 @@ export class Dialler {
     return isVacant || (!busy.has(peer) && this.#deps.allows(peer))
   }
 
-  #unlinked(busy: ReadonlySet<PeerId>): PeerId[] {
+  #unlinkedPeers(busy: ReadonlySet<PeerId>): PeerId[] {
     const peers = new Set<PeerId>()
     for (const { peer, addresses } of this.#deps.book.entries()) {
       if (addresses.length > 0 && this.#deps.isGone?.(peer) !== true) peers.add(peer)
@@ -340,7 +340,7 @@ export class Dialler {
       performance.now() + this.#deps.tuning.exploreIntervalMs * (0.5 + Math.random())
   }
 
-  #bookTarget(peer: PeerId): Target {
+  #targetFromAddressBook(peer: PeerId): Target {
     let target = this.#byPeer.get(peer)
     if (target === undefined) {
       // Not at once: in a fleet that starts together, all would dial each other in both directions.

@@ -55,7 +55,7 @@ export class LegacyPeers {
     const lost = this.#host
       .reports()
       .flatMap((report) => [...(report.lost ?? []), ...(report.lostElsewhere ?? [])])
-    return { running: this.#running(), lost: new Set(lost) }
+    return { running: this.#reportedRunningPeers(), lost: new Set(lost) }
   }
 
   /** The fields of the next message. */
@@ -63,7 +63,7 @@ export class LegacyPeers {
     for (const peer of this.#lostAt.keys()) {
       if (!this.#host.isInBook(peer)) this.#lostAt.delete(peer)
     }
-    const running = this.#running()
+    const running = this.#reportedRunningPeers()
     const here = [...this.#lostAt].filter(([peer, at]) => (running.get(peer)?.at ?? 0) < at)
     const elsewhere = new Set(this.#host.reports().flatMap(({ lost = [] }) => lost))
     for (const peer of [...neighbours, ...running.keys(), ...this.#lostAt.keys()]) {
@@ -78,7 +78,7 @@ export class LegacyPeers {
   }
 
   /** The neighbours of legacy neighbours, each with the time of the latest report that names it. */
-  #running(): Map<PeerId, About & { at: number }> {
+  #reportedRunningPeers(): Map<PeerId, About & { at: number }> {
     const running = new Map<PeerId, About & { at: number }>()
     for (const { peers, at, isDelta } of this.#host.reports()) {
       if (isDelta) continue

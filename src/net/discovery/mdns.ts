@@ -56,7 +56,7 @@ export function discovery(
     )
   }
   const onPeer = ({ detail }: CustomEvent<PeerInfo>): void => {
-    const addresses = usable(detail.multiaddrs.map(String))
+    const addresses = filterUsableAddresses(detail.multiaddrs.map(String))
     if (addresses.length > 0) found(detail.id.toString(), addresses)
   }
   announcer.addEventListener('peer', onPeer)
@@ -82,7 +82,7 @@ export function discovery(
 }
 
 /** The loopback address of another machine is useless here. A daemon with only that one runs on this machine. */
-function usable(announced: readonly string[]): string[] {
+function filterUsableAddresses(announced: readonly string[]): string[] {
   const addresses = announced.filter(isUsable).map(endpointOf)
   const elsewhere = addresses.filter((address) => !isLoopback(address))
   return (elsewhere.length > 0 ? elsewhere : addresses).slice(0, BOOK_ADDRESSES_PER_PEER_MAX)

@@ -175,7 +175,7 @@ export class PeerExchange {
           .filter((address) => local || !isLoopback(address))
           .filter((address) => address.length <= ADDRESS_LENGTH_MAX)
           .slice(0, ADVERTISED_ADDRESSES_MAX),
-        ...truncated(about(other)),
+        ...truncateFields(about(other)),
       }))
     return shuffled(list, Math.random)
   }
@@ -208,7 +208,7 @@ function textOf({ addresses }: ExchangeMessage['peers'][number]): string {
   return addresses.toSorted().join()
 }
 
-function truncated({ name, release }: About): About {
+function truncateFields({ name, release }: About): About {
   return {
     ...(name === undefined ? {} : { name: name.slice(0, WORD_LENGTH_MAX) }),
     ...(release === undefined ? {} : { release: release.slice(0, WORD_LENGTH_MAX) }),

@@ -35,7 +35,7 @@ export class FailureDetector {
   }
 
   /** Both ends use the longer of their times, so that a metered link is spared by its peer, too. */
-  peerPingsAfter(ms: number): void {
+  setPeerPingInterval(ms: number): void {
     this.#pingAfterMs = Math.max(this.#pingAfterMs, ms)
   }
 

@@ -152,7 +152,7 @@ class Leaf implements LeafNetwork {
         tcp({ dialOpts, outboundSocketInactivityTimeout: 0 }),
         await webSockets({ readCa: tls?.readCa, connectTimeoutMs }),
       ],
-      connectionEncrypters: [(components: NoiseComponents) => this.#encrypter(components)],
+      connectionEncrypters: [(components: NoiseComponents) => this.#createEncrypter(components)],
       connectionMonitor: { enabled: false },
       services: { rawTransport },
     })
@@ -202,7 +202,7 @@ class Leaf implements LeafNetwork {
     await this.#node?.stop()
   }
 
-  #encrypter(components: NoiseComponents): ConnectionEncrypter {
+  #createEncrypter(components: NoiseComponents): ConnectionEncrypter {
     const encrypter = leafEncrypter(this.#options.fingerprintKey, components)
     return {
       ...encrypter,
@@ -215,7 +215,7 @@ class Leaf implements LeafNetwork {
   }
 
   /** Sets the time of the next search. The jitter spreads the leaves of a member that has restarted. */
-  #plan(): void {
+  #scheduleSearch(): void {
     clearTimeout(this.#searchTimer)
     if (this.#search !== undefined || this.#closing.signal.aborted) return
     const { dialBackoffMinMs, dialBackoffMaxMs, moveAfterMs } = this.#tuning
@@ -229,13 +229,13 @@ class Leaf implements LeafNetwork {
   #beginSearch(): void {
     this.#search = this.#findMember().finally(() => {
       this.#search = undefined
-      this.#plan()
+      this.#scheduleSearch()
     })
   }
 
   async #findMember(): Promise<void> {
     const failures = new Set<string>()
-    for (const addresses of this.#candidates()) {
+    for (const addresses of this.#candidateAddresses()) {
       if (this.#closing.signal.aborted) return
       try {
         const found = await this.#connect(addresses)
@@ -244,7 +244,8 @@ class Leaf implements LeafNetwork {
           current === undefined ||
           found.impairment === undefined ||
           rankOf(found.impairment) < rankOf(current.impairment)
-        if (isBetter && found.link.isUp && !this.#closing.signal.aborted) return this.#adopt(found)
+        if (isBetter && found.link.isUp && !this.#closing.signal.aborted)
+          return this.#adoptUplink(found)
         found.link.end('it is no better')
       } catch (error) {
         this.#counters.dialsFailed++
@@ -259,7 +260,7 @@ class Leaf implements LeafNetwork {
   }
 
   /** The addresses of some members in random order, and then addresses at which any member may answer. */
-  #candidates(): string[][] {
+  #candidateAddresses(): string[][] {
     const { roster, bootstrap = [] } = this.#options
     const members = roster
       .memberAddresses()
@@ -290,7 +291,7 @@ class Leaf implements LeafNetwork {
         if (!(await roster.exchangeInHandshake(stream, peer, accepts, signal))) {
           throw new DialError('it is no member of this fleet.')
         }
-        return await this.#link(peer, String(connection.remoteAddr), stream)
+        return await this.#openUplink(peer, String(connection.remoteAddr), stream)
       } catch (error) {
         stream.abort(error as Error)
         throw error
@@ -300,7 +301,7 @@ class Leaf implements LeafNetwork {
     }
   }
 
-  #link(peer: PeerId, address: string, stream: MessageStream): Promise<Uplink> {
+  #openUplink(peer: PeerId, address: string, stream: MessageStream): Promise<Uplink> {
     return new Promise((resolve, reject) => {
       const roster = this.#options.roster.follow(peer, {
         stream,
@@ -341,7 +342,7 @@ class Leaf implements LeafNetwork {
     })
   }
 
-  #adopt(found: Uplink): void {
+  #adoptUplink(found: Uplink): void {
     this.#current?.link.end('this leaf moves to another member')
     this.#current = found
     this.#hasWarned = false
@@ -360,7 +361,7 @@ class Leaf implements LeafNetwork {
 
   #onChange({ upAt }: Uplink): void {
     if (performance.now() - upAt >= LINK_STABLE_MS) this.#attempts = 0
-    this.#plan()
+    this.#scheduleSearch()
   }
 }
 

@@ -24,7 +24,7 @@ const READ_LOW_BYTES = 64 * 1024
 export async function send(stream: Duplex, chunk: Uint8ArrayList, stallMs: number): Promise<void> {
   let more = stream.send(chunk)
   while (!more && stream.writableNeedsDrain) {
-    await drained(stream, stallMs)
+    await waitForDrain(stream, stallMs)
     // After `drain`, the stream sends what it had buffered in a microtask, and may be full again then.
     await Promise.resolve()
     more = !stream.writableNeedsDrain
@@ -32,7 +32,7 @@ export async function send(stream: Duplex, chunk: Uint8ArrayList, stallMs: numbe
   if (stream.writeStatus !== 'writable') throw new Error('the stream is closed for writing')
 }
 
-function drained(stream: Duplex, stallMs: number): Promise<void> {
+function waitForDrain(stream: Duplex, stallMs: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const finish = (error?: Error): void => {
       cancel()

@@ -66,12 +66,12 @@ export class FlowControl {
     const at = this.#marks.findIndex(({ end }) => end >= position)
     const delayMs = now - this.#marks[at]!.at
     this.#marks.splice(0, at)
-    this.#adapt(position - this.#acked, delayMs, now)
+    this.#adaptWindow(position - this.#acked, delayMs, now)
     this.#acked = position
     return true
   }
 
-  #adapt(bytes: number, delayMs: number, now: number): void {
+  #adaptWindow(bytes: number, delayMs: number, now: number): void {
     this.#roundTripMs = Math.min(this.#roundTripMs, delayMs)
     const inFlight = this.#sent - this.#acked
     if (inFlight >= WINDOW_BYTES_MIN) this.#windowUsedAt = now

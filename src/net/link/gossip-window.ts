@@ -100,12 +100,12 @@ export class GossipWindow {
     if (this.#waiting.length > 0) this.#sendWaiting(performance.now())
   }
 
-  #window(now: number): number {
+  #windowBytes(now: number): number {
     return WINDOW_BYTES_MIN + this.#recent.add(0, now)
   }
 
   #hasRoom(now: number): boolean {
-    return this.#sent - this.#confirmed < this.#window(now) && this.#host.isQueued?.() !== true
+    return this.#sent - this.#confirmed < this.#windowBytes(now) && this.#host.isQueued?.() !== true
   }
 
   #sendWaiting(now: number): void {
@@ -122,7 +122,8 @@ export class GossipWindow {
   #pingIfDue(now: number): void {
     const unpinged = this.#sent - this.#pinged
     const isNeeded = this.#waiting.length > 0 && this.#pings.length === 0
-    if (unpinged === 0 || (!isNeeded && unpinged < this.#window(now) / PINGS_PER_WINDOW)) return
+    if (unpinged === 0 || (!isNeeded && unpinged < this.#windowBytes(now) / PINGS_PER_WINDOW))
+      return
     this.#pinged = this.#sent
     this.#pings.push({ position: this.#host.ping(), sent: this.#sent })
   }

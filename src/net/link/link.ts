@@ -343,7 +343,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     if (!flow.acknowledged(ack.position, this.#frameAt)) {
       throw badFrame('an acknowledgement of more than was sent')
     }
-    detector.peerPingsAfter(ack.pingAfterMs)
+    detector.setPeerPingInterval(ack.pingAfterMs)
     detector.acknowledged(ack.position)
     gossip.acknowledged(ack.position)
     for (const ping of this.#pings) if (ping.position <= ack.position) ping.settle(true)

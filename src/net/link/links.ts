@@ -99,7 +99,7 @@ export class Links {
       take: (peer, connection) => this.#useConnection(peer, connection),
       streamOpened: (stream, connection) => this.streamOpened(stream, connection),
       send: (peer, bytes) => this.send(peer, 'control', bytes),
-      leave: (peer, connections, reason) => this.#leave(peer, connections, reason),
+      leave: (peer, connections, reason) => this.#closeGracefully(peer, connections, reason),
       isClosed: () => this.#closed,
       linkOn: (connection, events) => new Link(connection, this.#tuning, this.#counters, events),
       log: this.#log,
@@ -191,10 +191,10 @@ export class Links {
   #useConnection(peer: PeerId, connection: Connection): void {
     const state = this.#stateOf(peer)
     if (state.link === undefined) {
-      if (this.#leads(peer)) this.#createLink(peer, state, connection).open()
-      else this.#expectLeader(peer, state)
+      if (this.#isLeaderFor(peer)) this.#createLink(peer, state, connection).open()
+      else this.#startLeaderTimeout(peer, state)
     }
-    if (this.#leads(peer) && this.#openConnections(peer).length > 1) {
+    if (this.#isLeaderFor(peer) && this.#openConnections(peer).length > 1) {
       state.settleTimer ??= setTimeout(() => {
         state.settleTimer = undefined
         this.#closeSurplusConnections(peer, state)
@@ -221,7 +221,7 @@ export class Links {
     }
     const peer = connection.remotePeer.toString()
     const state = this.#stateOf(peer)
-    if (this.#leads(peer)) {
+    if (this.#isLeaderFor(peer)) {
       const { link } = state
       if (link?.connection === connection && !link.hasInbound) link.accept(stream)
       else stream.abort(new Error('not the stream that was waited for'))
@@ -242,10 +242,10 @@ export class Links {
     const connections = this.#connections(peer).filter(
       (one) => !this.#duplicates.isQuarantined(one),
     )
-    this.#leave(peer, connections, reason)
+    this.#closeGracefully(peer, connections, reason)
   }
 
-  #leave(peer: PeerId, connections: readonly Connection[], reason: string): void {
+  #closeGracefully(peer: PeerId, connections: readonly Connection[], reason: string): void {
     const link = this.#peers.get(peer)?.link
     const error = new Error(reason)
     if (link === undefined || !link.hasJustQueued || !connections.includes(link.connection)) {
@@ -277,7 +277,7 @@ export class Links {
     }
   }
 
-  #leads(peer: PeerId): boolean {
+  #isLeaderFor(peer: PeerId): boolean {
     return this.#self < peer
   }
 
@@ -349,8 +349,8 @@ export class Links {
     if (this.#closed) return
     if (wasUp) this.#events.down(peer, reason, stable, link.silentMs)
     else this.#log.debug({ peer, reason }, 'link not opened')
-    if (this.#leads(peer)) this.#reopenLater(peer, state)
-    else this.#expectLeader(peer, state)
+    if (this.#isLeaderFor(peer)) this.#reopenLater(peer, state)
+    else this.#startLeaderTimeout(peer, state)
     // A link that is left ends its connection itself, when the peer has read why. This comes last: the state of a peer
     // without a connection is forgotten at once, with what it waits for.
     if (violation || (state.failures > REOPEN_ATTEMPTS_MAX && link.state !== 'leaving')) {
@@ -371,7 +371,7 @@ export class Links {
     state.cancelWait = () => clearTimeout(timer)
   }
 
-  #expectLeader(peer: PeerId, state: PeerState): void {
+  #startLeaderTimeout(peer: PeerId, state: PeerState): void {
     state.cancelWait()
     // Longer than the leader's last backoff.
     const delayMs = this.#tuning.linkSetupMs + this.#tuning.reopenMs * 2 ** REOPEN_ATTEMPTS_MAX

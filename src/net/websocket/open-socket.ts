@@ -42,8 +42,10 @@ class Opening {
   async open(url: URL): Promise<Socket> {
     try {
       const proxy = proxyFor(url)
-      const plain = await (proxy === undefined ? this.#connect(url) : this.#through(proxy, url))
-      return await step('TLS failed', this.#secure(plain, url), this.#tlsAdvice)
+      const plain = await (proxy === undefined
+        ? this.#connect(url)
+        : this.#connectThroughProxy(proxy, url))
+      return await step('TLS failed', this.#startTls(plain, url), this.#tlsAdvice)
     } catch (error) {
       for (const socket of this.#sockets.toReversed()) socket.destroy()
       throw error
@@ -51,14 +53,14 @@ class Opening {
   }
 
   /** Between two steps nothing else listens for the errors of a socket. The next step then fails. */
-  #own<T extends Socket>(socket: T): T {
+  #trackSocket<T extends Socket>(socket: T): T {
     this.#sockets.push(socket)
     return socket.on('error', () => undefined)
   }
 
   async #connect(url: URL): Promise<Socket> {
     const attempt = async (host: string, until: AbortSignal): Promise<Socket> => {
-      const socket = this.#own(connect({ host, port: portOf(url), noDelay: true }))
+      const socket = this.#trackSocket(connect({ host, port: portOf(url), noDelay: true }))
       const { signal, clear } = timeoutSignal(this.#settings.connectTimeoutMs, until)
       try {
         await once(socket, 'connect', { signal })
@@ -75,12 +77,12 @@ class Opening {
     return happyEyeballs(hosts, attempt, this.#signal)
   }
 
-  async #through(proxy: URL, url: URL): Promise<Socket> {
+  async #connectThroughProxy(proxy: URL, url: URL): Promise<Socket> {
     const name = `the proxy ${authorityOf(proxy)}`
     const plain = await step(`${name} cannot be reached`, this.#connect(proxy))
     const socket = await step(
       `TLS with ${name} failed`,
-      this.#secure(plain, proxy),
+      this.#startTls(plain, proxy),
       this.#tlsAdvice,
     )
     await step(`${name} opened no tunnel`, tunnel(socket, proxy, url, this.#signal))
@@ -88,12 +90,12 @@ class Opening {
   }
 
   /** The socket itself if the URL has no TLS. */
-  async #secure(socket: Socket, url: URL): Promise<Socket> {
+  async #startTls(socket: Socket, url: URL): Promise<Socket> {
     if (!isSecure(url)) return socket
     const host = hostOf(url)
     const trust = trusting(this.#settings.readCa?.())
     // SNI has names only.
-    const secure = this.#own(
+    const secure = this.#trackSocket(
       connectTls({ socket, host, servername: isIP(host) ? '' : host, ...trust }),
     )
     await once(secure, 'secureConnect', { signal: this.#signal })

@@ -16,15 +16,15 @@ export const RATE_LIMITED =
 /** Only these are named in a message, because the proxy's own words could be anything. */
 const OTHER_SCHEMES = ['Negotiate', 'NTLM', 'Kerberos', 'Digest', 'Bearer']
 
-function variable(name: string): string | undefined {
+function readEnvVariable(name: string): string | undefined {
   return process.env[name.toLowerCase()] || process.env[name] || undefined
 }
 
 /** The proxy for a `ws` or `wss` URL, by HTTPS_PROXY and NO_PROXY. Throws WebSocketError. */
 export function proxyFor(target: URL): URL | undefined {
-  const found = variable('HTTPS_PROXY') ?? variable('ALL_PROXY')
+  const found = readEnvVariable('HTTPS_PROXY') ?? readEnvVariable('ALL_PROXY')
   if (found === undefined || isLoopbackHost(target.hostname)) return undefined
-  if (isExempt(variable('NO_PROXY') ?? '', hostOf(target), portOf(target))) return undefined
+  if (isExempt(readEnvVariable('NO_PROXY') ?? '', hostOf(target), portOf(target))) return undefined
   const proxy = URL.parse(found.includes('://') ? found : `http://${found}`)
   if (proxy !== null && /^https?:\/\/[^/]+\/$/.test(proxy.href)) return proxy
   throw new WebSocketError(

@@ -3,7 +3,7 @@ import { DATABASE_COUNT } from '../../core/data-types/index.ts'
 import { Arguments, wrongArity } from './arguments.ts'
 import { connectionCommand } from './command.ts'
 import type { Caller, Commands, Shared } from './command.ts'
-import { globOf } from '../resp/glob.ts'
+import { compileGlob } from '../resp/glob.ts'
 import { EVICTION_POLICY } from './info.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import { Failure, OK, aggregate } from '../resp/reply.ts'
@@ -17,7 +17,7 @@ interface Setting {
   set?(shared: Shared, value: string, name: string): void
 }
 
-function integerIn(value: string, name: string, least: number, most: number): number {
+function parseIntegerSetting(value: string, name: string, least: number, most: number): number {
   const failed = `ERR CONFIG SET failed (possibly related to argument '${name}') - argument`
   const words = new Arguments([Buffer.from(value, 'latin1')], 0)
   const number = words.integer(0, `${failed} couldn't be parsed into an integer`)
@@ -45,20 +45,20 @@ const SETTINGS: Readonly<Record<string, Setting>> = {
   'slowlog-log-slower-than': {
     get: ({ stats }) => stats.byCommand.slowerThanUs,
     set: ({ stats }, value, name) => {
-      stats.byCommand.slowerThanUs = integerIn(value, name, -1, Number.MAX_SAFE_INTEGER)
+      stats.byCommand.slowerThanUs = parseIntegerSetting(value, name, -1, Number.MAX_SAFE_INTEGER)
     },
   },
   'slowlog-max-len': {
     get: ({ stats }) => stats.byCommand.slowMax,
     set: ({ stats }, value, name) => {
-      stats.byCommand.slowMax = integerIn(value, name, 0, SLOW_ENTRIES_MAX)
+      stats.byCommand.slowMax = parseIntegerSetting(value, name, 0, SLOW_ENTRIES_MAX)
     },
   },
 }
 const CHANGEABLE = Object.keys(SETTINGS).filter((name) => 'set' in SETTINGS[name]!)
 
 function configGet({ shared }: Caller, args: Arguments): Reply {
-  const patterns = args.texts(2).map((pattern) => globOf(pattern.toLowerCase()))
+  const patterns = args.texts(2).map((pattern) => compileGlob(pattern.toLowerCase()))
   const names = Object.keys(SETTINGS).filter((name) => patterns.some((matches) => matches(name)))
   return aggregate(
     'map',
@@ -97,7 +97,7 @@ function slowlogGet({ shared }: Caller, args: Arguments): Reply {
 }
 
 /** For each command, how many calls took at most 1, 2, 4… microseconds. */
-function histogram({ shared }: Caller, args: Arguments): Reply {
+function latencyHistogram({ shared }: Caller, args: Arguments): Reply {
   const wanted = new Set(args.texts(2).map((name) => name.toLowerCase()))
   const items: Reply[] = []
   for (const [name, { buckets }] of shared.stats.byCommand.all) {
@@ -131,7 +131,7 @@ export const ADMINISTRATION: Commands = {
     },
     WAITS,
   ),
-  'latency|histogram': connectionCommand(-2, histogram, WAITS),
+  'latency|histogram': connectionCommand(-2, latencyHistogram, WAITS),
   'module|list': connectionCommand(2, () => []),
   // There is no latency monitor. Redis answers so while its own is off, which is its default.
   'latency|latest': connectionCommand(2, () => []),

@@ -61,15 +61,15 @@ export class Arguments {
   }
 
   keys(from = 1): string[] {
-    return this.#rest(from, (at) => this.key(at))
+    return this.#mapArgumentsFrom(from, (at) => this.key(at))
   }
 
   targets(from = 1): string[] {
-    return this.#rest(from, (at) => this.keyToWrite(at))
+    return this.#mapArgumentsFrom(from, (at) => this.keyToWrite(at))
   }
 
   texts(from: number): string[] {
-    return this.#rest(from, (at) => this.text(at))
+    return this.#mapArgumentsFrom(from, (at) => this.text(at))
   }
 
   bigint(at: number, message = NOT_AN_INTEGER): bigint {
@@ -98,7 +98,7 @@ export class Arguments {
     return number
   }
 
-  #rest<T>(from: number, one: (at: number) => T): T[] {
+  #mapArgumentsFrom<T>(from: number, one: (at: number) => T): T[] {
     return Array.from({ length: this.length - from }, (_, index) => one(from + index))
   }
 }

@@ -53,7 +53,7 @@ function lineOf(client: Caller): string {
     .join(' ')}\n`
 }
 
-function ofType(type: string): Filter {
+function filterByClientType(type: string): Filter {
   const name = type.toLowerCase()
   if (['master', 'replica', 'slave'].includes(name)) return () => false
   if (name !== 'normal' && name !== 'pubsub') throw new Failure(`ERR Unknown client type '${type}'`)
@@ -63,7 +63,7 @@ function ofType(type: string): Filter {
 function list({ shared }: Caller, args: Arguments): Reply {
   let clients = [...shared.clients.values()]
   if (args.length === 4 && args.upperCase(2) === 'TYPE')
-    clients = clients.filter(ofType(args.text(3)))
+    clients = clients.filter(filterByClientType(args.text(3)))
   else if (args.length > 3 && args.upperCase(2) === 'ID') {
     const ids = args.texts(3).map((_, at) => args.integer(3 + at, 'ERR Invalid client ID'))
     clients = ids.flatMap((id) => shared.clients.get(id) ?? [])
@@ -75,7 +75,7 @@ function filterAt(args: Arguments, at: number): Filter {
   const [word, value] = [args.upperCase(at), args.text(at + 1)]
   if (word === 'ADDR') return ({ address }) => address === value
   if (word === 'LADDR') return ({ localAddress }) => localAddress === value
-  if (word === 'TYPE') return ofType(value)
+  if (word === 'TYPE') return filterByClientType(value)
   if (word === 'USER') {
     if (value !== 'default') throw new Failure(`ERR No such user '${value}'`)
     return () => true
@@ -87,7 +87,7 @@ function filterAt(args: Arguments, at: number): Filter {
   return ({ id }) => id === wanted
 }
 
-function kill(caller: Caller, args: Arguments): Reply {
+function killClients(caller: Caller, args: Arguments): Reply {
   const isOldForm = args.length === 3
   if (!isOldForm && args.length % 2 !== 0) throw new Failure(SYNTAX)
   const filters: Filter[] = isOldForm ? [({ address }) => address === args.text(2)] : []
@@ -126,7 +126,7 @@ export const CLIENT_COMMANDS: Commands = {
   'client|setinfo': connectionCommand(4, setInfo),
   'client|info': connectionCommand(2, (client) => aggregate('text', [lineOf(client)])),
   'client|list': connectionCommand(-2, list),
-  'client|kill': connectionCommand(-3, kill),
+  'client|kill': connectionCommand(-3, killClients),
   // In a transaction it would leave a hole in the reply to EXEC.
   'client|reply': connectionCommand(3, reply, { isRefusedInMulti: true }),
 }

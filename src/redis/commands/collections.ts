@@ -9,17 +9,17 @@ import type { ReadCommand, WriteCommand } from './command.ts'
 import { sizeIn } from '../db/read-view.ts'
 import type { ReadView } from '../db/read-view.ts'
 import type { Cursors } from '../db/cursors.ts'
-import { globOf } from '../resp/glob.ts'
+import { compileGlob } from '../resp/glob.ts'
 import { Failure } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import type { Entry } from '../db/sampling.ts'
-import { existsAs, keyExists } from '../db/values.ts'
+import { existsWithType, keyExists } from '../db/values.ts'
 import { COUNT_OUT_OF_RANGE, pageOfEntries, randomEntries } from '../db/results.ts'
 
 export type { Entry }
 
-export function sizeAt(view: ReadView, key: string, tag: PartTag): number {
-  return existsAs(view, key, BY_TAG[tag].kind) ? sizeIn(view, key, tag) : 0
+export function collectionSizeAt(view: ReadView, key: string, tag: PartTag): number {
+  return existsWithType(view, key, BY_TAG[tag].kind) ? sizeIn(view, key, tag) : 0
 }
 
 /** HDEL and SREM. */
@@ -29,7 +29,7 @@ export function removing(tag: PartTag, event: string): WriteCommand {
     const fields = args.texts(2)
     return (txn) => {
       // Only for WRONGTYPE: a key that has expired here may have been extended elsewhere.
-      existsAs(txn, key, BY_TAG[tag].kind)
+      existsWithType(txn, key, BY_TAG[tag].kind)
       let removed = 0
       for (const field of fields) if (removePart(txn, key, tag, field)) removed++
       if (removed > 0) notify(event, key)
@@ -56,7 +56,7 @@ export function scanOptions(args: Arguments, from: number, { hasType = false } =
       if (options.count < 1) throw new Failure(SYNTAX)
     } else if (word === 'MATCH') {
       options.pattern = args.text(at + 1)
-      options.matches = globOf(options.pattern)
+      options.matches = compileGlob(options.pattern)
     } else if (word === 'TYPE' && hasType) options.type = args.text(at + 1).toLowerCase()
     else throw new Failure(SYNTAX)
   }
@@ -64,7 +64,7 @@ export function scanOptions(args: Arguments, from: number, { hasType = false } =
 }
 
 /** A number that Redis accepts as a cursor. */
-export function cursorAt(args: Arguments, at: number): string {
+export function parseCursorArgument(args: Arguments, at: number): string {
   const cursor = args.text(at)
   if (!/^\d{1,20}$/.test(cursor)) throw new Failure('ERR invalid cursor')
   return String(BigInt(cursor))
@@ -80,9 +80,9 @@ export function scanEntries(
 ): Reply {
   const key = args.key(1)
   const of = `${tag}${key}`
-  const cursor = cursorAt(args, 2)
+  const cursor = parseCursorArgument(args, 2)
   const { count, matches } = scanOptions(args, 3)
-  if (!existsAs(view, key, BY_TAG[tag].kind)) return ['0', []]
+  if (!existsWithType(view, key, BY_TAG[tag].kind)) return ['0', []]
   const after = cursors.after(cursor, of)
   const { found, last } = pageOfEntries(view, key, tag, { after, count }, matches)
   return [last === undefined ? '0' : cursors.add(of, last), found.flatMap(show)]

@@ -26,7 +26,7 @@ export function storing<T>(
   }
 }
 
-function renaming(args: Arguments, notify: Notify, isRenamed: Reply, needsNew: boolean): Write {
+function renameWrite(args: Arguments, notify: Notify, isRenamed: Reply, needsNew: boolean): Write {
   const [from, to] = [args.keyToWrite(1), args.keyToWrite(2)]
   let transfer: Command<void> | undefined
   return (txn) => {
@@ -59,7 +59,7 @@ export function copyOptions(
   return { database, replaces }
 }
 
-function copying(args: Arguments, notify: Notify): Write {
+function copyWrite(args: Arguments, notify: Notify): Write {
   const { database, replaces } = copyOptions(args, (at) => args.databaseAt(at))
   args.keyToWrite(2)
   const [from, to] = [args.keyToWrite(1), coreKey(database, args.text(2))]
@@ -79,7 +79,7 @@ function copying(args: Arguments, notify: Notify): Write {
 const BOTH = [1, 2, 1] as const
 
 export const COPYING: Commands = {
-  rename: write(3, (args, notify) => renaming(args, notify, OK, false), BOTH),
-  renamenx: write(3, (args, notify) => renaming(args, notify, 1, true), BOTH),
-  copy: write(-3, copying, BOTH),
+  rename: write(3, (args, notify) => renameWrite(args, notify, OK, false), BOTH),
+  renamenx: write(3, (args, notify) => renameWrite(args, notify, 1, true), BOTH),
+  copy: write(-3, copyWrite, BOTH),
 }

@@ -42,7 +42,7 @@ export function parseDeadline(
   command: string,
 ): Deadline {
   const number = args.bigint(at)
-  if (number <= 0n || number > INT64_MAX / unit.ms) throw invalidTime(command)
+  if (number <= 0n || number > INT64_MAX / unit.ms) throw invalidExpireTimeError(command)
   const end = expiryAfter(number, unit, command)
   // A time that is too late is refused, whatever else the command finds.
   end(Date.now())
@@ -52,12 +52,12 @@ export function parseDeadline(
 function expiryAfter(number: bigint, { ms, isMoment }: Unit, command: string): Deadline {
   return (wall) => {
     const end = number * ms + (isMoment ? 0n : BigInt(Math.floor(wall)))
-    if (end > INT64_MAX) throw invalidTime(command)
+    if (end > INT64_MAX) throw invalidExpireTimeError(command)
     return Number(end > EXPIRES_AT_MAX ? EXPIRES_AT_MAX : end)
   }
 }
 
-function invalidTime(command: string): Failure {
+function invalidExpireTimeError(command: string): Failure {
   return new Failure(`ERR invalid expire time in '${command}' command`)
 }
 
@@ -97,7 +97,8 @@ export function readExpire(
   // In the order in which Redis checks the arguments.
   const conditions = conditionsOf(args)
   const number = args.bigint(2)
-  if (number > INT64_MAX / unit.ms || number < -INT64_MAX / unit.ms) throw invalidTime(name)
+  if (number > INT64_MAX / unit.ms || number < -INT64_MAX / unit.ms)
+    throw invalidExpireTimeError(name)
   const expiryOn = expiryAfter(number, unit, name)
   return (before, wall) => {
     const end = expiryOn(wall)
@@ -119,13 +120,14 @@ function expire(name: string, unit: Unit): WriteCommand {
         if (end <= txn.wall) removeKey(txn, key)
         return 0
       }
-      continuation = end <= txn.wall ? removing(key, notify) : expiring(key, end, notify)
+      continuation =
+        end <= txn.wall ? deleteKeyWrite(key, notify) : setExpiryWrite(key, end, notify)
       return continuation(txn)
     }
   })
 }
 
-function removing(key: string, notify: Notify): Write {
+function deleteKeyWrite(key: string, notify: Notify): Write {
   return (txn) => {
     removeKey(txn, key)
     notify('del', key)
@@ -133,7 +135,7 @@ function removing(key: string, notify: Notify): Write {
   }
 }
 
-function expiring(key: string, end: number, notify: Notify): Write {
+function setExpiryWrite(key: string, end: number, notify: Notify): Write {
   const progress = {}
   return (txn) => {
     setExpiry(txn, key, end, progress)
@@ -150,7 +152,7 @@ export function changeExpiry(key: string, end: Deadline | undefined, notify: Not
       const until = end?.(txn.wall) ?? 0
       if (until === 0 && expiryAt(txn, key) === 0) return 0
       const isOver = until !== 0 && until <= txn.wall
-      continuation = isOver ? removing(key, notify) : expiring(key, until, notify)
+      continuation = isOver ? deleteKeyWrite(key, notify) : setExpiryWrite(key, until, notify)
     }
     return continuation(txn)
   }

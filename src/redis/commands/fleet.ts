@@ -1,17 +1,17 @@
 /** Commands that Redis lacks: the state of the fleet, and concurrent values. Every client can read these replies. */
 import { CONVERGED_TIMEOUT_MS } from '../../api/limits.ts'
-import { cellName, shownOfCell } from '../../core/data-types/index.ts'
-import { unexpiredIn } from '../../core/expiry/expiring.ts'
-import { askUntil } from '../../api/ask-until.ts'
+import { cellName, readVisibleCellValues } from '../../core/data-types/index.ts'
+import { unexpiredCellItems } from '../../core/expiry/expiring.ts'
+import { pollUntilConverged } from '../../api/ask-until.ts'
 import type { Arguments } from './arguments.ts'
 import { read, connectionCommand } from './command.ts'
 import type { Caller, Commands } from './command.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, aggregate } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
-import { existsAs, stringAt } from '../db/values.ts'
+import { existsWithType, stringAt } from '../db/values.ts'
 
-async function status({ shared }: Caller): Promise<Reply> {
+async function statusReply({ shared }: Caller): Promise<Reply> {
   const { name, version, peerId, completeness, peers, members } = await shared.fleet.status()
   const behind = Math.max(0, ...peers.map(({ dotsBehind = 0 }) => dotsBehind))
   const fields = {
@@ -27,7 +27,7 @@ async function status({ shared }: Caller): Promise<Reply> {
 }
 
 /** HEARSAY.CONVERGED. Without a timeout it asks once. */
-async function converged(client: Caller, args: Arguments): Promise<Reply> {
+async function convergedReply(client: Caller, args: Arguments): Promise<Reply> {
   const withinMs =
     args.length > 1 ? args.integer(1, 'ERR timeout is not an integer or out of range') : 0
   if (withinMs < 0) throw new Failure('ERR timeout is negative')
@@ -37,26 +37,26 @@ async function converged(client: Caller, args: Arguments): Promise<Reply> {
     return client.shared.fleet.waits.converged({ timeoutMs: Math.min(mostMs, leftMs) })
   }
   const isOver = () => client.isLeaving
-  const answer = await askUntil({ withinMs, firstMs: CONVERGED_TIMEOUT_MS, isOver }, ask)
+  const answer = await pollUntilConverged({ withinMs, firstMs: CONVERGED_TIMEOUT_MS, isOver }, ask)
   return answer.converged ? 1 : 0
 }
 
 /** HEARSAY.SIBLINGS. The value that GET or HGET shows comes first. */
-function siblings(view: ReadView, args: Arguments): Reply {
+function siblingsReply(view: ReadView, args: Arguments): Reply {
   const key = args.key(1)
   const isField = args.length > 2
-  const isHere = isField ? existsAs(view, key, 'hash') : stringAt(view, key) !== undefined
+  const isHere = isField ? existsWithType(view, key, 'hash') : stringAt(view, key) !== undefined
   if (!isHere) return []
   const name = isField ? cellName(key, 'f', args.text(2)) : key
-  const items = unexpiredIn(view, key, name, view.wall)
-  return shownOfCell(items, view.wall).map(({ value }) => value)
+  const items = unexpiredCellItems(view, key, name, view.wall)
+  return readVisibleCellValues(items, view.wall).map(({ value }) => value)
 }
 
 export const FLEET: Commands = {
-  'hearsay.status': connectionCommand(1, status, { isRefusedInMulti: true }),
-  'hearsay.converged': connectionCommand(-1, converged, {
+  'hearsay.status': connectionCommand(1, statusReply, { isRefusedInMulti: true }),
+  'hearsay.converged': connectionCommand(-1, convergedReply, {
     isRefusedInMulti: true,
     waitsForWrites: true,
   }),
-  'hearsay.siblings': read(-2, siblings),
+  'hearsay.siblings': read(-2, siblingsReply),
 }

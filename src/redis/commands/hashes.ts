@@ -10,7 +10,7 @@ import {
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX, wrongArity } from './arguments.ts'
-import { choosing, removing, scanEntries, sizeAt } from './collections.ts'
+import { choosing, removing, scanEntries, collectionSizeAt } from './collections.ts'
 import type { Entry } from './collections.ts'
 import { read, scanCommand, write } from './command.ts'
 import type { Commands, Write } from './command.ts'
@@ -18,11 +18,11 @@ import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, OK, aggregate } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
-import { existsAs } from '../db/values.ts'
+import { existsWithType } from '../db/values.ts'
 import { entriesAt, namesAt } from '../db/results.ts'
 
 function fieldAt(view: ReadView, key: string, field: string): Uint8Array | null {
-  if (!existsAs(view, key, 'hash')) return null
+  if (!existsWithType(view, key, 'hash')) return null
   const value = readCellOf(view, key, cellName(key, 'f', field), view.wall)
   return value === undefined ? null : bytesOf(value)
 }
@@ -80,7 +80,7 @@ export const HASHES: Commands = {
   }),
   hexists: read(3, (view, args) => (fieldAt(view, args.key(1), args.text(2)) === null ? 0 : 1)),
   hstrlen: read(3, (view, args) => fieldAt(view, args.key(1), args.text(2))?.length ?? 0),
-  hlen: read(2, (view, args) => sizeAt(view, args.key(1), 'f')),
+  hlen: read(2, (view, args) => collectionSizeAt(view, args.key(1), 'f')),
   hgetall: read(2, (view, args) =>
     aggregate('map', Array.from(entriesAt(view, args.key(1), 'f'), pair).flat()),
   ),

@@ -37,11 +37,11 @@ const SECTIONS: Readonly<Record<string, Section>> = {
   Memory: ({ memoryBytes, driver, backlogs, scripts }) => {
     const rss = process.memoryUsage.rss()
     return {
-      ...sized('used_memory', rss),
-      ...sized('used_memory_rss', rss),
-      ...sized('used_memory_peak', Math.max(rss, process.resourceUsage().maxRSS * 1024)),
+      ...sizeFields('used_memory', rss),
+      ...sizeFields('used_memory_rss', rss),
+      ...sizeFields('used_memory_peak', Math.max(rss, process.resourceUsage().maxRSS * 1024)),
       used_memory_dataset: driver.map.bytes,
-      ...sized('maxmemory', memoryBytes),
+      ...sizeFields('maxmemory', memoryBytes),
       maxmemory_policy: EVICTION_POLICY,
       number_of_cached_scripts: scripts.count,
       mem_clients_normal: backlogs.replies.taken + backlogs.commands.taken,
@@ -100,7 +100,7 @@ const SECTIONS: Readonly<Record<string, Section>> = {
 const UNITS = ['B', 'K', 'M', 'G', 'T']
 
 /** Two fields for a size: in bytes, and for people (`1.50M`). */
-function sized(name: string, bytes: number): Fields {
+function sizeFields(name: string, bytes: number): Fields {
   const power = Math.min(Math.floor(Math.log2(bytes) / 10), UNITS.length - 1)
   return {
     [name]: bytes,

@@ -4,7 +4,7 @@ import {
   bytesOf,
   cellName,
   DATABASE_COUNT,
-  integerOf,
+  parseRedisInteger,
   kindOf,
   removeKey,
 } from '../../core/data-types/index.ts'
@@ -13,13 +13,13 @@ import { sizeOf } from '../../core/map/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
-import { cursorAt, scanOptions } from './collections.ts'
+import { parseCursorArgument, scanOptions } from './collections.ts'
 import { ALL_KEYS, read, scanCommand, write } from './command.ts'
 import type { Commands, Write } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView, IndexedView } from '../db/read-view.ts'
 import { userKey } from '../db/databases.ts'
-import { globOf, literalStart } from '../resp/glob.ts'
+import { compileGlob, literalStart } from '../resp/glob.ts'
 import { sizeIn, transactionView } from '../db/read-view.ts'
 import { Failure, OK, Status } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
@@ -36,7 +36,7 @@ function typeAt(view: ReadView, key: string): string {
   return kind === 'counter' ? 'string' : (kind ?? 'none')
 }
 
-function removing(args: Arguments, notify: Notify): Write {
+function deleteKeysWrite(args: Arguments, notify: Notify): Write {
   const keys = args.targets()
   let at = 0
   let removed = 0
@@ -60,12 +60,12 @@ function countThere(view: ReadView, args: Arguments): number {
 
 function keys(view: IndexedView, args: Arguments): Generator<void, Reply> {
   const pattern = args.text(1)
-  return matchingKeys(view, args.database, literalStart(pattern), globOf(pattern))
+  return matchingKeys(view, args.database, literalStart(pattern), compileGlob(pattern))
 }
 
 // oxlint-disable-next-line require-yield -- one page is one step
 function* scan(view: IndexedView, args: Arguments, cursors: Cursors): Generator<void, Reply> {
-  const cursor = cursorAt(args, 1)
+  const cursor = parseCursorArgument(args, 1)
   const { pattern, matches, count, type } = scanOptions(args, 2, { hasType: true })
   const of = `k${args.database}`
   const range = { start: literalStart(pattern), after: cursors.after(cursor, of), count }
@@ -99,7 +99,10 @@ function isDeleted(replica: Replica, key: string): boolean {
  * Adds the keys to `found`, also those that have expired (E4 delete-includes-expired). Called again
  * if it yields.
  */
-function listing(databases: readonly number[], found: string[]): (txn: WriteTransaction) => void {
+function createKeyCollector(
+  databases: readonly number[],
+  found: string[],
+): (txn: WriteTransaction) => void {
   let at = 0
   let from = ''
   return (txn) => {
@@ -122,7 +125,7 @@ function flush(args: Arguments, notify: Notify, databases = [args.database]): Wr
   const mode = args.length === 1 ? 'SYNC' : args.upperCase(1)
   if (args.length > 2 || (mode !== 'SYNC' && mode !== 'ASYNC')) throw new Failure(SYNTAX)
   const found: string[] = []
-  const list = listing(databases, found)
+  const list = createKeyCollector(databases, found)
   let at = 0
   return (txn) => {
     list(txn)
@@ -144,7 +147,7 @@ function encodingAt(view: ReadView, key: string): string | null {
   if (kind === undefined) return null
   if (isCollection(kind)) return ENCODINGS[COLLECTIONS[kind].order ?? 'unordered']
   const bytes = bytesOf(stringAt(view, key)!)
-  if (integerOf(bytes) !== undefined) return 'int'
+  if (parseRedisInteger(bytes) !== undefined) return 'int'
   return bytes.length <= 44 ? 'embstr' : 'raw'
 }
 
@@ -164,8 +167,8 @@ function memoryAt(view: ReadView, key: string): number | null {
 }
 
 export const KEYSPACE: Commands = {
-  del: write(-2, removing, ALL_KEYS),
-  unlink: write(-2, removing, ALL_KEYS),
+  del: write(-2, deleteKeysWrite, ALL_KEYS),
+  unlink: write(-2, deleteKeysWrite, ALL_KEYS),
   exists: read(-2, countThere, ALL_KEYS),
   touch: read(-2, countThere, ALL_KEYS),
   type: read(2, (view, args) => new Status(typeAt(view, args.key(1)))),

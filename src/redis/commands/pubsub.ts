@@ -2,7 +2,7 @@
 import type { Arguments } from './arguments.ts'
 import { IN_SCRIPT, connectionCommand } from './command.ts'
 import type { Caller, ConnectionCommand, Commands } from './command.ts'
-import { globOf } from '../resp/glob.ts'
+import { compileGlob } from '../resp/glob.ts'
 import { CHANNEL_BYTES_MAX, MESSAGE_BYTES_MAX } from '../pubsub/messages.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 import type { Reply } from '../resp/reply.ts'
@@ -16,7 +16,7 @@ function countOf({ subscribedTo }: Caller, kind: SubscriptionKind): number {
 }
 
 /** A SUBSCRIBE command. Each name gets a reply of its own. */
-function subscribing(word: string, kind: SubscriptionKind): ConnectionCommand {
+function subscribeCommand(word: string, kind: SubscriptionKind): ConnectionCommand {
   return connectionCommand(-2, (client, args) => {
     const { subscriptions } = client.shared
     for (const name of args.texts(1)) {
@@ -29,7 +29,7 @@ function subscribing(word: string, kind: SubscriptionKind): ConnectionCommand {
   })
 }
 
-function unsubscribing(word: string, kind: SubscriptionKind): ConnectionCommand {
+function unsubscribeCommand(word: string, kind: SubscriptionKind): ConnectionCommand {
   return connectionCommand(-1, (client, args) => {
     const names = args.length > 1 ? args.texts(1) : [...client.subscribedTo[kind]]
     for (const name of names) {
@@ -48,7 +48,7 @@ function checkSize(what: string, { length }: Uint8Array, bytesMax: number): void
   )
 }
 
-function publishing(kind: ChannelKind): ConnectionCommand {
+function publishCommand(kind: ChannelKind): ConnectionCommand {
   const previewReply = ({ shared }: Caller, args: Arguments): number => {
     checkSize('channel', args.bytes(1), CHANNEL_BYTES_MAX)
     checkSize('message', args.bytes(2), MESSAGE_BYTES_MAX)
@@ -69,41 +69,45 @@ function publishing(kind: ChannelKind): ConnectionCommand {
   return connectionCommand(3, publish, { waitsForWrites: true, inScript: true, previewReply })
 }
 
-function sum({ shared }: Caller, of: SubscriptionKind): Map<string, number> {
+function fleetSubscriptionCounts({ shared }: Caller, of: SubscriptionKind): Map<string, number> {
   const all = new Map(shared.subscriptions[of])
   for (const [name, count] of shared.messages.remoteCounts(of))
     all.set(name, (all.get(name) ?? 0) + count)
   return all
 }
 
-function listing(kind: ChannelKind): ConnectionCommand {
+function listChannelsCommand(kind: ChannelKind): ConnectionCommand {
   const list = (client: Caller, args: Arguments): Reply => {
-    const matches = args.length > 2 ? globOf(args.text(2)) : () => true
-    return [...sum(client, kind).keys()].filter(matches)
+    const matches = args.length > 2 ? compileGlob(args.text(2)) : () => true
+    return [...fleetSubscriptionCounts(client, kind).keys()].filter(matches)
   }
   return connectionCommand(-2, list, IN_SCRIPT)
 }
 
-function counting(kind: ChannelKind): ConnectionCommand {
+function countSubscribersCommand(kind: ChannelKind): ConnectionCommand {
   const count = (client: Caller, args: Arguments): Reply => {
-    const counts = sum(client, kind)
+    const counts = fleetSubscriptionCounts(client, kind)
     return args.texts(2).flatMap((channel) => [channel, counts.get(channel) ?? 0])
   }
   return connectionCommand(-2, count, IN_SCRIPT)
 }
 
 export const PUBSUB: Commands = {
-  subscribe: subscribing('subscribe', 'channels'),
-  psubscribe: subscribing('psubscribe', 'patterns'),
-  ssubscribe: subscribing('ssubscribe', 'shards'),
-  unsubscribe: unsubscribing('unsubscribe', 'channels'),
-  punsubscribe: unsubscribing('punsubscribe', 'patterns'),
-  sunsubscribe: unsubscribing('sunsubscribe', 'shards'),
-  publish: publishing('channels'),
-  spublish: publishing('shards'),
-  'pubsub|channels': listing('channels'),
-  'pubsub|shardchannels': listing('shards'),
-  'pubsub|numsub': counting('channels'),
-  'pubsub|shardnumsub': counting('shards'),
-  'pubsub|numpat': connectionCommand(2, (client) => sum(client, 'patterns').size, IN_SCRIPT),
+  subscribe: subscribeCommand('subscribe', 'channels'),
+  psubscribe: subscribeCommand('psubscribe', 'patterns'),
+  ssubscribe: subscribeCommand('ssubscribe', 'shards'),
+  unsubscribe: unsubscribeCommand('unsubscribe', 'channels'),
+  punsubscribe: unsubscribeCommand('punsubscribe', 'patterns'),
+  sunsubscribe: unsubscribeCommand('sunsubscribe', 'shards'),
+  publish: publishCommand('channels'),
+  spublish: publishCommand('shards'),
+  'pubsub|channels': listChannelsCommand('channels'),
+  'pubsub|shardchannels': listChannelsCommand('shards'),
+  'pubsub|numsub': countSubscribersCommand('channels'),
+  'pubsub|shardnumsub': countSubscribersCommand('shards'),
+  'pubsub|numpat': connectionCommand(
+    2,
+    (client) => fleetSubscriptionCounts(client, 'patterns').size,
+    IN_SCRIPT,
+  ),
 }

@@ -98,7 +98,7 @@ function commandInfo(client: Caller, names: readonly string[]): Reply {
 }
 
 /** The clock by which keys expire. `performance` is finer, but does not follow when the clock is set. */
-function time(): Reply {
+function timeReply(): Reply {
   const ms = Date.now()
   return [String(Math.floor(ms / 1000)), String((ms % 1000) * 1000)]
 }
@@ -127,7 +127,7 @@ export const SESSION: Commands = {
     return OK
   }),
   reset: connectionCommand(1, reset),
-  time: connectionCommand(1, time, IN_SCRIPT),
+  time: connectionCommand(1, timeReply, IN_SCRIPT),
   wait: connectionCommand(3, wait, { waitsForWrites: true }),
   info: connectionCommand(-1, info, { waitsForWrites: true, inScript: true }),
   command: connectionCommand(-1, (client) => commandInfo(client, namesOf(client))),

@@ -9,7 +9,7 @@ import {
 import type { NewCollection } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
-import { choosing, removing, scanEntries, sizeAt } from './collections.ts'
+import { choosing, removing, scanEntries, collectionSizeAt } from './collections.ts'
 import { ALL_KEYS, NO_KEYS, read, scanCommand, withKeyCount, write } from './command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
 import { storing as storingResult } from './copying.ts'
@@ -17,7 +17,7 @@ import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
 import { Failure, aggregate } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
-import { existsAs, keyExists } from '../db/values.ts'
+import { existsWithType, keyExists } from '../db/values.ts'
 import { collectMembers, namesAt, randomEntries, snapshotOfMembers } from '../db/results.ts'
 
 function hasMember(view: ReadView, key: string, member: string): number {
@@ -36,7 +36,7 @@ interface Members extends Iterable<string> {
 
 function setsAt(view: ReadView, keys: readonly string[]): Members[] {
   return keys.map((key) => {
-    const size = sizeAt(view, key, 'm')
+    const size = collectionSizeAt(view, key, 'm')
     return {
       size,
       has: (member) => size > 0 && hasMember(view, key, member) === 1,
@@ -48,7 +48,7 @@ function setsAt(view: ReadView, keys: readonly string[]): Members[] {
   })
 }
 
-function combining(combine: Combine): ReadCommand {
+function combineCommand(combine: Combine): ReadCommand {
   return read(
     -2,
     (view, args) => aggregate('set', [...combine(view, setsAt(view, args.keys()))]),
@@ -72,25 +72,25 @@ function storing(combine: Combine, event: string): WriteCommand {
   )
 }
 
-function* inAll(sets: readonly Members[]): Generator<string> {
+function* intersectSets(sets: readonly Members[]): Generator<string> {
   const [smallest = [], ...others] = sets.toSorted((a, b) => a.size - b.size)
   for (const member of smallest) if (others.every((set) => set.has(member))) yield member
 }
 
-function* inFirstAlone([first, ...others]: readonly Members[]): Generator<string> {
+function* subtractSets([first, ...others]: readonly Members[]): Generator<string> {
   for (const member of first!) if (!others.some((set) => set.has(member))) yield member
 }
 
-function* inAny(sets: readonly Iterable<string>[]): Generator<string> {
+function* uniteSets(sets: readonly Iterable<string>[]): Generator<string> {
   const seen = new Set<string>()
   for (const set of sets) {
     for (const member of set) if (seen.size < seen.add(member).size) yield member
   }
 }
 
-const intersection: Combine = (view, sets) => collectMembers(view, inAll(sets))
-const difference: Combine = (view, sets) => collectMembers(view, inFirstAlone(sets))
-const union: Combine = (_view, sets) => inAny(sets.map((set) => set.snapshot()))
+const intersection: Combine = (view, sets) => collectMembers(view, intersectSets(sets))
+const difference: Combine = (view, sets) => collectMembers(view, subtractSets(sets))
+const union: Combine = (_view, sets) => uniteSets(sets.map((set) => set.snapshot()))
 
 /** SINTERCARD. */
 function countCommon(view: ReadView, args: Arguments): Reply {
@@ -106,7 +106,8 @@ function countCommon(view: ReadView, args: Arguments): Reply {
     if (limit < 0) throw new Failure("ERR LIMIT can't be negative")
   }
   let common = 0
-  for (const _ of inAll(setsAt(view, args.keys(2).slice(0, count)))) if (++common === limit) break
+  for (const _ of intersectSets(setsAt(view, args.keys(2).slice(0, count))))
+    if (++common === limit) break
   return common
 }
 
@@ -114,7 +115,7 @@ function smove(args: Arguments, notify: Notify): Write {
   const [from, to, member] = [args.keyToWrite(1), args.keyToWrite(2), args.text(3)]
   return (txn) => {
     if (!keyExists(txn, from)) return 0
-    for (const key of [from, to]) existsAs(txn, key, 'set')
+    for (const key of [from, to]) existsWithType(txn, key, 'set')
     if (hasMember(txn, from, member) === 0) return 0
     if (from === to) return 1
     // First, because it may have to be called again.
@@ -161,23 +162,23 @@ export const SETS: Commands = {
   smembers: read(2, (view, args) => aggregate('set', namesAt(view, args.key(1), 'm'))),
   sismember: read(3, (view, args) => {
     const key = args.key(1)
-    return existsAs(view, key, 'set') ? hasMember(view, key, args.text(2)) : 0
+    return existsWithType(view, key, 'set') ? hasMember(view, key, args.text(2)) : 0
   }),
   smismember: read(-3, (view, args) => {
     const key = args.key(1)
-    const isSet = existsAs(view, key, 'set')
+    const isSet = existsWithType(view, key, 'set')
     return args.texts(2).map((member) => (isSet ? hasMember(view, key, member) : 0))
   }),
-  scard: read(2, (view, args) => sizeAt(view, args.key(1), 'm')),
+  scard: read(2, (view, args) => collectionSizeAt(view, args.key(1), 'm')),
   // oxlint-disable-next-line require-yield -- one page is one step
   sscan: scanCommand(-3, function* (view, args, cursors) {
     return scanEntries(view, args, cursors, 'm', ({ field }) => [field])
   }),
   srandmember: choosing('m', (chosen) => chosen.map(({ field }) => field), 3),
   smove: write(4, smove, [1, 2, 1]),
-  sinter: combining(intersection),
-  sdiff: combining(difference),
-  sunion: combining(union),
+  sinter: combineCommand(intersection),
+  sdiff: combineCommand(difference),
+  sunion: combineCommand(union),
   sinterstore: storing(intersection, 'sinterstore'),
   sdiffstore: storing(difference, 'sdiffstore'),
   sunionstore: storing(union, 'sunionstore'),

@@ -109,7 +109,7 @@ function getrange(view: ReadView, args: Arguments): Uint8Array {
   return rangeOf(bytesAt(view, args.key(1)) ?? NOTHING, from, to)
 }
 
-function decrement(args: Arguments): bigint {
+function parseDecrement(args: Arguments): bigint {
   const by = args.bigint(2)
   if (by === -(2n ** 63n)) throw new Failure('ERR decrement would overflow')
   return -by
@@ -139,7 +139,7 @@ function msetnx(args: Arguments, notify: Notify): Write {
   }
 }
 
-export function offsetAt(args: Arguments, at: number): number {
+export function parseOffsetArgument(args: Arguments, at: number): number {
   const offset = args.integer(at)
   if (offset < 0) throw new Failure('ERR offset is out of range')
   return offset
@@ -178,7 +178,7 @@ function editCommand(
 }
 
 function setrange(args: Arguments, notify: Notify): Write {
-  const [key, from, part] = [args.keyToWrite(1), offsetAt(args, 2), args.bytes(3)]
+  const [key, from, part] = [args.keyToWrite(1), parseOffsetArgument(args, 2), args.bytes(3)]
   return editCommand(key, (old) => overwritten(old, from, part), 'setrange', notify)
 }
 
@@ -259,5 +259,5 @@ export const STRINGS: Commands = {
   incr: incrCommand(() => 1n, 2),
   decr: incrCommand(() => -1n, 2),
   incrby: incrCommand((args) => args.bigint(2), 3),
-  decrby: incrCommand(decrement, 3),
+  decrby: incrCommand(parseDecrement, 3),
 }

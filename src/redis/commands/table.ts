@@ -66,7 +66,7 @@ export function commandOf(args: readonly Uint8Array[]): Found | Failure {
   const found = FOUND.get(typed) ?? FOUND.get(typed.toLowerCase())
   const name = found?.name ?? typed.toLowerCase()
   if (!CONTAINERS.has(name) || (found !== undefined && args.length === 1)) {
-    return found ?? unknown(typed, args)
+    return found ?? unknownCommandError(typed, args)
   }
   if (args.length === 1) return wrongArity(name)
   const sub = latin1Of(args[1]!)
@@ -75,27 +75,27 @@ export function commandOf(args: readonly Uint8Array[]): Found | Failure {
     FOUND.get(whole) ??
     new UnknownCommand(
       whole,
-      `ERR unknown subcommand '${shown(sub)}'. Try ${name.toUpperCase()} HELP.`,
+      `ERR unknown subcommand '${truncateAtNul(sub)}'. Try ${name.toUpperCase()} HELP.`,
     )
   )
 }
 
 /** A word as Redis repeats it in an error: up to a zero byte. */
-function shown(word: string, most = SHOWN_MAX): string {
+function truncateAtNul(word: string, most = SHOWN_MAX): string {
   return word.split('\0', 1)[0]!.slice(0, most)
 }
 
-function unknown(typed: string, args: readonly Uint8Array[]): Failure {
+function unknownCommandError(typed: string, args: readonly Uint8Array[]): Failure {
   const name = typed.toLowerCase()
   const why = UNSUPPORTED_BY_DESIGN.get(name)
   if (why !== undefined)
     return new UnknownCommand(name, `ERR unknown command '${typed}': ${why}`, why)
   let rest = ''
   for (let at = 1; at < args.length && rest.length < SHOWN_MAX; at++) {
-    rest += `'${shown(latin1Of(args[at]!), SHOWN_MAX - rest.length)}' `
+    rest += `'${truncateAtNul(latin1Of(args[at]!), SHOWN_MAX - rest.length)}' `
   }
   return new UnknownCommand(
     name,
-    `ERR unknown command '${shown(typed)}', with args beginning with: ${rest}`,
+    `ERR unknown command '${truncateAtNul(typed)}', with args beginning with: ${rest}`,
   )
 }

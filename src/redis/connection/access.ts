@@ -85,7 +85,7 @@ export function readOnlyRefusal(name: string, { does }: Command): Failure | unde
 }
 
 /** The LOADING error, unless all these commands are allowed. It is no `Refusal`: clients ask again until it ends, and the log need not name that. */
-export function loadingRefusal(names: readonly string[]): Failure | undefined {
+export function checkLoadingState(names: readonly string[]): Failure | undefined {
   if (names.every((name) => WHILE_LOADING.has(name))) return undefined
   return new Failure('LOADING Redis is loading the dataset in memory')
 }

@@ -38,7 +38,7 @@ export class Backlog {
   keep(bytes: Uint8Array): void {
     this.#endPiece()
     this.#append(bytes)
-    this.#count(bytes.length)
+    this.#adjustBytes(bytes.length)
   }
 
   /** Adds a copy of the bytes. Kept as they are, small pieces would each cost more memory than is counted for them. */
@@ -53,7 +53,7 @@ export class Backlog {
       this.#end += part.length
       at += part.length
     }
-    this.#count(bytes.length)
+    this.#adjustBytes(bytes.length)
   }
 
   /** Removes the oldest piece. */
@@ -62,7 +62,7 @@ export class Backlog {
     const piece = this.#first
     if (piece === undefined) return undefined
     this.#first = piece.next
-    this.#count(-piece.bytes.length)
+    this.#adjustBytes(-piece.bytes.length)
     if (this.#first === undefined) this.#last = undefined
     // An idle client keeps nothing.
     if (this.#bytes === 0) this.#use(NOTHING)
@@ -70,7 +70,7 @@ export class Backlog {
   }
 
   clear(): void {
-    this.#count(-this.#bytes)
+    this.#adjustBytes(-this.#bytes)
     this.#first = undefined
     this.#last = undefined
     this.#use(NOTHING)
@@ -94,7 +94,7 @@ export class Backlog {
     this.#last = piece
   }
 
-  #count(bytes: number): void {
+  #adjustBytes(bytes: number): void {
     this.#bytes += bytes
     this.#budget.taken += bytes
   }

@@ -7,8 +7,8 @@
  *
  * GET has a fast path, which must equal the general one: `test/redis/plain-get.test.ts` compares them.
  */
-import { noMemoryFor, SMALL_BYTES } from '../../core/map/request-memory.ts'
-import { loadingRefusal, readOnlyRefusal } from './access.ts'
+import { outOfMemoryMessage, SMALL_BYTES } from '../../core/map/request-memory.ts'
+import { checkLoadingState, readOnlyRefusal } from './access.ts'
 import { Arguments, wrongArity } from '../commands/arguments.ts'
 import { Client } from './client.ts'
 import type { ClientHost } from './client.ts'
@@ -96,7 +96,9 @@ export class Execution {
     client.beginCommand(this.#endedAt ?? performance.now())
     this.#endedAt = undefined
     const found = commandOf(args)
-    const refusal = lacksMemory ? noMemory('command') : this.#reasonToRefuse(found, args, tooLarge)
+    const refusal = lacksMemory
+      ? outOfMemoryError('command')
+      : this.#reasonToRefuse(found, args, tooLarge)
     if (refusal !== undefined) return this.#refuse(refusal, found)
     const { name, command } = found as Found
     client.lastCommand = name
@@ -106,7 +108,7 @@ export class Execution {
       if (this.#whenIdle === undefined) this.#endedAt = this.#recordLatency()
       this.#serverState.stats.commands++
     } else if (client.transaction.add(name, command, args)) client.sendReply(QUEUED)
-    else this.#refuse(noMemory('transaction'), found)
+    else this.#refuse(outOfMemoryError('transaction'), found)
   }
 
   /** Whether nothing would refuse, queue or defer a GET. */
@@ -139,7 +141,7 @@ export class Execution {
       }
     }
     this.#endedAt = performance.now()
-    stats.byCommand.endedTogether('get', requests, client, this.#endedAt - began)
+    stats.byCommand.recordBatchedCalls('get', requests, client, this.#endedAt - began)
     stats.commands += requests.length
     return true
   }
@@ -191,7 +193,9 @@ export class Execution {
       )
     }
     if (KEEPING_ARGUMENTS.has(name) && this.#serverState.memory().isExhausted) {
-      return new Refusal(`OOM ${noMemoryFor('more subscriptions and watched keys', 'end some')}`)
+      return new Refusal(
+        `OOM ${outOfMemoryMessage('more subscriptions and watched keys', 'end some')}`,
+      )
     }
     const noFlush = flushRefusal(name, this.#serverState)
     if (noFlush !== undefined) return noFlush
@@ -210,7 +214,7 @@ export class Execution {
     if (refusal !== undefined || !this.#serverState.isLoading()) return refusal
     // The first daemon of a fleet syncs again when it meets a peer that has more.
     const queued = name === 'exec' ? (transaction?.queue ?? []) : []
-    return loadingRefusal([name, ...queued.map((one) => one.name)])
+    return checkLoadingState([name, ...queued.map((one) => one.name)])
   }
 
   /** Starts a command. A write joins the client's batch. A read is answered at once, unless it must see writes of that batch. */
@@ -322,8 +326,10 @@ export class Execution {
   }
 }
 
-function noMemory(what: 'command' | 'transaction'): Refusal {
-  return new Refusal(`OOM ${noMemoryFor(`a ${what} of this size`, 'send several smaller ones')}`)
+function outOfMemoryError(what: 'command' | 'transaction'): Refusal {
+  return new Refusal(
+    `OOM ${outOfMemoryMessage(`a ${what} of this size`, 'send several smaller ones')}`,
+  )
 }
 
 function nameOf(found: Found | Failure): string {

@@ -2,7 +2,7 @@
 import { isCell, prefixOf } from '../../core/data-types/index.ts'
 import { Refusal } from '../monitoring/refusals.ts'
 
-export { databaseOf, isOfDatabase, prefixOf } from '../../core/data-types/index.ts'
+export { databaseOf, belongsToDatabase, prefixOf } from '../../core/data-types/index.ts'
 
 export function coreKey(database: number, key: string): string {
   if (database !== 0) return prefixOf(database) + key

@@ -3,7 +3,7 @@ import {
   CommittedView,
   entriesOf,
   keysFrom,
-  mergedNames,
+  mergeSortedNames,
   ranksOf,
   sizeOfKey,
 } from '../../core/data-types/index.ts'
@@ -12,10 +12,10 @@ import { isOrdered } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
 import { cellGenerations } from '../../core/expiry/expiring.ts'
 import type { Replica } from '../../core/map/replica.ts'
-import { noMemoryFor } from '../../core/map/request-memory.ts'
+import { outOfMemoryMessage } from '../../core/map/request-memory.ts'
 import type { Footprint, RequestMemory } from '../../core/map/request-memory.ts'
 import { Refusal } from '../monitoring/refusals.ts'
-import { isOfDatabase, prefixOf } from './databases.ts'
+import { belongsToDatabase, prefixOf } from './databases.ts'
 import { growthOf, UncommittedKeys } from './uncommitted.ts'
 
 /** The map at one moment: what is committed, or an uncommitted write. */
@@ -82,7 +82,7 @@ class ReadBudget implements Footprint {
     this.heap += heap
     this.external += external
     if (this.#memory.fits(this)) return
-    throw new Refusal(`OOM ${noMemoryFor('what this command reads', 'read less at once')}`)
+    throw new Refusal(`OOM ${outOfMemoryMessage('what this command reads', 'read less at once')}`)
   }
 }
 
@@ -91,11 +91,11 @@ const VIEWS = new WeakMap<WriteTransaction, IndexedView>()
 /** The view of a write. There is one for each transaction, because it remembers what it has counted. */
 export function transactionView(txn: WriteTransaction): IndexedView {
   let view = VIEWS.get(txn)
-  if (view === undefined) VIEWS.set(txn, (view = newTransactionView(txn)))
+  if (view === undefined) VIEWS.set(txn, (view = createTransactionView(txn)))
   return view
 }
 
-function newTransactionView(txn: WriteTransaction): IndexedView {
+function createTransactionView(txn: WriteTransaction): IndexedView {
   const { committed, wall } = txn
   const databases: UncommittedKeys[] = []
   const uncommitted = (database: number): UncommittedKeys =>
@@ -114,7 +114,7 @@ function newTransactionView(txn: WriteTransaction): IndexedView {
     logs: (key, tag) => txn.logs(key, tag),
     countChanges: (key) => txn.countChanges(key),
     keysFrom: (database, from = '') =>
-      mergedNames(keysOf(committed, database, from), uncommitted(database).addedFrom(from)),
+      mergeSortedNames(keysOf(committed, database, from), uncommitted(database).addedFrom(from)),
     keysAdded: (database) => uncommitted(database).addedFrom(''),
     keyCount: (database) =>
       committed.keyCounts.visible(database, wall) + uncommitted(database).growth,
@@ -148,7 +148,7 @@ function* keysOf(replica: Replica, database: number, from = ''): Generator<strin
   const prefix = prefixOf(database)
   for (const key of keysFrom(replica, from > prefix ? from : prefix)) {
     if (!key.startsWith(prefix)) break
-    if (isOfDatabase(database, key)) yield key
+    if (belongsToDatabase(database, key)) yield key
   }
   return undefined
 }

@@ -20,7 +20,7 @@ import {
   shuffled,
 } from './sampling.ts'
 import type { Entry } from './sampling.ts'
-import { existsAs, keyExists } from './values.ts'
+import { existsWithType, keyExists } from './values.ts'
 
 /** The heap of one element of a result. A key shares its bytes with the map, and a pair is a part with its value or score. */
 const KEY_BYTES = 48
@@ -106,21 +106,21 @@ export function pageOfEntries(
 
 /** The parts of a collection in the order of their names. Throws WRONGTYPE for a key of another type. */
 export function entriesAt(view: ReadView, key: string, tag: PartTag): Generator<Entry> {
-  return chargedEntries(view, key, tag, replyBytesOf(tag))
+  return entriesWithBudget(view, key, tag, replyBytesOf(tag))
 }
 
 /** The names of the parts of a collection, in their order. Throws WRONGTYPE for a key of another type. */
 export function namesAt(view: ReadView, key: string, tag: PartTag): string[] {
-  return Array.from(chargedEntries(view, key, tag, NAME_BYTES), ({ field }) => field)
+  return Array.from(entriesWithBudget(view, key, tag, NAME_BYTES), ({ field }) => field)
 }
 
-function* chargedEntries(
+function* entriesWithBudget(
   view: ReadView,
   key: string,
   tag: PartTag,
   bytes: number,
 ): Generator<Entry> {
-  if (!existsAs(view, key, BY_TAG[tag].kind)) return
+  if (!existsWithType(view, key, BY_TAG[tag].kind)) return
   for (const entry of entriesInOrder(view, key, tag, view.wall)) {
     view.budget.reserve(bytes)
     yield entry
@@ -153,7 +153,7 @@ function* withScore1(members: Iterable<string>): Generator<Ranked> {
 
 /** A set as a sorted set whose scores are 1, read only as far as it is consumed. */
 export function* membersAsRanked(view: ReadView, key: string): Generator<Ranked> {
-  for (const { field } of chargedEntries(view, key, 'm', PAIR_BYTES)) yield { field, score: 1 }
+  for (const { field } of entriesWithBudget(view, key, 'm', PAIR_BYTES)) yield { field, score: 1 }
 }
 
 /** The parts of a sorted set or a list by rank, read only as far as they are consumed. */
@@ -172,27 +172,27 @@ export function sliceOf(view: ReadView, ranks: Ranks, start: number, end: number
 
 /** Different parts of a hash or a set at random; with a negative count, ones that may repeat. Throws WRONGTYPE. */
 export function randomEntries(view: ReadView, key: string, tag: PartTag, count: number): Entry[] {
-  if (!existsAs(view, key, BY_TAG[tag].kind)) return []
+  if (!existsWithType(view, key, BY_TAG[tag].kind)) return []
   const size = view.committed.cellCounts.of(key)?.[tag] ?? 0
-  view.budget.reserve(sizeOfChoice(count, size) * replyBytesOf(tag))
+  view.budget.reserve(sampleSize(count, size) * replyBytesOf(tag))
   const wanted = Math.abs(count)
   if (isWorthSampling(view, key, tag, wanted)) {
     view.budget.reserve(wanted * ENTRY_BYTES)
     const sample = sampleEntries(view, key, tag, { count: wanted, mayRepeat: count < 0 })
     if (sample !== undefined) return sample
   }
-  const all = [...chargedEntries(view, key, tag, replyBytesOf(tag) + ENTRY_BYTES)]
+  const all = [...entriesWithBudget(view, key, tag, replyBytesOf(tag) + ENTRY_BYTES)]
   return count < 0 ? sampleWithRepeats(all, wanted) : shuffled(all, wanted)
 }
 
 /** Different members of a sorted set at random; with a negative count, ones that may repeat. */
 export function randomRanked(view: ReadView, ranks: Ranks, count: number): Ranked[] {
   if (ranks.size === 0) return []
-  view.budget.reserve(sizeOfChoice(count, ranks.size) * PAIR_BYTES)
+  view.budget.reserve(sampleSize(count, ranks.size) * PAIR_BYTES)
   return sampleRanks(ranks.size, count).map((rank) => ranks.at(rank)!)
 }
 
-function sizeOfChoice(count: number, size: number): number {
+function sampleSize(count: number, size: number): number {
   if (-count > REPEATS_MAX) throw new Failure(COUNT_OUT_OF_RANGE)
   return count < 0 ? -count : Math.min(count, size)
 }

@@ -5,7 +5,7 @@
 import type { PartTag } from '../../api/data-types.ts'
 import { cellPrefix, keyOfCell, readCellOf } from '../../core/data-types/index.ts'
 import type { CellValue } from '../../core/data-types/index.ts'
-import { isOfDatabase, prefixOf } from './databases.ts'
+import { belongsToDatabase, prefixOf } from './databases.ts'
 import type { ReadView } from './read-view.ts'
 import { keyExists } from './values.ts'
 
@@ -44,7 +44,7 @@ export function sampleEntries(
   const entries: Entry[] = []
   const drawn = new Set<string>()
   for (let misses = 0; entries.length < count;) {
-    const name = drawName(view, ranks, view.changed(key, tag))
+    const name = sampleCellName(view, ranks, view.changed(key, tag))
     const value =
       name === undefined || drawn.has(name) ? undefined : readCellOf(view, key, name, view.wall)
     if (name === undefined || value === undefined) {
@@ -58,7 +58,7 @@ export function sampleEntries(
 }
 
 /** Draws the name of a committed or an uncommitted cell. Undefined where a name stands a second time, so that each has one chance. */
-function drawName(
+function sampleCellName(
   { committed }: ReadView,
   { first, count }: Ranks,
   changed: readonly ReadonlySet<string>[],
@@ -102,7 +102,7 @@ export function sampleKey(view: ReadView, database: number): string | undefined 
           ? string
           : string + between.count
     const key = keyOfCell(committed.nameAtRank(rank)!)
-    if (isOfDatabase(database, key) && keyExists(view, key)) return key
+    if (belongsToDatabase(database, key) && keyExists(view, key)) return key
   }
   // Nearly all have expired, as in a cache at rest.
   const { keyCounts } = committed

@@ -6,7 +6,7 @@ import { kindOf, keyOfCell, readCellOf, viewOf } from '../../core/data-types/ind
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
 import type { PartTag } from '../../api/data-types.ts'
 import { RangeIndex } from '../../core/map/range-index.ts'
-import { isOfDatabase } from './databases.ts'
+import { belongsToDatabase } from './databases.ts'
 
 /** Names that are visible only in the write (1) or only in the committed map (-1). */
 class Differences {
@@ -58,7 +58,7 @@ export class UncommittedKeys {
         : txn.mutations.slice(this.#mark).map(({ name }) => name)
     const before = viewOf(txn.committed)
     for (const key of new Set(Array.from(names, keyOfCell))) {
-      if (!isOfDatabase(this.#database, key)) continue
+      if (!belongsToDatabase(this.#database, key)) continue
       const wasThere = kindOf(before, key, txn.wall) !== undefined
       this.#differences.set(key, kindOf(txn, key, txn.wall) !== undefined, wasThere)
       if (wasThere || this.#isAdded.has(key)) continue

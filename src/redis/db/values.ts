@@ -21,7 +21,7 @@ export function bytesAt(view: ReadView, key: string): Uint8Array | null {
 }
 
 /** Whether the key exists. Throws WRONGTYPE if it has another type. */
-export function existsAs(view: ReadView, key: string, kind: KeyKind): boolean {
+export function existsWithType(view: ReadView, key: string, kind: KeyKind): boolean {
   const found = kindOf(view, key, view.wall)
   if (found === undefined) return false
   if (found !== kind) throw new Failure(WRONG_TYPE)

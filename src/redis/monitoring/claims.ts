@@ -53,7 +53,7 @@ export class Claims {
       if (hashes.has(own) && hashes.size === 1) continue
       this.#young.delete(name)
       this.#old.delete(name)
-      if (hashes.has(own)) this.#conflict(name)
+      if (hashes.has(own)) this.#recordConflict(name)
     }
   }
 
@@ -68,7 +68,7 @@ export class Claims {
     }
   }
 
-  #conflict(name: string): void {
+  #recordConflict(name: string): void {
     this.#count++
     const database = databaseOf(name)
     const key = Buffer.from(userKey(database, name), 'latin1').toString('utf8', 0, KEY_BYTES_SHOWN)

@@ -44,7 +44,7 @@ export class Lookups {
       return (value = bytesAt(view, key))
     } finally {
       // A key of the wrong type is a hit.
-      if (value === null) this.#miss(key)
+      if (value === null) this.#recordMiss(key)
       else this.hits++
     }
   }
@@ -52,10 +52,10 @@ export class Lookups {
   /** Adds the lookups of a read inside a write. It may be run again, so they count only when the write is done. */
   add(other: Lookups): void {
     this.hits += other.hits
-    for (const key of other.#missed) this.#miss(key)
+    for (const key of other.#missed) this.#recordMiss(key)
   }
 
-  #miss(key: string): void {
+  #recordMiss(key: string): void {
     this.misses++
     if (this.#onMiss === undefined) this.#missed.push(key)
     else this.#onMiss(key)
@@ -65,7 +65,7 @@ export class Lookups {
     for (const at of keyPositions(command, args)) {
       const key = args.key(at)
       if (keyExists(view, key)) this.hits++
-      else this.#miss(key)
+      else this.#recordMiss(key)
     }
   }
 }

@@ -12,13 +12,13 @@ import {
   isVisible,
   keyTtlOf,
   parseCell,
-  pushedTo,
+  listEndOf,
   readCellOf,
   keyTtlState,
   isInGenerations,
 } from '../../core/data-types/index.ts'
 import type { Cell } from '../../core/data-types/index.ts'
-import { unexpiredIn } from '../../core/expiry/expiring.ts'
+import { unexpiredCellItems } from '../../core/expiry/expiring.ts'
 import type { Generation } from '../../core/expiry/generation-index.ts'
 import type { Item } from '../../core/map/item.ts'
 import { databaseOf, userKey } from '../db/databases.ts'
@@ -192,7 +192,7 @@ function eventOfCell(view: ReadView, name: string, { key, tag, field }: Cell): s
   }
   const isHere = readCellOf(view, key, name, view.wall) !== undefined
   if (!isHere && isLeftOver(view, key, name)) return undefined
-  if (isHere && tag === 'list' && pushedTo(field) === 'left') return 'lpush'
+  if (isHere && tag === 'list' && listEndOf(field) === 'left') return 'lpush'
   const { add, remove } = BY_TAG[tag]
   return isHere ? add : (remove ?? 'lrem')
 }
@@ -200,7 +200,7 @@ function eventOfCell(view: ReadView, name: string, { key, tag, field }: Cell): s
 /** Whether a changed cell was hidden already, so that readers see no change. */
 function isLeftOver(view: ReadView, key: string, name: string): boolean {
   const items = view.siblings(name)
-  if (items.length > 0 && unexpiredIn(view, key, name, view.wall).length === 0) return true
+  if (items.length > 0 && unexpiredCellItems(view, key, name, view.wall).length === 0) return true
   const wasHidden = (item: Item): boolean =>
     !isVisible(item, view.wall) &&
     isInGenerations(item, keyTtlState(view, key, item.expiry - 1).hidden)

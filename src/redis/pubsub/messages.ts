@@ -8,7 +8,7 @@
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { Post } from '../../core/wire/messages.ts'
 import type { Audience, Fragment, Said } from '../../core/wire/messages.ts'
-import { globOf } from '../resp/glob.ts'
+import { compileGlob } from '../resp/glob.ts'
 import type { ChannelKind, Counts, SubscriptionKind } from './subscriptions.ts'
 import { fragmentsOf, isWellFormed, Reassembly } from './fragments.ts'
 import { PostQueue } from './post-queue.ts'
@@ -145,7 +145,7 @@ export class FleetMessages {
   #receivePost(author: string, post: Post, bytes: number): boolean {
     const { actor, counter = 0, said, sharded } = post
     if (actor !== undefined && (actor.length !== ACTOR_BYTES || !isCounter(counter))) return false
-    if (post.audience !== undefined) this.#remember(author, post.audience)
+    if (post.audience !== undefined) this.#recordAudience(author, post.audience)
     if (said.length + sharded.length === 0) return true
     this.#queue.add(author, {
       dot: actor && { actor: toBinary(actor), counter },
@@ -165,10 +165,10 @@ export class FleetMessages {
     }
   }
 
-  #remember(author: string, audience: Audience): void {
+  #recordAudience(author: string, audience: Audience): void {
     const patterns: Listeners['patterns'] = new Map()
     for (const [pattern, count] of countsOf(audience.patterns)) {
-      patterns.set(pattern, { matches: globOf(pattern), count })
+      patterns.set(pattern, { matches: compileGlob(pattern), count })
     }
     this.#daemons.delete(author)
     if (isNobody(audience)) return
@@ -180,7 +180,7 @@ export class FleetMessages {
     }
   }
 
-  *#listeners(): Generator<Listeners> {
+  *#activeListeners(): Generator<Listeners> {
     const since = performance.now() - FORGOTTEN_MS
     for (const [author, listeners] of this.#daemons) {
       if (listeners.at >= since) yield listeners
@@ -191,7 +191,7 @@ export class FleetMessages {
   /** How many clients of other daemons get a message, as far as known. */
   receiverCount(channel: string, kind: ChannelKind = 'channels'): number {
     let count = 0
-    for (const listeners of this.#listeners()) {
+    for (const listeners of this.#activeListeners()) {
       count += listeners[kind].get(channel) ?? 0
       if (kind === 'shards') continue
       for (const one of listeners.patterns.values()) if (one.matches(channel)) count += one.count
@@ -204,7 +204,7 @@ export class FleetMessages {
     const all = new Map<string, number>()
     const add = (name: string, count: number): unknown =>
       all.set(name, (all.get(name) ?? 0) + count)
-    for (const listeners of this.#listeners()) {
+    for (const listeners of this.#activeListeners()) {
       if (of !== 'patterns') for (const [name, count] of listeners[of]) add(name, count)
       else for (const [name, { count }] of listeners.patterns) add(name, count)
     }

@@ -1,5 +1,5 @@
 /** The subscriptions at this daemon: channels and patterns with their clients. */
-import { globOf } from '../resp/glob.ts'
+import { compileGlob } from '../resp/glob.ts'
 
 interface Listener {
   /** Pushes a message to it. */
@@ -41,7 +41,7 @@ export class Subscriptions {
   addPattern(pattern: string, client: Listener): void {
     const known = this.#patterns.get(pattern)
     if (known !== undefined) known.clients.add(client)
-    else this.#patterns.set(pattern, { matches: globOf(pattern), clients: new Set([client]) })
+    else this.#patterns.set(pattern, { matches: compileGlob(pattern), clients: new Set([client]) })
     this.#changed()
   }
 

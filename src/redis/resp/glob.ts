@@ -6,7 +6,7 @@
 type Part = '*' | '?' | ((character: string) => boolean)
 
 /** The time is proportional to the length of the text times that of the pattern, whatever they are. */
-export function globOf(pattern: string): (text: string) => boolean {
+export function compileGlob(pattern: string): (text: string) => boolean {
   const parts = partsOf(pattern)
   return (text) => matches(parts, text)
 }

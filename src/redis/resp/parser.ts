@@ -207,7 +207,7 @@ export class RequestParser {
     const isKept = this.#admitArgument(length)
     const end = this.#at + length
     if (isKept && end + 2 <= this.#chunk.length) {
-      this.#keep(this.#chunk.subarray(this.#at, end))
+      this.#keepArgument(this.#chunk.subarray(this.#at, end))
       this.#at = end + 2
       return true
     }
@@ -257,14 +257,14 @@ export class RequestParser {
     bulk.parts?.push(part)
     if (bulk.missing > 0) return false
     this.#bulk = undefined
-    if (bulk.parts !== undefined) this.#keep(Buffer.concat(bulk.parts, bulk.length))
+    if (bulk.parts !== undefined) this.#keepArgument(Buffer.concat(bulk.parts, bulk.length))
     // The next word must not be taken for the name of the command.
-    else if (this.#request!.args.length === 0) this.#keep(NOTHING)
+    else if (this.#request!.args.length === 0) this.#keepArgument(NOTHING)
     else this.#argumentsLeft--
     return true
   }
 
-  #keep(argument: Buffer): void {
+  #keepArgument(argument: Buffer): void {
     this.#request!.args.push(argument)
     this.#argumentsLeft--
   }

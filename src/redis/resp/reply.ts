@@ -102,56 +102,57 @@ export class Output {
 
   add(reply: Reply, protocol: Protocol): void {
     if (typeof reply === 'string') this.#bulkText(reply)
-    else if (reply instanceof Uint8Array) this.#bulk(reply)
-    else if (reply === null) this.#text(protocol === 2 ? '$-1\r\n' : '_\r\n')
-    else if (typeof reply === 'number' || typeof reply === 'bigint') this.#text(`:${reply}\r\n`)
-    else if (reply instanceof Status) this.#text(`+${reply.text}\r\n`)
-    else if (reply instanceof Failure) this.#text(`-${oneLine(reply.message)}\r\n`)
-    else if (reply instanceof Scalar) this.#scalar(reply, protocol)
-    else if ('shape' in reply) this.#aggregate(reply, protocol)
+    else if (reply instanceof Uint8Array) this.#writeBulk(reply)
+    else if (reply === null) this.#writeText(protocol === 2 ? '$-1\r\n' : '_\r\n')
+    else if (typeof reply === 'number' || typeof reply === 'bigint')
+      this.#writeText(`:${reply}\r\n`)
+    else if (reply instanceof Status) this.#writeText(`+${reply.text}\r\n`)
+    else if (reply instanceof Failure) this.#writeText(`-${oneLine(reply.message)}\r\n`)
+    else if (reply instanceof Scalar) this.#writeScalar(reply, protocol)
+    else if ('shape' in reply) this.#writeAggregate(reply, protocol)
     else if ('replied' in reply) for (const one of reply.replied) this.add(one, reply.protocol)
-    else this.#array('*', reply.length, reply, protocol)
+    else this.#writeArray('*', reply.length, reply, protocol)
   }
 
-  #scalar({ sign, text }: Scalar, protocol: Protocol): void {
+  #writeScalar({ sign, text }: Scalar, protocol: Protocol): void {
     if (sign === '#')
-      this.#text(protocol === 2 ? `:${text}\r\n` : `#${text === '1' ? 't' : 'f'}\r\n`)
+      this.#writeText(protocol === 2 ? `:${text}\r\n` : `#${text === '1' ? 't' : 'f'}\r\n`)
     else if (protocol === 2) this.add(sign === '=' ? text.slice(4) : text, protocol)
-    else this.#text(sign === '=' ? `=${text.length}\r\n${text}\r\n` : `${sign}${text}\r\n`)
+    else this.#writeText(sign === '=' ? `=${text.length}\r\n${text}\r\n` : `${sign}${text}\r\n`)
   }
 
-  #aggregate({ shape, items }: AggregateReply, protocol: Protocol): void {
-    if (shape === 'none') return this.#text(protocol === 2 ? '*-1\r\n' : '_\r\n')
+  #writeAggregate({ shape, items }: AggregateReply, protocol: Protocol): void {
+    if (shape === 'none') return this.#writeText(protocol === 2 ? '*-1\r\n' : '_\r\n')
     if (shape === 'text') {
       const [text] = items as readonly [string]
-      return this.#text(
+      return this.#writeText(
         protocol === 2
           ? `$${text.length}\r\n${text}\r\n`
           : `=${text.length + 4}\r\ntxt:${text}\r\n`,
       )
     }
-    if (protocol === 2) return this.#array('*', items.length, items, protocol)
+    if (protocol === 2) return this.#writeArray('*', items.length, items, protocol)
     const hasPairs = shape === 'map' || shape === 'pairs'
     const length = hasPairs ? items.length / 2 : items.length
-    if (shape !== 'pairs') return this.#array(SIGNS[shape], length, items, protocol)
-    this.#text(`*${length}\r\n`)
+    if (shape !== 'pairs') return this.#writeArray(SIGNS[shape], length, items, protocol)
+    this.#writeText(`*${length}\r\n`)
     for (let at = 0; at < items.length; at += 2) {
-      this.#array('*', 2, items.slice(at, at + 2), protocol)
+      this.#writeArray('*', 2, items.slice(at, at + 2), protocol)
     }
   }
 
-  #array(sign: string, length: number, items: readonly Reply[], protocol: Protocol): void {
-    this.#text(`${sign}${length}\r\n`)
+  #writeArray(sign: string, length: number, items: readonly Reply[], protocol: Protocol): void {
+    this.#writeText(`${sign}${length}\r\n`)
     for (const item of items) this.add(item, protocol)
   }
 
-  #bulk(bytes: Uint8Array): void {
+  #writeBulk(bytes: Uint8Array): void {
     const { length } = bytes
     if (length > COPIED_BYTES_MAX) {
-      this.#text(`$${length}\r\n`)
+      this.#writeText(`$${length}\r\n`)
       this.#endPiece()
       this.#push(bytes)
-      return this.#text('\r\n')
+      return this.#writeText('\r\n')
     }
     this.#ensureSpace(length + HEAD_BYTES_MAX + 2)
     putHead(length)
@@ -162,14 +163,14 @@ export class Output {
 
   #bulkText(text: string): void {
     const { length } = text
-    if (length > SHORT_TEXT_MAX) return this.#text(`$${length}\r\n${text}\r\n`)
+    if (length > SHORT_TEXT_MAX) return this.#writeText(`$${length}\r\n${text}\r\n`)
     this.#ensureSpace(length + HEAD_BYTES_MAX + 2)
     putHead(length)
     putText(text)
     putLineEnd()
   }
 
-  #text(text: string): void {
+  #writeText(text: string): void {
     if (text.length > COPIED_BYTES_MAX) {
       this.#ensureSpace(0)
       this.#endPiece()

@@ -5,7 +5,7 @@ import type { Caller, Commands, ScriptCommand } from '../commands/command.ts'
 import { Failure, OK } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 
-function script(given: ScriptCommand['given'], { isReadOnly = false } = {}): ScriptCommand {
+function scriptCommand(given: ScriptCommand['given'], { isReadOnly = false } = {}): ScriptCommand {
   return { does: 'script', arity: -3, keys: [0, 0, 0], keyCountAt: 2, given, isReadOnly }
 }
 
@@ -22,10 +22,10 @@ function flush({ shared }: Caller, args: Arguments): Reply {
 const IN_ORDER = { waitsForWrites: true, runsInWrite: true }
 
 export const SCRIPTING: Commands = {
-  eval: script('source'),
-  evalsha: script('sha'),
-  eval_ro: script('source', { isReadOnly: true }),
-  evalsha_ro: script('sha', { isReadOnly: true }),
+  eval: scriptCommand('source'),
+  evalsha: scriptCommand('sha'),
+  eval_ro: scriptCommand('source', { isReadOnly: true }),
+  evalsha_ro: scriptCommand('sha', { isReadOnly: true }),
   'script|load': connectionCommand(
     3,
     ({ shared }, args) => shared.scripts.add(args.bytes(2), 'load').sha,

@@ -14,7 +14,7 @@ import {
 import type { Tokens } from './abi.ts'
 
 /** Encodes the reply to `redis.call`. `protocol` is that of the script (`redis.setresp`), not of its client. */
-export function forLua(reply: Reply, protocol: Protocol): string {
+export function encodeReplyForLua(reply: Reply, protocol: Protocol): string {
   if (reply === null) return NULL
   if (typeof reply === 'string') return encodeText(TAGS.string, reply)
   if (typeof reply !== 'object') return encodeInteger(reply)
@@ -25,18 +25,21 @@ export function forLua(reply: Reply, protocol: Protocol): string {
     if (protocol === 2 || reply.sign !== ',') return encodeText(TAGS.string, reply.text)
     return encodeDouble(Number(reply.text.replace('inf', 'Infinity')))
   }
-  if ('replied' in reply) return forLua(reply.replied[0] ?? null, protocol)
-  const encoded = (items: readonly Reply[]): string[] => items.map((one) => forLua(one, protocol))
+  if ('replied' in reply) return encodeReplyForLua(reply.replied[0] ?? null, protocol)
+  const encoded = (items: readonly Reply[]): string[] =>
+    items.map((one) => encodeReplyForLua(one, protocol))
   if (!('shape' in reply)) return encodeItems(TAGS.array, encoded(reply))
   const { shape, items } = reply
   if (shape === 'none') return NULL
   if (shape === 'text') {
-    return protocol === 2 ? forLua(items[0]!, protocol) : encodeVerbatim(items[0] as string)
+    return protocol === 2
+      ? encodeReplyForLua(items[0]!, protocol)
+      : encodeVerbatim(items[0] as string)
   }
-  if (protocol === 2 || shape === 'push') return forLua(items, protocol)
+  if (protocol === 2 || shape === 'push') return encodeReplyForLua(items, protocol)
   if (shape !== 'pairs') return encodeItems(TAGS[shape], encoded(items))
   const pair = (_: unknown, at: number): Reply => items.slice(2 * at, 2 * at + 2)
-  return forLua(Array.from({ length: items.length / 2 }, pair), protocol)
+  return encodeReplyForLua(Array.from({ length: items.length / 2 }, pair), protocol)
 }
 
 export function replyOf(tokens: Tokens): Reply {
@@ -66,11 +69,11 @@ export function failureOfScript(
   [, text, line]: Tokens,
   { sha, source }: { sha: string; source: string },
 ): Failure {
-  return new Failure(`${text} script: ${sha}, on @user_script:${line ?? tailCallIn(source)}.`)
+  return new Failure(`${text} script: ${sha}, on @user_script:${line ?? findTailCallLine(source)}.`)
 }
 
 /** Lua forgets the line of `return redis.call(…)`. It is known if the script has only one. */
-function tailCallIn(source: string): number | '?' {
+function findTailCallLine(source: string): number | '?' {
   const lines = source.split('\n')
   const isTailCall = (line: string): boolean => /\breturn\s+redis\./.test(line)
   const first = lines.findIndex(isTailCall)

@@ -6,7 +6,7 @@
  */
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
-import { leaveUncounted } from '../../util/uncounted-memory.ts'
+import { excludeFromMemoryLimit } from '../../util/uncounted-memory.ts'
 import { decodeTokens, decodeWords, encodeWords } from './abi.ts'
 import type { Tokens } from './abi.ts'
 import { metered } from './metering.ts'
@@ -85,18 +85,18 @@ export class Engine {
     const provided = this.#imports()
     // The others are for files, clocks and `abort`, which no script reaches.
     for (const { name } of WebAssembly.Module.imports(compiled)) {
-      provided[name] ??= () => failed(`it called ${name}`)
+      provided[name] ??= () => throwEngineFailure(`it called ${name}`)
     }
     const imports = { env: provided, wasi_snapshot_preview1: provided }
     const { exports } = new WebAssembly.Instance(compiled, imports)
     this.#exports = exports
-    leaveUncounted(exports.memory.buffer)
+    excludeFromMemoryLimit(exports.memory.buffer)
     this.#memory = Buffer.from(exports.memory.buffer)
     this.#stackEnd = this.#memory.subarray(STACK_END, STACK_END + UNTOUCHED.length)
     exports.__wasm_call_ctors()
     exports.set_limits(FUEL_MAX, 0, 0)
     exports.set_compat(COMPAT_FLAGS)
-    if (exports.init() !== 0) failed('init')
+    if (exports.init() !== 0) throwEngineFailure('init')
   }
 
   /** Runs Lua that returns an array of strings and integers. The first `keyCount` words are KEYS, the others ARGV. */
@@ -109,7 +109,7 @@ export class Engine {
       if (!(error instanceof WebAssembly.RuntimeError || error instanceof RangeError)) throw error
       // The C stack has grown beyond the start of the memory, or the stack of Node is full.
       if (/out of bounds|call stack size/.test(error.message)) throw new Stopped(TOO_DEEP)
-      return failed(error.message)
+      return throwEngineFailure(error.message)
     } finally {
       this.#host = NO_HOST
     }
@@ -119,20 +119,20 @@ export class Engine {
     const exports = this.#exports
     const encoded = encodeWords(words)
     const result = exports.alloc(8)
-    const [sourceAt, wordsAt] = [this.#put(source), this.#put(encoded)]
+    const [sourceAt, wordsAt] = [this.#copyIntoEngine(source), this.#copyIntoEngine(encoded)]
     exports.eval_with_args(result, sourceAt, source.length, wordsAt, encoded.length, keyCount)
     this.#checkStack()
     const at = this.#memory.readUInt32LE(result)
-    const tokens = decodeTokens(this.#view(at, this.#memory.readUInt32LE(result + 4)))
+    const tokens = decodeTokens(this.#memorySlice(at, this.#memory.readUInt32LE(result + 4)))
     for (const address of [at, wordsAt, sourceAt, result]) exports.free_mem(address)
-    return typeof tokens === 'string' ? failed(tokens) : tokens
+    return typeof tokens === 'string' ? throwEngineFailure(tokens) : tokens
   }
 
   #imports(): Record<string, (...args: number[]) => void> {
     const call = (result: number, at: number, length: number): void => {
       this.#checkStack()
-      const words = (): Buffer[] => decodeWords(Buffer.from(this.#view(at, length)))
-      this.#return(result, this.#host.call(words, length, this.#protocol))
+      const words = (): Buffer[] => decodeWords(Buffer.from(this.#memorySlice(at, length)))
+      this.#returnToEngine(result, this.#host.call(words, length, this.#protocol))
     }
     return {
       host_redis_call: call,
@@ -142,10 +142,13 @@ export class Engine {
         else this.#host.tick()
       },
       host_redis_log: (level, at, length) => {
-        this.#host.log(level, this.#view(at, length).toString('utf8', 0, LOG_BYTES_MAX))
+        this.#host.log(level, this.#memorySlice(at, length).toString('utf8', 0, LOG_BYTES_MAX))
       },
       host_sha1hex: (result, at, length) => {
-        this.#return(result, createHash('sha1').update(this.#view(at, length)).digest('hex'))
+        this.#returnToEngine(
+          result,
+          createHash('sha1').update(this.#memorySlice(at, length)).digest('hex'),
+        )
         // Metering does not see this work.
         this.#host.tick()
       },
@@ -181,24 +184,24 @@ export class Engine {
     if (!UNTOUCHED.equals(this.#stackEnd)) throw new Stopped(TOO_DEEP)
   }
 
-  #view(at: number, length: number): Buffer {
+  #memorySlice(at: number, length: number): Buffer {
     return this.#memory.subarray(at, at + length)
   }
 
   /** Copies a binary string into the engine's memory, and returns its address. */
-  #put(text: string): number {
+  #copyIntoEngine(text: string): number {
     const at = this.#exports.alloc(text.length)
     this.#memory.write(text, at, text.length, 'latin1')
     return at
   }
 
   /** Gives the engine the result of an import. The engine frees it. */
-  #return(result: number, text: string): void {
-    this.#memory.writeUInt32LE(this.#put(text), result)
+  #returnToEngine(result: number, text: string): void {
+    this.#memory.writeUInt32LE(this.#copyIntoEngine(text), result)
     this.#memory.writeUInt32LE(text.length, result + 4)
   }
 }
 
-function failed(reason: string): never {
+function throwEngineFailure(reason: string): never {
   throw new Stopped(`the Lua engine failed: ${reason}`)
 }

@@ -102,7 +102,7 @@ class Evaluation implements LuaHost {
     }
     if (found instanceof Failure) return new Failure(WRONG_NUMBER)
     try {
-      const reply = this.#refusal(found, args) ?? this.#execute(found, args)
+      const reply = this.#checkCommandAllowed(found, args) ?? this.#execute(found, args)
       client.countError(found.name, reply)
       return reply
     } catch (error) {
@@ -112,7 +112,7 @@ class Evaluation implements LuaHost {
     }
   }
 
-  #refusal({ name, command }: Found, args: Arguments): Failure | undefined {
+  #checkCommandAllowed({ name, command }: Found, args: Arguments): Failure | undefined {
     if (!hasArity(command, args.length)) return new Failure(WRONG_NUMBER)
     if (command.does === 'script' || (command.does === 'connection' && !command.inScript)) {
       return new Failure(NOT_ALLOWED)

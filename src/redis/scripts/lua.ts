@@ -5,15 +5,15 @@
  * computes or between two commands, never in the middle of the daemon's code.
  */
 import { randomInt } from 'node:crypto'
-import { noMemoryFor } from '../../core/map/request-memory.ts'
+import { outOfMemoryMessage } from '../../core/map/request-memory.ts'
 import type { Reply } from '../resp/reply.ts'
 import type { Tokens } from './abi.ts'
-import { forLua } from './conversions.ts'
+import { encodeReplyForLua } from './conversions.ts'
 import { Engine, Stopped } from './engine.ts'
 import type { EngineHost } from './engine.ts'
 import { ENTRY } from './prelude.ts'
 
-const TOO_LARGE = noMemoryFor('its result, or for one of its commands', 'make them smaller')
+const TOO_LARGE = outOfMemoryMessage('its result, or for one of its commands', 'make them smaller')
 
 /** All strings have one character for each byte. */
 export interface Job {
@@ -53,7 +53,7 @@ export class Lua {
     const call: EngineHost['call'] = (words, bytes, protocol) => {
       tick()
       if (bytes > bytesMax) throw new Stopped(TOO_LARGE)
-      return forLua(host.call(words()), protocol)
+      return encodeReplyForLua(host.call(words()), protocol)
     }
     const log: EngineHost['log'] = (level, text) => host.log(level, text)
     // Each script has a seed of its own. Otherwise one call of `math.randomseed` would make all later scripts draw alike on every daemon.

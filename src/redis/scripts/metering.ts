@@ -76,25 +76,25 @@ export function metered(wasm: Uint8Array, tick: number): Uint8Array {
       const count = section.integer()
       probes = probesOf(count, count + 1, tick)
       const added = Uint8Array.of(...MUTABLE_I32, ...MUTABLE_I32)
-      content = [leb128(count + 2), section.rest(), added]
+      content = [encodeLeb128(count + 2), section.rest(), added]
     } else if (id === CODE_SECTION) {
       const count = section.integer()
       const next = (): Uint8Array => meteredFunction(section.take(section.integer()), probes!)
-      content = [leb128(count), ...Array.from({ length: count }, next)]
+      content = [encodeLeb128(count), ...Array.from({ length: count }, next)]
     } else content = [section.rest()]
-    parts.push(Uint8Array.of(id), sized(content))
+    parts.push(Uint8Array.of(id), withLengthPrefix(content))
   }
   return Buffer.concat(parts)
 }
 
 /** `left` and `length` are the indexes of two new globals: the iterations until the next tick, and a temporary. */
 function probesOf(left: number, length: number, tick: number): Probes {
-  const get = (index: number): number[] => [GLOBAL_GET, ...leb128(index)]
-  const set = (index: number): number[] => [GLOBAL_SET, ...leb128(index)]
-  const constant = (value: number): number[] => [I32_CONST, ...leb128(value)]
+  const get = (index: number): number[] => [GLOBAL_GET, ...encodeLeb128(index)]
+  const set = (index: number): number[] => [GLOBAL_SET, ...encodeLeb128(index)]
+  const constant = (value: number): number[] => [I32_CONST, ...encodeLeb128(value)]
   const charge = (amount: number[]): number[] => [...get(left), ...amount, I32_SUB, ...set(left)]
   const isDue = [...get(left), ...constant(0), I32_LT_S]
-  const callTick = [...constant(PERIOD), ...set(left), ...constant(0), CALL, ...leb128(tick)]
+  const callTick = [...constant(PERIOD), ...set(left), ...constant(0), CALL, ...encodeLeb128(tick)]
   const copied = [...get(length), ...constant(BYTES_SHIFT), I32_SHR_U]
   return {
     inLoop: Uint8Array.of(...charge(constant(1)), ...isDue, IF, NO_RESULT, ...callTick, END),
@@ -131,16 +131,16 @@ function meteredFunction(body: Uint8Array, { inLoop, beforeCopy }: Probes): Uint
     }
     if (opcode === LOOP) insert(reader.at, inLoop)
   }
-  return sized([...parts, body.subarray(copied)])
+  return withLengthPrefix([...parts, body.subarray(copied)])
 }
 
-function sized(parts: readonly Uint8Array[]): Uint8Array {
+function withLengthPrefix(parts: readonly Uint8Array[]): Uint8Array {
   const content = Buffer.concat(parts)
-  return Buffer.concat([leb128(content.length), content])
+  return Buffer.concat([encodeLeb128(content.length), content])
 }
 
 /** A number that is not negative. It reads the same as a signed and as an unsigned integer. */
-function leb128(value: number): Uint8Array {
+function encodeLeb128(value: number): Uint8Array {
   const bytes: number[] = []
   let rest = value
   for (; rest >= 0x40; rest >>>= 7) bytes.push((rest & 0x7f) | 0x80)

@@ -1,5 +1,5 @@
 /** The fleet at a glance: has it converged, who is missing or behind, the last hour, and what to do. */
-import { bytesInWords, number } from '../../text/quantities.ts'
+import { formatByteSize, number } from '../../text/quantities.ts'
 import type { ConvergedFleet, LastHour, Member, Status } from '../../api/daemon.ts'
 import { Charts } from './charts.tsx'
 import { Findings } from './findings.tsx'
@@ -12,7 +12,7 @@ import { Sign } from '../signs.tsx'
 import { Time } from '../time.tsx'
 import { sinceOf, verdictOf } from './verdict.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
-import { leavesWords } from '../../text/roster.ts'
+import { describeLeaves } from '../../text/roster.ts'
 
 const FLEET_EVERY_MS = 3_000
 const HOUR_EVERY_MS = 2_000
@@ -48,7 +48,7 @@ export function FleetView({ status, members, isOld }: Seen & { isOld: boolean })
             {verdict.detail} <Since hour={lastHour} level={verdict.level} now={now} />
           </p>
           {status.leaves !== undefined && status.leaves.listed > 0 && (
-            <p>Leaves, which this does not cover: {leavesWords(status.leaves)}.</p>
+            <p>Leaves, which this does not cover: {describeLeaves(status.leaves)}.</p>
           )}
         </div>
         <Figures status={status} hour={lastHour} />
@@ -83,7 +83,7 @@ function Figures({ status, hour }: { status: Status; hour: LastHour | undefined 
   const figures = [
     ['Keys', number(status.keys)],
     ['Changes / s', rate],
-    ['On disk', bytesInWords(status.store.sizeBytes)],
+    ['On disk', formatByteSize(status.store.sizeBytes)],
   ]
   return (
     <dl class="figures">

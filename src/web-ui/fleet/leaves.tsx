@@ -1,9 +1,9 @@
 /** Every leaf of the fleet, those with problems first. */
 import { useMemo, useState } from 'preact/hooks'
 import type { Leaf, LeafList } from '../../api/daemon.ts'
-import { leafCells, leafProblemText, leafProblemWords } from '../../text/leaves.ts'
+import { leafCells, leafProblemText, describeLeafProblem } from '../../text/leaves.ts'
 import { number } from '../../text/quantities.ts'
-import { someOf } from '../../text/some-of.ts'
+import { formatFirstNames } from '../../text/some-of.ts'
 import { usePolled } from '../hooks.ts'
 import { askJson } from '../server.ts'
 import { Sign } from '../signs.tsx'
@@ -52,8 +52,8 @@ export function LeavesView() {
       />
       {list.unheard.length > 0 && (
         <p>
-          Leaves of {someOf(list.unheard)} look offline: a member that is away or runs 0.4.0 reports
-          none.
+          Leaves of {formatFirstNames(list.unheard)} look offline: a member that is away or runs
+          0.4.0 reports none.
         </p>
       )}
       <div class="scroll">
@@ -102,7 +102,7 @@ function Row({ leaf }: { leaf: Leaf }) {
         {leaf.problems.map((problem) => (
           <div key={problem.kind}>
             <strong>{problem.kind}</strong>: {leafProblemText(problem)}
-            <small>{leafProblemWords(problem.kind).advice}</small>
+            <small>{describeLeafProblem(problem.kind).advice}</small>
           </div>
         ))}
       </td>

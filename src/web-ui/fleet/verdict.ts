@@ -29,7 +29,7 @@ export function verdictOf(
     return { level: 'busy', title: 'Syncing', detail }
   }
   if (missing.length > 0) {
-    const names = listed(missing.map(nameOf))
+    const names = formatNameList(missing.map(nameOf))
     const title = `Not converged: ${names} ${missing.length === 1 ? 'is' : 'are'} missing`
     const others = present.length - missing.length
     const rest =
@@ -58,7 +58,9 @@ export function verdictOf(
     return `${nameOf({ ...who, addresses: [] })}${lag}${age}`
   })
   const detail =
-    late.length === 0 ? 'Changes are replicating.' : `Still exchanging changes: ${listed(late)}.`
+    late.length === 0
+      ? 'Changes are replicating.'
+      : `Still exchanging changes: ${formatNameList(late)}.`
   return { level: 'busy', title: 'Converging', detail }
 }
 
@@ -87,7 +89,7 @@ export function sinceOf({ settled, since, samples }: LastHour): number {
 
 const NAMED_MAX = 4
 
-function listed(names: readonly string[]): string {
+function formatNameList(names: readonly string[]): string {
   const shown = names.slice(0, NAMED_MAX)
   const more = names.length - shown.length
   const all = more > 0 ? [...shown, `${more} more`] : shown

@@ -3,7 +3,7 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { collectionSummary, counterText } from '../../text/data-types.ts'
 import { isCollection } from '../../api/data-types.ts'
 import type { KeyRow, Row } from '../../api/web-ui.ts'
-import { bytesInWords, count, number } from '../../text/quantities.ts'
+import { formatByteSize, count, number } from '../../text/quantities.ts'
 import { RowPages } from './row-pages.ts'
 import { changes, rows, textOf } from '../server.ts'
 
@@ -192,7 +192,7 @@ function RowText({ row }: { row: Row }) {
 function contentOf({ kind, size = 0, preview, bytes }: KeyRow): string {
   if (isCollection(kind)) return collectionSummary(kind, size)
   if (kind === 'counter') return counterText(preview)
-  if (preview === '') return bytes === 0 ? '(empty)' : bytesInWords(bytes)
+  if (preview === '') return bytes === 0 ? '(empty)' : formatByteSize(bytes)
   return preview
 }
 

@@ -114,7 +114,7 @@ export class Account {
     const maybe = increments.filter(({ failedAt }) => failedAt !== undefined)
     const puts = this.#left(attempts.filter(({ operation }) => valueOf(operation) !== undefined))
     const bases = puts.map(({ operation }) => BigInt(valueOf(operation)!))
-    const sums = sumsOf(left, maybe)
+    const sums = computeChecksums(left, maybe)
     const values = new Set<string | undefined>()
     for (const base of bases.length > 0 ? bases : [0n]) {
       for (const sum of sums) values.add(String(base + sum))
@@ -189,7 +189,7 @@ function byOf(operation: Operation): bigint {
 }
 
 /** With each choice of those that may have happened. */
-function sumsOf(certain: readonly Attempt[], maybe: readonly Attempt[]): Set<bigint> {
+function computeChecksums(certain: readonly Attempt[], maybe: readonly Attempt[]): Set<bigint> {
   const sum = certain.reduce((all, { operation }) => all + byOf(operation), 0n)
   let sums = new Set([sum])
   for (const { operation } of maybe) {

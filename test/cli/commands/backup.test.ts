@@ -26,7 +26,7 @@ describeEachMap('hearsay backup', (served) => {
     replace(served.map, 'status', () => Promise.resolve({ ...status, ...changes }))
   }
 
-  it('says what it has copied, and warns if keys may be missing', async () => {
+  it('reports what it copied, and warns if keys may be missing', async () => {
     for (const key of ['a', 'b', 'a']) await served.map.put(utf8(key), utf8('v'))
     const { dots } = (await served.map.status()).digest
     await changeStatus({ completeness: { state: 'syncing' } })

@@ -3,13 +3,13 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import net from 'node:net'
 
-import { reachAll } from '../../../src/cli/health/doctor.ts'
+import { probeBootstrapAddresses } from '../../../src/cli/health/doctor.ts'
 import type { PeerStatus } from '../../../src/api/daemon.ts'
 import { useReplacements } from '../../support/replacements.ts'
 import { peer, status } from '../../support/status-fixture.ts'
 
 const reach = (address: string, ...peers: PeerStatus[]) =>
-  reachAll({ ...status, bootstrap: [address], peers })
+  probeBootstrapAddresses({ ...status, bootstrap: [address], peers })
 
 describe("doctor's probe of a bootstrap address", () => {
   const replace = useReplacements()
@@ -25,7 +25,11 @@ describe("doctor's probe of a bootstrap address", () => {
   }
 
   it('explains why a link-local address cannot work', async () => {
-    const [found] = await reachAll({ ...status, bootstrap: ['/ip6/fe80::6/tcp/4001'], peers: [] })
+    const [found] = await probeBootstrapAddresses({
+      ...status,
+      bootstrap: ['/ip6/fe80::6/tcp/4001'],
+      peers: [],
+    })
     assert.match(found?.failure ?? '', /link-local address needs a zone/)
   })
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 
 import { statusText } from '../../../src/cli/health/status-text.ts'
-import { bytesInWords, span } from '../../../src/text/quantities.ts'
+import { formatByteSize, span } from '../../../src/text/quantities.ts'
 import type { PeerStatus, Status } from '../../../src/api/daemon.ts'
 import type { Member } from '../../../src/api/membership.ts'
 import { differingPeer, HOUR_MS, newPeer, NOW, peer, status } from '../../support/status-fixture.ts'
@@ -342,6 +342,6 @@ describe('human-readable formatting of', () => {
       [1536, '1.5 KiB'],
       [3 * 1024 ** 3, '3.0 GiB'],
     ] as const
-    for (const [bytes, words] of cases) assert.equal(bytesInWords(bytes), words)
+    for (const [bytes, words] of cases) assert.equal(formatByteSize(bytes), words)
   })
 })

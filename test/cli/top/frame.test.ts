@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 
 import { frame } from '../../../src/cli/top/frame.ts'
 import type { Sample } from '../../../src/cli/top/frame.ts'
-import { emptyReceipt } from '../../../src/core/anti-entropy/receipt.ts'
+import { emptyRepairResult } from '../../../src/core/anti-entropy/receipt.ts'
 import type { PeerStatus, Status } from '../../../src/api/daemon.ts'
 import { zeroCounters } from '../../../src/net/transport.ts'
 import { differingPeer, newPeer, NOW, peer, status, tagged } from '../../support/status-fixture.ts'
@@ -160,7 +160,7 @@ describe('a frame of top', () => {
     )
   })
 
-  const receipt = { ...emptyReceipt(), peer: peer.peer, keysChanged: 2, messageBytes: 2048 }
+  const receipt = { ...emptyRepairResult(), peer: peer.peer, keysChanged: 2, messageBytes: 2048 }
   const rows: [what: string, PeerStatus, row: string][] = [
     ['is new', { ...newPeer, gossip: false }, '<yellow edge-8|new|?|-|never|?|none|->'],
     [

@@ -5,7 +5,7 @@ import { bucketOf } from '../../../src/core/dots/context.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
 import type { Item } from '../../../src/core/map/item.ts'
 import { Answerer } from '../../../src/core/anti-entropy/answerer.ts'
-import { PullAsk } from '../../../src/core/anti-entropy/pull/pull-ask.ts'
+import { PullInitiator } from '../../../src/core/anti-entropy/pull/pull-ask.ts'
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
 import { Replica } from '../../../src/core/map/replica.ts'
 import { decodeActors, decodeRanges } from '../../../src/core/dots/codec.ts'
@@ -42,7 +42,7 @@ class Side {
     isSentToNeighbour: () => false,
     complete: () => true,
     isCatchingUp: () => false,
-    keepsHearsay: () => false,
+    withholdsHearsayRemovals: () => false,
     serve: () => undefined,
     violation: (what) => assert.fail(what),
   })
@@ -76,7 +76,7 @@ function item(actor: string, counter: number): Item {
  */
 function begun(): {
   side: Side
-  ask: PullAsk
+  ask: PullInitiator
   differing: LinkBodies['pullBuckets']
   first: Item
   second: Item
@@ -96,7 +96,7 @@ function begun(): {
   const [first, second] = [item(one!, 2), item(other!, 2)]
   side.replica.insert(first)
   side.replica.context.add(one!, [2, 2])
-  const ask = new PullAsk(7, { fresh: true, isPaused: false }, asker, SIZES)
+  const ask = new PullInitiator(7, { fresh: true, isPaused: false }, asker, SIZES)
   const [answer] = side.answer(ask.firstRequest(context))
   assert.ok(answer?.type === 'pullBuckets')
   return { side, ask, differing: answer.body, first, second }

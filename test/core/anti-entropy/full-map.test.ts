@@ -85,7 +85,7 @@ for (const [role, newWorld] of Object.entries(SHAPES)) {
       const world = overfill(newWorld())
       doApart(world, ...Array.from({ length: 30 }, (_, n) => `DEL k${10 + n}`))
       world.fleet.agree()
-      assert.equal(world.nodes[1].live.replica.memory.leavesOut, false)
+      assert.equal(world.nodes[1].live.replica.memory.isSkippingItems, false)
     })
 
     it('fetches the skipped values as its limit rises', () => {

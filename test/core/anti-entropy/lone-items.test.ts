@@ -1,10 +1,10 @@
 /** Encoding of the items in a chunk that have no siblings. */
 import assert from 'node:assert/strict'
-import { dotText, makeRegister } from '../../../src/core/map/item.ts'
+import { dotToMapKey, makeRegister } from '../../../src/core/map/item.ts'
 import type { Item } from '../../../src/core/map/item.ts'
 import {
-  decodeLoneItems,
-  encodeLoneItems,
+  decodeSingleItemKeys,
+  encodeSingleItemKeys,
   joinEnvelopes,
   splitEnvelopes,
 } from '../../../src/core/anti-entropy/pull/lone-items.ts'
@@ -19,7 +19,7 @@ const ITEMS = ['a', 'b', 'a'].map((name, i): Item => {
 
 function sent() {
   const table = new ActorTable()
-  const wire = encodeLoneItems(ITEMS, table)
+  const wire = encodeSingleItemKeys(ITEMS, table)
   return { wire, actors: decodeActors(table.actors)! }
 }
 
@@ -32,10 +32,10 @@ function flipped(bytes: Uint8Array): Uint8Array {
 describe('core: items without siblings in a chunk', () => {
   it('round-trip with their keys and dots', () => {
     const { wire, actors } = sent()
-    const states = decodeLoneItems(wire, actors, hash)!
+    const states = decodeSingleItemKeys(wire, actors, hash)!
     assert.deepEqual(
-      states.map(({ key, held, items }) => [key, held.map(dotText), items.map(dotText)]),
-      ITEMS.map((item) => [item.key, [dotText(item)], [dotText(item)]]),
+      states.map(({ key, held, items }) => [key, held.map(dotToMapKey), items.map(dotToMapKey)]),
+      ITEMS.map((item) => [item.key, [dotToMapKey(item)], [dotToMapKey(item)]]),
     )
     for (const [i, { items }] of states.entries()) {
       assert.deepEqual(items[0]!.envelope, ITEMS[i]!.envelope)
@@ -51,7 +51,7 @@ describe('core: items without siblings in a chunk', () => {
       const { wire, actors } = sent()
       const envelopes = splitEnvelopes(wire)!
       envelopes[1] = corrupt(envelopes[1]!)
-      const states = decodeLoneItems({ ...wire, ...joinEnvelopes(envelopes) }, actors, hash)!
+      const states = decodeSingleItemKeys({ ...wire, ...joinEnvelopes(envelopes) }, actors, hash)!
       assert.deepEqual(
         states.map(({ items, itemsRefused }) => [items.length, itemsRefused]),
         [
@@ -61,7 +61,7 @@ describe('core: items without siblings in a chunk', () => {
         ],
       )
       assert.equal(states[1]!.key, '')
-      assert.deepEqual(states[1]!.held.map(dotText), [dotText(ITEMS[1]!)])
+      assert.deepEqual(states[1]!.held.map(dotToMapKey), [dotToMapKey(ITEMS[1]!)])
     })
   }
 
@@ -69,13 +69,13 @@ describe('core: items without siblings in a chunk', () => {
     const { wire, actors } = sent()
     const { items, lengths, held, checks } = wire
     const decode = (change: Partial<typeof wire>) =>
-      decodeLoneItems({ ...wire, ...change }, actors, hash)
+      decodeSingleItemKeys({ ...wire, ...change }, actors, hash)
     assert.equal(decode({ items: items.slice(1) }), undefined)
     assert.equal(decode({ lengths: lengths.slice(1) }), undefined)
     assert.equal(decode(joinEnvelopes(splitEnvelopes(wire)!.slice(1))), undefined)
     assert.equal(decode({ held: held.slice(0, -2) }), undefined)
     assert.equal(decode({ checks: checks.slice(4) }), undefined)
     assert.equal(decode({ checks: checks.slice(1) }), undefined)
-    assert.equal(decodeLoneItems(wire, actors.slice(1), hash), undefined)
+    assert.equal(decodeSingleItemKeys(wire, actors.slice(1), hash), undefined)
   })
 })

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { covers, EMPTY, fromRanges } from '../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
-import { dotText, makeRegister } from '../../../src/core/map/item.ts'
+import { dotToMapKey, makeRegister } from '../../../src/core/map/item.ts'
 import type { Dot, Item } from '../../../src/core/map/item.ts'
 import { decodeKeyState } from '../../../src/core/anti-entropy/key-state.ts'
-import { decodeLoneItems } from '../../../src/core/anti-entropy/pull/lone-items.ts'
-import { PullAnswer } from '../../../src/core/anti-entropy/pull/pull-answer.ts'
+import { decodeSingleItemKeys } from '../../../src/core/anti-entropy/pull/lone-items.ts'
+import { PullResponder } from '../../../src/core/anti-entropy/pull/pull-answer.ts'
 import { RemovedSince } from '../../../src/core/anti-entropy/pull/removed-since.ts'
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
 import { Replica } from '../../../src/core/map/replica.ts'
@@ -69,11 +69,11 @@ function dotsOf(chunk: Chunk): { told: string[]; carried: Set<string> } {
   const actors = decodeActors(chunk.actors)!
   const told: string[] = []
   for (const { actor, from, to } of decodeRanges(chunk.ranges, actors)!) {
-    for (let counter = from; counter <= to; counter++) told.push(dotText({ actor, counter }))
+    for (let counter = from; counter <= to; counter++) told.push(dotToMapKey({ actor, counter }))
   }
-  const lone = decodeLoneItems(chunk, actors, hash)!
+  const lone = decodeSingleItemKeys(chunk, actors, hash)!
   const states = [...lone, ...chunk.keys.map((state) => decodeKeyState(state, actors, hash)!)]
-  return { told, carried: new Set(states.flatMap(({ items }) => items.map(dotText))) }
+  return { told, carried: new Set(states.flatMap(({ items }) => items.map(dotToMapKey))) }
 }
 
 describe('core: pull responses', () => {
@@ -82,7 +82,7 @@ describe('core: pull responses', () => {
       const random = new Seeded(seed, 'pull answers')
       const replica = randomReplica(random)
       const theirs = randomContext(random)
-      const pull = new PullAnswer(
+      const pull = new PullResponder(
         replica,
         new RemovedSince(1),
         { theirs, buckets: undefined },
@@ -96,14 +96,14 @@ describe('core: pull responses', () => {
         for (const text of chunk.told) {
           assert.ok(!told.has(text), `seed ${seed}: ${text} is told twice`)
           told.add(text)
-          const isHeld = [...replica.fromDot('', 0)].some((one) => dotText(one) === text)
+          const isHeld = [...replica.fromDot('', 0)].some((one) => dotToMapKey(one) === text)
           assert.equal(isHeld, chunk.carried.has(text), `seed ${seed}: the item of ${text}`)
         }
       }
       for (const actor of ACTORS) {
         for (let counter = 1; counter <= COUNTERS; counter++) {
           const isLacked = !covers(theirs.get(actor) ?? EMPTY, counter)
-          assert.equal(told.has(dotText({ actor, counter })), isLacked, `seed ${seed}`)
+          assert.equal(told.has(dotToMapKey({ actor, counter })), isLacked, `seed ${seed}`)
         }
       }
     }
@@ -116,7 +116,7 @@ describe('core: pull responses', () => {
       const theirs = randomContext(random)
       const removed = new RemovedSince(1)
       const scope = { theirs, buckets: undefined }
-      const pull = new PullAnswer(replica, removed, scope, new Map(), drawSizes(random))
+      const pull = new PullResponder(replica, removed, scope, new Map(), drawSizes(random))
       const gone = new Set<string>()
       const told = new Set<string>()
       while (!pull.done) {
@@ -124,7 +124,7 @@ describe('core: pull responses', () => {
         for (const one of random.some(held, random.int(0, Math.min(3, held.length)))) {
           replica.remove(one)
           removed.add([one])
-          gone.add(dotText(one))
+          gone.add(dotToMapKey(one))
         }
         for (const text of dotsOf(pull.nextChunk()).told) {
           assert.ok(!told.has(text), `seed ${seed}: ${text} is told twice`)
@@ -134,7 +134,7 @@ describe('core: pull responses', () => {
       }
       for (const actor of ACTORS) {
         for (let counter = 1; counter <= COUNTERS; counter++) {
-          const text = dotText({ actor, counter })
+          const text = dotToMapKey({ actor, counter })
           const isLacked = !covers(theirs.get(actor) ?? EMPTY, counter)
           assert.ok(!told.has(text) || isLacked, `seed ${seed}: ${text} is told, and was there`)
           assert.ok(told.has(text) || gone.has(text) || !isLacked, `seed ${seed}: not ${text}`)
@@ -151,7 +151,7 @@ describe('core: pull responses', () => {
     const removed = { actor: OTHER, counter: 1 }
     replica.removals.add({ actor: WRITER, counter: 1, removed, key: 'deleted elsewhere' })
     const scope = { theirs: new Map([[OTHER, [1, 1]]]), buckets: undefined }
-    const pull = new PullAnswer(replica, new RemovedSince(1), scope, new Map(), SIZES)
+    const pull = new PullResponder(replica, new RemovedSince(1), scope, new Map(), SIZES)
     let chunks = 0
     while (!pull.done && chunks < CHUNKS_MAX) {
       pull.nextChunk()

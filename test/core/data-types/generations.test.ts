@@ -13,7 +13,7 @@ import {
   readCellOf,
   viewOf,
 } from '../../../src/core/data-types/read/reading.ts'
-import { shownOf } from '../../../src/core/data-types/read/shown.ts'
+import { readVisibleValues } from '../../../src/core/data-types/read/shown.ts'
 import {
   addMember,
   increment,
@@ -328,7 +328,7 @@ describe('a key that has expired', () => {
     const { wall } = fleet.now(node)
     fleet.command(node, (txn) => addMember(txn, KEY, 'b'))
     fleet.pass(1_000)
-    const [set] = shownOf(node.live.replica, KEY, fleet.now(node).wall)
+    const [set] = readVisibleValues(node.live.replica, KEY, fleet.now(node).wall)
     assert.equal(set?.item.ms, wall)
   })
 

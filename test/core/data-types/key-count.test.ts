@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import {
   addMember,
-  completeIndexes,
+  updateKeyIndexes,
   countKeys,
   increment,
   keysIn,
@@ -13,7 +13,7 @@ import {
   setExpiry,
   setField,
   setString,
-  shownOf,
+  readVisibleValues,
 } from '../../../src/core/data-types/index.ts'
 import type { KeyInterval, WriteTransaction } from '../../../src/core/data-types/index.ts'
 import { beginTransaction } from '../../../src/core/data-types/write/attempt.ts'
@@ -70,20 +70,20 @@ class World {
     }
     txn.apply()
     change.apply()
-    completeIndexes(this.replica, NOW)
+    updateKeyIndexes(this.replica, NOW)
   }
 
   reloaded(): Replica {
     const loaded = new Replica(quickHash)
     loaded.load([...this.replica.fromDot('', 0)])
-    completeIndexes(loaded, NOW)
+    updateKeyIndexes(loaded, NOW)
     return loaded
   }
 }
 
 function listed(replica: Replica, range: KeyInterval, wall: number): number {
   const keys = [...keysIn(replica, range, false)]
-  return keys.filter((key) => shownOf(replica, key, wall).length > 0).length
+  return keys.filter((key) => readVisibleValues(replica, key, wall).length > 0).length
 }
 
 describe('the count of a range of keys', () => {

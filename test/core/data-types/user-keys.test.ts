@@ -11,7 +11,7 @@ import {
   readCellOf,
   viewOf,
 } from '../../../src/core/data-types/read/reading.ts'
-import { shownOf } from '../../../src/core/data-types/read/shown.ts'
+import { readVisibleValues } from '../../../src/core/data-types/read/shown.ts'
 import { DATABASES } from '../../../src/core/data-types/cells/databases.ts'
 import { keysFrom, sizeOfKey } from '../../../src/core/data-types/cells/user-keys.ts'
 import {
@@ -181,7 +181,7 @@ describe('user keys', () => {
   it('are shown with their type, and their value or size', () => {
     const one = new World()
     const shown = (key: string, wall = NOW) =>
-      shownOf(one.replica, key, wall).map(({ kind, value, size }) => {
+      readVisibleValues(one.replica, key, wall).map(({ kind, value, size }) => {
         const text = Buffer.from(value).toString()
         return size === undefined ? `${kind} ${text}` : `${kind} of ${size}`
       })

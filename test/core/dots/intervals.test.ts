@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
-import { GrowingSet } from '../../../src/core/dots/growing-set.ts'
+import { MutableIntervalSet } from '../../../src/core/dots/growing-set.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
 
@@ -89,7 +89,7 @@ describe('intervals', () => {
     )
     fc.assert(
       fc.property(anySteps, anySet, (steps, other) => {
-        const set = new GrowingSet()
+        const set = new MutableIntervalSet()
         const members = new Set<number>()
         for (const [from, more] of steps) {
           assert.equal(set.covers(from), members.has(from))

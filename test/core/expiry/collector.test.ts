@@ -208,7 +208,7 @@ describe('garbage collection', () => {
     world.limit(small, 30_000)
     const value = 'v'.repeat(10_000)
     for (let i = 0; i < 10; i++) world.do(a, `SET k${i} ${value} EX 20`)
-    assert.ok(small.live.replica.memory.leavesOut)
+    assert.ok(small.live.replica.memory.isSkippingItems)
     world.fleet.pass(2 * ROUNDS_MS)
     assert.deepEqual(world.held(), [0, 0])
   })

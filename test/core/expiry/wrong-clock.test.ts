@@ -105,7 +105,7 @@ for (const [role, isLeaf] of [
         world.fleet.pass(10_000)
         world.fleet.network.heal()
         world.fleet.pass(100_000)
-        assert.ok(device.live.replica.memory.leavesOut)
+        assert.ok(device.live.replica.memory.isSkippingItems)
         assert.deepEqual(
           [lacks(world, hub, keys), hub.live.replica.watermarks.verdict],
           [[], 'kept'],

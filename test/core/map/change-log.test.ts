@@ -1,13 +1,17 @@
 /** The change log in isolation: what survives a restart, and its size limits. */
 import assert from 'node:assert/strict'
 import { Change } from '../../../src/core/map/change.ts'
-import { ChangeLog, isEntry, watermarksIn } from '../../../src/core/map/change-log/change-log.ts'
+import {
+  ChangeLog,
+  isEntry,
+  extractWatermarks,
+} from '../../../src/core/map/change-log/change-log.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
 import {
   encodeAll,
   encodeBatch,
   stateAfter,
-  stateNow,
+  currentStateId,
 } from '../../../src/core/map/records/records.ts'
 import { Loader } from '../../../src/core/map/records/loader.ts'
 import type { Meta } from '../../../src/core/map/records/record-layout.ts'
@@ -51,12 +55,12 @@ class Written {
       this.log = new ChangeLog(this.#limits)
       for (const record of this.entries()) this.log.load(record)
     }
-    this.log.begin(stateNow(this.replica, this.#meta, hash))
+    this.log.begin(currentStateId(this.replica, this.#meta, hash))
   }
 
   entries(): RawRecord[] {
     const records = this.disk.records().filter((one) => one.key[0] === HEARSAY && isEntry(one))
-    return records.filter((one) => watermarksIn(one) === undefined)
+    return records.filter((one) => extractWatermarks(one) === undefined)
   }
 
   commit(run: (change: Change) => void, renewed = new Set<string>()): void {

@@ -124,7 +124,7 @@ class World {
     const isDead = (dot: Dot): boolean => other.replica.context.covers(dot.actor, dot.counter)
     applyKeyState(site.change, state, {
       isDead,
-      mayGo: () => 'heard',
+      judgeUnprovenRemovals: () => 'heard',
       catchingUp: false,
       hasExpired: () => false,
     })
@@ -193,7 +193,7 @@ describe('laws of the map', function () {
       const change = new Change(here.replica)
       const applied = applyKeyState(change, state, {
         isDead: () => true,
-        mayGo: () => 'heard',
+        judgeUnprovenRemovals: () => 'heard',
         catchingUp: false,
         hasExpired: () => false,
       })

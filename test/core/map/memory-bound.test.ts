@@ -56,11 +56,11 @@ describe('the memory bound', () => {
   it('stops skipping items once the limit is raised far enough', () => {
     bound(0, 0)
     gossip(itemOf('d', 1))
-    assert.equal(replica.memory.leavesOut, true)
+    assert.equal(replica.memory.isSkippingItems, true)
     bound(1, 1)
-    assert.equal(replica.memory.leavesOut, true)
+    assert.equal(replica.memory.isSkippingItems, true)
     bound(replica.bytes, replica.bytes)
-    assert.equal(replica.memory.leavesOut, false)
+    assert.equal(replica.memory.isSkippingItems, false)
   })
 
   it('tracks the bytes of the items across writes, overwrites, deletes and loading', () => {

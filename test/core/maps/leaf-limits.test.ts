@@ -5,7 +5,7 @@ import type { Delta } from '../../../src/core/map/delta.ts'
 import { KIND_RECORD, KIND_REGISTER, makeItem } from '../../../src/core/map/item.ts'
 import type { Dot, Item } from '../../../src/core/map/item.ts'
 import { encodeKeyState } from '../../../src/core/anti-entropy/key-state.ts'
-import { encodeLoneItems } from '../../../src/core/anti-entropy/pull/lone-items.ts'
+import { encodeSingleItemKeys } from '../../../src/core/anti-entropy/pull/lone-items.ts'
 import { decodeLink } from '../../../src/core/wire/link.ts'
 import type { LinkBodies, LinkType } from '../../../src/core/wire/link.ts'
 import type { DotRange } from '../../../src/core/dots/codec.ts'
@@ -53,7 +53,7 @@ function offer(
     const keys = items.map((item) =>
       encodeKeyState({ key: item.key, held: [item], items: [item] }, table),
     )
-    const parts = { ranges: encodeRanges(some, table), keys, ...encodeLoneItems([], table) }
+    const parts = { ranges: encodeRanges(some, table), keys, ...encodeSingleItemKeys([], table) }
     world.say('chunk', { session, ...parts, actors: table.actors })
   }
 }

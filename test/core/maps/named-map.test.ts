@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict'
-import { blankFields, makeRecord, shortId } from '../../../src/core/members/record.ts'
+import { emptyMemberFields, makeRecord, shortId } from '../../../src/core/members/record.ts'
 import type { MemberFields } from '../../../src/core/members/record.ts'
 import { encodeLink } from '../../../src/core/wire/link.ts'
 import { RedisFleet } from '../../support/redis-fleet.ts'
@@ -107,7 +107,10 @@ describe('the member list of a named map (N3)', () => {
     fleet.crash(absent)
     fleet.pass(MINUTE_MS)
     const send = (peer: string, fields: Partial<MemberFields>): void => {
-      const { bytes } = makeRecord({ ...blankFields(peer), version: 2 ** 50, ...fields }, hash)
+      const { bytes } = makeRecord(
+        { ...emptyMemberFields(peer), version: 2 ** 50, ...fields },
+        hash,
+      )
       const updates = [{ record: bytes as Uint8Array<ArrayBuffer>, knownMs: 0, silentMs: 0 }]
       const message = encodeLink('memberUpdates', { updates, endsSync: false })
       fleet.dispatch(member, { type: 'message', peer: leaf.id, bytes: message })

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { MemberList } from '../../../src/core/members/member-list.ts'
 import {
-  blankFields,
+  emptyMemberFields,
   decodeRecord,
   makeRecord,
   MEMBERS_MAX,
@@ -167,7 +167,7 @@ describe('the member list', () => {
     fleet.pass(600_000)
     const fresh = new MemberList(listOptions('new'), [], fleet.now(c))
     const entry = lists.of(a).get(b.id)!
-    fresh.merge(entry.record, lists.of(a).agesOf(entry, fleet.now(a)), fleet.now(c))
+    fresh.merge(entry.record, lists.of(a).computeMemberAges(entry, fleet.now(a)), fleet.now(c))
     assert.ok(Math.abs(fresh.get(b.id)!.lastSeen - wall) < 5_000)
   })
 
@@ -192,7 +192,7 @@ describe('the member list', () => {
     const [a, fresh] = [open('a', 0), open('fresh', 2)]
     a.merge(open('b', 0).self.record, { knownMs: 0, silentMs: 0 }, at(0))
     assert.deepEqual([a.expire(at(2)), a.expire(at(2)), expected(a)], [['b'], [], []])
-    fresh.merge(a.get('b')!.record, a.agesOf(a.get('b')!, at(2)), at(2))
+    fresh.merge(a.get('b')!.record, a.computeMemberAges(a.get('b')!, at(2)), at(2))
     assert.deepEqual([fresh.get('b')?.lastSeen, expected(fresh)], [0, []])
     a.merge(open('b', 3).self.record, { knownMs: 0, silentMs: HOUR_MS / 2 }, at(4))
     assert.deepEqual([a.expire(at(4)), expected(a)], [[], ['b']])
@@ -220,7 +220,13 @@ describe('the member list', () => {
   it('skips an undecodable record, and forwards unknown fields', () => {
     const { fleet, lists, nodes } = begin({ nodes: 3, topology: chain })
     const [a, b, c] = nodes
-    const later = Uint8Array.from([...makeRecord(blankFields('later'), hash).bytes, 0xa2, 6, 1, 7])
+    const later = Uint8Array.from([
+      ...makeRecord(emptyMemberFields('later'), hash).bytes,
+      0xa2,
+      6,
+      1,
+      7,
+    ])
     const updates = [Uint8Array.of(0x0a, 0x7f), later].map((record) => ({
       record,
       knownMs: 0,
@@ -234,7 +240,12 @@ describe('the member list', () => {
 
   it('never throws for a damaged record', () => {
     const random = new Seeded(1, 'records')
-    const fields = { ...blankFields('peer'), name: 'name', secrets: ['s'], links: ['12345678'] }
+    const fields = {
+      ...emptyMemberFields('peer'),
+      name: 'name',
+      secrets: ['s'],
+      links: ['12345678'],
+    }
     const { bytes } = makeRecord(fields, hash)
     const read = Array.from({ length: 2_000 }, () => {
       const damaged = bytes.slice(0, random.int(1, bytes.length))
@@ -249,7 +260,7 @@ describe('the member list', () => {
     const now = { wall: HOUR_MS, mono: 0 }
     const list = new MemberList(listOptions('me'), [], now)
     for (let i = 1; i <= MEMBERS_MAX; i++) {
-      const record = makeRecord({ ...blankFields(`p${i}`), isGone: i === 7 }, hash)
+      const record = makeRecord({ ...emptyMemberFields(`p${i}`), isGone: i === 7 }, hash)
       list.merge(record, { knownMs: 0, silentMs: 0 }, now)
     }
     assert.deepEqual([[...list.entries()].length, list.get('p7')], [MEMBERS_MAX, undefined])

@@ -32,12 +32,12 @@ function start(): { peers: Map<string, Peer>; peer: Peer; catchUp: CatchUp; cont
 describe('core: catching up', () => {
   it('lasts until a peer has reported its changes, and until they have arrived', () => {
     const { peer, catchUp, context } = start()
-    assert.equal(catchUp.isUnderWay(context, LINKED_AT), true)
+    assert.equal(catchUp.isInProgress(context, LINKED_AT), true)
     peer.noteMissing(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
     context.add(ACTOR, [1, 1])
-    assert.equal(catchUp.isUnderWay(context, LINKED_AT), true)
+    assert.equal(catchUp.isInProgress(context, LINKED_AT), true)
     context.add(ACTOR, [2, 2])
-    assert.equal(catchUp.isUnderWay(context, LINKED_AT), false)
+    assert.equal(catchUp.isInProgress(context, LINKED_AT), false)
   })
 
   it('does not end between two pulls of one session', () => {
@@ -72,41 +72,41 @@ describe('core: catching up', () => {
     peer.noteMissing(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
     peers.delete(peer.id)
     catchUp.left(peer, context)
-    assert.equal(catchUp.isUnderWay(context, LINKED_AT), true)
+    assert.equal(catchUp.isInProgress(context, LINKED_AT), true)
     context.add(ACTOR, [1, 2])
-    assert.equal(catchUp.isUnderWay(context, LINKED_AT), false)
+    assert.equal(catchUp.isInProgress(context, LINKED_AT), false)
   })
 
   it('is assumed to be interrupted if a daemon starts with second-hand removals (R5, seed 12035920)', () => {
     const context = new Context(hash)
     const begun = new CatchUp(new Map(), LINKED_AT)
-    assert.equal(begun.mayLackSuccessors(context, LINKED_AT + MINUTE_MS), true)
-    assert.equal(begun.mayLackSuccessors(context, LINKED_AT + 3 * MINUTE_MS), false)
+    assert.equal(begun.mayLackSupersedingWrites(context, LINKED_AT + MINUTE_MS), true)
+    assert.equal(begun.mayLackSupersedingWrites(context, LINKED_AT + 3 * MINUTE_MS), false)
     const beganWithout = new CatchUp(new Map(), undefined)
-    assert.equal(beganWithout.mayLackSuccessors(context, LINKED_AT + MINUTE_MS), false)
+    assert.equal(beganWithout.mayLackSupersedingWrites(context, LINKED_AT + MINUTE_MS), false)
   })
 
   it('times out for a missing change and for an unresponsive peer', () => {
     const { peers, peer, catchUp, context } = start()
     const later = LINKED_AT + 3 * MINUTE_MS
-    assert.equal(catchUp.isUnderWay(context, later), false)
+    assert.equal(catchUp.isInProgress(context, later), false)
     peer.noteMissing(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
-    assert.equal(catchUp.isUnderWay(context, later), false)
+    assert.equal(catchUp.isInProgress(context, later), false)
     peers.delete(peer.id)
     catchUp.left(peer, context)
-    assert.equal(catchUp.isUnderWay(context, later), false)
+    assert.equal(catchUp.isInProgress(context, later), false)
   })
 
   it('is assumed to be interrupted after a restart only until its timeout', () => {
     const { catchUp, context } = { ...start(), catchUp: new CatchUp(new Map(), LINKED_AT) }
-    assert.equal(catchUp.mayLackSuccessors(context, LINKED_AT + MINUTE_MS), true)
-    assert.equal(catchUp.mayLackSuccessors(context, LINKED_AT + 3 * MINUTE_MS), false)
+    assert.equal(catchUp.mayLackSupersedingWrites(context, LINKED_AT + MINUTE_MS), true)
+    assert.equal(catchUp.mayLackSupersedingWrites(context, LINKED_AT + 3 * MINUTE_MS), false)
     const heardNothing = new CatchUp(new Map(), undefined)
-    assert.equal(heardNothing.mayLackSuccessors(context, LINKED_AT), false)
+    assert.equal(heardNothing.mayLackSupersedingWrites(context, LINKED_AT), false)
   })
 
   it('does not happen without peers', () => {
     const { catchUp, context } = { ...start(), catchUp: new CatchUp(new Map(), LINKED_AT) }
-    assert.equal(catchUp.isUnderWay(context, 0), false)
+    assert.equal(catchUp.isInProgress(context, 0), false)
   })
 })

@@ -47,7 +47,7 @@ describe('core: a peer', () => {
     const waits = [equal, underWay, underWay, underWay, underWay, underWay, equal, underWay].map(
       (comparison) => {
         peer.compared(digest, comparison, NOW, FILL)
-        return peer.nextIn(INTERVAL_MS)
+        return peer.nextComparisonDelay(INTERVAL_MS)
       },
     )
     assert.deepEqual(waits, [5_000, 1_000, 2_000, 4_000, 5_000, 5_000, 5_000, 1_000])
@@ -56,21 +56,21 @@ describe('core: a peer', () => {
   it('is compared soon while it reports an incomplete map', () => {
     const peer = newPeer()
     peer.compared({ ...digest, complete: false }, equal, NOW, FILL)
-    assert.equal(peer.nextIn(INTERVAL_MS), 1_000)
+    assert.equal(peer.nextComparisonDelay(INTERVAL_MS), 1_000)
   })
 
   it('is compared soon while the fingerprints of settled items differ', () => {
     const peer = newPeer()
     for (let i = 0; i < 5; i++) {
       peer.compared(digest, { ...underWay, settledEqual: false }, NOW, FILL)
-      assert.equal(peer.nextIn(INTERVAL_MS), 1_000)
+      assert.equal(peer.nextComparisonDelay(INTERVAL_MS), 1_000)
     }
   })
 
   it('is never compared later than the usual interval', () => {
     const peer = newPeer()
     peer.compared(digest, underWay, NOW, FILL)
-    assert.equal(peer.nextIn(300), 300)
+    assert.equal(peer.nextComparisonDelay(300), 300)
   })
 
   it('counts its reported changes that are missing locally, however they arrive', () => {
@@ -111,7 +111,7 @@ describe('core: a peer', () => {
       return peer.compared(digest, comparison, { ...NOW, mono }, FILL).ranges
     }
     assert.deepEqual([compare(0), compare(0), compare(0)], ['none', 'settled', 'settled'])
-    peer.rangesBegin(0)
+    peer.onRangeStepStart(0)
     assert.equal(compare(0), 'none')
     assert.equal(compare(2_999), 'none')
     assert.equal(compare(3_000), 'settled')
@@ -124,7 +124,7 @@ describe('core: a peer', () => {
       const comparison = { ...underWay, settledEqual: false, behind }
       mono += 3_000
       const { ranges } = peer.compared(digest, comparison, { ...NOW, mono }, FILL)
-      if (ranges !== 'none') peer.rangesBegin(mono)
+      if (ranges !== 'none') peer.onRangeStepStart(mono)
       return ranges
     }
     rangesWhen(10 * FILL)
@@ -145,11 +145,11 @@ describe('core: a peer', () => {
     const actor = 'a'.repeat(16)
     context.add(actor, [1, 7])
     peer.noteMissing(new Map([[actor, [3, 7]]]), context, { mono: 0, isPart: true })
-    assert.equal(peer.hasGivenAll(context), false)
+    assert.equal(peer.wasFullyPulled(context), false)
     peer.noteMissing(new Map([[actor, [3, 9]]]), context, { mono: 0 })
-    assert.equal(peer.hasGivenAll(context), false)
+    assert.equal(peer.wasFullyPulled(context), false)
     context.add(actor, [8, 9])
-    assert.equal(peer.hasGivenAll(context), true)
+    assert.equal(peer.wasFullyPulled(context), true)
   })
 
   it('counts as ahead from the first difference until it reports its changes, or until a timeout', () => {

@@ -1,7 +1,7 @@
 /** Dots far beyond the known counter of their actor are not accepted immediately (R15). */
 import assert from 'node:assert/strict'
 import { Context } from '../../../src/core/dots/context.ts'
-import { FAR_DOTS, FAR_HOLD_MS, FarRanges } from '../../../src/core/trust/far-ranges.ts'
+import { FAR_DOTS, FAR_HOLD_MS, ImplausibleRanges } from '../../../src/core/trust/far-ranges.ts'
 import { hash } from '../../support/fleet.ts'
 import type { SimNode } from '../../support/fleet.ts'
 import { A, agree, fleetOf, putKeys } from '../../support/wary-fleet.ts'
@@ -10,14 +10,14 @@ describe('the guard against implausible dot ranges (R15)', () => {
   const range = (from: number, to: number) => ({ actor: A, from, to })
 
   it('accepts a range near the known counter', () => {
-    const far = new FarRanges()
+    const far = new ImplausibleRanges()
     const near = range(1, FAR_DOTS)
     assert.equal(far.judge(near, 0, 'p', 0).range, near)
     assert.equal(far.doubted(new Context(hash)), 0)
   })
 
   it('rejects a far range as a whole, including its plausible part', () => {
-    const far = new FarRanges()
+    const far = new ImplausibleRanges()
     assert.deepEqual(far.judge(range(1, 2 ** 40), 0, 'p', 0), { range: undefined, overdue: false })
     assert.equal(far.judge(range(1, 2 ** 40), 7, 'p', 0).range, undefined)
     far.observeHead(A, 20)
@@ -29,7 +29,7 @@ describe('the guard against implausible dot ranges (R15)', () => {
   })
 
   it('accepts a far range that a second peer confirms, but not a repeat from the first', () => {
-    const far = new FarRanges()
+    const far = new ImplausibleRanges()
     far.judge(range(1, 2 ** 30), 0, 'p', 0)
     assert.equal(far.judge(range(1, 2 ** 30), 0, 'p', 1).range, undefined)
     assert.deepEqual(far.judge(range(1, 2 ** 30), 0, 'q', 2).range, range(1, 2 ** 30))
@@ -37,7 +37,7 @@ describe('the guard against implausible dot ranges (R15)', () => {
   })
 
   it('accepts a far range after a timeout, and flags it as overdue', () => {
-    const far = new FarRanges()
+    const far = new ImplausibleRanges()
     far.judge(range(1, 2 ** 30), 0, 'p', 0)
     assert.equal(far.judge(range(1, 2 ** 30), 0, 'p', FAR_HOLD_MS - 1).range, undefined)
     assert.deepEqual(far.judge(range(1, 2 ** 30), 0, 'p', FAR_HOLD_MS), {

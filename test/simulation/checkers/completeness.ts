@@ -81,7 +81,11 @@ export class CompletenessChecker implements Observer {
     if (this.#causes.lostDisks.has(this.#fleet.nodes[0]!) || this.#causes.forgetting.size > 0)
       return
     if (verdict.state === 'complete') {
-      check(!node.live.replica.memory.leavesOut, 'false complete', () => `${node.id} skips items`)
+      check(
+        !node.live.replica.memory.isSkippingItems,
+        'false complete',
+        () => `${node.id} skips items`,
+      )
       const hops = node.role === 'member' ? 1 : 2
       this.#checkAsOf(node, time - hops * this.#momentMs, verdict.state)
     } else if (!this.#causes.hadWrongClock && !this.#causes.hasAmnesia) {

@@ -1,9 +1,9 @@
 /** What a single node collects because its clock is fast stays on its peers until it really expires (E19). */
-import { isRecordName, keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
+import { isExpiryRecordName, keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
 import { generationOf } from '../../../src/core/expiry/generation.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
-import { dotText } from '../../../src/core/map/item.ts'
+import { dotToMapKey } from '../../../src/core/map/item.ts'
 import { readBatch } from '../../support/checks/batch-account.ts'
 import { check } from '../../support/checks/check-failure.ts'
 import type { Observer } from '../../support/fleet-options.ts'
@@ -39,12 +39,15 @@ export class FastClockChecker implements Observer {
     for (const { supersedes, isCollected } of deltas) {
       for (const dot of supersedes) {
         const item = isCollected === true ? replica.held(dot.actor, dot.counter) : undefined
-        const isValue = item !== undefined && !isRecordName(item.key)
+        const isValue = item !== undefined && !isExpiryRecordName(item.key)
         const deadline = isValue
           ? (replica.generations.get(keyOfCell(item.key), generationOf(item))?.deadline ?? 0)
           : 0
         // An item that any other write has removed may go.
-        this.#early.set(dotText(dot), Math.min(deadline, this.#early.get(dotText(dot)) ?? Infinity))
+        this.#early.set(
+          dotToMapKey(dot),
+          Math.min(deadline, this.#early.get(dotToMapKey(dot)) ?? Infinity),
+        )
       }
     }
   }
@@ -59,7 +62,7 @@ export class FastClockChecker implements Observer {
       return
     for (const effect of effects) {
       for (const dot of effect.type === 'commit' ? readBatch(effect.batch, 0).deletes : []) {
-        const isLive = this.#isFuture(this.#early.get(dotText(dot)) ?? 0)
+        const isLive = this.#isFuture(this.#early.get(dotToMapKey(dot)) ?? 0)
         check(
           !isLive,
           'fast clock',

@@ -5,7 +5,7 @@
  * - what an acknowledged mutation superseded is held nowhere
  */
 import { toBinary } from '../../../src/core/dots/bytes.ts'
-import { dotText } from '../../../src/core/map/item.ts'
+import { dotToMapKey } from '../../../src/core/map/item.ts'
 import type { Dot } from '../../../src/core/map/item.ts'
 import { boundAt } from '../../../src/core/map/replica.ts'
 import { START_WALL_MS } from '../fleet.ts'
@@ -96,7 +96,8 @@ export class Agreement {
     const { item } = fact
     if (!fact.acknowledged || fact.dead || this.#known.twins.has(fact.actor)) return
     const { replica } = node.live
-    if (this.#isLost(fact, node) || this.#known.forgotten.get(dotText(fact))?.gone === true) return
+    if (this.#isLost(fact, node) || this.#known.forgotten.get(dotToMapKey(fact))?.gone === true)
+      return
     if (item === undefined) {
       const seen = replica.context.covers(fact.actor, fact.counter)
       return check(seen, 'no loss', () => `${node.id} lost the delete ${short(fact)}`)

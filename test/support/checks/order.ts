@@ -18,7 +18,7 @@ import { short } from '../fleet-text.ts'
 import type { Fleet, Observer, SimNode } from '../fleet.ts'
 import { readBatch } from './batch-account.ts'
 import { check } from './check-failure.ts'
-import { isRecordName } from '../../../src/core/data-types/cells/cells.ts'
+import { isExpiryRecordName } from '../../../src/core/data-types/cells/cells.ts'
 import { isTombstone } from '../../../src/core/data-types/counter/item-counts.ts'
 
 interface Mutation extends Dot {
@@ -217,7 +217,7 @@ export class OrderOracle implements Observer {
   #leftOf(node: SimNode, superseded: readonly Dot[]): Dot | undefined {
     const mayStay = ({ actor, counter }: Dot): boolean => {
       const item = node.role === 'reader' ? node.live.replica.held(actor, counter) : undefined
-      return item !== undefined && (isRecordName(item.key) || isTombstone(item))
+      return item !== undefined && (isExpiryRecordName(item.key) || isTombstone(item))
     }
     return this.#shownAmong(
       node,

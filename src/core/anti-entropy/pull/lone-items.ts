@@ -12,13 +12,19 @@ import { decodeDots, DOTS_MAX } from '../../dots/codec.ts'
 import type { ActorTable } from '../../dots/codec.ts'
 import type { Chunk } from '../../wire/messages.ts'
 import { packNumbers, unpackNumbers } from '../../wire/numbers.ts'
-import { CHECK_BYTES, checksOf, decodeChecked, NONE, refusedWhole } from '../key-state.ts'
+import {
+  CHECK_BYTES,
+  checksOf,
+  decodeItemWithChecksum,
+  NONE,
+  rejectedKeyState,
+} from '../key-state.ts'
 import type { KeyState } from '../key-state.ts'
 
 type Envelopes = Pick<Chunk, 'items' | 'lengths'>
 type LoneItems = Pick<Chunk, 'items' | 'lengths' | 'held' | 'checks'>
 
-export function encodeLoneItems(items: readonly Item[], table: ActorTable): LoneItems {
+export function encodeSingleItemKeys(items: readonly Item[], table: ActorTable): LoneItems {
   return {
     ...joinEnvelopes(items.map((item) => item.envelope)),
     held: table.dots(items),
@@ -57,7 +63,7 @@ export function splitEnvelopes({ items, lengths }: Envelopes): Uint8Array[] | un
  * Returns undefined if the lists differ in length. A bad item is only counted as rejected
  * (R16 fault-containment).
  */
-export function decodeLoneItems(
+export function decodeSingleItemKeys(
   wire: LoneItems,
   actors: readonly ActorId[],
   hash: Hash,
@@ -69,8 +75,8 @@ export function decodeLoneItems(
   if (checks.length !== CHECK_BYTES * envelopes.length) return undefined
   return envelopes.map((bytes, index) => {
     const dot = [dots[index]!]
-    const item = decodeChecked(bytes, checks, index, hash)
-    if (item === undefined) return refusedWhole(dot, 1)
+    const item = decodeItemWithChecksum(bytes, checks, index, hash)
+    if (item === undefined) return rejectedKeyState(dot, 1)
     return {
       key: item.key,
       held: dot,

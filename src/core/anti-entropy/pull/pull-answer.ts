@@ -32,9 +32,9 @@ import type { Replica } from '../../map/replica.ts'
 import { ActorTable, encodeContext, encodeRanges, gather } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
 import type { Chunk, KeyState as WireKeyState, PullOpen } from '../../wire/messages.ts'
-import { encodeKeyState, keyStateBytes, loneItemBytes } from '../key-state.ts'
+import { encodeKeyState, estimateKeyStateBytes, estimateSingleItemBytes } from '../key-state.ts'
 import type { KeyStateParts, LoggedRemoval } from '../key-state.ts'
-import { encodeLoneItems } from './lone-items.ts'
+import { encodeSingleItemKeys } from './lone-items.ts'
 import type { RemovedSince } from './removed-since.ts'
 import type { RepairSizes } from '../sizes.ts'
 import { ATOMIC, LARGE_CHUNK_FACTOR } from '../sizes.ts'
@@ -51,7 +51,7 @@ export interface PullScope {
   skipped?: ContextPart
 }
 
-export class PullAnswer {
+export class PullResponder {
   readonly session: number
   readonly #replica: Replica
   readonly #scope: PullScope
@@ -162,7 +162,7 @@ export class PullAnswer {
     const chunk = this.#plan(isLarge ? LARGE_CHUNK_FACTOR * chunkBytes : chunkBytes).build(
       this.session,
     )
-    return { ...chunk, ...this.#removed.takeExposure(this.#replica.watermarks) }
+    return { ...chunk, ...this.#removed.takeExposedWatermarks(this.#replica.watermarks) }
   }
 
   #plan(chunkBytes = this.#sizes.chunkBytes): ChunkBuilder {
@@ -261,7 +261,7 @@ class ChunkBuilder {
       session,
       ranges: encodeRanges(this.#ranges, this.#table),
       keys,
-      ...encodeLoneItems(this.#lone, this.#table),
+      ...encodeSingleItemKeys(this.#lone, this.#table),
       actors: this.#table.actors,
     }
   }
@@ -299,7 +299,8 @@ class ChunkBuilder {
     if (named !== undefined) return this.#addCause(named, cause)
     const isLone = cause instanceof Item && this.#replica.isAlone(cause)
     const parts = isLone ? cause : this.#buildKeyState(key, cause)
-    const bytes = parts instanceof Item ? loneItemBytes(parts) : keyStateBytes(parts)
+    const bytes =
+      parts instanceof Item ? estimateSingleItemBytes(parts) : estimateKeyStateBytes(parts)
     this.#first ??= cause
     if (compareDots(cause, this.#first) !== 0 && this.#bytes + bytes > this.#sizes.chunkBytes) {
       return false

@@ -34,7 +34,7 @@ const NONE = new Uint8Array(0)
  */
 export type PullOptions = Pick<PullRequest, 'fresh' | 'isPaused'>
 
-export class PullAsk {
+export class PullInitiator {
   readonly #session: number
   readonly #options: PullOptions
   readonly #sizes: RepairSizes
@@ -91,7 +91,7 @@ export class PullAsk {
   }
 
   /** The initiator's `applied` watermark, as the responder derives it from the request. */
-  appliedOf(actor: ActorId): number {
+  appliedWatermarkOf(actor: ActorId): number {
     return markOf(this.marks, actor, intervals.head(this.#reported.get(actor))).applied
   }
 

@@ -24,12 +24,12 @@ import {
   isInOrder,
   markOf,
   NO_MARKS,
-  presumedMarks,
+  presumedWatermarks,
 } from '../../order/watermarks.ts'
 import type { Mark, Marks } from '../../order/watermarks.ts'
 import type { Exposure, OrderAnswer } from '../../wire/messages.ts'
 import type { PeerView } from '../peer-view.ts'
-import type { PullAsk } from './pull-ask.ts'
+import type { PullInitiator } from './pull-ask.ts'
 
 /** The responder's view of the initiator, in a pull that covers all actors. */
 export interface InitiatorState {
@@ -42,7 +42,7 @@ export interface InitiatorState {
  * Builds the `order` field of `pullOpen`. `differing`: the actors in which the contexts differ.
  * `peerHash`: the hash of the responder's peer id.
  */
-export function answerOrder(
+export function buildOrderResponse(
   replica: Replica,
   peerHash: string,
   asker: InitiatorState,
@@ -95,7 +95,7 @@ function isOwnRun(
   return peerOf(actor) === peerHash && gaps.length === 0
 }
 
-function lacksUpTo(change: Change, actor: ActorId, counter: number): boolean {
+function hasGapUpTo(change: Change, actor: ActorId, counter: number): boolean {
   const from = change.watermarks.of(actor).applied + 1
   return from <= counter && change.unseen(actor, from, counter).length > 0
 }
@@ -104,7 +104,7 @@ function lacksUpTo(change: Change, actor: ActorId, counter: number): boolean {
 export class PullOrder {
   readonly isAtomic: boolean
   readonly isVerified: boolean
-  readonly #pull: PullAsk
+  readonly #pull: PullInitiator
   readonly #view: PeerView
   readonly #marks: Marks
   /**
@@ -115,7 +115,7 @@ export class PullOrder {
   /** Per actor, the highest counter whose effects the responder's messages may have exposed. */
   readonly #exposed = new Map<ActorId, number>()
 
-  private constructor(pull: PullAsk, view: PeerView, wire: OrderAnswer, parts: Decoded) {
+  private constructor(pull: PullInitiator, view: PeerView, wire: OrderAnswer, parts: Decoded) {
     this.isAtomic = wire.isAtomic
     this.isVerified = wire.isVerified
     this.#pull = pull
@@ -130,7 +130,7 @@ export class PullOrder {
   }
 
   /** Returns undefined if the answer is malformed. */
-  static of(pull: PullAsk, view: PeerView, wire: OrderAnswer): PullOrder | undefined {
+  static of(pull: PullInitiator, view: PeerView, wire: OrderAnswer): PullOrder | undefined {
     const marks = decodeMarks(wire.marks)
     const superseded = wire.superseded && decodeContext(wire.superseded.dots)
     if (marks === undefined || (wire.superseded !== undefined && !superseded)) return undefined
@@ -147,7 +147,7 @@ export class PullOrder {
   }
 
   /** Records the `exposed` watermarks of a later message. Returns false if it has none. */
-  noteExposure(exposure: Exposure | undefined): boolean {
+  recordExposedWatermarks(exposure: Exposure | undefined): boolean {
     const marks = exposure && decodeMarks(exposure.marks)
     for (const [actor, { exposed }] of marks ?? NO_MARKS) this.#exposed.set(actor, exposed)
     return marks !== undefined
@@ -174,14 +174,14 @@ export class PullOrder {
     for (const [actor, { applied }] of this.theirs) {
       // An unverified responder reports its own writes as applied even if it lacks revoked ones
       // (E19 tentative-removal), so check for gaps.
-      if (!this.isVerified && 'unseen' in own && lacksUpTo(own, actor, applied)) continue
+      if (!this.isVerified && 'unseen' in own && hasGapUpTo(own, actor, applied)) continue
       if (applied > watermarks.of(actor).applied) ahead.set(actor, applied)
     }
     return ahead
   }
 
   /** The superseded items that `change` has yet to remove, at most `itemsMax`. */
-  supersededIn(change: Change, itemsMax: number): Item[] {
+  findSupersededItems(change: Change, itemsMax: number): Item[] {
     const superseded = this.#superseded ?? new Map()
     const items = [...change.added].filter(({ actor, counter }) =>
       intervals.covers(intervalsIn(superseded, actor), counter),
@@ -205,10 +205,10 @@ export class PullOrder {
     if (ahead.size === 0) return { removed: [] }
     // The list of superseded dots only reaches back to the watermarks in the request.
     const isBehindRequest = [...ahead.keys()].some(
-      (actor) => watermarks.of(actor).applied < this.#pull.appliedOf(actor),
+      (actor) => watermarks.of(actor).applied < this.#pull.appliedWatermarkOf(actor),
     )
     if (this.#superseded === undefined || isBehindRequest) return { removed: [], next: 'proof' }
-    const items = this.supersededIn(change, itemsMax + 1)
+    const items = this.findSupersededItems(change, itemsMax + 1)
     for (const item of items) change.remove(item)
     this.expose(change)
     if (items.length > itemsMax) return { removed: items, next: 'commit' }
@@ -239,7 +239,7 @@ export class PullOrder {
         marks.set(actor, { applied, exposed: head })
       }
     }
-    for (const [actor, mark] of this.isVerified ? NO_MARKS : presumedMarks(replica.context)) {
+    for (const [actor, mark] of this.isVerified ? NO_MARKS : presumedWatermarks(replica.context)) {
       if (mark.applied < (marks.get(actor)?.applied ?? Infinity)) marks.set(actor, mark)
     }
     change.watermarks.verify(marks)

@@ -80,7 +80,7 @@ export class PullScheduler {
 
   /** Sends the next chunk, if a peer is waiting for one and the rate limit allows it. */
   serve(mono: number): void {
-    const next = this.#budget.has(mono) ? this.#next() : undefined
+    const next = this.#budget.has(mono) ? this.#nextReadyResponder() : undefined
     if (next === undefined) return
     next.lastTurn = ++this.#served
     this.#servedAt = mono
@@ -89,9 +89,9 @@ export class PullScheduler {
     this.#pauseMs = PAUSE_MS + keys * PAUSE_MS_PER_KEY
   }
 
-  /** Monotonic time when a peer can be served; infinite if none waits. */
+  /** Monotonic time when the next chunk is due; infinite if no peer is waiting. */
   deadline(): number {
-    if (this.#next() === undefined) return Infinity
+    if (this.#nextReadyResponder() === undefined) return Infinity
     const hasClients = this.#servedAt < this.#clientAt + CLIENT_ACTIVE_MS
     return Math.max(this.#budget.readyAt(), hasClients ? this.#servedAt + this.#pauseMs : -Infinity)
   }
@@ -100,7 +100,7 @@ export class PullScheduler {
     if (mono >= this.deadline()) this.serve(mono)
   }
 
-  #next(): Answerer | undefined {
+  #nextReadyResponder(): Answerer | undefined {
     return nextOf(this.#answerers()) ?? nextOf(this.#readers())
   }
 }

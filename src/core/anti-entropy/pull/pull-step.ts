@@ -20,9 +20,9 @@ import type { Chunk, PullBuckets, PullOpen } from '../../wire/messages.ts'
 import type { SessionChannel } from '../session-channel.ts'
 import { decodeKeyState } from '../key-state.ts'
 import type { KeyState } from '../key-state.ts'
-import { decodeLoneItems } from './lone-items.ts'
+import { decodeSingleItemKeys } from './lone-items.ts'
 import type { PeerView } from '../peer-view.ts'
-import { PullAsk } from './pull-ask.ts'
+import { PullInitiator } from './pull-ask.ts'
 import type { SessionProgress } from '../session-progress.ts'
 import { PullOrder } from './pull-order.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../work.ts'
@@ -56,7 +56,7 @@ export class PullStep {
   readonly #progress: SessionProgress
   readonly #options: PullOptions
   readonly #done: () => void
-  #pull: PullAsk | undefined
+  #pull: PullInitiator | undefined
   /** Buckets already pulled. Each is pulled once per session, so that the session terminates. */
   readonly #bucketsDone = new Set<number>()
   /** The responder's dots that this replica lacked, over all pulls of this step. */
@@ -86,7 +86,7 @@ export class PullStep {
     this.#done = done
   }
 
-  get isUnderWay(): boolean {
+  get isInProgress(): boolean {
     return this.#pull !== undefined
   }
 
@@ -106,7 +106,7 @@ export class PullStep {
     const { id, host } = this.#channel
     const { context, memory, bytes } = host.replica
     memory.releaseSkipped(bytes)
-    this.#pull = new PullAsk(id, this.#options, host.replica, host.sizes)
+    this.#pull = new PullInitiator(id, this.#options, host.replica, host.sizes)
     this.#channel.ask('pullRequest', this.#pull.firstRequest(context))
   }
 
@@ -120,7 +120,7 @@ export class PullStep {
     else if (message.type === 'pullEnd' && pull.opened) this.#onEnd(pull, message.body.complete)
   }
 
-  #onBuckets(pull: PullAsk, wire: PullBuckets): void {
+  #onBuckets(pull: PullInitiator, wire: PullBuckets): void {
     const request = pull.narrow(wire, this.#bucketsDone)
     if (request === 'malformed') return this.#channel.violation('buckets')
     if (request !== 'none') return this.#channel.ask('pullRequest', request)
@@ -128,7 +128,7 @@ export class PullStep {
     this.#done()
   }
 
-  #onOpen(pull: PullAsk, wire: PullOpen): void {
+  #onOpen(pull: PullInitiator, wire: PullOpen): void {
     const { host } = this.#channel
     const open = pull.open(wire)
     if (open === 'malformed') return this.#channel.violation('opening')
@@ -181,20 +181,20 @@ export class PullStep {
     return chunks
   }
 
-  #onChunk(pull: PullAsk, wire: Chunk, bytes: number): void {
+  #onChunk(pull: PullInitiator, wire: Chunk, bytes: number): void {
     const { id, host } = this.#channel
     const actors = decodeActors(wire.actors)
     const ranges = actors && decodeRanges(wire.ranges, actors)
     if (actors === undefined || ranges === undefined) return this.#channel.violation('chunk')
     if (!ranges.every((range) => pull.admits(range))) return this.#channel.violation('chunk')
-    const states = decodeLoneItems(wire, actors, host.hash)
+    const states = decodeSingleItemKeys(wire, actors, host.hash)
     if (states === undefined) return this.#channel.violation('chunk')
     for (const key of wire.keys) {
       const state = decodeKeyState(key, actors, host.hash)
       if (state === undefined) return this.#channel.violation('chunk')
       states.push(state)
     }
-    this.order?.noteExposure(wire.exposure)
+    this.order?.recordExposedWatermarks(wire.exposure)
     this.progress()
     const chunk = { states, ranges, bytes }
     const credit = (): void => this.#channel.send('credit', { session: id, bytes })
@@ -208,13 +208,13 @@ export class PullStep {
     credit()
   }
 
-  #applyChunk(change: Change, pull: PullAsk, { states, ranges }: ReceivedChunk): void {
+  #applyChunk(change: Change, pull: PullInitiator, { states, ranges }: ReceivedChunk): void {
     if (this.order === undefined) change.watermarks.markUnverified()
     else this.order.expose(change)
     this.#progress.receivedChanges = true
     const judge = this.#progress.withPlausibilityCheck(change, {
       isDead: (dot) => pull.covers(dot),
-      mayGo: () => 'ask',
+      judgeUnprovenRemovals: () => 'ask',
       catchingUp: false,
       hasExpired: (item) => this.#view.hasExpired(item),
     })
@@ -251,14 +251,14 @@ export class PullStep {
   /**
    * Commits the staged chunks, the removal of superseded items, and the new watermarks atomically.
    */
-  #commitEnd(pull: PullAsk, order: PullOrder, chunks: readonly ReceivedChunk[]): void {
+  #commitEnd(pull: PullInitiator, order: PullOrder, chunks: readonly ReceivedChunk[]): void {
     const { items: itemsMax } = this.#channel.host.sizes.atomic ?? ATOMIC
     let hasMore = false
     const run = (change: Change): void => {
       const items = chunks.flatMap(({ states }) => states.flatMap((state) => state.items))
-      change.admitTogether(
+      change.admitAsBatch(
         items,
-        () => order.supersededIn(change, itemsMax),
+        () => order.findSupersededItems(change, itemsMax),
         () => chunks.forEach((chunk) => this.#applyChunk(change, pull, chunk)),
       )
       this.isCovered = pull.isCoveredBy(change)
@@ -276,7 +276,7 @@ export class PullStep {
     this.#channel.commit(bytes, run, () => hasMore && this.#commitEnd(pull, order, []))
   }
 
-  #onEnd(pull: PullAsk, complete: boolean): void {
+  #onEnd(pull: PullInitiator, complete: boolean): void {
     if (this.order !== undefined) this.#commitEnd(pull, this.order, this.#unstage())
     this.#channel.whenCommitted(() => {
       this.#pull = undefined

@@ -12,7 +12,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../../dots/bytes.ts'
-import { GrowingDots } from '../../dots/growing-set.ts'
+import { MutableDotSet } from '../../dots/growing-set.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import type { Dot } from '../../map/item.ts'
 import { encodeMarks } from '../../order/watermarks.ts'
@@ -23,7 +23,7 @@ export class RemovedSince {
   readonly session: number
   /** Whether tracking began with an ordered pull, whose `pullOpen` carried watermarks. */
   readonly isOrdered: boolean
-  readonly #dots = new GrowingDots()
+  readonly #dots = new MutableDotSet()
   readonly #advanced = new Set<ActorId>()
 
   constructor(session: number, isOrdered = false) {
@@ -42,7 +42,7 @@ export class RemovedSince {
   }
 
   /** The watermarks that have changed since the last call, for the next message of the session. */
-  takeExposure(watermarks: Watermarks): { exposure?: Exposure } {
+  takeExposedWatermarks(watermarks: Watermarks): { exposure?: Exposure } {
     if (!this.isOrdered) return {}
     const marks = new Map(Array.from(this.#advanced, (actor) => [actor, watermarks.of(actor)]))
     this.#advanced.clear()

@@ -7,7 +7,7 @@ import { boundAt } from '../../map/replica.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Ranges } from '../../wire/messages.ts'
 import type { SessionChannel } from '../session-channel.ts'
-import { scopeOf } from '../digest.ts'
+import { computeDigestScope } from '../digest.ts'
 import type { PeerView } from '../peer-view.ts'
 import { firstClaims, nextClaims, RANGES_MAX } from './ranges.ts'
 import { decodeRangeClaims, encodeRangeClaims } from './range-codec.ts'
@@ -56,7 +56,7 @@ export class RangeStep {
   }
 
   /** Whether to repeat the step: it was truncated, and it made progress. */
-  get findsMore(): boolean {
+  get shouldRepeat(): boolean {
     return (
       this.#isTruncated && this.#progress.changes > this.#changesBefore && this.#steps < STEPS_MAX
     )
@@ -70,7 +70,7 @@ export class RangeStep {
   begin(): void {
     const { host } = this.#channel
     const { candidates } = this.#progress
-    host.rangesBegin()
+    host.onRangeStepStart()
     this.#steps++
     this.#rounds = 0
     this.#isTruncated = false
@@ -78,7 +78,7 @@ export class RangeStep {
     if (host.reader !== undefined) candidates.unmatched = []
     this.#changesBefore = this.#progress.changes
     for (const key of host.keysToAsk()) candidates.keys.add(key)
-    const scope = scopeOf(this.#scope.clock)
+    const scope = computeDigestScope(this.#scope.clock)
     const ranges: Range[] = [{ lower: boundAt(0, 0), upper: scope.settledEnd }]
     if (this.#scope.isAll) {
       ranges.push({ lower: scope.expiringStart, upper: boundAt(2, 0) })

@@ -14,7 +14,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { toBinary } from '../../dots/bytes.ts'
-import { dotText, hashPrefix, lanesToBytes } from '../../map/item.ts'
+import { dotToMapKey, hashPrefix, lanesToBytes } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import { boundAt, boundOf, compareBounds } from '../../map/replica.ts'
 import type { Bound, Replica } from '../../map/replica.ts'
@@ -88,7 +88,7 @@ export function claim(replica: Replica, range: Range): RangeClaim {
  * Builds the response to the initiator's ranges: drops those that match, and splits or lists the
  * rest.
  */
-export function answerRanges(
+export function respondToRanges(
   replica: Replica,
   claims: readonly RangeClaim[],
   sizes: RepairSizes,
@@ -209,9 +209,9 @@ function compareLists(
   found: Candidates,
   mayBeRemoved: (item: Item) => boolean,
 ): void {
-  const mine = new Map(itemsOf(replica, part).map((item) => [dotText(item), item]))
+  const mine = new Map(itemsOf(replica, part).map((item) => [dotToMapKey(item), item]))
   for (const { dot, hash } of theirs.entries) {
-    const item = mine.get(dotText(dot))
+    const item = mine.get(dotToMapKey(dot))
     if (item === undefined) {
       const other = replica.held(dot.actor, dot.counter)
       const isInOtherPart = part !== theirs && other !== undefined && hashPrefix(other) === hash
@@ -219,13 +219,13 @@ function compareLists(
       // If the dot is held elsewhere in the index, or was removed with different content, it is a
       // dot conflict (R14 dot-conflict). If it is simply dead here, the peer learns that in its own
       // session. Unknown and conflicting dots become candidates for `resolve`.
-      const isDropped = replica.dropped.withOtherContent(dot, hash) !== undefined
+      const isDropped = replica.dropped.findConflictingItem(dot, hash) !== undefined
       if (other !== undefined) found.keys.add(other.key)
       else if (isDropped || !replica.context.covers(dot.actor, dot.counter)) found.dots.push(dot)
       if (replica.context.covers(dot.actor, dot.counter)) found.unmatched?.push(dot)
       continue
     }
-    mine.delete(dotText(dot))
+    mine.delete(dotToMapKey(dot))
     // Different hashes mean a dot conflict, which `resolve` decides (R14 dot-conflict).
     if (hashPrefix(item) === hash) continue
     found.keys.add(item.key)

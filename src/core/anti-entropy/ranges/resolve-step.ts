@@ -6,7 +6,7 @@
  */
 import { decodeActors } from '../../dots/codec.ts'
 import type { Change } from '../../map/change.ts'
-import { dotText } from '../../map/item.ts'
+import { dotToMapKey } from '../../map/item.ts'
 import type { Dot } from '../../map/item.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Resolved } from '../../wire/messages.ts'
@@ -75,7 +75,8 @@ export class ResolveStep {
     const dotsAnswered = Math.max(0, wire.answered - asked.keys.length)
     candidates.dots.splice(0, Math.min(dotsAnswered, asked.dots.length))
     const pull = this.#pull
-    const order = pull?.order?.noteExposure(wire.exposure) === true ? pull.order : undefined
+    const order =
+      pull?.order?.recordExposedWatermarks(wire.exposure) === true ? pull.order : undefined
     const accepted =
       pull?.isCovered === true && order
         ? states.flatMap((one) => this.#restrictToPull(one, order))
@@ -110,11 +111,12 @@ export class ResolveStep {
     const { keys } = this.#progress.candidates
     const unresolved = new Set(keys)
     for (const state of states) {
-      const removed = new Set(state.removed.map(dotText))
-      if (state.hearsay.some((dot) => !removed.has(dotText(dot)))) this.#progress.isUndecided = true
+      const removed = new Set(state.removed.map(dotToMapKey))
+      if (state.hearsay.some((dot) => !removed.has(dotToMapKey(dot))))
+        this.#progress.isUndecided = true
       const judge = this.#progress.withPlausibilityCheck(change, {
-        isDead: (dot) => removed.has(dotText(dot)) && this.#view.hadSeen(dot),
-        mayGo: (items, vouched) => this.#view.mayGo(items, vouched),
+        isDead: (dot) => removed.has(dotToMapKey(dot)) && this.#view.hadSeen(dot),
+        judgeUnprovenRemovals: (items, vouched) => this.#view.judgeUnprovenRemovals(items, vouched),
         catchingUp,
         hasExpired: (item) => this.#view.hasExpired(item),
       })

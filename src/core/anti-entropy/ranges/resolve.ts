@@ -28,13 +28,13 @@ import { intervalsIn } from '../../dots/context.ts'
 import type { ContextPart } from '../../dots/context.ts'
 import { covers } from '../../dots/intervals.ts'
 import { winsDotConflict } from '../../map/dropped.ts'
-import { dotText, HASH_PREFIX_BYTES, hashPrefix, NAME_BYTES_MAX } from '../../map/item.ts'
+import { dotToMapKey, HASH_PREFIX_BYTES, hashPrefix, NAME_BYTES_MAX } from '../../map/item.ts'
 import type { ActorId } from '../../dots/bytes.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { ActorTable, decodeActors, decodeDots } from '../../dots/codec.ts'
 import type { KeyState as WireKeyState, Resolve, Resolved } from '../../wire/messages.ts'
-import { encodeKeyState, keyStateBytes } from '../key-state.ts'
+import { encodeKeyState, estimateKeyStateBytes } from '../key-state.ts'
 import type { KeyStateParts, LoggedRemoval } from '../key-state.ts'
 
 /** The maximum number of keys and dots in a request. A larger request is rejected. */
@@ -56,7 +56,7 @@ export function encodeResolve(
   return { session, unknown: table.dots(unknown), keys: candidates, actors: table.actors, asOfPull }
 }
 
-export interface AnswerState {
+export interface ResolveOptions {
   /**
    * Whether an item was removed after the session's pull, in a request with `asOfPull`
    * (O7 search-as-of-pull).
@@ -67,7 +67,7 @@ export interface AnswerState {
   /** Whether this replica is, or may be, still receiving changes from a peer. */
   catchingUp: boolean
   /** Whether to withhold second-hand removals of keys of which this replica holds nothing. */
-  keepsHearsay: boolean
+  withholdsHearsayRemovals: boolean
   /**
    * Whether the initiator is a reader. No replica pulls from one, so its item cannot undo a removal
    * here (L5 reader-is-no-peer).
@@ -78,10 +78,10 @@ export interface AnswerState {
 }
 
 /** Answers a `resolve` request. Returns undefined if it is malformed. */
-export function answerResolve(
+export function respondToResolve(
   replica: Replica,
   wire: Resolve,
-  state: AnswerState,
+  state: ResolveOptions,
 ): Resolved | undefined {
   const actors = decodeActors(wire.actors)
   const unknown = actors && decodeDots(wire.unknown, actors)
@@ -122,14 +122,14 @@ function decodeDotsWithHashes(
 
 class AnswerBuilder {
   readonly #replica: Replica
-  readonly #state: AnswerState
+  readonly #state: ResolveOptions
   readonly #table = new ActorTable()
   readonly #keys: WireKeyState[] = []
   #bytes = 0
   #answered = 0
   #wanted = 0
 
-  constructor(replica: Replica, state: AnswerState) {
+  constructor(replica: Replica, state: ResolveOptions) {
     this.#replica = replica
     this.#state = state
   }
@@ -158,7 +158,7 @@ class AnswerBuilder {
       const other =
         this.#state.isReader === true
           ? undefined
-          : this.#replica.dropped.withOtherContent(dot, dot.hash)
+          : this.#replica.dropped.findConflictingItem(dot, dot.hash)
       if (other !== undefined && winsDotConflict(other, dot.hash)) {
         this.#addItem(other)
         continue
@@ -175,11 +175,11 @@ class AnswerBuilder {
       }
       const isHearsay = this.#replica.hearsay.has(dot.actor, dot.counter)
       if (isHearsay) hearsay.push(dot)
-      if (isHearsay && held.length === 0 && this.#state.keepsHearsay) continue
+      if (isHearsay && held.length === 0 && this.#state.withholdsHearsayRemovals) continue
       removed.push(dot)
     }
-    const known = new Set(theirs.map(dotText))
-    const items = this.#takeFitting(held.filter((item) => !known.has(dotText(item))))
+    const known = new Set(theirs.map(dotToMapKey))
+    const items = this.#takeFitting(held.filter((item) => !known.has(dotToMapKey(item))))
     this.#push({ key, held, items, removed, logged, hearsay })
   }
 
@@ -207,7 +207,7 @@ class AnswerBuilder {
   }
 
   #push(parts: KeyStateParts): void {
-    this.#bytes += keyStateBytes(parts)
+    this.#bytes += estimateKeyStateBytes(parts)
     this.#keys.push(encodeKeyState(parts, this.#table))
   }
 

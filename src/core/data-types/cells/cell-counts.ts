@@ -59,7 +59,7 @@ export class CellCounter {
     return this.#cells
   }
 
-  get hasLookalikes(): boolean {
+  get hasKeysWithCellPrefix(): boolean {
     return this.#lookalikes > 0
   }
 
@@ -125,20 +125,20 @@ export class CellCounter {
   }
 
   /** Records whether a changed cell now has both a tombstone and other items. */
-  setDoubtful(name: string, isDoubtful: boolean): void {
+  setMayBeCancelled(name: string, isDoubtful: boolean): void {
     const counts = this.#keys.get(keyOfCell(name))
     if (counts === undefined) return
     if (isDoubtful) (counts.doubtful ??= new Set()).add(name)
     else counts.doubtful?.delete(name)
   }
 
-  stoppedClearing(key: string, name: string | undefined): void {
+  saveDeleteCursor(key: string, name: string | undefined): void {
     const counts = this.#keys.get(key)
     if (counts !== undefined) counts.cleared = name
   }
 
   /** Caches a visible cell, so that the next search of the key can start there. */
-  rememberVisible(key: string, name: string): void {
+  cacheVisibleCell(key: string, name: string): void {
     const counts = this.#keys.get(key)
     if (counts !== undefined) counts.shown = name
   }
@@ -146,7 +146,7 @@ export class CellCounter {
   /**
    * Updates `endsFrom`, which goes stale when the earliest item is removed or gets another expiry.
    */
-  setEndsFrom(key: string, moment: number): void {
+  setEarliestExpiry(key: string, moment: number): void {
     const counts = this.#keys.get(key)
     if (counts !== undefined) counts.endsFrom = moment
   }

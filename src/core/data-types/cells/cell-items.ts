@@ -3,8 +3,8 @@ import { KIND_PART } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { unexpiredIn } from '../../expiry/expiring.ts'
-import { cellsWith } from './map-view.ts'
+import { unexpiredCellItems } from '../../expiry/expiring.ts'
+import { findCells } from './map-view.ts'
 import type { MapView } from './map-view.ts'
 import { isVisible } from '../read/reading.ts'
 import { RETENTION_MS, peersOf } from '../counter/shards.ts'
@@ -19,8 +19,8 @@ export function isCurrent(txn: WriteTransaction, item: Item): boolean {
 }
 
 /** The items of a cell that a write must treat as live. */
-export function currentItems(txn: WriteTransaction, key: string, name: string): Item[] {
-  return unexpiredIn(txn, key, name, txn.wall).filter((item) => isCurrent(txn, item))
+export function liveItemsForWrite(txn: WriteTransaction, key: string, name: string): Item[] {
+  return unexpiredCellItems(txn, key, name, txn.wall).filter((item) => isCurrent(txn, item))
 }
 
 /**
@@ -35,11 +35,11 @@ export function* cellsAfter(
 ): Generator<string> {
   if (last === undefined) yield key
   const after = last === key ? undefined : last
-  for (const tag of PART_TAGS) yield* cellsWith(view, { key, tag, after }, isWanted)
+  for (const tag of PART_TAGS) yield* findCells(view, { key, tag, after }, isWanted)
 }
 
 /** Whether an item is a counter part that contains only shards of `peer`. */
-export function isPartOf(item: Item, peer: string): boolean {
+export function hasOnlyShardsOf(item: Item, peer: string): boolean {
   if (item.kind !== KIND_PART) return false
   const peers = peersOf(countsOf(item))
   return peers.size === 0 || (peers.size === 1 && peers.has(peer))

@@ -44,7 +44,7 @@ export function isCell(name: string): boolean {
 }
 
 /** Whether an item belongs to anything other than a plain string. */
-export function isOfKinds({ key, hasCounts }: Item): boolean {
+export function isNonStringItem({ key, hasCounts }: Item): boolean {
   return hasCounts || isCell(key)
 }
 
@@ -97,7 +97,7 @@ export function prefixOfCell(name: string, { key, tag, field }: Cell): string {
 }
 
 /** Whether a name is that of the cell that holds a generation's expiry records. */
-export function isRecordName(name: string): boolean {
+export function isExpiryRecordName(name: string): boolean {
   return isCell(name) && name.at(-GENERATION_BYTES - 1) === 'e' && parseCell(name)?.tag === 'e'
 }
 

@@ -20,11 +20,11 @@ export function databaseOf(key: string): number {
 }
 
 /** Whether an internal key belongs to this database. */
-export function isOfDatabase(database: number, key: string): boolean {
+export function belongsToDatabase(database: number, key: string): boolean {
   return database === 0 ? !isCell(key) : key.startsWith(prefixOf(database))
 }
 
 /** Strips the database prefix from an internal key. */
-export function nameInDatabase(key: string): string {
+export function stripDatabasePrefix(key: string): string {
   return key.startsWith(DATABASES) ? key.slice(DATABASES.length + 1) : key
 }

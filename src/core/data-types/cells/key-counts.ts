@@ -11,7 +11,7 @@ import { compareText } from '../../dots/bytes.ts'
 import { KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { RangeIndex } from '../../map/range-index.ts'
-import { isCell, isOfKinds, keyOfCell } from './cells.ts'
+import { isCell, isNonStringItem, keyOfCell } from './cells.ts'
 import { DATABASE_COUNT, databaseOf } from './databases.ts'
 import { KeyRanks } from './key-ranks.ts'
 
@@ -60,7 +60,7 @@ export class KeyCounts {
    */
   count(item: Item, keys: number): void {
     const key = keyOfCell(item.key)
-    const isPlain = item.kind === KIND_REGISTER && item.expiry === 0 && !isOfKinds(item)
+    const isPlain = item.kind === KIND_REGISTER && item.expiry === 0 && !isNonStringItem(item)
     if (!isPlain || (this.#byKey.size > 0 && this.#byKey.has(key))) this.touched.add(key)
     if (item.isFixed) this.#removeSingleStringEntry(item)
     if (keys !== 0 && isCell(key)) this.#held[databaseSlotOf(key)]! += keys
@@ -69,7 +69,7 @@ export class KeyCounts {
   /**
    * Must be called before the deadline of a generation changes, because the index is sorted by it.
    */
-  generationChanges(generation: End): void {
+  beforeDeadlineChange(generation: End): void {
     this.touched.add(generation.key)
     this.#removeSingleStringEntry(generation)
   }

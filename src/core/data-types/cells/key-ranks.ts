@@ -49,7 +49,7 @@ export class KeyRanks {
   }
 
   /** The number of stored keys before `name`, minus the number of items under their own names. */
-  correctionBefore(name: string): number {
+  keyCountCorrection(name: string): number {
     const collections = this.#collections.rank((key) => (key < name ? -1 : 1))
     return collections - this.#surplus.rank(({ key }) => (key < name ? -1 : 1))
   }

@@ -98,20 +98,20 @@ type Wanted = (item: Item) => boolean
  * come last, unsorted: a write often needs only the first name, and sorting for each write of a
  * commit would take quadratic time.
  */
-export function* cellsWith(view: MapView, range: CellRange, isWanted: Wanted): Generator<string> {
-  yield* committedCells(view, range, isWanted)
-  yield* newCells(view, range)
+export function* findCells(view: MapView, range: CellRange, isWanted: Wanted): Generator<string> {
+  yield* findCommittedCells(view, range, isWanted)
+  yield* findUncommittedCells(view, range)
 }
 
-/** Like `cellsWith`, but in byte order. */
-export function* cellsInOrder(
+/** Like `findCells`, but in byte order. */
+export function* findCellsSorted(
   view: MapView,
   range: CellRange,
   isWanted: Wanted,
 ): Generator<string> {
-  const added = [...newCells(view, range)].sort()
+  const added = [...findUncommittedCells(view, range)].sort()
   let next = 0
-  for (const name of committedCells(view, range, isWanted)) {
+  for (const name of findCommittedCells(view, range, isWanted)) {
     while (next < added.length && added[next]! < name) yield added[next++]!
     yield name
   }
@@ -122,7 +122,7 @@ export function* cellsInOrder(
  * Iterates the committed cells. A key can have a million of which few are wanted, so the others are
  * skipped as cheaply as possible.
  */
-function* committedCells(
+function* findCommittedCells(
   view: MapView,
   { key, tag, after = '' }: CellRange,
   isWanted: Wanted,
@@ -146,7 +146,10 @@ function* committedCells(
   }
 }
 
-function* newCells(view: MapView, { key, tag, after = '' }: CellRange): Generator<string> {
+function* findUncommittedCells(
+  view: MapView,
+  { key, tag, after = '' }: CellRange,
+): Generator<string> {
   const changed = view.changed(key, tag)
   for (const [at, names] of changed.entries()) {
     for (const name of names) {

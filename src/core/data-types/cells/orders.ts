@@ -80,12 +80,12 @@ export class Order implements Ranks {
     return parts
   }
 
-  holdsAt(wallMs: number): boolean {
+  isValidAt(wallMs: number): boolean {
     return this.#from <= wallMs && wallMs < this.#until
   }
 
   /** Narrows the validity interval: the score of a cell read at `wallMs` changes at `moment`. */
-  changesAt(moment: number, wallMs: number): void {
+  limitValidity(moment: number, wallMs: number): void {
     if (moment > wallMs) this.#until = Math.min(this.#until, moment)
     else this.#from = Math.max(this.#from, moment)
   }

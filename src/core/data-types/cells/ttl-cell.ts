@@ -41,7 +41,7 @@ export function keyTtlOf(view: MapView, key: string): { item: Item; until: numbe
 }
 
 /** The deadlines of all concurrent TTLs of a key. At each a generation may become hidden. */
-export function ttlEndsOf(view: MapView, key: string): number[] {
+export function concurrentTtlDeadlines(view: MapView, key: string): number[] {
   return ttlItemsOf(view, key).map((item) => decodeKeyTtl(item).until ?? 0)
 }
 

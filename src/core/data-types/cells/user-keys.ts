@@ -14,7 +14,7 @@ import {
   entriesOf,
   hasVisibleParts,
   hasValue,
-  hidesNoCell,
+  areAllCellsUnexpired,
   isTombstone,
   readCell,
   viewOf,
@@ -31,7 +31,7 @@ const AFTER_DATABASES = `${CELLS}\0e`
  * than 0 are included only if `from` is one of them.
  */
 export function keysFrom(replica: Replica, from: string): Generator<string, undefined> {
-  return mergedNames(plainNames(replica, from), keysWithCells(replica, from))
+  return mergeSortedNames(plainNames(replica, from), keysWithCells(replica, from))
 }
 
 /** The keys with `prefix` in the half-open range [`from`, `before`). */
@@ -58,7 +58,7 @@ export function* keysIn(
   let from = interval.from > prefix ? interval.from : prefix
   if (hidden !== undefined && from.startsWith(hidden)) from = AFTER_DATABASES
   const keys = isReverse
-    ? mergedNames(
+    ? mergeSortedNames(
         plainNamesBefore(replica, before, hidden),
         keysWithCellsBefore(replica, before, hidden),
         true,
@@ -72,7 +72,7 @@ export function* keysIn(
 }
 
 /** Merges two sorted sequences, without duplicates. */
-export function* mergedNames(
+export function* mergeSortedNames(
   some: Iterator<string, undefined>,
   others: Iterator<string, undefined>,
   isReverse = false,
@@ -104,7 +104,7 @@ function* plainNames(replica: Replica, from: string): Generator<string, undefine
       if (key === last) continue
       if (isCell(key)) {
         const cell = parseCell(key)
-        if (cell !== undefined) start = afterCell(replica, cell)
+        if (cell !== undefined) start = boundAfterCells(replica, cell)
         else if (hidden !== undefined && key.startsWith(hidden)) start = AFTER_DATABASES
         if (start !== undefined) break
       }
@@ -115,8 +115,8 @@ function* plainNames(replica: Replica, from: string): Generator<string, undefine
   return undefined
 }
 
-function afterCell(replica: Replica, { key, tag }: Cell): string {
-  if (!replica.cellCounts.hasLookalikes) return AFTER_CELLS
+function boundAfterCells(replica: Replica, { key, tag }: Cell): string {
+  if (!replica.cellCounts.hasKeysWithCellPrefix) return AFTER_CELLS
   return cellPrefix(key, tag.slice(0, -1) + String.fromCharCode(tag.charCodeAt(tag.length - 1) + 1))
 }
 
@@ -124,7 +124,7 @@ function afterCell(replica: Replica, { key, tag }: Cell): string {
 function* keysWithCells(replica: Replica, from: string): Generator<string, undefined> {
   if (replica.cellCounts.keys === 0) return undefined
   const hidden = hiddenPrefixFor(from)
-  let start: string | undefined = beforeCells(from)
+  let start: string | undefined = boundBeforeCells(from)
   while (start !== undefined) {
     const items = replica.fromKey(start)
     start = undefined
@@ -135,7 +135,7 @@ function* keysWithCells(replica: Replica, from: string): Generator<string, undef
         if (!name.startsWith(DATABASES)) continue
         start = AFTER_DATABASES
       } else if (hidden !== undefined && cell.key.startsWith(hidden)) {
-        start = beforeCells(AFTER_DATABASES)
+        start = boundBeforeCells(AFTER_DATABASES)
       } else {
         yield cell.key
         start = cellPrefix(cell.key, 'u')
@@ -160,7 +160,9 @@ function* plainNamesBefore(
   for (let name; (name = nameBefore(replica, end)) !== undefined;) {
     const cell = parseCell(name)
     if (cell !== undefined) {
-      end = replica.cellCounts.hasLookalikes ? cellPrefix(cell.key, cell.tag) : AFTER_DATABASES
+      end = replica.cellCounts.hasKeysWithCellPrefix
+        ? cellPrefix(cell.key, cell.tag)
+        : AFTER_DATABASES
     } else if (hidden !== undefined && name.startsWith(hidden)) end = hidden
     else yield (end = name)
   }
@@ -174,14 +176,14 @@ function* keysWithCellsBefore(
   hidden: string | undefined,
 ): Generator<string, undefined> {
   if (replica.cellCounts.keys === 0) return undefined
-  let end = beforeCells(before)
+  let end = boundBeforeCells(before)
   for (let name; (name = nameBefore(replica, end)) !== undefined && name >= AFTER_DATABASES;) {
     const key = parseCell(name)?.key
     if (key === undefined) end = name
-    else if (hidden !== undefined && key.startsWith(hidden)) end = beforeCells(hidden)
+    else if (hidden !== undefined && key.startsWith(hidden)) end = boundBeforeCells(hidden)
     else {
       yield key
-      end = beforeCells(key)
+      end = boundBeforeCells(key)
     }
   }
   return undefined
@@ -192,7 +194,7 @@ function hiddenPrefixFor(from: string): string | undefined {
 }
 
 /** A name that sorts before the cells of this key, and after those of all keys before it. */
-function beforeCells(key: string): string {
+function boundBeforeCells(key: string): string {
   return cellPrefix(key).slice(0, -1)
 }
 
@@ -205,11 +207,11 @@ export function sizeOfKey(replica: Replica, key: string, tag: PartTag, wallMs: n
   if (counts === undefined || counts[tag] === 0) return 0
   if (isOrdered(tag)) return ranksOf(viewOf(replica), key, tag, wallMs).size
   if (wallMs >= counts.endsFrom)
-    replica.cellCounts.setEndsFrom(key, findEarliestExpiry(replica, key))
+    replica.cellCounts.setEarliestExpiry(key, findEarliestExpiry(replica, key))
   const view = viewOf(replica)
   if (!hasVisibleParts(view, { key, tag, generations: cellGenerations(view, key) }, wallMs))
     return 0
-  if (hidesNoCell(view, key, wallMs)) {
+  if (areAllCellsUnexpired(view, key, wallMs)) {
     return counts[tag] - countCancelledCells(replica, counts.doubtful, cellPrefix(key, tag), wallMs)
   }
   let size = 0
@@ -221,7 +223,7 @@ export function sizeOfKey(replica: Replica, key: string, tag: PartTag, wallMs: n
  * Estimates the stored elements of a key without scanning them. With `wallMs`, only unexpired ones
  * count.
  */
-export function heldParts(view: MapView, key: string, wallMs = -Infinity): number {
+export function estimateElementCount(view: MapView, key: string, wallMs = -Infinity): number {
   const cells = view.committed.cellCounts.of(key)
   if (cells === undefined) return 0
   let items = 0
@@ -235,7 +237,7 @@ export function heldParts(view: MapView, key: string, wallMs = -Infinity): numbe
 /** A snapshot of a set's visible members, in byte order. Later writes do not affect it. */
 export function snapshotOfSet(view: MapView, key: string, wallMs: number): Iterable<string> {
   const isChanged = (['m', 'e', 't'] as const).some((tag) => view.logs(key, tag).length > 0)
-  if (isChanged || !hidesNoCell(view, key, wallMs)) {
+  if (isChanged || !areAllCellsUnexpired(view, key, wallMs)) {
     return Array.from(entriesInOrder(view, key, 'm', wallMs), ({ field }) => field)
   }
   // Items are immutable, so collect references now, which is cheap, and decode them lazily.
@@ -247,10 +249,14 @@ export function snapshotOfSet(view: MapView, key: string, wallMs: number): Itera
     if (left-- === 0) break
     items.push(item)
   }
-  return membersIn(items, prefix.length, wallMs)
+  return decodeVisibleMembers(items, prefix.length, wallMs)
 }
 
-function* membersIn(items: readonly Item[], start: number, wallMs: number): Generator<string> {
+function* decodeVisibleMembers(
+  items: readonly Item[],
+  start: number,
+  wallMs: number,
+): Generator<string> {
   for (let at = 0; at < items.length;) {
     const first = at
     const { key: name } = items[at]!

@@ -19,12 +19,12 @@ import { peerOf } from '../../dots/dot.ts'
 import type { Item } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { unexpiredIn } from '../../expiry/expiring.ts'
+import { unexpiredCellItems } from '../../expiry/expiring.ts'
 import { keyTtlOf } from '../cells/ttl-cell.ts'
 import { itemsToMerge } from '../counter/own-counts.ts'
 import { countsOf, isTombstone, isVisible } from '../read/reading.ts'
 import {
-  isCounted,
+  hasLiveIncrements,
   isCompacted,
   mergeShards,
   hasShardAt,
@@ -35,7 +35,7 @@ import {
   mergeCounts,
 } from '../counter/shards.ts'
 import type { Counts, Shards } from '../counter/shards.ts'
-import { tombstoneExpiry, isPartOf } from '../cells/cell-items.ts'
+import { tombstoneExpiry, hasOnlyShardsOf } from '../cells/cell-items.ts'
 import { renew } from '../write/renewing.ts'
 
 /**
@@ -46,7 +46,9 @@ export function compactCell(txn: WriteTransaction, name: string): boolean {
   const key = keyOfCell(name)
   if (txn.clockInDoubt) return true
   if (!txn.rules.mayCompact(txn, key)) return false
-  const items = unexpiredIn(txn, key, name, txn.wall).filter((item) => isVisible(item, txn.wall))
+  const items = unexpiredCellItems(txn, key, name, txn.wall).filter((item) =>
+    isVisible(item, txn.wall),
+  )
   const { minus } = mergeCounts(items.map(countsOf))
   const keyTtl = keyTtlOf(txn, key)
   let waits = false
@@ -59,7 +61,7 @@ export function compactCell(txn: WriteTransaction, name: string): boolean {
       keyTtl !== undefined &&
       item.expiry !== 0 &&
       (keyTtl.until === 0 || item.expiry < keyTtl.until)
-    const isOwn = peers.size > 0 ? isPartOf(item, txn.peer) : peerOf(item.actor) === txn.peer
+    const isOwn = peers.size > 0 ? hasOnlyShardsOf(item, txn.peer) : peerOf(item.actor) === txn.peer
     const isOld = isOwn && !isCompacted(counts.plus, txn.wall)
     const shouldRewrite = isOwn
       ? missesResets || expiresBeforeKey || isOld
@@ -94,7 +96,7 @@ function renewPart(
   expiry: number,
 ): void {
   // A fully reset part is itself a tombstone, so its expiry is capped at that of a tombstone.
-  const isFullyReset = !isCounted(mergeCounts([counts]))
+  const isFullyReset = !hasLiveIncrements(mergeCounts([counts]))
   const end = tombstoneExpiry(txn, [item])
   const isTooLate = isFullyReset && (expiry === 0 || expiry > end)
   renew(txn, name, item, { expiry: isTooLate ? end : expiry, counts })

@@ -72,7 +72,7 @@ export class Compactor {
     this.#host = host
     this.#dateAt = mono
     // Scan soon: a key's TTL may have been extended just before the restart.
-    if (host.replica.hasKinds) this.#scanAt = mono + this.#jittered(TTL_WAIT_MS)
+    if (host.replica.hasKinds) this.#scanAt = mono + this.#addJitter(TTL_WAIT_MS)
   }
 
   deadline(): number {
@@ -83,7 +83,7 @@ export class Compactor {
 
   committed(change: Change, { mono }: Now): void {
     if (!change.cells.hasKinds) return
-    this.#scanAt ??= mono + this.#jittered(SCAN_INTERVAL_MS)
+    this.#scanAt ??= mono + this.#addJitter(SCAN_INTERVAL_MS)
     for (const { key: name } of change.removed) {
       if (isCell(name)) this.#checkIfOnlyTtlIsLeft(keyOfCell(name), mono)
     }
@@ -118,12 +118,13 @@ export class Compactor {
     if (now.mono < this.deadline()) return
     const names = this.#checkTtls(now)
     if (names.length > 0) this.#host.submit(makeCompactCommand(names))
-    this.#timestampUndated(now)
+    this.#timestampUndatedIncrements(now)
     if (this.#scanAt === undefined || now.mono < this.#scanAt) return
     const others = this.#scanStep(now)
     if (others.length > 0) this.#host.submit(makeCompactCommand(others))
     this.#scanAt =
-      now.mono + (this.#scanCursor === undefined ? this.#jittered(SCAN_INTERVAL_MS) : SCAN_PAUSE_MS)
+      now.mono +
+      (this.#scanCursor === undefined ? this.#addJitter(SCAN_INTERVAL_MS) : SCAN_PAUSE_MS)
   }
 
   /** Runs one step of the queued TTL checks, and returns the cells that may need compaction. */
@@ -176,9 +177,9 @@ export class Compactor {
    * Once the clock is trusted, timestamps the increments made while it was in doubt
    * (K6 delayed-compaction).
    */
-  #timestampUndated({ mono }: Now): void {
+  #timestampUndatedIncrements({ mono }: Now): void {
     if (this.#undated === undefined || this.#undated.size === 0 || mono < this.#dateAt) return
-    this.#dateAt = mono + this.#jittered(DATE_EVERY_MS)
+    this.#dateAt = mono + this.#addJitter(DATE_EVERY_MS)
     let compact: Command<void> | undefined
     this.#host.submit((txn) => {
       if (compact === undefined && (txn.clockInDoubt || this.#undated === undefined)) return
@@ -235,7 +236,7 @@ export class Compactor {
     return true
   }
 
-  #jittered(ms: number): number {
+  #addJitter(ms: number): number {
     return ms * (0.5 + this.#host.random.float())
   }
 }

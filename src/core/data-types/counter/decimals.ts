@@ -33,7 +33,7 @@ export function negated(decimal: string | undefined): string | undefined {
 }
 
 /** Formats a decimal for clients, without an exponent or trailing zeros. */
-export function shownDecimal(decimal: string): string {
+export function formatDecimal(decimal: string): string {
   const rounded = new Big(decimal).round(PLACES_SHOWN)
   return rounded.eq(0) ? '0' : rounded.toFixed()
 }

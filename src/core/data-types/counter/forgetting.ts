@@ -8,12 +8,12 @@ import type { Change } from '../../map/change.ts'
 import { KIND_PART, sizeOf } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { boundAt, boundOf } from '../../map/replica.ts'
-import { isPartOf, tombstoneExpiry } from '../cells/cell-items.ts'
+import { hasOnlyShardsOf, tombstoneExpiry } from '../cells/cell-items.ts'
 import { renew } from '../write/renewing.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
 import { countsOf, isTombstone } from './item-counts.ts'
 import {
-  isCounted,
+  hasLiveIncrements,
   mergeShards,
   hasShardAt,
   NO_SHARDS,
@@ -38,7 +38,10 @@ function isResetTombstone(item: Item): boolean {
  * A command that deletes about `bytes` of the oldest tombstones, and returns their number. With
  * `own`, it deletes only those that cover no other daemon's shards.
  */
-export function forgettingResets(bytes: number, whose: 'own' | 'all'): Command<number> {
+export function deleteOldestTombstonesCommand(
+  bytes: number,
+  whose: 'own' | 'all',
+): Command<number> {
   let from = boundAt(1, 0)
   let left = bytes
   let count = 0
@@ -49,7 +52,7 @@ export function forgettingResets(bytes: number, whose: 'own' | 'all'): Command<n
       from = boundOf(item)
       txn.step.yieldIfFull()
       if (++seen > STEP_ITEMS) txn.step.yieldNow()
-      if (!isResetTombstone(item) || (whose === 'own' && !isPartOf(item, txn.peer))) continue
+      if (!isResetTombstone(item) || (whose === 'own' && !hasOnlyShardsOf(item, txn.peer))) continue
       if (!txn.siblings(item.key).includes(item)) continue
       forget(txn, item)
       left -= sizeOf(item)
@@ -74,7 +77,7 @@ function forget(txn: WriteTransaction, tombstone: Item): void {
     )
     if (resets.every((shards) => missingShards(before, shards).length === 0)) continue
     const counts = { plus, minus: mergeShards(before, ...resets) }
-    if (isCounted(mergeCounts([counts]))) renew(txn, name, item, { counts })
+    if (hasLiveIncrements(mergeCounts([counts]))) renew(txn, name, item, { counts })
     else if (txn.siblings(name).includes(item)) txn.mutate(name, [item])
   }
   txn.mutate(name, [tombstone])
@@ -89,9 +92,9 @@ function missingShards(known: Shards, shards: Shards): [string, Shard][] {
  * a command that rewrites such tombstones in the same commit (K19 keep-needed-tombstone), or
  * undefined if there are none.
  */
-export function keepingResets(change: Change): Command<void> | undefined {
+export function restoreTombstonesCommand(change: Change): Command<void> | undefined {
   if (change.format === 1) return undefined
-  const lost = [...resetsRemovedEarly(change)].map((item) => ({
+  const lost = [...findPrematurelyRemovedTombstones(change)].map((item) => ({
     name: item.key,
     minus: countsOf(item).minus,
   }))
@@ -105,7 +108,7 @@ export function keepingResets(change: Change): Command<void> | undefined {
 }
 
 /** Yields the unexpired tombstones that a change removes while parts that they cancel remain. */
-export function* resetsRemovedEarly(change: Change): Generator<Item> {
+export function* findPrematurelyRemovedTombstones(change: Change): Generator<Item> {
   for (const item of change.removed) {
     if (!isResetTombstone(item) || item.expiry <= change.wall) continue
     const { plus, minus } = mergeCounts(change.siblings(item.key).map(countsOf))

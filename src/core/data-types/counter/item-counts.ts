@@ -1,7 +1,7 @@
 /** Decodes the counter state of one item. The replica also uses this to count its keys. */
 import { KIND_PART } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { isCounted, NO_COUNTS, mergeCounts } from './shards.ts'
+import { hasLiveIncrements, NO_COUNTS, mergeCounts } from './shards.ts'
 import { decodeCounts } from './shard-codec.ts'
 import type { Counts } from './shards.ts'
 
@@ -23,5 +23,5 @@ export function isTombstone(item: Item): boolean {
 }
 
 function isFullyReset(item: Item): boolean {
-  return !isCounted(mergeCounts([countsOf(item)]))
+  return !hasLiveIncrements(mergeCounts([countsOf(item)]))
 }

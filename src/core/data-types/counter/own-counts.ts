@@ -4,15 +4,15 @@
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
 import type { Item } from '../../map/item.ts'
-import { isPartOf } from '../cells/cell-items.ts'
+import { hasOnlyShardsOf } from '../cells/cell-items.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import {
-  hasPast,
+  hasOldShards,
   isWithinBounds,
   shardId,
   RETENTION_MS,
   shardsOfPeer,
-  pastOf,
+  findSummaryShard,
   compactShards,
   mergeCounts,
 } from './shards.ts'
@@ -28,10 +28,12 @@ import { countsOf, isTombstone } from './item-counts.ts'
  */
 export function itemsToMerge(txn: WriteTransaction, items: Item[], generation: string): Item[] {
   const isOfOtherGeneration = (item: Item): boolean =>
-    txn.rules.generationOf(item) !== generation && isPartOf(item, txn.peer) && !isTombstone(item)
+    txn.rules.generationOf(item) !== generation &&
+    hasOnlyShardsOf(item, txn.peer) &&
+    !isTombstone(item)
   if (!items.some(isOfOtherGeneration)) return items
   const own = shardsOfPeer(mergeCounts(items.map(countsOf)).plus, txn.peer)
-  return hasPast(own, txn.wall) ? items : items.filter((item) => !isOfOtherGeneration(item))
+  return hasOldShards(own, txn.wall) ? items : items.filter((item) => !isOfOtherGeneration(item))
 }
 
 export type Increment = Pick<Shard, 'sum' | 'decimal'>
@@ -49,7 +51,7 @@ export function withIncrement(
   const { actor, peer, nextCounter, wall, clockInDoubt } = txn
   // Never earlier than the past's cutoff: older shards count as already folded into it
   // (K6 delayed-compaction).
-  const now = Math.max(wall, pastOf(counts.plus, peer)?.at ?? 0)
+  const now = Math.max(wall, findSummaryShard(counts.plus, peer)?.at ?? 0)
   const known = findOpenShard(txn, name, counts.plus)
   // A shard that has a timestamp must not lose it, so it is not continued while the clock is in
   // doubt.
@@ -83,7 +85,7 @@ function findOpenShard(txn: WriteTransaction, name: string, plus: Shards): Shard
     if (shard.actor !== actor) continue
     if (at === shard.at) return shard
     const isWriter = (item: Item): boolean =>
-      item.actor === actor && item.counter === shard.at && isPartOf(item, peer)
+      item.actor === actor && item.counter === shard.at && hasOnlyShardsOf(item, peer)
     if (at === undefined && txn.siblings(name).some(isWriter)) return shard
   }
   return undefined

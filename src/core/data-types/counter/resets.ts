@@ -11,7 +11,7 @@
  */
 import { KIND_PART } from '../../map/item.ts'
 import type { Item, Lifetime } from '../../map/item.ts'
-import { tombstoneExpiry, isCurrent, isPartOf } from '../cells/cell-items.ts'
+import { tombstoneExpiry, isCurrent, hasOnlyShardsOf } from '../cells/cell-items.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { deadlineOfItem, unexpired } from '../../expiry/expiring.ts'
 import { generationOf } from '../../expiry/generation.ts'
@@ -30,7 +30,7 @@ const RUN_SHARDS_MAX = 8
  * Replaces the counter parts among `items` with tombstones. Returns the other items, which the
  * caller replaces or removes.
  */
-export function leaveTombstones(
+export function replaceWithTombstones(
   txn: WriteTransaction,
   key: string,
   name: string,
@@ -65,7 +65,7 @@ function writeTombstones(txn: WriteTransaction, name: string, items: readonly It
   const peers = peersOf(mergeCounts(items.filter((item) => !isTombstone(item)).map(countsOf)))
   let left = items
   for (const peer of peers) {
-    const own = left.filter((item) => isPartOf(item, peer))
+    const own = left.filter((item) => hasOnlyShardsOf(item, peer))
     // All tombstones of one reset count as one mutation towards the transaction limit.
     if (left !== items) txn.step.allowOneMore()
     left = left.filter((item) => !own.includes(item))

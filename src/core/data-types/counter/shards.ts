@@ -71,7 +71,7 @@ function isPast({ actor }: Shard): boolean {
   return actor.length === PEER_BYTES
 }
 
-export function pastOf(shards: Shards, peer: string): Shard | undefined {
+export function findSummaryShard(shards: Shards, peer: string): Shard | undefined {
   return shards.get(shardId({ actor: peer, start: 0 }))
 }
 
@@ -87,7 +87,7 @@ export function mergeShards(...lists: readonly Shards[]): Shards {
     }
   }
   for (const [id, shard] of all) {
-    const past = isPast(shard) ? undefined : pastOf(all, peerOf(shard.actor))
+    const past = isPast(shard) ? undefined : findSummaryShard(all, peerOf(shard.actor))
     if (past !== undefined && shard.ms < past.at) all.delete(id)
   }
   return all
@@ -135,7 +135,7 @@ export function decimalOf({ plus, minus }: Counts): string | undefined {
 }
 
 /** Whether any increment has not been reset. The value may still be 0. */
-export function isCounted({ plus, minus }: Counts): boolean {
+export function hasLiveIncrements({ plus, minus }: Counts): boolean {
   for (const [id, { at }] of plus) if (!hasShardAt(minus, id, at)) return true
   return false
 }
@@ -150,7 +150,7 @@ export function hasShardAt(shards: Shards, id: string, at: number): boolean {
 export function includes(whole: Shards, part: Shards): boolean {
   for (const [id, shard] of part) {
     if (hasShardAt(whole, id, shard.at)) continue
-    const past = pastOf(whole, peerOf(shard.actor))
+    const past = findSummaryShard(whole, peerOf(shard.actor))
     if (past === undefined || shard.ms >= past.at) return false
   }
   return true
@@ -177,12 +177,12 @@ export function shardsOfPeer(shards: Shards, peer: string): Shards {
 export function compactShards({ plus, minus }: Counts, peer: string, wallMs: number): Counts {
   // Never earlier than the past's cutoff: older shards count as already folded into it
   // (K6 delayed-compaction).
-  const now = Math.max(wallMs, pastOf(plus, peer)?.at ?? 0)
+  const now = Math.max(wallMs, findSummaryShard(plus, peer)?.at ?? 0)
   const timed = mapShards(plus, (shard) => (lacksTimestamp(shard) ? { ...shard, ms: now } : shard))
   const timedMinus = mapShards(minus, (shard) =>
     lacksTimestamp(shard) ? { ...shard, ms: timed.get(shardId(shard))?.ms ?? Infinity } : shard,
   )
-  return { plus: foldIntoPast(timed, peer, now), minus: timedMinus }
+  return { plus: foldIntoSummaryShard(timed, peer, now), minus: timedMinus }
 }
 
 /** Whether `compactShards` would change nothing. */
@@ -194,7 +194,7 @@ export function isCompacted(plus: Shards, wallMs: number): boolean {
 }
 
 /** Whether one daemon's shards include a past, or a shard old enough to be folded into one. */
-export function hasPast(shards: Shards, wallMs: number): boolean {
+export function hasOldShards(shards: Shards, wallMs: number): boolean {
   return [...shards.values()].some((shard) => isPast(shard) || shard.ms < wallMs - PAST_AFTER_MS)
 }
 
@@ -210,7 +210,7 @@ function mapShards(shards: Shards, change: (shard: Shard) => Shard): Shards {
  * Folds one daemon's old shards into its past, unless the sum would overflow
  * (K6 delayed-compaction).
  */
-function foldIntoPast(shards: Shards, peer: string, wallMs: number): Shards {
+function foldIntoSummaryShard(shards: Shards, peer: string, wallMs: number): Shards {
   const before = wallMs - PAST_AFTER_MS
   const old = [...shards.values()].filter((shard) => isPast(shard) || shard.ms < before)
   if (old.every(isPast)) return shards

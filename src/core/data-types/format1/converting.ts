@@ -5,9 +5,9 @@
  */
 import { NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { isLongName } from '../../map/key-length.ts'
+import { isTooLongForFormat1 } from '../../map/key-length.ts'
 import type { Replica } from '../../map/replica.ts'
-import { cellName, isRecordName, keyOfCell, parseCell } from '../cells/cells.ts'
+import { cellName, isExpiryRecordName, keyOfCell, parseCell } from '../cells/cells.ts'
 import { BY_TAG, isPartTag } from '../../../api/data-types.ts'
 import { cellsAfter } from '../cells/cell-items.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
@@ -25,7 +25,7 @@ import type { Format1Progress } from '../write/progress.ts'
  * An expiry record cannot extend a format 1 TTL. So the first EXPIRE or PERSIST of such a key
  * rewrites its values in format 2, once (E14 generation-zero).
  */
-export function convertTimed(
+export function convertFormat1Ttl(
   txn: WriteTransaction,
   key: string,
   deadline: number,
@@ -66,7 +66,7 @@ export function convertTimed(
  * If format 1 cannot represent some key, the command changes nothing and calls `blocked` with that
  * key.
  */
-export function revertingToFormat1(blocked: (key: string) => void): Command<void> {
+export function revertToFormat1Command(blocked: (key: string) => void): Command<void> {
   let generations: Generation[] | undefined
   let tombstones: Item[] | undefined
   let at = 0
@@ -108,7 +108,7 @@ export function revertingToFormat1(blocked: (key: string) => void): Command<void
         if (last !== undefined) txn.step.yieldIfFull()
         for (const item of txn.siblings(name).filter(isWanted)) {
           if (isExpired) txn.mutate(name, [item])
-          else revert(txn, item, deadline)
+          else revertItem(txn, item, deadline)
         }
         last = name
       }
@@ -121,7 +121,7 @@ export function revertingToFormat1(blocked: (key: string) => void): Command<void
 function findLongNamedTombstones(replica: Replica): Item[] {
   const found: Item[] = []
   for (const item of replica.fromKey(''))
-    if (isLongName(item.key) && isTombstone(item)) found.push(item)
+    if (isTooLongForFormat1(item.key) && isTombstone(item)) found.push(item)
   return found
 }
 
@@ -130,9 +130,9 @@ function findLongNamedTombstones(replica: Replica): Item[] {
  * TTL cell would be.
  */
 function hasLongName(replica: Replica, item: Item): boolean {
-  if (isRecordName(item.key) || isTombstone(item)) return false
-  if (isLongName(item.key)) return true
-  if (!item.hasCounts || !isLongName(cellName(keyOfCell(item.key), 't'))) return false
+  if (isExpiryRecordName(item.key) || isTombstone(item)) return false
+  if (isTooLongForFormat1(item.key)) return true
+  if (!item.hasCounts || !isTooLongForFormat1(cellName(keyOfCell(item.key), 't'))) return false
   return (replica.generations.of(item)?.deadline ?? NEVER) !== NEVER
 }
 
@@ -158,7 +158,7 @@ function hasShards({ hasCounts }: Item): boolean {
   return hasCounts
 }
 
-function revert(txn: WriteTransaction, item: Item, deadline: number): void {
+function revertItem(txn: WriteTransaction, item: Item, deadline: number): void {
   const expiry = item.expiry || (deadline === NEVER ? 0 : deadline)
   const { kind, key: name } = item
   txn.mutate(name, [item], {

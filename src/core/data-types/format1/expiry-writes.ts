@@ -12,10 +12,10 @@ import type { MapView } from '../cells/map-view.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import {
   encodeKeyTtl,
-  lastMoment,
+  ttlRetentionEnd,
   GENERATIONS_MAX,
   generationsIn,
-  momentFor,
+  pickGenerationExpiry,
   namesOf,
 } from './expiry.ts'
 import { hasTtlCell, isInGenerations, isOver, keyTtlOf } from '../cells/ttl-cell.ts'
@@ -53,9 +53,9 @@ function beginGeneration(txn: WriteTransaction, key: string): void {
     sweep(txn, key, true)
     return writeTtlCell(txn, key, { until: 0, goesOn: [], over: [] })
   }
-  const keyTtl = over[0] ?? lastMoment(txn.siblings(cellName(key, 't')))
+  const keyTtl = over[0] ?? ttlRetentionEnd(txn.siblings(cellName(key, 't')))
   const names = namesOf([...over, keyTtl])
-  const expiry = momentFor(txn.wall + RETENTION_MS, keyTtl, over)
+  const expiry = pickGenerationExpiry(txn.wall + RETENTION_MS, keyTtl, over)
   const generations = new Set(over)
   const isUnaware = (item: Item): boolean =>
     isVisible(item, txn.wall) && !isInGenerations(item, names) && !isTombstone(item)
@@ -78,7 +78,7 @@ export function removeKeyTtl(txn: WriteTransaction, key: string): void {
   if (keyTtlOf(txn, key) === undefined) return
   const name = cellName(key, 't')
   const old = txn.siblings(name)
-  const expiry = Math.min(lastMoment(old), tombstoneExpiry(txn, old))
+  const expiry = Math.min(ttlRetentionEnd(old), tombstoneExpiry(txn, old))
   if (expiry === 0) return void txn.mutate(name, old)
   const value = encodeKeyTtl({ goesOn: [], over: generationsOf(txn, key).over }, expiry)
   txn.mutate(name, old, { kind: KIND_PART, value, expiry })
@@ -101,7 +101,7 @@ export function generationsOf(txn: WriteTransaction, key: string): Generations {
  * last digits of their expiry.
  */
 export function visibleExpiry(txn: WriteTransaction, key: string, until: number): number {
-  return momentFor(until, undefined, generationsOf(txn, key).over)
+  return pickGenerationExpiry(until, undefined, generationsOf(txn, key).over)
 }
 
 /** Replaces the TTL cell of a key. `expiry` is that of the key's cells. */
@@ -110,7 +110,7 @@ export function writeTtlCell(txn: WriteTransaction, key: string, end: KeyTtl, ex
   const old = txn.siblings(name)
   // A cell without an expiry still records the latest one, which says how long its tombstone must
   // stay.
-  const last = expiry === 0 ? lastMoment(old) : 0
+  const last = expiry === 0 ? ttlRetentionEnd(old) : 0
   const over = last > Math.max(0, ...end.over) ? [...end.over, last] : end.over
   txn.mutate(name, old, { value: encodeKeyTtl({ ...end, over }, expiry), expiry })
 }

@@ -87,7 +87,7 @@ export function generationsIn(ends: readonly Item[], wallMs: number): Generation
  * The time until which a peer may hold one of these TTL items, or one that they replaced; 0 if none
  * had an expiry.
  */
-export function lastMoment(ends: readonly Item[]): number {
+export function ttlRetentionEnd(ends: readonly Item[]): number {
   const moments = ends.flatMap((item) => {
     const { goesOn, over } = decodeKeyTtl(item)
     return [item.expiry, ...goesOn, ...over]
@@ -111,7 +111,7 @@ function nameOf(expiry: number): number {
  * The first expiry time at or after `earliest` that has the same generation name as `keyTtl`.
  * Without `keyTtl`, the first whose name is not used in `over`.
  */
-export function momentFor(
+export function pickGenerationExpiry(
   earliest: number,
   keyTtl: number | undefined,
   over: readonly number[],

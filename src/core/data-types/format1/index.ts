@@ -3,7 +3,7 @@
  * through `cells/ttl-cell.ts`.
  */
 export { FORMAT_1 } from './rules.ts'
-export { convertTimed, revertingToFormat1 } from './converting.ts'
+export { convertFormat1Ttl, revertToFormat1Command } from './converting.ts'
 // For keys that still have a TTL cell, in either format.
 export {
   hidesCells,

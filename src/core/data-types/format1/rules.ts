@@ -4,7 +4,7 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { GENERATION_ZERO } from '../../expiry/generation.ts'
-import { isPartOf } from '../cells/cell-items.ts'
+import { hasOnlyShardsOf } from '../cells/cell-items.ts'
 import { expiryOf, kindOf } from '../read/reading.ts'
 import type { FormatRules } from '../write/format-rules.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
@@ -38,7 +38,7 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
 
   beginIncrement(txn, { key, name }) {
     const { items, expiry } = writing.beginIncrement(txn, key, name)
-    return { items, gone: items.filter((item) => isPartOf(item, txn.peer)), ttl: { expiry } }
+    return { items, gone: items.filter((item) => hasOnlyShardsOf(item, txn.peer)), ttl: { expiry } }
   },
 
   removeKey: writing.removeKey,

@@ -24,15 +24,24 @@ import {
   writeTtlCell,
 } from './expiry-writes.ts'
 import { isInGenerations, hasTtlCell, isOver, keyTtlOf, keyTtlState } from '../cells/ttl-cell.ts'
-import { EXPIRY_MAX, isExpiryOfGenerations, GENERATIONS_MAX, momentFor, namesOf } from './expiry.ts'
+import {
+  EXPIRY_MAX,
+  isExpiryOfGenerations,
+  GENERATIONS_MAX,
+  pickGenerationExpiry,
+  namesOf,
+} from './expiry.ts'
 import type { Format1Progress } from '../write/progress.ts'
 
 /** The held items of a cell, without those of earlier generations of its key. */
 export function itemsOf(txn: WriteTransaction, name: string): readonly Item[] {
-  return ofThisGeneration(txn.siblings(name), keyTtlState(txn, keyOfCell(name), txn.wall).hidden)
+  return filterLiveGenerations(
+    txn.siblings(name),
+    keyTtlState(txn, keyOfCell(name), txn.wall).hidden,
+  )
 }
 
-function visible(txn: WriteTransaction, name: string, items = itemsOf(txn, name)): Item[] {
+function filterLiveItems(txn: WriteTransaction, name: string, items = itemsOf(txn, name)): Item[] {
   return items.filter((item) => isCurrent(txn, item))
 }
 
@@ -43,7 +52,7 @@ export function beginIncrement(
   name: string,
 ): { items: Item[]; expiry: number } {
   const { expiry, isNew } = ttlForWrite(txn, key)
-  const items = isNew ? [] : visible(txn, name)
+  const items = isNew ? [] : filterLiveItems(txn, name)
   return { items, expiry: keyTtlOf(txn, key) === undefined ? expiryOfRegister(items) : expiry }
 }
 
@@ -63,7 +72,7 @@ export function replaceString(
     txn.mutate(key, observed ?? txn.siblings(key), { value, expiry: until, isFixed })
     return dot
   }
-  const shown = isOver(txn, key, txn.wall) ? [] : visible(txn, key)
+  const shown = isOver(txn, key, txn.wall) ? [] : filterLiveItems(txn, key)
   const items = observed ?? itemsOf(txn, key)
   const minus = mergeCounts(shown.map(countsOf)).plus
   const counts = { plus: NO_SHARDS, minus }
@@ -74,7 +83,7 @@ export function replaceString(
     if (hasTtl) writeTtlCell(txn, key, { until, goesOn: [], over })
     return dot
   }
-  const expiry = momentFor(cellExpiry(txn, until), undefined, over)
+  const expiry = pickGenerationExpiry(cellExpiry(txn, until), undefined, over)
   txn.mutate(key, items, { value, expiry, isFixed, counts })
   writeTtlCell(txn, key, { until, goesOn: [], over }, expiry)
   return dot
@@ -88,7 +97,7 @@ export function setField(
   value: Uint8Array,
 ): boolean {
   const { expiry } = ttlForWrite(txn, key)
-  const shown = visible(txn, name)
+  const shown = filterLiveItems(txn, name)
   const isNew = readCell(shown, txn.wall) === undefined
   const minus = mergeCounts(shown.map(countsOf)).plus
   const counts = { plus: NO_SHARDS, minus }
@@ -102,7 +111,7 @@ export function setField(
  */
 export function addMember(txn: WriteTransaction, key: string, name: string): boolean {
   const { expiry } = ttlForWrite(txn, key)
-  const isNew = readCell(visible(txn, name), txn.wall) === undefined
+  const isNew = readCell(filterLiveItems(txn, name), txn.wall) === undefined
   txn.mutate(name, itemsOf(txn, name), { expiry })
   return isNew
 }
@@ -110,7 +119,7 @@ export function addMember(txn: WriteTransaction, key: string, name: string): boo
 /** HDEL or SREM of one field or member. Returns whether it existed. */
 export function removeCell(txn: WriteTransaction, key: string, name: string): boolean {
   if (isOver(txn, key, txn.wall)) return false
-  const wasThere = readCell(visible(txn, name), txn.wall) !== undefined
+  const wasThere = readCell(filterLiveItems(txn, name), txn.wall) !== undefined
   if (!wasThere) return false
   clearCell(txn, name)
   removeOrphanTtl(txn, key)
@@ -137,7 +146,7 @@ export function clearFields(txn: WriteTransaction, key: string): void {
   const { hidden } = keyTtlState(txn, key, txn.wall)
   for (const tag of PART_TAGS) {
     for (const name of txn.cells(key, tag)) {
-      const items = ofThisGeneration(txn.siblings(name), hidden)
+      const items = filterLiveGenerations(txn.siblings(name), hidden)
       // Skip the tombstones that an earlier commit of this command wrote.
       if (items.every(isTombstone)) continue
       txn.step.yieldIfFull()
@@ -152,7 +161,7 @@ export function clearCell(
   name: string,
   items: readonly Item[] = itemsOf(txn, name),
 ): void {
-  const shown = isOver(txn, keyOfCell(name), txn.wall) ? [] : visible(txn, name)
+  const shown = isOver(txn, keyOfCell(name), txn.wall) ? [] : filterLiveItems(txn, name)
   const minus = mergeCounts(shown.map(countsOf)).plus
   if (minus.size === 0) return void txn.mutate(name, items)
   const counts = { plus: NO_SHARDS, minus }
@@ -176,14 +185,14 @@ export function setExpiry(
   // If an earlier step ran, the key existed, and may have reached its new deadline since.
   if (kindOf(txn, key, txn.wall) === undefined) return progress.expiry !== undefined
   if (isPlainString(txn, key)) {
-    for (const item of visible(txn, key))
+    for (const item of filterLiveItems(txn, key))
       if (!item.isFixed) renew(txn, key, item, { expiry: until })
     return true
   }
   const { goesOn, over } = generationsOf(txn, key)
   // The TTL cell must outlive every other cell.
   const later = Math.max(progress.expiry ?? cellExpiry(txn, until), ...goesOn)
-  const expiry = until === 0 ? 0 : momentFor(later, progress.expiry ?? goesOn[0], over)
+  const expiry = until === 0 ? 0 : pickGenerationExpiry(later, progress.expiry ?? goesOn[0], over)
   progress.expiry = expiry
   const names = namesOf([...goesOn, expiry])
   // Require a known generation name: the start of a new generation leaves only such cells
@@ -233,7 +242,11 @@ function renewCells(
   const isWanted = ({ expiry: held }: Item): boolean =>
     !isRight(held) && !isExpiryOfGenerations(held, hidden)
   for (const name of cellsAfter(txn, key, progress.cell, isWanted)) {
-    for (const item of visible(txn, name, ofThisGeneration(txn.siblings(name), hidden))) {
+    for (const item of filterLiveItems(
+      txn,
+      name,
+      filterLiveGenerations(txn.siblings(name), hidden),
+    )) {
       if (isTombstone(item) || isRight(item.expiry)) continue
       if (txn.step.isFull()) beforeYield?.()
       txn.step.yieldIfFull()
@@ -250,7 +263,7 @@ function renewCells(
  * items.
  */
 function isPlainString(txn: WriteTransaction, key: string): boolean {
-  if (hasTtlCell(txn, key) || !visible(txn, key).every(isPlainRegister)) return false
+  if (hasTtlCell(txn, key) || !filterLiveItems(txn, key).every(isPlainRegister)) return false
   return kindOf(txn, key, txn.wall) === 'string'
 }
 
@@ -276,7 +289,10 @@ function cellExpiry(txn: WriteTransaction, until: number): number {
  * Filters out the items of hidden generations. Tombstones stay, because they apply to all
  * generations.
  */
-function ofThisGeneration(items: readonly Item[], hidden: ReadonlySet<number>): readonly Item[] {
+function filterLiveGenerations(
+  items: readonly Item[],
+  hidden: ReadonlySet<number>,
+): readonly Item[] {
   if (hidden.size === 0 || items.length === 0) return items
   return items.filter((item) => !isInGenerations(item, hidden) || isTombstone(item))
 }

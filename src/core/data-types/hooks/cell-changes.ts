@@ -8,11 +8,11 @@ import { CountChanges } from '../../expiry/generation.ts'
 import type { Item } from '../../map/item.ts'
 import type { Removal } from '../../map/removal-log.ts'
 import type { Replica } from '../../map/replica.ts'
-import { CellNames, cellPrefix, cellsOf, isOfKinds, parseCell } from '../cells/cells.ts'
+import { CellNames, cellPrefix, cellsOf, isNonStringItem, parseCell } from '../cells/cells.ts'
 import type { Tag } from '../cells/cells.ts'
-import { completeIndexes } from '../read/key-ends.ts'
+import { updateKeyIndexes } from '../read/key-ends.ts'
 
-export { renewedIn } from '../write/renewed.ts'
+export { findRenewedCells } from '../write/renewed.ts'
 
 export class CellChanges {
   readonly counts = new CountChanges()
@@ -31,7 +31,7 @@ export class CellChanges {
   }
 
   add(item: Item): void {
-    this.#addsKinds ||= isOfKinds(item)
+    this.#addsKinds ||= isNonStringItem(item)
     this.counts.count(item, 1)
     this.#names.add(item.key)
   }
@@ -78,7 +78,7 @@ export class CellChanges {
 
   /** Updates the per-key indexes after the change was applied to the replica. */
   applied(removals: readonly Removal[], wall: number): void {
-    completeIndexes(this.#replica, wall)
+    updateKeyIndexes(this.#replica, wall)
     for (const removal of removals) this.#replica.cellCounts.removedBy(removal, removal.key, wall)
   }
 }

@@ -5,18 +5,18 @@
  */
 import { compareStamps, KIND_PART, KIND_RECORD, KIND_REGISTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { isOfKinds, isRecordName } from '../cells/cells.ts'
+import { isNonStringItem, isExpiryRecordName } from '../cells/cells.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
 import { includes, mergeCounts } from '../counter/shards.ts'
 
 /** Whether no index counts the item as a part of a counter or a collection. */
 export function isPlainString(item: Item): boolean {
-  return item.kind === KIND_REGISTER && !isOfKinds(item)
+  return item.kind === KIND_REGISTER && !isNonStringItem(item)
 }
 
 /** Whether the item is an expiry record, which readers never see. */
 export function isMetadata({ key }: Item): boolean {
-  return isRecordName(key)
+  return isExpiryRecordName(key)
 }
 
 /**

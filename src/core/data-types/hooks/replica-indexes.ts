@@ -8,7 +8,7 @@ import { GenerationIndex } from '../../expiry/generation-index.ts'
 import { sizeOf } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { CellCounter } from '../cells/cell-counts.ts'
-import { isCell, isOfKinds, isRecordName, keyOfCell } from '../cells/cells.ts'
+import { isCell, isNonStringItem, isExpiryRecordName, keyOfCell } from '../cells/cells.ts'
 import { KeyCounts } from '../cells/key-counts.ts'
 import { Orders } from '../cells/orders.ts'
 import { isTombstone } from '../counter/item-counts.ts'
@@ -42,7 +42,7 @@ export class ReplicaIndexes {
 
   constructor(held: HeldItems) {
     this.#held = held
-    this.generations = new GenerationIndex(held, (one) => this.keyCounts.generationChanges(one))
+    this.generations = new GenerationIndex(held, (one) => this.keyCounts.beforeDeadlineChange(one))
   }
 
   /** Approximate memory of the indexes. */
@@ -69,7 +69,7 @@ export class ReplicaIndexes {
   insert(item: Item, others: number): void {
     const { keys } = this
     this.#countItem(item, 1)
-    if (!isRecordName(item.key)) this.#addToName(item, others)
+    if (!isExpiryRecordName(item.key)) this.#addToName(item, others)
     this.#countKey(item, keys)
   }
 
@@ -77,7 +77,7 @@ export class ReplicaIndexes {
   remove(item: Item, others: number): void {
     const { keys } = this
     this.#countItem(item, -1)
-    if (!isRecordName(item.key)) this.#removeFromName(item, others)
+    if (!isExpiryRecordName(item.key)) this.#removeFromName(item, others)
     this.#countKey(item, keys)
   }
 
@@ -104,7 +104,7 @@ export class ReplicaIndexes {
   }
 
   #countItem(item: Item, by: 1 | -1): void {
-    if (isOfKinds(item)) this.#itemsOfKinds += by
+    if (isNonStringItem(item)) this.#itemsOfKinds += by
     if (isTombstone(item)) {
       this.tombstones.items += by
       this.tombstones.bytes += by * sizeOf(item)
@@ -151,7 +151,7 @@ export class ReplicaIndexes {
     if (!isCell(name)) return
     const hasTombstones = this.#tombstonesByName.has(name)
     if (hasTombstones || isTombstone(item))
-      this.cellCounts.setDoubtful(name, hasTombstones && !this.hasOnlyTombstones(name))
+      this.cellCounts.setMayBeCancelled(name, hasTombstones && !this.hasOnlyTombstones(name))
   }
 
   /** Whether a key has a non-tombstone item under its own name. */

@@ -17,8 +17,8 @@ export function countKeys(
   wallMs: number,
 ): number | undefined {
   const { prefix } = range
-  const from = greater(range.from, prefix)
-  const before = lesser(range.before, prefix + END)
+  const from = maxString(range.from, prefix)
+  const before = minString(range.before, prefix + END)
   if (from >= before) return 0
   const { keyCounts } = replica
   if (keyCounts.ranks.hasUnknown) return undefined
@@ -32,8 +32,8 @@ export function countKeys(
   if (ended === undefined) return undefined
   const held =
     database === 0
-      ? countStoredKeys(replica, from, lesser(before, CELLS)) +
-        countStoredKeys(replica, greater(from, AFTER_CELLS), before)
+      ? countStoredKeys(replica, from, minString(before, CELLS)) +
+        countStoredKeys(replica, maxString(from, AFTER_CELLS), before)
       : countStoredKeys(replica, from, before)
   return held - ended
 }
@@ -41,14 +41,14 @@ export function countKeys(
 /** Counts the stored keys in a range, which must not contain cell names. */
 function countStoredKeys(replica: Replica, from: string, before: string): number {
   const rank = (name: string): number =>
-    replica.rankOfName(name) + replica.keyCounts.ranks.correctionBefore(name)
+    replica.rankOfName(name) + replica.keyCounts.ranks.keyCountCorrection(name)
   return from < before ? rank(before) - rank(from) : 0
 }
 
-function lesser(a: string, b: string): string {
+function minString(a: string, b: string): string {
   return a < b ? a : b
 }
 
-function greater(a: string, b: string): string {
+function maxString(a: string, b: string): string {
   return a > b ? a : b
 }

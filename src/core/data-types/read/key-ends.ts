@@ -1,22 +1,26 @@
-/** When keys stop being visible, for `cells/key-counts.ts`. */
+/** Computes when each key stops being visible, for `cells/key-counts.ts`. */
 import { KIND_PART, KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { LOAD_STEP_ITEMS } from '../../map/memory-bound.ts'
 import type { MemoryCheck } from '../../map/memory-bound.ts'
 import type { Replica } from '../../map/replica.ts'
-import { cellsWith, viewOf } from '../cells/map-view.ts'
+import { findCells, viewOf } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
-import { updateOrders } from './ordered.ts'
+import { updateRankIndexes } from './ordered.ts'
 import { expiryOf, isTombstone, kindOf } from './reading.ts'
-import { ttlEndsOf } from '../cells/ttl-cell.ts'
+import { concurrentTtlDeadlines } from '../cells/ttl-cell.ts'
 
 /**
  * Updates the indexes that depend on whole keys: the ranks, and the expiry times of the touched
  * keys. Called after each commit, and after loading.
  */
-export function completeIndexes(replica: Replica, wallMs: number, checkMemory?: MemoryCheck): void {
-  updateOrders(replica, wallMs, checkMemory)
+export function updateKeyIndexes(
+  replica: Replica,
+  wallMs: number,
+  checkMemory?: MemoryCheck,
+): void {
+  updateRankIndexes(replica, wallMs, checkMemory)
   const { keyCounts } = replica
   if (keyCounts.touched.size === 0) return
   let count = 0
@@ -71,7 +75,7 @@ function visibleUntil(view: MapView, key: string, from: number): number {
 function nextFormat1End(view: MapView, key: string, moment: number): number {
   if (view.format > 1) return NEVER
   const values = view.siblings(key).filter((item) => !isTombstone(item))
-  const ends = [...ttlEndsOf(view, key), ...values.map(({ expiry }) => expiry)]
+  const ends = [...concurrentTtlDeadlines(view, key), ...values.map(({ expiry }) => expiry)]
   return Math.min(NEVER, ...ends.filter((end) => end > moment))
 }
 
@@ -84,7 +88,7 @@ function lastCellExpiry(view: MapView, key: string): number {
   if (view.committed.generations.withCells(key).some(({ cells }) => cells!.old > cells!.timed))
     return NEVER
   const cells = PART_TAGS.flatMap((tag) => [
-    ...cellsWith(view, { key, tag, after: undefined }, () => true),
+    ...findCells(view, { key, tag, after: undefined }, () => true),
   ])
   let last = 0
   for (const name of [key, ...cells]) {

@@ -12,7 +12,7 @@ import type { Item } from '../../map/item.ts'
 import type { MemoryCheck } from '../../map/memory-bound.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellPrefix } from '../cells/cells.ts'
-import { cellsWith, viewOf } from '../cells/map-view.ts'
+import { findCells, viewOf } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
 import { Order, RANKED_BYTES } from '../cells/orders.ts'
 import type { Ranks } from '../cells/orders.ts'
@@ -33,14 +33,14 @@ export function ranksOf(view: MapView, key: string, tag: PartTag, wallMs: number
   const isUnexpired = unexpired(view, key, wallMs)
   const read = (into: Order, name: string): void => {
     const items = view.siblings(name).filter(isUnexpired)
-    into.set(name.slice(prefix.length), scoreIn(items, tag, wallMs))
-    for (const moment of scoreChangeTimes(items, tag)) into.changesAt(moment, wallMs)
+    into.set(name.slice(prefix.length), rankScoreOf(items, tag, wallMs))
+    for (const moment of scoreChangeTimes(items, tag)) into.limitValidity(moment, wallMs)
   }
   let order = orders.kept.get(prefix)
-  if (order === undefined || differ(order.alive, alive) || !order.holdsAt(wallMs)) {
+  if (order === undefined || differ(order.alive, alive) || !order.isValidAt(wallMs)) {
     order = new Order()
     if ([...alive.values()].includes(true)) {
-      for (const name of cellsWith(view, { key, tag }, isUnexpired)) read(order, name)
+      for (const name of findCells(view, { key, tag }, isUnexpired)) read(order, name)
     }
     const items = logs.reduce(
       (sum, { length }) => sum + length,
@@ -61,7 +61,7 @@ export function ranksOf(view: MapView, key: string, tag: PartTag, wallMs: number
 }
 
 /** The score by which a cell is ranked; undefined if the cell has no visible value. */
-function scoreIn(items: readonly Item[], tag: PartTag, wallMs: number): number | undefined {
+function rankScoreOf(items: readonly Item[], tag: PartTag, wallMs: number): number | undefined {
   const cell = readCell(items, wallMs)
   return cell && (BY_TAG[tag].order === 'score' ? scoreOf(cell) : 0)
 }
@@ -74,7 +74,7 @@ function scoreChangeTimes(items: readonly Item[], tag: PartTag): number[] {
   if (items.length < 2) return []
   return items
     .map(({ expiry }) => expiry)
-    .filter((at) => at !== 0 && scoreIn(items, tag, at - 1) !== scoreIn(items, tag, at))
+    .filter((at) => at !== 0 && rankScoreOf(items, tag, at - 1) !== rankScoreOf(items, tag, at))
 }
 
 /** Whether any generation has expired, or has become live again. */
@@ -101,7 +101,11 @@ function markChanged({ stale, included }: Order, logs: readonly (readonly string
  * Updates the touched indexes after a commit and after loading, so that no read has to build one,
  * and none is kept for a deleted key.
  */
-export function updateOrders(replica: Replica, wallMs: number, checkMemory?: MemoryCheck): void {
+export function updateRankIndexes(
+  replica: Replica,
+  wallMs: number,
+  checkMemory?: MemoryCheck,
+): void {
   const { kept, touched } = replica.orders
   if (touched.size === 0) return
   for (const [prefix, { key, tag }] of touched) {
@@ -119,7 +123,11 @@ export function updateOrders(replica: Replica, wallMs: number, checkMemory?: Mem
  * Converts a Redis range (`stop` is inclusive, negative ranks count from the end) to the half-open
  * range that `slice` takes.
  */
-export function rankRange(size: number, start: number, stop: number): [start: number, end: number] {
+export function normalizeRankRange(
+  size: number,
+  start: number,
+  stop: number,
+): [start: number, end: number] {
   const first = Math.min(Math.max(start < 0 ? size + start : start, 0), size)
   const end = Math.min((stop < 0 ? size + stop : stop) + 1, size)
   return [first, Math.max(first, end)]

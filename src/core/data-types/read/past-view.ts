@@ -13,9 +13,9 @@ import type { ItemChanges, Replica } from '../../map/replica.ts'
 import { CellNames, cellPrefix, parseCell } from '../cells/cells.ts'
 import type { Tag } from '../cells/cells.ts'
 import { DATABASES } from '../cells/databases.ts'
-import { cellsWith, viewOf } from '../cells/map-view.ts'
+import { findCells, viewOf } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
-import { keysIn, mergedNames, sizeOfKey } from '../cells/user-keys.ts'
+import { keysIn, mergeSortedNames, sizeOfKey } from '../cells/user-keys.ts'
 import type { KeyInterval } from '../cells/user-keys.ts'
 import { ranksOf } from './ordered.ts'
 import { entriesOf, readCellOf } from './reading.ts'
@@ -23,7 +23,7 @@ import { entriesOf, readCellOf } from './reading.ts'
 /** The estimated overhead of a saved cell, besides its name and its items. */
 const CELL_BYTES = 300
 
-export class PastView implements MapView {
+export class SnapshotView implements MapView {
   readonly committed: Replica
   readonly format: Format
   readonly hasKinds: boolean
@@ -48,11 +48,11 @@ export class PastView implements MapView {
 
   /** Saves the cells that a change will modify. Must be called before each `Change.apply`. */
   preserve({ added, removed }: ItemChanges): void {
-    for (const item of removed) this.#preserve(item, 1)
-    for (const item of added) this.#preserve(item, -1)
+    for (const item of removed) this.#saveCell(item, 1)
+    for (const item of added) this.#saveCell(item, -1)
   }
 
-  #preserve(item: Item, undo: 1 | -1): void {
+  #saveCell(item: Item, undo: 1 | -1): void {
     const { key: name } = item
     const key = parseCell(name)?.key ?? name
     if (key !== (this.#onlyKey ?? key)) return
@@ -78,7 +78,7 @@ export class PastView implements MapView {
   }
 
   cells(key: string, tag: Tag, after?: string): Iterable<string> {
-    return cellsWith(this, { key, tag, after }, () => true)
+    return findCells(this, { key, tag, after }, () => true)
   }
 
   changed(key: string, tag: Tag): readonly ReadonlySet<string>[] {
@@ -124,10 +124,10 @@ export class PastView implements MapView {
   /** The keys that may have existed in an interval: the stored ones, and the changed ones. */
   keysIn(interval: KeyInterval, isReverse: boolean): Iterable<string> {
     const held = keysIn(this.committed, interval, isReverse)
-    return mergedNames(held, this.#changedIn(interval, isReverse), isReverse)
+    return mergeSortedNames(held, this.#changedKeysIn(interval, isReverse), isReverse)
   }
 
-  *#changedIn(
+  *#changedKeysIn(
     { prefix, from, before }: KeyInterval,
     isReverse: boolean,
   ): Generator<string, undefined> {

@@ -8,19 +8,31 @@ import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import { KIND_PART, KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { cellName, cellPrefix } from '../cells/cells.ts'
-import { cellGenerations, deadlineOfItem, unexpired, unexpiredIn } from '../../expiry/expiring.ts'
+import {
+  cellGenerations,
+  deadlineOfItem,
+  unexpired,
+  unexpiredCellItems,
+} from '../../expiry/expiring.ts'
 import type { CellGeneration } from '../../expiry/expiring.ts'
 import { keyTtlOf, keyTtlState } from '../cells/ttl-cell.ts'
 import { GENERATION_ZERO, generationOf } from '../../expiry/generation.ts'
-import { cellsInOrder, cellsWith } from '../cells/map-view.ts'
+import { findCellsSorted, findCells } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
 import {
   DECIMAL_CHARS_MAX,
   parseDecimal,
-  shownDecimal,
+  formatDecimal,
   sumOfDecimals,
 } from '../counter/decimals.ts'
-import { clamp, decimalOf, isCounted, NO_COUNTS, mergeCounts, valueOf } from '../counter/shards.ts'
+import {
+  clamp,
+  decimalOf,
+  hasLiveIncrements,
+  NO_COUNTS,
+  mergeCounts,
+  valueOf,
+} from '../counter/shards.ts'
 import type { Counts } from '../counter/shards.ts'
 import { countsOf, isTombstone } from '../counter/item-counts.ts'
 import { BY_TAG, COLLECTION_TYPES, PART_TAGS } from '../../../api/data-types.ts'
@@ -69,7 +81,7 @@ export function readCell(items: readonly Item[], wallMs: number): CellValue | un
   if (visible.every(({ kind }) => kind === KIND_REGISTER) && register === undefined)
     return undefined
   const counts = mergeCounts(visible.map(countsOf))
-  const isCounter = isCounted(counts)
+  const isCounter = hasLiveIncrements(counts)
   if (register === undefined && !isCounter) return undefined
   const isFormat1 = visible.every(
     ({ kind, generation }) => kind !== KIND_PART || generation === undefined,
@@ -97,26 +109,26 @@ export function numberOf(
 ): bigint | string | undefined {
   const decimal = decimalOf(counts)
   if (decimal === undefined) {
-    const whole = string === undefined ? 0n : integerOf(string)
+    const whole = string === undefined ? 0n : parseRedisInteger(string)
     if (whole !== undefined) return whole + valueOf(counts)
     if (isFormat1) return undefined
   }
-  const base = string === undefined ? '0' : decimalIn(string)
+  const base = string === undefined ? '0' : parseDecimalBytes(string)
   if (base === undefined) return undefined
-  const text = shownDecimal(sumOfDecimals([base, decimal, String(valueOf(counts))])!)
-  return integerOf(fromBinary(text)) ?? text
+  const text = formatDecimal(sumOfDecimals([base, decimal, String(valueOf(counts))])!)
+  return parseRedisInteger(fromBinary(text)) ?? text
 }
 
-export function decimalIn(value: Uint8Array): string | undefined {
+export function parseDecimalBytes(value: Uint8Array): string | undefined {
   return value.length > DECIMAL_CHARS_MAX ? undefined : parseDecimal(toBinary(value))
 }
 
-export function numberBytes(number: bigint | string): Uint8Array {
+export function encodeNumberAsText(number: bigint | string): Uint8Array {
   return fromBinary(typeof number === 'string' ? number : String(clamp(number)))
 }
 
 /** Parses an integer as Redis does: no plus sign, no leading zeros, at most 64 bits. */
-export function integerOf(value: Uint8Array): bigint | undefined {
+export function parseRedisInteger(value: Uint8Array): bigint | undefined {
   if (value.length > 20) return undefined
   const text = String.fromCharCode(...value)
   if (!INTEGER.test(text)) return undefined
@@ -131,7 +143,7 @@ export function readCellOf(
   name: string,
   wallMs: number,
 ): CellValue | undefined {
-  return readCell(unexpiredIn(view, key, name, wallMs), wallMs)
+  return readCell(unexpiredCellItems(view, key, name, wallMs), wallMs)
 }
 
 /** Whether the key's visible value is a string with a fixed TTL (E18 fixed-ttl). */
@@ -152,18 +164,23 @@ export function kindOf(view: MapView, key: string, wallMs: number): KeyKind | un
 }
 
 /** The generations in which a key has visible values, with their deadlines. The key must exist. */
-export function shownGenerations(view: MapView, key: string, wallMs: number): Map<string, number> {
+export function visibleGenerations(
+  view: MapView,
+  key: string,
+  wallMs: number,
+): Map<string, number> {
   const shown = new Map<string, number>()
   const add = (id: string, deadline: number): void => {
     shown.set(id, Math.max(deadline, shown.get(id) ?? 0))
   }
-  const strings = unexpiredIn(view, key, key, wallMs)
+  const strings = unexpiredCellItems(view, key, key, wallMs)
   const string = readCell(strings, wallMs)
   for (const item of strings) {
     if (string === undefined || !isVisible(item, wallMs)) continue
     // Skip a counter part whose increments a reset has cancelled.
     const { minus } = string.counts
-    if (item.kind === KIND_PART && !isCounted({ plus: countsOf(item).plus, minus })) continue
+    if (item.kind === KIND_PART && !hasLiveIncrements({ plus: countsOf(item).plus, minus }))
+      continue
     add(generationOf(item), deadlineOfItem(view, key, item))
   }
   const generations = view.hasKinds ? cellGenerations(view, key) : []
@@ -175,13 +192,13 @@ export function shownGenerations(view: MapView, key: string, wallMs: number): Ma
   for (const { id, deadline, counts } of generations) {
     if (deadline > wallMs && counts.parts > 0) add(id, deadline)
     const mayShowOld = counts.old > 0 && (counts.timed > 0 || deadline > wallMs)
-    const old = mayShowOld ? firstOfFormat1(view, key, wallMs) : undefined
+    const old = mayShowOld ? findVisibleFormat1Item(view, key, wallMs) : undefined
     if (old !== undefined) add(GENERATION_ZERO, deadlineOfItem(view, key, old))
   }
   return shown
 }
 
-function firstOfFormat1(view: MapView, key: string, wallMs: number): Item | undefined {
+function findVisibleFormat1Item(view: MapView, key: string, wallMs: number): Item | undefined {
   if (keyTtlState(view, key, wallMs).isOver) return undefined
   const isUnexpired = unexpired(view, key, wallMs)
   const isWanted = (item: Item): boolean =>
@@ -190,7 +207,7 @@ function firstOfFormat1(view: MapView, key: string, wallMs: number): Item | unde
     isUnexpired(item) &&
     !isTombstone(item)
   for (const tag of PART_TAGS) {
-    for (const name of cellsWith(view, { key, tag }, isWanted)) {
+    for (const name of findCells(view, { key, tag }, isWanted)) {
       const item = view.siblings(name).find(isWanted)
       if (item !== undefined) return item
     }
@@ -208,7 +225,7 @@ export function expiryOf(view: MapView, key: string, wallMs: number): number {
     return keyTtlOf(view, key)?.until ?? readCellOf(view, key, key, wallMs)?.register?.expiry ?? 0
   }
   if (kindOf(view, key, wallMs) === undefined) return 0
-  const latest = Math.max(0, ...shownGenerations(view, key, wallMs).values())
+  const latest = Math.max(0, ...visibleGenerations(view, key, wallMs).values())
   return latest === NEVER ? 0 : latest
 }
 
@@ -243,7 +260,7 @@ export function hasVisibleParts(view: MapView, collection: CellsOfKey, wallMs: n
 }
 
 /** Whether it is known, without a scan, that no TTL hides a field or member of the key. */
-export function hidesNoCell(
+export function areAllCellsUnexpired(
   view: MapView,
   key: string,
   wallMs: number,
@@ -264,7 +281,7 @@ function findVisiblePart(
   const counts = cellCounts.of(key)
   const changed = view.changed(key, tag)
   const held = counts?.[tag] ?? 0
-  if (counts !== undefined && hidesNoCell(view, key, wallMs, generations)) {
+  if (counts !== undefined && areAllCellsUnexpired(view, key, wallMs, generations)) {
     const most = changed.reduce((sum, { size }) => sum + size, 0)
     if (held > most + (counts.doubtful?.size ?? 0)) return true
   }
@@ -272,7 +289,7 @@ function findVisiblePart(
   const isShown = (name: string): boolean =>
     hasValue(view.siblings(name).filter(isUnexpired), wallMs)
   const shows = (name: string | undefined): boolean => {
-    if (name !== undefined) cellCounts.rememberVisible(key, name)
+    if (name !== undefined) cellCounts.cacheVisibleCell(key, name)
     return name !== undefined
   }
   const nextAfter = (after?: string): string | undefined => {
@@ -295,12 +312,12 @@ function findVisiblePart(
 /**
  * Iterates the elements of a collection after the given one. Uncommitted ones come last, unsorted.
  */
-export const entriesOf = entriesBy(cellsWith)
+export const entriesOf = createEntryIterator(findCells)
 
 /** Iterates the elements of a collection after the given one in byte order, as a scan needs. */
-export const entriesInOrder = entriesBy(cellsInOrder)
+export const entriesInOrder = createEntryIterator(findCellsSorted)
 
-function entriesBy(cells: typeof cellsWith) {
+function createEntryIterator(cells: typeof findCells) {
   return function* (
     view: MapView,
     key: string,
@@ -336,6 +353,6 @@ function entriesBy(cells: typeof cellsWith) {
 
 /** The bytes of a string or a field: the value of its counter, or else of the winning register. */
 export function bytesOf({ number, register }: CellValue): Uint8Array {
-  if (number !== undefined) return numberBytes(number)
+  if (number !== undefined) return encodeNumberAsText(number)
   return register?.value() ?? new Uint8Array(0)
 }

@@ -5,7 +5,7 @@
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import { sumOfDecimals } from '../counter/decimals.ts'
 import { decimalOf } from '../counter/shards.ts'
-import { scoreOfText, scoreText } from '../../../api/data-types.ts'
+import { parseScoreText, formatScore } from '../../../api/data-types.ts'
 import type { CellValue } from './reading.ts'
 
 /** Which of two concurrent scores wins. By default, the later one does. */
@@ -14,7 +14,7 @@ export type ScorePolicy = 'greater' | 'less'
 const MARKS = { greater: '>', less: '<' } as const
 
 export function encodeScore(score: number, keep?: ScorePolicy): Uint8Array {
-  return fromBinary(`${keep === undefined ? '' : MARKS[keep]}${scoreText(score)}`)
+  return fromBinary(`${keep === undefined ? '' : MARKS[keep]}${formatScore(score)}`)
 }
 
 /**
@@ -27,7 +27,7 @@ export function scoreOf({ registers, counts }: CellValue): number {
     const text = toBinary(register.value())
     const pick =
       text[0] === MARKS.greater ? Math.max : text[0] === MARKS.less ? Math.min : undefined
-    const score = scoreOfText(pick === undefined ? text : text.slice(1)) ?? 0
+    const score = parseScoreText(pick === undefined ? text : text.slice(1)) ?? 0
     base = base === undefined || pick === undefined ? score : pick(base, score)
   }
   base ??= 0

@@ -8,19 +8,19 @@ import { KIND_PART, KIND_REGISTER, NEVER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellName, parseCell } from '../cells/cells.ts'
-import { deadlineOfItem, unexpiredIn } from '../../expiry/expiring.ts'
+import { deadlineOfItem, unexpiredCellItems } from '../../expiry/expiring.ts'
 import {
   entriesInOrder,
   expiryOf,
   isVisible,
-  numberBytes,
+  encodeNumberAsText,
   numberOf,
   readCell,
   viewOf,
 } from './reading.ts'
 import type { CellValue } from './reading.ts'
-import type { PastView } from './past-view.ts'
-import { isCounted } from '../counter/shards.ts'
+import type { SnapshotView } from './past-view.ts'
+import { hasLiveIncrements } from '../counter/shards.ts'
 import { COLLECTION_TYPES } from '../../../api/data-types.ts'
 import type { ValueKind } from '../../../api/data-types.ts'
 import { sizeOfKey } from '../cells/user-keys.ts'
@@ -42,16 +42,16 @@ const NO_BYTES = new Uint8Array(0)
  * Returns the visible values of a key. `past` is the snapshot to read, if the key has changed
  * since.
  */
-export function shownOf(
+export function readVisibleValues(
   replica: Replica,
   key: string,
   wallMs: number,
-  past?: PastView,
+  past?: SnapshotView,
 ): VisibleValue[] {
   // A client may guess the internal name of a cell, but must not read it as a key.
   if (replica.hasKinds && parseCell(key) !== undefined) return []
   const view = past ?? viewOf(replica)
-  const held = unexpiredIn(view, key, key, wallMs)
+  const held = unexpiredCellItems(view, key, key, wallMs)
   const withExpiry = (one: VisibleValue): VisibleValue => {
     const isValue = one.kind === 'register' || one.kind === 'unknown'
     const expiry = isValue ? deadlineOfItem(view, key, one.item) : expiryOf(view, key, wallMs)
@@ -60,13 +60,15 @@ export function shownOf(
   }
   const hasCells = view.hasKinds && (past ?? replica.cellCounts.of(key)) !== undefined
   if (!hasCells && !held.some(({ hasCounts }) => hasCounts)) {
-    return held.filter((item) => isVisible(item, wallMs)).map((item) => withExpiry(plain(item)))
+    return held
+      .filter((item) => isVisible(item, wallMs))
+      .map((item) => withExpiry(toVisibleValue(item)))
   }
-  const all = shownOfCell(held, wallMs)
+  const all = readVisibleCellValues(held, wallMs)
   for (const { tag, kind } of COLLECTION_TYPES) {
     const size = past?.sizeOf(key, tag, wallMs) ?? sizeOfKey(replica, key, tag, wallMs)
     const [first] = size === 0 ? [] : entriesInOrder(view, key, tag, wallMs)
-    const cell = first && unexpiredIn(view, key, cellName(key, tag, first.field), wallMs)
+    const cell = first && unexpiredCellItems(view, key, cellName(key, tag, first.field), wallMs)
     const item = cell?.find((one) => isVisible(one, wallMs))
     if (item !== undefined) all.push({ kind, item, value: NO_BYTES, expiry: 0, size })
   }
@@ -77,28 +79,28 @@ export function shownOf(
  * The visible values of a string, a counter or a hash field, without expiry times. `held`: the
  * items that no TTL of the key hides.
  */
-export function shownOfCell(held: readonly Item[], wallMs: number): VisibleValue[] {
+export function readVisibleCellValues(held: readonly Item[], wallMs: number): VisibleValue[] {
   const visible = held.filter((item) => isVisible(item, wallMs))
   const unknown = visible.filter((item) => item.kind !== KIND_PART && item.kind !== KIND_REGISTER)
   const cell = readCell(held, wallMs)
-  if (cell === undefined) return unknown.map(plain)
-  const registers = cell.registers.map(plain)
+  if (cell === undefined) return unknown.map(toVisibleValue)
+  const registers = cell.registers.map(toVisibleValue)
   const counter = counterOf(cell, visible)
-  if (counter === undefined) return [...registers, ...unknown.map(plain)]
+  if (counter === undefined) return [...registers, ...unknown.map(toVisibleValue)]
   // A counter's value includes its numeric base string. A non-numeric string wins over the counter.
   const rest = cell.number === undefined ? registers : registers.slice(1)
   const isFirst = cell.number !== undefined
-  return [...(isFirst ? [counter, ...rest] : [...rest, counter]), ...unknown.map(plain)]
+  return [...(isFirst ? [counter, ...rest] : [...rest, counter]), ...unknown.map(toVisibleValue)]
 }
 
 function counterOf(cell: CellValue, visible: readonly Item[]): VisibleValue | undefined {
-  if (!isCounted(cell.counts)) return undefined
+  if (!hasLiveIncrements(cell.counts)) return undefined
   const item = visible[0]!
-  const value = numberBytes(cell.number ?? numberOf(undefined, cell.counts)!)
+  const value = encodeNumberAsText(cell.number ?? numberOf(undefined, cell.counts)!)
   return { kind: 'counter', item, value, expiry: 0 }
 }
 
-function plain(item: Item): VisibleValue {
+function toVisibleValue(item: Item): VisibleValue {
   const isRegister = item.kind === KIND_REGISTER && item.field === ''
   const kind = isRegister ? 'register' : 'unknown'
   return { kind, item, value: isRegister ? item.value() : NO_BYTES, expiry: 0 }

@@ -8,7 +8,7 @@ import { toBinary } from '../../dots/bytes.ts'
 import { cellGenerations, deadlineOfItem } from '../../expiry/expiring.ts'
 import { generationOf } from '../../expiry/generation.ts'
 import { KIND_PART } from '../../map/item.ts'
-import { isPartOf } from '../cells/cell-items.ts'
+import { hasOnlyShardsOf } from '../cells/cell-items.ts'
 import { cellName } from '../cells/cells.ts'
 import { countsOf } from '../counter/item-counts.ts'
 import { withIncrement } from '../counter/own-counts.ts'
@@ -21,10 +21,10 @@ import {
   mergeCounts,
   valueOf,
 } from '../counter/shards.ts'
-import { bytesOf, decimalIn, integerOf, readCellOf } from '../read/reading.ts'
+import { bytesOf, parseDecimalBytes, parseRedisInteger, readCellOf } from '../read/reading.ts'
 import { checkKind, refuseIfFixedTtl } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { needFormat2, RefusedWrite } from '../write/refusals.ts'
+import { requireFormat2, RefusedWrite } from '../write/refusals.ts'
 import type { Target } from '../write/format-rules.ts'
 import type { Operations } from './module.ts'
 
@@ -40,7 +40,7 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
   const exists = checkKind(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
   const name = field === undefined ? key : cellName(key, 'f', field)
   const shown = readCellOf(txn, key, name, txn.wall)
-  const current = shown === undefined ? 0n : (shown.number ?? integerOf(bytesOf(shown)))
+  const current = shown === undefined ? 0n : (shown.number ?? parseRedisInteger(bytesOf(shown)))
   if (typeof current !== 'bigint') {
     const what = field === undefined ? 'the value' : 'the field'
     throw new RefusedWrite('NOT_AN_INTEGER', `${what} is not a whole number of at most 64 bits`)
@@ -64,7 +64,8 @@ function incrementOwnPart(txn: WriteTransaction, key: string, by: bigint): bigin
   const [part] = items
   if (items.length !== 1 || part?.generation === undefined || part.expiry !== 0) return undefined
   const before = countsOf(part)
-  if (!isPartOf(part, txn.peer) || before.plus.size === 0 || before.minus.size > 0) return undefined
+  if (!hasOnlyShardsOf(part, txn.peer) || before.plus.size === 0 || before.minus.size > 0)
+    return undefined
   const deadline = deadlineOfItem(txn, key, part)
   if (deadline <= txn.wall || cellGenerations(txn, key).length > 0) return undefined
   const value = valueOf(before) + by
@@ -91,7 +92,7 @@ export function incrementFloat(
   const name = field === undefined ? key : cellName(key, 'f', field)
   const shown = readCellOf(txn, key, name, txn.wall)
   const [current, decimal] = [
-    shown === undefined ? '0' : decimalIn(bytesOf(shown)),
+    shown === undefined ? '0' : parseDecimalBytes(bytesOf(shown)),
     parseDecimal(by),
   ]
   if (current === undefined || decimal === undefined) {
@@ -104,7 +105,7 @@ export function incrementFloat(
       'the result would be beyond 1.8e308: nothing was changed',
     )
   }
-  needFormat2(txn, 'float counters')
+  requireFormat2(txn, 'float counters')
   addToCell(txn, { key, name, exists }, { sum: 0n, decimal })
   return toBinary(bytesOf(readCellOf(txn, key, name, txn.wall)!))
 }

@@ -15,11 +15,11 @@ import { sameBytes, toBinary } from '../../dots/bytes.ts'
 import { cellName } from '../cells/cells.ts'
 import type { MapView } from '../cells/map-view.ts'
 import type { Ranked, Ranks } from '../cells/orders.ts'
-import { rankRange, ranksOf } from '../read/ordered.ts'
+import { normalizeRankRange, ranksOf } from '../read/ordered.ts'
 import { bytesOf, readCellOf } from '../read/reading.ts'
-import { checkKind, removeRanked } from '../write/key-writes.ts'
+import { checkKind, removeElementsByRank } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { checkValueSize, needFormat2 } from '../write/refusals.ts'
+import { checkValueSize, requireFormat2 } from '../write/refusals.ts'
 import { clearCell, lifetimeToJoin } from '../write/format2.ts'
 import type { Progress } from '../write/progress.ts'
 import type { CollectionModule, Operations, Outcome } from './module.ts'
@@ -54,15 +54,15 @@ export const LIST: CollectionModule = {
 export const LIST_OPERATIONS: Operations<'lpush' | 'rpush' | 'lpop' | 'rpop' | 'ltrim' | 'lrem'> = {
   lpush: (txn, key, { value }) => ({ size: pushElements(txn, key, 'left', [value]) }),
   rpush: (txn, key, { value }) => ({ size: pushElements(txn, key, 'right', [value]) }),
-  lpop: (txn, key) => popped(popElement(txn, key, 'left')),
-  rpop: (txn, key) => popped(popElement(txn, key, 'right')),
+  lpop: (txn, key) => popOutcome(popElement(txn, key, 'left')),
+  rpop: (txn, key) => popOutcome(popElement(txn, key, 'right')),
   ltrim: (txn, key, { start, stop }, progress) =>
     removed(trimList(txn, key, start, stop, progress)),
   lrem: (txn, key, { value, count = 0 }, progress) =>
     removed(removeElements(txn, key, value, count, progress)),
 }
 
-function popped(element: Uint8Array | undefined): Outcome {
+function popOutcome(element: Uint8Array | undefined): Outcome {
   return element === undefined ? { foundNothing: true } : { element }
 }
 
@@ -89,7 +89,7 @@ export function pushElements(
   values: readonly Uint8Array[],
 ): number {
   const exists = checkKind(txn, key, ['list'])
-  needFormat2(txn, 'lists')
+  requireFormat2(txn, 'lists')
   for (const value of values) checkValueSize(value, txn.limits)
   const ranks = exists ? ranksOf(txn, key, 'list', txn.wall) : undefined
   const before = ranks?.size ?? 0
@@ -137,7 +137,7 @@ function makeNamePrefix(
 }
 
 /** The end to which an element was pushed, derived from its name. */
-export function pushedTo(field: string): End {
+export function listEndOf(field: string): End {
   return uint64At(field, 0) < ZERO ? 'left' : 'right'
 }
 
@@ -174,8 +174,8 @@ export function trimList(
   stop: number,
   progress: Progress,
 ): number {
-  return removeRanked(txn, key, 'list', progress, (ranks) => {
-    const [first, end] = rankRange(ranks.size, start, stop)
+  return removeElementsByRank(txn, key, 'list', progress, (ranks) => {
+    const [first, end] = normalizeRankRange(ranks.size, start, stop)
     return ranks.slice(0, first).concat(ranks.slice(end, ranks.size))
   })
 }
@@ -191,7 +191,7 @@ export function removeElements(
   count: number,
   progress: Progress,
 ): number {
-  return removeRanked(txn, key, 'list', progress, (ranks) => {
+  return removeElementsByRank(txn, key, 'list', progress, (ranks) => {
     const found: Ranked[] = []
     const wanted = Math.abs(count) || Infinity
     for (let at = 0; at < ranks.size && found.length < wanted; at++) {

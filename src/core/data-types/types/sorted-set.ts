@@ -13,11 +13,11 @@ import type { MapView } from '../cells/map-view.ts'
 import { readCellOf } from '../read/reading.ts'
 import { encodeScore, scoreOf } from '../read/scores.ts'
 import type { ScorePolicy } from '../read/scores.ts'
-import { scoreText } from '../../../api/data-types.ts'
+import { formatScore } from '../../../api/data-types.ts'
 import { checkKind, removePart } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { needFormat2, RefusedWrite } from '../write/refusals.ts'
-import { putPart } from '../write/format2.ts'
+import { requireFormat2, RefusedWrite } from '../write/refusals.ts'
+import { putElement } from '../write/format2.ts'
 import { addToCell } from './counter.ts'
 import type { CollectionModule, Operations } from './module.ts'
 
@@ -31,10 +31,10 @@ export const SORTED_SET_OPERATIONS: Operations<'zadd' | 'zincr' | 'zrem'> = {
     if (greater && less) throw new RefusedWrite('BAD_ARGUMENT', 'give greater or less, not both')
     const keep = greater ? 'greater' : less ? 'less' : undefined
     const { before, after } = setScore(txn, key, toBinary(member), score, keep)
-    return { added: before === undefined, value: scoreText(after) }
+    return { added: before === undefined, value: formatScore(after) }
   },
   zincr: (txn, key, { member, by = 1 }) => ({
-    value: scoreText(incrementScore(txn, key, toBinary(member), by)),
+    value: formatScore(incrementScore(txn, key, toBinary(member), by)),
   }),
   zrem: (txn, key, { member }) => ({
     foundNothing: !removePart(txn, key, 'score', toBinary(member)),
@@ -68,7 +68,7 @@ export function setScore(
     if (keep === 'greater' ? score <= before : score >= before) return { before, after: before }
   }
   const name = cellName(key, 'score', member)
-  putPart(txn, { key, name, exists }, 'zset', encodeScore(score, keep))
+  putElement(txn, { key, name, exists }, 'zset', encodeScore(score, keep))
   return { before, after: score }
 }
 
@@ -95,6 +95,6 @@ export function incrementScore(
 /** Refuses a key of another type, and a store of format 1. Returns whether the key exists. */
 function checkSortedSet(txn: WriteTransaction, key: string): boolean {
   const exists = checkKind(txn, key, ['zset'])
-  needFormat2(txn, 'sorted sets')
+  requireFormat2(txn, 'sorted sets')
   return exists
 }

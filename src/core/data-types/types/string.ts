@@ -9,7 +9,7 @@ import { refuseIfFixedTtl } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { checkValueSize } from '../write/refusals.ts'
 import type { Progress } from '../write/progress.ts'
-import { nameInDatabase } from '../cells/databases.ts'
+import { stripDatabasePrefix } from '../cells/databases.ts'
 
 /**
  * The TTL of a new string: a deadline in wall-clock milliseconds, 0 for none, `keep` for the key's
@@ -60,5 +60,5 @@ export function replaceString(
 
 /** Whether the key matches `expiry.fixedPrefixes`, which makes the TTL of every put fixed. */
 function hasFixedPrefix({ fixedPrefixes }: WriteTransaction, key: string): boolean {
-  return fixedPrefixes?.some((prefix) => nameInDatabase(key).startsWith(prefix)) === true
+  return fixedPrefixes?.some((prefix) => stripDatabasePrefix(key).startsWith(prefix)) === true
 }

@@ -7,7 +7,7 @@
  */
 import type { Change } from '../../map/change.ts'
 import { KIND_RECORD, sizeOf } from '../../map/item.ts'
-import { noMemoryFor, SMALL_BYTES } from '../../map/request-memory.ts'
+import { outOfMemoryMessage, SMALL_BYTES } from '../../map/request-memory.ts'
 import type { Footprint } from '../../map/request-memory.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 import type { Mutation } from './overlay.ts'
@@ -30,7 +30,7 @@ const HEADROOM = 1.1
  */
 export class NoRequestMemory extends RefusedWrite {
   constructor(what: string, advice: string) {
-    super('MEMORY_FULL', noMemoryFor(what, advice))
+    super('MEMORY_FULL', outOfMemoryMessage(what, advice))
   }
 }
 
@@ -106,7 +106,7 @@ export class WriteBudget {
    * Rejects the write unless the map has room for it plus `more()` bytes. `moreAtMost` is an upper
    * bound, so that `more` is only called near the limit.
    */
-  needRoom(moreAtMost: number, more: () => number): void {
+  requireCapacity(moreAtMost: number, more: () => number): void {
     const growth = (): number => growthOf(this.#mutations) - this.#exemptGrowth + more()
     const { memory } = this.#change.replica
     const refusal = memory.refusalFor(this.#change, this.itemBytes + moreAtMost, growth)
@@ -123,7 +123,7 @@ export class WriteBudget {
    * mutations so far.
    */
   savepoint(): void {
-    if (this.itemBytes > this.#room) this.needRoom(0, () => 0)
+    if (this.itemBytes > this.#room) this.requireCapacity(0, () => 0)
     this.#savedReadHeap = this.#readHeap
     this.#savedReadExternal = this.#readExternal
     this.#savedExemptGrowth = this.#exemptGrowth

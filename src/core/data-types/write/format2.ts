@@ -7,25 +7,25 @@
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
-import { cellGenerations, unexpired, unexpiredIn } from '../../expiry/expiring.ts'
-import { GENERATION_ZERO, generationOf, recordName } from '../../expiry/generation.ts'
+import { cellGenerations, unexpired, unexpiredCellItems } from '../../expiry/expiring.ts'
+import { GENERATION_ZERO, generationOf, expiryRecordName } from '../../expiry/generation.ts'
 import { KIND_RECORD, NEVER, newLifetime, OWN_GENERATION } from '../../map/item.ts'
 import type { Dot, Item, Lifetime } from '../../map/item.ts'
 import { cellPrefix } from '../cells/cells.ts'
-import { cellsWith } from '../cells/map-view.ts'
-import { currentItems, isPartOf } from '../cells/cell-items.ts'
+import { findCells } from '../cells/map-view.ts'
+import { liveItemsForWrite, hasOnlyShardsOf } from '../cells/cell-items.ts'
 import { isTombstone } from '../counter/item-counts.ts'
-import { leaveTombstones } from '../counter/resets.ts'
+import { replaceWithTombstones } from '../counter/resets.ts'
 import { itemsToMerge } from '../counter/own-counts.ts'
 import { hasTtlCell } from '../cells/ttl-cell.ts'
-import { convertTimed, removeKeyTtl, visibleExpiry } from '../format1/index.ts'
-import { hasValue, kindOf, readCellOf, shownGenerations } from '../read/reading.ts'
+import { convertFormat1Ttl, removeKeyTtl, visibleExpiry } from '../format1/index.ts'
+import { hasValue, kindOf, readCellOf, visibleGenerations } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
 import type { NewItem, WriteTransaction } from './transaction.ts'
 import { checkValueSize } from './refusals.ts'
 import { Yield } from './step-limit.ts'
-import { heldParts } from '../cells/user-keys.ts'
+import { estimateElementCount } from '../cells/user-keys.ts'
 import type { FormatRules, IncrementBase, ResultMember, Target } from './format-rules.ts'
 import type { Progress } from './progress.ts'
 import { dotOf } from '../../dots/dot.ts'
@@ -88,7 +88,7 @@ function put(
 ): Dot {
   // Checked first, because tombstones are written before the string.
   checkValueSize(string.value, txn.limits)
-  const gone = leaveTombstones(txn, key, key, observed ?? txn.siblings(key))
+  const gone = replaceWithTombstones(txn, key, key, observed ?? txn.siblings(key))
   return dotOf(txn.mutate(key, gone, string)!)
 }
 
@@ -100,7 +100,7 @@ function addPart(
 ): boolean {
   const isNew = readCellOf(txn, target.key, target.name, txn.wall) === undefined
   if (value !== undefined) checkValueSize(value, txn.limits)
-  putPart(txn, target, kind, value)
+  putElement(txn, target, kind, value)
   return isNew
 }
 
@@ -110,7 +110,7 @@ function addPart(
  */
 export function lifetimeToJoin(txn: WriteTransaction, key: string, exists: boolean): Lifetime {
   let best = { generation: OWN_GENERATION, deadline: 0 }
-  for (const [generation, deadline] of exists ? shownGenerations(txn, key, txn.wall) : []) {
+  for (const [generation, deadline] of exists ? visibleGenerations(txn, key, txn.wall) : []) {
     const isLater =
       deadline === best.deadline ? generation > best.generation : deadline > best.deadline
     if (isLater) best = { generation, deadline }
@@ -128,14 +128,14 @@ function unexpiredItems(txn: WriteTransaction, key: string, name: string): reado
 }
 
 /** Writes one part of a collection, superseding the visible items of its cell. */
-export function putPart(
+export function putElement(
   txn: WriteTransaction,
   { key, name, exists }: Target,
   kind: Collection,
   value?: Uint8Array,
 ): void {
   const lifetime = latestPart(txn, key)?.lifetime ?? lifetimeToJoin(txn, key, exists)
-  const gone = leaveTombstones(txn, key, name, unexpiredItems(txn, key, name))
+  const gone = replaceWithTombstones(txn, key, name, unexpiredItems(txn, key, name))
   txn.mutate(name, gone, value === undefined ? { lifetime } : { value, lifetime })
   // Do not cache `OWN_GENERATION`, or generation zero, whose deadline depends on its remaining
   // items.
@@ -144,7 +144,7 @@ export function putPart(
 }
 
 /**
- * The key type and generation cached by the previous `putPart`, if still valid. Writing a part
+ * The key type and generation cached by the previous `putElement`, if still valid. Writing a part
  * changes neither.
  */
 export function latestPart(txn: WriteTransaction, key: string): WriteTransaction['latestPart'] {
@@ -157,7 +157,7 @@ function putResult(
   key: string,
   { name, value, lifetime }: ResultMember,
 ): Lifetime {
-  const gone = leaveTombstones(txn, key, name, txn.siblings(name))
+  const gone = replaceWithTombstones(txn, key, name, txn.siblings(name))
   const item = txn.mutate(name, gone, value === undefined ? { lifetime } : { value, lifetime })!
   // The first member begins a generation, and the others join it.
   if (lifetime.generation !== OWN_GENERATION) return lifetime
@@ -166,15 +166,15 @@ function putResult(
 
 function beginIncrement(txn: WriteTransaction, { key, name, exists }: Target): IncrementBase {
   const lifetime = lifetimeToJoin(txn, key, exists)
-  const items = itemsToMerge(txn, currentItems(txn, key, name), lifetime.generation)
+  const items = itemsToMerge(txn, liveItemsForWrite(txn, key, name), lifetime.generation)
   // Keep tombstones: a reset must outlive the generation of this increment
   // (E5 standalone-tombstone).
-  const gone = items.filter((item) => isPartOf(item, txn.peer) && !isTombstone(item))
+  const gone = items.filter((item) => hasOnlyShardsOf(item, txn.peer) && !isTombstone(item))
   return { items, gone, ttl: { lifetime } }
 }
 
 function removePart(txn: WriteTransaction, key: string, name: string): boolean {
-  const wasThere = hasValue(unexpiredIn(txn, key, name, txn.wall), txn.wall)
+  const wasThere = hasValue(unexpiredCellItems(txn, key, name, txn.wall), txn.wall)
   clearCell(txn, key, name)
   return wasThere
 }
@@ -194,13 +194,15 @@ function clearCells(txn: WriteTransaction, key: string): void {
     // Resume from a cursor, so that a multi-commit delete does not rescan its own tombstones in
     // every commit.
     const cleared = cellCounts.of(key)?.cleared
-    const isLarge = txn.step.expect(cleared === undefined ? heldParts(txn, key) : Infinity)
+    const isLarge = txn.step.expect(
+      cleared === undefined ? estimateElementCount(txn, key) : Infinity,
+    )
     for (const tag of PART_TAGS) {
       if (cleared?.startsWith(cellPrefix(key, tag)))
         clearPartsAfter(txn, { key, tag, after: cleared }, isLarge)
       clearPartsAfter(txn, { key, tag }, isLarge)
     }
-    if (cleared !== undefined) cellCounts.stoppedClearing(key, undefined)
+    if (cleared !== undefined) cellCounts.saveDeleteCursor(key, undefined)
   }
   if (hasTtlCell(txn, key)) removeKeyTtl(txn, key)
 }
@@ -216,11 +218,11 @@ function clearPartsAfter(
   )
   if (!hasValues) return
   let last: string | undefined
-  for (const name of cellsWith(txn, { key, tag, after }, (item) => !isTombstone(item))) {
+  for (const name of findCells(txn, { key, tag, after }, (item) => !isTombstone(item))) {
     const items = txn.siblings(name)
     if (items.every(isTombstone)) continue
     if (txn.step.isFull()) {
-      if (isLarge && last !== undefined) txn.committed.cellCounts.stoppedClearing(key, last)
+      if (isLarge && last !== undefined) txn.committed.cellCounts.saveDeleteCursor(key, last)
       throw new Yield()
     }
     clearCell(txn, key, name, items)
@@ -235,7 +237,7 @@ export function clearCell(
   name: string,
   items: readonly Item[] = txn.siblings(name),
 ): void {
-  const gone = leaveTombstones(txn, key, name, items)
+  const gone = replaceWithTombstones(txn, key, name, items)
   if (gone.length > 0) txn.mutate(name, gone)
 }
 
@@ -249,18 +251,18 @@ function setExpiry(txn: WriteTransaction, key: string, until: number, progress: 
     }
     if (deadline <= txn.wall) progress.isDelete = true
     else {
-      for (const generation of shownGenerations(txn, key, txn.wall).keys()) {
+      for (const generation of visibleGenerations(txn, key, txn.wall).keys()) {
         writeRecord(txn, key, { generation, deadline })
       }
     }
     progress.hasRecords = true
   }
   if (progress.isDelete === true) removeKey(txn, key)
-  else convertTimed(txn, key, deadline, progress)
+  else convertFormat1Ttl(txn, key, deadline, progress)
   return true
 }
 
 export function writeRecord(txn: WriteTransaction, key: string, lifetime: Lifetime): void {
-  const name = recordName(key, lifetime.generation)
+  const name = expiryRecordName(key, lifetime.generation)
   txn.mutate(name, txn.siblings(name), { kind: KIND_RECORD, lifetime })
 }

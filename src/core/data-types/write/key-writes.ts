@@ -37,7 +37,7 @@ export function removePart(
  * Removes the sorted set members or list elements that `choose` selects, and returns their number.
  * A large removal takes several commits; a member whose score changes in between is kept.
  */
-export function removeRanked(
+export function removeElementsByRank(
   txn: WriteTransaction,
   key: string,
   tag: PartTag,

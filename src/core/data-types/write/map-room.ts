@@ -26,7 +26,7 @@ const NAME_COPIES = 2
  * Rejects a copy or move of a collection that would not fit. `clearsTarget`: whether the current
  * contents of `to` are freed.
  */
-export function needRoomForTransfer(
+export function requireCapacityForTransfer(
   txn: WriteTransaction,
   { from, to, isMove }: { from: string; to: string; isMove: boolean },
   clearsTarget: boolean,
@@ -36,7 +36,7 @@ export function needRoomForTransfer(
   const { committed } = txn
   const count = committed.cellCounts.of(from)?.[COLLECTIONS[kind].tag] ?? 0
   const names = NAME_COPIES * count * (to.length - from.length)
-  txn.budget.needRoom(
+  txn.budget.requireCapacity(
     names + (isMove ? 0 : committed.bytes),
     () => names + (isMove ? 0 : memoryOf(txn, from)) - (clearsTarget ? memoryOf(txn, to) : 0),
   )
@@ -46,7 +46,7 @@ export function needRoomForTransfer(
  * Rejects the replacement of a key if the new members would not fit. `members` is only called near
  * the limit.
  */
-export function needRoomForMembers(
+export function requireCapacityForMembers(
   txn: WriteTransaction,
   key: string,
   tag: PartTag,
@@ -55,7 +55,7 @@ export function needRoomForMembers(
   if (txn.step.isAtomic) return
   const { bytes, size } = txn.committed
   const each = PART_BYTES + indexBytesOf(tag) + NAME_COPIES * key.length
-  txn.budget.needRoom(bytes + size * each, () => {
+  txn.budget.requireCapacity(bytes + size * each, () => {
     let needed = 0
     for (const name of members()) {
       needed += each + NAME_COPIES * name.length
@@ -71,7 +71,7 @@ export function needRoomForMembers(
  * writes from peers. The limit is captured in the first step, because the command's own garbage
  * lowers it later.
  */
-export function withRoomToFinish<T>(command: Command<T>): Command<T> {
+export function withMemoryToFinish<T>(command: Command<T>): Command<T> {
   let capacity: number | undefined
   let total = 0
   return (txn) => {

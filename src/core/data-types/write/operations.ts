@@ -6,7 +6,7 @@ import type { KindMutation } from '../../../api/data-types.ts'
 import { dotOf } from '../../dots/dot.ts'
 import { KEY_BYTES_MAX } from '../../map/item.ts'
 import type { Dot } from '../../map/item.ts'
-import { countedLength, isLongName } from '../../map/key-length.ts'
+import { lengthForKeyLimit, isTooLongForFormat1 } from '../../map/key-length.ts'
 import { valueTooLarge } from '../../map/refusal.ts'
 import type { WriteRejection, WriteLimits } from '../../map/refusal.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../work.ts'
@@ -159,8 +159,8 @@ function validateOperation(
   const { key } = operation
   if (key.length === 0)
     return { code: 'EMPTY_KEY', message: 'the key is empty: give at least one byte' }
-  if (isLongName(key) && countedLength(key) > KEY_BYTES_MAX) {
-    const message = `the key has ${countedLength(key)} bytes, at most ${KEY_BYTES_MAX} are possible`
+  if (isTooLongForFormat1(key) && lengthForKeyLimit(key) > KEY_BYTES_MAX) {
+    const message = `the key has ${lengthForKeyLimit(key)} bytes, at most ${KEY_BYTES_MAX} are possible`
     return { code: 'KEY_TOO_LARGE', message }
   }
   if (parseCell(key) !== undefined) {

@@ -8,10 +8,10 @@ import { CountChanges } from '../../expiry/generation.ts'
 import type { CountChange } from '../../expiry/generation.ts'
 import type { Change } from '../../map/change.ts'
 import type { OrderVerdict } from '../../order/watermarks.ts'
-import { winnerFirst } from '../../map/item.ts'
+import { compareWinnerFirst } from '../../map/item.ts'
 import type { Dot, Format, Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
-import { CellNames, cellPrefix, isCell, isRecordName } from '../cells/cells.ts'
+import { CellNames, cellPrefix, isCell, isExpiryRecordName } from '../cells/cells.ts'
 import type { Tag } from '../cells/cells.ts'
 import type { EmptyCollections, MapView } from '../cells/map-view.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
@@ -120,7 +120,7 @@ export class Overlay implements MapView {
   *namesChanged(): Generator<string> {
     const { added, removed } = this.#change
     for (const { key } of added) yield key
-    for (const { key } of removed) if (!isRecordName(key)) yield key
+    for (const { key } of removed) if (!isExpiryRecordName(key)) yield key
     yield* this.#cells.keys()
   }
 
@@ -135,7 +135,7 @@ export class Overlay implements MapView {
   }
 
   protected setCell(name: string, items: readonly Item[]): void {
-    this.#cells.set(name, items.length > 1 ? items.toSorted(winnerFirst) : items)
+    this.#cells.set(name, items.length > 1 ? items.toSorted(compareWinnerFirst) : items)
     if (!isCell(name)) return
     this.#hasKinds = true
     this.#names.add(name)

@@ -43,6 +43,6 @@ export interface Progress extends Format1Progress {
   /** Whether EXPIRE has written its expiry records, or has turned into a delete. */
   hasRecords?: boolean
   isDelete?: boolean
-  /** The parts that `removeRanked` selected, the index of the next one, and the number removed. */
+  /** The parts that `removeElementsByRank` selected, the index of the next one, and the number removed. */
   ranked?: { parts: readonly Ranked[]; at: number; removed: number }
 }

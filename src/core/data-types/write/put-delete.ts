@@ -8,11 +8,11 @@
  * Rules: docs/internals/protocol.md#the-rules and docs/internals/data-types.md#the-rules
  */
 import { toHex } from '../../dots/bytes.ts'
-import { unexpired, unexpiredIn } from '../../expiry/expiring.ts'
+import { unexpired, unexpiredCellItems } from '../../expiry/expiring.ts'
 import { compareDots, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
-import { isCounted, mergeCounts } from '../counter/shards.ts'
+import { hasLiveIncrements, mergeCounts } from '../counter/shards.ts'
 import { removeOrphanTtl } from '../format1/index.ts'
 import { countsOf, entriesOf, isVisible, kindOf } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
@@ -124,6 +124,8 @@ function isOnlyString(txn: WriteTransaction, key: string): boolean {
   for (const tag of PART_TAGS) {
     if (entriesOf(txn, key, tag, txn.wall).next().done !== true) return false
   }
-  const visible = unexpiredIn(txn, key, key, txn.wall).filter((item) => isVisible(item, txn.wall))
-  return !isCounted(mergeCounts(visible.map(countsOf)))
+  const visible = unexpiredCellItems(txn, key, key, txn.wall).filter((item) =>
+    isVisible(item, txn.wall),
+  )
+  return !hasLiveIncrements(mergeCounts(visible.map(countsOf)))
 }

@@ -1,6 +1,6 @@
 /** The error that refuses a write, and the checks that all data types share. */
 import { KEY_BYTES_MAX } from '../../map/item.ts'
-import { countedLength, longNameMessage } from '../../map/key-length.ts'
+import { lengthForKeyLimit, longNameMessage } from '../../map/key-length.ts'
 import { valueTooLarge } from '../../map/refusal.ts'
 import type { WriteRejection, WriteLimits } from '../../map/refusal.ts'
 import { parseCell } from '../cells/cells.ts'
@@ -18,7 +18,7 @@ export class RefusedWrite extends Error {
 }
 
 /** Rejects a write that needs format 2 while the map is in format 1. `what` is a plural noun. */
-export function needFormat2(view: MapView, what: string): void {
+export function requireFormat2(view: MapView, what: string): void {
   if (view.format > 1) return
   const message = `${what} need format 2, but ${view.committed.whyFormat1()}`
   throw new RefusedWrite('NEEDS_UPGRADE', message)
@@ -34,7 +34,7 @@ export function checkValueSize({ length }: Uint8Array, limits: WriteLimits): voi
  * puts it over the limit.
  */
 export function checkLongName(view: MapView, name: string): void {
-  const length = countedLength(name)
+  const length = lengthForKeyLimit(name)
   if (length > KEY_BYTES_MAX) throw new RefusedWrite('KEY_TOO_LARGE', tooLongMessage(name, length))
   if (view.format > 1) return
   throw new RefusedWrite('KEY_TOO_LARGE', longNameMessage(view.committed.whyFormat1()))
@@ -46,7 +46,7 @@ function tooLongMessage(name: string, length: number): string {
   const over = (given: number): string =>
     `${given} bytes, at most ${Math.max(0, KEY_BYTES_MAX - length + given)} are possible`
   if (cell === undefined) return `the key has ${over(length)}`
-  const key = countedLength(cell.key)
+  const key = lengthForKeyLimit(cell.key)
   if (cell.tag === COLLECTIONS.list.tag) return `the key has ${over(key)} for a list`
   return `the key and the field or member together have ${over(key + cell.field.length)}`
 }

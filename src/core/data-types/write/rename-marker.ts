@@ -17,7 +17,7 @@ import type { Item } from '../../map/item.ts'
 import { tombstoneExpiry } from '../cells/cell-items.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 import { NO_SHARDS, shardId } from '../counter/shards.ts'
-import { shownGenerations } from '../read/reading.ts'
+import { visibleGenerations } from '../read/reading.ts'
 import type { WriteTransaction } from './transaction.ts'
 
 /** Whether an interrupted RENAME has already moved part of `from` to `to`. */
@@ -25,7 +25,7 @@ export function isHalfRenamed(txn: WriteTransaction, from: string, to: string): 
   return markersOf(txn, from).some((marker) => {
     const named = generationsIn(marker)
     const shows = (key: string, generations: string[]): boolean =>
-      [...shownGenerations(txn, key, txn.wall).keys()].some((id) => generations.includes(id))
+      [...visibleGenerations(txn, key, txn.wall).keys()].some((id) => generations.includes(id))
     return shows(to, named.slice(0, 1)) && shows(from, named.slice(1))
   })
 }
@@ -35,9 +35,9 @@ export function isHalfRenamed(txn: WriteTransaction, from: string, to: string): 
  * it gets no marker.
  */
 export function markHalfRenamed(txn: WriteTransaction, from: string, to: string): void {
-  const [target] = shownGenerations(txn, to, txn.wall).keys()
+  const [target] = visibleGenerations(txn, to, txn.wall).keys()
   if (target === undefined || target === GENERATION_ZERO || isHalfRenamed(txn, from, to)) return
-  const value = fromBinary([target, ...shownGenerations(txn, from, txn.wall).keys()].join(''))
+  const value = fromBinary([target, ...visibleGenerations(txn, from, txn.wall).keys()].join(''))
   if (value.length > txn.limits.valueBytes) return
   // A dummy shard: without one, readers would treat the item as a value from a newer release.
   const shard = {

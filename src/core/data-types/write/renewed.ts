@@ -5,7 +5,7 @@
  */
 import { toBinary } from '../../dots/bytes.ts'
 import type { Item } from '../../map/item.ts'
-import { isOfKinds, isRecordName } from '../cells/cells.ts'
+import { isNonStringItem, isExpiryRecordName } from '../cells/cells.ts'
 import { generationOf } from '../../expiry/generation.ts'
 import { decimalOf } from '../counter/shards.ts'
 import { hasValue, readCell } from '../read/reading.ts'
@@ -21,12 +21,12 @@ interface Changing {
   siblings(key: string): readonly Item[]
 }
 
-export function renewedIn(change: Changing): ReadonlySet<string> {
+export function findRenewedCells(change: Changing): ReadonlySet<string> {
   const renewed = new Set<string>()
   if (!change.cells.hasKinds || change.removed.size === 0) return renewed
   const replaced = new Set<string>()
   for (const item of change.removed)
-    if (isOfKinds(item) && !isRecordName(item.key)) replaced.add(item.key)
+    if (isNonStringItem(item) && !isExpiryRecordName(item.key)) replaced.add(item.key)
   for (const { key } of change.added) {
     if (!replaced.delete(key)) continue
     const [before, after] = [change.replica.siblings(key), change.siblings(key)]

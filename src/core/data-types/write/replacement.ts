@@ -12,16 +12,16 @@ import { cellGenerations } from '../../expiry/expiring.ts'
 import { newLifetime } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { cellName, cellPrefix } from '../cells/cells.ts'
-import { cellsInOrder } from '../cells/map-view.ts'
-import { heldParts } from '../cells/user-keys.ts'
+import { findCellsSorted } from '../cells/map-view.ts'
+import { estimateElementCount } from '../cells/user-keys.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 import { kindOf } from '../read/reading.ts'
 import { BY_TAG, PART_TAGS } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
 import { PAGE_PARTS, STEP_MUTATIONS_MAX, take } from './step-limit.ts'
-import { needRoomForMembers, withRoomToFinish } from './map-room.ts'
-import { needFormat2 } from './refusals.ts'
+import { requireCapacityForMembers, withMemoryToFinish } from './map-room.ts'
+import { requireFormat2 } from './refusals.ts'
 
 /** Maximum cells scanned per commit. */
 const VISITED_MAX = 5_000
@@ -52,12 +52,12 @@ export function replacing<T>(
   let rest: Iterator<T>
   let page: T[] = []
   let at = 0
-  return withRoomToFinish((txn) => {
+  return withMemoryToFinish((txn) => {
     if (replacement === undefined) {
       txn.step.yieldIfFull()
       let parts = collection.read(txn)
       let names: Set<string> | undefined
-      needRoomForMembers(txn, key, tag, () => {
+      requireCapacityForMembers(txn, key, tag, () => {
         const all = [...parts]
         parts = all
         return (names = new Set(all.map(collection.name)))
@@ -65,7 +65,7 @@ export function replacing<T>(
       rest = parts[Symbol.iterator]()
       page = take(rest, txn.step.wholeMax + 1)
       const { label, format } = BY_TAG[tag]
-      if (format > 1 && page.length > 0) needFormat2(txn, `${label}s`)
+      if (format > 1 && page.length > 0) requireFormat2(txn, `${label}s`)
       outcome.existed = kindOf(txn, key, txn.wall) !== undefined
       replacement = new Replacement(txn, { key, tag, size: page.length }, names)
     }
@@ -104,7 +104,7 @@ class Replacement {
   ) {
     this.#key = key
     this.#tag = tag
-    this.#mutationsMin = Math.max(size, heldParts(txn, key))
+    this.#mutationsMin = Math.max(size, estimateElementCount(txn, key))
     this.#isLarge = this.#mutationsMin > STEP_MUTATIONS_MAX
     this.#prepare = txn.rules.prepareReplacement(txn, key)
     this.#makeRoom =
@@ -115,7 +115,7 @@ class Replacement {
     txn.step.expect(this.#mutationsMin)
     if (this.#isOld === undefined) {
       this.#prepare(txn)
-      this.#isOld = snapshotItems(txn, this.#key)
+      this.#isOld = createSnapshotPredicate(txn, this.#key)
     }
     this.#makeRoom?.(txn)
   }
@@ -146,7 +146,7 @@ class Replacement {
         const tag = PART_TAGS[at]!
         if (!this.#hasOldParts(txn, tag)) continue
         const start = cellPrefix(key, tag).length
-        for (const name of cellsInOrder(txn, { key, tag, after }, () => true)) {
+        for (const name of findCellsSorted(txn, { key, tag, after }, () => true)) {
           if (this.#isLarge) txn.step.yieldIfFull()
           if (this.#mutationsMin > txn.step.wholeMax && ++visited > VISITED_MAX) txn.step.yieldNow()
           if (!isSpared(tag, name.slice(start))) this.#removeOld(txn, name)
@@ -176,7 +176,7 @@ function isSource(tag: PartTag, result: PartTag): boolean {
 }
 
 /** Returns a predicate for the items that the key has now. It stays valid in later commits. */
-function snapshotItems(txn: WriteTransaction, key: string): (item: Item) => boolean {
+function createSnapshotPredicate(txn: WriteTransaction, key: string): (item: Item) => boolean {
   const { committed } = txn
   const seen = committed.cellCounts.of(key) === undefined ? undefined : committed.context.snapshot()
   const changed = PART_TAGS.flatMap((tag) => txn.changed(key, tag)).flatMap((names) => [...names])

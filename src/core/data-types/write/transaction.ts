@@ -10,17 +10,17 @@
  */
 import type { ActorId } from '../../dots/bytes.ts'
 import { dotOf, peerOf } from '../../dots/dot.ts'
-import { rememberCount } from '../../dots/writer.ts'
+import { cacheLatestIncrement } from '../../dots/writer.ts'
 import type { Writer } from '../../dots/writer.ts'
 import type { Change } from '../../map/change.ts'
 import { SUPERSEDES_MAX } from '../../map/delta.ts'
 import type { Delta } from '../../map/delta.ts'
 import { KIND_REGISTER, makeItem, nextStamp } from '../../map/item.ts'
 import type { Dot, Hash, Item, Lifetime, Stamp } from '../../map/item.ts'
-import { isLongName } from '../../map/key-length.ts'
+import { isTooLongForFormat1 } from '../../map/key-length.ts'
 import { READ_ONLY } from '../../map/refusal.ts'
 import type { WriteLimits } from '../../map/refusal.ts'
-import { isRecordName } from '../cells/cells.ts'
+import { isExpiryRecordName } from '../cells/cells.ts'
 import { encodeCounts } from '../counter/shard-codec.ts'
 import type { Counts } from '../counter/shards.ts'
 import type { Collection } from '../../../api/data-types.ts'
@@ -114,7 +114,7 @@ export class WriteTransaction extends Overlay {
    */
   tentativeExpiry: number | undefined
   /**
-   * A cache of `putPart`'s lookups for the latest part. Valid while `nextCounter` equals `next`.
+   * A cache of `putElement`'s lookups for the latest part. Valid while `nextCounter` equals `next`.
    */
   latestPart: { key: string; kind: Collection; lifetime: Lifetime; next: number } | undefined
   readonly #host: TransactionHost
@@ -165,7 +165,7 @@ export class WriteTransaction extends Overlay {
    * removes them.
    */
   mutate(name: string, gone: readonly Item[], contents?: NewItem): Item | undefined {
-    if (isLongName(name) && !isRecordName(name)) checkLongName(this, name)
+    if (isTooLongForFormat1(name) && !isExpiryRecordName(name)) checkLongName(this, name)
     const kept = this.siblings(name).filter((one) => !gone.includes(one))
     const item = contents && this.#makeItem(name, gone, contents)
     if (item !== undefined) {
@@ -237,7 +237,7 @@ export class WriteTransaction extends Overlay {
     }
     if (this.tentativeExpiry !== undefined) change.tentative.add(removed, this.tentativeExpiry)
     writer.head = this.#head
-    this.#increments?.forEach((counter, name) => rememberCount(writer, name, counter))
+    this.#increments?.forEach((counter, name) => cacheLatestIncrement(writer, name, counter))
     return { deltas, removed }
   }
 

@@ -8,7 +8,7 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { cellPrefix } from '../cells/cells.ts'
-import { heldParts } from '../cells/user-keys.ts'
+import { estimateElementCount } from '../cells/user-keys.ts'
 import {
   bytesOf,
   entriesInOrder,
@@ -22,7 +22,7 @@ import type { Collection, PartTag } from '../../../api/data-types.ts'
 import { MODULES } from '../types/all.ts'
 import { setString } from '../types/string.ts'
 import { removePart, removeKey, setExpiry } from './key-writes.ts'
-import { allowMove, needRoomForTransfer, withRoomToFinish } from './map-room.ts'
+import { allowMove, requireCapacityForTransfer, withMemoryToFinish } from './map-room.ts'
 import { PAGE_PARTS, take, Yield } from './step-limit.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
 import { isHalfRenamed, markHalfRenamed, removeRenameMarkers } from './rename-marker.ts'
@@ -39,12 +39,12 @@ export function transferring(transfer: Transfer): Command<void> {
   let mustClear: boolean | undefined
   let mutations = 0
   let transferParts: Command<void> | undefined
-  return withRoomToFinish((txn) => {
+  return withMemoryToFinish((txn) => {
     if (mustClear === undefined) {
       mustClear = !(isMove && isHalfRenamed(txn, from, to))
-      needRoomForTransfer(txn, transfer, mustClear)
-      mutations = heldParts(txn, from, txn.wall) * (isMove ? 2 : 1)
-      if (mustClear) mutations += heldParts(txn, to)
+      requireCapacityForTransfer(txn, transfer, mustClear)
+      mutations = estimateElementCount(txn, from, txn.wall) * (isMove ? 2 : 1)
+      if (mustClear) mutations += estimateElementCount(txn, to)
     }
     txn.step.expect(mutations)
     if (mustClear) removeKey(txn, to)

@@ -22,7 +22,7 @@ import type { MapPolicy } from '../../policy.ts'
 import type { LinkMessage } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
 import type { Garbage } from '../generation-index.ts'
-import { creatorOf } from '../generation.ts'
+import { generationCreatorDot } from '../generation.ts'
 import { Confirmations, covers } from './confirmations.ts'
 import { deleting } from './deleting.ts'
 import { Evictor } from './eviction.ts'
@@ -33,7 +33,13 @@ import { HighWaterMark } from './mark.ts'
 import { MemberWatcher } from './member-changes.ts'
 import { Rounds } from './round.ts'
 import type { RoundsHost } from './round.ts'
-import { fenceOf, GARBAGE_SHARE, selectDeletable, withoutSlowClocks, garbageOf } from './verdict.ts'
+import {
+  computeFence,
+  GARBAGE_SHARE,
+  selectDeletable,
+  withoutSlowClocks,
+  findGarbage,
+} from './verdict.ts'
 import type { Attendance, Candidate } from './verdict.ts'
 
 /** The minimum pause between two rounds, with and without peers. */
@@ -119,8 +125,8 @@ export class Collector {
     this.#rounds = new Rounds({
       ...host,
       self: () => this.#ownReport(),
-      leavesOut: () => replica.memory.leavesOutOnlyValues,
-      idleMs: (peer) => this.#idleMs([peer]),
+      isSkippingItems: () => replica.memory.isSkippingOnlyValues,
+      idleMs: (peer) => this.#minRoundIntervalMs([peer]),
       onOtherRound: () => this.#deferToOtherCollector(),
       onFence: (round, members, since) => {
         if (members.includes(options.peerId)) this.#fence.set(round, members, since, host.lastDot())
@@ -293,7 +299,8 @@ export class Collector {
     this.#nextRoundAt = mono + interval
     // A membership change needs a new fence, even before there is garbage.
     const isDue =
-      garbageOf(replica, wall).next().done !== true || this.#revision !== options.members?.revision
+      findGarbage(replica, wall).next().done !== true ||
+      this.#revision !== options.members?.revision
     if (isDue && options.members !== undefined && this.#host.isComplete())
       this.#beginRound(!isScheduled)
     else this.#evictWithoutRound()
@@ -335,7 +342,8 @@ export class Collector {
   /** Frees memory without a round, because none is due or the waiting writes have timed out. */
   #evictWithoutRound(): void {
     if (this.#evictor.isWaiting) this.#evictor.finish(this.#evictionScope())
-    else if (this.#host.replica.memory.leavesOut) this.#evictor.evictForPeers(this.#evictionScope())
+    else if (this.#host.replica.memory.isSkippingItems)
+      this.#evictor.evictForPeers(this.#evictionScope())
   }
 
   #evictionScope(): EvictionScope {
@@ -349,7 +357,7 @@ export class Collector {
   #deferToOtherCollector(): void {
     const { options, replica } = this.#host
     const { mono, wall } = this.#host.now()
-    const interval = Math.max(collectEveryMs(options), this.#idleMs())
+    const interval = Math.max(collectEveryMs(options), this.#minRoundIntervalMs())
     this.#nextRoundAt = mono + interval * (2 + options.random.float())
     this.#overlapsOtherRound ||= this.#isRunning
     this.#pauseUntil = this.#earlyRoundAt = mono + PAUSE_MS
@@ -362,7 +370,7 @@ export class Collector {
   /**
    * The minimum interval between rounds: metered links are used no more often than they compare.
    */
-  #idleMs(peers: Iterable<Peer> = this.#host.peers.values()): number {
+  #minRoundIntervalMs(peers: Iterable<Peer> = this.#host.peers.values()): number {
     const { metered, settings } = this.#host.options
     const ofPeers = Array.from(peers, ({ idleMs }) => idleMs)
     return Math.max(metered === true ? settings.repair.interval : 0, ...ofPeers)
@@ -372,8 +380,9 @@ export class Collector {
 
   #ownReport(): Participant {
     const { options, replica } = this.#host
-    const { capacity, leavesOut } = replica.memory
-    const isFull = leavesOut || this.#evictor.isWaiting || replica.bytes >= FULL_SHARE * capacity
+    const { capacity, isSkippingItems } = replica.memory
+    const isFull =
+      isSkippingItems || this.#evictor.isWaiting || replica.bytes >= FULL_SHARE * capacity
     return {
       peer: options.peerId,
       clock: Math.max(0, Math.floor(this.#host.now().wall)),
@@ -381,7 +390,7 @@ export class Collector {
       ...this.#fence.report(this.#host.lastDot()?.actor),
       capacity: Math.floor(Math.min(Math.max(0, capacity), Number.MAX_SAFE_INTEGER)),
       isFull,
-      idleMs: this.#idleMs(),
+      idleMs: this.#minRoundIntervalMs(),
     }
   }
 
@@ -410,7 +419,7 @@ export class Collector {
       if (present[0]?.peer !== options.peerId || clock.jumps !== jumps)
         return this.#endRound(0, idleMs, false)
       const { attendance, isEveryone } = this.#recordConfirmations(present, version)
-      if (!isEveryone && fenceOf(present) === undefined)
+      if (!isEveryone && computeFence(present) === undefined)
         this.#rounds.fence(
           id,
           present.map(({ peer }) => peer),
@@ -418,7 +427,7 @@ export class Collector {
       const candidates = this.#candidates(version, present, isEveryone)
       const { safe, forced } = selectDeletable(candidates, attendance, options.settings.expiry)
       if (safe.length + forced.length === 0) return this.#endRound(0, idleMs, isEveryone)
-      this.#mark.raiseOver(forced)
+      this.#mark.raiseToCover(forced)
       this.#host.write(deleting([...safe, ...forced], version), (count) =>
         this.#endRound(count ?? 0, idleMs, isEveryone),
       )
@@ -473,9 +482,10 @@ export class Collector {
     // No peer can confirm the clock, but TTLs set since its last jump have really elapsed.
     const doubts =
       present.length === 1 && clock.state(now).doubt && !(isEveryone && present[0]!.isFull)
-    return [...garbageOf(replica, now.wall)].filter(
+    return [...findGarbage(replica, now.wall)].filter(
       ({ generation: { id, values, changedAt } }) =>
-        changedAt <= version && (values === 0 || !doubts || this.#isAfterClockJump(creatorOf(id))),
+        changedAt <= version &&
+        (values === 0 || !doubts || this.#isAfterClockJump(generationCreatorDot(id))),
     )
   }
 

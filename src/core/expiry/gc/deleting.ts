@@ -4,8 +4,8 @@
  * Rules: docs/internals/expiry.md#the-rules
  */
 import { cellsAfter } from '../../data-types/cells/cell-items.ts'
-import { isRecordName, parseCell } from '../../data-types/cells/cells.ts'
-import { keepingResets } from '../../data-types/counter/forgetting.ts'
+import { isExpiryRecordName, parseCell } from '../../data-types/cells/cells.ts'
+import { restoreTombstonesCommand } from '../../data-types/counter/forgetting.ts'
 import type { Command, WriteTransaction } from '../../data-types/write/transaction.ts'
 import { writeRecord } from '../../data-types/write/format2.ts'
 import { followsGeneration, generationOf, latestDeadline } from '../generation.ts'
@@ -53,7 +53,7 @@ export function deleting(generations: readonly Generation[], version: number): C
 }
 
 /** Returns a command that deletes those of the items that are still held, and counts them. */
-export function deletingItems(items: readonly Item[]): Command<number> {
+export function deleteItemsCommand(items: readonly Item[]): Command<number> {
   let at = 0
   let count = 0
   return (txn) => {
@@ -80,9 +80,9 @@ function remove(txn: WriteTransaction, name: string, items: readonly Item[]): nu
  * they are still needed (E9 keep-last-record, K19 keep-needed-tombstone). Undefined if there are
  * none.
  */
-export function rewritingEarlyRemovals(change: Change): Command<void> | undefined {
+export function undoPrematureRemovalsCommand(change: Change): Command<void> | undefined {
   if (!change.cells.hasKinds) return undefined
-  const commands = [rewritingRecords(change), keepingResets(change)].filter(
+  const commands = [rewriteExpiryRecordsCommand(change), restoreTombstonesCommand(change)].filter(
     (one) => one !== undefined,
   )
   if (commands.length === 0) return undefined
@@ -96,9 +96,9 @@ export function rewritingEarlyRemovals(change: Change): Command<void> | undefine
  * would then reappear with their original TTL, so the returned command rewrites the record in the
  * same commit (E9 keep-last-record). Undefined if the change removes no such record.
  */
-function rewritingRecords(change: Change): Command<void> | undefined {
+function rewriteExpiryRecordsCommand(change: Change): Command<void> | undefined {
   const lost = new Map<string, Item[]>()
-  for (const item of recordsRemovedEarly(change)) {
+  for (const item of findPrematurelyRemovedExpiryRecords(change)) {
     lost.set(item.key, [...(lost.get(item.key) ?? []), item])
   }
   if (lost.size === 0) return undefined
@@ -111,10 +111,10 @@ function rewritingRecords(change: Change): Command<void> | undefined {
 }
 
 /** Yields the removed expiry records that leave a generation with values but no record. */
-export function* recordsRemovedEarly(change: Change): Generator<Item> {
+export function* findPrematurelyRemovedExpiryRecords(change: Change): Generator<Item> {
   for (const item of change.removed) {
     const { key: name } = item
-    if (!isRecordName(name) || change.siblings(name).length > 0) continue
+    if (!isExpiryRecordName(name) || change.siblings(name).length > 0) continue
     const { key, field } = parseCell(name)!
     if (hasValues(change, key, field)) yield item
   }

@@ -16,12 +16,12 @@ import type { Replica } from '../../map/replica.ts'
 import type { ClockMonitor } from '../../self/clock.ts'
 import type { EngineOptions } from '../../settings.ts'
 import type { Generation } from '../generation-index.ts'
-import { creatorOf } from '../generation.ts'
-import { deleting, deletingItems } from './deleting.ts'
+import { generationCreatorDot } from '../generation.ts'
+import { deleting, deleteItemsCommand } from './deleting.ts'
 import type { HighWaterMark } from './mark.ts'
 import { TombstoneLimit } from './tombstone-limit.ts'
 import type { TombstoneLimitHost } from './tombstone-limit.ts'
-import { FREED_SHARE, garbageOf } from './verdict.ts'
+import { FREED_SHARE, findGarbage } from './verdict.ts'
 
 /** How long writes wait for a round. */
 const WRITES_WAIT_MS = 5_000
@@ -126,7 +126,7 @@ export class Evictor {
    */
   #needsMemory(): boolean {
     if (this.isWaiting) return this.#lacksRoom(this.#host.queuedBytes())
-    return this.#host.replica.memory.leavesOut && this.#bytesToFree() > 0
+    return this.#host.replica.memory.isSkippingItems && this.#bytesToFree() > 0
   }
 
   /**
@@ -159,7 +159,7 @@ export class Evictor {
     const creator = doubt ? this.#creatorFor(scope) : undefined
     const items = fixedToEvict(this.#host.replica, now.wall, this.#bytesToFree(), creator)
     if (items.length === 0) return done(0)
-    this.#evict(deletingItems(items), items.at(-1)!.expiry, (count = 0) => {
+    this.#evict(deleteItemsCommand(items), items.at(-1)!.expiry, (count = 0) => {
       if (doubt && count > 0) this.#logEviction(count, [])
       done(count)
     })
@@ -177,7 +177,7 @@ export class Evictor {
     if (evicted.length === 0) return done(0)
     const keys = evicted.filter(({ values }) => values > 0).length
     const absent = replica.memory.waitsFor()
-    this.#mark.raiseOver(evicted)
+    this.#mark.raiseToCover(evicted)
     const latest = evicted.reduce((ms, { deadline }) => Math.max(ms, deadline), 0)
     // A generation without values is garbage before its deadline.
     const expiredBy = Math.min(latest, this.#host.now().wall)
@@ -238,8 +238,8 @@ function generationsToEvict(
   bytes: number,
   creator: string | undefined,
 ): Generation[] {
-  const garbage = Array.from(garbageOf(replica, wall), ({ generation }) => generation)
-    .filter(({ id }) => creator === undefined || peerOf(creatorOf(id).actor) === creator)
+  const garbage = Array.from(findGarbage(replica, wall), ({ generation }) => generation)
+    .filter(({ id }) => creator === undefined || peerOf(generationCreatorDot(id).actor) === creator)
     .map((generation) => ({ generation, writtenAt: replica.generations.writtenAt(generation) }))
     .sort((a, b) => b.writtenAt - a.writtenAt)
     .map(({ generation }) => generation)

@@ -10,7 +10,7 @@
  */
 import { fromBinary } from '../../dots/bytes.ts'
 import type { CoreEffect } from '../../events.ts'
-import { isRecordName } from '../../data-types/cells/cells.ts'
+import { isExpiryRecordName } from '../../data-types/cells/cells.ts'
 import { isReplaced } from '../../data-types/hooks/item-rules.ts'
 import type { Change } from '../../map/change.ts'
 import { isTombstone } from '../../data-types/counter/item-counts.ts'
@@ -40,7 +40,7 @@ export class LostExtensions {
     for (const item of change.removed) {
       const remover = change.removers.get(item)
       const isSuspect = remover === undefined ? item.ms <= mark : remover === 'collector'
-      if (!isSuspect || isRecordName(item.key)) continue
+      if (!isSuspect || isExpiryRecordName(item.key)) continue
       const generation = change.replica.generations.of(item)
       if (generation === undefined || generation.records === 0) continue
       if (generation.deadline <= change.wall || this.#counted.has(generation.name)) continue

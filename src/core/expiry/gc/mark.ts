@@ -45,7 +45,7 @@ export class HighWaterMark {
    * Raises the mark to the latest timestamp of these generations. Must be called before they are
    * deleted without the confirmation of some member.
    */
-  raiseOver(generations: readonly Generation[]): void {
+  raiseToCover(generations: readonly Generation[]): void {
     let latest = -1
     const index = this.#host.replica.generations
     for (const one of generations)

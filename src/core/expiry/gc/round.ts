@@ -44,7 +44,7 @@ export interface RoundsHost {
   /** This daemon's current report. */
   self(): Participant
   /** Whether this replica is skipping values from peers for lack of memory. */
-  leavesOut(): boolean
+  isSkippingItems(): boolean
   /**
    * The minimum interval between uses of a peer's link, in milliseconds; 0 unless it is metered.
    */
@@ -192,7 +192,7 @@ export class Rounds {
    * record (E11 collect-then-evict).
    */
   #hasItems(outcome: ProofOutcome): boolean {
-    if (outcome === 'behind') return this.#host.leavesOut()
+    if (outcome === 'behind') return this.#host.isSkippingItems()
     return outcome !== 'late' && outcome !== 'link-lost'
   }
 

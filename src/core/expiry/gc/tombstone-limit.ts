@@ -4,7 +4,7 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { forgettingResets } from '../../data-types/counter/forgetting.ts'
+import { deleteOldestTombstonesCommand } from '../../data-types/counter/forgetting.ts'
 import type { Command } from '../../data-types/write/transaction.ts'
 import type { CoreEffect } from '../../events.ts'
 import type { Replica } from '../../map/replica.ts'
@@ -62,9 +62,9 @@ export class TombstoneLimit {
     // A daemon in its initial sync may lack the counter parts that must repeat the resets. But a
     // full daemon would never receive those parts, and peers that hold them rewrite the tombstone
     // (K19 keep-needed-tombstone).
-    const mayForget = this.#host.isComplete() || replica.memory.leavesOut
+    const mayForget = this.#host.isComplete() || replica.memory.isSkippingItems
     if (replica.format === 1 || replica.tombstones.items === 0 || !mayForget) return done(0)
-    this.#host.write(forgettingResets(bytes, whose), (count = 0) => {
+    this.#host.write(deleteOldestTombstonesCommand(bytes, whose), (count = 0) => {
       if (count > 0) this.#report(count, whose)
       done(count)
     })

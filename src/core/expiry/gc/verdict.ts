@@ -10,7 +10,7 @@ import { EXPIRY_HOLD_MS } from '../../settings.ts'
 import type { CoreSettings } from '../../settings.ts'
 import type { Participant } from '../../wire/messages.ts'
 import type { Generation } from '../generation-index.ts'
-import { creatorOf } from '../generation.ts'
+import { generationCreatorDot } from '../generation.ts'
 import { covers } from './confirmations.ts'
 import type { Confirmation } from './confirmations.ts'
 
@@ -50,8 +50,8 @@ export interface Attendance {
  * belong to them, and the peers that hold them would rewrite it at once (E9 keep-last-record). So
  * such a record waits for `ORPHAN_RETRY_MS`, unless its deadline has passed since it was written.
  */
-export function* garbageOf(replica: Replica, wall: number): Generator<Candidate> {
-  const lacksItems = replica.memory.leavesOut || replica.context.gapCount > 0
+export function* findGarbage(replica: Replica, wall: number): Generator<Candidate> {
+  const lacksItems = replica.memory.isSkippingItems || replica.context.gapCount > 0
   for (const generation of replica.generations.allGarbage(wall)) {
     const { name, values, deadline } = generation
     const since = values > 0 ? deadline : replica.findSiblings(name)[0]!.ms
@@ -78,7 +78,7 @@ export function withoutSlowClocks(
  * Each actor's last counter before the fence. Undefined unless the fence is intact and all its
  * members are present (E7 collection-fence).
  */
-export function fenceOf(present: readonly Participant[]): Map<string, number> | undefined {
+export function computeFence(present: readonly Participant[]): Map<string, number> | undefined {
   const rounds = new Set(present.map(({ fence }) => toBinary(fence)))
   if (rounds.size !== 1 || present.some(({ fenceSize }) => fenceSize !== present.length))
     return undefined
@@ -95,7 +95,7 @@ export function selectDeletable(
   { skew, grace, hold = EXPIRY_HOLD_MS }: CoreSettings['expiry'],
 ): { safe: Generation[]; forced: Generation[] } {
   const earliest = Math.min(...present.map(({ clock }) => clock))
-  const fence = fenceOf(present)
+  const fence = computeFence(present)
   const safe: Generation[] = []
   const held: Candidate[] = []
   let heldBytes = 0
@@ -124,7 +124,7 @@ export function selectDeletable(
 
 function isBehindFence({ id }: Generation, fence: Map<string, number> | undefined): boolean {
   if (fence === undefined) return false
-  const { actor, counter } = creatorOf(id)
+  const { actor, counter } = generationCreatorDot(id)
   return counter > (fence.get(actor) ?? Infinity)
 }
 

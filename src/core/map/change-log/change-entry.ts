@@ -127,7 +127,7 @@ function coalesceDots(added: readonly CellMutation[]): DotRange[] {
   return ranges
 }
 
-export function sectionsOf(entry: string): string[][] {
+export function parseEntrySections(entry: string): string[][] {
   const all: string[][] = [[]]
   for (const field of fieldsOf(entry)) {
     if (field === '') all.push([])
@@ -145,10 +145,10 @@ export function supersededOf(entry: string): Uint8Array | undefined {
   return first?.startsWith(NO_ACTOR) === true ? fromBinary(first.slice(ACTOR_BYTES)) : undefined
 }
 
-export function renewalsOf(entry: string): Renewal[] {
+export function parseEntryRenewals(entry: string): Renewal[] {
   // Fast path: few entries have more than one section.
   if (!entry.includes(SECTION)) return []
-  const [, , fresh, old] = sectionsOf(entry)
+  const [, , fresh, old] = parseEntrySections(entry)
   return fresh === undefined || old === undefined || old.length === 0
     ? []
     : [{ entry, old: dotsOf(old), fresh: dotsOf(fresh) }]

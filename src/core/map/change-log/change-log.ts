@@ -29,8 +29,8 @@ import {
   dotsOf,
   encodeEntry,
   placeOf,
-  renewalsOf,
-  sectionsOf,
+  parseEntryRenewals,
+  parseEntrySections,
   stateAfter,
   stateBefore,
   STATE_BYTES,
@@ -115,7 +115,7 @@ export class ChangeLog {
     }
     this.#loaded.clear()
     this.#entries = entries.reverse()
-    this.#renewals = this.#entries.flatMap(renewalsOf)
+    this.#renewals = this.#entries.flatMap(parseEntryRenewals)
     this.#renewalIndex = undefined
     this.#evicted = 0
     this.#bytes = entries.reduce((sum, entry) => sum + entry.length, 0)
@@ -144,7 +144,7 @@ export class ChangeLog {
     for (let left = this.#pendingEvictions; left > 0; left--) this.#evictOldest()
     this.#entries.push(entry)
     if (this.#pendingHasRenewals) {
-      this.#renewals.push(...renewalsOf(entry))
+      this.#renewals.push(...parseEntryRenewals(entry))
       this.#renewalIndex = undefined
     }
     this.#bytes += entry.length
@@ -214,7 +214,7 @@ export class ChangeLog {
 
   /** The keys that an entry changed. Renewals in `reached` were already visited and are skipped. */
   *#keysOf(entry: string, held: HeldItems, reached: Set<Renewal>): Generator<string> {
-    const [added, gone = [], , , [places = ''] = []] = sectionsOf(entry)
+    const [added, gone = [], , , [places = ''] = []] = parseEntrySections(entry)
     const dots = dotsOf(added!)
     let next = 0
     for (const { key, place } of resolveKeys(dots, held)) {
@@ -257,7 +257,7 @@ export function sideRecord(slot: number, bytes: Uint8Array): RawRecord {
 }
 
 /** Decodes a side record. Undefined unless its slot is in `from`..`to`. */
-export function sideRecordIn(
+export function decodeSideRecord(
   { key, value }: RawRecord,
   from: number,
   to = from,
@@ -272,8 +272,8 @@ export function watermarksRecord(bytes: Uint8Array): RawRecord {
 }
 
 /** The encoded watermarks, or undefined if this is not the watermarks record. */
-export function watermarksIn(record: RawRecord): Uint8Array | undefined {
-  return sideRecordIn(record, WATERMARKS_SLOT)?.bytes
+export function extractWatermarks(record: RawRecord): Uint8Array | undefined {
+  return decodeSideRecord(record, WATERMARKS_SLOT)?.bytes
 }
 
 function slotOf(key: Uint8Array): number {

@@ -16,7 +16,7 @@ import type { Item } from '../item.ts'
 import type { Replica } from '../replica.ts'
 import { HASH_BYTES, writeItemValue } from './record-layout.ts'
 import type { Sums } from './record-layout.ts'
-import { sumsOf } from './records.ts'
+import { computeChecksums } from './records.ts'
 
 const VERSION = 1
 const LENGTH_BYTES = 4
@@ -42,7 +42,7 @@ export function readImageLabel(label: Uint8Array, sums: Sums): number | undefine
  * one. The replica must not change during iteration.
  */
 export function* encodeImage(replica: Replica): Generator<Uint8Array, undefined> {
-  yield packNumbers([replica.slabs.liveBytes, ...labelOf(sumsOf(replica))])
+  yield packNumbers([replica.slabs.liveBytes, ...labelOf(computeChecksums(replica))])
   let block = new Uint8Array(BLOCK_BYTES)
   let used = 0
   for (const item of replica.fromDot('', 0)) {

@@ -6,7 +6,7 @@
 import { toBinary, toHex } from '../../dots/bytes.ts'
 import { gather, rangeOf } from '../../dots/codec.ts'
 import { covers, decodeIntervals, EMPTY } from '../../dots/intervals.ts'
-import { isEntry, watermarksIn } from '../change-log/change-log.ts'
+import { isEntry, extractWatermarks } from '../change-log/change-log.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { compareDots, lanesToBytes } from '../item.ts'
 import type { Format, Hash, Item } from '../item.ts'
@@ -21,7 +21,7 @@ import {
   hasKey,
   HEARSAY,
   ITEM,
-  itemIn,
+  decodeStoredItem,
   MAP,
   MAP_BYTES,
   META,
@@ -30,7 +30,7 @@ import {
   sumOf,
 } from './record-layout.ts'
 import type { Meta, Sum, Sums } from './record-layout.ts'
-import { sumsOf } from './records.ts'
+import { computeChecksums } from './records.ts'
 import { Replica } from '../replica.ts'
 import type { MemoryCheck } from '../memory-bound.ts'
 
@@ -169,7 +169,7 @@ export class Loader {
 
   /** Whether the added records have the same item count and checksums as `replica`. */
   hasSumsOf(replica: Replica): boolean {
-    const [own, other] = [this.sums, sumsOf(replica)]
+    const [own, other] = [this.sums, computeChecksums(replica)]
     return (
       own.count === other.count &&
       sameSum(own.items, other.items) &&
@@ -276,7 +276,7 @@ export class Loader {
   #addHearsay(record: RawRecord): boolean {
     if (isEntry(record)) {
       if (this.#replica.tentative.load(record)) return true
-      const watermarks = watermarksIn(record)
+      const watermarks = extractWatermarks(record)
       if (watermarks !== undefined) this.#replica.watermarks.load(watermarks)
       else if (this.#keepsItems) this.#replica.changes.load(record)
       return true
@@ -289,7 +289,7 @@ export class Loader {
   }
 
   #addItem(key: Uint8Array, value: Uint8Array): boolean {
-    const item = itemIn(value, this.#hash)
+    const item = decodeStoredItem(value, this.#hash)
     if (
       item === undefined ||
       !hasHash(item, value) ||
@@ -303,7 +303,7 @@ export class Loader {
   }
 
   #acceptItem(item: Item): boolean {
-    if (this.#repeats(item)) return false
+    if (this.#isOutOfOrder(item)) return false
     // Intern strings immediately: otherwise a million duplicates would stay live until the load
     // ends.
     if (item.generation === this.#last?.generation) item.generation = this.#last?.generation
@@ -325,7 +325,7 @@ export class Loader {
   }
 
   /** Records ascend by dot, so a repeated or out-of-order dot means corruption. */
-  #repeats(item: Item): boolean {
+  #isOutOfOrder(item: Item): boolean {
     return this.#last !== undefined && compareDots(this.#last, item) >= 0
   }
 }

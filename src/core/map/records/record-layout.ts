@@ -114,11 +114,11 @@ export function contentOf({ key, value }: RawRecord): RecordContent {
     return seen === undefined ? 'unreadable' : { actor: toBinary(key.subarray(1)), seen }
   }
   if (key[0] !== ITEM) return 'neither'
-  const item = itemIn(value, () => value.subarray(0, HASH_BYTES))
+  const item = decodeStoredItem(value, () => value.subarray(0, HASH_BYTES))
   return item === undefined ? 'unreadable' : { item }
 }
 
-export function itemIn(value: Uint8Array, hash: Hash): Item | undefined {
+export function decodeStoredItem(value: Uint8Array, hash: Hash): Item | undefined {
   return decodeItem(value.subarray(HASH_BYTES), hash)
 }
 

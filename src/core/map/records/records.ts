@@ -36,7 +36,7 @@ const REWRITE_BATCH_BYTES = 1024 * 1024
 /** The atomic batch that changes the store from the replica's state to the change's. */
 export function encodeBatch(change: Change, meta: Meta, hash: Hash): RawBatch {
   const { replica } = change
-  const sums = sumsOf(replica)
+  const sums = computeChecksums(replica)
   sums.count += change.added.size - change.removed.size
   const puts: RawRecord[] = []
   const deletes: Uint8Array[] = []
@@ -80,15 +80,15 @@ export function stateAfter({ puts }: RawBatch): string {
 }
 
 /** The current state id of a replica. Equals `stateAfter` of its latest batch. */
-export function stateNow(replica: Replica, meta: Meta, hash: Hash): string {
-  return stateOf(encodeMeta(meta, sumsOf(replica), hash))
+export function currentStateId(replica: Replica, meta: Meta, hash: Hash): string {
+  return stateOf(encodeMeta(meta, computeChecksums(replica), hash))
 }
 
 function stateOf(meta: Uint8Array): string {
   return toBinary(meta.subarray(0, STATE_BYTES))
 }
 
-export function sumsOf(replica: Replica): Sums {
+export function computeChecksums(replica: Replica): Sums {
   const { count, lanes } = replica.sum(undefined, undefined)
   return { count, items: [...lanes], context: sumOf(replica.context.hash()) }
 }
@@ -157,6 +157,6 @@ export function* encodeAll(
     puts = []
     bytes = 0
   }
-  puts.push({ key: Uint8Array.of(META), value: encodeMeta(meta, sumsOf(replica), hash) })
+  puts.push({ key: Uint8Array.of(META), value: encodeMeta(meta, computeChecksums(replica), hash) })
   yield { puts, deletes: [] }
 }

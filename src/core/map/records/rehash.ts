@@ -8,7 +8,7 @@ import {
   encodeMeta,
   isIdentity,
   ITEM,
-  itemIn,
+  decodeStoredItem,
   itemValue,
   MAP,
   META,
@@ -63,7 +63,7 @@ export class Rehash {
   }
 
   #rehashItem({ key, value }: RawRecord): RawRecord {
-    const item = itemIn(value, this.#to)
+    const item = decodeStoredItem(value, this.#to)
     if (item === undefined) throw new Error(`item ${toHex(toBinary(key))} cannot be read`)
     return { key, value: itemValue(item) }
   }

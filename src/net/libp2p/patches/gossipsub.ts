@@ -155,7 +155,7 @@ function splitLargeMessages(internals: Internals): void {
   internals.sendRpc = (peer, rpc) => {
     if (rpc.messages.length < 2) return sendRpc(peer, rpc)
     const waiting = internals.streamsOutbound.get(peer)?.rawStream.writeBufferLength ?? 0
-    const parts = inParts(rpc.messages, ANSWER_BYTES_MAX - waiting)
+    const parts = splitIntoRpcs(rpc.messages, ANSWER_BYTES_MAX - waiting)
     const last = parts.pop() ?? []
     for (const messages of parts) sendRpc(peer, { subscriptions: [], messages })
     return sendRpc(peer, { ...rpc, messages: last })
@@ -163,7 +163,7 @@ function splitLargeMessages(internals: Internals): void {
 }
 
 /** As many of the messages as there is room for, in parts that every receiver accepts. */
-function inParts(messages: Rpc['messages'], room: number): Rpc['messages'][] {
+function splitIntoRpcs(messages: Rpc['messages'], room: number): Rpc['messages'][] {
   const parts: Rpc['messages'][] = []
   let bytes = Infinity
   let total = 0

@@ -37,7 +37,7 @@ type Frame = Uint8Array | Uint8ArrayList
 const heldBack = new WeakMap<object, number>()
 
 /** The frame to send in its place, if any. */
-function coalesced(frame: Frame, { streams }: StreamMuxer): Frame | undefined {
+function coalesceFrame(frame: Frame, { streams }: StreamMuxer): Frame | undefined {
   if (frame.byteLength !== HEADER_BYTES) return frame
   const header = Buffer.from(frame.subarray())
   // A flag opens, accepts or ends the stream.
@@ -73,7 +73,7 @@ export function muxer(): (...args: Parameters<ReturnType<typeof yamux>>) => Stre
       let created: ReturnType<typeof create> | undefined
       connection.send = (data) => {
         if (connection.status !== 'open') return true
-        const frame = created === undefined ? data : coalesced(data, created)
+        const frame = created === undefined ? data : coalesceFrame(data, created)
         return frame === undefined || send(frame)
       }
       created = create(connection)

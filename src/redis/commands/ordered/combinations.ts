@@ -6,11 +6,11 @@ import { membersAsRanked, partsByRank, sliceOf, snapshotAsRanked } from '../../d
 import { Failure } from '../../resp/reply.ts'
 import { SYNTAX } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
-import { sizeAt } from '../collections.ts'
+import { collectionSizeAt } from '../collections.ts'
 import { NO_KEYS, read, withKeyCount, write } from '../command.ts'
 import type { Commands } from '../command.ts'
 import { ranksAt } from './ranks.ts'
-import { membersReply, scoreArgument, storingScores } from './scores.ts'
+import { membersReply, scoreArgument, storeSortedSetWrite } from './scores.ts'
 
 /** A key that is read only as far as needed. */
 interface Input {
@@ -25,7 +25,7 @@ interface Input {
 function inputAt(view: ReadView, key: string): Input {
   if (kindOf(view, key, view.wall) === 'set') {
     return {
-      size: sizeAt(view, key, 'm'),
+      size: collectionSizeAt(view, key, 'm'),
       weight: 1,
       scoreOf: (member) => readCellOf(view, key, cellName(key, 'm', member), view.wall) && 1,
       members: () => membersAsRanked(view, key),
@@ -79,14 +79,14 @@ function union({ inputs, aggregate }: Combination): Iterable<Ranked> {
     for (const member of input.snapshot()) totals.set(member.field, totalWith(member, input))
   }
   // The largest input is the last term of each sum, so it is read only as the result is.
-  function* result(members: Iterable<Ranked>): Generator<Ranked> {
+  function* generateUnion(members: Iterable<Ranked>): Generator<Ranked> {
     for (const member of members) {
       yield { field: member.field, score: totalWith(member, largest) }
       totals.delete(member.field)
     }
     for (const [field, score] of totals) yield { field, score }
   }
-  return result(largest.snapshot())
+  return generateUnion(largest.snapshot())
 }
 
 function intersection({ inputs, aggregate, limit }: Combination): Ranked[] {
@@ -121,7 +121,7 @@ interface Form {
 }
 
 /** Parses the keys and the options, in any order, and combines. As in Redis, a key of a wrong type is reported before a wrong option. */
-function combined(
+function parseAndCombine(
   view: ReadView,
   args: Arguments,
   { name, combine, countAt, options }: Form,
@@ -150,21 +150,21 @@ function combined(
 }
 
 /** The command that replies with the result, and the one that stores it. */
-function combining(name: string, combine: Combine, options: readonly Option[]): Commands {
+function combinationCommands(name: string, combine: Combine, options: readonly Option[]): Commands {
   const replied: Form = { name, combine, countAt: 1, options: [...options, 'WITHSCORES'] }
   const stored: Form = { name: `${name}store`, combine, countAt: 2, options }
   const replying = read(
     -3,
     (view, args) => {
-      const { members, withScores } = combined(view, args, replied)
+      const { members, withScores } = parseAndCombine(view, args, replied)
       return membersReply([...members].sort(compareRanked), withScores)
     },
     NO_KEYS,
   )
   const storing = write(-4, (args, notify) =>
-    storingScores(
+    storeSortedSetWrite(
       args.keyToWrite(1),
-      (txn) => combined(txn, args, stored).members,
+      (txn) => parseAndCombine(txn, args, stored).members,
       stored.name,
       notify,
     ),
@@ -175,11 +175,11 @@ function combining(name: string, combine: Combine, options: readonly Option[]): 
 const COUNTED: Form = { name: 'zintercard', combine: intersection, countAt: 1, options: ['LIMIT'] }
 
 export const COMBINATIONS: Commands = {
-  ...combining('zunion', union, ['WEIGHTS', 'AGGREGATE']),
-  ...combining('zinter', intersection, ['WEIGHTS', 'AGGREGATE']),
-  ...combining('zdiff', difference, []),
+  ...combinationCommands('zunion', union, ['WEIGHTS', 'AGGREGATE']),
+  ...combinationCommands('zinter', intersection, ['WEIGHTS', 'AGGREGATE']),
+  ...combinationCommands('zdiff', difference, []),
   zintercard: withKeyCount(
     1,
-    read(-3, (view, args) => [...combined(view, args, COUNTED).members].length, NO_KEYS),
+    read(-3, (view, args) => [...parseAndCombine(view, args, COUNTED).members].length, NO_KEYS),
   ),
 }

@@ -2,14 +2,14 @@
 import {
   elementAt,
   pushElements,
-  rankRange,
+  normalizeRankRange,
   removeElements,
   trimList,
 } from '../../../core/data-types/index.ts'
 import type { End, Ranked } from '../../../core/data-types/index.ts'
 import { sameBytes } from '../../../core/dots/bytes.ts'
 import type { ReadView } from '../../db/read-view.ts'
-import { existsAs } from '../../db/values.ts'
+import { existsWithType } from '../../db/values.ts'
 import { sliceOf } from '../../db/results.ts'
 import { aggregate, Failure, OK } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
@@ -17,7 +17,7 @@ import { SYNTAX, wrongArity } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
 import { read, write } from '../command.ts'
 import type { Commands, WriteCommand } from '../command.ts'
-import { notifyRemoval, popCount, popping, poppingFirst, ranksAt } from './ranks.ts'
+import { notifyRemoval, popCount, popping, multiPopCommand, ranksAt } from './ranks.ts'
 import type { PopEnd } from './ranks.ts'
 
 const valueOf = (view: ReadView, key: string, part: Ranked): Uint8Array =>
@@ -30,7 +30,7 @@ function push(end: End, { needsKey = false } = {}): WriteCommand {
   return write(-3, (args, notify) => {
     const key = args.keyToWrite(1)
     return (txn) => {
-      if (needsKey && !existsAs(txn, key, 'list')) return 0
+      if (needsKey && !existsWithType(txn, key, 'list')) return 0
       const length = pushElements(txn, key, end, args.all.slice(2))
       notify(end === 'left' ? 'lpush' : 'rpush', key)
       return length
@@ -46,7 +46,7 @@ function pop(end: PopEnd<Uint8Array>): WriteCommand {
     return (txn) => {
       const values = take(txn)
       if (count === undefined) return values[0] ?? null
-      return values.length > 0 || existsAs(txn, key, 'list') ? values : aggregate('none', [])
+      return values.length > 0 || existsWithType(txn, key, 'list') ? values : aggregate('none', [])
     }
   })
 }
@@ -91,13 +91,13 @@ export const LISTS: Commands = {
   rpushx: push('right', { needsKey: true }),
   lpop: pop(HEAD),
   rpop: pop(TAIL),
-  lmpop: poppingFirst(new Map(Object.entries({ LEFT: HEAD, RIGHT: TAIL }))),
+  lmpop: multiPopCommand(new Map(Object.entries({ LEFT: HEAD, RIGHT: TAIL }))),
   llen: read(2, (view, args) => ranksAt(view, args.key(1), 'list').size),
   lpos: read(-3, lpos),
   lrange: read(4, (view, args) => {
     const [key, start, stop] = [args.key(1), args.integer(2), args.integer(3)]
     const ranks = ranksAt(view, key, 'list')
-    return sliceOf(view, ranks, ...rankRange(ranks.size, start, stop)).map((part) =>
+    return sliceOf(view, ranks, ...normalizeRankRange(ranks.size, start, stop)).map((part) =>
       valueOf(view, key, part),
     )
   }),
@@ -115,7 +115,7 @@ export const LISTS: Commands = {
     const progress = {}
     let wasThere: boolean | undefined
     return (txn) => {
-      wasThere ??= existsAs(txn, key, 'list')
+      wasThere ??= existsWithType(txn, key, 'list')
       trimList(txn, key, start, stop, progress)
       if (wasThere) notifyRemoval(txn, notify, 'ltrim', key)
       return OK

@@ -1,7 +1,7 @@
 /** Ranges of sorted sets: by rank, by score and by name. Each is found as two ranks, in O(log n). */
-import { rankRange, removeRanked } from '../../../core/data-types/index.ts'
+import { normalizeRankRange, removeElementsByRank } from '../../../core/data-types/index.ts'
 import type { Ranked, Ranks } from '../../../core/data-types/index.ts'
-import { scoreOfText } from '../../../api/data-types.ts'
+import { parseScoreText } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { sliceOf } from '../../db/results.ts'
 import { Failure } from '../../resp/reply.ts'
@@ -10,7 +10,7 @@ import type { Arguments } from '../arguments.ts'
 import { read, write } from '../command.ts'
 import type { Commands, ReadCommand, WriteCommand } from '../command.ts'
 import { notifyRemoval, ranksAt } from './ranks.ts'
-import { membersReply, storingScores } from './scores.ts'
+import { membersReply, storeSortedSetWrite } from './scores.ts'
 
 type By = 'rank' | 'score' | 'lex'
 /** Finds the ranks of a range, as `slice` takes them. */
@@ -18,16 +18,16 @@ type Range = (ranks: Ranks) => [start: number, end: number]
 /** Whether a member comes before a bound. */
 type Bound = (member: Ranked) => boolean
 
-function scoreBound(text: string, isUpper: boolean): Bound {
+function parseScoreBound(text: string, isUpper: boolean): Bound {
   const isOpen = text.startsWith('(')
   // As `strtod` reads it.
-  const bound = scoreOfText(text.slice(isOpen ? 1 : 0).trimStart() || '0')
+  const bound = parseScoreText(text.slice(isOpen ? 1 : 0).trimStart() || '0')
   if (bound === undefined) throw new Failure('ERR min or max is not a float')
   return isOpen === isUpper ? ({ score }) => score < bound : ({ score }) => score <= bound
 }
 
 /** As in Redis, the result is only defined if all members have the same score. */
-function lexBound(text: string, isUpper: boolean): Bound {
+function parseLexBound(text: string, isUpper: boolean): Bound {
   if (text === '-' || text === '+') return () => text === '+'
   const isOpen = text.startsWith('(')
   if (!isOpen && !text.startsWith('['))
@@ -37,15 +37,15 @@ function lexBound(text: string, isUpper: boolean): Bound {
 }
 
 /** The two words from `at` on. In reverse, ranks count from the greatest score, and the upper bound comes first. */
-function rangeAt(args: Arguments, at: number, by: By, isReverse = false): Range {
+function parseRangeAt(args: Arguments, at: number, by: By, isReverse = false): Range {
   if (by === 'rank') {
     const [start, stop] = [args.integer(at), args.integer(at + 1)]
     return ({ size }) => {
-      const [first, end] = rankRange(size, start, stop)
+      const [first, end] = normalizeRankRange(size, start, stop)
       return isReverse ? [size - end, size - first] : [first, end]
     }
   }
-  const boundOf = by === 'score' ? scoreBound : lexBound
+  const boundOf = by === 'score' ? parseScoreBound : parseLexBound
   const lower = boundOf(args.text(isReverse ? at + 1 : at), false)
   const upper = boundOf(args.text(isReverse ? at : at + 1), true)
   return (ranks) => {
@@ -90,7 +90,7 @@ function queryOf(args: Arguments, { by, isReverse, stores = false }: Form): Quer
   if (by === 'lex' && withScores) {
     throw new Failure(`${SYNTAX}, WITHSCORES not supported in combination with BYLEX`)
   }
-  const range = rangeAt(args, keyAt + 1, by, isReverse)
+  const range = parseRangeAt(args, keyAt + 1, by, isReverse)
   const skipped = by === 'rank' ? 0 : offset
   const members = (view: ReadView): Ranked[] => {
     const ranks = ranksAt(view, args.key(keyAt), 'zset')
@@ -104,27 +104,27 @@ function queryOf(args: Arguments, { by, isReverse, stores = false }: Form): Quer
   return { withScores, members }
 }
 
-function reading(form: Form): ReadCommand {
+function rangeReadCommand(form: Form): ReadCommand {
   return read(-4, (view, args) => {
     const { members, withScores } = queryOf(args, form)
     return membersReply(members(view), withScores)
   })
 }
 
-function counting(by: By): ReadCommand {
+function rangeCountCommand(by: By): ReadCommand {
   return read(4, (view, args) => {
-    const range = rangeAt(args, 2, by)
+    const range = parseRangeAt(args, 2, by)
     const [start, end] = range(ranksAt(view, args.key(1), 'zset'))
     return end - start
   })
 }
 
-function removing(by: By): WriteCommand {
+function rangeRemoveCommand(by: By): WriteCommand {
   return write(4, (args, notify) => {
-    const [key, range] = [args.keyToWrite(1), rangeAt(args, 2, by)]
+    const [key, range] = [args.keyToWrite(1), parseRangeAt(args, 2, by)]
     const progress = {}
     return (txn) => {
-      const removed = removeRanked(txn, key, 'score', progress, (ranks) =>
+      const removed = removeElementsByRank(txn, key, 'score', progress, (ranks) =>
         ranks.slice(...range(ranks)),
       )
       if (removed > 0) notifyRemoval(txn, notify, `zremrangeby${by}`, key)
@@ -134,16 +134,16 @@ function removing(by: By): WriteCommand {
 }
 
 export const RANGES: Commands = {
-  zrange: reading({}),
-  zrevrange: reading({ by: 'rank', isReverse: true }),
-  zrangebyscore: reading({ by: 'score', isReverse: false }),
-  zrevrangebyscore: reading({ by: 'score', isReverse: true }),
-  zrangebylex: reading({ by: 'lex', isReverse: false }),
-  zrevrangebylex: reading({ by: 'lex', isReverse: true }),
+  zrange: rangeReadCommand({}),
+  zrevrange: rangeReadCommand({ by: 'rank', isReverse: true }),
+  zrangebyscore: rangeReadCommand({ by: 'score', isReverse: false }),
+  zrevrangebyscore: rangeReadCommand({ by: 'score', isReverse: true }),
+  zrangebylex: rangeReadCommand({ by: 'lex', isReverse: false }),
+  zrevrangebylex: rangeReadCommand({ by: 'lex', isReverse: true }),
   zrangestore: write(
     -5,
     (args, notify) =>
-      storingScores(
+      storeSortedSetWrite(
         args.keyToWrite(1),
         queryOf(args, { stores: true }).members,
         'zrangestore',
@@ -151,9 +151,9 @@ export const RANGES: Commands = {
       ),
     [1, 2, 1],
   ),
-  zcount: counting('score'),
-  zlexcount: counting('lex'),
-  zremrangebyrank: removing('rank'),
-  zremrangebyscore: removing('score'),
-  zremrangebylex: removing('lex'),
+  zcount: rangeCountCommand('score'),
+  zlexcount: rangeCountCommand('lex'),
+  zremrangebyrank: rangeRemoveCommand('rank'),
+  zremrangebyscore: rangeRemoveCommand('score'),
+  zremrangebylex: rangeRemoveCommand('lex'),
 }

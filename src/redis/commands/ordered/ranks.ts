@@ -9,7 +9,7 @@ import {
 import type { Ranked, Ranks, WriteTransaction } from '../../../core/data-types/index.ts'
 import { COLLECTIONS } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
-import { existsAs, keyExists } from '../../db/values.ts'
+import { existsWithType, keyExists } from '../../db/values.ts'
 import { sliceOf } from '../../db/results.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
 import { aggregate, Failure } from '../../resp/reply.ts'
@@ -38,7 +38,9 @@ const EMPTY: Ranks = {
 
 /** Empty if the key does not exist. Throws WRONGTYPE for a key of another type. */
 export function ranksAt(view: ReadView, key: string, kind: Ordered): Ranks {
-  return existsAs(view, key, kind) ? ranksOf(view, key, COLLECTIONS[kind].tag, view.wall) : EMPTY
+  return existsWithType(view, key, kind)
+    ? ranksOf(view, key, COLLECTIONS[kind].tag, view.wall)
+    : EMPTY
 }
 
 /** Publishes the event of a removal, and `del` if that took the last part. */
@@ -96,7 +98,7 @@ export function popCount(args: Arguments): number | undefined {
 }
 
 /** ZMPOP and LMPOP: from the first key that exists. `ends` has them by their words. */
-export function poppingFirst(ends: ReadonlyMap<string, PopEnd<Reply>>): WriteCommand {
+export function multiPopCommand(ends: ReadonlyMap<string, PopEnd<Reply>>): WriteCommand {
   const command = write(
     -4,
     (args, notify) => {
@@ -110,7 +112,7 @@ export function poppingFirst(ends: ReadonlyMap<string, PopEnd<Reply>>): WriteCom
       let pop: ((txn: WriteTransaction) => Reply) | undefined
       return (txn) => {
         if (pop === undefined) {
-          while (at < endAt && !existsAs(txn, args.key(at), end.kind)) at++
+          while (at < endAt && !existsWithType(txn, args.key(at), end.kind)) at++
           if (at === endAt) return aggregate('none', [])
           pop = popping(end, args.key(at), count, notify)
         }

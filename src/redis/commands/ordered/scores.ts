@@ -1,7 +1,7 @@
 /** Scores in commands and replies, and sorted sets as the result of a command. */
 import { encodeScore } from '../../../core/data-types/index.ts'
 import type { NewCollection, Ranked } from '../../../core/data-types/index.ts'
-import { scoreOfText, scoreText } from '../../../api/data-types.ts'
+import { parseScoreText, formatScore } from '../../../api/data-types.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
 import { aggregate, Failure, Scalar } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
@@ -11,14 +11,14 @@ import type { Write } from '../command.ts'
 import { storing } from '../copying.ts'
 
 export function scoreArgument(args: Arguments, at: number, message = NOT_A_FLOAT): number {
-  const score = scoreOfText(args.text(at))
+  const score = parseScoreText(args.text(at))
   const isUnderflow = score === 0 && /^[^e]*[1-9]/i.test(args.text(at))
   if (score === undefined || isUnderflow) throw new Failure(message)
   return score
 }
 
 export function scoreReply(score: number | undefined): Reply {
-  return score === undefined ? null : new Scalar(',', scoreText(score))
+  return score === undefined ? null : new Scalar(',', formatScore(score))
 }
 
 export function pairOf({ field, score }: Ranked): Reply[] {
@@ -32,7 +32,7 @@ export function membersReply(members: readonly Ranked[], withScores: boolean): R
 }
 
 /** Replaces a key by the members that `choose` gives at the start. Replies with their number. */
-export function storingScores(
+export function storeSortedSetWrite(
   key: string,
   choose: NewCollection<Ranked>['read'],
   event: string,

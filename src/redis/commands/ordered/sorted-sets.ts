@@ -7,9 +7,9 @@ import {
   setScore,
 } from '../../../core/data-types/index.ts'
 import type { Ranked } from '../../../core/data-types/index.ts'
-import { scoreText } from '../../../api/data-types.ts'
+import { formatScore } from '../../../api/data-types.ts'
 import type { ReadView } from '../../db/read-view.ts'
-import { existsAs } from '../../db/values.ts'
+import { existsWithType } from '../../db/values.ts'
 import { randomRanked } from '../../db/results.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
 import { aggregate, Failure } from '../../resp/reply.ts'
@@ -19,7 +19,7 @@ import type { Arguments } from '../arguments.ts'
 import { scanEntries } from '../collections.ts'
 import { read, scanCommand, write } from '../command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from '../command.ts'
-import { notifyRemoval, popCount, popping, poppingFirst, ranksAt } from './ranks.ts'
+import { notifyRemoval, popCount, popping, multiPopCommand, ranksAt } from './ranks.ts'
 import type { PopEnd } from './ranks.ts'
 import { membersReply, pairOf, scoreArgument, scoreReply } from './scores.ts'
 
@@ -60,18 +60,18 @@ function additionOf(args: Arguments, ...implied: string[]): Addition {
 }
 
 /** Throws WRONGTYPE for a key of another type. */
-function scoreIn(view: ReadView, key: string, member: string): number | undefined {
-  return existsAs(view, key, 'zset') ? scoreAt(view, key, member, view.wall) : undefined
+function readScore(view: ReadView, key: string, member: string): number | undefined {
+  return existsWithType(view, key, 'zset') ? scoreAt(view, key, member, view.wall) : undefined
 }
 
-function adding(key: string, { flags, members }: Addition, notify: Notify): Write {
+function addMembersWrite(key: string, { flags, members }: Addition, notify: Notify): Write {
   const keep = flags.has('GT') ? 'greater' : flags.has('LT') ? 'less' : undefined
   const isConditional = flags.has('NX') || flags.has('XX')
   return (txn) => {
     let added = 0
     let changed = 0
     for (const { field, score } of members) {
-      if (isConditional && (scoreIn(txn, key, field) === undefined) === flags.has('XX')) continue
+      if (isConditional && (readScore(txn, key, field) === undefined) === flags.has('XX')) continue
       const { before, after } = setScore(txn, key, field, score, keep)
       if (before === undefined) added++
       if (before !== after) changed++
@@ -81,10 +81,10 @@ function adding(key: string, { flags, members }: Addition, notify: Notify): Writ
   }
 }
 
-function incrementing(key: string, { flags, members }: Addition, notify: Notify): Write {
+function incrementScoreWrite(key: string, { flags, members }: Addition, notify: Notify): Write {
   const { field, score: by } = members[0]!
   return (txn) => {
-    const before = scoreIn(txn, key, field)
+    const before = readScore(txn, key, field)
     if (flags.has(before === undefined ? 'XX' : 'NX')) return null
     if (before !== undefined) {
       const sum = before + by
@@ -100,7 +100,11 @@ function incrementing(key: string, { flags, members }: Addition, notify: Notify)
 function zadd(arity: number, ...implied: string[]): WriteCommand {
   return write(arity, (args, notify) => {
     const [key, addition] = [args.keyToWrite(1), additionOf(args, ...implied)]
-    return (addition.flags.has('INCR') ? incrementing : adding)(key, addition, notify)
+    return (addition.flags.has('INCR') ? incrementScoreWrite : addMembersWrite)(
+      key,
+      addition,
+      notify,
+    )
   })
 }
 
@@ -115,7 +119,7 @@ function zrem(args: Arguments, notify: Notify): Write {
   }
 }
 
-function rank({ isReverse }: { isReverse: boolean }): ReadCommand {
+function rankCommand({ isReverse }: { isReverse: boolean }): ReadCommand {
   return read(3, (view, args) => {
     const ranks = ranksAt(view, args.key(1), 'zset')
     const found = ranks.rankOf(args.text(2))
@@ -156,22 +160,22 @@ export const SORTED_SETS: Commands = {
   zincrby: zadd(4, 'INCR'),
   zrem: write(-3, zrem),
   zcard: read(2, (view, args) => ranksAt(view, args.key(1), 'zset').size),
-  zscore: read(3, (view, args) => scoreReply(scoreIn(view, args.key(1), args.text(2)))),
+  zscore: read(3, (view, args) => scoreReply(readScore(view, args.key(1), args.text(2)))),
   zmscore: read(-3, (view, args) => {
     const ranks = ranksAt(view, args.key(1), 'zset')
     return args.texts(2).map((member) => scoreReply(ranks.get(member)?.score))
   }),
-  zrank: rank({ isReverse: false }),
-  zrevrank: rank({ isReverse: true }),
+  zrank: rankCommand({ isReverse: false }),
+  zrevrank: rankCommand({ isReverse: true }),
   zpopmin: pop(MIN),
   zpopmax: pop(MAX),
-  zmpop: poppingFirst(new Map(Object.entries({ MIN, MAX }))),
+  zmpop: multiPopCommand(new Map(Object.entries({ MIN, MAX }))),
   zrandmember: read(-2, zrandmember),
   // oxlint-disable-next-line require-yield -- one page is one step
   zscan: scanCommand(-3, function* (view, args, cursors) {
     return scanEntries(view, args, cursors, 'score', ({ field, value }) => [
       field,
-      scoreText(scoreOf(value)),
+      formatScore(scoreOf(value)),
     ])
   }),
 }

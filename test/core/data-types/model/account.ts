@@ -12,7 +12,7 @@ import { isOver, keyTtlOf } from '../../../../src/core/data-types/cells/ttl-cell
 import { mergeCounts } from '../../../../src/core/data-types/counter/shards.ts'
 import { peerOf } from '../../../../src/core/dots/dot.ts'
 import type { Shards } from '../../../../src/core/data-types/counter/shards.ts'
-import { dotText } from '../../../../src/core/map/item.ts'
+import { dotToMapKey } from '../../../../src/core/map/item.ts'
 import type { Item } from '../../../../src/core/map/item.ts'
 import { CheckFailure } from '../../../support/checks/check-failure.ts'
 import {
@@ -82,7 +82,7 @@ export class Account {
   /** The daemon has just written the member. */
   added(site: Site, place: Place): void {
     const { actor, head: counter } = site.writer
-    const dots = [dotText({ actor, counter })]
+    const dots = [dotToMapKey({ actor, counter })]
     this.#adds.push({ place, dots, ...endOf(site, place), isOver: false })
   }
 
@@ -130,9 +130,9 @@ export class Account {
           if (isInLane && nameOf(one.place) === item.key) one.ms = ms
         }
       }
-      const gone = supersedes.map(dotText)
+      const gone = supersedes.map(dotToMapKey)
       for (const { dots } of this.#adds) {
-        if (gone.some((text) => dots.includes(text))) dots.push(dotText(dot))
+        if (gone.some((text) => dots.includes(text))) dots.push(dotToMapKey(dot))
       }
     }
   }

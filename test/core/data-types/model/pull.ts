@@ -23,7 +23,7 @@ export function* pull({ asker, answerer, random, mayBreak }: Pull): Generator<vo
   const known = new Map(answerer.replica.context)
   const isKnown = within(known)
   const isTold = within(told)
-  const missing = dotsIn(known).filter((dot) => !isTold(dot))
+  const missing = decodeTentativeDots(known).filter((dot) => !isTold(dot))
   while (missing.length > 0) {
     const range = missing.splice(0, random.int(1, 4))
     const keys = new Set(
@@ -54,7 +54,7 @@ function within(context: ReadonlyMap<string, Intervals>): (dot: Dot) => boolean 
   return ({ actor, counter }) => covers(context.get(actor) ?? [], counter)
 }
 
-function dotsIn(context: ReadonlyMap<string, Intervals>): Dot[] {
+function decodeTentativeDots(context: ReadonlyMap<string, Intervals>): Dot[] {
   const dots: Dot[] = []
   for (const [actor, set] of context) {
     for (let at = 0; at < set.length; at += 2) {
@@ -73,7 +73,7 @@ function take(
   const state = { key, held, items: held, removed: [], logged: [], hearsay: [], itemsRefused: 0 }
   applyKeyState(change, state, {
     isDead,
-    mayGo: () => 'heard',
+    judgeUnprovenRemovals: () => 'heard',
     catchingUp: false,
     hasExpired: () => false,
   })

@@ -10,12 +10,12 @@ import { isOver, keyTtlOf } from '../../../../src/core/data-types/cells/ttl-cell
 import { RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
 import { compactCell } from '../../../../src/core/data-types/compaction/compaction.ts'
 import {
-  forgettingResets,
-  keepingResets,
+  deleteOldestTombstonesCommand,
+  restoreTombstonesCommand,
 } from '../../../../src/core/data-types/counter/forgetting.ts'
 import { sweep } from '../../../../src/core/data-types/format1/expiry-writes.ts'
 import { Change } from '../../../../src/core/map/change.ts'
-import { compareDots, decodeItem, dotText } from '../../../../src/core/map/item.ts'
+import { compareDots, decodeItem, dotToMapKey } from '../../../../src/core/map/item.ts'
 import type { Format, Item } from '../../../../src/core/map/item.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import type { Writer } from '../../../../src/core/dots/writer.ts'
@@ -119,11 +119,11 @@ export class Site {
     const result = run(txn)
     const { deltas } = txn.apply()
     const bare = new Set(
-      deltas.flatMap(({ item, supersedes }) => (item ? [] : supersedes.map(dotText))),
+      deltas.flatMap(({ item, supersedes }) => (item ? [] : supersedes.map(dotToMapKey))),
     )
     this.#world.removed(
       this,
-      [...change.removed].filter((item) => bare.has(dotText(item))),
+      [...change.removed].filter((item) => bare.has(dotToMapKey(item))),
     )
     change.apply()
     if (deltas.length > 0) {
@@ -136,14 +136,14 @@ export class Site {
   change(run: (change: Change) => void): void {
     const change = new Change(this.replica, this.wall)
     run(change)
-    const kept = keepingResets(change)
+    const kept = restoreTombstonesCommand(change)
     if (kept === undefined) change.apply()
     else this.write(kept, true, change)
   }
 
   /** As when its memory is short. */
   forgetResets(): void {
-    this.write(forgettingResets(Infinity, 'own'))
+    this.write(deleteOldestTombstonesCommand(Infinity, 'own'))
   }
 
   /** Also what the other one has removed: a dot may be covered here before its removal is applied. */
@@ -191,7 +191,7 @@ export class Site {
   }
 
   state(): string {
-    const items = Array.from(this.replica.fromKey(''), (item) => `${item.key}=${dotText(item)}`)
+    const items = Array.from(this.replica.fromKey(''), (item) => `${item.key}=${dotToMapKey(item)}`)
     return items.sort().join(';')
   }
 }
