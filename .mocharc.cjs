@@ -1,4 +1,4 @@
-/** How mocha runs here: `npm test`, `npm run test:long`, and one file with `npx mocha dist/test/core/wire.test.js`. */
+/** How mocha runs here: `npm test`, `npm run test:long`, and one file with `npx mocha dist/test/unit/core/wire/wire.test.js`. */
 const { availableParallelism } = require('node:os')
 
 /** `freePort` has a share of the ports for this number of workers. */
@@ -13,5 +13,5 @@ module.exports = {
   // For --parallel: test files side by side, one for each processor.
   jobs: Math.min(availableParallelism() + spareJobs, JOBS_MAX),
   'node-option': ['enable-source-maps'],
-  require: ['./dist/src/util/with-resolvers.js', './dist/test/support/failures.js'],
+  require: ['./dist/src/util/with-resolvers.js', './dist/test/harness/failures.js'],
 }

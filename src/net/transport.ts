@@ -9,7 +9,7 @@
  * Handlers are called synchronously, one at a time, never during a call of this port, and never after `close` was called.
  * Messages of a peer come only between its `linkUp` and its `linkDown`.
  *
- * Every implementation passes `test/contract/transport.ts`.
+ * Every implementation passes `test/integration/contract/transport.ts`.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

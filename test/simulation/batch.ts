@@ -1,6 +1,6 @@
 /** Runs a range of seeds: the work that a thread does at a time. */
-import { CheckFailure } from '../support/checks/check-failure.ts'
-import type { Stretch } from '../support/stretch-ledger.ts'
+import { CheckFailure } from '../harness/checks/check-failure.ts'
+import type { Stretch } from '../harness/stretch-ledger.ts'
 import { featuresOf } from './coverage.ts'
 import { generate } from './generator/generate.ts'
 import { drawWorld } from './generator/world.ts'

@@ -1,5 +1,5 @@
 /** What the faults of a run have done so far. Checkers excuse a loss or an alarm only by an entry here. */
-import type { SimNode } from '../support/sim-node.ts'
+import type { SimNode } from '../harness/sim-node.ts'
 
 export class Causes {
   /** Nodes that have lost durable data: by damage, a restore, an empty disk or their departure. */

@@ -4,9 +4,9 @@
  * last node shows it.
  */
 import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
-import { binary, Fleet, SETTINGS } from '../support/fleet.ts'
-import type { SimNode } from '../support/fleet.ts'
-import { Seeded } from '../support/seeded.ts'
+import { binary, Fleet, SETTINGS } from '../harness/fleet.ts'
+import type { SimNode } from '../harness/fleet.ts'
+import { Seeded } from '../harness/seeded.ts'
 
 const LINK_MS = 100
 const OPERATIONS_PER_SECOND = 100

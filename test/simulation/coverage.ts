@@ -4,9 +4,9 @@
  */
 import type { PullStep } from '../../src/core/anti-entropy/pull/pull-step.ts'
 import { PERSISTENT_MS } from '../../src/core/peers/peer.ts'
-import type { Observer } from '../support/fleet-options.ts'
-import type { Fleet } from '../support/fleet.ts'
-import type { SimNode } from '../support/sim-node.ts'
+import type { Observer } from '../harness/fleet-options.ts'
+import type { Fleet } from '../harness/fleet.ts'
+import type { SimNode } from '../harness/sim-node.ts'
 import { DATA_TYPES } from './generator/commands.ts'
 import { FAULT_KINDS, FORMATS, TOPOLOGIES, WORKLOADS, membersOf } from './scenario.ts'
 import type { World } from './scenario.ts'

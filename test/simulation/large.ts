@@ -12,10 +12,10 @@
  * operator would have them, so that an hour of silence does not cost an hour of computing.
  */
 import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
-import { binary, Fleet, SETTINGS } from '../support/fleet.ts'
-import { summaryOf } from '../support/fleet-text.ts'
-import type { SimNode } from '../support/fleet.ts'
-import { Seeded } from '../support/seeded.ts'
+import { binary, Fleet, SETTINGS } from '../harness/fleet.ts'
+import { summaryOf } from '../harness/fleet-text.ts'
+import type { SimNode } from '../harness/fleet.ts'
+import { Seeded } from '../harness/seeded.ts'
 
 const LINKS_WANTED = TUNING_DEFAULTS.linksWanted
 const RING_LINKS_PER_SIDE = 2

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { appendFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import type { Stretch } from '../support/stretch-ledger.ts'
+import type { Stretch } from '../harness/stretch-ledger.ts'
 import { runStretch } from './batch.ts'
 import { Ledger } from './ledger.ts'
 

@@ -2,8 +2,8 @@
  * The ledger of a search. An entry is valid for one version of the compiled core and simulator, because these decide what a
  * seed does.
  */
-import * as support from '../support/stretch-ledger.ts'
-import { StretchLedger } from '../support/stretch-ledger.ts'
+import * as support from '../harness/stretch-ledger.ts'
+import { StretchLedger } from '../harness/stretch-ledger.ts'
 import { add, emptyTally } from './tally.ts'
 import type { Tally } from './tally.ts'
 
@@ -12,7 +12,7 @@ export function codeHash(root: string): string {
   return support.codeHash(root, {
     'src/core': /./,
     'src/redis': /./,
-    'test/support': /./,
+    'test/harness': /./,
     'test/simulation': /./,
   })
 }

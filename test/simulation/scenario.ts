@@ -6,9 +6,9 @@
 import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
 import type { RepairSizes } from '../../src/core/anti-entropy/sizes.ts'
 import type { CoreSettings } from '../../src/core/settings.ts'
-import type { Corruption } from '../support/faulty-peer.ts'
-import { CALM, SETTINGS } from '../support/fleet-options.ts'
-import type { Faults } from '../support/fleet.ts'
+import type { Corruption } from '../harness/faulty-peer.ts'
+import { CALM, SETTINGS } from '../harness/fleet-options.ts'
+import type { Faults } from '../harness/fleet.ts'
 
 export const MINUTE_MS = 60_000
 export const HOUR_MS = 60 * MINUTE_MS

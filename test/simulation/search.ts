@@ -1,7 +1,7 @@
 /** Runs many seeds in threads, shows the progress, and keeps what has passed in a ledger. */
 import { Worker } from 'node:worker_threads'
-import { fragment } from '../support/stretch-ledger.ts'
-import type { Stretch, StretchLedger } from '../support/stretch-ledger.ts'
+import { fragment } from '../harness/stretch-ledger.ts'
+import type { Stretch, StretchLedger } from '../harness/stretch-ledger.ts'
 import type { Failure, StretchResult } from './batch.ts'
 import { HOUR_MS } from './scenario.ts'
 import type { Tally } from './tally.ts'

@@ -1,6 +1,6 @@
 /** The first seeds of `npm run simulate`. */
 import assert from 'node:assert/strict'
-import { SCALE } from '../support/scale.ts'
+import { SCALE } from '../harness/scale.ts'
 import { runStretch } from './batch.ts'
 
 const SEEDS = 200 * SCALE

@@ -3,7 +3,7 @@
  * property fails. So the reader sees only what is necessary.
  */
 import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
-import { CALM, SETTINGS } from '../support/fleet.ts'
+import { CALM, SETTINGS } from '../harness/fleet.ts'
 import { runScenario } from './batch.ts'
 import type { Scenario, Step, World } from './scenario.ts'
 

@@ -12,7 +12,7 @@ import '../../src/util/with-resolvers.ts'
 import { availableParallelism } from 'node:os'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { createPeerNamer, program, wholeNumber, wholeNumbers } from '../support/program.ts'
+import { createPeerNamer, program, wholeNumber, wholeNumbers } from '../harness/program.ts'
 import type { Failure } from './batch.ts'
 import { challenge } from './challenge.ts'
 import { FEATURES } from './coverage.ts'
@@ -27,7 +27,7 @@ import { commandFor, reduce, shrink, stepsOf } from './shrink.ts'
 import type { Reduction } from './shrink.ts'
 import { report } from './tally.ts'
 
-const ROOT = path.join(path.dirname(fileURLToPath(import.meta.url)), '..', '..')
+const ROOT = path.join(path.dirname(fileURLToPath(import.meta.url)), '../..')
 
 interface Options extends SearchOptions {
   replay?: number

@@ -1,6 +1,6 @@
 /** Which nodes of a world know each other's addresses. */
-import type { SimNode } from '../support/fleet.ts'
-import { Seeded } from '../support/seeded.ts'
+import type { SimNode } from '../harness/fleet.ts'
+import { Seeded } from '../harness/seeded.ts'
 import { membersOf } from './scenario.ts'
 import type { World } from './scenario.ts'
 

@@ -1,7 +1,7 @@
 /** A thread of `search.ts`: runs the ranges of seeds that it is sent, and responds to each. */
 import '../../src/util/with-resolvers.ts'
 import { parentPort, workerData } from 'node:worker_threads'
-import type { Stretch } from '../support/stretch-ledger.ts'
+import type { Stretch } from '../harness/stretch-ledger.ts'
 import { runStretch } from './batch.ts'
 
 parentPort?.on('message', (stretch: Stretch) => {

@@ -2,7 +2,7 @@
  * Routes declare zod schemas. From them come the types of each handler, the validation of requests, and the OpenAPI document.
  *
  * Requests are validated by Ajv, against JSON Schema: it turns the text of a query into numbers and flags.
- * Responses are not validated, and never changed to fit; `test/control/openapi.test.ts` compares them with the document.
+ * Responses are not validated, and never changed to fit; `test/integration/control/openapi.test.ts` compares them with the document.
  */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import swagger from '@fastify/swagger'

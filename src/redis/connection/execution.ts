@@ -5,7 +5,7 @@
  * queue too, so it sees the write. Nothing else begins before everything that it must see is on the disk. Until then the
  * client is `isBusy`, and its connection reads no further.
  *
- * GET has a fast path, which must equal the general one: `test/redis/plain-get.test.ts` compares them.
+ * GET has a fast path, which must equal the general one: `test/unit/redis/plain-get.test.ts` compares them.
  */
 import { outOfMemoryMessage, SMALL_BYTES } from '../../core/map/request-memory.ts'
 import { checkLoadingState, readOnlyRefusal } from './access.ts'

@@ -9,7 +9,7 @@ import {
   viewOf,
 } from '../../../src/core/data-types/index.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'
-import { CheckFailure } from '../../support/checks/check-failure.ts'
+import { CheckFailure } from '../../harness/checks/check-failure.ts'
 
 /** `keys`: all that were ever written. */
 export function checkCounts(replica: Replica, keys: Iterable<string>, wall: number): void {

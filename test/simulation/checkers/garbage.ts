@@ -1,9 +1,9 @@
 /** After recovery, what has expired or was deleted must be freed on every node. */
 import { collectEveryMs } from '../../../src/core/pace.ts'
-import { check } from '../../support/checks/check-failure.ts'
-import { PURGE_INTERVAL_MS } from '../../support/redis-fleet.ts'
-import type { RedisFleet } from '../../support/redis-fleet.ts'
-import type { SimNode } from '../../support/sim-node.ts'
+import { check } from '../../harness/checks/check-failure.ts'
+import { PURGE_INTERVAL_MS } from '../../harness/redis-fleet.ts'
+import type { RedisFleet } from '../../harness/redis-fleet.ts'
+import type { SimNode } from '../../harness/sim-node.ts'
 import { DAY_MS, HOUR_MS, LEASE_MS_MAX, MINUTE_MS } from '../scenario.ts'
 import type { Simulation } from '../simulation.ts'
 import { isRegisterKey } from '../workloads/registers.ts'

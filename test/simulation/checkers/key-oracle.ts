@@ -9,13 +9,13 @@
  * The exceptions are the fields `mayBeCollected` and `mayBeGone`, which only `allowCollection` sets. If they cost an extension,
  * some node must have raised the alarm.
  */
-import { check } from '../../support/checks/check-failure.ts'
-import { START_WALL_MS } from '../../support/fleet.ts'
+import { check } from '../../harness/checks/check-failure.ts'
+import { START_WALL_MS } from '../../harness/fleet.ts'
 import { mayKnow, surelyKnows } from './knowledge.ts'
 import type { Known, Stamp } from './knowledge.ts'
 import { ListOrder } from './list-order.ts'
 import type { Timed } from './list-order.ts'
-import type { Exchange } from '../../support/redis-fleet.ts'
+import type { Exchange } from '../../harness/redis-fleet.ts'
 import {
   cellsText,
   FIXED_PREFIX,
@@ -24,8 +24,8 @@ import {
   typeFor,
   TYPES,
   viewAfter,
-} from '../../support/redis-model.ts'
-import type { Effect, Keeps, Type, View } from '../../support/redis-model.ts'
+} from '../../harness/redis-model.ts'
+import type { Effect, Keeps, Type, View } from '../../harness/redis-model.ts'
 
 /** A node at one moment. */
 export interface Reader {

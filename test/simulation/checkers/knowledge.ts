@@ -5,8 +5,8 @@
  * - `sure`: its own commands, and those of a node that held exactly the same at some moment.
  * - `maybe`: every command of which it can have heard, by the dots in its context.
  */
-import type { SimNode } from '../../support/fleet.ts'
-import { holdTheSame } from '../../support/redis-fleet.ts'
+import type { SimNode } from '../../harness/fleet.ts'
+import { holdTheSame } from '../../harness/redis-fleet.ts'
 
 type Vector = readonly number[]
 

@@ -1,6 +1,6 @@
 /** The order that readers may see in one list. Its elements are all different. */
-import { check } from '../../support/checks/check-failure.ts'
-import type { Words } from '../../support/redis-model.ts'
+import { check } from '../../harness/checks/check-failure.ts'
+import type { Words } from '../../harness/redis-model.ts'
 
 /** Bounds of a write's timestamp: the wall clock, or a later one that its node had seen. */
 export interface Timed {

@@ -1,10 +1,10 @@
 /** A reader makes no dot (L6), and nothing that it sends makes its member do more than respond (L5). */
 import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
-import { readBatch } from '../../support/checks/batch-account.ts'
-import { check } from '../../support/checks/check-failure.ts'
-import type { Observer } from '../../support/fleet-options.ts'
-import type { Fleet } from '../../support/fleet.ts'
-import type { SimNode } from '../../support/sim-node.ts'
+import { readBatch } from '../../harness/checks/batch-account.ts'
+import { check } from '../../harness/checks/check-failure.ts'
+import type { Observer } from '../../harness/fleet-options.ts'
+import type { Fleet } from '../../harness/fleet.ts'
+import type { SimNode } from '../../harness/sim-node.ts'
 
 export class ReaderChecker implements Observer {
   readonly #fleet: Fleet

@@ -1,7 +1,7 @@
 /** In a mixed fleet, no node switches the format early (E13), and each says that order is off (O11). */
-import { check } from '../../support/checks/check-failure.ts'
-import type { Observer } from '../../support/fleet-options.ts'
-import type { Fleet } from '../../support/fleet.ts'
+import { check } from '../../harness/checks/check-failure.ts'
+import type { Observer } from '../../harness/fleet-options.ts'
+import type { Fleet } from '../../harness/fleet.ts'
 
 export function releaseChecker(fleet: Fleet): Observer {
   return {

@@ -1,10 +1,10 @@
 /** A watcher of every key on each node. It reads a key when it is told of a change, and so must always know what reads show. */
 import type { CoreEffect } from '../../../src/core/events.ts'
 import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
-import { check } from '../../support/checks/check-failure.ts'
-import type { SimNode } from '../../support/fleet.ts'
-import type { RedisFleet } from '../../support/redis-fleet.ts'
-import { cellsText } from '../../support/redis-model.ts'
+import { check } from '../../harness/checks/check-failure.ts'
+import type { SimNode } from '../../harness/fleet.ts'
+import type { RedisFleet } from '../../harness/redis-fleet.ts'
+import { cellsText } from '../../harness/redis-model.ts'
 
 export class Watchers {
   readonly #fleet: RedisFleet

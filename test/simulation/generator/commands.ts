@@ -1,6 +1,6 @@
 /** Draws the Redis commands of a world's applications. */
-import { FIXED_PREFIX } from '../../support/redis-model.ts'
-import type { Seeded } from '../../support/seeded.ts'
+import { FIXED_PREFIX } from '../../harness/redis-model.ts'
+import type { Seeded } from '../../harness/seeded.ts'
 import type { World } from '../scenario.ts'
 import type { Timeline } from './timeline.ts'
 

@@ -1,7 +1,7 @@
 /** Draws the steps of a world's faults. A kind without an entry here is a rate or a shape of the world. */
-import type { Corruption } from '../../support/faulty-peer.ts'
-import { SKEW_MS } from '../../support/redis-fleet.ts'
-import type { Seeded } from '../../support/seeded.ts'
+import type { Corruption } from '../../harness/faulty-peer.ts'
+import { SKEW_MS } from '../../harness/redis-fleet.ts'
+import type { Seeded } from '../../harness/seeded.ts'
 import {
   DAY_MS,
   HOUR_MS,

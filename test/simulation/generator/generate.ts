@@ -3,7 +3,7 @@
  * come from a random stream of their own, so they are independent, except where `world.ts` rules a
  * combination out. Most worlds are small and have few faults: those find the most in a given time.
  */
-import { Seeded } from '../../support/seeded.ts'
+import { Seeded } from '../../harness/seeded.ts'
 import { PROBES } from '../scenario.ts'
 import type { Scenario, World } from '../scenario.ts'
 import { drawCommands } from './commands.ts'

@@ -1,5 +1,5 @@
 /** Draws the register workload: puts, deletes and reads of strings, with and without version tokens. */
-import type { Seeded } from '../../support/seeded.ts'
+import type { Seeded } from '../../harness/seeded.ts'
 import { HEAVY_NODES_MIN, LEASE_MS_MAX, POISON, POISONED_KEY, put, remove } from '../scenario.ts'
 import type { Op, Workload, World } from '../scenario.ts'
 import type { Timeline } from './timeline.ts'

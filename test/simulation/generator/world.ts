@@ -2,12 +2,12 @@
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
 import { ORDER_WAIT_MS } from '../../../src/core/settings.ts'
 import type { CoreSettings } from '../../../src/core/settings.ts'
-import { CALM, SETTINGS } from '../../support/fleet-options.ts'
-import type { Faults } from '../../support/fleet-options.ts'
-import { PURGE_INTERVAL_MS, SKEW_MS } from '../../support/redis-fleet.ts'
-import { FIXED_PREFIX } from '../../support/redis-model.ts'
-import { Seeded } from '../../support/seeded.ts'
-import { drawSizes } from '../../support/small-sizes.ts'
+import { CALM, SETTINGS } from '../../harness/fleet-options.ts'
+import type { Faults } from '../../harness/fleet-options.ts'
+import { PURGE_INTERVAL_MS, SKEW_MS } from '../../harness/redis-fleet.ts'
+import { FIXED_PREFIX } from '../../harness/redis-model.ts'
+import { Seeded } from '../../harness/seeded.ts'
+import { drawSizes } from '../../harness/small-sizes.ts'
 import {
   DAY_MS,
   FAULT_KINDS,

@@ -5,8 +5,8 @@
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
 import type { RepairSizes } from '../../../src/core/anti-entropy/sizes.ts'
 import type { CoreSettings } from '../../../src/core/settings.ts'
-import { CALM, SETTINGS } from '../../support/fleet.ts'
-import type { Faults } from '../../support/fleet.ts'
+import { CALM, SETTINGS } from '../../harness/fleet.ts'
+import type { Faults } from '../../harness/fleet.ts'
 import { CALM_WORLD, put } from '../scenario.ts'
 import type { Action, Op, Scenario, Step, World, Workload } from '../scenario.ts'
 

@@ -23,8 +23,8 @@
  * | `expect KEY VALUE`                 | when the running nodes agree, they show this                  |
  */
 import type { CoreSettings } from '../../../src/core/settings.ts'
-import { settingsOf } from '../../support/redis-fleet.ts'
-import type { FleetShape } from '../../support/redis-fleet.ts'
+import { settingsOf } from '../../harness/redis-fleet.ts'
+import type { FleetShape } from '../../harness/redis-fleet.ts'
 import { Timeline } from '../generator/timeline.ts'
 import { CALM_WORLD, DAY_MS, puts, remove, PATIENT_MS } from '../scenario.ts'
 import type { Action, Probe, Scenario, World } from '../scenario.ts'

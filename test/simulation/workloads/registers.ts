@@ -1,9 +1,9 @@
 /** Clients that put, delete and read strings. `FleetChecks` judges their responses. */
 import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import type { Dot } from '../../../src/core/dots/dot.ts'
-import type { Fleet } from '../../support/fleet.ts'
-import { Seeded } from '../../support/seeded.ts'
-import type { SimNode } from '../../support/sim-node.ts'
+import type { Fleet } from '../../harness/fleet.ts'
+import { Seeded } from '../../harness/seeded.ts'
+import type { SimNode } from '../../harness/sim-node.ts'
 import type { Op } from '../scenario.ts'
 
 export class RegisterClients {

@@ -1,0 +1,131 @@
+/**
+ * Programs that were written for a release, and data that it stored, still work: see `record.ts`. Do not weaken a line here
+ * that fails: the change that it found breaks a program or a store that somebody has.
+ */
+import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
+import { cpSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs'
+import path from 'node:path'
+
+import { resolveConfig } from '../../../src/config/resolve.ts'
+import { Home } from '../../harness/cli.ts'
+import { PROJECT_ROOT, useFleet } from '../../harness/daemons.ts'
+import type { TestDaemon } from '../../harness/daemons.ts'
+import { VERSIONS } from './releases.ts'
+import { surfaceOf } from './surface.ts'
+import type { Surface } from './surface.ts'
+
+const RELEASES = path.join(PROJECT_ROOT, 'test/compat/released')
+
+for (const version of VERSIONS) describe(`release ${version}`, () => describeRelease(version))
+
+function describeRelease(version: string): void {
+  const fleet = useFleet()
+  /** A key file that other users can read is refused, and a checkout cannot store another mode. */
+  const networkKey = (): string => {
+    const file = path.join(fleet().dir, 'fleet.key')
+    writeFileSync(file, readFileSync(kept('fleet.key')), { mode: 0o600 })
+    return file
+  }
+  const kept = (name: string): string => path.join(RELEASES, version, name)
+  const map = readFileSync(kept('map.jsonl'), 'utf8')
+
+  it('its whole public interface still exists', async () => {
+    const was = JSON.parse(readFileSync(kept('surface.json'), 'utf8')) as Surface
+    const is = await surfaceOf(PROJECT_ROOT, (await fleet().start()).client)
+    const missing = Object.entries(was).flatMap(([part, names]: [string, string[]]) => {
+      const today = new Set<string>(is[part as keyof Surface])
+      // A field that could be absent may always be there now.
+      const has = (name: string): boolean => today.has(name) || today.has(name.replace('? ', ' '))
+      return names.filter((name) => !has(name)).map((name) => `${part}: ${name}`)
+    })
+    assert.deepEqual(missing, [])
+  })
+
+  it('its configuration file is accepted', () => {
+    const config = resolveConfig({ file: kept('default.yaml') })
+    assert.equal(config.repair.interval, 5_000)
+  })
+
+  it('its data directory opens completely, with the same peer id', async () => {
+    const daemon = await fleet().create({ settings: { networkKey: networkKey() } })
+    cpSync(kept('data'), daemon.data, { recursive: true })
+    await daemon.start()
+    assert.equal(await exported(daemon), map)
+    assert.equal((await daemon.client.status()).store.loss, undefined)
+    const writers = [...map.matchAll(/"writer":"(12D3\w+)"/g)].map(([, writer]) => writer)
+    assert.deepEqual(new Set(writers), new Set([daemon.peerId]))
+  })
+
+  it('its values keep their TTLs or take new ones, in format 2', async () => {
+    const daemon = await fleet().create({ settings: { networkKey: networkKey() } })
+    cpSync(kept('data'), daemon.data, { recursive: true })
+    await daemon.start()
+    const expiresAt = Date.UTC(2300, 0, 1)
+    for await (const { key } of await daemon.client.list({})) {
+      await daemon.client.batch([{ op: 'expire', key, expiresAt }])
+    }
+    await daemon.restart()
+    assert.equal((await daemon.client.status()).format?.active, 2)
+    assert.deepEqual(values(await exported(daemon)), values(map, expiresAt))
+  })
+
+  it('its backup is restored completely, and is not changed', async () => {
+    const before = filesOf(kept('backup'))
+    const daemon = await fleet().create({ settings: { networkKey: networkKey() } })
+    const home = new Home()
+    try {
+      await home.ok('restore', kept('backup'), '--data', daemon.data)
+    } finally {
+      await home.close()
+    }
+    await daemon.start()
+    assert.equal(withoutWriter(await exported(daemon)), withoutWriter(map))
+    // It may be on a read-only medium, and must be usable again.
+    assert.deepEqual(filesOf(kept('backup')), before)
+  })
+
+  it('its export is imported completely', async () => {
+    const daemon = await fleet().start()
+    const home = new Home()
+    try {
+      await home.ok('--socket', daemon.socket, 'import', kept('map.jsonl'))
+    } finally {
+      await home.close()
+    }
+    assert.deepEqual(values(await exported(daemon)), values(map))
+  })
+}
+
+async function exported({ client }: TestDaemon): Promise<string> {
+  let text = ''
+  for await (const line of await client.export()) text += `${line.trimEnd()}\n`
+  return text
+}
+
+const hashOf = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex')
+
+function filesOf(directory: string): Map<string, string> {
+  const names = readdirSync(directory, { recursive: true, encoding: 'utf8' })
+  const files = names.sort().filter((name) => statSync(path.join(directory, name)).isFile())
+  return new Map(files.map((name) => [name, hashOf(readFileSync(path.join(directory, name)))]))
+}
+
+/** A daemon shows a hash for writers that it does not know. */
+const withoutWriter = (text: string): string => text.replaceAll(/"writer":"\w+"/g, '')
+
+/** What an import keeps: keys, values and expiry. Every value gets a new dot. */
+function values(text: string, newExpiry?: number): string[] {
+  return text
+    .trimEnd()
+    .split('\n')
+    .map((line) => {
+      const { siblings, ...key } = JSON.parse(line) as {
+        siblings: { value?: string; valueBase64?: string; expiresAt?: number }[]
+      }
+      const shown = siblings.map(({ value, valueBase64, expiresAt }) =>
+        JSON.stringify({ value, valueBase64, expiresAt: newExpiry ?? expiresAt }),
+      )
+      return JSON.stringify({ ...key, siblings: shown.sort() })
+    })
+}

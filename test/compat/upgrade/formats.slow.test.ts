@@ -1,0 +1,100 @@
+/** The switch of real daemons to format 2, and what operators see of it. `npm run campaign -- upgrade` does the same with the releases. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import path from 'node:path'
+import { bytes, converged, linked, until, useFleet } from '../../harness/daemons.ts'
+import type { TestDaemon } from '../../harness/daemons.ts'
+import { hearsay } from '../../harness/in-process.ts'
+
+const HELD = { upgrade: { format: 1 } }
+const AUTO = { upgrade: { format: 'auto' } }
+
+const fileOf = ({ data }: TestDaemon): string => readFileSync(path.join(data, 'format'), 'utf8')
+
+async function switched(...daemons: TestDaemon[]): Promise<void> {
+  for (const one of daemons) {
+    await until(
+      `${one.name} to switch`,
+      async () => (await one.client.status()).format?.active === 2,
+    )
+    await until(`${one.name} to store its format`, () => fileOf(one) === 'hearsay-data 2\n')
+  }
+}
+
+describe('storage format upgrades', function () {
+  this.timeout(120_000)
+  const fleet = useFleet()
+
+  it('a member pinned to format 1 blocks the switch, is rejected after it, and joins once unpinned', async () => {
+    const a = await fleet().start({ name: 'a' })
+    const expiresAt = Date.now() + 3_600_000
+    await a.client.put(bytes('early'), bytes('a'), { expiresAt })
+    await switched(a)
+    const bootstrap = [a.address]
+    const b = await fleet().start({ name: 'b', settings: { bootstrap, ...HELD } })
+    await converged([a, b])
+    assert.equal((await b.client.getAll(bytes('early'))).entry?.siblings[0]?.expiresAt, expiresAt)
+    await until('a to name b', async () =>
+      /format +1, held back by b\n/.test((await hearsay(a, 'status')).out),
+    )
+    assert.deepEqual([a, b].map(fileOf), ['hearsay-data 1\n', 'hearsay-data 1\n'])
+
+    await b.restart(AUTO)
+    await switched(a, b)
+
+    const late = await fleet().start({ name: 'late', settings: { bootstrap, ...HELD } })
+    await late.client.put(bytes('late'), bytes('l'))
+    for (const one of [a, late]) {
+      const why = /a has switched to format 2, and late offers only format 1/
+      await until(`${one.name} to say why`, () => why.test(one.log))
+    }
+    await late.restart(AUTO)
+    await linked([a, late])
+    await converged([a, b, late])
+    await switched(late)
+    assert.equal((await b.client.get(bytes('late'))).found, true)
+  })
+
+  it('a delete of an expired key that is not yet purged is a no-op', async () => {
+    const a = await fleet().start({ settings: { expiry: { purgeInterval: '1h' } } })
+    const [key, member] = [bytes('set'), bytes('m')]
+    const expiresAt = Date.now() + 1_000
+    const added = ['m', 'n'].map((one) => ({ op: 'sadd' as const, key, member: bytes(one) }))
+    await a.client.batch([...added, { op: 'expire', key, expiresAt }])
+    await until('it to expire', async () => !(await a.client.get(key)).found)
+    const [removed] = await a.client.batch([{ op: 'srem', key, member }])
+    const deleted = await a.client.delete(key)
+    assert.deepEqual([removed?.dot, deleted.dot, deleted.superseded], [undefined, undefined, 0])
+  })
+
+  it('restore and --revive keep format 2 TTLs, and status names the absent member that blocks a purge', async () => {
+    const settings = { expiry: { purgeInterval: '200ms' } }
+    const [a, b] = (await fleet().startMany(2, settings)) as [TestDaemon, TestDaemon]
+    await switched(a, b)
+    await hearsay(a, 'sadd', 'online', 'anna')
+    await hearsay(a, 'expire', 'online', '1h')
+    const exported = async (one: TestDaemon): Promise<number | undefined> =>
+      (await one.client.getAll(bytes('online'))).entry?.siblings[0]?.expiresAt
+    const expiresAt = await exported(a)
+    assert.ok(expiresAt !== undefined)
+    const backup = path.join(fleet().dir, 'backup')
+    assert.equal((await hearsay(a, 'backup', backup)).code, 0)
+    const restored = await fleet().create({ name: 'restored' })
+    assert.equal((await hearsay(a, 'restore', backup, '--data', restored.data)).code, 0)
+    assert.equal(fileOf(restored), 'hearsay-data 2\n')
+    assert.equal(await exported(await restored.start()), expiresAt)
+    await a.client.delete(bytes('online'))
+    assert.equal((await hearsay(a, 'restore', backup, '--revive')).code, 0)
+    assert.equal(await exported(a), expiresAt)
+
+    await converged([a, b])
+    await b.kill()
+    await hearsay(a, 'expire', 'online', '1ms')
+    await until('a to name b', async () =>
+      /expired, to be deleted later: .* wait for b\n/.test((await hearsay(a, 'status')).out),
+    )
+    assert.match(await a.client.metrics(), /^hearsay_garbage_absent_members 1$/m)
+    assert.equal((await hearsay(a, 'forget', '--fleet', 'b')).code, 0)
+    await until('a to free it', async () => (await a.client.status()).digest.items === 0)
+  })
+})

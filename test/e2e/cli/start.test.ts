@@ -1,0 +1,41 @@
+/** A command for keys loads little, and behaves as it does in the whole program. */
+import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
+import { statSync } from 'node:fs'
+import path from 'node:path'
+import { keyProgram } from '../../../src/cli/key-program.ts'
+import { runProgram } from '../../../src/cli/program.ts'
+import { run } from '../../../src/cli/run.ts'
+import { PROJECT_ROOT } from '../../harness/daemons.ts'
+import { shownBy } from '../../harness/typing.ts'
+
+describe('the start of hearsay', () => {
+  it('loads one small file for get, and neither undici nor crypto', () => {
+    const report = `data:text/javascript,process.on('exit', () => console.log(process.moduleLoadList.join()))`
+    const args = ['--import', report, path.join(PROJECT_ROOT, 'bin/hearsay'), 'get', '--help']
+    const loaded = execFileSync(process.execPath, args, { encoding: 'utf8', env: {} })
+    assert.match(loaded, /NativeModule http\b/)
+    assert.doesNotMatch(loaded, /undici|NativeModule crypto/)
+    assert.ok(statSync(path.join(PROJECT_ROOT, 'dist/program/hearsay.js')).size < 300_000)
+  })
+
+  for (const [line, isShort] of [
+    ['get --help', true],
+    ['--json --data=x --map get rm --help', true],
+    ['zadd --help', true],
+    ['get', true],
+    ['put a b c', true],
+    ['get a --data', true],
+    ['del --from --dry-run', true],
+    ['list --nonsense', true],
+    ['--help get', false],
+    ['--data get status --help', false],
+    ['gte a', false],
+  ] as const) {
+    it(`shows for "${line}" what the whole program shows`, async () => {
+      const args = line.split(' ')
+      assert.equal(keyProgram(args) !== undefined, isShort)
+      assert.deepEqual(await shownBy(() => run(args)), await shownBy(() => runProgram(args)))
+    })
+  }
+})

@@ -1,0 +1,30 @@
+/** The options of V8 that `hearsayd` sets, in a process that has nothing else. */
+import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+
+const MiB = 1024 * 1024
+const moduleUrl = (file: string): string =>
+  JSON.stringify(new URL(`../../../src/${file}`, import.meta.url))
+
+/** Retains about 10 MiB after each poll of the heap, then prints the size of the young generation. */
+const PROGRAM = `
+import { getHeapSpaceStatistics } from 'node:v8'
+import ${moduleUrl('cli/hearsayd/engine-flags.js')}
+import { everySecond } from ${moduleUrl('daemon/every-second.js')}
+const alive = setInterval(() => {}, 60_000)
+const retained = []
+everySecond(() => {
+  retained.push(...Array.from({ length: 100 }, () => new Array(13_000).fill(0)))
+  if (retained.length < 1_000) return
+  console.log(getHeapSpaceStatistics().find((one) => one.space_name === 'new_space').space_size)
+  clearInterval(alive)
+})`
+
+describe('the young generation of a daemon', () => {
+  it('stays at 32 MiB while the heap grows steadily', async () => {
+    const args = ['--input-type=module', '--eval', PROGRAM]
+    const { stdout } = await promisify(execFile)(process.execPath, args)
+    assert.ok(Number(stdout) > 0 && Number(stdout) <= 33 * MiB, stdout)
+  })
+})

@@ -1,0 +1,147 @@
+/** `hearsay append`, `POST /v1/append` and `Client.append` with daemons as processes: crashes and clocks. */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { connect as connectSocket, createServer } from 'node:net'
+import path from 'node:path'
+
+import { connect } from '../../../src/client/index.ts'
+import { appended, numbered, receiptsIn, valuesIn } from '../../harness/appended.ts'
+import { finished, Home } from '../../harness/cli.ts'
+import { bytes, PROJECT_ROOT, until, useFleet } from '../../harness/daemons.ts'
+import type { TestDaemon } from '../../harness/daemons.ts'
+
+describe('append, with processes', function () {
+  this.timeout(120_000)
+  const fleet = useFleet()
+
+  function spawn(socket: string, ...args: string[]) {
+    const home = new Home()
+    fleet().onClose(() => home.close())
+    const child = home.spawn('hearsay', ['--socket', socket, ...args])
+    child.stdin.on('error', () => undefined)
+    return { child, done: finished(child) }
+  }
+
+  /** A socket in front of the daemon. It withholds the first response that acknowledges a line. */
+  async function losingFirstAck(daemon: TestDaemon) {
+    const relay = { socket: path.join(fleet().dir, 'relay'), hasLost: false, isOpen: true }
+    const server = createServer((front) => {
+      if (!relay.isOpen) {
+        front.destroy()
+        return
+      }
+      const back = connectSocket(daemon.socket)
+      for (const side of [front, back])
+        side.on('error', () => undefined).on('close', () => [front.destroy(), back.destroy()])
+      front.pipe(back).on('data', (chunk: Buffer) => {
+        if (relay.hasLost || !chunk.includes('"last"')) front.write(chunk)
+        else Object.assign(relay, { hasLost: true, isOpen: false })
+      })
+    })
+    await once(server.listen(relay.socket), 'listening')
+    fleet().onClose(() => void server.close())
+    return relay
+  }
+
+  it('stores each line once and in order while the daemon is killed again and again', async () => {
+    const daemon = await fleet().start()
+    const lines = numbered(12_000)
+    const { child, done } = spawn(daemon.socket, 'append', 'out/')
+    for (const from of [0, 4_000]) {
+      child.stdin.write(`${lines.slice(from, from + 4_000).join('\n')}\n`)
+      await until('some of the lines', async () => (await daemon.client.status()).keys > from + 1)
+      await daemon.kill()
+      await daemon.start()
+    }
+    child.stdin.end(lines.slice(8_000).join('\n'))
+    const { code, err } = await done
+    assert.equal(code, 0, err)
+    assert.deepEqual(await valuesIn(daemon.client), lines)
+    assert.equal(await receiptsIn(daemon.client), 0)
+  })
+
+  it('does not repeat a batch whose ack was lost in a crash, though a consumer has deleted it', async () => {
+    const daemon = await fleet().start()
+    const relay = await losingFirstAck(daemon)
+    const { child, done } = spawn(relay.socket, 'append', 'out/', '--json')
+    child.stdin.write('a\nb\n')
+    await until('the ack to be lost', () => relay.hasLost)
+    await daemon.kill()
+    await daemon.start()
+    const consumed = await appended(daemon.client)
+    assert.deepEqual(await valuesIn(daemon.client), ['a', 'b'])
+    for (const { key } of consumed) await daemon.client.delete(bytes(key))
+    relay.isOpen = true
+    child.stdin.end('c\n')
+    const { code, out, err } = await done
+    assert.equal(code, 0, err)
+    assert.match(err, /waiting for the daemon: .*\n(.*\n)*hearsay: appending again\n$/)
+    assert.match(out, /\{"stored":3,"skipped":0,"dropped":0,"last":"[^"]+"\}\n$/)
+    assert.deepEqual(await valuesIn(daemon.client), ['c'])
+  })
+
+  it('the Node client retries across a crash, and the CLI reports unacknowledged lines when it gives up', async () => {
+    const daemon = await fleet().start()
+    const relay = await losingFirstAck(daemon)
+    const { child, done } = spawn(relay.socket, 'append', 'cli/', '--retry-timeout', '100ms')
+    // The input stays open, as that of `tail -f` does.
+    child.stdin.write('a\nb\n')
+    await until('the ack to be lost', () => relay.hasLost)
+    Object.assign(relay, { hasLost: false, isOpen: true })
+    const map = await connect({ socket: relay.socket, retryTimeoutMs: Infinity })
+    const appending = map.append('out/', ['x', 'y'])
+    await until('the next ack to be lost', () => relay.hasLost)
+    await daemon.kill()
+    const { code, err } = await done
+    assert.equal(code, 1)
+    assert.match(err, /stopped: stored 0 lines; the next 2 lines may be stored too\n/)
+    await daemon.start()
+    relay.isOpen = true
+    assert.equal((await appending).stored, 2)
+    assert.deepEqual(await valuesIn(daemon.client), ['x', 'y'])
+  })
+
+  it('keeps the order when the clock restarts in 1970, and repeats no key', async () => {
+    const file = path.join(fleet().dir, 'clock')
+    const preload = path.join(PROJECT_ROOT, 'dist/test/harness/moved-clock.js')
+    const daemon = await fleet().start({
+      wrap: ['env', `CLOCK_OFFSET_FILE=${file}`, `NODE_OPTIONS=--import=${preload}`],
+    })
+    const map = await connect({ socket: daemon.socket })
+    await map.append('out/', ['a', 'b'])
+    for (const value of ['c', 'd']) {
+      await daemon.kill()
+      writeFileSync(file, String(-Date.now()))
+      await daemon.start()
+      await map.append('out/', value)
+      await map.append('new/', value)
+    }
+    assert.deepEqual(await valuesIn(daemon.client), ['a', 'b', 'c', 'd'])
+    assert.deepEqual(await valuesIn(daemon.client, 'new/'), ['c', 'd'])
+    assert.match((await appended(daemon.client, 'new/'))[1]!.key, /^new\/19700101T/)
+    assert.equal(await receiptsIn(daemon.client), 0)
+  })
+
+  it('a dash in rpush warns only if input is piped, and --stdin reads it', async () => {
+    const daemon = await fleet().start()
+    const piped = async (...args: string[]) => {
+      const { child, done } = spawn(daemon.socket, ...args)
+      child.stdin.end('text')
+      const { code, err } = await done
+      assert.equal(code, 0, err)
+      return err
+    }
+    assert.match(await piped('rpush', 'feed', '-'), /standard input is not read: add --stdin/)
+    assert.equal(await piped('rpush', 'feed', '-', '--stdin'), '')
+    const args = [path.join(PROJECT_ROOT, 'bin/hearsay'), '--socket', daemon.socket, 'rpush']
+    const unpiped = spawnSync(process.execPath, [...args, 'feed', '-'], {
+      env: {},
+      stdio: ['ignore', 'pipe', 'pipe'],
+    })
+    assert.equal(String(unpiped.stderr), '')
+    const map = await connect({ socket: daemon.socket })
+    assert.deepEqual(await map.lrange('feed'), ['-', 'text', '-'])
+  })
+})

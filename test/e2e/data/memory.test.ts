@@ -1,0 +1,148 @@
+/**
+ * A map grows larger than its daemon's memory allows. Writes that make it larger are refused in time, and the daemon
+ * survives, even after restarts.
+ */
+import assert from 'node:assert/strict'
+import path from 'node:path'
+import type { Mutation } from '../../../src/api/daemon.ts'
+import { bytes, converged, until, useFleet } from '../../harness/daemons.ts'
+import type { DaemonOptions, TestDaemon } from '../../harness/daemons.ts'
+import { hearsay } from '../../harness/hearsay.ts'
+import { WireClient } from '../../harness/redis.ts'
+import { residentMiB } from '../../tools/bench/machine.ts'
+
+/** The program itself needs about half of it. */
+const HEAP_MIB = 44
+const SMALL: DaemonOptions = { wrap: ['env', `NODE_OPTIONS=--max-old-space-size=${HEAP_MIB}`] }
+/** Keys are on the heap: these need more memory than it has. */
+const KEYS = 12_000
+const KEY_CHARACTERS = 1_000
+const MiB = 1024 * 1024
+
+describe('a daemon with little memory', function () {
+  this.timeout(180_000)
+  const fleet = useFleet()
+
+  const keyOf = (i: number): Uint8Array => bytes(`${i}`.padEnd(KEY_CHARACTERS, 'k'))
+
+  /** The result of each write. */
+  async function write(
+    { client }: TestDaemon,
+    op: 'put' | 'delete',
+    from: number,
+    to: number,
+  ): Promise<Map<string, number>> {
+    function* mutations(): Generator<Mutation> {
+      for (let i = from; i < to; i++) {
+        yield op === 'put' ? { op, key: keyOf(i), value: bytes('v') } : { op, key: keyOf(i) }
+      }
+    }
+    const outcomes = new Map<string, number>()
+    for await (const answer of client.write(mutations())) {
+      const outcome = 'error' in answer ? answer.error.code : 'done'
+      outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1)
+    }
+    return outcomes
+  }
+
+  it('rejects requests that do not fit into memory, on each interface, and keeps serving', async () => {
+    const daemon = await fleet().start(SMALL)
+    const redis = new WireClient(path.join(daemon.dir, 's-redis.sock'))
+    const numbers = (length: number): number[] => Array.from({ length }, (_, i) => i)
+    await redis.say('SADD s a b')
+    const requests = [
+      [['SADD', 'large', ...numbers(100_000)]],
+      [['SADD', 'large', ...numbers(30_000)]],
+      [['SRANDMEMBER', 's', -1_000_000]],
+      [['MULTI'], ...numbers(30_000).map((i) => ['SET', i, 'v']), ['EXEC']],
+      [['EVAL', 'local t = {} for i = 1, 100000 do t[i] = i end return t', 0]],
+    ]
+    for (const commands of requests) {
+      const errors = (await redis.all(commands)).filter(({ sign }) => sign === '-')
+      assert.match(errors[0]?.text ?? '', /too little free memory/, String(commands[0]![0]))
+    }
+    const puts = numbers(60_000).map(
+      (i) => ({ op: 'put', key: bytes(`${i}`), value: bytes('') }) as const,
+    )
+    await assert.rejects(daemon.client.batch(puts), { code: 'MEMORY_FULL' })
+    assert.equal(await redis.say('SET small value'), '+OK')
+    assert.equal(await redis.say('DBSIZE'), ':2')
+    redis.end()
+  })
+
+  it('rejects writes that grow the map, accepts other writes, and can restart', async () => {
+    const daemon = await fleet().start(SMALL)
+    const { client } = daemon
+    const outcomes = await write(daemon, 'put', 0, KEYS)
+    assert.deepEqual([...outcomes.keys()].sort(), ['MEMORY_FULL', 'done'])
+    const { keys, counters, memory } = await client.status()
+    assert.equal(keys, outcomes.get('done'))
+    assert.equal(counters['writesRefusedForMemory'], outcomes.get('MEMORY_FULL'))
+    assert.equal(memory.nearlyFull, true, JSON.stringify(memory))
+    assert.equal(memory.boundBy, 'heap')
+    assert.match((await hearsay(daemon, 'status')).out, /^! The memory is nearly full/m)
+    await client.put(keyOf(0), bytes('w'))
+    await daemon.restart()
+    assert.equal((await client.status()).keys, keys)
+    assert.deepEqual([...(await write(daemon, 'delete', 0, keys / 2)).keys()], ['done'])
+    await until('room for a write', async () => {
+      await client.put(keyOf(KEYS), bytes('v'))
+      return true
+    })
+  })
+
+  it('rejects writes at limits.memory', async () => {
+    const { client } = await fleet().start({ settings: { limits: { memory: '64MiB' } } })
+    const value = new Uint8Array(1024 * 1024)
+    const fill = async (): Promise<void> => {
+      for (let i = 0; i < 64; i++) await client.put(bytes(`${i}`), value)
+    }
+    await assert.rejects(fill(), { code: 'MEMORY_FULL' })
+    const { memory } = await client.status()
+    assert.equal(memory.nearlyFull, true, JSON.stringify(memory))
+    assert.equal(memory.boundBy, 'limits.memory')
+    assert.match(await client.metrics(), /^hearsay_memory_nearly_full 1$/m)
+  })
+
+  it('skips replicated writes when it is full, and converges after the peer deletes them', async () => {
+    const [large, small] = await fleet().startMany(2, {}, (i) => (i === 0 ? {} : SMALL))
+    assert.ok(large !== undefined && small !== undefined)
+    assert.deepEqual([...(await write(large, 'put', 0, KEYS)).keys()], ['done'])
+    await until('items that are left out', async () => {
+      return ((await small.client.status()).counters['itemsLeftOut'] ?? 0) > 0
+    })
+    assert.ok((await small.client.status()).keys < KEYS)
+    await write(large, 'delete', 100, KEYS)
+    await converged([large, small], { waitMs: 60_000 })
+    assert.equal((await small.client.status()).keys, 100)
+  })
+
+  it('releases memory when it is idle', async () => {
+    const daemon = await fleet().start()
+    const young = async (): Promise<number> => {
+      const metrics = await daemon.client.metrics()
+      return Number(/^nodejs_heap_space_size_total_bytes{space="new"} (\d+)$/m.exec(metrics)![1])
+    }
+    // Node 24 starts with a young generation of this size, whose pages only load makes resident.
+    for (let round = 0; round < 4 || (await young()) < 16 * MiB; round++) {
+      await write(daemon, 'put', 0, 5_000)
+    }
+    // Asked from outside, because each question to the daemon is work.
+    const busy = residentMiB(daemon.pid)
+    await until('less resident memory', () => residentMiB(daemon.pid) < busy - 8, {
+      waitMs: 120_000,
+    })
+  })
+
+  it('fails to start with a one-line error if the store does not fit, and leaves the store unchanged', async () => {
+    const daemon = await fleet().start()
+    await write(daemon, 'put', 0, 2 * KEYS)
+    const { digest } = await daemon.client.status()
+    await daemon.stop()
+    const small = await fleet().create({ ...SMALL, data: daemon.data })
+    const said = await small.refused()
+    assert.match(said, /does not fit into the memory.*--max-old-space-size=\d+.*\(MEMORY_FULL\)/)
+    await daemon.start()
+    assert.deepEqual((await daemon.client.status()).digest, digest)
+  })
+})

@@ -1,0 +1,77 @@
+/** Runs the commands, requests and programs on the pages with real daemons. They do what the pages say. */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { readdirSync } from 'node:fs'
+import path from 'node:path'
+import { blocksOf, Terminals, textOf } from '../../harness/terminals.ts'
+import { PROJECT_ROOT, skipBecause } from '../../harness/daemons.ts'
+import { routesOf } from '../../harness/description.ts'
+
+/** The languages of the blocks that are run. */
+const RUN = ['console', 'ts', 'python']
+/** Their commands need machines of their own, which `test/e2e/membership/roster.test.ts` and `npm run campaign -- remote` have. */
+const RUN_ELSEWHERE = ['docs/operating/roster.md', 'docs/guides/remote.md']
+/** These pages use the fleet that another page has started, so they run after it, in this order. */
+const CONTINUED_BY: Record<string, string[]> = {
+  'docs/operating/setup.md': ['membership', 'security', 'backup', 'monitoring'].map(
+    (name) => `docs/operating/${name}.md`,
+  ),
+}
+const PAGES = [
+  'README.md',
+  ...readdirSync(path.join(PROJECT_ROOT, 'docs'), { encoding: 'utf8', recursive: true }).map(
+    (name) => `docs/${name}`,
+  ),
+].filter(
+  (page) =>
+    page.endsWith('.md') &&
+    !RUN_ELSEWHERE.includes(page) &&
+    !Object.values(CONTINUED_BY).flat().includes(page) &&
+    blocksOf(page).some(({ language }) => RUN.includes(language)),
+)
+
+describe('pages', function () {
+  this.timeout(180_000)
+
+  let terminals: Terminals | undefined
+  afterEach(() => {
+    terminals?.close()
+    terminals = undefined
+  })
+
+  for (const page of PAGES) {
+    it(`${page}: commands and programs do what it says`, async function () {
+      if (process.platform !== 'linux') skipBecause(this, 'needs the addresses 127.0.0.2 and up')
+      for (const program of ['curl', 'python3']) {
+        if (spawnSync(program, ['--version']).status !== 0) skipBecause(this, `needs ${program}`)
+      }
+      terminals = await Terminals.open()
+      for (const block of [page, ...(CONTINUED_BY[page] ?? [])].flatMap(blocksOf)) {
+        if (block.language === 'console') await terminals.run(block)
+        if (block.language === 'ts') await terminals.runProgram(block)
+        if (block.language === 'python') await terminals.runPython(block)
+      }
+    })
+  }
+
+  it('README.md: its daemons also start in the terminal that has its variables', async () => {
+    const commands = [...textOf('README.md').matchAll(/^\$ (.*)/gm)].map((found) => found[1]!)
+    const [a, b, exported, put, get] = commands
+    assert.match(exported!, /^export /)
+    terminals = await Terminals.open()
+    const out = await terminals.printed([a!, exported!, b!, put!, get!])
+    assert.equal(out.trim(), 'hello')
+  })
+
+  it('docs/reference/http.md names every request that the daemon answers', async function () {
+    if (spawnSync('curl', ['--version']).status !== 0) skipBecause(this, 'needs curl')
+    terminals = await Terminals.open()
+    const asked = 'curl --silent --unix-socket a/hearsay.sock http://localhost/v1/openapi.json'
+    const out = await terminals.printed(['hearsayd --data a', asked])
+    const { paths } = JSON.parse(out) as { paths: Record<string, object> }
+    const page = textOf('docs/reference/http.md')
+    const missing = routesOf(paths).flatMap(([path]) => (page.includes(path) ? [] : [path]))
+    assert.ok(Object.keys(paths).length > 10)
+    assert.deepEqual(missing, [])
+  })
+})

@@ -1,0 +1,126 @@
+/** Faults of devices and hubs that need a process of their own: a wrong clock, a full disk. */
+import assert from 'node:assert/strict'
+import { existsSync, writeFileSync } from 'node:fs'
+import path from 'node:path'
+import { chromium } from 'playwright-core'
+import { startWeb } from '../../../src/cli/web/server.ts'
+import { defaultConfig } from '../../../src/index.ts'
+import type { InviteRequest } from '../../../src/index.ts'
+import {
+  bytes,
+  PROJECT_ROOT,
+  skipBecause,
+  until,
+  useFleet,
+  WAIT_MS,
+} from '../../harness/daemons.ts'
+import { MapFleet, sees } from '../../harness/map-fleet.ts'
+import { fill, smallDisk } from '../../harness/small-disk.ts'
+import { typingAt } from '../../harness/typing.ts'
+
+const CHROMIUM = '/usr/bin/chromium'
+const DAY_MS = 86_400_000
+const PUMP = { name: 'pump', leaf: true, ownMap: true }
+
+describe('devices', function () {
+  this.timeout(8 * WAIT_MS)
+  const processes = useFleet()
+  const fleet = new MapFleet()
+  afterEach(() => fleet.end())
+  const socketPath = (): string => defaultConfig(fleet.path('hub')).socket.path
+
+  async function join(request: InviteRequest, variables: string[], data?: string) {
+    const { ticket } = await fleet.admin.invite(request)
+    const wrap = ['env', `HEARSAY_JOIN=${ticket}`, ...variables]
+    const daemon = await processes().create({ wrap, ...(data !== undefined && { data }) })
+    await daemon.start()
+    return daemon
+  }
+
+  it('a slow clock is named with the readings that it has cost, until it is set', async function () {
+    if (!existsSync(CHROMIUM)) skipBecause(this, `there is no ${CHROMIUM}`)
+    const hub = await fleet.found()
+    const file = path.join(processes().dir, 'clock')
+    writeFileSync(file, String(-400 * DAY_MS))
+    const preload = path.join(PROJECT_ROOT, 'dist/test/harness/moved-clock.js')
+    const clock = [`CLOCK_OFFSET_FILE=${file}`, `NODE_OPTIONS=--import=${preload}`]
+    const pump = await join(PUMP, [...clock, 'HEARSAY_SOCKET_MAP=own'])
+    const type = typingAt(pump.socket)
+    for (const line of ['put a 1 --ttl 7d --fixed', 'put b 1 --ttl 7d', 'put c 1 --ttl 500d']) {
+      assert.equal((await type(`${line} --wait 1 --timeout 60s`)).code, 0)
+    }
+    const problems = () => hub.leaves().leaves[0]!.problems
+    await until('the loss', () => problems()[0]?.detail?.endsWith('; 2 values arrived expired'))
+    assert.match(problems()[0]!.detail!, /^(400d|399d 23h) behind/)
+    const doctor = await typingAt(socketPath())('--map pump doctor')
+    assert.match(doctor.out, /note +arrivals +Expired on arrival.*: 2 values of pump\./)
+    assert.match(
+      (await typingAt(socketPath())('doctor')).out,
+      /!! +leaves clock-skew +1 leaf, pump/,
+    )
+
+    const web = await startWeb({ socketPath: socketPath() }, 0)
+    const browser = await chromium.launch({ executablePath: CHROMIUM })
+    try {
+      const page = await browser.newPage({ viewport: { width: 360, height: 700 } })
+      page.setDefaultTimeout(2 * WAIT_MS)
+      await page.goto(web.link)
+      await page.getByRole('link', { name: 'Leaves' }).click()
+      await page.getByRole('row', { name: /pump.*its clock is wrong/ }).waitFor()
+      assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 360)
+      await page.getByLabel('Filter the leaves').fill('shop')
+      await page.getByRole('row', { name: /pump/ }).waitFor({ state: 'detached' })
+
+      const list = hub.leaves()
+      const broken = list.leaves[0]!
+      const leaves = Array.from({ length: 999 }, (_, n) => {
+        return { ...broken, peer: `peer-${n}`, name: `shop-${n}`, problems: [] }
+      })
+      const json = { ...list, listed: 1000, connected: 1000, leaves: [...leaves, broken] }
+      await page.route('**/v1/leaves', (route) => route.fulfill({ json }))
+      await page.getByLabel('Filter the leaves').fill('')
+      const rows = page.locator('.leaves tbody tr')
+      await rows.nth(999).waitFor()
+      assert.match(await rows.first().innerText(), /pump[^]*its clock is wrong/)
+      assert.equal(await page.evaluate('document.documentElement.scrollWidth'), 360)
+      await page.getByLabel('Filter the leaves').fill('shop-99')
+      await until('the filter', async () => (await rows.count()) === 10)
+    } finally {
+      await browser.close()
+      await web.close()
+    }
+
+    writeFileSync(file, '0')
+    await until('the right clock', () => problems().length === 0)
+  })
+
+  it('a leaf moves from a member whose disk is full to one that can store', async function () {
+    const disk = smallDisk(processes())
+    if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
+    const { connections } = defaultConfig('')
+    await fleet.found({ connections: { ...connections, leaves: 0 } })
+    const second = await join({ name: 'second' }, [], path.join(disk.dir, 'data'))
+    await until('its offer of maps', () => fleet.admin.createMap({ name: 'any' }))
+    const pump = await fleet.join(PUMP)
+    await pump.map('own').put(bytes('hello'), bytes('1'))
+    await sees(fleet.hub, 'pump', 'hello', '1')
+    const listen = (await fleet.hub.status()).addresses.map((one) => one.replace(/\/p2p\/.*/, ''))
+    await fleet.hub.stop()
+    const hub = await fleet.restart('hub', { listen, networkKey: fleet.path('fleet.key') })
+
+    fill(path.join(disk.dir, 'filler'))
+    let readings = 0
+    const memberOf = async () => (await pump.status()).leaf?.member?.name
+    assert.equal(await memberOf(), 'second')
+    await until(
+      'the move',
+      async () => {
+        if (readings < 20) await pump.map('own').put(bytes(`r${readings++}`), new Uint8Array(9_000))
+        return (await memberOf()) === 'hub'
+      },
+      { waitMs: 4 * WAIT_MS },
+    )
+    await until('all readings', () => hub.map('pump').scan({ limit: 100 }).length === readings + 1)
+    await second.kill()
+  })
+})

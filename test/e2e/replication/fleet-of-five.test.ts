@@ -1,0 +1,8 @@
+/** `test/e2e/smoke` has a fleet of three, and what happens to it. */
+import { agreesAfterWrites } from '../../harness/agreement.ts'
+import { useFleet } from '../../harness/daemons.ts'
+
+describe('a larger fleet of processes', function () {
+  this.timeout(120_000)
+  agreesAfterWrites(5, useFleet())
+})

@@ -1,0 +1,222 @@
+/** The command line of `hearsay forward`, with a command and with HTTP servers as targets. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { IncomingMessage, RequestListener, Server } from 'node:http'
+import { createServer as createTlsServer } from 'node:https'
+import { connect } from 'node:net'
+import type { AddressInfo, Socket } from 'node:net'
+import { text } from 'node:stream/consumers'
+
+import { defaultConfig } from '../../../../src/index.ts'
+import type { Daemon } from '../../../../src/index.ts'
+import { certify } from '../../../harness/certificates.ts'
+import { parseLines } from '../../../harness/cli.ts'
+import { bytes, WAIT_MS } from '../../../harness/daemons.ts'
+import { EmbeddedDaemons } from '../../../harness/embedded.ts'
+import { replacements } from '../../../harness/replacements.ts'
+import { typingAt } from '../../../harness/typing.ts'
+
+type Line = Record<string, string>
+
+describe('hearsay forward', function () {
+  this.timeout(2 * WAIT_MS)
+  const daemons = new EmbeddedDaemons()
+  const { replace, restore } = replacements()
+  const servers: Server[] = []
+  let daemon: Daemon
+  let requests: { message: IncomingMessage; body: string }[]
+
+  const forward = (...words: string[]) =>
+    typingAt(defaultConfig(daemons.path('a')).socket.path)(['forward', ...words])
+  const left = (): string[] =>
+    daemon.scan({ limit: 100 }).map(({ key }) => Buffer.from(key).toString())
+
+  beforeEach(async () => {
+    requests = []
+    replace(process, 'env', { PATH: process.env['PATH'] })
+    daemon = await daemons.start('a')
+    await daemon.put(bytes('out/1'), bytes('one'))
+    await daemon.put(bytes('out/2'), Uint8Array.of(0, 255))
+  })
+
+  afterEach(async () => {
+    restore()
+    for (const server of servers.splice(0)) server.close().closeAllConnections()
+    await daemons.end()
+  })
+
+  async function listening(server: Server): Promise<number> {
+    servers.push(server.listen(0, '127.0.0.1'))
+    await once(server, 'listening')
+    return (server.address() as AddressInfo).port
+  }
+
+  /** Answers with the status of `statusOf`; never if that is undefined. */
+  function answering(statusOf: (body: string) => number | undefined): RequestListener {
+    return (message, response) =>
+      void text(message).then((body) => {
+        requests.push({ message, body })
+        const status = statusOf(body)
+        if (status !== undefined) response.writeHead(status, { location: '/login' }).end()
+      })
+  }
+
+  const serve = async (statusOf: (body: string) => number | undefined): Promise<string> =>
+    `http://127.0.0.1:${await listening(createServer(answering(statusOf)))}`
+
+  it('says first in its help that it deletes', async () => {
+    assert.match((await forward('--help')).out, /^Usage: .*\n\nDELETE /)
+  })
+
+  it('prints the lines with --dry-run, and touches neither the target nor the map', async () => {
+    const { code, out, err } = await forward('out/', '--dry-run', '--to', await serve(() => 200))
+    const { dot, time, writer } = daemon.get(bytes('out/1'))!.siblings[0]!
+    const [first, second] = parseLines<Line>(out)
+    assert.deepEqual(first, {
+      id: `default/${dot.actor}:${dot.counter}`,
+      map: 'default',
+      key: 'out/1',
+      value: 'one',
+      time: new Date(time.ms).toISOString(),
+      writer,
+    })
+    assert.equal(second!['valueBase64'], 'AP8=')
+    assert.deepEqual([code, err], [0, 'hearsay: would deliver and delete 2 values\n'])
+    assert.deepEqual([left(), requests], [['out/1', 'out/2'], []])
+    assert.match((await forward('none/', '--dry-run')).err, /0 values; for other maps, add --map/)
+  })
+
+  it('refuses wrong usage, and quotes no credentials', async () => {
+    writeFileSync(daemons.path('headers'), 'secret')
+    for (const [words, message] of [
+      [['', '--', 'true'], /PREFIX is empty/],
+      [['out/'], /the target is missing/],
+      [['out/', 'true'], /the command goes after --/],
+      [['out/', '--to', 'mysql://me:secret@127.0.0.1'], /must look like/],
+      [['out/', '--to', 'postgres://127.0.0.1:1/secret@127.0.0.1/db'], /percent-encoded/],
+      [['out/', '--to', 'http://127.0.0.1:1', '--', 'true'], /but the target is a command/],
+      [['out/', '--to', 'http://127.0.0.1:1', '--table', 't'], /--table is for PostgreSQL/],
+      [['out/', '--to', 'postgres://127.0.0.1:1', '--table', 'a.b.c'], /SCHEMA\.NAME/],
+      [
+        ['out/', '--to', 'http://127.0.0.1:1', '--to-header-file', daemons.path('headers')],
+        /line 1/,
+      ],
+      [['out/', '--dry-run', '--to', 'http://me:secret@ingest.invalid'], /not encrypted/],
+      [['out/', '--metrics-file', daemons.path('no/file'), '--', 'true'], /--metrics-file: ENOENT/],
+    ] as const) {
+      const { code, err } = await forward(...words)
+      assert.equal(code, 2, err)
+      assert.match(err, message)
+      assert.doesNotMatch(err, /secret/)
+    }
+    assert.equal(left().length, 2)
+  })
+
+  describe('to a command', () => {
+    it('gives it the lines, and deletes after exit code 0', async () => {
+      const file = daemons.path('lines')
+      const lines = (await forward('out/', '--dry-run')).out
+      const shown = await forward('out/', '--once', '--json', '--', 'sh', '-c', 'cat > "$0"', file)
+      assert.deepEqual(shown, {
+        code: 0,
+        out: '{"delivered":2,"rejected":0,"complete":true}\n',
+        err: '',
+      })
+      assert.deepEqual([readFileSync(file, 'utf8'), left()], [lines, []])
+    })
+
+    it('deletes nothing if it fails, hangs or does not exist', async () => {
+      for (const [words, message] of [
+        [['--once', '--', 'false'], /false exited with code 1/],
+        [['--once', '--command-timeout', '50ms', '--', 'sleep', '60'], /was ended after 50ms/],
+        [['--', daemons.path('missing')], /no such program/],
+      ] as const) {
+        const { code, err } = await forward('out/', ...words)
+        assert.deepEqual([code, left().length], [1, 2])
+        assert.match(err, message)
+      }
+    })
+
+    it('leaves only the value that it rejects', async () => {
+      const { code, err } = await forward('out/', '--once', '--', 'sh', '-c', '! grep -q Base64')
+      assert.deepEqual([code, left()], [1, ['out/2']])
+      assert.match(err, /out\/2 in the map default was rejected/)
+    })
+  })
+
+  describe('to a URL', () => {
+    it('posts NDJSON with the headers of a file', async () => {
+      writeFileSync(daemons.path('headers'), '# ours\r\nAuthorization: Bearer secret\r\n')
+      const lines = (await forward('out/', '--dry-run')).out
+      const to = [
+        '--to',
+        `${await serve(() => 204)}/in?a=1`,
+        '--to-header-file',
+        daemons.path('headers'),
+      ]
+      assert.equal((await forward('out/', '--once', ...to)).code, 0)
+      const { message, body } = requests[0]!
+      const { method, url, headers } = message
+      assert.deepEqual(
+        [method, url, headers['content-type'], headers.authorization, body, left()],
+        ['POST', '/in?a=1', 'application/x-ndjson', 'Bearer secret', lines, []],
+      )
+    })
+
+    it('takes only a 2xx for an acknowledgement, and logs no part of the URL but the origin', async () => {
+      for (const status of [302, 401, 429, 500, 503]) {
+        const url = `${await serve(() => status)}/secret?secret`
+        process.env['HEARSAY_FORWARD_TO'] = url.replace('//', '//me:secret@')
+        const { code, err } = await forward('out/', '--once')
+        assert.deepEqual([code, left().length], [1, 2])
+        assert.match(err, new RegExp(`failed: the server answered ${status}`))
+        assert.doesNotMatch(err, /secret/)
+      }
+      assert.equal(requests[0]!.message.headers.authorization, `Basic ${btoa('me:secret')}`)
+    })
+
+    it('times out', async () => {
+      const url = await serve(() => undefined)
+      const { code, err } = await forward('out/', '--once', '--to', url, '--to-timeout', '50ms')
+      assert.deepEqual([code, left().length], [1, 2])
+      assert.match(err, /no answer in time/)
+    })
+
+    it('isolates a bad value, also if the server rejects an empty body', async () => {
+      const url = await serve((body) => (body === '' ? 400 : body.includes('Base64') ? 500 : 200))
+      assert.equal((await forward('out/', '--once', '--to', url)).code, 1)
+      assert.deepEqual(left(), ['out/2'])
+    })
+
+    it('splits a batch that is too large for the server', async () => {
+      const url = await serve((body) => (parseLines(body).length > 1 ? 413 : 200))
+      assert.deepEqual(await forward('out/', '--once', '--to', url), { code: 0, out: '', err: '' })
+      assert.deepEqual(left(), [])
+    })
+
+    it('goes through HTTPS_PROXY, and trusts a private CA only if it is given', async () => {
+      const files = { tlsCertFile: daemons.path('cert'), tlsKeyFile: daemons.path('key') }
+      const cert = certify(files, '127.0.0.1', 'ingest.invalid')
+      const tls = { cert, key: readFileSync(files.tlsKeyFile) }
+      const port = await listening(
+        createTlsServer(
+          tls,
+          answering(() => 200),
+        ),
+      )
+      const proxy = createServer().on('connect', (_message, client: Socket) => {
+        const server = connect(port, '127.0.0.1')
+        client.write('HTTP/1.1 200 OK\r\n\r\n')
+        client.on('error', () => server.destroy()).pipe(server)
+        server.on('error', () => client.destroy()).pipe(client)
+      })
+      process.env['HTTPS_PROXY'] = `http://127.0.0.1:${await listening(proxy)}`
+      const words = ['out/', '--once', '--to', 'https://ingest.invalid/']
+      assert.match((await forward(...words)).err, /not trusted. For a private CA, set --to-ca-file/)
+      assert.equal((await forward(...words, '--to-ca-file', files.tlsCertFile)).code, 0)
+      assert.deepEqual([requests[0]!.message.headers.host, left()], ['ingest.invalid', []])
+    })
+  })
+})

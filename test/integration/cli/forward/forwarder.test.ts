@@ -1,0 +1,290 @@
+/** The rules of `hearsay forward`, with a real daemon and a target in memory. */
+import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
+import { setImmediate as turn } from 'node:timers/promises'
+
+import { Forwarder } from '../../../../src/cli/forward/forwarder.ts'
+import { Outbox, Pass } from '../../../../src/cli/forward/outbox.ts'
+import { TargetError } from '../../../../src/cli/forward/target.ts'
+import type { Value } from '../../../../src/cli/forward/target.ts'
+import { defaultConfig } from '../../../../src/index.ts'
+import { bytes, until, WAIT_MS } from '../../../harness/daemons.ts'
+import { MapFleet, sees } from '../../../harness/map-fleet.ts'
+
+const text = (some: Uint8Array): string => Buffer.from(some).toString()
+const numbered = (name: string, length: number): string[] =>
+  Array.from({ length }, (_, i) => `${name} ${i}`)
+const NEVER_MS = 3_600_000
+
+describe('the forwarder', function () {
+  this.timeout(2 * WAIT_MS)
+  const fleet = new MapFleet()
+  let stops: (() => Promise<void>)[] = []
+  let said: string[]
+  let batches: string[][]
+  let stored: Map<string, Value>
+  /** Runs before a batch is stored. It may throw. */
+  let onBatch: (values: readonly Value[]) => Promise<void> | void
+  let keys = 0
+
+  beforeEach(async () => {
+    ;[said, batches, stored, onBatch] = [[], [], new Map(), () => undefined]
+    await fleet.found({ limits: { ...defaultConfig('').limits, watchKeys: 100 } })
+  })
+
+  afterEach(async () => {
+    for (const stop of stops) await stop()
+    stops = []
+    await fleet.end()
+  })
+
+  function make(
+    map: string,
+    options: { once: boolean; signal?: AbortSignal; retryMs?: number },
+    at = 'hub',
+  ) {
+    const say = (line: string): void => void said.push(line)
+    const source = { prefix: bytes('out/'), isPattern: map.endsWith('*') }
+    const send = async (values: readonly Value[]): Promise<void> => {
+      batches.push(values.map(({ value }) => text(value)))
+      await onBatch(values)
+      for (const value of values) stored.set(value.id, value)
+    }
+    const outbox = new Outbox(fleet.client(at, map), source, say)
+    return new Forwarder(outbox, { name: 'memory', send }, { ...options, say })
+  }
+
+  function start(map: string, retryMs = 50): Forwarder {
+    const abort = new AbortController()
+    const forwarder = make(map, { once: false, signal: abort.signal, retryMs })
+    const running = forwarder.run().catch((error: Error) => assert.equal(error.name, 'AbortError'))
+    stops.push(async () => {
+      abort.abort()
+      await running
+    })
+    return forwarder
+  }
+
+  async function write(map: string, values: string[]): Promise<void> {
+    if (!fleet.hub.maps.names().includes(map)) await fleet.admin.createMap({ name: map })
+    await until(`the map ${map}`, () => fleet.hub.maps.names().includes(map))
+    const key = (): Uint8Array => bytes(`out/${String(keys++).padStart(6, '0')}`)
+    await fleet.hub
+      .map(map)
+      .write(values.map((one) => ({ op: 'put', key: key(), value: bytes(one) })))
+  }
+
+  const left = (map: string): string[] =>
+    fleet.hub
+      .map(map)
+      .scan({ limit: 10_000 })
+      .map(({ siblings }) => text(siblings[0]!.value))
+  const storedTexts = (): string[] => Array.from(stored.values(), ({ value }) => text(value)).sort()
+  const rejectBad = (values: readonly Value[]): void => {
+    if (values.some(({ value }) => text(value).startsWith('bad')))
+      throw new TargetError('unknown', 'it is bad')
+  }
+
+  it('delivers the prefix in batches of at most 1,000, and deletes nothing else', async () => {
+    await write('default', numbered('line', 2500))
+    await fleet.hub.put(bytes('outer'), bytes('kept'))
+    assert.equal(await make('default', { once: true }).run(), true)
+    assert.deepEqual(storedTexts(), numbered('line', 2500).sort())
+    assert.equal(Math.max(...batches.map(({ length }) => length)), 1000)
+    assert.deepEqual(left('default'), ['kept'])
+  })
+
+  it('ends a batch at 4 MiB', async () => {
+    for (let i = 0; i < 3; i++) await write('default', ['x'.repeat(3 * 2 ** 20)])
+    await make('default', { once: true }).run()
+    assert.deepEqual(
+      batches.map(({ length }) => length),
+      [2, 1],
+    )
+  })
+
+  it('keeps and delivers a value that overwrites one in flight', async () => {
+    await fleet.hub.put(bytes('out/a'), bytes('first'))
+    onBatch = async () => {
+      if (batches.length === 1) await fleet.hub.put(bytes('out/a'), bytes('second'))
+    }
+    start('default')
+    await until('an empty map', () => left('default').length === 0)
+    assert.deepEqual(batches.flat(), ['first', 'second'])
+  })
+
+  it('delivers each sibling, and deletes the key only when all are stored', async () => {
+    const { token } = await fleet.hub.put(bytes('out/a'), bytes('old'))
+    for (const value of ['good', 'bad'])
+      await fleet.hub.put(bytes('out/a'), bytes(value), { token })
+    onBatch = rejectBad
+    assert.equal(await make('default', { once: true }).run(), false)
+    assert.deepEqual(storedTexts(), ['good'])
+    assert.equal(fleet.hub.get(bytes('out/a'))!.siblings.length, 2)
+    onBatch = () => undefined
+    assert.equal(await make('default', { once: true }).run(), true)
+    assert.deepEqual([storedTexts(), left('default')], [['bad', 'good'], []])
+  })
+
+  it('gives a value the same id on a leaf and on a hub, and empties both', async () => {
+    const pump = await fleet.join({ name: 'pump', leaf: true, ownMap: true })
+    await pump.map('own').put(bytes('out/a'), bytes('21.5'))
+    await sees(fleet.hub, 'pump', 'out/a', '21.5')
+    onBatch = async () => {
+      if (batches.length === 1) await make('own', { once: true }, 'pump').run()
+    }
+    await make('pu*', { once: true }).run()
+    assert.deepEqual([batches, stored.size], [[['21.5'], ['21.5']], 1])
+    await sees(pump, 'pump', 'out/a', undefined)
+  })
+
+  it('exits on a leaf that may not delete', async () => {
+    await write('default', ['line'])
+    const shop = await fleet.join({ name: 'shop', leaf: true })
+    await fleet.admin.grant({ pattern: 'shop', map: 'default', access: 'read' })
+    await until(
+      'the line',
+      () => shop.maps.names().includes('default') && shop.scan({ limit: 1 }).length > 0,
+    )
+    await assert.rejects(make('default', { once: false }, 'shop').run(), { code: 'READ_ONLY' })
+  })
+
+  it('names other types and leaves them, and warns once of TTLs', async () => {
+    await fleet.hub.write([{ op: 'sadd', key: bytes('out/set'), member: bytes('m') }])
+    for (const key of ['out/a', 'out/b'])
+      await fleet.hub.put(bytes(key), bytes(key), { expiresAt: Date.now() + NEVER_MS })
+    await make('default', { once: true }).run()
+    assert.deepEqual(storedTexts(), ['out/a', 'out/b'])
+    assert.notEqual(fleet.hub.get(bytes('out/set')), undefined)
+    assert.equal(said.length, 2)
+    assert.match(said[0]!, /out\/a in the map default has a TTL/)
+    assert.match(said[1]!, /out\/set in the map default stays: its type is set/)
+  })
+
+  it('loses nothing in an outage, does not bisect in it, and reports the backlog', async () => {
+    await write('pump-1', numbered('early', 10))
+    onBatch = () => {
+      throw new TargetError('unknown', 'it is down')
+    }
+    const forwarder = start('pump-*')
+    await until('a retry', () => batches.length >= 4)
+    for (let i = 0; i < 4; i++) await write('pump-1', numbered(`late ${i}`, 1000))
+    assert.deepEqual(new Set(batches.map(({ length }) => length)), new Set([10, 0]))
+    assert.equal(left('pump-1').length, 4010)
+    assert.ok(forwarder.progress.backlogMs > 0)
+    onBatch = () => undefined
+    await until(
+      'no backlog',
+      () => left('pump-1').length === 0 && forwarder.progress.backlogMs === 0,
+    )
+    assert.equal(stored.size, 4010)
+    assert.equal(said[0], 'delivery to memory failed, retrying: it is down')
+    assert.match(said[1]!, /^delivery to memory works again/)
+    assert.equal(said.length, 2)
+  })
+
+  it('leaves a bad value alone in its map, logs it once, and retries it', async () => {
+    await write('pump-1', [...numbered('a', 50), 'bad', ...numbered('b', 50)])
+    await write('pump-2', numbered('c', 50))
+    onBatch = rejectBad
+    const forwarder = start('pump-*')
+    await until('retries', () => batches.filter((batch) => batch.join() === 'bad').length >= 3)
+    await until('the good ones', () => left('pump-1').length + left('pump-2').length === 1)
+    assert.equal(stored.size, 150)
+    assert.equal(forwarder.progress.rejected, 1)
+    assert.ok(forwarder.progress.backlogMs > 0)
+    assert.match(
+      said.join('\n'),
+      /^out\/\d+ in the map pump-1 was rejected, and stays there: it is bad$/,
+    )
+    onBatch = () => undefined
+    await until('no backlog', () => forwarder.progress.backlogMs === 0)
+    assert.deepEqual([left('pump-1'), forwarder.progress.rejected], [[], 0])
+  })
+
+  it('forgets a bad value that somebody deletes', async () => {
+    await fleet.hub.put(bytes('out/a'), bytes('bad'))
+    onBatch = rejectBad
+    const forwarder = start('default')
+    await until('the rejection', () => forwarder.progress.rejected === 1)
+    await fleet.hub.delete(bytes('out/a'))
+    await until('no backlog', () => forwarder.progress.backlogMs === 0)
+    assert.equal(forwarder.progress.rejected, 0)
+  })
+
+  it('bounds the retries for a map of rejected values, and never batches it with other maps', async () => {
+    await write('pump-1', numbered('bad', 1000))
+    await write('pump-2', numbered('early', 10))
+    onBatch = rejectBad
+    start('pump-*', NEVER_MS)
+    await until('the early ones', () => left('pump-2').length === 0)
+    await Promise.all([write('pump-1', ['bad again']), write('pump-2', ['late'])])
+    await until('the late one', () => left('pump-2').length === 0)
+    assert.deepEqual(
+      batches.filter((batch) => batch.includes('late')),
+      [['late']],
+    )
+    assert.ok(batches.length < 150, `${batches.length} runs`)
+  })
+
+  it('finds a good value among many bad ones in later passes', async () => {
+    await write('pump-1', [...numbered('bad', 150), 'good', ...numbered('bad', 150)])
+    onBatch = rejectBad
+    start('pump-*', 5)
+    await until('the good one', () => stored.size === 1)
+  })
+
+  it('delivers a quiet map before the backlog of a busy one', async () => {
+    for (let i = 0; i < 5; i++) await write('pump-1', numbered(`busy ${i}`, 1000))
+    await write('pump-2', ['quiet'])
+    await make('pump-*', { once: true }).run()
+    assert.ok(batches[0]!.includes('quiet'))
+  })
+
+  it('waits for the first map of a pattern, and for a daemon that restarts', async () => {
+    start('pump-*')
+    await until('the error', () => said.some((line) => line.endsWith('(NO_SUCH_MAP)')))
+    await write('pump-1', ['before'])
+    await until('the first', () => left('pump-1').length === 0)
+    await fleet.hub.stop()
+    fleet.hub = await fleet.restart('hub', { networkKey: fleet.path('fleet.key') })
+    await fleet.client('hub', 'pump-1').put(bytes('out/z'), bytes('after'))
+    await until('the second', () => left('pump-1').length === 0)
+    assert.deepEqual(storedTexts(), ['after', 'before'])
+  })
+
+  it('goes on with other maps when one is dropped before its deletes', async () => {
+    await write('pump-1', ['dropped'])
+    await write('pump-2', ['kept'])
+    onBatch = async () => {
+      if (batches.length > 1) return
+      await fleet.admin.dropMap('pump-1')
+      await until('the drop', () => !fleet.hub.maps.names().includes('pump-1'))
+    }
+    const forwarder = start('pump-*')
+    await until('no backlog', () => forwarder.progress.backlogMs === 0)
+    assert.deepEqual([left('pump-2'), batches.length], [[], 1])
+    assert.match(said.join(), /delivered values stay in the map pump-1: .*NO_SUCH_MAP/)
+  })
+})
+
+describe('a pass over an outbox', () => {
+  it('reads nothing while a batch is in flight', async () => {
+    let read = 0
+    const events = Readable.from(numbered('out/', 5000).map((key) => ({ key: bytes(key) })))
+    const version = { token: '', undelivered: 1 }
+    const pass = new Pass(
+      events,
+      ({ key }) => [
+        { id: String(read++), map: 'm', key, value: key, timeMs: 0, writer: '', version },
+      ],
+      new AbortController(),
+    )
+    for (const total of [1000, 2000]) {
+      assert.equal((await pass.take(Infinity))!.values.length, 1000)
+      await turn()
+      assert.equal(read, total)
+    }
+    pass.close()
+  })
+})

@@ -1,0 +1,46 @@
+/** Under systemd, advice names settings and `systemctl`, because nobody types the daemon's flags. */
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { pino } from 'pino'
+
+import { evaluateChecks } from '../../../src/cli/health/checks.ts'
+import { adaptAdviceToService } from '../../../src/cli/output/service-advice.ts'
+import { formatNetworkKey, newNetworkKey } from '../../../src/config/key-file.ts'
+import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { printed, typingAt } from '../../harness/typing.ts'
+
+describe('advice for a service', function () {
+  this.timeout(60_000)
+  const daemons = new EmbeddedDaemons()
+  const overridden = [{ setting: 'data', variable: 'HEARSAY_DATA' }]
+  const launch = { systemd: true, settingsFile: '/etc/h.yaml', overridden }
+  afterEach(() => daemons.end())
+
+  it('is adapted to systemd in the roster commands and the health checks', async () => {
+    const networkKey = daemons.path('fleet.key')
+    writeFileSync(networkKey, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
+    const log = pino({ level: 'silent' })
+    const daemon = await daemons.start('a', { networkKey }, { log, launch })
+    const hearsay = typingAt(daemons.path('a', 'hearsay.sock'))
+    assert.match(
+      printed(await hearsay('fleet init')),
+      /h\.yaml[^]*\n {2}systemctl restart hearsayd\n$/,
+    )
+    assert.match((await hearsay('fleet invite b')).err, /--listen is the setting "listen" in \/etc/)
+    const status = await daemon.status()
+    const memory = { ...status.memory, heapUsedBytes: status.memory.heapLimitBytes }
+    const { problems, notes } = evaluateChecks({ ...status, memory }, Date.now())
+    assert.match(problems.join(), /put Environment=NODE_OPTIONS=\S+\d below .*"systemctl edit/)
+    assert.match(notes.join(), /"data" in \/etc\/h\.yaml has no effect.* ReadWritePaths=DIR/)
+  })
+
+  it('is added only under systemd, and only for the flags that it knows', () => {
+    const advice = 'start once with --join and a new ticket'
+    assert.match(adaptAdviceToService(advice, launch), /"hearsayd --join TICKET --service"$/)
+    assert.equal(adaptAdviceToService(advice, { systemd: false }), advice)
+    assert.equal(
+      adaptAdviceToService('raise --bootstrap-expect', launch),
+      'raise --bootstrap-expect',
+    )
+  })
+})

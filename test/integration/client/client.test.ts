@@ -1,0 +1,142 @@
+/** The calls of the small client, with a daemon in this process. */
+import assert from 'node:assert/strict'
+import { connect, type Client } from '../../../src/client/index.ts'
+import { collect, utf8 } from '../../harness/control.ts'
+import { describeEachMap } from '../../harness/each-map.ts'
+import { useReplacements } from '../../harness/replacements.ts'
+
+/** The client warns once in a process, and this suite runs for each kind of map. */
+let hasWarned = false
+
+describeEachMap('Node client', (world) => {
+  let map: Client
+  const replace = useReplacements()
+  before(async () => {
+    map = await connect({ socket: world.socketPath })
+  })
+
+  it('writes, reads and deletes text and bytes', async () => {
+    await map.put('text', 'grün')
+    assert.deepEqual(
+      [await map.get('text'), await map.getAll('text'), await map.get('text', { as: 'bytes' })],
+      ['grün', ['grün'], utf8('grün')],
+    )
+    assert.deepEqual([await map.delete('text'), await map.delete('text')], [true, false])
+    assert.deepEqual([await map.get('text'), await map.getAll('text')], [undefined, []])
+  })
+
+  it('stores a hash, and its type error names the method that reads it', async () => {
+    await map.hset('hash', { a: '1', b: '2' })
+    assert.deepEqual([await map.hget('hash', 'a'), await map.hget('hash', 'c')], ['1', undefined])
+    assert.deepEqual(
+      [await map.hgetall('hash'), await map.hgetall('none')],
+      [{ a: '1', b: '2' }, {}],
+    )
+    await assert.rejects(map.get('hash'), {
+      code: 'WRONG_KIND',
+      message: 'hash is a hash: read it with hgetall',
+    })
+    await assert.rejects(map.smembers('hash'), { code: 'WRONG_KIND' })
+  })
+
+  it('stores a set, and its type error names the method that reads it', async () => {
+    assert.deepEqual(
+      [await map.sadd('set', 'a', 'b'), await map.sadd('set'), await map.srem('set', 'b', 'c')],
+      [2, 0, 1],
+    )
+    assert.deepEqual(await map.smembers('set'), ['a'])
+    await assert.rejects(map.getAll('set'), {
+      code: 'WRONG_KIND',
+      message: 'set is a set: read it with smembers',
+    })
+    await assert.rejects(map.hset('set', { a: '1' }), { code: 'WRONG_KIND' })
+  })
+
+  it('sets and clears an expiry, and rejects a misspelt one', async () => {
+    const expiry = () => world.map.get(utf8('lease'))?.siblings[0]?.expiresAt
+    await map.put('lease', 'v', { ttlMs: 600_000 })
+    assert.notEqual(expiry(), undefined)
+    await map.persist('lease')
+    assert.equal(expiry(), undefined)
+    await assert.rejects(map.put('lease', 'v', { ttl: 5 } as object), /did you mean "ttlMs"/)
+  })
+
+  describe('in plain JavaScript', () => {
+    type Loose = Record<keyof Client, (...args: unknown[]) => Promise<unknown>>
+    const loose = () => map as unknown as Loose
+    const wrong: [method: keyof Client, ...args: unknown[]][] = [
+      ['put', 'loose', 'v', 60_000],
+      ['put', 'loose', 'v', 'EX', 60],
+      ['put', 'loose', 'v', {}, 1],
+      ['lrange', 'loose', 0, 0],
+      ['lpop', 'loose', 2],
+      ['hset', 'loose', 'field', 'v'],
+      ['hset', 'loose', new Map([['field', 'v']])],
+      ['hdel', 'loose', 'a', 'b'],
+      ['zadd', 'loose', 1, 'member'],
+      ['delete', 'loose', 'other'],
+      ['get', 'loose', { as: 'buffer' }],
+      ['ready', 5000],
+      ['ready', { waitMs: '5s' }],
+      ['lease', 'loose', 'v', { onStatus: true }],
+    ]
+    for (const [method, ...args] of wrong) {
+      it(`rejects ${method}(${JSON.stringify(args).slice(1, -1)})`, async () => {
+        await assert.rejects(loose()[method](...args), TypeError)
+        assert.equal(world.map.get(utf8('loose')), undefined)
+      })
+    }
+
+    it("rejects a path in place of connect's options, and unsupported arguments of list and lrange", async () => {
+      await assert.rejects(connect(world.socketPath as never), TypeError)
+      await assert.rejects(collect(map.list('', 10 as never)), TypeError)
+      await assert.rejects(collect(map.list('', { where: { a: 1 } } as object)), TypeError)
+      await assert.rejects(loose().lrange('loose', { count: 1 }), { code: 'BAD_REQUEST' })
+    })
+
+    it('accepts numeric strings, and works as a callback of array methods', async () => {
+      await loose().put('digits', 'v', { ttlMs: '600000' }, undefined)
+      assert.notEqual(world.map.get(utf8('digits'))?.siblings[0]?.expiresAt, undefined)
+      assert.deepEqual(await Promise.all(['none', 'digits'].map(loose().get, map)), [
+        undefined,
+        'v',
+      ])
+    })
+
+    it('warns once about an unknown option, and continues', async () => {
+      const warnings: string[] = []
+      replace(process, 'emitWarning', (message: unknown) => void warnings.push(String(message)))
+      for (const expected of [1, 2]) {
+        assert.equal(await loose().incr('warned', 1, { ttlMs: 5 }), expected)
+        await loose().get('warned', { stalems: 5 })
+      }
+      const first = [
+        'incr ignores the option ttlMs',
+        'get ignores the option stalems; did you mean staleMs?',
+      ]
+      assert.deepEqual(warnings, hasWarned ? [] : first)
+      hasWarned = true
+    })
+  })
+
+  it('lists and watches keys with their types, and skips binary keys', async () => {
+    await world.map.put(Buffer.from('l/a\xff', 'latin1'), utf8('v'))
+    await map.batch([
+      { op: 'put', key: 'l/b', value: 'v' },
+      { op: 'incr', key: 'l/c', by: 5 },
+      { op: 'hset', key: 'l/d', field: 'f', value: 'v' },
+      { op: 'sadd', key: 'l/e', member: 'm' },
+    ])
+    const all = [
+      { key: 'l/b', value: 'v' },
+      { key: 'l/c', value: '5', kind: 'counter' },
+      { key: 'l/d', value: '', kind: 'hash' },
+      { key: 'l/e', value: '', kind: 'set' },
+    ]
+    assert.deepEqual(await collect(map.list('l/')), all)
+    assert.deepEqual(await collect(map.list('l/', { after: 'l/b', limit: 2 })), all.slice(1, 3))
+    const watched = []
+    for await (const change of map.watch('l/')) if (watched.push(change) === all.length) break
+    assert.deepEqual(watched, all)
+  })
+})

@@ -1,0 +1,132 @@
+/** What any member says of the leaves of the whole fleet, with whole daemons. */
+import assert from 'node:assert/strict'
+import { cpSync } from 'node:fs'
+import { defaultConfig } from '../../../src/index.ts'
+import type { Daemon, HearsayError } from '../../../src/index.ts'
+import { CollectedLog } from '../../harness/collected-log.ts'
+import { utf8 } from '../../harness/control.ts'
+import { MapFleet, sees, textOf } from '../../harness/map-fleet.ts'
+import { typingAt } from '../../harness/typing.ts'
+import { until } from '../../harness/waits.ts'
+
+const { connections } = defaultConfig('')
+/** So every leaf is connected to `hub`. */
+const NO_LEAVES = { connections: { ...connections, dialBackoffMax: 1_000, leaves: 0 } }
+
+describe('the leaves of another member', () => {
+  const fleet = new MapFleet()
+  let second: Daemon
+  const socketOf = (name: string): string => defaultConfig(fleet.path(name)).socket.path
+  async function shows(line: string, code: number, text: RegExp): Promise<string> {
+    const { out, err, code: actual } = await typingAt(socketOf('second'))(line)
+    assert.match(out + err, text)
+    assert.equal(actual, code, out + err)
+    return out
+  }
+  const rowOf = (name: string) => second.leaves().leaves.find((leaf) => leaf.name === name)
+  const has = (name: string, kinds: string): Promise<unknown> =>
+    until(`${name} to have "${kinds}"`, () => {
+      return (
+        rowOf(name)
+          ?.problems.map(({ kind }) => kind)
+          .join() === kinds
+      )
+    })
+  async function pump(name: string): Promise<Daemon> {
+    const leaf = await fleet.join({ name, leaf: true, ownMap: true })
+    await until(`the report of ${name}`, () => rowOf(name)?.release !== undefined)
+    return leaf
+  }
+
+  beforeEach(async () => {
+    await fleet.found()
+    second = await fleet.join({ name: 'second' }, NO_LEAVES)
+    await until('its offer of maps', () => fleet.admin.invite({ name: 'unused', leaf: true }))
+  })
+  afterEach(() => fleet.end())
+
+  it('are listed with their problems, also after a restart without that member', async () => {
+    const [, full, silent] = [await pump('well'), await pump('full'), await pump('silent')]
+    await assert.rejects(
+      async () => {
+        for (let at = 0; ; at++) await full.map('own').put(utf8(`k${at}`), new Uint8Array(20_000))
+      },
+      { code: 'MEMORY_FULL' },
+    )
+    await silent.stop()
+    await has('full', 'full')
+    await until('the silence', () => rowOf('silent')?.connected === false)
+    await shows(
+      'leaves',
+      0,
+      /^silent +- +\S+ ago [^]*^well +hub +now +0\.\S+ +\S+.* 0%$[^]*3 leaves, 2 connected/m,
+    )
+    const both = await shows(
+      'leaves --problems --silent 0s',
+      0,
+      /^full: a map is full.*\(map full\)\nsilent: no member/m,
+    )
+    assert.doesNotMatch(both, /well/)
+    assert.doesNotMatch(await shows('leaves --silent 0s', 0, /^silent /m), /^full/m)
+    const hinted = await shows('leaves --problems', 0, /^full [^]*add --silent 10m/m)
+    assert.doesNotMatch(hinted, /^silent/m)
+    await shows('leaves --silent 5', 2, /--silent: expected a duration/)
+    await shows('doctor', 1, /!! +leaves full +1 leaf, full: a map is full/)
+    await shows('--map full doctor', 1, /!! +leaves full +1 leaf, full: a map is full/)
+    assert.deepEqual((await second.map('well').status()).leaves?.problems, [])
+    const metrics = await second.metrics()
+    assert.match(metrics, /^hearsay_leaf_problem\{name="full",peer="\w+",problem="full"\} 1$/m)
+    assert.deepEqual(metrics.match(/(?<=^hearsay_leaf_silent_seconds\{name=")\w+/gm), ['silent'])
+    assert.throws(() => full.leaves(), { code: 'NOT_A_MEMBER' })
+
+    const { lastSeen } = rowOf('silent')!
+    await fleet.stop()
+    second = await fleet.restart('second', NO_LEAVES)
+    assert.deepEqual([rowOf('silent')?.lastSeen, rowOf('well')?.connected], [lastSeen, false])
+    await has('full', 'full')
+  })
+
+  it('name a clone, which stops and keeps its data while the original stays', async () => {
+    const first = await pump('pump')
+    await first.map('own').put(utf8('k'), utf8('v'))
+    await first.stop()
+    cpSync(fleet.path('pump'), fleet.path('copy'), { recursive: true })
+    const original = await fleet.restart('pump')
+    const linkOf = async () => (await original.status()).leaf?.member?.connectedAt
+    const connectedAt = await until('its link', linkOf)
+    // Network delay makes a process look younger, so the two starts are well apart.
+    await until('some uptime', async () => (await original.status()).upMs! > 3_000)
+    const log = new CollectedLog()
+    const error = await new Promise<HearsayError>((onFatal) => {
+      fleet.start('copy', {}, { log: log.logger, onFatal }).catch(onFatal)
+    })
+    assert.equal(error.code, 'DUPLICATE_IDENTITY')
+    await has('pump', 'cloned')
+    assert.equal(await linkOf(), connectedAt)
+    await fleet.stop()
+    assert.ok(!log.has(/no member is reached/), 'the copy has dialled further members')
+    assert.equal(textOf((await fleet.restart('copy')).map('own'), 'k'), 'v')
+  })
+
+  it('count for `converged --leaves`, readers and writers', async () => {
+    const shop = await fleet.join({ name: 'shop', leaf: true })
+    await fleet.admin.grant({ pattern: 'shop', map: 'default', access: 'read' })
+    await sees(shop, 'default', 'price')
+    await until('the report of a reader, without any named map', () => rowOf('shop')?.connected)
+    await second.put(utf8('price'), utf8('12'))
+    await shows('converged --leaves --timeout 30s', 0, /confirmed by 1 of 1 leaf/)
+    assert.equal(textOf(shop, 'price'), '12')
+
+    const writer = await pump('pump')
+    await sees(second, 'pump', 'interval')
+    await second.map('pump').put(utf8('interval'), utf8('60'))
+    await shows('--map pump converged --leaves --timeout 30s', 0, /confirmed by 1 of 1 leaf/)
+    assert.equal(textOf(writer.map('own'), 'interval'), '60')
+    await fleet.admin.remove({ member: 'shop' })
+    await until('the removal', () => rowOf('shop') === undefined)
+    await shows('converged --leaves --timeout 30s', 0, /no leaf holds this map.*--map/)
+    await writer.stop()
+    await until('its absence', () => rowOf('pump')?.connected === false)
+    await shows('--map pump converged --leaves', 1, /offline.*: pump\n/)
+  })
+})

@@ -1,0 +1,80 @@
+/** What the settings and the data directory mean for the start of a daemon. */
+import assert from 'node:assert/strict'
+import { cpSync, writeFileSync } from 'node:fs'
+import { formatNetworkKey, newNetworkKey } from '../../../src/config/key-file.ts'
+import { openDataDirectory } from '../../../src/store/data-dir.ts'
+import { until, utf8 } from '../../harness/control.ts'
+import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { freePort } from '../../harness/free-port.ts'
+import { CollectedLog } from '../../harness/collected-log.ts'
+
+describe('the start of a daemon', () => {
+  const daemons = new EmbeddedDaemons()
+  afterEach(() => daemons.end())
+
+  function keyFile(): string {
+    const file = daemons.path('fleet.key')
+    writeFileSync(file, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
+    return file
+  }
+
+  for (const [name, settings] of Object.entries({
+    adopt: { adopt: true },
+    'discovery.mdns': { discovery: { mdns: true } },
+  })) {
+    it(`accepts ${name} only with a network key`, async () => {
+      // The start ends at this list, before it uses the network.
+      await (await openDataDirectory(daemons.path('a'))).close()
+      writeFileSync(daemons.path('a', 'allow.json'), 'damaged')
+      await assert.rejects(daemons.start('a', settings), {
+        code: 'BAD_CONFIG',
+        message: new RegExp(`^${name}: .*network key`),
+      })
+      await assert.rejects(daemons.start('a', { ...settings, networkKey: keyFile() }), {
+        code: 'BAD_ALLOW_LIST',
+      })
+    })
+  }
+
+  it('brings local values into a fleet only with adopt', async () => {
+    await (await daemons.start('a')).put(utf8('k'), utf8('v'))
+    await daemons.stop()
+    const networkKey = keyFile()
+    await assert.rejects(daemons.start('a', { networkKey }), { code: 'STORE_OF_OTHER_CLUSTER' })
+    const daemon = await daemons.start('a', { networkKey, adopt: true })
+    assert.ok(daemon.get(utf8('k')), 'the value is gone')
+  })
+
+  it('reports the map as complete at once only if no other daemon is known', async () => {
+    const [a, b] = [await daemons.start('a'), await daemons.start('b')]
+    assert.equal(b.completeness().state, 'complete')
+    await a.put(utf8('k'), utf8('v'))
+    await b.connect((await a.status()).addresses[0]!)
+    await until('b has noted a', () => b.membership.known().length === 1)
+    await daemons.stop()
+    assert.notEqual((await daemons.start('b')).completeness().state, 'complete')
+  })
+
+  it('with `first` reports "syncing" until the bootstrap addresses have been tried', async () => {
+    const bootstrap = [`127.0.0.1:${await freePort()}`]
+    const daemon = await daemons.start('a', { bootstrap, first: true })
+    daemon.get(utf8('k'))
+    assert.equal(daemon.completeness().state, 'syncing')
+    await until('it is complete', () => daemon.completeness().state !== 'syncing')
+  })
+
+  it('with the identity of a running daemon ends in onFatal with DUPLICATE_IDENTITY', async () => {
+    await (await daemons.start('a')).stop()
+    cpSync(daemons.path('a'), daemons.path('copy'), { recursive: true })
+    const { addresses } = await (await daemons.start('a')).status()
+    const codes: string[] = []
+    const copy = await daemons.start(
+      'copy',
+      {},
+      { log: new CollectedLog().logger, onFatal: ({ code }) => void codes.push(code) },
+    )
+    await assert.rejects(copy.connect(addresses[0]!.replace(/\/p2p\/.*/, '')))
+    await until('the program is told', () => codes.length > 0)
+    assert.equal(codes[0], 'DUPLICATE_IDENTITY')
+  })
+})

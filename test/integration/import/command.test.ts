@@ -1,0 +1,280 @@
+/** What `hearsay import` writes, and what it tells the user. */
+import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { Readable } from 'node:stream'
+import FakeTimers from '@sinonjs/fake-timers'
+import { describeEachMap, describeOneMap } from '../../harness/each-map.ts'
+import { ended, useFileCommands } from '../../harness/file-commands.ts'
+import { hangUp } from '../../harness/hang-up.ts'
+import { printed } from '../../harness/typing.ts'
+
+const A = { key: 'a', value: '1' }
+const B = { key: 'b', value: '2' }
+const LONG = 'k'.repeat(1020)
+const TWO_KEYS = '2 keys, read as JSON of hearsay'
+
+const jsonLines = (...lines: unknown[]): string =>
+  lines.map((line) => `${JSON.stringify(line)}\n`).join('')
+
+describeEachMap('hearsay import', (served) => {
+  const { disk, hearsay, map, beforeWrite, replace } = useFileCommands(served)
+  const file = (...lines: unknown[]): void => writeFileSync(disk.at('file'), jsonLines(...lines))
+
+  it('writes the keys of a file, and reports the detected format', async () => {
+    file(A, B)
+    assert.deepEqual(await hearsay('import ~/file'), ended(0, `imported ${TWO_KEYS}`))
+    assert.deepEqual(map(), { a: '1', b: '2' })
+  })
+
+  it('prepends --prefix to each key, within its database', async () => {
+    writeFileSync(disk.at('file'), 'SET a 1\nSELECT 1\nSET b 2\n')
+    const { out } = await hearsay('import ~/file --prefix p/ --dry-run')
+    assert.match(out, /^p\/a\n\$'.+d.+p\/b'\n$/)
+    file(A, B)
+    await hearsay('import ~/file --prefix p/')
+    assert.deepEqual(map(), { 'p/a': '1', 'p/b': '2' })
+  })
+
+  for (const content of ['', '\n# nothing', '{}', '[]', '---\n', 'key,value\n']) {
+    it(`warns that ${JSON.stringify(content)} has no keys`, async () => {
+      writeFileSync(disk.at('file'), content)
+      const { code, err } = await hearsay('import ~/file')
+      assert.match(err, /^hearsay: warning: ~\/file has no keys\n/)
+      assert.equal(code, 0)
+    })
+  }
+
+  it('skips Consul locks, and reports that', async () => {
+    const key = (Key: string, more: string) => `{"Key":"${Key}","Value":"MQ==",${more}}`
+    const keys = [
+      key('a', '"Flags":0,"LockIndex":1'),
+      key('held', '"Flags":0,"Session":"00000000-0000-4000-8000-000000000001"'),
+      key('lock', '"Flags":3304740253564472344'),
+    ]
+    writeFileSync(disk.at('file'), `[${keys.join(',')}]`)
+    assert.match(
+      (await hearsay('import ~/file')).err,
+      /left out: 2 keys of a Consul lock or session/,
+    )
+    assert.deepEqual(map(), { a: '1' })
+  })
+
+  it('overwrites nothing with an etcd export that has no values, unless told to', async () => {
+    file(A)
+    await hearsay('import ~/file')
+    file({ header: {}, kvs: [{ key: 'YQ==', mod_revision: 1 }], count: 1 })
+    assert.deepEqual([(await hearsay('import ~/file')).code, map()], [1, { a: '1' }])
+    assert.deepEqual([(await hearsay('import ~/file --empty-values')).code, map()], [0, { a: '' }])
+  })
+
+  for (const flags of [
+    '--encoding klingon',
+    '--key a --format yaml',
+    '--format xml',
+    '--values',
+    '--document 1 --format csv',
+    '--document 0',
+  ]) {
+    it(`rejects ${flags}`, async () => {
+      file(A)
+      assert.deepEqual([(await hearsay(`import ~/file ${flags}`)).code, map()], [2, {}])
+    })
+  }
+
+  const exported: [kind: string, key: string, parts: object][] = [
+    ['zset', 'k', { scores: [{ member: LONG, score: 1 }] }],
+    ['list', 'k'.repeat(986), { elements: [{ value: 'v' }] }],
+  ]
+  for (const [kind, key, parts] of exported) {
+    it(`finds with --dry-run that a name in an exported ${kind} is too long`, async () => {
+      const line = { key, siblings: [{ kind, value: '' }], ...parts }
+      writeFileSync(disk.at('file'), `${JSON.stringify(line)}\n`)
+      const { code, err } = await hearsay('import --dry-run ~/file')
+      assert.equal(code, 1)
+      assert.match(err, /together have 10\d\d bytes/)
+    })
+  }
+
+  it('accepts a key of the maximum length, and skips a longer one before --from-line', async () => {
+    writeFileSync(disk.at('file'), `${LONG}12345=1\n${LONG}1234=2\n`)
+    await hearsay('import ~/file --from-line 2')
+    assert.deepEqual(map(), { [`${LONG}1234`]: '2' })
+  })
+
+  it('finds an overlong key in JSON Lines with --dry-run', async () => {
+    file(A, { key: `${LONG}12345`, value: '' })
+    const { code, err } = await hearsay('import ~/file --dry-run')
+    assert.match(err, /file:2: the key has 1025 bytes.*before it: 1 key/)
+    assert.equal(code, 1)
+  })
+
+  it('begins at --from-line', async () => {
+    file(A, B)
+    assert.deepEqual(JSON.parse(printed(await hearsay('import ~/file --from-line 2 --json'))), {
+      keys: 1,
+      lines: 2,
+      form: 'JSON of hearsay',
+      expired: 0,
+    })
+    assert.deepEqual(map(), { b: '2' })
+  })
+
+  it('only prints the keys with --dry-run', async () => {
+    file(A, B)
+    assert.deepEqual(await hearsay('import ~/file --dry-run'), {
+      ...ended(0, `would import ${TWO_KEYS}`),
+      out: 'a\nb\n',
+    })
+    assert.deepEqual(JSON.parse(printed(await hearsay('import ~/file --dry-run --json'))), {
+      keys: 2,
+      lines: 2,
+      form: 'JSON of hearsay',
+      expired: 0,
+    })
+    assert.deepEqual(map(), {})
+  })
+
+  it('stops at an invalid line, and says how to resume', async () => {
+    file(A, 5, B)
+    const reason = '~/file:2: not a JSON object, but a number'
+    assert.deepEqual(await hearsay('import ~/file --dry-run'), {
+      ...ended(1, `${reason}; before it: 1 key (BAD_IMPORT_LINE)`),
+      out: 'a\n',
+    })
+    assert.deepEqual(
+      await hearsay('import ~/file'),
+      ended(
+        1,
+        `${reason}; imported before this line: 1 key. To resume, correct the line and import again with --from-line 2 (BAD_IMPORT_LINE)`,
+      ),
+    )
+    assert.deepEqual(map(), { a: '1' })
+  })
+
+  it('reads standard input, and names it in messages', async () => {
+    const stdin = Object.getOwnPropertyDescriptor(process, 'stdin')!
+    Object.defineProperty(process, 'stdin', { value: Readable.from([Buffer.from('A=1\nB\n')]) })
+    try {
+      assert.deepEqual(
+        await hearsay('import -'),
+        ended(1, 'standard input:2: not NAME=value; nothing was imported (BAD_IMPORT_LINE)'),
+      )
+    } finally {
+      Object.defineProperty(process, 'stdin', stdin)
+    }
+  })
+
+  for (const command of ['import', 'import --dry-run']) {
+    it(`${command} rejects a missing file and a directory`, async () => {
+      assert.deepEqual(
+        await hearsay(`${command} ~/file`),
+        ended(1, '~/file: no such file or directory (BAD_REQUEST)'),
+      )
+      assert.deepEqual(await hearsay(`${command} ~`), ended(1, '~: is a directory (BAD_REQUEST)'))
+    })
+  }
+
+  it('checks that the daemon is reachable before it reads any input', async () => {
+    const { err } = await hearsay('import ~/file', { socketPath: disk.at('nobody') })
+    assert.match(err, /\(NO_DAEMON\)/)
+  })
+
+  it('shows its progress on a terminal', async () => {
+    file(A, B)
+    assert.match(
+      (await hearsay('import ~/file', { terminal: true })).err,
+      /importing \[=+\] 100% {2}2 keys.*imported 2 keys/,
+    )
+  })
+
+  it('says where to resume when it is interrupted', async () => {
+    file(A, B)
+    beforeWrite(hangUp)
+    assert.match(
+      (await hearsay('import ~/file --from-line 2')).err,
+      /^hearsay: interrupted; imported until then: 0 keys; to resume, import again with --from-line 2\n/,
+    )
+  })
+
+  it('warns once if the clock of the daemon may be wrong', async () => {
+    file(A, B)
+    replace(served.map, 'writeBlock', async (operations) => ({
+      outcomes: operations.map(() => true),
+      clockDoubt: 'it is 1h ahead',
+    }))
+    assert.match(
+      (await hearsay('import ~/file')).err,
+      /^hearsay: warning: The clock .*it is 1h ahead.*\nhearsay: imported 2 keys.*\n$/,
+    )
+  })
+
+  it('shows a large set once with --dry-run, although it has several lines', async () => {
+    const set = { key: 's', siblings: [{ kind: 'set' }], members: [{ member: 'm' }] }
+    const over = { ...set, key: 'over', siblings: [{ kind: 'set', expiresAt: Date.UTC(2020, 0) }] }
+    file(set, { ...set, continued: true }, over, { ...over, continued: true })
+    assert.deepEqual(await hearsay('import ~/file --dry-run'), {
+      ...ended(0, 'left out: 1 expired value', 'would import 1 key, read as JSON of hearsay'),
+      out: 's\n',
+    })
+  })
+
+  it('says why it cannot open a file that exists', async () => {
+    // Unlike a file without permissions, a socket stops root, too.
+    const { err } = await hearsay(`import ${served.socketPath} --dry-run`)
+    assert.match(err, /^hearsay: \S+socket: .*; nothing was imported \(BAD_REQUEST\)\n$/)
+  })
+})
+
+// The command checks these limits before it sends anything.
+describeOneMap('hearsay import of oversized keys and values', (served) => {
+  const { disk, hearsay, map } = useFileCommands(served)
+  const oversized: [what: string, content: string, flags: string, message: RegExp][] = [
+    ['a long path', `a: 1\n${LONG}: { port: 1 }\n`, '', /the key has 1025 bytes/],
+    ['a key with its prefix', `a=1\n${LONG}=1\n`, ' --prefix shop/', /the key has 1025 bytes/],
+    ['a key with a column', `id\n${LONG}\na\n`, ' --key id', /together have \d+ bytes/],
+    ['a large value', `a=1\nb=${'v'.repeat(2 ** 24 + 1)}`, '', /value has 16777217 bytes/],
+    ['a large cell', `id,b\n1,${'v'.repeat(2 ** 24 + 1)}`, ' --key id', /value has 16777217/],
+  ]
+  for (const [what, content, flags, message] of oversized) {
+    it(`writes nothing of a file with ${what}, and --dry-run says so too`, async () => {
+      writeFileSync(disk.at('file'), content)
+      for (const command of ['import', 'import --dry-run']) {
+        const { code, err } = await hearsay(`${command} ~/file${flags}`)
+        assert.match(err, /^hearsay: ~\/file:2: .*; nothing was imported/)
+        assert.match(err, message)
+        assert.deepEqual([code, map()], [1, {}])
+      }
+    })
+  }
+})
+
+// Daemons of its own: they take the restart of the clock for a suspend, and keep the expired keys.
+describeEachMap('hearsay import of keys with a TTL', (served) => {
+  const { disk, hearsay, map } = useFileCommands(served)
+
+  it('skips a value from its expiry time on, and reports everything that it skips', async () => {
+    // The daemon would report a jump of its clock, so the clock stops at the real time.
+    const now = Date.now()
+    writeFileSync(
+      disk.at('file'),
+      jsonLines({ ...A, expiresAt: now }, { ...B, expiresAt: now + 1, siblingCount: 3 }),
+    )
+    const clock = FakeTimers.install({ now, toFake: ['Date'] })
+    try {
+      assert.equal((await hearsay('import ~/file --dry-run')).out, 'b\n')
+      assert.deepEqual(
+        await hearsay('import ~/file'),
+        ended(
+          0,
+          'left out: 2 concurrent values, which "list" does not write; 1 expired value',
+          'imported 1 key, read as JSON of hearsay',
+        ),
+      )
+      assert.deepEqual(map(), { b: '2' })
+      clock.tick(1)
+      assert.deepEqual(map(), {})
+    } finally {
+      clock.uninstall()
+    }
+  })
+})

@@ -1,0 +1,148 @@
+/** How an import sends its keys, and how it counts them when something fails. */
+import assert from 'node:assert/strict'
+import { Import } from '../../../src/import/import-run.ts'
+import { BadLine } from '../../../src/import/file-key.ts'
+import type { FileKey } from '../../../src/import/file-key.ts'
+import { ControlClient } from '../../../src/control/client/client.ts'
+import { HearsayError } from '../../../src/errors.ts'
+import { utf8 } from '../../harness/control.ts'
+import { describeEachMap } from '../../harness/each-map.ts'
+import { useFileCommands } from '../../harness/file-commands.ts'
+
+/** The daemon refuses this key. */
+const EMPTY = ''
+/** A place in a file where the reader waits for the first answer of the daemon. */
+const PAUSE = 'pause'
+
+function at(line: number, key: string, values = ['v']): FileKey {
+  return {
+    line,
+    key: { key: utf8(key), siblings: values.map((value) => ({ value: utf8(value) })) },
+  }
+}
+
+/** A key that takes several writes, as a hash does. */
+function inParts(line: number, parts: string[], more: { continued?: true } = {}): FileKey {
+  const operations = parts.map((part) => ({
+    op: 'put' as const,
+    key: utf8(part),
+    value: utf8('v'),
+  }))
+  return { line, key: { ...at(line, 'whole').key, operations, ...more } }
+}
+
+describeEachMap('an import', (served) => {
+  const { disk, map, replace } = useFileCommands(served)
+
+  function run(...file: (FileKey | Error | typeof PAUSE)[]): Promise<number> {
+    let onAnswer: () => void
+    const answered = new Promise<void>((resolve) => (onAnswer = resolve))
+    async function* keys(): AsyncGenerator<FileKey> {
+      for (const one of file) {
+        if (one instanceof Error) throw one
+        if (one === PAUSE) await answered
+        else yield one
+      }
+    }
+    return new Import(served.client, 'file', { lines: true }).run(keys(), () => onAnswer())
+  }
+
+  it('replaces a key by all its concurrent values, and writes the winner last', async () => {
+    const written = await run(
+      at(1, 'a', ['old']),
+      at(2, 'bb'),
+      at(3, 'a', ['x', 'y', 'z']),
+      at(4, 'b', ['x', 'y']),
+    )
+    assert.deepEqual({ written, ...map() }, { written: 4, a: 'x|y|z', b: 'x|y', bb: 'v' })
+    const siblings = served.map
+      .get(utf8('a'))!
+      .siblings.toSorted((a, b) => a.dot.counter - b.dot.counter)
+    assert.equal(String(Buffer.concat(siblings.map(({ value }) => value))), 'zyx')
+  })
+
+  it('never deletes a key that it replaces, and also replaces a value that arrives meanwhile', async () => {
+    await served.map.put(utf8('a'), utf8('old'))
+    const write = served.map.writeBlock.bind(served.map)
+    const asked: string[] = []
+    replace(served.map, 'writeBlock', (operations, stream) => {
+      for (const one of operations) asked.push('token' in one ? `${one.op} beside` : one.op)
+      return write(operations, stream)
+    })
+    await run(at(1, 'b'), at(2, 'a', ['x', 'y']))
+    assert.deepEqual(asked, ['put', 'put', 'put beside'])
+  })
+
+  it('counts a key once, even if it takes several writes and lines', async () => {
+    const written = await run(inParts(1, ['a', 'b']), inParts(2, ['c'], { continued: true }))
+    assert.deepEqual({ written, ...map() }, { written: 1, a: 'v', b: 'v', c: 'v' })
+  })
+
+  it('reports the first failed line, and counts the keys already sent after it', async () => {
+    await assert.rejects(
+      run(
+        at(1, 'a'),
+        inParts(2, [EMPTY, 'b']),
+        at(3, 'c'),
+        at(4, EMPTY),
+        new BadLine(5, 'nonsense'),
+      ),
+      {
+        code: 'EMPTY_KEY',
+        message:
+          /^file:2: .*; imported before this line: 1 key, and 1 key after it, which had been sent already\. .* --from-line 2$/,
+      },
+    )
+  })
+
+  for (const [code, advice] of [
+    ['KEY_TOO_LARGE', 'correct the line and import'],
+    ['NEEDS_UPGRADE', 'let the fleet switch to format 2 and import'],
+    ['MEMORY_FULL', 'make room in the memory of the daemon and import'],
+    ['OVERLOADED', 'wait until the daemon is less busy and import'],
+    ['STOPPING', 'start the daemon and import'],
+    ['STORE_FAILED', 'check the disk of the daemon and import'],
+    ['DAEMON_FAILED', 'import'],
+  ] as const) {
+    it(`gives the advice that fits ${code}`, async () => {
+      replace(served.map, 'writeBlock', () => Promise.reject(new HearsayError(code, 'refused')))
+      const message = RegExp(`\\. To resume, ${advice} again with --from-line 7$`)
+      await assert.rejects(run(at(7, 'a')), { code, message })
+    })
+  }
+
+  it('reports the first error if the daemon rejects a key twice', async () => {
+    await assert.rejects(run(inParts(1, [EMPTY, 'k'.repeat(2000)])), { code: 'EMPTY_KEY' })
+  })
+
+  it('stops reading and writing after a rejection', async () => {
+    await assert.rejects(run(at(1, EMPTY), PAUSE, at(2, 'a'), new Error('it reads on')), {
+      code: 'EMPTY_KEY',
+    })
+    await assert.rejects(run(at(1, EMPTY), at(2, 'a', ['x', 'y'])), { code: 'EMPTY_KEY' })
+    assert.deepEqual(map(), {})
+  })
+
+  it('reports its progress when reading the file fails', async () => {
+    await assert.rejects(run(at(1, 'a'), PAUSE, new HearsayError('BAD_IMPORT_LINE', 'damaged')), {
+      code: 'BAD_IMPORT_LINE',
+      message: 'file: damaged; imported until then: 1 key',
+    })
+    await assert.rejects(
+      run(at(1, 'a'), PAUSE, Object.assign(new Error('i/o error'), { code: 'EIO' })),
+      { code: 'BAD_REQUEST', message: 'file: i/o error; imported until then: 1 key' },
+    )
+  })
+
+  it('does not blame the file for a bug or a missing daemon', async () => {
+    const defect = new TypeError('a defect')
+    await assert.rejects(run(defect), defect)
+    const alone = new Import(new ControlClient({ socketPath: disk.at('nobody') }), 'file', {
+      lines: true,
+    })
+    await assert.rejects(
+      alone.run([], () => {}),
+      { code: 'NO_DAEMON', message: /^(?!.*imported)/ },
+    )
+  })
+})

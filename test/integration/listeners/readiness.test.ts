@@ -1,0 +1,165 @@
+/** How probes, programs and Redis clients learn that a daemon has not copied the map yet. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { rmSync } from 'node:fs'
+import { Redis } from 'ioredis'
+import { connect } from '../../../src/client/index.ts'
+import { resolveConfig } from '../../../src/config/resolve.ts'
+import { startMetricsPort } from '../../../src/listeners/metrics-port.ts'
+import { COMMANDS } from '../../../src/redis/commands/table.ts'
+import { CollectedLog } from '../../harness/collected-log.ts'
+import { utf8 } from '../../harness/control.ts'
+import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { deadAddress, freePort } from '../../harness/free-port.ts'
+import { RedisWorld, shown } from '../../harness/redis.ts'
+
+async function get(port: number, path: string, method = 'GET'): Promise<string> {
+  const answer = await fetch(`http://127.0.0.1:${port}${path}`, { method })
+  return `${answer.status} ${await answer.text()}`.trim()
+}
+
+describe('a daemon that is still syncing', function () {
+  this.timeout(60_000)
+  const daemons = new EmbeddedDaemons()
+  const world = new RedisWorld()
+  const socket = () => daemons.path('new', 'hearsay.sock')
+  const redisSocket = () => daemons.path('new', 'hearsay-redis.sock')
+  afterEach(async () => {
+    await world.end()
+    await daemons.end()
+  })
+
+  /** Its only peer does not run, so it cannot sync until `sync` is called. */
+  async function start(settings = {}) {
+    const daemon = await daemons.start('new', { bootstrap: [await deadAddress()], ...settings })
+    const sync = async (): Promise<void> => {
+      const old = await daemons.start('old')
+      await old.put(utf8('blocked'), utf8('secret-value'))
+      await daemon.connect((await old.status()).addresses[0]!)
+    }
+    return { daemon, sync }
+  }
+
+  it('is live but not ready on the metrics port, which serves no data', async () => {
+    const port = await freePort()
+    const { daemon, sync } = await start({ metrics: { listen: `127.0.0.1:${port}` } })
+    assert.equal(await get(port, '/healthz'), '200 ok')
+    assert.equal(await get(port, '/readyz'), '503 syncing')
+    await sync()
+    await connect({ socket: socket(), waitForReady: true })
+    assert.equal(await get(port, '/readyz?verbose'), '200 ready')
+    assert.equal(await get(port, '/readyz', 'HEAD'), '200')
+    const metrics = await get(port, '/metrics')
+    assert.match(metrics, /^hearsay_keys 1$/m)
+    assert.doesNotMatch(metrics, /secret-value/)
+    for (const path of ['/', '/v1/keys/blocked', '/v1/status', '/metrics/x', '/constructor']) {
+      assert.match(await get(port, path), /^404/, path)
+    }
+    for (const method of ['POST', 'PUT', 'DELETE']) {
+      assert.match(await get(port, '/metrics', method), /^405/)
+    }
+    const taken = daemons.start('b', { metrics: { listen: `127.0.0.1:${port}` } })
+    await assert.rejects(taken, { code: 'LISTEN_FAILED', message: /^metrics.listen .*EADDRINUSE/ })
+    await daemon.stop()
+    await assert.rejects(get(port, '/healthz'), /fetch failed/)
+  })
+
+  it('answers reads at once by default, while ready() returns false', async () => {
+    const { sync } = await start()
+    const map = await connect({ socket: socket() })
+    assert.deepEqual([await map.ready(), await map.get('blocked')], [false, undefined])
+    assert.equal(await world.client(redisSocket()).say('GET blocked'), '$-1')
+    assert.equal(await map.ready({ waitMs: 1 }), false)
+    await assert.rejects(map.ready({ waitMs: Infinity, signal: AbortSignal.timeout(1) }))
+    const [isReady] = await Promise.all([map.ready({ waitMs: Infinity }), sync()])
+    assert.deepEqual([isReady, await map.get('blocked')], [true, 'secret-value'])
+  })
+
+  it('accepts SETNX by default although it cannot reach its fleet, and keeps both values', async () => {
+    const { sync } = await start()
+    const client = world.client(redisSocket())
+    assert.equal(await client.say('SETNX blocked mine'), ':1')
+    await sync()
+    await connect({ socket: socket(), waitForReady: true })
+    assert.equal(await client.say('HEARSAY.SIBLINGS blocked'), '*["secret-value" "mine"]')
+  })
+
+  it('blocks or rejects the reads of a client with waitForReady, also after a disk replacement', async () => {
+    const { daemon, sync } = await start()
+    const options = { socket: socket(), waitForReady: true, retryTimeoutMs: 0 }
+    await assert.rejects(connect({ ...options, readyTimeoutMs: 1 }), { code: 'NOT_READY' })
+    const reading = connect(options).then(async (map) => [map, await map.get('blocked')] as const)
+    await sync()
+    const [map, value] = await reading
+    assert.equal(value, 'secret-value')
+    await daemon.stop()
+    rmSync(daemons.path('new'), { recursive: true })
+    await start()
+    for (const read of [
+      () => map.get('blocked'),
+      () => map.getAll('blocked'),
+      () => map.list().next(),
+      () => map.hgetall('h'),
+      () => map.sismember('s', 'x'),
+    ]) {
+      await assert.rejects(read, { code: 'NOT_READY' }, String(read))
+    }
+  })
+
+  it('replies LOADING with redis.loadingUntilReady, and ioredis waits until it is ready', async () => {
+    const { sync } = await start({ redis: { loadingUntilReady: true } })
+    const client = world.client(redisSocket())
+    for (const [name, { does, arity }] of Object.entries(COMMANDS)) {
+      if (does === 'connection' && name !== 'ping') continue
+      const words = [name, ...Array<string>(Math.abs(arity) - 1).fill('1')]
+      assert.match(shown(await client.ask(...words)), /^-LOADING /, name)
+    }
+    assert.equal(await client.say('SELECT 0'), '+OK')
+    assert.match(await client.say('INFO persistence'), /^loading:1\r$/m)
+    const redis = new Redis({ path: redisSocket(), maxLoadingRetryTime: 20 })
+    try {
+      const value = redis.get('blocked')
+      await once(redis, 'connect')
+      await sync()
+      assert.equal(await value, 'secret-value')
+    } finally {
+      redis.disconnect()
+    }
+    assert.match(await client.say('INFO persistence'), /^loading:0\r$/m)
+  })
+})
+
+describe('the metrics port', () => {
+  it('is unready but alive during a drain, and unhealthy while the store fails', async () => {
+    const port = await freePort()
+    let ailment: string | undefined = undefined
+    const server = await startMetricsPort({
+      address: `127.0.0.1:${port}`,
+      daemon: {
+        metrics: () => Promise.resolve(''),
+        completeness: () => ({ state: 'complete' }),
+        ailment: () => ailment,
+      },
+      isStopping: () => true,
+      log: new CollectedLog().logger,
+    })
+    try {
+      assert.equal(await get(port, '/readyz'), '503 stopping')
+      assert.equal(await get(port, '/healthz'), '200 ok')
+      ailment = 'no space left'
+      assert.equal(await get(port, '/healthz'), '503 the store is failing')
+    } finally {
+      await server.close()
+    }
+  })
+})
+
+describe('the setting metrics.listen', () => {
+  it('requires an explicit port', () => {
+    for (const address of ['0.0.0.0', 'localhost', '[::1]']) {
+      const env = { HEARSAY_DATA: '/d', HEARSAY_METRICS_LISTEN: address }
+      const at = { env, root: false, home: '/home/ann', hostname: 'a', platform: 'linux' }
+      assert.throws(() => resolveConfig({ at, cwd: '/' }), /such as 0.0.0.0:9464.*has no port/)
+    }
+  })
+})

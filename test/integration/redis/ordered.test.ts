@@ -1,0 +1,141 @@
+/** Sorted sets, lists and float counters. `test/compat/redis/commands.test.ts` tries their options on redis-server. */
+import assert from 'node:assert/strict'
+import { describeAsInRedis, dialogues, WRONG_TYPE } from '../../harness/redis-dialogues.ts'
+import { MemoryRedis } from '../../harness/redis-memory.ts'
+
+describeAsInRedis('sorted sets, lists and float counters', {
+  'support a leaderboard': `
+    ZADD z 10 ann 20 ben       :2                         zadd z
+    ZADD z GT CH 5 ann 30 ben  :1                         zadd z
+    ZADD z 30 ben              :0
+    ZINCRBY z 2.5 ann          "12.5"                     zincr z
+    ZINCRBY z 0 cy             "0"                        zincr z
+    ZREVRANGE z 0 1 WITHSCORES  *["ben" "30" "ann" "12.5"]
+    ZREM z ann; ZRANK z ben    :1; :1                     zrem z
+    ZINCRBY z 1 ann            "1"                        zincr z
+    ZPOPMAX z 9                *["ben" "30" "ann" "1" "cy" "0"]  zpopmax z, del z`,
+  'support a capped list': `
+    LPUSH l a b c; LTRIM l 0 1  :3; +OK     lpush l, ltrim l
+    RPUSH l d                   :3          rpush l
+    RENAME l m                  +OK         rename_from l, rename_to m
+    LRANGE m 0 -1               *["c" "b" "d"]
+    LTRIM m 1 0                 +OK         ltrim m, del m`,
+  'increment by decimals': `
+    INCRBYFLOAT n 0.1; INCRBYFLOAT n 0.2  "0.1"; "0.3"  incrbyfloat n, incrbyfloat n
+    INCR n                                -ERR value is not an integer or out of range
+    INCRBYFLOAT n 2.7; INCR n             "3"; :4       incrbyfloat n, incrby n
+    HSET h f x; HINCRBYFLOAT h f 1        :1; -ERR hash value is not a float  hset h
+    INCRBYFLOAT h inf                     ${WRONG_TYPE}`,
+  'abort a transaction that watches them, if they change': `
+    ZADD z 1 a; RPUSH l a; WATCH z l          :1; :1; +OK
+    other: ZREM z b; LREM l 0 b               :0; :0
+    MULTI; ZCARD z; EXEC; WATCH z             +OK; +QUEUED; *[:1]; +OK
+    other: ZINCRBY z 1 a                      "2"
+    MULTI; ZCARD z; EXEC; WATCH z             +OK; +QUEUED; *-1; +OK
+    other: ZADD z 3 a                         :0
+    MULTI; ZCARD z; EXEC; WATCH l             +OK; +QUEUED; *-1; +OK
+    other: RPUSH l b                          :2
+    MULTI; LLEN l; EXEC                       +OK; +QUEUED; *-1`,
+  'emit keymiss events for the keys of ZUNION, and check numkeys': `
+    CONFIG SET notify-keyspace-events Em  +OK
+    ZUNION 2 a b WEIGHTS 1 2              *[]  keymiss a, keymiss b
+    ZUNION 3 a b                          -ERR syntax error`,
+})
+
+const numbers = (count: number): number[] => Array.from({ length: count }, (_, at) => at)
+
+describe('sorted sets, lists and float counters of a daemon', () => {
+  const redis = MemoryRedis.forEachTest()
+
+  dialogues(redis, {
+    'have exact sums, and print scores in the shortest form': `
+      ZADD z 0.1 a; ZSCORE z a; ZINCRBY z 0.2 a    :1; "0.1"; "0.3"
+      INCRBYFLOAT n 1e308; INCRBYFLOAT n 1e308     "1${'0'.repeat(308)}"; -ERR increment would produce NaN or Infinity`,
+    'emit keyspace events for remote changes': `
+      remote: ZINCRBY z 1 a      "1"        zadd z
+      remote: ZPOPMIN z          *["a" "1"]  zrem z, del z
+      remote: LPUSH l a          :1         lpush l
+      remote: RPUSH l b          :2         rpush l
+      remote: LPOP l             "a"        lrem l
+      remote: INCRBYFLOAT n 0.5  "0.5"      incrbyfloat n`,
+    'expire as a whole, and are recreated empty': `
+      ZADD z 1 a; RPUSH l a; EXPIRE z 5; EXPIRE l 9   :1; :1; :1; :1
+      ZINCRBY z 1 b; RPUSH l b; COPY l m; TTL m       "1"; :2; :1; :9
+      ZUNIONSTORE y 1 z; TTL y                        :2; :-1
+      9000 ms later                                   (nothing)
+      ZCARD z; LLEN l; LPOP m; ZCARD y                :0; :0; $-1; :2
+      ZINCRBY z 1 b; RPUSH l c; TTL z                 "1"; :1; :-1`,
+  })
+
+  it('split changes of thousands of elements into several commits', async () => {
+    const client = redis.client()
+    const all = numbers(2500)
+    const reversed = `*[${all.map((at) => `"${2499 - at}"`).join(' ')}]`
+    const fill = `ZADD z ${all.map((at) => `${at} m${at}`).join(' ')}; LPUSH l ${all.join(' ')}`
+    assert.equal(await client.say(fill), ':2500; :2500')
+    for (const [line, expected] of [
+      ['ZUNIONSTORE z 2 z z; ZSCORE z m2499', ':2500; "4998"'],
+      ['ZREMRANGEBYSCORE z 2 +inf; ZRANGE z 0 -1', ':2499; *["m0"]'],
+      ['RENAME l m; LRANGE m 0 -1', `+OK; ${reversed}`],
+      ['LPOP m 9999; EXISTS m', `${reversed}; :0`],
+    ] as const) {
+      const before = redis.commits
+      assert.equal(await client.say(line), expected)
+      assert.ok(redis.commits >= before + 3, line.slice(0, 20))
+    }
+  })
+
+  it('share one commit in a pipeline of small trims', async () => {
+    const pushAndTrim = `LPUSH l ${numbers(30).join(' ')}; LTRIM l 0 9`
+    const replies = await redis.client().say(`${`${pushAndTrim}; `.repeat(20)}LLEN l`)
+    assert.match(replies, /:40; \+OK; :10$/)
+    assert.equal(redis.commits, 1)
+  })
+
+  it('never return one element to two clients that pop concurrently', async () => {
+    const [one, other] = [redis.client(), redis.client()]
+    await one.say(`RPUSH l ${numbers(2500).join(' ')}`)
+    const replies = await Promise.all([one.say('LPOP l 2000'), other.say('LPOP l 2000')])
+    const popped = replies.join('').match(/\d+/g)!.map(Number)
+    assert.deepEqual(
+      popped.sort((a, b) => a - b),
+      numbers(2500),
+    )
+  })
+
+  it('return distinct members in every order from ZRANDMEMBER', async () => {
+    const client = redis.client()
+    await client.say('ZADD z 1 a 2 b 3 c')
+    const drawn = await client.say(
+      numbers(300)
+        .map(() => 'ZRANDMEMBER z 2')
+        .join('; '),
+    )
+    const pairs = new Set(drawn.replaceAll(/[^a-c;]/g, '').split(';'))
+    assert.deepEqual([...pairs].sort(), ['ab', 'ac', 'ba', 'bc', 'ca', 'cb'])
+  })
+})
+
+describe('sorted sets, lists and float counters in a fleet of format 1', () => {
+  const redis = MemoryRedis.forEachTest(1)
+
+  for (const [command, line, replies] of [
+    ['ZADD', 'SET a 1; ZADD z 1 m; GET a', /^\+OK; -ERR sorted sets need format 2, but .*; "1"$/],
+    ['RPUSH', 'RPUSH l 1; LRANGE l 0 -1', /^-ERR lists need format 2, but .*; \*\[\]$/],
+    ['INCRBYFLOAT', 'INCRBYFLOAT n 1; GET n', /^-ERR float counters need format 2.*; \$-1$/],
+    ['ZUNIONSTORE', 'SADD s m; ZUNIONSTORE s 1 s; SCARD s', /-ERR sorted sets need .*; :1$/],
+    ['EXEC', 'MULTI; SET a 1; LPUSH l 1; EXEC; GET a', /QUEUED; -ERR lists need .*; \$-1$/],
+    [
+      'EVAL',
+      "EVAL redis.call('set','a',1);redis.pcall('lpush','l',1) 0; GET a",
+      /^-ERR lists need .*; \$-1$/,
+    ],
+  ] as const) {
+    it(`are rejected with the reason, and nothing is written: ${command}`, async () => {
+      assert.match(await redis.client().say(line), replies)
+      redis.log.take('warn', new RegExp(`command ${command}: .* need format 2, but `))
+      const counted = redis.serverState.refusals.all.map((one) => [one.command, one.count])
+      assert.deepEqual(counted, [[command, 1]])
+    })
+  }
+})

@@ -1,0 +1,94 @@
+/**
+ * `npm run campaign -- guarantees`: records what clients of a real fleet see under faults, and
+ * checks each guarantee of the README against that history. Needs root, `ip` and `tc`.
+ */
+import { mkdtempSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import { Option } from 'commander'
+import type { Fleet } from '../../harness/daemons.ts'
+import { program, wholeNumber } from '../../harness/program.ts'
+import { campaign, NotPermitted, withFleet } from './campaign.ts'
+import { check, hasPassed } from './guarantees/checkers/all.ts'
+import type { Result } from './guarantees/checkers/all.ts'
+import { History } from './guarantees/history.ts'
+import { PLANTS } from './guarantees/plants.ts'
+import { run } from './guarantees/run.ts'
+import type { RunOptions } from './guarantees/run.ts'
+
+const VIOLATIONS_SHOWN = 3
+
+const { seeds, selfTest, ...options } = program(
+  'npm run campaign -- guarantees',
+  'Checks each guarantee against what clients see under faults.',
+)
+  .option('--seed <s>', 'the first seed', wholeNumber(0), 1)
+  .option('--seeds <n>', 'how many', wholeNumber(1), 1)
+  .option('--rounds <n>', 'how often a seed has each kind of fault', wholeNumber(1), 1)
+  .option('--power-loss', 'each kill also discards unsynced data; needs strace')
+  .addOption(new Option('--plant <bug>', 'in every daemon: must fail').choices(Object.keys(PLANTS)))
+  .option('--self-test', 'plants each bug in turn, and passes if its checker finds it')
+  .parse()
+  .opts<RunOptions & { seeds: number; selfTest?: true }>()
+
+/** `isFound`: there is a violation, and with a planted bug its own checker reports one. */
+async function runSeed(options: RunOptions): Promise<{ isPassed: boolean; isFound: boolean }> {
+  const { seed, plant } = options
+  const title = `seed ${seed}${plant === undefined ? '' : ` with ${plant}`}`
+  const history = new History()
+  const began = performance.now()
+  const isFinding = ({ name, violations }: Result): boolean =>
+    violations.length > 0 && (plant === undefined || PLANTS[plant]!.foundBy === name)
+  console.log(title)
+  return withFleet(
+    () => title,
+    async (fleet) => {
+      let isAborted = false
+      try {
+        await run(fleet, history, options, () => check(history).some(isFinding))
+      } catch (error) {
+        if (error instanceof NotPermitted) throw error
+        isAborted = true
+        console.log(error)
+      }
+      const results = check(history)
+      for (const result of results) print(result)
+      const isPassed = !isAborted && results.every(hasPassed)
+      const seconds = Math.round((performance.now() - began) / 1_000)
+      console.log(`${title} ${isPassed ? 'passed' : 'FAILED'} after ${seconds} s`)
+      if (!isPassed && !selfTest) console.log(`history and logs: ${saveEvidence(fleet, history)}`)
+      return { isPassed, isFound: results.some(isFinding) }
+    },
+  )
+}
+
+function print({ name, counts, unchecked, violations }: Result): void {
+  const verdict = violations.length > 0 ? 'FAILED' : unchecked.length > 0 ? 'unchecked' : 'ok'
+  const cases = [...counts, ...unchecked.map((kind) => [kind, 0])].map((one) => one.join(' '))
+  console.log(`  ${name.padEnd(14)}${verdict.padEnd(10)}${cases.join(', ')}`)
+  for (const violation of violations.slice(0, VIOLATIONS_SHOWN)) console.log(`    ${violation}`)
+  if (violations.length > VIOLATIONS_SHOWN) console.log(`    ${violations.length} in all`)
+}
+
+function saveEvidence(fleet: Fleet, history: History): string {
+  const dir = mkdtempSync(path.join(tmpdir(), 'hearsay-guarantees-'))
+  // The logs have wall-clock times.
+  const header = JSON.stringify({ timeOrigin: performance.timeOrigin })
+  writeFileSync(path.join(dir, 'history.jsonl'), `${header}\n${history.toJsonLines()}`)
+  for (const { name, log } of fleet.daemons) writeFileSync(path.join(dir, `${name}.log`), log)
+  return dir
+}
+
+await campaign(async () => {
+  const failed: (string | number)[] = []
+  if (selfTest) {
+    for (const plant of Object.keys(PLANTS))
+      if (!(await runSeed({ ...options, plant })).isFound) failed.push(plant)
+    console.log(failed.length === 0 ? 'every planted bug was found' : `missed: ${failed.join()}`)
+  } else {
+    for (let seed = options.seed; seed < options.seed + seeds; seed++)
+      if (!(await runSeed({ ...options, seed })).isPassed) failed.push(seed)
+    console.log(failed.length === 0 ? 'every seed passed' : `failed seeds: ${failed.join()}`)
+  }
+  return failed.length === 0
+})

@@ -1,0 +1,107 @@
+/** Bugs that `--plant` puts into the real daemons, each with the checker that must find it. */
+import { Broadcasts } from '../../../../src/core/gossip/broadcasts.ts'
+import { Change } from '../../../../src/core/map/change.ts'
+import { Watermarks } from '../../../../src/core/order/watermarks.ts'
+import { RollbackDetector } from '../../../../src/core/self/rollback.ts'
+import { EngineView } from '../../../../src/core/view.ts'
+import { Waits } from '../../../../src/daemon/data/waits.ts'
+import { Watchers } from '../../../../src/daemon/data/watchers.ts'
+import { StoreWriter } from '../../../../src/daemon/engine/store-writer.ts'
+import type { CheckerName } from './checkers/all.ts'
+
+/** Replaces a method of a class. The replacement is made of the original one and its object. */
+function wrap<T extends object, K extends keyof T>(
+  { prototype }: { prototype: T },
+  name: K,
+  replace: (original: T[K], self: T) => T[K],
+): void {
+  type Method = (...args: unknown[]) => unknown
+  const original = prototype[name] as Method
+  prototype[name] = function (this: T, ...args: unknown[]) {
+    return (replace(original.bind(this) as T[K], this) as Method)(...args)
+  } as T[K]
+}
+
+export const PLANTS: Record<string, { foundBy: CheckerName; install(): void }> = {
+  'ack-before-sync': {
+    foundBy: 'durability',
+    install: () =>
+      wrap(
+        StoreWriter,
+        'commit',
+        (commit) => (batch, _sync, format) => commit(batch, false, format),
+      ),
+  },
+  'gossip-half-a-write': {
+    foundBy: 'order',
+    install: () =>
+      wrap(Broadcasts, 'add', (add) => ([delta]) => {
+        if (delta) add([{ ...delta, write: { first: delta.dot.counter, last: delta.dot.counter } }])
+      }),
+  },
+  'always-kept': {
+    foundBy: 'order',
+    install: () => void Object.defineProperty(Watermarks.prototype, 'verdict', { value: 'kept' }),
+  },
+  'last-writer-wins': {
+    foundBy: 'merging',
+    install: () =>
+      wrap(Change, 'add', (add, change) => (item) => {
+        add(item)
+        if (!item.key.endsWith('/siblings')) return
+        const latestFirst = change.siblings(item.key).toSorted((a, b) => b.ms - a.ms)
+        for (const loser of latestFirst.slice(1)) change.remove(loser)
+      }),
+  },
+  'ignored-delete': {
+    foundBy: 'deletes',
+    install: () =>
+      wrap(Change, 'remove', (remove) => (item) => {
+        if (!item.key.includes('s/data/b/7')) remove(item)
+      }),
+  },
+  'always-complete': {
+    foundBy: 'completeness',
+    install: () => wrap(EngineView, 'completeness', () => () => ({ state: 'complete' })),
+  },
+  'reused-confirmation': {
+    foundBy: 'confirmations',
+    install() {
+      const latest = new WeakMap<Waits, string[]>()
+      wrap(Waits, 'confirm', (confirm, waits) => async (key, written, options) => {
+        const peers = await confirm(key, written, options)
+        if (peers.length >= options.peers) latest.set(waits, peers)
+        return latest.get(waits) ?? peers
+      })
+    },
+  },
+  'always-converged': {
+    foundBy: 'converged',
+    install: () =>
+      wrap(Waits, 'converged', (converged) => async (options) => {
+        return { ...(await converged(options)), converged: true }
+      }),
+  },
+  'watch-ignores-cursor': {
+    foundBy: 'watches',
+    install: () =>
+      wrap(
+        Watchers,
+        'watch',
+        (watch) => (prefix, signal, _after, notices) => watch(prefix, signal, 'now', notices),
+      ),
+  },
+  'watch-in-reverse': {
+    foundBy: 'watches',
+    install: () =>
+      wrap(
+        Watchers,
+        'changed',
+        (changed) => (keys, position) => changed([...keys].reverse(), position),
+      ),
+  },
+  'false-rollback': {
+    foundBy: 'alarms',
+    install: () => wrap(RollbackDetector, 'detect', () => (lacked) => lacked.size > 0),
+  },
+}

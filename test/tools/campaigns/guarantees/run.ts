@@ -1,0 +1,143 @@
+/** One seed: the fleet forms under load, suffers its faults, heals, and is read a last time. */
+import { createHash } from 'node:crypto'
+import { bytes, digestText } from '../../../harness/daemons.ts'
+import type { Fleet } from '../../../harness/daemons.ts'
+import { Seeded } from '../../../harness/seeded.ts'
+import { eventually, TIMEOUT_MS } from '../timeouts.ts'
+import { alarmsInLog } from './alarms.ts'
+import { check } from './checkers/all.ts'
+import type { Client } from './client.ts'
+import { Cluster, DAEMONS, MAPS, MEMBERS } from './cluster.ts'
+import type { ClusterOptions } from './cluster.ts'
+import { drawRound } from './faults.ts'
+import type { History } from './history.ts'
+import { readRace } from './races.ts'
+import { Stage } from './stage.ts'
+import { QUESTIONS } from './workload.ts'
+
+const FIRST_SYNC_KBIT = 2_048
+/** Few, so that the next fault often meets a fleet that has not recovered yet. */
+const WRITES_BETWEEN = [5, 25] as const
+
+export interface RunOptions extends ClusterOptions {
+  rounds: number
+}
+
+/** Ends early once `isDecided`. Throws if a condition that must come does not. */
+export async function run(
+  fleet: Fleet,
+  history: History,
+  options: RunOptions,
+  isDecided: () => boolean,
+): Promise<void> {
+  const random = new Seeded(options.seed, 'faults')
+  const cluster = await Cluster.found(fleet, history, options)
+  const stage = new Stage(cluster, history, options.seed)
+  const readLogs = (): void => {
+    for (const { name, log } of fleet.daemons) {
+      const known = history.of('alarms', { daemon: name }).flatMap(({ alarms }) => alarms)
+      const alarms = alarmsInLog(log).filter((line) => !known.includes(line))
+      history.add('alarms', { daemon: name, source: 'log', alarms })
+    }
+  }
+  try {
+    await form(stage)
+    for (const fault of Array.from({ length: options.rounds }, () => drawRound(random)).flat()) {
+      readLogs()
+      if (isDecided()) return
+      console.log(`  ${fault.name}`)
+      await history.during('fault', { what: fault.name }, () => fault.run(stage))
+      cluster.heal()
+      await stage.untilWrites(random.int(...WRITES_BETWEEN))
+    }
+    if (isDecided()) return
+    await untilRecovered(stage)
+    await collectVerdicts(stage)
+    await stage.workload.quiesce()
+    await untilSettled(stage)
+    for (const client of stage.workload.clients) await readFinal(stage, client)
+  } finally {
+    await stage.workload.stop()
+    readLogs()
+  }
+}
+
+/** The last two daemons join a fleet with data over a slow link, so clients see their first sync. */
+async function form(stage: Stage): Promise<void> {
+  const { cluster, workload } = stage
+  const join = async (daemon: string): Promise<void> => {
+    await cluster.join(daemon)
+    workload.start(daemon)
+    await stage.read(daemon)
+  }
+  workload.start('a')
+  await Promise.all([join('b'), join('writer'), ...MAPS.map((map) => stage.replaceBulk(map))])
+  for (const daemon of ['b', 'writer']) await stage.untilReady(daemon)
+  const late = ['c', 'reader']
+  for (const daemon of late) cluster.throttle(daemon, FIRST_SYNC_KBIT)
+  await Promise.all(late.map(join))
+  await stage.untilWrites(WRITES_BETWEEN[1])
+  cluster.heal()
+  for (const daemon of late) await stage.untilReady(daemon)
+}
+
+/** Order and completeness must return while writes go on. */
+async function untilRecovered({ workload }: Stage): Promise<void> {
+  for (const client of workload.clients) {
+    const { daemon, map } = client.replica
+    await eventually(`${daemon} to say kept and complete of ${map}`, async () => {
+      const { order, completeness } = await client.status()
+      return order?.state === 'kept' && completeness.state === 'complete'
+    })
+  }
+}
+
+/** Asks until each kind of verdict was given. Under faults that depends on luck and speed. */
+async function collectVerdicts(stage: Stage): Promise<void> {
+  const { workload, history } = stage
+  workload.isCalm = true
+  const unchecked = (): string[] =>
+    check(history).flatMap(({ unchecked }) => unchecked.filter((one) => !one.startsWith('final')))
+  const hasAll = async (): Promise<boolean> => {
+    for (const member of MEMBERS) {
+      for (const one of QUESTIONS) await workload.ask(workload.client(member, 'default'), one, 'a')
+    }
+    for (const daemon of DAEMONS) await stage.read(daemon)
+    return unchecked().length === 0
+  }
+  await eventually('every kind of verdict', hasAll, () => unchecked().join(', '))
+}
+
+/** Only reads statuses: `converged` would start the repairs that must happen by themselves. */
+async function untilSettled(stage: Stage): Promise<void> {
+  for (const map of MAPS) {
+    const clients = stage.workload.clients.filter(({ replica }) => replica.map === map)
+    let digests: string[] = []
+    const agree = async (): Promise<boolean> => {
+      const statuses = await Promise.all(clients.map((client) => client.status()))
+      digests = statuses.map(digestText)
+      return new Set(digests).size === 1 && statuses.every(({ context }) => context.dotsLost === 0)
+    }
+    await eventually(`the replicas of ${map} to converge`, agree, () => digests.join('\n'))
+  }
+  await untilRecovered(stage)
+  await stage.workload.stop()
+}
+
+async function readFinal({ history, workload }: Stage, client: Client): Promise<void> {
+  const { map } = client.replica
+  const { view } = await client.readRedis()
+  const watcher = workload.watchers.get(client)!
+  await watcher.follow(1, AbortSignal.timeout(TIMEOUT_MS))
+  const hash = createHash('sha256')
+  // A daemon shows a hash in place of a writer that it does not know.
+  for await (const line of await client.http.export())
+    hash.update(line.replaceAll(/"writer":"\w+"/g, ''))
+  const races: Record<string, string> = {}
+  for (const { key } of history.of('race', { map })) races[key] = await readRace(client, key)
+  const bulk: Record<string, number> = {}
+  for (const { prefix } of history.of('bulk', { map }))
+    bulk[prefix] = (await client.http.count({ prefix: bytes(prefix) })).count
+  const exportHash = hash.digest('hex')
+  history.add('final', { ...client.replica, view, watched: watcher.view, exportHash, races, bulk })
+}

@@ -1,0 +1,171 @@
+/** Clients that write, read, watch and ask for verdicts on every replica, through all faults. */
+import { setMaxListeners } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Seeded } from '../../../harness/seeded.ts'
+import { Client, WRITE_FORMS } from './client.ts'
+import { mapsOf, MEMBERS, writersOf } from './cluster.ts'
+import type { Cluster } from './cluster.ts'
+import { now } from './history.ts'
+import type { History } from './history.ts'
+import { positionIn } from './model.ts'
+import { Watcher } from './watcher.ts'
+
+/** Mean pauses. Questions are rare, because they start repairs, which would hide faults. */
+const PAUSE_MS = { write: 400, read: 500, watch: 400, question: 3_000 }
+/** A slow request lengthens the next pause, so that a busy machine gets less load. */
+const BACKOFF = { factor: 8, msMax: 1_000 }
+const CONFIRM_CHANCE = 0.15
+/** Above `gossip.inlineBytes`: such a write is pulled, so later ones overtake it. */
+const LARGE = { bytes: 17_000, chance: 0.04 }
+const WATCH_EVENTS_MAX = 400
+const PEER_TIMEOUT_MS = { underFaults: 400, calm: 5_000 }
+
+export const QUESTIONS = ['peers', 'fleet', 'leaves', 'after', 'fresh'] as const
+
+export class Workload {
+  readonly clients: Client[] = []
+  readonly watchers = new Map<Client, Watcher>()
+  /** Every write asks for confirmation, and requests wait long enough for a slow machine. */
+  isCalm = false
+  readonly #cluster: Cluster
+  readonly #history: History
+  readonly #seed: number
+  readonly #active = new Loops()
+  readonly #passive = new Loops()
+
+  constructor(cluster: Cluster, history: History, seed: number) {
+    this.#cluster = cluster
+    this.#history = history
+    this.#seed = seed
+  }
+
+  client(daemon: string, map: string): Client {
+    return this.clients.find(({ replica }) => replica.daemon === daemon && replica.map === map)!
+  }
+
+  start(daemon: string): void {
+    for (const map of mapsOf(daemon)) {
+      const client = new Client(this.#cluster, this.#history, { daemon, map })
+      const watcher = new Watcher(client, this.#history)
+      this.clients.push(client)
+      this.watchers.set(client, watcher)
+      const repeat = (loops: Loops, job: keyof typeof PAUSE_MS, step: Step): void => {
+        const random = new Seeded(this.#seed, `${daemon} ${map} ${job}`)
+        loops.add(async () => {
+          const began = now()
+          await this.#attempt(client, () => step(random))
+          const backoff = Math.min(BACKOFF.factor * (now() - began), BACKOFF.msMax)
+          return Math.max(random.int(0, 2 * PAUSE_MS[job]), backoff)
+        })
+      }
+      repeat(this.#passive, 'read', (random) =>
+        random.chance(0.5) ? client.readRedis() : client.readHttp(),
+      )
+      repeat(this.#passive, 'watch', (random) =>
+        watcher.follow(random.int(1, WATCH_EVENTS_MAX), this.#passive.signal),
+      )
+      repeat(this.#active, 'question', async (random) => {
+        await client.status()
+        await this.ask(client, random.pick(QUESTIONS), random.pick(writersOf(map)))
+      })
+      if (writersOf(map).includes(daemon)) repeat(this.#active, 'write', this.#writer(client))
+    }
+  }
+
+  /** Ends writes and questions. Reads and watches go on. */
+  quiesce(): Promise<void> {
+    return this.#active.stop()
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([this.#active.stop(), this.#passive.stop()])
+  }
+
+  /** `writer`: whose token `after` takes. */
+  async ask(client: Client, question: (typeof QUESTIONS)[number], writer: string): Promise<void> {
+    const { daemon, map } = client.replica
+    const timeoutMs = this.#timeoutMs
+    if (question === 'fresh') await client.readHttp({ timeoutMs, isFresh: true })
+    else if (question === 'after') {
+      const after = this.#clientsOf(map).find(({ token }) => token?.writer === writer)?.token
+      if (after !== undefined) await client.readHttp({ timeoutMs, after })
+    } else {
+      await client.askConverged(MEMBERS.includes(daemon) ? question : 'peers', timeoutMs)
+      this.#probe(map)
+    }
+  }
+
+  get #timeoutMs(): number {
+    return this.isCalm ? PEER_TIMEOUT_MS.calm : PEER_TIMEOUT_MS.underFaults
+  }
+
+  #writer(client: Client): Step {
+    const { daemon, map } = client.replica
+    // Loading Lua costs as much as a start, so only one daemon gets scripts.
+    const forms = WRITE_FORMS.filter((form) => form !== 'script' || daemon === 'b')
+    let position: number | undefined = 0
+    return async (random) => {
+      // After a failure only the daemon knows whether the write has happened.
+      const n = 1 + (position ?? positionIn((await client.readRedis()).view, daemon))
+      const payload = 'v'.repeat(random.chance(LARGE.chance) ? LARGE.bytes : 1)
+      const peers = writersOf(map).length - 1
+      const confirm =
+        this.isCalm || random.chance(CONFIRM_CHANCE)
+          ? { wait: random.int(1, daemon === 'writer' ? 1 : peers), timeoutMs: this.#timeoutMs }
+          : undefined
+      position = undefined
+      await client.write({ n, form: random.pick(forms), payload, confirm })
+      position = n
+      if (confirm !== undefined) this.#probe(map)
+    }
+  }
+
+  /** Reads every replica right after a verdict, before replication can make a false one true. */
+  #probe(map: string): void {
+    const away = this.#history.of('outage').filter(({ end }) => end === Infinity)
+    for (const client of this.#clientsOf(map)) {
+      if (away.some(({ daemon }) => daemon === client.replica.daemon)) continue
+      void this.#attempt(client, () => client.readHttp())
+    }
+  }
+
+  #clientsOf(map: string): Client[] {
+    return this.clients.filter(({ replica }) => replica.map === map)
+  }
+
+  async #attempt({ replica }: Client, request: () => Promise<unknown>): Promise<void> {
+    const start = now()
+    try {
+      await request()
+    } catch (error) {
+      if (this.#passive.signal.aborted) return
+      this.#history.add('error', { ...replica, message: String(error) }, start)
+    }
+  }
+}
+
+type Step = (random: Seeded) => Promise<unknown>
+
+class Loops {
+  readonly #abort = new AbortController()
+  readonly #running: Promise<void>[] = []
+  readonly signal = this.#abort.signal
+
+  constructor() {
+    setMaxListeners(0, this.signal)
+  }
+
+  /** `step` returns the pause before its next call. */
+  add(step: () => Promise<number>): void {
+    const { signal } = this
+    const loop = async (): Promise<void> => {
+      while (!signal.aborted) await sleep(await step(), 0, { signal }).catch(() => undefined)
+    }
+    this.#running.push(loop())
+  }
+
+  async stop(): Promise<void> {
+    this.#abort.abort()
+    await Promise.all(this.#running)
+  }
+}

@@ -1,0 +1,39 @@
+/** The programs of the releases, built from the git history. */
+import { execFileSync } from 'node:child_process'
+import { existsSync, mkdirSync } from 'node:fs'
+import path from 'node:path'
+import { RELEASES } from '../../../compat/released/releases.ts'
+import { PROJECT_ROOT } from '../../../harness/daemons.ts'
+import type { TestDaemon } from '../../../harness/daemons.ts'
+
+export interface Plan {
+  /** The directory in which releases are built, and kept. */
+  builds: string
+  old: string
+  /** Of each client, between two steps. */
+  transactions: number
+}
+
+/** The `hearsayd` of a release. */
+export function built({ builds, old }: Plan, version = old): string {
+  const root = path.resolve(builds, version)
+  if (!existsSync(path.join(root, 'dist/program'))) {
+    mkdirSync(root, { recursive: true })
+    const { commit } = RELEASES.find((one) => one.version === version)!
+    // The help is built from the manual.
+    const archive = ['archive', commit, '.', ':!test', ':!docs/examples']
+    const input = execFileSync('git', archive, { cwd: PROJECT_ROOT, maxBuffer: 2 ** 30 })
+    execFileSync('tar', ['x'], { cwd: root, input })
+    const quiet = { cwd: root, encoding: 'utf8', stdio: 'pipe' } as const
+    execFileSync('npm', ['ci', '--ignore-scripts', '--no-audit', '--no-fund'], quiet)
+    execFileSync('npm', ['run', 'build'], quiet)
+  }
+  return path.join(root, 'bin/hearsayd')
+}
+
+/** Restarts a daemon with the program of this checkout. */
+export async function upgrade(daemon: TestDaemon): Promise<void> {
+  await daemon.stop()
+  daemon.program = undefined
+  await daemon.start()
+}

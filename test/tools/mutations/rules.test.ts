@@ -1,0 +1,35 @@
+/** Each mutation of a rule finds the place that it changes. Otherwise it would count as not noticed. */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { transformSync } from 'esbuild'
+import { EXPIRY_MUTATIONS } from './expiry.ts'
+import { KIND_MUTATIONS } from './data-types.ts'
+import { RULE_MUTATIONS } from './rules.ts'
+import { ORDER_MUTATIONS } from './order.ts'
+import { READER_MUTATIONS } from './readers.ts'
+
+const CORE = new URL('../../../src/core/', import.meta.url)
+
+describe('mutations of the rules', () => {
+  for (const mutation of [
+    ...RULE_MUTATIONS,
+    ...KIND_MUTATIONS,
+    ...EXPIRY_MUTATIONS,
+    ...ORDER_MUTATIONS,
+    ...READER_MUTATIONS,
+  ]) {
+    it(`${mutation.name}: ${mutation.what}`, () => {
+      const mutated = new Map<string, string>()
+      for (const { file, find, replace } of [mutation, ...(mutation.also ?? [])]) {
+        const code = mutated.get(file) ?? readFileSync(new URL(file, CORE), 'utf8')
+        assert.equal(code.split(find).length - 1, 1, `${file} has the place once`)
+        mutated.set(
+          file,
+          code.replace(find, () => replace),
+        )
+      }
+      // A mutant that names a private member which was renamed would fail to load, and count as caught.
+      for (const code of mutated.values()) transformSync(code, { logLevel: 'silent' })
+    })
+  }
+})

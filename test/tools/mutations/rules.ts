@@ -1,0 +1,429 @@
+/**
+ * For each rule of the protocol (docs/internals/protocol.md; R10 is `data-types.ts`) mutations of the compiled core that break just that rule,
+ * in the path that a daemon really uses; and what makes repair send more than it may.
+ */
+
+export interface Edit {
+  /** Compiled file, under `src/core`. */
+  file: string
+  /** Stands in the file exactly once. */
+  find: string
+  replace: string
+}
+
+export interface Mutation extends Edit {
+  /** The rule that it breaks, or where it stands. */
+  name: string
+  what: string
+  /** Where the rule stands a second time, at the other side of a session. */
+  also?: readonly Edit[]
+
+  /** Only scenarios with all of these features are tried. */
+  features?: readonly string[]
+  /** `counting`: the model-based test of the data types must notice. `expiry`: all stories come first. */
+  world?: 'counting' | 'expiry'
+}
+
+/** The first word of a name: the broken rule. */
+export function ruleOf({ name }: Mutation): string {
+  return name.split(' ')[0]!
+}
+
+export const RULE_MUTATIONS: readonly Mutation[] = [
+  {
+    name: 'R1',
+    what: 'a delta is taken for all that its actor wrote before',
+    file: 'map/delta.js',
+    find: `    // Also when the delta's own dot was covered already`,
+    replace: `    change.markSeen(dot.actor, 1, dot.counter);
+    // Also when the delta's own dot was covered already`,
+  },
+  {
+    name: 'R2',
+    what: 'what the opening does not name is taken to be as it is now, not as it was when the pull began',
+    file: 'anti-entropy/pull/pull-ask.js',
+    find: `this.#reported = context.snapshot();`,
+    replace: `this.#reported = context;`,
+  },
+  {
+    name: 'R3',
+    what: 'the context grows by what a pull opens with, before its ranges have come',
+    file: 'anti-entropy/pull/pull-step.js',
+    find: `        host.onOpened(new Map(this.missing), !pull.moreBuckets);`,
+    replace: `        host.onOpened(new Map(this.missing), !pull.moreBuckets);
+        this.#channel.commit(0, (change) => {
+            for (const [actor, set] of open)
+                for (let i = 0; i < set.length; i += 2)
+                    change.markSeen(actor, set[i], set[i + 1]);
+        });`,
+  },
+  {
+    name: 'R3 missing',
+    what: 'a range is taken whole although an item of it did not come',
+    file: 'anti-entropy/pull/pull-step.js',
+    find: `missing.get(actor) ?? intervals.EMPTY`,
+    replace: `intervals.EMPTY`,
+  },
+  {
+    name: 'R4',
+    what: 'a dot that the answerer does not hold is removed, whether or not it has seen it',
+    file: 'anti-entropy/ranges/resolve.js',
+    find: `                this.#wanted++;
+                continue;`,
+    replace: `                this.#wanted++;`,
+    also: [
+      {
+        file: 'anti-entropy/ranges/resolve-step.js',
+        find: ` && this.#view.hadSeen(dot)`,
+        replace: ``,
+      },
+    ],
+  },
+  {
+    name: 'R4 asker',
+    what: 'what the list lacks is removed, whether or not the answerer has seen it',
+    file: 'anti-entropy/pull/pull-step.js',
+    find: `(dot) => pull.covers(dot)`,
+    replace: `() => true`,
+  },
+  {
+    name: 'R5',
+    features: ['large siblings'],
+    what: 'siblings go although their successor has not come',
+    file: 'anti-entropy/apply-key-state.js',
+    find: `if (applied.missing.length > 0 || state.key === '')`,
+    replace: `if (state.key === '')`,
+  },
+  // Few seeds notice this; `test/unit/core/anti-entropy/answerer.test.ts` does.
+  {
+    name: 'R5 pull',
+    features: ['hot key', 'loss'],
+    what: 'a pull says that a dot is dead whose successor came after it began',
+    file: 'anti-entropy/answerer.js',
+    find: `this.#removed?.add(change.removed, `,
+    replace: `this.#removed?.add([], `,
+  },
+  {
+    name: 'R5 hearsay',
+    what: 'a peer that may lack the successor of a dot vouches that it is dead',
+    file: 'peers/catch-up.js',
+    find: `isInProgress(context, mono) {`,
+    replace: `isInProgress(context, mono) {
+        if (mono >= 0)
+            return false;`,
+  },
+  {
+    name: 'R5 untold',
+    what: 'a peer that has something and has not said what, since its turn has not come, is taken to have nothing',
+    file: 'peers/peer.js',
+    find: `?? partialContextAt ?? this.#unreportedSince`,
+    replace: `?? partialContextAt`,
+  },
+  {
+    name: 'R5 asks',
+    what: 'a pull removes what nothing shows to be removed but a context',
+    file: 'anti-entropy/pull/pull-step.js',
+    find: `judgeUnprovenRemovals: () => 'ask',`,
+    replace: `judgeUnprovenRemovals: (items, vouched) => this.#channel.host.judgeUnprovenRemovals(items, vouched),`,
+  },
+  {
+    name: 'R5 shown',
+    what: 'a key is emptied on the word of a peer that catches up, and shows what is removed here',
+    file: 'anti-entropy/apply-key-state.js',
+    find: `applied.toAsk = empties && `,
+    replace: `applied.toAsk = false && `,
+  },
+  // Few seeds notice this; `test/unit/core/peers/catch-up.test.ts` does.
+  {
+    name: 'R5 anew',
+    what: 'who has just begun calls removed what it has only heard of',
+    file: 'peers/catch-up.js',
+    find: `return hasJustBegun || `,
+    replace: `return `,
+  },
+  {
+    name: 'R5 announced',
+    features: ['large values'],
+    what: 'what a large item supersedes goes when the item is announced',
+    file: 'map/delta.js',
+    find: `    if (delta.announcedBytes > 0)
+        return 0;
+    const { dot, item } = delta;`,
+    replace: `    const { dot, item } = delta;
+    if (delta.announcedBytes > 0) {
+        for (const gone of delta.supersedes) {
+            const held = change.held(gone.actor, gone.counter);
+            if (held !== undefined) change.remove(held);
+        }
+        return 0;
+    }`,
+  },
+  {
+    name: 'R6',
+    what: 'a mutation is broadcast before its batch is on disk',
+    file: 'local-writes.js',
+    find: `result = this.#runStep(write, change);`,
+    replace: `result = this.#runStep(write, change);
+                if (result.deltas !== undefined)
+                    this.#host.broadcast(result.deltas);`,
+    also: [
+      {
+        file: 'gossip/broadcasts.js',
+        find: `        this.#outbox.add(deltas);`,
+        replace: `        this.#outbox.add(deltas);
+        for (const bytes of this.takeUnsent())
+            this.#host.emit({ type: 'publish', bytes });`,
+      },
+    ],
+  },
+  {
+    name: 'R7',
+    what: 'a daemon goes on under the actor of its last run, behind what its store has',
+    file: 'local-writes.js',
+    find: `        id.set(random.bytes(ACTOR_SALT_BYTES));`,
+    replace: `        id.fill(7);`,
+  },
+  {
+    name: 'R7 head',
+    features: ['disk rolled back'],
+    what: 'the same, beginning where the store ends',
+    file: 'local-writes.js',
+    find: `        return { actor, head: 0 };`,
+    replace: `        const same = 's'.repeat(8) + actor.slice(8);
+        const seen = this.#host.replica.context.get(same);
+        return { actor: same, head: seen.at(-1) ?? 0 };`,
+  },
+  {
+    name: 'R8',
+    features: ['record lost'],
+    what: 'a store that lacks records is used as if it lacked none',
+    file: 'map/records/loader.js',
+    find: `        if (damage.length === 0) {`,
+    replace: `        damage.length = 0;
+        if (damage.length === 0) {`,
+  },
+  {
+    name: 'R8 context',
+    features: ['record lost'],
+    what: 'the context of a damaged store is kept',
+    file: 'map/records/loader.js',
+    find: `        const replica = new Replica(this.#hash);
+        for (const [actor, seen] of gather(this.#items.map(rangeOf)))
+            replica.context.add(actor, seen);`,
+    replace: `        const replica = this.#replica;`,
+  },
+  {
+    name: 'R9',
+    what: 'a delete takes the dot of the mutation before it',
+    file: 'data-types/write/transaction.js',
+    find: `            const dot = { actor: this.actor, counter: ++this.#head };`,
+    replace: `            this.#head ||= 1;
+            const dot = { actor: this.actor, counter: this.#head };`,
+  },
+  {
+    name: 'R11',
+    features: ['jump of ten years'],
+    what: 'an item from the far future is refused',
+    file: 'map/item.js',
+    find: `        fields.ms <= MS_MAX &&`,
+    replace: `        fields.ms <= 1_750_000_000_000 &&`,
+  },
+  {
+    name: 'R12',
+    features: ['leases', 'format 1', 'jump of ten years'],
+    what: 'expired items are purged also while the clock is in doubt',
+    file: 'map/purge.js',
+    find: `        if (host.clockInDoubt())
+            return;`,
+    replace: ``,
+  },
+  {
+    name: 'R12 grace',
+    features: ['leases', 'format 1'],
+    what: 'expired items are purged at once',
+    file: 'map/purge.js',
+    find: `return skew + (isFixed ? Math.min(grace, FIXED_GRACE_MS) : grace);`,
+    replace: `return 0;`,
+  },
+  {
+    name: 'R12 doubt',
+    features: ['leases', 'format 1'],
+    what: 'the clock is in doubt for ever',
+    file: 'self/clock.js',
+    find: `Math.abs(drift) <= this.#skew`,
+    replace: `Math.abs(drift) < 0`,
+  },
+  {
+    name: 'R12 purges',
+    features: ['leases', 'format 1', 'skew'],
+    what: 'what a peer has purged counts as removed where the clock is slow',
+    file: 'anti-entropy/apply-key-state.js',
+    find: `judge.hasExpired(own) ? applied.leftToExpire : bare`,
+    replace: `bare`,
+  },
+  {
+    name: 'R13',
+    features: ['items lost in memory'],
+    what: 'a peer is believed that everything was removed',
+    file: 'trust/removal-guard.js',
+    find: `        const { items } = claim;`,
+    replace: `        const { items } = claim;
+        if (items.length > 0)
+            return 'fits';`,
+  },
+  {
+    name: 'R13 hearsay',
+    features: ['items lost in memory'],
+    what: 'a peer that has only heard of removals bears witness of them',
+    file: 'anti-entropy/apply-key-state.js',
+    find: `for (const dot of state.hearsay)`,
+    replace: `for (const dot of [])`,
+  },
+  {
+    name: 'R13 siblings',
+    features: ['items lost in memory'],
+    what: 'one of several values of a key goes on the word of anybody',
+    file: 'anti-entropy/apply-key-state.js',
+    find: `    if (bare.length === 0)`,
+    replace: `    if (bare.length < change.siblings(state.key).length) {
+        for (const item of bare)
+            drop(change, item);
+        return;
+    }
+    if (bare.length === 0)`,
+  },
+  {
+    name: 'R13 shown',
+    features: ['items lost in memory'],
+    what: 'a value goes beside any other of its key, not only beside a later one',
+    file: 'data-types/hooks/item-rules.js',
+    find: `one.field === own.field && compareStamps(one, own) > 0`,
+    replace: `one.field === own.field`,
+  },
+  {
+    name: 'R13 for ever',
+    features: ['items lost in memory'],
+    what: 'removals that are held back are never applied',
+    file: 'trust/removal-guard.js',
+    find: `mono - known.since >= this.#settings.removalHold`,
+    replace: `mono < known.since`,
+  },
+  {
+    name: 'R13 restart',
+    what: 'a start forgets the mutations that a catch-up has missed',
+    file: 'trust/removal-guard.js',
+    find: `unappliedDeadDots(replica), mono`,
+    replace: `0, mono`,
+  },
+  {
+    name: 'R13 hour',
+    what: 'missed mutations are forgotten during a long catch-up',
+    file: 'trust/removal-guard.js',
+    find: `isCatchingUp ? 0`,
+    replace: `false ? 0`,
+  },
+  {
+    name: 'R14',
+    features: ['process put back'],
+    what: 'each replica keeps the content of a dot that it saw first',
+    file: 'anti-entropy/apply-key-state.js',
+    find: `hashPrefix(own) >= hashPrefix(item)`,
+    replace: `hashPrefix(own) !== ''`,
+  },
+  {
+    name: 'R15',
+    features: ['flipped bit in memory'],
+    what: 'dead dots are believed however far they are from all that was heard of their actor',
+    file: 'trust/far-ranges.js',
+    find: `        if (to <= known + FAR_DOTS)`,
+    replace: `        if (to > 0)`,
+  },
+  {
+    name: 'R15 since',
+    features: ['flipped bit in memory'],
+    what: 'what a peer claims since the two compared is believed',
+    file: 'anti-entropy/ranges/resolve-step.js',
+    find: ` && this.#view.hadSeen(dot)`,
+    replace: ``,
+  },
+  {
+    name: 'R15 word',
+    features: ['flipped bit in memory'],
+    what: 'what a peer says is removed is believed although it claims more than is',
+    file: 'anti-entropy/peer-view.js',
+    find: `this.#hasImplausibleContext ? 'ask' : `,
+    replace: ``,
+  },
+  {
+    name: 'R16',
+    features: ['corruption'],
+    what: 'what does not decode ends the process',
+    file: 'wire/link.js',
+    find: `    catch {
+        return 'malformed';`,
+    replace: `    catch (error) {
+        throw error;`,
+  },
+  {
+    name: 'R16 behind',
+    features: ['poisoned item'],
+    what: 'a message with an item in it that does not decode is refused as a whole',
+    file: 'anti-entropy/key-state.js',
+    find: `return wire.items.length > 0 ? rejectedKeyState(held, wire.items.length) : undefined;`,
+    replace: `return undefined;`,
+    also: [
+      {
+        file: 'anti-entropy/pull/lone-items.js',
+        find: `return envelopes.map(`,
+        replace: `if (envelopes.some((bytes, index) => !decodeItemWithChecksum(bytes, checks, index, hash)))
+        return undefined;
+    return envelopes.map(`,
+      },
+    ],
+  },
+  {
+    name: 'R16 pulls',
+    features: ['poisoned item'],
+    what: 'of the pulls of a session only the last tells what the peer has seen',
+    file: 'anti-entropy/peer-view.js',
+    find: `this.#pulls.some((pull) => pull.covers(dot))`,
+    replace: `this.#pulls.at(-1).covers(dot)`,
+  },
+  {
+    name: 'R18 peers',
+    what: 'digests and answers to pulls do not wait for the sync of what they say',
+    file: 'peers/link-sender.js',
+    find: `if (unsynced.any && !SENT_AT_ONCE.has(type))`,
+    replace: `if (false)`,
+  },
+  {
+    name: 'R18 sync',
+    what: 'work that changes nothing does not sync the commits before it',
+    file: 'unsynced.js',
+    find: `if (sync && this.#any)`,
+    replace: `if (false)`,
+  },
+  {
+    name: 'R19',
+
+    what: 'a full replica is sent its skipped items again',
+    file: 'anti-entropy/answerer.js',
+    find: `decodeContext(wire.skipped)`,
+    replace: `new Map()`,
+    also: [{ file: 'peers/standstill.js', find: `mono < this.#searchAt`, replace: `false` }],
+  },
+  {
+    name: 'repair resends',
+    what: 'a pull brings all that the answerer has of an actor, whatever the asker has said',
+    file: 'anti-entropy/pull/pull-answer.js',
+    find: `const due = intervals.subtract(missing, intervalsIn(recent, actor));`,
+    replace: `const due = mine;`,
+  },
+  {
+    name: 'repair in vain',
+    what: 'a daemon whose store has failed goes on pulling',
+    file: 'peers/sessions.js',
+    find: `!this.#host.storeFailed() &&`,
+    replace: ``,
+  },
+]

@@ -1,0 +1,73 @@
+/** What `hearsay doctor` prints, its exit code, and how it finds keys with many siblings. */
+import assert from 'node:assert/strict'
+
+import type { Finding } from '../../../../src/cli/health/doctor.ts'
+import type { Status } from '../../../../src/api/daemon.ts'
+import { useCannedDaemon } from '../../../harness/canned-daemon.ts'
+import { status } from '../../../harness/status-fixture.ts'
+import { printed } from '../../../harness/typing.ts'
+
+describe('hearsay doctor', () => {
+  const daemon = useCannedDaemon()
+
+  function doctor(changes: Partial<Status>, line = 'doctor') {
+    daemon.answers['/v1/status'] = { ...status, ...changes }
+    return daemon.type(line)
+  }
+
+  function withSiblings(keys: Record<string, number>) {
+    const listed = Object.entries(keys).map(([key, siblingCount]) => ({ key, siblingCount }))
+    const items = listed.reduce((sum, { siblingCount }) => sum + siblingCount, 0)
+    daemon.answers['/v1/keys'] = listed
+    return doctor({ siblingsMax: 10, keys: listed.length, digest: { ...status.digest, items } })
+  }
+
+  it('prints an aligned line for each check, and does not count a note as a problem', async () => {
+    const out = printed(await doctor({}))
+    assert.match(
+      out,
+      /^ok {4}store {9}works, 11\.8 MiB in \/var\/lib\/hearsay\n(ok .*\n)+note {2}version {7}.*\n\nAll is well\.\n$/,
+    )
+  })
+
+  it('does not report healthy while a peer lags, but exits with 0', async () => {
+    const peers = status.peers.map((peer) => ({ ...peer, dotsAhead: 9, aheadMs: 60_000 }))
+    assert.match(
+      printed(await doctor({ peers })),
+      /\n\nNothing needs you, but not all have caught up\.\n$/,
+    )
+  })
+
+  it('does not report healthy while partitioned from unreachable members, but exits with 0', async () => {
+    const silent = [{ peer: 'b', name: 'hub', addresses: [], state: 'away' as const }]
+    assert.match(
+      printed(await doctor({ peers: [], members: { known: 1, missing: 0, named: [], silent } })),
+      /hub fell silent[^]*\n\nNo check has failed, but members are missing\.\n$/,
+    )
+  })
+
+  it('marks and counts problems, and exits with 1', async () => {
+    const one = await doctor({ doubts: { removalsHeld: 2, actorsDoubted: 0 } })
+    assert.match(one.out, /\n!! {4}removals [^]*\n\n1 check of \d+ needs you\.\n$/)
+    assert.deepEqual({ code: one.code, err: one.err }, { code: 1, err: '' })
+    const two = await doctor({ doubts: { removalsHeld: 2, actorsDoubted: 1 } })
+    assert.match(two.out, /\n2 checks of \d+ need you\.\n$/)
+  })
+
+  it('--json prints the verdict and the findings', async () => {
+    const { code, out } = await doctor({ counters: { dotConflicts: 1 } }, 'doctor --json')
+    const { well, findings } = JSON.parse(out) as { well: boolean; findings: Finding[] }
+    const problems = findings.filter(({ level }) => level === 'problem').map(({ check }) => check)
+    assert.deepEqual({ code, well, problems }, { code: 1, well: false, problems: ['copies'] })
+  })
+
+  it('lists keys at 90% of the sibling limit, those with the most siblings first', async () => {
+    assert.match((await withSiblings({ a: 8, b: 9, c: 10 })).out, /values: c \(10\), b \(9\)\. /)
+    assert.match((await withSiblings({ a: 1, b: 9 })).out, /values: b \(9\)\. /)
+  })
+
+  it('skips the key scan if the map has too few siblings to reach the limit', async () => {
+    printed(await withSiblings({ a: 1, b: 8 }))
+    assert.deepEqual(daemon.asked, ['GET /v1/status'])
+  })
+})

@@ -1,0 +1,83 @@
+/**
+ * Keys and values as one line of text: they round-trip exactly, and contain no terminal control
+ * characters.
+ */
+import assert from 'node:assert/strict'
+import * as fc from 'fast-check'
+
+import { formatKey, parseKey } from '../../../src/cli/options/bytes.ts'
+import { escaped, quoted, unquoted } from '../../../src/text/escapes.ts'
+
+const BACKSLASH_N = 'job\\n'
+
+/** Bytes of all kinds: text, text with escapes or what looks like them, and anything else. */
+const someBytes = fc.oneof(
+  fc.uint8Array({ maxLength: 40 }),
+  fc.string({ unit: 'binary' }).map((text) => Buffer.from(text)),
+  fc
+    .array(
+      fc.constantFrom("$'", "'", '\\', 'n', '\n', 'x', '0', 'a', '\x1b', '\uFFFD', '\u0085', 'é'),
+    )
+    .map((parts) => Buffer.from(parts.join(''))),
+)
+
+describe('bytes shown as text', () => {
+  it('round-trip exactly', () => {
+    fc.assert(
+      fc.property(someBytes, (bytes) => {
+        const shown = formatKey(bytes, 'text')
+        assert.deepEqual([...parseKey(shown, 'text', 'KEY')], [...bytes], shown)
+      }),
+      { seed: 1, numRuns: 2_000 },
+    )
+  })
+
+  it('contain no newline or control character', () => {
+    fc.assert(
+      fc.property(someBytes, (bytes) => {
+        for (const shown of [escaped(Buffer.from(bytes)), quoted(Buffer.from(bytes))]) {
+          assert.doesNotMatch(shown, /[\p{Cc}\u2028\u2029\u202A-\u202E]/u)
+        }
+      }),
+      { seed: 1, numRuns: 2_000 },
+    )
+  })
+
+  it('are quoted unambiguously', () => {
+    assert.equal(quoted(Buffer.from('job\n')), "$'job\\n'")
+    assert.equal(quoted(Buffer.from(BACKSLASH_N)), BACKSLASH_N)
+    assert.equal(quoted(Buffer.from("$'job\\n'")), "$'$\\'job\\\\n\\''")
+    assert.equal(quoted(Buffer.from([0xff, 0x27])), "$'\\xff\\''")
+  })
+
+  it('have escapes only where they are needed', () => {
+    const text = Buffer.from("À'\\\t\x1b\u202e")
+    assert.equal(escaped(text), String.raw`À'\\t\x1b\xe2\x80\xae`)
+    assert.equal(quoted(text), String.raw`$'À\'\\\t\x1b\xe2\x80\xae'`)
+    assert.equal(escaped(Buffer.from("a'\x00\x80\xff", 'latin1')), String.raw`a'\x00\x80\xff`)
+  })
+
+  it('are printed verbatim if they are plain text, even with backslashes and quotes', () => {
+    for (const text of [
+      BACKSLASH_N,
+      'C:\\new\\x41',
+      "it's",
+      '{"a":"b\\n"}',
+      "'a'",
+      '$x',
+      "$'",
+      "$'open",
+      'ключ 🗝',
+    ]) {
+      assert.equal(quoted(Buffer.from(text)), text)
+      assert.equal(escaped(Buffer.from(text)), text)
+      assert.equal(unquoted(text), undefined)
+    }
+  })
+
+  it('are parsed literally unless they are in the canonical quoted form', () => {
+    for (const text of ["$'abc'", "$'a\\x41'", "$'a\\q'", "$'a\\x0A'", "$'a'b'", "$'", "$''"]) {
+      assert.equal(Buffer.from(parseKey(text, 'text', 'KEY')).toString(), text)
+    }
+  })
+})

@@ -1,0 +1,182 @@
+/** The checks of `status` and `doctor`: their thresholds, and their texts when healthy. */
+import assert from 'node:assert/strict'
+
+import { CHECKS, evaluateChecks } from '../../../../src/cli/health/checks.ts'
+import type { Member, PeerStatus, Status } from '../../../../src/api/daemon.ts'
+import { differingPeer, NOW, peer, status } from '../../../harness/status-fixture.ts'
+
+const MINUTE_MS = 60_000
+
+type Changes = Partial<Status>
+
+const withPeer = (changes: Partial<PeerStatus>): Changes => ({ peers: [{ ...peer, ...changes }] })
+const withStore = (changes: Partial<Status['store']>): Changes => ({
+  store: { ...status.store, ...changes },
+})
+const missing = (...named: Member[]): Changes => ({
+  members: { known: 2 + named.length, missing: named.length, named },
+})
+const member = (name: string, changes: Partial<Member>): Member => ({
+  name,
+  peer: name,
+  addresses: [],
+  state: 'away',
+  ...changes,
+})
+const away = (name: string, ms: number) => member(name, { lastSeen: NOW - ms })
+const memberWithWrongKey = (name: string) =>
+  member(name, { state: 'refused', cause: 'network-key' })
+const nobody: Member = { state: 'unreached', addresses: ['/dns/db1'] }
+
+function stalled(stalls: number, stalledMs: number): Changes {
+  const recent = { stalls, stalledMs }
+  return { eventLoop: { ...recent, recent, last: { at: NOW, ms: 1, cause: 'busy' } } }
+}
+
+describe('a check begins to report', () => {
+  const reporting = (changes: Changes): string[] =>
+    CHECKS.filter((check) => check.problem({ ...status, ...changes }, NOW) !== undefined).map(
+      ({ name }) => name,
+    )
+
+  const limits: [check: string, limit: number, what: string, at: (value: number) => Changes][] = [
+    ['store', 5_000, 'ms of one commit', (commitMs) => withStore({ commitMs })],
+    ['members', 3 * MINUTE_MS, 'ms of absence', (ms) => missing(away('c', ms))],
+    ['lag', 3 * MINUTE_MS, 'ms without progress', (stuckMs) => withPeer({ stuckMs })],
+    ['agreement', 2 * MINUTE_MS, 'ms of difference', (differsMs) => withPeer({ differsMs })],
+    [
+      'agreement',
+      30_000,
+      'ms without writes',
+      (quietMs) => ({ ...withPeer({ differsMs: 5 * MINUTE_MS }), quietMs }),
+    ],
+    ['clock', 15 * MINUTE_MS, 'ms of doubt', (upMs) => ({ clock: { doubt: true }, upMs })],
+    ['gossip', 15_001, 'ms without it', (linkedMs) => withPeer({ gossip: false, linkedMs })],
+    ['event loop', 3, 'stalls', (stalls) => stalled(stalls, MINUTE_MS)],
+    ['event loop', 30_000, 'ms of stalls', (ms) => stalled(9, ms)],
+    [
+      'memory',
+      85,
+      '% of the heap',
+      (heapUsedBytes) => ({ memory: { rssBytes: 1, heapUsedBytes, heapLimitBytes: 100 } }),
+    ],
+  ]
+  for (const [check, limit, what, at] of limits) {
+    it(`${check}: at ${limit} ${what}`, () => {
+      assert.deepEqual(
+        { below: reporting(at(limit - 1)), at: reporting(at(limit)) },
+        { below: [], at: [check] },
+      )
+    })
+  }
+
+  it('agreement: not while missing changes explain the difference', () => {
+    assert.deepEqual(reporting(withPeer({ differsMs: 5 * MINUTE_MS, dotsBehind: 1 })), [])
+  })
+})
+
+describe('a passing check prints', () => {
+  const alone = { peers: [], members: { known: 1, missing: 0, named: [] } }
+  const check = { at: NOW, durationMs: 1, records: 1, bytes: 1, damage: [], rewritten: false }
+  const cases: [check: string, Changes, text: string][] = [
+    ['store check', {}, 'intact when last checked, 2026-01-02T00:00:00.000Z'],
+    ['store check', withStore({ check }), 'intact when last checked, 2026-01-02T03:00:00.000Z'],
+    ['members', {}, '2 daemons, none is missing; 1 connected, 1 agreed at the last comparison'],
+    ['members', alone, 'no other daemon is known'],
+    ['answers', {}, 'every connected peer answers'],
+    ['answers', alone, 'no peer is connected'],
+    ['lag', {}, 'up to date with all peers'],
+    ['lag', alone, 'no peer is connected'],
+    ['agreement', {}, 'no peer has had different data for long'],
+    ['agreement', alone, 'no peer is connected'],
+    ['clock', {}, 'agrees with the clocks of peers'],
+    ['clock', alone, 'no jump was seen'],
+    ['clock', { clock: { doubt: true } }, 'not trusted yet: it must be compared for longer'],
+    ['gossip', {}, 'works with every peer'],
+    ['gossip', alone, 'no peer is connected'],
+    ['event loop', {}, 'has not stalled'],
+  ]
+  const fine = (name: string, of: Status) => CHECKS.find((one) => one.name === name)?.fine(of)
+
+  for (const [name, changes, text] of cases) {
+    it(`${name}: ${text}`, () => assert.equal(fine(name, { ...status, ...changes }), text))
+  }
+
+  it('members: the count of connected peers, if the daemon is too old to list members', () => {
+    const { members: _, ...old } = status
+    assert.equal(
+      fine('members', { ...old, peers: [peer, differingPeer] }),
+      '3 daemons, none is missing; 2 connected, 1 agreed at the last comparison',
+    )
+  })
+})
+
+describe('the checks explain', () => {
+  const several = (names: string, make: (name: string) => Member) =>
+    missing(...names.split(' ').map(make))
+  const tooOld = [member('c', { state: 'linked' })]
+  const cases: [what: string, Changes, text: RegExp][] = [
+    [
+      'a rolled-back store',
+      withStore({ rolledBack: { at: NOW, dots: 4 } }),
+      /^! The store was an old copy: 4 changes .*$/,
+    ],
+    [
+      'data that is not confirmed yet',
+      { completeness: { state: 'complete-as-of', asOf: NOW } },
+      /This ends when a complete peer confirms the data again\.$/,
+    ],
+    [
+      'data that no peer can confirm, without the advice --first',
+      { completeness: { state: 'complete-as-of', asOf: NOW }, peers: [] },
+      /"hearsay connect ADDRESS"\.$/,
+    ],
+    ['a sync that is in progress', { completeness: { state: 'syncing' } }, /is copying from it\.$/],
+    [
+      'a stuck repair that has not failed',
+      withPeer({ stuckMs: 4 * MINUTE_MS }),
+      /none came for 4m\. Run/,
+    ],
+    [
+      'rejected writes and skipped values',
+      { counters: { writesRefusedForMemory: 2, itemsLeftOut: 2 } },
+      /^Since its start the daemon has refused 2 writes and left out 2 values/,
+    ],
+    [
+      'a long absence, once',
+      missing(away('c', 5 * MINUTE_MS), away('d', 1_000)),
+      /^! c has been away for 5m, d for 1s\. Check .* "hearsay remove NAME"\.$/,
+    ],
+    [
+      'that the only address does not answer',
+      { ...missing(nobody), peers: [] },
+      /^! No other member is connected\. No daemon has answered yet at \/dns\/db1\. Check .* remove it from the setting bootstrap\.$/,
+    ],
+    [
+      'a rejected member, without advice about the network',
+      { ...missing(member('c', { state: 'refused' })), peers: [] },
+      /^! c and this daemon do not accept each other: no reason given\.$/,
+    ],
+    [
+      'a key mismatch, naming up to five daemons',
+      several('a b c d e', memberWithWrongKey),
+      /^! a, b, c, d, e hold another network key/,
+    ],
+    [
+      'a key mismatch, counting the daemons beyond five',
+      several('a b c d e f g', memberWithWrongKey),
+      /^! a, b, c, d, e and 2 more hold /,
+    ],
+    [
+      'one daemon that is too old',
+      { members: { known: 2, missing: 0, named: [], tooOld } },
+      /^! c has version 0\.1\.0/,
+    ],
+  ]
+  for (const [what, changes, text] of cases) {
+    it(what, () => {
+      const { problems, notes } = evaluateChecks({ ...status, ...changes }, NOW)
+      assert.match([...problems.map((problem) => `! ${problem}`), ...notes].join('\n'), text)
+    })
+  }
+})

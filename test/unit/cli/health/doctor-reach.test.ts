@@ -1,0 +1,86 @@
+/** Which bootstrap addresses `hearsay doctor` probes, and what it reports for each. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import net from 'node:net'
+
+import { probeBootstrapAddresses } from '../../../../src/cli/health/doctor.ts'
+import type { PeerStatus } from '../../../../src/api/daemon.ts'
+import { useReplacements } from '../../../harness/replacements.ts'
+import { peer, status } from '../../../harness/status-fixture.ts'
+
+const reach = (address: string, ...peers: PeerStatus[]) =>
+  probeBootstrapAddresses({ ...status, bootstrap: [address], peers })
+
+describe("doctor's probe of a bootstrap address", () => {
+  const replace = useReplacements()
+
+  /** The next attempt to connect ends with this event, and sends nothing to the network. */
+  function ending(event: string, error?: object): net.Socket {
+    const socket = new net.Socket()
+    replace(net, 'connect', () => {
+      process.nextTick(() => socket.emit(event, error))
+      return socket
+    })
+    return socket
+  }
+
+  it('explains why a link-local address cannot work', async () => {
+    const [found] = await probeBootstrapAddresses({
+      ...status,
+      bootstrap: ['/ip6/fe80::6/tcp/4001'],
+      peers: [],
+    })
+    assert.match(found?.failure ?? '', /link-local address needs a zone/)
+  })
+
+  it('detects whether the port is open', async () => {
+    const server = net.createServer().listen(0, '127.0.0.1')
+    await once(server, 'listening')
+    const { port } = server.address() as net.AddressInfo
+    const address = `/ip4/127.0.0.1/tcp/${port}/p2p/${peer.peer}`
+    assert.deepEqual(await reach(address).finally(() => server.close()), [
+      { address, failure: undefined },
+    ])
+    assert.deepEqual(await reach(address), [{ address, failure: 'nothing listens there' }])
+  })
+
+  const failures: [failure: string, event: string, error?: object][] = [
+    ['no answer in 3s', 'timeout'],
+    ['the DNS name does not resolve', 'error', { code: 'ENOTFOUND' }],
+    ['too many open files', 'error', { code: 'EMFILE', message: 'too many open files' }],
+  ]
+  for (const [failure, event, error] of failures) {
+    it(`reports "${failure}", and closes its socket`, async () => {
+      const socket = ending(event, error)
+      const address = '/dns4/nowhere.invalid/tcp/1'
+      assert.deepEqual(await reach(address), [{ address, failure }])
+      assert.ok(socket.destroyed, 'the socket is still open')
+    })
+  }
+
+  it('reports no failure for an address without a port', async () => {
+    ending('timeout')
+    const address = '/dnsaddr/nowhere.invalid'
+    assert.deepEqual(await reach(address), [{ address, failure: undefined }])
+  })
+
+  const here = '/ip4/127.0.0.1/tcp/9'
+  const from = (host: string) => ({ direction: 'inbound', address: `${host}/tcp/50123` }) as const
+  // A connected peer would count the attempt as unauthenticated.
+  const cases: ['tries' | 'skips', when: string, address: string, Partial<PeerStatus>][] = [
+    ['skips', 'has its id', `${here}/p2p/${peer.peer}`, {}],
+    ['skips', 'was dialled there', here, { address: here }],
+    ['skips', 'has dialled from that machine', peer.address, from('/ip4/10.0.0.8')],
+    ['tries', 'has dialled from 127.0.0.1', here, from('/ip4/127.0.0.1')],
+    ['tries', 'has dialled from ::1', '/ip6/::1/tcp/9', from('/ip6/::1')],
+    ['tries', 'is on another machine', '/ip4/10.0.0.9/tcp/4001', {}],
+    ['tries', 'was dialled at another port', '/ip4/10.0.0.8/tcp/4002', {}],
+  ]
+  for (const [does, when, address, linked] of cases) {
+    it(`${does} the address if a connected peer ${when}`, async () => {
+      ending('connect')
+      const tried = does === 'tries' ? [{ address, failure: undefined }] : []
+      assert.deepEqual(await reach(address, { ...peer, ...linked }), tried)
+    })
+  }
+})

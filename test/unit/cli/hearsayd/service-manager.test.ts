@@ -1,0 +1,113 @@
+/** Which messages systemd gets and when, and what the log says if they are lost. */
+import assert from 'node:assert/strict'
+import { setImmediate } from 'node:timers/promises'
+
+import { ServiceManager } from '../../../../src/cli/hearsayd/service-manager.ts'
+import { CollectedLog } from '../../../harness/collected-log.ts'
+import { NotifyShell } from '../../../harness/notify-shell.ts'
+import { useReplacements } from '../../../harness/replacements.ts'
+import { useStoppedTime } from '../../../harness/stopped-time.ts'
+
+const WATCHED = { WATCHDOG_USEC: '3000000' }
+const ALIVE = 'well | WATCHDOG=1'
+
+describe('messages to the service manager', () => {
+  const replace = useReplacements()
+  const { pass } = useStoppedTime(0)
+  let shell: NotifyShell
+  let log: CollectedLog
+  let ailment: string | undefined
+
+  beforeEach(() => {
+    shell = new NotifyShell(replace)
+    log = new CollectedLog()
+    ailment = undefined
+  })
+
+  async function ready(env: NodeJS.ProcessEnv = WATCHED): Promise<ServiceManager> {
+    const manager = ServiceManager.of({ NOTIFY_SOCKET: 'notify', ...env }, log.logger)!
+    await manager.ready(() => ailment ?? 'well')
+    assert.deepEqual(shell.take(), ['well | READY=1'])
+    return manager
+  }
+
+  async function heardIn(ms: number): Promise<string[]> {
+    await pass(ms)
+    await setImmediate()
+    return shell.take()
+  }
+
+  const logged = () => log.text().match(/(?<="code":")\w+/g) ?? []
+
+  it('are not sent without NOTIFY_SOCKET', () => {
+    for (const env of [{}, { NOTIFY_SOCKET: '' }])
+      assert.equal(ServiceManager.of(env, log.logger), undefined)
+  })
+
+  const cases: [what: string, NodeJS.ProcessEnv, everyMs: number, message: string][] = [
+    ['a watchdog', WATCHED, 1_000, ALIVE],
+    ['a watchdog with an empty pid', { ...WATCHED, WATCHDOG_PID: '' }, 1_000, ALIVE],
+    ['a watchdog of this process', { ...WATCHED, WATCHDOG_PID: `${process.pid}` }, 1_000, ALIVE],
+    [
+      'a watchdog of another process',
+      { ...WATCHED, WATCHDOG_PID: `${process.pid + 1}` },
+      60_000,
+      'well',
+    ],
+    ['no watchdog', {}, 60_000, 'well'],
+  ]
+  for (const [what, env, everyMs, message] of cases) {
+    it(`are sent every ${everyMs} ms with ${what}`, async () => {
+      await ready(env)
+      assert.deepEqual(await heardIn(everyMs - 1), [])
+      assert.deepEqual(await heardIn(1), [message])
+      assert.deepEqual(logged(), [])
+    })
+  }
+
+  it('carry a problem on one line, together with the watchdog ping', async () => {
+    await ready()
+    ailment = 'disk\nfull'
+    assert.deepEqual(await heardIn(1_000), ['disk full | WATCHDOG=1'])
+    ailment = undefined
+    assert.deepEqual(await heardIn(1_000), [ALIVE])
+  })
+
+  it('end when the daemon stops', async () => {
+    await (await ready()).stopping()
+    ailment = 'the store is closed'
+    assert.deepEqual(await heardIn(5_000), ['stopping | STOPPING=1'])
+    assert.ok(shell.stdin.writableEnded, 'the shell still waits for messages')
+    assert.deepEqual(logged(), [])
+  })
+
+  it('log one error for each series of failures', async () => {
+    shell.exitCode = 1
+    const manager = await ready()
+    assert.deepEqual(logged(), ['NOTIFY_FAILED'])
+    await heardIn(1_000)
+    shell.exitCode = 0
+    await heardIn(1_000)
+    shell.exitCode = 1
+    await manager.stopping()
+    assert.deepEqual(logged(), ['NOTIFY_FAILED', 'NOTIFY_FAILED'])
+  })
+
+  const losses = {
+    ends: () => shell.emit('exit'),
+    fails: () => shell.emit('error', new Error('EAGAIN')),
+    'closes its input': () => shell.stdin.emit('error', new Error('EPIPE')),
+  }
+  for (const [what, lose] of Object.entries(losses)) {
+    it(`neither queue up nor block the daemon if the helper shell hangs and then ${what}`, async () => {
+      const manager = await ready()
+      shell.exitCode = undefined
+      assert.deepEqual(await heardIn(5_000), [ALIVE])
+      lose()
+      await setImmediate()
+      assert.deepEqual(logged(), ['NOTIFY_FAILED'])
+      assert.deepEqual(await heardIn(5_000), [])
+      await manager.stopping()
+    })
+  }
+})

@@ -1,0 +1,73 @@
+/** The table of peers in `hearsay status` and `hearsay peers`. */
+import assert from 'node:assert/strict'
+
+import { peerLines, stateOf } from '../../../src/cli/output/peer-lines.ts'
+import type { PeerStatus } from '../../../src/api/daemon.ts'
+import { differingPeer, newPeer, NOW, peer, tagged } from '../../harness/status-fixture.ts'
+
+const linesOf = (...peers: PeerStatus[]) => peerLines(peers, ({ name = '' }) => name, NOW, tagged)
+
+describe('the table of peers', () => {
+  it('has no header without a peer', () => assert.deepEqual(linesOf(), []))
+
+  const cases: [what: string, PeerStatus, cells: string][] = [
+    ['agrees', peer, '<green agrees> | 3s ago | same | to it, 1h'],
+    ['is new', newPeer, '<yellow not compared> | not yet | ? | to it, 1h'],
+    [
+      'differs by an unknown amount',
+      { ...newPeer, lastDigest: differingPeer.lastDigest! },
+      '<yellow differs> | 0ms ago | ? | to it, 1h',
+    ],
+    [
+      'is being repaired',
+      { ...peer, repairing: true },
+      '<yellow repairing> | 3s ago | same | to it, 1h',
+    ],
+    [
+      'has just become silent',
+      { ...peer, unansweredMs: 2_000 },
+      '<yellow no answer for 2s> | 3s ago | same | to it, 1h',
+    ],
+    [
+      'has a fast clock',
+      { ...peer, clockOffsetMs: 30_000 },
+      '<green agrees> | 3s ago | 30s ahead | to it, 1h',
+    ],
+    [
+      'has dialled this daemon',
+      { ...peer, direction: 'inbound', linkedMs: 5_000, gossip: false },
+      '<green agrees> | 3s ago | same | from it, 5s, no gossip',
+    ],
+  ]
+  for (const [what, one, cells] of cases) {
+    it(`shows a peer that ${what}`, () => {
+      const row = linesOf(one)[1]?.replaceAll(/ {2,}/g, ' | ')
+      assert.equal(row, `edge-8 | ${cells} | /ip4/10.0.0.8/tcp/4001`)
+    })
+  }
+})
+
+describe('state of a peer', () => {
+  const cases: [Partial<PeerStatus>, string][] = [
+    [{}, 'agrees'],
+    [{ complete: false }, 'agrees, syncing itself'],
+    [{ repairing: true }, 'repairing'],
+    [{ repairing: true, dotsBehind: 1 }, 'repairing, we lack 1 change'],
+    [{ lastDigest: { at: NOW, agreed: false } }, 'differed, we lack nothing'],
+    [{ lastDigest: { at: NOW, agreed: false }, dotsBehind: 2 }, 'differs, we lack 2 changes'],
+  ]
+  for (const [changes, words] of cases) {
+    it(words, () => assert.equal(stateOf({ ...peer, ...changes }), words))
+  }
+
+  it('no answer, which overrides any other state after a delay', () => {
+    const words = (unansweredMs: number) => stateOf({ ...peer, repairing: true, unansweredMs })
+    assert.equal(words(1_500), 'repairing')
+    assert.equal(words(9_400), 'no answer for 9s')
+  })
+
+  it('not compared', () => {
+    const { lastDigest: _, ...fresh } = peer
+    assert.equal(stateOf(fresh), 'not compared')
+  })
+})

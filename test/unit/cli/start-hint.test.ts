@@ -1,0 +1,142 @@
+/**
+ * Which socket `hearsay` uses, and what it suggests if no daemon answers. No test connects to a
+ * socket.
+ */
+import assert from 'node:assert/strict'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+
+import { startHint } from '../../../src/cli/output/start-hint.ts'
+import { findSocket } from '../../../src/config/find-socket.ts'
+import { systemSocket } from '../../../src/config/config.ts'
+import type { Surroundings } from '../../../src/config/config.ts'
+import { pretendFiles, useReplacements } from '../../harness/replacements.ts'
+
+describe('the hint when no daemon answers', () => {
+  const replace = useReplacements()
+  let home: string
+
+  beforeEach(() => {
+    home = mkdtempSync(path.join(tmpdir(), 'hs-'))
+  })
+
+  afterEach(() => rmSync(home, { recursive: true }))
+
+  const at = (env: Record<string, string> = {}): Surroundings => ({
+    env,
+    root: false,
+    home,
+    hostname: 'here',
+    // Without systemd, nothing depends on the machine that runs the tests.
+    platform: 'darwin',
+  })
+
+  function makeMap(...names: string[]): string {
+    const dir = path.join(home, ...names)
+    mkdirSync(dir, { recursive: true })
+    writeFileSync(path.join(dir, 'format'), 'hearsay-data 1\n')
+    return dir
+  }
+
+  const KEY = ' (with --network-key FILE, if it had one)'
+
+  const hint = (socket: string, where = at()) =>
+    startHint(socket, where, 'hearsayd').replace(KEY, '')
+
+  it("uses the default sockets: the user's and the system's, or for root only the system's", () => {
+    const [own, system] = [path.join(home, 'hearsay.sock'), systemSocket(at())]
+    const found = findSocket(at({ XDG_RUNTIME_DIR: home }), undefined)
+    assert.deepEqual([found.path, ...found.others].sort(), [own, system].sort())
+    const root = { ...at({ XDG_RUNTIME_DIR: home }), root: true }
+    assert.deepEqual(findSocket(root, undefined), { path: system, others: [] })
+  })
+
+  it('is systemctl for the system socket', () => {
+    const system = '/run/hearsay/hearsay.sock'
+    const linux = { ...at(), platform: 'linux' }
+    assert.equal(hint(system, linux), 'Start it with: systemctl start hearsayd')
+    assert.match(
+      hint(system, { ...linux, root: true }),
+      /systemctl start hearsayd \(without systemd: hearsayd\)$/,
+    )
+  })
+
+  it('is plain hearsayd if that would start this daemon', () => {
+    const data = makeMap('.local/state/hearsay')
+    assert.equal(hint(path.join(data, 'hearsay.sock')), 'Start it with: hearsayd')
+    const env = { XDG_RUNTIME_DIR: path.join(home, 'run') }
+    assert.equal(hint(path.join(home, 'run/hearsay.sock'), at(env)), 'Start it with: hearsayd')
+    const other = makeMap('other')
+    const set = at({ HEARSAY_DATA: other, HEARSAY_SOCKET: path.join(home, 's') })
+    assert.equal(hint(path.join(home, 's'), set), 'Start it with: hearsayd')
+  })
+
+  it('mentions --network-key if the settings have none', () => {
+    const socket = path.join(makeMap('.local/state/hearsay'), 'hearsay.sock')
+    assert.equal(startHint(socket, at(), 'hearsayd'), `Start it with: hearsayd${KEY}`)
+    const set = at({ HEARSAY_NETWORK_KEY: path.join(home, 'fleet.key') })
+    assert.equal(startHint(socket, set, 'hearsayd'), 'Start it with: hearsayd')
+  })
+
+  it('does not guess the data directory of a socket that lies outside of it', () => {
+    makeMap('.local/state/hearsay')
+    const socket = path.join(home, 'x.sock')
+    for (const env of [{}, { HEARSAY_SOCKET: socket }]) {
+      assert.match(hint(socket, at(env)), /hearsayd --data DIR --socket .*x\.sock, where DIR is/)
+    }
+  })
+
+  it('includes --data, and --socket if the socket is not the default', () => {
+    const data = makeMap('my map')
+    assert.equal(hint(path.join(data, 'hearsay.sock')), `Start it with: hearsayd --data '${data}'`)
+    const socket = path.join(makeMap('b'), 'x.sock')
+    assert.equal(
+      hint(socket),
+      `Start it with: hearsayd --data ${path.dirname(socket)} --socket ${socket}`,
+    )
+    // The settings of this shell are for another daemon.
+    const set = at({ HEARSAY_SOCKET: path.join(home, 's') })
+    const usual = path.join(data, 'hearsay.sock')
+    assert.equal(hint(usual, set), `Start it with: hearsayd --data '${data}' --socket '${usual}'`)
+  })
+
+  it('treats a directory that is given as the socket as a data directory', () => {
+    const data = makeMap('a')
+    assert.equal(hint(data), `Start it with: hearsayd --data ${data}`)
+    writeFileSync(path.join(data, 'hearsay.sock'), '')
+    assert.equal(hint(data), `The socket in it is ${data}/hearsay.sock`)
+  })
+
+  it('does not suggest a new map if a sibling directory has one', () => {
+    const socket = path.join(home, 'dta/hearsay.sock')
+    assert.equal(hint(socket), `Start one, with a new map: hearsayd --data ${path.dirname(socket)}`)
+    const data = makeMap('data')
+    assert.equal(
+      hint(socket),
+      `There is no map in ${home}/dta. Did you mean --socket ${data}/hearsay.sock?`,
+    )
+    assert.match(hint(path.join(home, 'x.sock')), /hearsayd --data DIR --socket .*x\.sock, where/)
+  })
+
+  it('is systemctl if only the system data directory exists, and only on Linux', () => {
+    const data = path.join(home, '.local/state/hearsay')
+    const socket = path.join(data, 'hearsay.sock')
+    const linux = { ...at(), platform: 'linux' }
+    const anew = `Start one, with a new map in ${data}: hearsayd`
+    pretendFiles(replace, { '/var/lib/hearsay': false })
+    assert.equal(hint(socket, linux), anew)
+    pretendFiles(replace, { '/var/lib/hearsay': true })
+    assert.equal(hint(socket, linux), 'Start it with: systemctl start hearsayd')
+    assert.equal(hint(socket), anew)
+    assert.doesNotMatch(hint(systemSocket(at())), /systemctl/)
+  })
+
+  it('prefers the data directory that holds the socket to an empty one in the settings', () => {
+    const data = makeMap('a')
+    const socket = path.join(data, 'hearsay.sock')
+    writeFileSync(socket, '')
+    const set = at({ HEARSAY_DATA: path.join(home, 'empty'), HEARSAY_SOCKET: socket })
+    assert.equal(hint(socket, set), `Start it with: hearsayd --data ${data}`)
+  })
+})

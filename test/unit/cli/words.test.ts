@@ -1,0 +1,41 @@
+/**
+ * Human-readable quantities at the boundaries of their units, and suggestions for misspelt names.
+ */
+import assert from 'node:assert/strict'
+import { formatByteSize, instant, span } from '../../../src/text/quantities.ts'
+import { nearest } from '../../../src/util/nearest.ts'
+
+describe('human-readable formatting', () => {
+  it('a duration switches to the next unit exactly at its boundary', () => {
+    const edges = [1000, 60_000, 3_600_000, 86_400_000].map((ms) => `${span(ms - 1)}, ${span(ms)}`)
+    assert.deepEqual(edges, ['999ms, 1s', '59s, 1m', '59m 59s, 1h', '23h 59m, 1d'])
+  })
+
+  it('a size has a unit from bytes to TiB', () => {
+    assert.deepEqual([0, 1, 1023, 1024, 1.5 * 2 ** 20, 2 ** 50].map(formatByteSize), [
+      '0 bytes',
+      '1 byte',
+      '1023 bytes',
+      '1.0 KiB',
+      '1.5 MiB',
+      '1024.0 TiB',
+    ])
+  })
+
+  it('a timestamp is shown with its age', () => {
+    assert.equal(instant(1000, 3000), '1970-01-01T00:00:01.000Z (2s ago)')
+  })
+})
+
+describe('the suggestion for a misspelt name', () => {
+  const cases: [what: string, typed: string, known: string[], meant?: string][] = [
+    ['ignores capitals, underscores and hyphens', 'T_T-L', ['ttl'], 'ttl'],
+    ['may differ in a third of its letters', 'listxx', ['listen'], 'listen'],
+    ['may not differ in more', 'lisxxx', ['listen']],
+    ['is the most similar one', 'hgetal', ['hget', 'hgetall', 'getall'], 'hgetall'],
+    ['is the first of equally similar ones', 'xet', ['get', 'set'], 'get'],
+  ]
+  for (const [what, typed, known, meant] of cases) {
+    it(what, () => assert.equal(nearest(typed, known), meant))
+  }
+})

@@ -1,0 +1,60 @@
+/** The writes of a batch of the small client, and the mistakes that a program can make in them. */
+import assert from 'node:assert/strict'
+import { inspect } from 'node:util'
+import { operationOf, type Write } from '../../../src/client/operations.ts'
+import { utf8 } from '../../harness/control.ts'
+import { NOW } from '../../harness/status-fixture.ts'
+import { useStoppedTime } from '../../harness/stopped-time.ts'
+
+const [key, value] = [utf8('k'), utf8('v')]
+const TAKEN: [Write, object][] = [
+  [{ op: 'put', key: 'k', value }, { value }],
+  [
+    { op: 'put', key: 'k', value: 'v', ttlMs: 1 },
+    { value, expiresAt: NOW + 1 },
+  ],
+  [{ op: 'expire', key: 'k', ttlMs: 500 }, { expiresAt: NOW + 500 }],
+  [{ op: 'delete', key: 'k', value: undefined } as Write, {}],
+  [{ op: 'incr', key: 'k' }, { by: 1n }],
+  [
+    { op: 'hincr', key: 'k', field: 'v', by: 2n ** 60n },
+    { field: value, by: 2n ** 60n },
+  ],
+]
+
+const bad = (message: RegExp) => ({ code: 'BAD_REQUEST', message })
+const REFUSED: [object, object][] = [
+  [{ op: 'expire', ttlMs: 0 }, bad(/^ttlMs must be an integer .* above 0, not 0$/)],
+  [{ op: 'expire', ttlMs: 1.5 }, bad(/^ttlMs must be an integer/)],
+  [{ op: 'incr', by: '5' as never }, bad(/^by must be an integer, not the string "5"$/)],
+  [{ op: 'incr', by: 2 ** 53 }, bad(/^by must be an integer/)],
+  [{ op: 'put', value: 'v', ttl: 5 }, bad(/did you mean "ttlMs"/)],
+  [{ op: 'incr', ttlMs: 5 }, bad(/^incr does not take ttlMs: add .*'expire'/)],
+  [{ op: 'hset', field: 'f', value: 'v', ttlMs: 5 }, bad(/^hset does not take ttlMs/)],
+  [{ op: 'incr', value: 5 }, bad(/^incr does not take value$/)],
+  [{ op: 'delete', field: 'f' }, bad(/^delete does not take field$/)],
+  [{ op: 'sadd', member: '🌍'.slice(1) }, bad(/^the member has half a surrogate pair/)],
+  [
+    { op: 'put', value: {} },
+    new TypeError('the value must be a string or a Uint8Array, not an object'),
+  ],
+  [{ op: 'hdel', field: 5 }, new TypeError('the field must be a string, not a number')],
+  [{ op: 'delete', key: null }, new TypeError('the key must be a string, not null')],
+  [{ op: 'set' }, new TypeError('op must be put, delete, incr and so on, not set')],
+]
+
+describe('Node client: batch', () => {
+  useStoppedTime()
+
+  for (const [write, rest] of TAKEN) {
+    it(`accepts ${inspect(write)}`, () => {
+      assert.deepEqual(operationOf(write), { op: write.op, key, ...rest })
+    })
+  }
+
+  for (const [write, error] of REFUSED) {
+    it(`rejects ${inspect(write)}`, () => {
+      assert.throws(() => operationOf({ key: 'k', ...write } as Write), error)
+    })
+  }
+})

@@ -1,0 +1,76 @@
+/** The values of headers, and the parts of a URL. */
+import assert from 'node:assert/strict'
+import {
+  completenessHeader,
+  completenessOfHeader,
+  tokenOfIfMatch,
+} from '../../../src/control/format/headers.ts'
+import { pathOf } from '../../../src/control/server/key-path.ts'
+import { percentDecode, queryBytes, queryOf } from '../../../src/control/format/percent.ts'
+
+describe('control: headers', () => {
+  it('carry each state of completeness', () => {
+    for (const [text, state] of [
+      ['complete', { state: 'complete' }],
+      ['syncing', { state: 'syncing' }],
+      ['complete-as-of=17', { state: 'complete-as-of', asOf: 17 }],
+    ] as const) {
+      assert.deepEqual([completenessHeader(state), completenessOfHeader(text)], [text, state])
+    }
+  })
+
+  it('never parse an unknown value as a state', () => {
+    for (const text of [undefined, 'partial', 'complete-as-of=soon']) {
+      assert.equal(completenessOfHeader(text), undefined, text)
+    }
+  })
+
+  it('have exactly one token in If-Match, with both quotes or none', () => {
+    assert.deepEqual(['"abc"', 'W/"abc"', 'abc', undefined].map(tokenOfIfMatch), [
+      { token: 'abc' },
+      { token: 'abc' },
+      { token: 'abc' },
+      {},
+    ])
+    for (const text of ['', '""', '"', '"abc', 'abc"', '*', 'a,b', 'a b', 'W/abc']) {
+      assert.throws(() => tokenOfIfMatch(text), { code: 'BAD_TOKEN' }, text)
+    }
+  })
+})
+
+describe('control: URLs', () => {
+  it('have the path / if they name only a host', () => {
+    const urls = ['http://localhost', 'http://localhost?a=1', 'http://localhost/v1?a=1']
+    assert.deepEqual(urls.map(pathOf), ['/', '/?a=1', '/v1?a=1'])
+  })
+
+  it('contain only the parameters that are set, with minimal escaping', () => {
+    assert.equal(queryOf({ all: false, wait: undefined }), '')
+    const prefix = Buffer.from('a-/\xff', 'latin1')
+    assert.equal(
+      queryOf({ prefix, after: 'a&b', timeout: 0 }),
+      '?prefix=a-%2F%FF&after=a%26b&timeout=0',
+    )
+  })
+
+  it('decode a parameter to bytes', () => {
+    for (const [url, field] of [
+      ['/k?field=a+%62c', 'a bc'],
+      ['/k?all=true&field=a=b', 'a=b'],
+      ['/k?field', ''],
+      ['/k?fields=a', undefined],
+      ['/k&field=a', undefined],
+    ] as const) {
+      assert.deepEqual(
+        queryBytes(url, 'field'),
+        field === undefined ? field : Buffer.from(field),
+        url,
+      )
+    }
+  })
+
+  it('are rejected with a hint if a percent sign is not escaped', () => {
+    const message = 'key: "%of" is not a percent-encoded byte; write a percent sign as %25'
+    assert.throws(() => percentDecode('50%off', 'key'), { code: 'BAD_REQUEST', message })
+  })
+})

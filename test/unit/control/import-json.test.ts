@@ -1,0 +1,139 @@
+/** What a line of an import asks for. */
+import assert from 'node:assert/strict'
+import { parseImportedKey, isImportable } from '../../../src/control/format/import-json.ts'
+import type { JsonObject } from '../../../src/control/format/json.ts'
+import { restoreOperations } from '../../../src/control/format/restore-operations.ts'
+import { utf8 } from '../../harness/control.ts'
+
+const [key, a, b, none] = [utf8('k'), utf8('a'), utf8('b'), new Uint8Array(0)]
+const expiresAt = Date.UTC(2100, 0)
+
+const READ: [title: string, line: JsonObject, imported: object][] = [
+  ['a pair', { value: 'a' }, { siblings: [{ value: a }] }],
+  [
+    'a put with its expiry',
+    { op: 'put', value: 'a', expiresAt },
+    { siblings: [{ value: a, expiresAt }] },
+  ],
+  ['an expiry of zero as none', { value: 'a', expiresAt: 0 }, { siblings: [{ value: a }] }],
+  [
+    'a listed key, and counts the values that it lacks',
+    { value: 'a', siblingCount: 3 },
+    { siblings: [{ value: a }], missing: 2 },
+  ],
+  [
+    'concurrent values, and marks those of a later version',
+    {
+      siblings: [
+        { value: 'a', kind: 'register' },
+        { value: 'b', kind: 'stream' },
+      ],
+    },
+    { siblings: [{ value: a }, { value: b, unknownKind: true }] },
+  ],
+  [
+    'a counter',
+    { kind: 'counter', value: '5', expiresAt },
+    {
+      siblings: [{ value: utf8('5'), expiresAt }],
+      operations: [
+        { op: 'put', key, value: utf8('5'), expiresAt },
+        { op: 'incr', key, by: 0n },
+      ],
+    },
+  ],
+  [
+    'a hash, which replaces the key',
+    {
+      siblings: [{ kind: 'hash' }],
+      fields: [
+        { field: 'a', value: 'a' },
+        { field: 'a', value: 'b', beside: true },
+      ],
+    },
+    {
+      siblings: [{ value: none }],
+      operations: [
+        { op: 'delete', key },
+        { op: 'hset', key, field: a, value: a },
+        { op: 'hset', key, field: a, value: b, beside: true },
+      ],
+    },
+  ],
+  [
+    'a set, which gets its expiry as soon as it exists',
+    { siblings: [{ kind: 'set', expiresAt }], members: [{ member: 'a' }, { member: 'b' }] },
+    {
+      siblings: [{ value: none, expiresAt }],
+      operations: [
+        { op: 'delete', key },
+        { op: 'sadd', key, member: a },
+        { op: 'expire', key, expiresAt },
+        { op: 'sadd', key, member: b },
+      ],
+    },
+  ],
+  [
+    'the rest of a set, which replaces nothing',
+    { siblings: [{ kind: 'set' }], members: [{ member: 'b' }], continued: true },
+    { siblings: [{ value: none }], operations: [{ op: 'sadd', key, member: b }], continued: true },
+  ],
+  [
+    'a listed hash as nothing to write',
+    { kind: 'hash', size: 2 },
+    { siblings: [{ value: none }], operations: [] },
+  ],
+  [
+    'a listed set as nothing to write',
+    { kind: 'set', size: 2 },
+    { siblings: [{ value: none }], operations: [] },
+  ],
+]
+
+const REFUSED: [line: JsonObject, message: string | RegExp][] = [
+  [{ op: 'delete' }, '"op" must be "put": import deletes nothing'],
+  [
+    { value: 'a', ttl: 5 },
+    'unknown field "ttl"; did you mean "expiresAt", milliseconds since 1970?',
+  ],
+  [{ valeu: 'a' }, 'unknown field "valeu"; did you mean "value"?'],
+  [{ siblings: [{ value: 'a' }], ttl: 5 }, /^unknown field "ttl"; known are key, /],
+  [{ siblings: [{ value: 'a', comment: '' }] }, /^unknown field "comment"; known are value, /],
+  [{ siblings: [] }, '"siblings" must be a list of at least one value'],
+  [{ siblings: 'a' }, '"siblings" must be a list of at least one value'],
+  [{ siblings: [{ kind: 'set' }], members: 'a' }, '"members" must be a list'],
+  [{ siblings: [{ kind: 'set' }], members: ['a'] }, 'one of "members" is not a JSON object'],
+  [{ value: 'a', expiresAt: -1 }, /^"expiresAt" must be an integer/],
+  [{ value: 'a', expiresAt: expiresAt + 0.5 }, /^"expiresAt" must be an integer/],
+]
+
+describe('control: an import', () => {
+  for (const [title, line, imported] of READ) {
+    it(`reads ${title}`, () => {
+      assert.deepEqual(parseImportedKey({ key: 'k', ...line }), { key, missing: 0, ...imported })
+    })
+  }
+
+  for (const [line, message] of REFUSED) {
+    it(`rejects ${JSON.stringify(line)}`, () => {
+      assert.throws(() => parseImportedKey({ key: 'k', ...line }), { code: 'BAD_REQUEST', message })
+    })
+  }
+
+  it('recognises its lines by a key, a value or siblings', () => {
+    const own = [{ key: '' }, { valueBase64: '' }, { siblings: [] }]
+    assert.deepEqual([...own, { Key: '' }, {}].filter(isImportable), own)
+  })
+
+  it('does not restore set members that are hidden by a string', () => {
+    assert.equal(
+      restoreOperations(key, {
+        kind: 'register',
+        value: a,
+        parts: [{ member: b }],
+        continued: false,
+      }),
+      undefined,
+    )
+  })
+})

@@ -1,0 +1,71 @@
+/** The lines of a batch, and the expiry times in them. */
+import assert from 'node:assert/strict'
+import { checkExpiry } from '../../../src/control/format/json.ts'
+import { LINE_BYTES_MAX } from '../../../src/control/format/limits.ts'
+import { mutationJson, mutationsOfLines } from '../../../src/control/format/mutation-json.ts'
+import { utf8 } from '../../harness/control.ts'
+import { useStoppedTime } from '../../harness/stopped-time.ts'
+
+const key = utf8('k')
+
+describe('control: the lines of a batch', () => {
+  it('may have blank lines between them, and no trailing newline', () => {
+    const text = '\n{"op":"incr","key":"k","by":-5}\r\n \r\n{"op":"delete","key":"k"}'
+    assert.deepEqual(mutationsOfLines(utf8(text)), [
+      { op: 'incr', key, by: -5n },
+      { op: 'delete', key },
+    ])
+  })
+
+  for (const [text, message] of [
+    ['\n\n', 'there is no write in it'],
+    ['\n{"op":"delete"}', 'line 2: "key" or "keyBase64" is missing'],
+    ['\n\n\xff\n', 'line 3: not UTF-8; for bytes that are not text, use keyBase64'],
+  ] as const) {
+    it(`are rejected with: ${message}`, () => {
+      assert.throws(() => mutationsOfLines(Buffer.from(text, 'latin1')), {
+        code: 'BAD_REQUEST',
+        message,
+      })
+    })
+  }
+
+  it('are rejected with a size error if they are too long', () => {
+    const message = `line 1: longer than ${LINE_BYTES_MAX} bytes`
+    assert.throws(() => mutationsOfLines(Buffer.alloc(LINE_BYTES_MAX + 1)), { message })
+  })
+
+  it('get no suggestion for an op that resembles no known one', () => {
+    assert.throws(() => mutationsOfLines(utf8('{"op":"constructor"}')), /must be one of [a-z, ]+$/)
+  })
+
+  it('replace the values of a field if beside is false', () => {
+    const line = mutationJson({ op: 'hset', key, field: key, value: key, beside: false })
+    assert.equal(line, '{"op":"hset","key":"k","field":"k","value":"k"}')
+  })
+})
+
+describe('control: an expiry time', () => {
+  const time = useStoppedTime()
+  const earliest = Date.UTC(2020, 0)
+  const unit = 'in the year 1970: it must be in milliseconds since 1970'
+
+  it('may be in the past, back to the year 2020', () => {
+    assert.equal(checkExpiry(earliest, 'end'), earliest)
+    assert.throws(() => checkExpiry(earliest - 1, 'end'), /in the year 2019/)
+  })
+
+  it('gets a suggestion only if it is plausible as seconds', () => {
+    assert.throws(() => checkExpiry(earliest / 1000, 'end'), {
+      message: `end is 1577836800, ${unit}; if it is in seconds, write 1577836800000 (2020-01-01T00:00:00.000Z)`,
+    })
+    assert.throws(() => checkExpiry(30_000, 'end'), { message: `end is 30000, ${unit}` })
+  })
+
+  it('is not checked until the clock of the machine is set', () => {
+    time.setWallClock(earliest - 1)
+    assert.equal(checkExpiry(30_000, 'end'), 30_000)
+    time.tick(1)
+    assert.throws(() => checkExpiry(30_000, 'end'), { code: 'BAD_REQUEST' })
+  })
+})

@@ -1,0 +1,129 @@
+/** The responder's side of a pull that is first narrowed to buckets of actors. */
+import assert from 'node:assert/strict'
+import { toBinary } from '../../../../src/core/dots/bytes.ts'
+import { bucketOf } from '../../../../src/core/dots/context.ts'
+import { makeRegister } from '../../../../src/core/map/item.ts'
+import type { Item } from '../../../../src/core/map/item.ts'
+import { Answerer } from '../../../../src/core/anti-entropy/answerer.ts'
+import { PullInitiator } from '../../../../src/core/anti-entropy/pull/pull-ask.ts'
+import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
+import { Replica } from '../../../../src/core/map/replica.ts'
+import { decodeActors, decodeRanges } from '../../../../src/core/dots/codec.ts'
+import type { LinkBodies, LinkType } from '../../../../src/core/wire/link.ts'
+import type { PullRequest } from '../../../../src/core/wire/messages.ts'
+import { hash, SETTINGS } from '../../../harness/fleet.ts'
+import { Seeded } from '../../../harness/seeded.ts'
+import { Change } from '../../../../src/core/map/change.ts'
+
+/** More than a request names one by one. */
+const ACTORS = 300
+const { sessionTimeout: timeoutMs } = SETTINGS.repair
+
+type Sent = { [T in LinkType]: { type: T; body: LinkBodies[T] } }[LinkType]
+
+class Side {
+  mono = 0
+  readonly sent: Sent[] = []
+  readonly replica = new Replica(hash)
+  readonly answerer = new Answerer({
+    replica: this.replica,
+    peerHash: '',
+    sizes: SIZES,
+    windowBytes: 1_000_000,
+    timeoutMs,
+    mono: () => this.mono,
+    send: (type, body) => {
+      this.sent.push({ type, body } as Sent)
+      return 100
+    },
+    recent: () => new Map(),
+    mayPull: () => true,
+    isMetered: false,
+    isSentToNeighbour: () => false,
+    complete: () => true,
+    isCatchingUp: () => false,
+    withholdsHearsayRemovals: () => false,
+    serve: () => undefined,
+    violation: (what) => assert.fail(what),
+  })
+
+  /** What is sent as the answer to a request. */
+  answer(body: PullRequest): Sent[] {
+    this.sent.length = 0
+    this.answerer.handle({ type: 'pullRequest', body })
+    while (this.answerer.isReadyToSend) this.answerer.sendChunk()
+    return [...this.sent]
+  }
+
+  /** One item replaces another, as in a commit. */
+  replace(old: Item, item: Item): void {
+    const change = new Change(this.replica)
+    change.remove(old)
+    change.add(item)
+    change.apply()
+    this.answerer.committed(change)
+  }
+}
+
+function item(actor: string, counter: number): Item {
+  const value = new Uint8Array(1)
+  return makeRegister({ actor, counter, key: 'key', value, ms: counter, tick: 0, expiry: 0 }, hash)
+}
+
+/**
+ * The asker does not have the first mutation of one writer. Another writer, whose bucket is equal, is about to replace its
+ * value.
+ */
+function begun(): {
+  side: Side
+  ask: PullInitiator
+  differing: LinkBodies['pullBuckets']
+  first: Item
+  second: Item
+} {
+  const side = new Side()
+  const random = new Seeded(1, 'answerer')
+  const asker = new Replica(hash)
+  asker.watermarks.isOff = true
+  const { context } = asker
+  const actors = Array.from({ length: ACTORS }, () => toBinary(random.bytes(16)))
+  for (const actor of actors) {
+    context.add(actor, [1, 1])
+    side.replica.context.add(actor, [1, 1])
+  }
+  const [one] = actors
+  const other = actors.find((actor) => bucketOf(actor) !== bucketOf(one!))
+  const [first, second] = [item(one!, 2), item(other!, 2)]
+  side.replica.insert(first)
+  side.replica.context.add(one!, [2, 2])
+  const ask = new PullInitiator(7, { fresh: true, isPaused: false }, asker, SIZES)
+  const [answer] = side.answer(ask.firstRequest(context))
+  assert.ok(answer?.type === 'pullBuckets')
+  return { side, ask, differing: answer.body, first, second }
+}
+
+describe('core: the responder of a bucketed pull', () => {
+  it('does not report a dot as dead if it was superseded after the bucket comparison (R5, seed 5024499)', () => {
+    const { side, ask, differing, first, second } = begun()
+    side.replace(first, second)
+    const request = ask.narrow(differing, new Set())
+    assert.ok(typeof request === 'object')
+    for (const message of side.answer(request)) {
+      if (message.type !== 'chunk') continue
+      const told = decodeRanges(message.body.ranges, decodeActors(message.body.actors)!)
+      assert.deepEqual(told, [])
+    }
+    assert.equal(side.sent.at(-1)?.type, 'pullEnd')
+  })
+
+  it('rejects the request with BUSY once the bucket comparison has timed out', () => {
+    const { side, ask, differing, first, second } = begun()
+    side.mono = timeoutMs + 1
+    side.replace(first, second)
+    const request = ask.narrow(differing, new Set())
+    assert.ok(typeof request === 'object')
+    const [only] = side.answer(request)
+    assert.ok(only?.type === 'sessionEnd')
+    assert.equal(only.body.code, 'BUSY')
+  })
+})

@@ -1,0 +1,169 @@
+/** Anti-entropy with a replica whose memory limit is too low for all values of its peer (R19). */
+import assert from 'node:assert/strict'
+import { decodeLink, encodeLink } from '../../../../src/core/wire/link.ts'
+import type { SimNode } from '../../../harness/fleet.ts'
+import { HOUR_MS, World } from '../expiry/world.ts'
+
+const MINUTE_MS = 60_000
+const VALUE_BYTES = 10_000
+const VALUE = 'v'.repeat(VALUE_BYTES)
+
+function fill(world: World, node: SimNode, prefix: string, count: number): void {
+  for (let n = 0; n < count; n++) world.do(node, `SET ${prefix}${n} ${VALUE}`)
+}
+
+/** The bytes and the types of the messages on all links during `run`. */
+function traffic({ fleet }: World, run: () => void): { bytes: number; types: string[] } {
+  let bytes = 0
+  const types = new Set<string>()
+  fleet.observers.push({
+    after: (_node, event) => {
+      if (event.type !== 'message') return
+      bytes += event.bytes.length
+      const message = decodeLink(event.bytes)
+      if (typeof message === 'object') types.add(message.type)
+    },
+  })
+  run()
+  fleet.observers.pop()
+  return { bytes, types: [...types].sort() }
+}
+
+/** The second node has room for ten of the first one's forty values, `k0` to `k9`. */
+function overfill(world: World): World {
+  const [large, small] = world.nodes
+  world.limit(small, 9.5 * VALUE_BYTES)
+  world.fleet.split([small])
+  fill(world, large, 'k', 40)
+  world.fleet.network.heal()
+  world.fleet.pass(5 * MINUTE_MS)
+  assert.deepEqual(world.held(), [40, 10])
+  return world
+}
+
+/** The first node runs commands whose gossip does not reach the second. */
+function doApart(world: World, ...lines: string[]): void {
+  world.fleet.split([world.nodes[1]])
+  world.do(world.nodes[0], ...lines)
+  world.fleet.pass(MINUTE_MS)
+  world.fleet.network.heal()
+  world.fleet.pass(3 * MINUTE_MS)
+}
+
+function assertIdle(world: World, idle: World): void {
+  const [full, equal] = [world, idle].map((one) => traffic(one, () => one.fleet.pass(HOUR_MS)))
+  assert.deepEqual(full!.types, ['digestAnswer', 'digestAsk'])
+  assert.ok(full!.bytes < 2 * equal!.bytes, `${full!.bytes} bytes, and ${equal!.bytes} when equal`)
+}
+
+const SHAPES = {
+  member: (): World => new World(2),
+  writer: (): World => new World(2, { writers: 1 }),
+  reader: (): World => new World(1, { readers: 1 }),
+}
+
+for (const [role, newWorld] of Object.entries(SHAPES)) {
+  describe(`a ${role} at its memory limit`, () => {
+    it('exchanges only digests while idle, and its peer stays complete', () => {
+      const world = overfill(newWorld())
+      world.fleet.pass(10 * MINUTE_MS)
+      assertIdle(world, newWorld())
+      const states = world.nodes.map((node) => node.live.completeness(world.fleet.now(node)).state)
+      assert.deepEqual(states, ['complete', 'complete-as-of'])
+    })
+
+    it('receives deletes and overwrites, and about as many values as fit in the freed memory', () => {
+      const world = overfill(newWorld())
+      const [, small] = world.nodes
+      const { bytes } = traffic(world, () => doApart(world, 'DEL k0', 'SET k1 short'))
+      assert.deepEqual([world.shows(small, 'k0'), world.shows(small, 'k1')], ['', 'short'])
+      assert.deepEqual(world.held(), [39, 11])
+      assert.ok(bytes < 6 * VALUE_BYTES, `${bytes} bytes`)
+    })
+
+    it('converges once the values that it skipped are deleted', () => {
+      const world = overfill(newWorld())
+      doApart(world, ...Array.from({ length: 30 }, (_, n) => `DEL k${10 + n}`))
+      world.fleet.agree()
+      assert.equal(world.nodes[1].live.replica.memory.isSkippingItems, false)
+    })
+
+    it('fetches the skipped values as its limit rises', () => {
+      const world = overfill(newWorld())
+      world.fleet.pass(HOUR_MS)
+      for (const [room, held] of [
+        [0, 11],
+        [40 * VALUE_BYTES, 40],
+      ] as const) {
+        world.limit(world.nodes[1], room + 1_000)
+        world.fleet.pass(10 * MINUTE_MS)
+        assert.deepEqual(world.held(), [40, held])
+      }
+    })
+  })
+}
+
+describe('a map at its memory limit', () => {
+  it('exchanges only digests when both replicas are full', () => {
+    const world = SHAPES.writer()
+    world.fleet.split([world.nodes[1]])
+    for (const node of world.nodes) {
+      world.limit(node, 20 * VALUE_BYTES)
+      fill(world, node, node.id, 15)
+    }
+    world.fleet.network.heal()
+    world.fleet.pass(15 * MINUTE_MS)
+    assertIdle(world, SHAPES.writer())
+  })
+
+  it('is not sent skipped values again while other keys are written', () => {
+    const world = overfill(new World(2))
+    const [large, small] = world.nodes
+    world.do(large, `SET k0 ${VALUE}${VALUE}`)
+    world.fleet.pass(MINUTE_MS)
+    const before = small.live.replica.memory.itemsLeftOut
+    for (let n = 0; n < 20; n++) {
+      world.do(large, `SET clock ${n}`)
+      world.fleet.pass(MINUTE_MS)
+    }
+    assert.equal(world.shows(small, 'clock'), '19')
+    assert.equal(small.live.replica.memory.itemsLeftOut, before)
+  })
+
+  it('applies an overwrite that fits after skipping one that was too large', () => {
+    const world = overfill(new World(2))
+    const [large, small] = world.nodes
+    world.do(large, `SET k0 ${VALUE}${'v'.repeat(4_000)}`)
+    world.do(large, `SET k0 ${'w'.repeat(VALUE_BYTES)}`)
+    world.fleet.pass(MINUTE_MS)
+    assert.equal(world.shows(small, 'k0')[0], 'w')
+  })
+
+  it('applies a delete that is no longer in any removal log', () => {
+    const world = overfill(new World(2))
+    const [large, small] = world.nodes
+    world.fleet.split([small])
+    world.do(large, 'DEL k0')
+    world.fleet.restartWithoutLogs(large)
+    doApart(world)
+    assert.deepEqual([world.shows(small, 'k0'), world.held()], ['', [39, 10]])
+  })
+
+  it('becomes idle with a 0.4.0 peer, which resends skipped values', () => {
+    const world = new World(2)
+    world.fleet.observers.push({
+      before: (_node, event) => {
+        if (event.type !== 'message') return
+        const message = decodeLink(event.bytes)
+        if (typeof message !== 'object') return
+        const { type, body } = message
+        if (type === 'hello') event.bytes = encodeLink(type, { ...body, omitsSkipped: false })
+        if (type === 'pullRequest') event.bytes = encodeLink(type, { ...body, skipped: [] })
+      },
+    })
+    overfill(world).fleet.pass(10 * MINUTE_MS)
+    assertIdle(world, new World(2))
+    doApart(world, 'DEL k0')
+    assert.equal(world.shows(world.nodes[1], 'k0'), '')
+  })
+})

@@ -1,0 +1,105 @@
+/** Which peer gets the next chunk. */
+import assert from 'node:assert/strict'
+
+import type { Answerer } from '../../../../src/core/anti-entropy/answerer.ts'
+import { TokenBucket } from '../../../../src/core/anti-entropy/pull/token-bucket.ts'
+import { PullScheduler } from '../../../../src/core/anti-entropy/pull/pull-scheduler.ts'
+import { SETTINGS } from '../../../harness/fleet.ts'
+
+const CHUNK_BYTES = 1_000
+const KEYS = 10
+const SESSIONS_MAX = 4
+
+/** Every peer that pulls from it asks again as soon as it has its answer. */
+function newAnswerer(name: string, served: string[], chunks = Infinity, keys = KEYS): Answerer {
+  let left = chunks
+  const one = {
+    lastTurn: 0,
+    pulling: true,
+    holdsSlot: true,
+    get isReadyToSend() {
+      return left > 0
+    },
+    sendChunk() {
+      served.push(name)
+      left--
+      return { bytes: CHUNK_BYTES, keys }
+    },
+  }
+  return one as unknown as Answerer
+}
+
+function budgetOf(bytesPerSecond: number): TokenBucket {
+  return new TokenBucket({ ...SETTINGS.repair, bytesPerSecond }, 0)
+}
+
+describe('core: the pull scheduler', () => {
+  it('serves peers round-robin, even when the token bucket is always empty (seed 756905)', () => {
+    const served: string[] = []
+    const answerers = ['a', 'b', 'c'].map((name) => newAnswerer(name, served))
+    const scheduler = new PullScheduler(budgetOf(CHUNK_BYTES / 2), SESSIONS_MAX, () => answerers)
+    for (let mono = 0; served.length < 9; mono = scheduler.deadline()) scheduler.serve(mono)
+    assert.equal(served.join(''), 'abcabcabc')
+  })
+
+  it('sends one chunk per call, and schedules the next immediately', () => {
+    const served: string[] = []
+    const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => [
+      newAnswerer('a', served),
+    ])
+    scheduler.serve(5)
+    assert.equal(served.length, 1)
+    assert.equal(scheduler.deadline(), 5)
+  })
+
+  it('pauses between chunks while local clients are active', () => {
+    const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => [newAnswerer('a', [])])
+    const pauseAt = (mono: number): number => {
+      scheduler.serve(mono)
+      return scheduler.deadline() - mono
+    }
+    scheduler.noteClient(1_000)
+    assert.ok(pauseAt(1_001) > 0)
+    assert.ok(pauseAt(1_100) > 0)
+    assert.equal(pauseAt(2_000), 0)
+    scheduler.noteClient(2_001)
+    assert.ok(scheduler.deadline() > 2_000)
+  })
+
+  it('pauses longer after a chunk with more keys while clients are active', () => {
+    const pauseAfter = (keys: number): number => {
+      const answerers = [newAnswerer('a', [], 1, keys), newAnswerer('b', [])]
+      const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => answerers)
+      scheduler.noteClient(1_000)
+      scheduler.serve(1_000)
+      return scheduler.deadline() - 1_000
+    }
+    assert.ok(pauseAfter(100) > 2 * pauseAfter(10))
+    assert.ok(pauseAfter(0) > 0)
+  })
+
+  it('schedules nothing when no pull is pending', () => {
+    const served: string[] = []
+    const answerers = [newAnswerer('a', served, 2)]
+    const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => answerers)
+    for (let call = 0; call < 3; call++) scheduler.serve(0)
+    assert.equal(served.length, 2)
+    assert.equal(scheduler.deadline(), Infinity)
+  })
+
+  it('admits only as many pulls as it can serve before they time out, while the token bucket is in debt', () => {
+    const budget = budgetOf(CHUNK_BYTES / 2)
+    const answerers: Answerer[] = []
+    const scheduler = new PullScheduler(budget, SESSIONS_MAX, () => answerers)
+    const pulls = (): number => {
+      answerers.length = 0
+      while (scheduler.mayBegin(0)) answerers.push(newAnswerer('a', []))
+      return answerers.length
+    }
+    assert.equal(pulls(), SESSIONS_MAX)
+    budget.spend(1e9)
+    const overdrawn = pulls()
+    assert.ok(overdrawn > 0)
+    assert.ok(overdrawn * budget.readyAt() < SETTINGS.repair.sessionTimeout)
+  })
+})

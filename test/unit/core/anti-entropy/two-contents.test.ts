@@ -1,0 +1,87 @@
+/** When one dot has two different contents, all replicas keep the same one (R14). */
+import assert from 'node:assert/strict'
+import type { Delta } from '../../../../src/core/map/delta.ts'
+import { binary } from '../../../harness/fleet.ts'
+import type { Fleet, SimNode } from '../../../harness/fleet.ts'
+import { stateOf } from '../../../harness/fleet-text.ts'
+import { A, agree, fleetOf, item } from '../../../harness/wary-fleet.ts'
+
+describe('one dot with two contents (R14)', function () {
+  this.timeout(120_000)
+
+  function delta(value: number, key: string): Delta {
+    const one = item(1, binary(key), value)
+    return { dot: { actor: A, counter: 1 }, item: one, supersedes: [], announcedBytes: 0 }
+  }
+
+  /** Each half of the fleet gets one of the two contents. */
+  function settle(keys: [string, string]): { fleet: Fleet; contents: string[]; twins: number } {
+    const fleet = fleetOf(4)
+    const contents: string[] = []
+    let twins = 0
+    fleet.observers.push({
+      after: (_node, _event, effects) => {
+        twins += effects.filter((effect) => effect.type === 'twin').length
+      },
+    })
+    fleet.startAll()
+    for (const [i, node] of fleet.nodes.entries()) {
+      const half = i % 2
+      const deltas = [delta(half, keys[half]!)]
+      fleet.dispatch(node, { type: 'gossip', author: 'node9', deltas, bytes: 100 })
+    }
+    assert.ok(agree(fleet, 12), fleet.nodes.map(stateOf).join('\n\n'))
+    for (const node of fleet.nodes) {
+      const items = [...node.live.replica.fromDot('', 0)]
+      contents.push(items.map((one) => `${one.key}=${one.value().join()}`).join(' '))
+    }
+    return { fleet, contents, twins }
+  }
+
+  it('converges on one content, and reports the losing one', () => {
+    const { contents, twins } = settle(['key', 'key'])
+    assert.match(contents[0]!, /^key=[01]$/)
+    assert.equal(new Set(contents).size, 1)
+    assert.equal(twins, 2)
+  })
+
+  it('converges also when the two contents have different keys', () => {
+    const { contents, twins } = settle(['one', 'other'])
+    assert.match(contents[0]!, /^(one=0|other=1)$/)
+    assert.equal(new Set(contents).size, 1)
+    assert.equal(twins, 2)
+  })
+})
+
+describe('one dot with two contents, one of them overwritten (R14)', function () {
+  this.timeout(120_000)
+
+  it('is reported, and the losing content does not spread', () => {
+    const fleet = fleetOf(2, 1000)
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    const lost: string[] = []
+    fleet.observers.push({
+      after: (_node, _event, effects) => {
+        for (const effect of effects) if (effect.type === 'twin') lost.push(effect.lost.key)
+      },
+    })
+    fleet.startAll()
+    fleet.partition(a, b)
+    for (const [node, key] of [
+      [a, 'one'],
+      [b, 'other'],
+    ] as const) {
+      const dot = { actor: A, counter: 1 }
+      const delta = { dot, item: item(1, binary(key)), supersedes: [], announcedBytes: 0 }
+      fleet.dispatch(node, { type: 'gossip', author: 'node9', deltas: [delta], bytes: 100 })
+    }
+    fleet.pass(50)
+    // The complete list of this key has nothing of the other.
+    fleet.write(a, [{ op: 'put', key: binary('other'), value: Uint8Array.of(9) }])
+    fleet.pass(50)
+    fleet.connect(a, b)
+    assert.ok(agree(fleet, 12), fleet.nodes.map(stateOf).join('\n\n'))
+    assert.deepEqual(lost, ['other'])
+    for (const node of fleet.nodes) assert.equal(node.live.replica.held(A, 1)?.key, 'one')
+  })
+})

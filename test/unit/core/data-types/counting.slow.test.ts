@@ -1,0 +1,13 @@
+/** A model-based test of the data types on replicas without an engine, over weeks. */
+import { runCounting } from './model/seeds.ts'
+
+const SEEDS = 50
+
+describe('counters, floats, scores, sets and hashes', function () {
+  // Bounds what hangs; a slow machine must not fail.
+  this.timeout(120_000)
+
+  it(`are exact after partitions, restarts, old disks and wrong clocks (${SEEDS} seeds)`, () => {
+    for (let seed = 1; seed <= SEEDS; seed++) runCounting(seed)
+  })
+})

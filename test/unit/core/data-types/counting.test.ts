@@ -1,0 +1,377 @@
+/** Counters, hashes and sets in simulated fleets, under partitions, restarts and data loss. */
+import assert from 'node:assert/strict'
+import { cellName } from '../../../../src/core/data-types/cells/cells.ts'
+import {
+  bytesOf,
+  countsOf,
+  entriesOf,
+  kindOf,
+  readCell,
+  viewOf,
+} from '../../../../src/core/data-types/read/reading.ts'
+import { keyTtlOf } from '../../../../src/core/data-types/cells/ttl-cell.ts'
+import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
+import { shardId, RETENTION_MS, NO_SHARDS } from '../../../../src/core/data-types/counter/shards.ts'
+import type { Shard } from '../../../../src/core/data-types/counter/shards.ts'
+import { KIND_PART } from '../../../../src/core/map/item.ts'
+import {
+  addMember,
+  increment,
+  removePart,
+  removeKey,
+  setExpiry,
+  setField,
+} from '../../../../src/core/data-types/index.ts'
+import { binary, Fleet } from '../../../harness/fleet.ts'
+import { stateOf } from '../../../harness/fleet-text.ts'
+import type { SimNode } from '../../../harness/fleet.ts'
+
+const KEY = binary('likes')
+const MINUTE_MS = 60_000
+
+function valueOf(fleet: Fleet, node: SimNode, name = KEY): string | undefined {
+  const cell = readCell(node.live.replica.siblings(name), fleet.now(node).wall)
+  return cell && Buffer.from(bytesOf(cell)).toString()
+}
+
+function agree(fleet: Fleet): void {
+  fleet.pass(50)
+  const isEqual = (): boolean => new Set(fleet.nodes.map(stateOf)).size === 1
+  assert.ok(fleet.until(isEqual, 10 * MINUTE_MS), 'the fleet agrees')
+}
+
+function twoNodes(): { fleet: Fleet; a: SimNode; b: SimNode } {
+  const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
+  const [a, b] = fleet.nodes
+  fleet.startAll()
+  agree(fleet)
+  return { fleet, a: a!, b: b! }
+}
+
+describe('a counter', () => {
+  it('returns a distinct value to each increment in a shared commit', () => {
+    const { fleet, a, b } = twoNodes()
+    const given = Array.from({ length: 16 }, () =>
+      fleet.command(a, (txn) => increment(txn, KEY, 1n)),
+    )
+    agree(fleet)
+    assert.deepEqual(
+      given.flat(),
+      Array.from({ length: 16 }, (_, i) => BigInt(i + 1)),
+    )
+    assert.equal(valueOf(fleet, b), '16')
+  })
+
+  it('is exact after a partition in which both sides incremented and one side reset it', () => {
+    const { fleet, a, b } = twoNodes()
+    fleet.command(a, (txn) => increment(txn, KEY, 10n))
+    agree(fleet)
+    fleet.partition(a, b)
+    fleet.command(a, (txn) => increment(txn, KEY, 5n))
+    fleet.write(b, [{ op: 'put', key: KEY, value: Buffer.from('100') }])
+    fleet.command(b, (txn) => increment(txn, KEY, 1n))
+    fleet.pass(MINUTE_MS)
+    fleet.heal()
+    agree(fleet)
+    for (const node of fleet.nodes) assert.equal(valueOf(fleet, node), '106')
+  })
+
+  it('keeps the increments of one daemon when a peer loses them and then increments', () => {
+    const { fleet, a, b } = twoNodes()
+    fleet.settings.repair.removalsMax = 0
+    fleet.command(a, (txn) => increment(txn, KEY, 7n))
+    agree(fleet)
+    // Like an error in memory: the item disappears, but the context still says that it was seen.
+    for (const item of b.live.replica.siblings(KEY)) b.live.replica.remove(item)
+    fleet.command(b, (txn) => increment(txn, KEY, 1n))
+    fleet.pass(10 * MINUTE_MS)
+    assert.equal(valueOf(fleet, a), '8')
+  })
+
+  it('stays small over 200 restarts of its daemon in ten retention periods', () => {
+    const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
+    const [node] = fleet.nodes as [SimNode]
+    // Nothing expires here, and so much time has very many purges.
+    fleet.settings.expiry.purgeInterval = RETENTION_MS
+    fleet.startAll()
+    for (let i = 0; i < 200; i++) {
+      // Later than the doubt about the clock after each start.
+      fleet.pass(RETENTION_MS / 20)
+      fleet.command(node, (txn) => increment(txn, KEY, 1n))
+      fleet.pass(1_000)
+      fleet.crash(node)
+      fleet.restart(node)
+    }
+    assert.equal(valueOf(fleet, node), '200')
+    const items = node.live.replica.siblings(KEY)
+    const shards = items.map((item) => countsOf(item).plus.size)
+    assert.ok(
+      items.length === 1 && shards[0]! <= 42,
+      `${items.length} items, ${shards.join()} lanes`,
+    )
+  })
+})
+
+describe('a counter incremented before the clock is verified', () => {
+  /** Alone, it trusts its clock ten minutes after the start. */
+  function aloneNode(): { fleet: Fleet; node: SimNode } {
+    const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
+    fleet.settings.expiry.purgeInterval = RETENTION_MS
+    fleet.startAll()
+    return { fleet, node: fleet.nodes[0]! }
+  }
+
+  it('is exact weeks later, also after a reset and further increments', () => {
+    const { fleet, node } = aloneNode()
+    fleet.command(node, (txn) => increment(txn, KEY, 5n))
+    fleet.write(node, [{ op: 'put', key: KEY, value: Buffer.from('100') }])
+    fleet.pass(20 * MINUTE_MS)
+    fleet.command(node, (txn) => increment(txn, KEY, 2n))
+    for (let week = 1; week <= 5; week++) {
+      fleet.pass(RETENTION_MS)
+      fleet.crash(node)
+      fleet.restart(node)
+      fleet.pass(20 * MINUTE_MS)
+      fleet.command(node, (txn) => increment(txn, KEY, 1n))
+      fleet.pass(1_000)
+      assert.equal(valueOf(fleet, node), String(102 + week))
+    }
+  })
+
+  it('stays small if every increment comes right after a restart', () => {
+    const { fleet, node } = aloneNode()
+    for (let i = 0; i < 100; i++) {
+      fleet.command(node, (txn) => increment(txn, KEY, 1n))
+      fleet.pass(RETENTION_MS / 5)
+      fleet.crash(node)
+      fleet.restart(node)
+    }
+    assert.equal(valueOf(fleet, node), '100')
+    const shards = node.live.replica.siblings(KEY).map((item) => countsOf(item).plus.size)
+    assert.ok(shards.length === 1 && shards[0]! <= 12, `${shards.join()} lanes`)
+  })
+
+  it('rejects increments at 4,096 shards, and stays readable', () => {
+    const { fleet, node } = aloneNode()
+    const peer = fleet.peerHashOf(node)
+    const run = (i: number): Shard => {
+      const actor = `${String(i).padStart(8, '0')}${peer}`
+      return { actor, start: 1, at: 1, sum: 1n, ms: Infinity }
+    }
+    const shards = Array.from({ length: 4_096 }, (_, i) => run(i))
+    const plus = new Map(shards.map((shard) => [shardId(shard), shard]))
+    fleet.command(node, (txn) => {
+      txn.mutate(KEY, txn.siblings(KEY), { kind: KIND_PART, counts: { plus, minus: NO_SHARDS } })
+    })
+    const refused = fleet.command(node, (txn) => {
+      assert.throws(() => increment(txn, KEY, 1n), /4096 times/)
+      return txn.mutations.length
+    })
+    fleet.pass(1_000)
+    assert.deepEqual(refused, [0])
+    assert.equal(valueOf(fleet, node), '4096')
+  })
+})
+
+describe('a key with a TTL', () => {
+  it('keeps a concurrently added member if its writer restarts just after a remote TTL extension', () => {
+    const { fleet, a, b } = twoNodes()
+    const { wall } = fleet.now(a)
+    fleet.command(a, (txn) => addMember(txn, KEY, 'x'))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 2 * MINUTE_MS, {}))
+    agree(fleet)
+    fleet.partition(a, b)
+    fleet.command(b, (txn) => addMember(txn, KEY, 'late'))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 60 * MINUTE_MS, {}))
+    fleet.pass(1_000)
+    fleet.heal()
+    const until = (): number => keyTtlOf(viewOf(b.live.replica), KEY)?.until ?? 0
+    assert.ok(fleet.until(() => until() === wall + 60 * MINUTE_MS, MINUTE_MS))
+    fleet.crash(b, b.disk.batches)
+    fleet.restart(b)
+    fleet.pass(10 * MINUTE_MS)
+    for (const node of [a, b]) {
+      const cell = node.live.replica.siblings(cellName(KEY, 'm', 'late'))
+      assert.ok(readCell(cell, fleet.now(node).wall) !== undefined)
+    }
+  })
+
+  it('notifies watchers once when the TTL ends, although its cells expire later', () => {
+    const { fleet, a } = twoNodes()
+    fleet.command(a, (txn) => addMember(txn, KEY, 'x'))
+    const until = fleet.now(a).wall + 10 * MINUTE_MS
+    fleet.command(a, (txn) => setExpiry(txn, KEY, until, {}))
+    fleet.pass(MINUTE_MS)
+    const told: number[] = []
+    fleet.observers.push({
+      after: (node, _event, effects) => {
+        if (node !== a) return
+        for (const effect of effects) {
+          if (effect.type !== 'changed' || ![...effect.keys].includes(KEY)) continue
+          told.push(fleet.now(a).wall)
+        }
+      },
+    })
+    fleet.pass(20 * MINUTE_MS)
+    assert.equal(told.length, 1)
+    assert.ok(Math.abs(told[0]! - until) < 1_000)
+    assert.equal(kindOf(viewOf(a.live.replica), KEY, fleet.now(a).wall), undefined)
+  })
+
+  it('expires completely, including fields added concurrently with the TTL', () => {
+    const { fleet, a, b } = twoNodes()
+    fleet.command(a, (txn) => setField(txn, KEY, 'a', new Uint8Array(1)))
+    agree(fleet)
+    fleet.partition(a, b)
+    fleet.command(b, (txn) => setField(txn, KEY, 'b', new Uint8Array(1)))
+    const until = fleet.now(a).wall + MINUTE_MS
+    fleet.command(a, (txn) => setExpiry(txn, KEY, until, {}))
+    fleet.pass(MINUTE_MS / 2)
+    fleet.heal()
+    fleet.pass(60 * MINUTE_MS)
+    for (const node of fleet.nodes) assert.equal(node.live.replica.size, 0)
+  })
+})
+
+describe('a very large set or hash', () => {
+  it('is deleted completely, although that takes several commits', () => {
+    const { fleet, a, b } = twoNodes()
+    const members = Array.from({ length: 10_100 }, (_, i) => String(i))
+    fleet.command(a, (txn) => {
+      for (const member of members) addMember(txn, KEY, member)
+    })
+    agree(fleet)
+    const view = viewOf(b.live.replica)
+    assert.equal([...entriesOf(view, KEY, 'm', fleet.now(b).wall)].length, members.length)
+    const heads = a.live.actor
+    assert.ok(heads !== undefined)
+    fleet.write(a, [{ op: 'delete', key: KEY }])
+    agree(fleet)
+    assert.equal(b.live.replica.size, 0)
+  })
+
+  it('does not slow down a new set of the same name after it has expired', () => {
+    const { fleet, a, b } = twoNodes()
+    const members = Array.from({ length: 3_500 }, (_, i) => String(i))
+    const add = (txn: WriteTransaction): void => {
+      for (const member of members) addMember(txn, KEY, member)
+    }
+    fleet.command(a, add, true)
+    const until = fleet.now(a).wall + MINUTE_MS
+    const progress = {}
+    fleet.command(a, (txn) => setExpiry(txn, KEY, until, progress))
+    agree(fleet)
+    // In a partition, another daemon may make its TTL longer. So the members stay until they expire.
+    fleet.pass(1.1 * MINUTE_MS)
+    fleet.command(a, (txn) => addMember(txn, KEY, 'new'))
+    agree(fleet)
+    // Daemons look once whether they have to write any of them again.
+    fleet.pass(10_000)
+    for (const node of [a, b]) {
+      const { replica } = node.live
+      assert.ok(replica.size > members.length)
+      const siblings = replica.siblings.bind(replica)
+      let reads = 0
+      replica.siblings = (name) => {
+        reads++
+        return siblings(name)
+      }
+      fleet.command(node, (txn) => addMember(txn, KEY, node.id))
+      fleet.pass(1_000)
+      const shown = [...entriesOf(viewOf(replica), KEY, 'm', fleet.now(node).wall)]
+      assert.ok(shown.length < 4)
+      assert.ok(reads < 100, `${reads} reads`)
+    }
+  })
+
+  it('is built by many concurrent commands', () => {
+    const { fleet, a } = twoNodes()
+    for (let i = 0; i < 30; i++) {
+      fleet.command(a, (txn) => {
+        for (let j = 0; j < 500; j++) addMember(txn, KEY, `${i} ${j}`)
+      })
+    }
+    assert.ok(fleet.until(() => a.live.replica.size === 15_000, MINUTE_MS))
+  })
+
+  it('is deleted although it has more counter fields than fit in one commit', () => {
+    const { fleet, a, b } = twoNodes()
+    const count = (txn: WriteTransaction): void => {
+      for (let i = 0; i < 2_500; i++) increment(txn, KEY, 1n, String(i))
+    }
+    fleet.command(a, count, true)
+    agree(fleet)
+    const done = fleet.command(a, (txn) => removeKey(txn, KEY))
+    agree(fleet)
+    assert.equal(done.length, 1)
+    for (const node of [a, b]) {
+      assert.equal(kindOf(viewOf(node.live.replica), KEY, fleet.now(node).wall), undefined)
+    }
+  })
+
+  it('keeps a member that is added while its TTL is being extended', () => {
+    const { fleet, a, b } = twoNodes()
+    const add = (txn: WriteTransaction): void => {
+      for (let i = 0; i < 3_500; i++) addMember(txn, KEY, String(i))
+    }
+    fleet.command(a, add, true)
+    const { wall } = fleet.now(a)
+    const [first, second] = [{}, {}]
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + MINUTE_MS, first))
+    agree(fleet)
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 60 * MINUTE_MS, second))
+    fleet.command(a, (txn) => addMember(txn, KEY, '!'))
+    fleet.pass(5 * MINUTE_MS)
+    for (const node of [a, b]) {
+      const { replica } = node.live
+      const cell = replica.siblings(cellName(KEY, 'm', '!'))
+      assert.ok(readCell(cell, fleet.now(node).wall) !== undefined)
+    }
+  })
+
+  it('holds the later of two strings that overwrite it', () => {
+    const { fleet, a, b } = twoNodes()
+    const fill = (txn: WriteTransaction): void => {
+      for (let i = 0; i < 2_500; i++) setField(txn, KEY, String(i), Buffer.from('v'))
+    }
+    fleet.command(a, fill, true)
+    agree(fleet)
+    const put = (value: string) => ({ op: 'put' as const, key: KEY, value: Buffer.from(value) })
+    fleet.write(a, [put('x')])
+    assert.ok(fleet.until(() => valueOf(fleet, a) === 'x', MINUTE_MS))
+    // Two writes in one are done in one commit, so nothing is left for the first one to remove.
+    fleet.write(a, [put('y'), { ...put('y'), key: binary('other') }])
+    agree(fleet)
+    for (const node of [a, b]) assert.equal(valueOf(fleet, node), 'y')
+  })
+
+  it('lists a member once that was removed and re-added in one commit', () => {
+    const { fleet, a } = twoNodes()
+    fleet.command(a, (txn) => addMember(txn, KEY, 'm'))
+    agree(fleet)
+    // The next two wait for the commit of this one, and share the one after it.
+    fleet.command(a, (txn) => addMember(txn, KEY, 'n'))
+    fleet.command(a, (txn) => removePart(txn, KEY, 'm', 'm'))
+    const seen = fleet.command(a, (txn) => {
+      addMember(txn, KEY, 'm')
+      return [...txn.cells(KEY, 'm')].length
+    })
+    agree(fleet)
+    assert.deepEqual(seen, [2])
+  })
+
+  it('rejects an atomic write that exceeds one commit, and applies none of it', () => {
+    const { fleet, a } = twoNodes()
+    const written = fleet.command(
+      a,
+      (txn) => {
+        for (let i = 0; i <= 10_000; i++) addMember(txn, KEY, String(i))
+      },
+      true,
+    )
+    fleet.pass(1_000)
+    assert.deepEqual(written, [])
+    assert.equal(a.live.replica.siblings(cellName(KEY, 'm', '0')).length, 0)
+    fleet.command(a, (txn) => removeKey(txn, KEY))
+  })
+})

@@ -1,0 +1,90 @@
+/** Float counters and scores with a concurrent reset. */
+import assert from 'node:assert/strict'
+import { RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
+import {
+  bytesOf,
+  readCellOf,
+  removePart,
+  removeKey,
+  setString,
+  viewOf,
+} from '../../../../src/core/data-types/index.ts'
+import type { Command } from '../../../../src/core/data-types/index.ts'
+import { increment, incrementFloat } from '../../../../src/core/data-types/types/counter.ts'
+import { incrementScore, setScore } from '../../../../src/core/data-types/types/sorted-set.ts'
+import { fromBinary, toBinary } from '../../../../src/core/dots/bytes.ts'
+import { DAY_MS } from '../../../simulation/scenario.ts'
+import { checkRanks } from '../../../harness/checks/ranks.ts'
+import type { SimNode } from '../../../harness/fleet.ts'
+import { RedisFleet } from '../../../harness/redis-fleet.ts'
+
+interface Race {
+  before?: Command<unknown>
+  one: Command<unknown>
+  other: Command<unknown>
+  isOld?: boolean
+}
+
+/** Returns one of two nodes that agree again, and its clock. */
+function after({ before = () => undefined, one, other, isOld = false }: Race): [SimNode, number] {
+  const fleet = new RedisFleet({ seed: 1, nodes: 2, hold: DAY_MS, isOld })
+  const [a, b] = fleet.nodes as [SimNode, SimNode]
+  fleet.form(isOld)
+  fleet.command(b, before)
+  fleet.agree()
+  fleet.split([a])
+  fleet.command(a, one)
+  fleet.command(b, other)
+  fleet.pass(100)
+  fleet.heal()
+  fleet.agree()
+  return [a, fleet.now(a).wall]
+}
+
+function valueAfter(race: Race): string {
+  const [node, wall] = after(race)
+  return toBinary(bytesOf(readCellOf(viewOf(node.live.replica), 'k', 'k', wall)!))
+}
+
+describe('a SET of a decimal concurrent with an integer increment', () => {
+  const race: Race = {
+    one: (txn) => setString(txn, 'k', fromBinary('1.5'), 0, {}),
+    other: (txn) => increment(txn, 'k', 1n),
+  }
+
+  it('yields their sum, whether or not the counter held a float before', () => {
+    assert.equal(valueAfter(race), '2.5')
+    assert.equal(valueAfter({ ...race, before: (txn) => incrementFloat(txn, 'k', '2') }), '2.5')
+  })
+
+  it('yields the SET value in format 1, as in 0.2.0', () => {
+    assert.equal(valueAfter({ ...race, isOld: true }), '1.5')
+  })
+})
+
+describe('a reset of a large float', () => {
+  it('preserves a small concurrent increment exactly', () => {
+    const value = valueAfter({
+      before: (txn) => incrementFloat(txn, 'k', '1e21'),
+      one: (txn) => removeKey(txn, 'k'),
+      other: (txn) => incrementFloat(txn, 'k', '0.1'),
+    })
+    assert.equal(value, '0.1')
+  })
+})
+
+describe('sorted set ranks', () => {
+  it("stay correct when the clock jumps past the expiry of a score's tombstone, and back", () => {
+    const [node, wall] = after({
+      before: (txn) => {
+        for (let score = 0; score < 10; score++) setScore(txn, 'z', String(score), score)
+        incrementScore(txn, 'z', 'm', 5)
+      },
+      one: (txn) => removePart(txn, 'z', 'score', 'm'),
+      other: (txn) => incrementScore(txn, 'z', 'm', 1),
+    })
+    for (const at of [wall, wall + 2 * RETENTION_MS, wall]) {
+      checkRanks(viewOf(node.live.replica), 'z', 'score', at)
+    }
+  })
+})

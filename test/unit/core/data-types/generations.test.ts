@@ -1,0 +1,383 @@
+/**
+ * How a new generation of a key merges with the previous one, whose TTL another daemon may have
+ * extended during a partition.
+ */
+import assert from 'node:assert/strict'
+import { cellName } from '../../../../src/core/data-types/cells/cells.ts'
+import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
+import { Operations } from '../../../../src/core/data-types/write/operations.ts'
+import {
+  bytesOf,
+  entriesOf,
+  kindOf,
+  readCellOf,
+  viewOf,
+} from '../../../../src/core/data-types/read/reading.ts'
+import { readVisibleValues } from '../../../../src/core/data-types/read/shown.ts'
+import {
+  addMember,
+  increment,
+  removePart,
+  removeKey,
+  setExpiry,
+  setField,
+  setString,
+} from '../../../../src/core/data-types/index.ts'
+import type { Item } from '../../../../src/core/map/item.ts'
+import { binary, Fleet } from '../../../harness/fleet.ts'
+import { stateOf } from '../../../harness/fleet-text.ts'
+import type { SimNode } from '../../../harness/fleet.ts'
+
+const KEY = binary('online')
+const MINUTE_MS = 60_000
+
+function membersOf(fleet: Fleet, node: SimNode): string[] {
+  const entries = entriesOf(viewOf(node.live.replica), KEY, 'm', fleet.now(node).wall)
+  return Array.from(entries, ({ field }) => field)
+}
+
+function agree(fleet: Fleet): void {
+  fleet.pass(50)
+  const isEqual = (): boolean => new Set(fleet.nodes.map(stateOf)).size === 1
+  assert.ok(fleet.until(isEqual, 10 * MINUTE_MS), 'the fleet agrees')
+}
+
+/** Two nodes that are cut off from each other, after both know a member, and the deadlines that its key was given (minutes). */
+function cutAfter(ends: readonly number[]): { fleet: Fleet; a: SimNode; b: SimNode; wall: number } {
+  const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
+  const [a, b] = fleet.nodes as [SimNode, SimNode]
+  fleet.startAll()
+  agree(fleet)
+  const { wall } = fleet.now(a)
+  fleet.command(a, (txn) => addMember(txn, KEY, 'old'))
+  for (const end of ends) {
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + end * MINUTE_MS, {}))
+  }
+  agree(fleet)
+  fleet.partition(a, b)
+  return { fleet, a, b, wall }
+}
+
+describe('a key that expires on one side of a partition, and is extended on the other', () => {
+  for (const [what, ends] of [
+    ['was renewed', [2]],
+    ['was shortened and then extended', [60, 2]],
+  ] as const) {
+    it(`keeps the old members and those added after the deadline, if its TTL ${what}`, () => {
+      const { fleet, a, b, wall } = cutAfter(ends)
+      fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 2.5 * MINUTE_MS, {}))
+      fleet.pass(2.1 * MINUTE_MS)
+      fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
+      fleet.pass(1_000)
+      assert.deepEqual(membersOf(fleet, b), ['new'])
+      fleet.heal()
+      agree(fleet)
+      for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), ['new', 'old'])
+    })
+  }
+
+  it('keeps its members when the earlier of two deadlines is purged', () => {
+    const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    fleet.startAll()
+    fleet.command(a, (txn) => addMember(txn, KEY, 'old'))
+    agree(fleet)
+    fleet.partition(a, b)
+    const { wall } = fleet.now(a)
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 2 * MINUTE_MS, {}))
+    fleet.pass(1_000)
+    fleet.command(b, (txn) => setExpiry(txn, KEY, wall + 120 * MINUTE_MS, {}))
+    fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
+    fleet.pass(1_000)
+    fleet.heal()
+    fleet.pass(60 * MINUTE_MS)
+    for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), ['new', 'old'])
+  })
+
+  /** After the end of the longer TTL, and of everything that it has left. */
+  function assertStays(fleet: Fleet, members: readonly string[]): void {
+    fleet.heal()
+    agree(fleet)
+    for (const minutes of [0, 15, 240]) {
+      fleet.pass(minutes * MINUTE_MS)
+      for (const node of fleet.nodes) {
+        const missing = members.filter((one) => !membersOf(fleet, node).includes(one))
+        assert.deepEqual(missing, [], `after ${minutes} minutes`)
+      }
+    }
+  }
+
+  for (const [when, minutes] of [
+    ['right after it', 2.1],
+    ['once the cells of the old generation have expired', 4],
+  ] as const) {
+    it(`never expires a member added without a TTL after the deadline, ${when}`, () => {
+      const { fleet, a, b, wall } = cutAfter([2])
+      fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
+      fleet.pass(minutes * MINUTE_MS)
+      fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
+      fleet.pass(1_000)
+      assertStays(fleet, ['new'])
+    })
+  }
+
+  it('never expires the members of either side if one side persisted the key', () => {
+    const { fleet, a, b } = cutAfter([2])
+    fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
+    fleet.pass(2.1 * MINUTE_MS)
+    fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
+    fleet.command(b, (txn) => setExpiry(txn, KEY, fleet.now(b).wall + MINUTE_MS, {}))
+    fleet.pass(1_000)
+    assertStays(fleet, ['old', 'new'])
+  })
+
+  it('never expires if one side persisted it while the other extended its TTL', () => {
+    const { fleet, a, b, wall } = cutAfter([2])
+    fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
+    fleet.pass(1_000)
+    fleet.command(b, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
+    fleet.pass(1_000)
+    assertStays(fleet, ['old'])
+  })
+
+  for (const [when, minutes] of [
+    ['before the deadline', 1],
+    ['after the deadline', 2.1],
+  ] as const) {
+    for (const ttl of [0, 60]) {
+      it(`keeps a string that overwrote it ${when}${ttl === 0 ? '' : ', with a longer TTL'}`, () => {
+        const { fleet, a, b, wall } = cutAfter([2])
+        fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
+        fleet.pass(minutes * MINUTE_MS)
+        const value = Buffer.from('x')
+        const expiry = ttl === 0 ? 0 : fleet.now(b).wall + ttl * MINUTE_MS
+        fleet.write(b, [{ op: 'put', key: KEY, value, expiry }])
+        fleet.pass(1_000)
+        fleet.heal()
+        agree(fleet)
+        fleet.pass(40 * MINUTE_MS)
+        for (const node of [a, b]) {
+          const { wall: now } = fleet.now(node)
+          const shown = readCellOf(viewOf(node.live.replica), KEY, KEY, now)
+          assert.deepEqual(shown && bytesOf(shown), new Uint8Array(value))
+        }
+      })
+    }
+  }
+
+  it('never expires a member added after a delete, although the deleted key expires on the peer', () => {
+    const { fleet, a, wall } = cutAfter([2])
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 3 * MINUTE_MS, {}))
+    fleet.command(a, (txn) => removeKey(txn, KEY))
+    fleet.pass(1_000)
+    assert.equal(a.live.replica.keys, 0)
+    fleet.command(a, (txn) => addMember(txn, KEY, 'new'))
+    fleet.pass(4 * MINUTE_MS)
+    assertStays(fleet, ['new'])
+  })
+
+  it('is purged completely when each side removes one of its two members', () => {
+    const { fleet, a, b } = cutAfter([2])
+    fleet.heal()
+    fleet.command(a, (txn) => addMember(txn, KEY, 'new'))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, 0, {}))
+    agree(fleet)
+    fleet.partition(a, b)
+    fleet.command(a, (txn) => removePart(txn, KEY, 'm', 'old'))
+    fleet.command(b, (txn) => removePart(txn, KEY, 'm', 'new'))
+    fleet.pass(1_000)
+    fleet.heal()
+    agree(fleet)
+    fleet.pass(5_000)
+    for (const node of [a, b]) assert.equal(node.live.replica.keys, 0)
+    fleet.pass(30 * MINUTE_MS)
+    for (const node of [a, b]) assert.equal(node.live.replica.size, 0)
+  })
+
+  it('shows no members of earlier generations that expired on both sides', () => {
+    const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    fleet.startAll()
+    agree(fleet)
+    fleet.partition(a, b)
+    for (const [node, minutes] of [
+      [a, 2],
+      [b, 3],
+    ] as const) {
+      fleet.command(node, (txn) => addMember(txn, KEY, `old of ${node.id}`))
+      const until = fleet.now(node).wall + minutes * MINUTE_MS
+      fleet.command(node, (txn) => setExpiry(txn, KEY, until, {}))
+    }
+    fleet.pass(3 * MINUTE_MS + 1)
+    // Members of both lives have not expired yet on their own.
+    for (const node of [a, b]) fleet.command(node, (txn) => addMember(txn, KEY, node.id))
+    fleet.pass(1_000)
+    fleet.heal()
+    agree(fleet)
+    for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), [a.id, b.id])
+  })
+
+  it('keeps the increments of both sides for a counter whose TTL was shortened', () => {
+    const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    fleet.startAll()
+    agree(fleet)
+    const { wall } = fleet.now(a)
+    fleet.command(a, (txn) => setString(txn, KEY, Buffer.from('5'), wall + 100 * MINUTE_MS, {}))
+    fleet.command(a, (txn) => increment(txn, KEY, 1n))
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
+    agree(fleet)
+    fleet.partition(a, b)
+    fleet.command(b, (txn) => setExpiry(txn, KEY, wall + 50 * MINUTE_MS, {}))
+    fleet.pass(20 * MINUTE_MS)
+    fleet.command(a, (txn) => increment(txn, KEY, 1n))
+    fleet.pass(1_000)
+    fleet.heal()
+    agree(fleet)
+    for (const node of [a, b]) {
+      const { wall: now } = fleet.now(node)
+      assert.equal(readCellOf(viewOf(node.live.replica), KEY, KEY, now)?.number, 7n)
+    }
+  })
+
+  for (const [when, minutes] of [
+    ['just now', 3],
+    ['and was purged', 30],
+  ] as const) {
+    it(`keeps its members when the next generation has also expired ${when}`, () => {
+      const { fleet, a, b, wall } = cutAfter([120, 2])
+      fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 60 * MINUTE_MS, {}))
+      fleet.pass(2.1 * MINUTE_MS)
+      fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
+      fleet.command(b, (txn) => setExpiry(txn, KEY, wall + 4 * MINUTE_MS, {}))
+      fleet.pass(minutes * MINUTE_MS)
+      const kinds = (): unknown[] =>
+        fleet.nodes.map((node) => kindOf(viewOf(node.live.replica), KEY, fleet.now(node).wall))
+      assert.deepEqual(kinds(), ['set', undefined])
+      fleet.heal()
+      agree(fleet)
+      assert.deepEqual(kinds(), ['set', 'set'])
+      for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), ['old'])
+      fleet.pass(240 * MINUTE_MS)
+      for (const node of [a, b]) assert.equal(node.live.replica.size, 0)
+    })
+  }
+
+  it('ignores a malformed deadline', () => {
+    const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
+    const [node] = fleet.nodes as [SimNode]
+    fleet.startAll()
+    fleet.command(node, (txn) => addMember(txn, KEY, 'old'))
+    for (const value of ['x', '1;2;3;4', ';NaN', '9'.repeat(200_000), `;;${'1,'.repeat(2_000)}`]) {
+      fleet.command(node, (txn) =>
+        txn.mutate(cellName(KEY, 't'), txn.siblings(cellName(KEY, 't')), {
+          value: Buffer.from(value),
+        }),
+      )
+      fleet.command(node, (txn) => addMember(txn, KEY, 'new'))
+      fleet.pass(1_000)
+      assert.deepEqual(membersOf(fleet, node), ['new', 'old'], value.slice(0, 10))
+    }
+  })
+})
+
+describe('a key that has expired', () => {
+  function oneNode(): { fleet: Fleet; node: SimNode } {
+    const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
+    fleet.startAll()
+    return { fleet, node: fleet.nodes[0]! }
+  }
+
+  it('shows only the latest of very many generations', () => {
+    const { fleet, node } = oneNode()
+    for (let generation = 0; generation < 400; generation++) {
+      fleet.command(node, (txn) => addMember(txn, KEY, String(generation)))
+      fleet.pass(100)
+      assert.deepEqual(membersOf(fleet, node), [String(generation)])
+      const { wall } = fleet.now(node)
+      for (const end of [wall + 60 * MINUTE_MS, wall + 1]) {
+        fleet.command(node, (txn) => setExpiry(txn, KEY, end, {}))
+      }
+      fleet.pass(100)
+    }
+  })
+
+  for (const observed of [undefined, []]) {
+    it(`returns the dot of a string that overwrites it${observed ? ' with a version token' : ''}`, () => {
+      const { fleet, node } = oneNode()
+      fleet.command(node, (txn) => setField(txn, KEY, 'city', Buffer.from('Bern')))
+      const { wall } = fleet.now(node)
+      fleet.command(node, (txn) => setExpiry(txn, KEY, wall + MINUTE_MS, {}))
+      fleet.pass(1.1 * MINUTE_MS)
+      const put = { op: 'put', key: KEY, value: Buffer.from('x') } as const
+      const write = new Operations([observed ? { ...put, observed } : put])
+      fleet.command(node, write.request().run)
+      fleet.pass(1_000)
+      const [{ actor, counter }] = node.live.replica.siblings(KEY) as [Item]
+      assert.deepEqual(write.results({ dots: [], removed: [] })[0]?.dot, { actor, counter })
+      assert.equal(kindOf(viewOf(node.live.replica), KEY, fleet.now(node).wall), 'string')
+    })
+  }
+
+  it('reports the timestamp of its new generation, not of the old one', () => {
+    const { fleet, node } = oneNode()
+    fleet.command(node, (txn) => addMember(txn, KEY, 'a'))
+    const until = fleet.now(node).wall + MINUTE_MS
+    fleet.command(node, (txn) => setExpiry(txn, KEY, until, {}))
+    fleet.pass(1.1 * MINUTE_MS)
+    const { wall } = fleet.now(node)
+    fleet.command(node, (txn) => addMember(txn, KEY, 'b'))
+    fleet.pass(1_000)
+    const [set] = readVisibleValues(node.live.replica, KEY, fleet.now(node).wall)
+    assert.equal(set?.item.ms, wall)
+  })
+
+  it('does not pass its deadline to the next generation after a delete with a version token', () => {
+    const { fleet, node } = oneNode()
+    fleet.command(node, (txn) => increment(txn, KEY, 1n))
+    const until = fleet.now(node).wall + MINUTE_MS
+    fleet.command(node, (txn) => setString(txn, KEY, Buffer.from('x'), until, {}))
+    fleet.pass(1_000)
+    const observed = node.live.replica.siblings(KEY)
+    fleet.command(node, new Operations([{ op: 'delete', key: KEY, observed }]).request().run)
+    fleet.command(node, (txn) => addMember(txn, KEY, 'new'))
+    fleet.pass(2 * MINUTE_MS)
+    assert.deepEqual(membersOf(fleet, node), ['new'])
+  })
+})
+
+describe('a large key whose TTL is extended elsewhere', () => {
+  it('is rechecked in bounded batches', () => {
+    const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    fleet.startAll()
+    agree(fleet)
+    const { wall } = fleet.now(a)
+    const members = Array.from({ length: 5_000 }, (_, i) => String(i))
+    const add = (txn: WriteTransaction): void => {
+      for (const member of members) addMember(txn, KEY, member)
+    }
+    fleet.command(b, add, true)
+    const progress = {}
+    fleet.command(b, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, progress))
+    agree(fleet)
+    const { replica } = b.live
+    const siblings = replica.siblings.bind(replica)
+    let reads = 0
+    let most = 0
+    replica.siblings = (name) => {
+      reads++
+      return siblings(name)
+    }
+    const after = (node: SimNode): void => {
+      if (node === b) most = Math.max(most, reads)
+      reads = 0
+    }
+    // Not long enough to be written again by the one that makes it longer.
+    fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 11 * MINUTE_MS, {}))
+    fleet.pass(1_000)
+    fleet.observers.push({ after })
+    fleet.pass(10_000)
+    assert.ok(most > 1_000 && most < 2 * members.length, `${most} reads in one step`)
+  })
+})

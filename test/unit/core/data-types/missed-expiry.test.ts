@@ -1,0 +1,59 @@
+/** A resuming watcher learns that a key has expired, although its cells expire later. */
+import assert from 'node:assert/strict'
+
+import { addMember, setExpiry } from '../../../../src/core/data-types/index.ts'
+import type { WatchPosition } from '../../../../src/core/map/change-log/missed.ts'
+import { binary, Fleet } from '../../../harness/fleet.ts'
+import type { SimNode } from '../../../harness/fleet.ts'
+
+const KEY = binary('visitors')
+const HOUR_MS = 3_600_000
+
+function withLife(): { fleet: Fleet; node: SimNode } {
+  const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
+  const [node] = fleet.nodes as [SimNode]
+  fleet.startAll()
+  fleet.command(node, (txn) => addMember(txn, KEY, 'x'))
+  fleet.command(node, (txn) => setExpiry(txn, KEY, fleet.now(node).wall + HOUR_MS, {}))
+  fleet.pass(1_000)
+  return { fleet, node }
+}
+
+function missed(node: SimNode, position: WatchPosition): string[] {
+  const found = node.live.missedSince(position)
+  assert.ok(found?.isAll)
+  return [...found.keys]
+}
+
+describe('the expiry of a key', () => {
+  it('is reported to a watcher that resumes later, also after a restart', () => {
+    const { fleet, node } = withLife()
+    const before = node.live.watchPosition
+    fleet.pass(HOUR_MS / 2)
+    assert.deepEqual(missed(node, before), [])
+    fleet.pass(HOUR_MS / 2)
+    assert.deepEqual(missed(node, before), [KEY])
+    const after = node.live.watchPosition
+    assert.deepEqual(missed(node, after), [])
+    fleet.restart(node)
+    assert.deepEqual(missed(node, before), [KEY])
+    assert.deepEqual(missed(node, after), [])
+  })
+
+  it('is reported as a change again when the clock is set back', () => {
+    const { fleet, node } = withLife()
+    const told: string[] = []
+    node.wallAhead = 2 * HOUR_MS
+    fleet.pass(60_000)
+    const before = node.live.watchPosition
+    fleet.observers.push({
+      after: (_node, _event, effects) => {
+        for (const effect of effects) if (effect.type === 'changed') told.push(...effect.keys)
+      },
+    })
+    node.wallAhead = 0
+    fleet.pass(60_000)
+    assert.ok(told.includes(KEY))
+    assert.ok(missed(node, before).includes(KEY))
+  })
+})

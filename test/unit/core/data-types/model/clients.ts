@@ -1,0 +1,171 @@
+/** Clients that count, add, remove, reset and expire, at any daemon. */
+import { Operations } from '../../../../../src/core/data-types/write/operations.ts'
+import { RefusedWrite } from '../../../../../src/core/data-types/write/refusals.ts'
+import {
+  addMember,
+  increment,
+  removePart,
+  removeKey,
+  setExpiry,
+  setField,
+  setString,
+} from '../../../../../src/core/data-types/index.ts'
+import { incrementFloat } from '../../../../../src/core/data-types/types/counter.ts'
+import { incrementScore, setScore } from '../../../../../src/core/data-types/types/sorted-set.ts'
+import type { Dot } from '../../../../../src/core/map/item.ts'
+import { check } from '../../../../harness/checks/check-failure.ts'
+import type { Seeded } from '../../../../harness/seeded.ts'
+import type { Account } from './account.ts'
+import {
+  COUNTER,
+  COUNTERS,
+  MEMBERS,
+  MORTAL_COUNTER,
+  MORTAL_HASH,
+  MORTAL_SET,
+  MORTALS,
+  SCORE,
+} from './places.ts'
+import type { Place } from './places.ts'
+import { UNIT } from './site.ts'
+import type { Site } from './site.ts'
+
+/** Their sums are often whole. With doubles they would be wrong, and the large ones would swallow the small ones. */
+const FLOATS = ['0.5', '0.5', '-0.5', '1.5', '2', '0.1', '0.9', '-0.1']
+const EXTREMES = ['1e21', '-1e21', '1e-17']
+
+interface Surroundings {
+  random: Seeded
+  account: Account
+  resetRate: number
+  say: (site: Site, text: string) => void
+}
+
+export class Clients {
+  readonly #random: Seeded
+  readonly #account: Account
+  readonly #resetRate: number
+  readonly #say: Surroundings['say']
+  /** What a client has seen of the counter, and may give back as a version token, to any daemon. */
+  #token: Dot[] = []
+
+  constructor({ random, account, resetRate, say }: Surroundings) {
+    this.#random = random
+    this.#account = account
+    this.#resetRate = resetRate
+    this.#say = say
+  }
+
+  operate(site: Site): void {
+    const random = this.#random
+    const hasFloats = site.replica.format > 1
+    if (!hasFloats && random.chance(0.25)) return this.#operateSet(site)
+    const place = random.pick(hasFloats ? [...COUNTERS, SCORE] : COUNTERS)
+    if (random.chance(this.#resetRate)) return this.#resetCounter(site, place)
+    if (place.field === undefined && random.chance(0.1)) return this.#writeObserved(site)
+    if (place === SCORE || (hasFloats && random.chance(0.5)))
+      return this.#incrementFloat(site, place)
+    const by = random.chance(0.2) ? -2n : BigInt(random.int(1, 3))
+    this.#increment(site, place, by)
+  }
+
+  #increment(site: Site, place: Place, by: bigint): void {
+    this.#account.begins(site, place.key)
+    const was = site.value(place) ?? '0'
+    const value = unlessRefused(() =>
+      site.write((txn) => increment(txn, place.key, by, place.field)),
+    )
+    const isWhole = /^-?\d{1,18}$/.test(was)
+    check(isWhole === (value !== undefined), 'whole', () => `INCR of ${was} gives ${value}`)
+    if (value === undefined) return
+    this.#account.counted(site, place, String(by))
+    this.#say(site, `incr ${place.key} ${place.field} by ${by} is ${value}`)
+  }
+
+  #incrementFloat(site: Site, place: Place): void {
+    const { key, field } = place
+    const by = this.#random.pick(this.#random.chance(0.05) ? EXTREMES : FLOATS)
+    site.write((txn) =>
+      place === SCORE
+        ? incrementScore(txn, key, field!, Number(by))
+        : incrementFloat(txn, key, by, field),
+    )
+    this.#account.counted(site, place, by)
+    this.#say(site, `incrfloat ${key} ${field} by ${by} is ${site.value(place)}`)
+  }
+
+  #resetCounter(site: Site, place: Place): void {
+    const random = this.#random
+    this.#account.reset(site, place)
+    const isSet = random.chance(0.4)
+    const was = site.value(place)
+    const fraction = site.replica.format > 1 ? random.pick([0, 0.5]) : 0
+    const number = 100 * random.int(0, 2) + fraction
+    const value = Buffer.from(String(number))
+    const { key, field } = place
+    site.write((txn) => {
+      if (field === undefined) {
+        if (isSet) setString(txn, key, value, 0, {})
+        else removeKey(txn, key)
+      } else if (place === SCORE) {
+        if (isSet) setScore(txn, key, field, number)
+        else removePart(txn, key, 'score', field)
+      } else if (isSet) setField(txn, key, field, value)
+      else removePart(txn, key, 'f', field)
+    })
+    this.#say(site, `${isSet ? `set ${value.toString()}` : 'del'} ${key} ${field} was ${was}`)
+  }
+
+  /** A write with a version token. It is refused while anything is counted, so it resets nothing. */
+  #writeObserved(site: Site): void {
+    const random = this.#random
+    const value = Buffer.from(String(100 * random.int(0, 2)))
+    const target = { key: COUNTER, observed: this.#token }
+    const mutation = random.chance(0.7)
+      ? { op: 'put' as const, ...target, value }
+      : { op: 'delete' as const, ...target }
+    if (unlessRefused(() => site.write(new Operations([mutation]).request().run)) !== undefined) {
+      this.#say(site, `${mutation.op} ${value.toString()} with a token`)
+    }
+    const held = site.replica.siblings(COUNTER)
+    this.#token = held.map(({ actor, counter }) => ({ actor, counter }))
+  }
+
+  #operateSet(site: Site): void {
+    const random = this.#random
+    // An expiry that was set with a wrong clock comes at a wrong time.
+    const isMortal = random.chance(0.5) && site.skew === 0
+    const place = random.pick(isMortal ? MORTALS : MEMBERS)
+    const x = random.float()
+    if (isMortal && x > 0.7) return this.#increment(site, MORTAL_COUNTER, 1n)
+    if (isMortal && x < 0.4) return this.#expire(site, random.pick([MORTAL_SET, MORTAL_HASH]))
+    this.#account.replaced(site, place)
+    if (x >= 0.8) {
+      this.#say(site, `remove ${place.key} ${place.field}`)
+      site.write((txn) => removePart(txn, place.key, 'm', place.field!))
+      return
+    }
+    this.#account.begins(site, place.key)
+    site.write((txn) => addMember(txn, place.key, place.field!))
+    this.#account.added(site, place)
+    this.#say(site, `add ${place.key} ${place.field}`)
+  }
+
+  #expire(site: Site, key: string): void {
+    const random = this.#random
+    const until = random.chance(0.2) ? 0 : site.now + random.int(20, 120) * UNIT
+    const alive = this.#account.alive(site, key)
+    if (!site.write((txn) => setExpiry(txn, key, until, {}))) return
+    this.#say(site, `expire ${key} ${until === 0 ? 'never' : `in ${(until - site.now) / UNIT}`}`)
+    for (const one of alive) Object.assign(one, { until: until || Infinity, isUnaware: false })
+  }
+}
+
+function unlessRefused<T>(write: () => T): T | undefined {
+  try {
+    return write()
+  } catch (error) {
+    if (error instanceof RefusedWrite) return undefined
+    throw error
+  }
+}

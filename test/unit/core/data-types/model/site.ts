@@ -1,0 +1,202 @@
+/** A daemon without an engine: the real map, a disk that has what was synced, and a clock that may be wrong. */
+import type { Intervals } from '../../../../../src/core/dots/intervals.ts'
+import type { Delta } from '../../../../../src/core/map/delta.ts'
+import type { WriteTransaction } from '../../../../../src/core/data-types/write/transaction.ts'
+import { beginTransaction } from '../../../../../src/core/data-types/write/attempt.ts'
+import { keyOfCell } from '../../../../../src/core/data-types/cells/cells.ts'
+import { readCellOf, viewOf } from '../../../../../src/core/data-types/read/reading.ts'
+import { scoreOf } from '../../../../../src/core/data-types/read/scores.ts'
+import { isOver, keyTtlOf } from '../../../../../src/core/data-types/cells/ttl-cell.ts'
+import { RETENTION_MS } from '../../../../../src/core/data-types/counter/shards.ts'
+import { compactCell } from '../../../../../src/core/data-types/compaction/compaction.ts'
+import {
+  deleteOldestTombstonesCommand,
+  restoreTombstonesCommand,
+} from '../../../../../src/core/data-types/counter/forgetting.ts'
+import { sweep } from '../../../../../src/core/data-types/format1/expiry-writes.ts'
+import { Change } from '../../../../../src/core/map/change.ts'
+import { compareDots, decodeItem, dotToMapKey } from '../../../../../src/core/map/item.ts'
+import type { Format, Item } from '../../../../../src/core/map/item.ts'
+import { Replica } from '../../../../../src/core/map/replica.ts'
+import type { Writer } from '../../../../../src/core/dots/writer.ts'
+import { quickHash } from '../../../../harness/quick-hash.ts'
+import { nameOf, SCORE } from './places.ts'
+import type { Place } from './places.ts'
+
+/** A thousandth of the time for which a reset is remembered: one step of the world. */
+export const UNIT = RETENTION_MS / 1000
+export const GRACE = 40 * UNIT
+const LIMITS = { valueBytes: 100, siblings: 64 }
+
+/** The world, as a daemon knows it. */
+export interface Surroundings {
+  readonly now: number
+  readonly format: Format
+  /** A number that no run of a daemon had. */
+  nextRun(): number
+  /** What a daemon is about to remove without a replacement, including the rest of an expired key. */
+  removed(site: Site, items: readonly Item[]): void
+  /** What a daemon has on its disk, and sends to all. */
+  committed(site: Site, deltas: Delta[]): void
+}
+
+interface Image {
+  at: number
+  items: Item[]
+  context: Map<string, Intervals>
+}
+
+export class Site {
+  replica = new Replica(quickHash)
+  writer: Writer
+  /** What is certainly on its disk. */
+  synced: Image
+  readonly images: Image[] = []
+  skew = 0
+  peer: string
+  /** The store has it, even if the clock was set back since. */
+  #committedAt = 0
+  readonly #world: Surroundings
+
+  constructor(slot: number, world: Surroundings) {
+    this.#world = world
+    this.replica.format = world.format
+    this.peer = `peer ${slot}..`
+    this.writer = this.#begin()
+    this.synced = this.image()
+  }
+
+  /** A new run: a new actor (R7). */
+  #begin(): Writer {
+    const run = String(this.#world.nextRun()).padStart(8, '0')
+    return { actor: `${run}${this.peer}`, head: 0 }
+  }
+
+  get now(): number {
+    return this.#world.now
+  }
+
+  get wall(): number {
+    return this.now + this.skew
+  }
+
+  image(): Image {
+    const items = Array.from(this.replica.fromDot('', 0), copyOf)
+    return { at: this.now, items, context: new Map(this.replica.context) }
+  }
+
+  save(): void {
+    this.synced = this.image()
+  }
+
+  /** Continues from an image with a new actor. */
+  load({ items, context }: Image): void {
+    this.replica = new Replica(quickHash)
+    this.replica.format = this.#world.format
+    for (const [actor, seen] of context) this.replica.context.add(actor, seen)
+    this.replica.load(items.map(copyOf).toSorted(compareDots))
+    this.save()
+    this.writer = this.#begin()
+  }
+
+  /** One commit: first durable, then sent (R6), all in one message. */
+  write<T>(
+    run: (txn: WriteTransaction) => T,
+    isWhole = true,
+    change = new Change(this.replica, this.wall),
+  ): T {
+    const txn = beginTransaction({
+      change,
+      writer: this.writer,
+      wall: this.wall,
+      clockInDoubt: this.skew !== 0,
+      latestWall: Math.max(this.wall, this.#committedAt),
+      hash: quickHash,
+      limits: LIMITS,
+      isWhole,
+    })
+    if (this.skew === 0) this.#committedAt = this.wall
+    const result = run(txn)
+    const { deltas } = txn.apply()
+    const bare = new Set(
+      deltas.flatMap(({ item, supersedes }) => (item ? [] : supersedes.map(dotToMapKey))),
+    )
+    this.#world.removed(
+      this,
+      [...change.removed].filter((item) => bare.has(dotToMapKey(item))),
+    )
+    change.apply()
+    if (deltas.length > 0) {
+      this.save()
+      this.#world.committed(this, deltas)
+    }
+    return result
+  }
+
+  change(run: (change: Change) => void): void {
+    const change = new Change(this.replica, this.wall)
+    run(change)
+    const kept = restoreTombstonesCommand(change)
+    if (kept === undefined) change.apply()
+    else this.write(kept, true, change)
+  }
+
+  /** As when its memory is short. */
+  forgetResets(): void {
+    this.write(deleteOldestTombstonesCommand(Infinity, 'own'))
+  }
+
+  /** Also what the other one has removed: a dot may be covered here before its removal is applied. */
+  hasAllOf(other: Site): boolean {
+    const isGone = (item: Item): boolean =>
+      other.replica.context.covers(item.actor, item.counter) &&
+      other.replica.held(item.actor, item.counter) === undefined
+    const items = [...this.replica.fromDot('', 0)]
+    return this.replica.context.includes(other.replica.context) && !items.some(isGone)
+  }
+
+  names(): string[] {
+    return [...new Set(Array.from(this.replica.fromKey(''), ({ key }) => key))]
+  }
+
+  purge(): void {
+    if (this.skew !== 0) return
+    const { now } = this
+    const view = viewOf(this.replica)
+    for (const key of new Set(this.names().map(keyOfCell))) {
+      const life = keyTtlOf(view, key)
+      if (life === undefined || !isOver(view, key, now) || life.item.expiry + GRACE >= now) continue
+      this.write((txn) => sweep(txn, key))
+    }
+    this.change((change) => {
+      for (const item of this.replica.fromDot('', 0)) {
+        if (item.expiry !== 0 && item.expiry + GRACE < now) change.drop(item)
+      }
+    })
+  }
+
+  tidy(): void {
+    this.write((txn) => {
+      for (const name of this.names()) compactCell(txn, name)
+    })
+  }
+
+  /** What a reader sees at a place: the number, or, for a member, that it exists. */
+  value(place: Place): string | undefined {
+    const cell = readCellOf(viewOf(this.replica), place.key, nameOf(place), this.wall)
+    if (cell === undefined) return undefined
+    if (place === SCORE) return String(scoreOf(cell))
+    if (cell.number !== undefined) return String(cell.number)
+    return Buffer.from(cell.register?.value() ?? []).toString()
+  }
+
+  state(): string {
+    const items = Array.from(this.replica.fromKey(''), (item) => `${item.key}=${dotToMapKey(item)}`)
+    return items.sort().join(';')
+  }
+}
+
+/** Each replica needs its own items, because it releases the memory of an item that it removes. */
+export function copyOf(item: Item): Item {
+  return decodeItem(item.envelope.slice(), quickHash)!
+}

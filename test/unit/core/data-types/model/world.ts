@@ -1,0 +1,303 @@
+/** Daemons that are partitioned, restarted and put back to older disks, while clients write and time passes. */
+import type { Delta } from '../../../../../src/core/map/delta.ts'
+import { entriesOf, viewOf } from '../../../../../src/core/data-types/read/reading.ts'
+import {
+  addMember,
+  increment,
+  removePart,
+  setExpiry,
+} from '../../../../../src/core/data-types/index.ts'
+import { RETENTION_MS } from '../../../../../src/core/data-types/counter/shards.ts'
+import { setScore } from '../../../../../src/core/data-types/types/sorted-set.ts'
+import type { Format, Item } from '../../../../../src/core/map/item.ts'
+import { applyDelta } from '../../../../../src/core/map/delta.ts'
+import { CheckFailure } from '../../../../harness/checks/check-failure.ts'
+import { checkRanks } from '../../../../harness/checks/ranks.ts'
+import { Seeded } from '../../../../harness/seeded.ts'
+import { Account } from './account.ts'
+import { Clients } from './clients.ts'
+import { APART, COUNTERS, nameOf, PURGED, REBORN, SCORE } from './places.ts'
+import { pull } from './pull.ts'
+import { copyOf, GRACE, Site, UNIT } from './site.ts'
+import type { Surroundings } from './site.ts'
+
+const BEGIN = 1_700_000_000_000
+
+export class World implements Surroundings {
+  now = BEGIN
+  readonly format: Format
+  readonly log: string[] = []
+  readonly #random: Seeded
+  readonly #account = new Account()
+  readonly #clients: Clients
+  readonly #sites: Site[]
+  readonly #busy: number
+  readonly #restless: number
+  readonly #loss: number
+  readonly #hasCopies: boolean
+  readonly #hasBadClocks: boolean
+  /** Its daemons are short of memory. */
+  readonly #isShort: boolean
+  #runs = 0
+  #net: { to: Site; deltas: Delta[] }[] = []
+  #pulls: { a: Site; b: Site; steps: Generator<void> }[] = []
+
+  /** Format 1 has sets and TTLs here. Format 2 has floats and a sorted set; `expiry/` has its TTLs. */
+  constructor(seed: number, format: Format) {
+    this.format = format
+    const random = new Seeded(seed, 'counting')
+    this.#random = random
+    const count = random.int(2, 4)
+    this.#busy = 0.1 + random.float() * 0.25
+    this.#restless = random.float() * 0.08
+    this.#loss = random.float() * 0.9
+    const resetRate = random.float() * 0.3
+    this.#hasCopies = random.chance(0.5)
+    this.#hasBadClocks = random.chance(0.3)
+    // An older disk can undo a reset whose tombstone was deleted early (K18).
+    this.#isShort = format === 2 && !this.#hasCopies && seed % 2 === 0
+    const say = this.#say.bind(this)
+    this.#clients = new Clients({ random, account: this.#account, resetRate, say })
+    this.#sites = Array.from({ length: count }, (_, slot) => new Site(slot, this))
+  }
+
+  nextRun(): number {
+    return this.#runs++
+  }
+
+  removed(site: Site, items: readonly Item[]): void {
+    this.#account.removed(site, items)
+  }
+
+  committed(from: Site, deltas: Delta[]): void {
+    this.#account.renewed(deltas)
+    for (const to of this.#sites) {
+      if (to !== from && !this.#random.chance(this.#loss)) this.#net.push({ to, deltas })
+    }
+  }
+
+  run(): void {
+    if (this.format === 1) {
+      this.#countInTwoLives()
+      this.#liveApart()
+      this.#purgeApart()
+    } else this.#addRivals()
+    const epochs = this.#random.int(1, 4)
+    for (let epoch = 1; epoch <= epochs; epoch++) {
+      const steps = this.#random.int(50, 300)
+      for (let i = 0; i < steps; i++) {
+        this.#step()
+        if (i % 10 === 0) this.#checkRanks()
+        if (this.#isShort && i % 7 === 0) this.#random.pick(this.#sites).forgetResets()
+      }
+      this.#heal()
+      this.#check(`epoch ${epoch}`)
+      // Daemons compact, the tombstones of resets expire, and earlier runs ended long ago.
+      for (const pause of [0, RETENTION_MS / 2 + UNIT, RETENTION_MS / 2 + GRACE]) this.#rest(pause)
+      this.#check(`epoch ${epoch}, when traces are gone`)
+    }
+    // A clock that was weeks ahead has made tombstones that last that much longer.
+    for (let round = 0; round < 12; round++) {
+      this.#rest(RETENTION_MS / 2 + GRACE)
+      this.#check('at last')
+    }
+    const site = this.#sites[0]!
+    for (const place of [...COUNTERS, SCORE]) {
+      const isLeft = site.replica.siblings(nameOf(place)).length > 0
+      if (isLeft && site.value(place) === undefined) {
+        throw new CheckFailure('leftovers', 'something stays of a counter that is gone')
+      }
+    }
+  }
+
+  #check(when: string): void {
+    this.#account.check(this.#sites, when)
+    this.#checkRanks()
+  }
+
+  /** Enough members for an index of ranks. */
+  #addRivals(): void {
+    this.#sites[0]!.write((txn) => {
+      for (let score = -3; score < 6; score++) setScore(txn, SCORE.key, `rival ${score}`, score)
+    })
+    this.#heal()
+  }
+
+  /** A clock can also jump while the daemon runs, and then tombstones seem to have expired. */
+  #checkRanks(): void {
+    if (this.format === 1) return
+    const { replica, wall } = this.#random.pick(this.#sites)
+    const jump = this.#hasBadClocks ? this.#random.pick([0, 0, 3 * RETENTION_MS]) : 0
+    checkRanks(viewOf(replica), SCORE.key, 'score', wall + jump)
+  }
+
+  #say(site: Site, text: string): void {
+    this.log.push(`${(this.now - BEGIN) / UNIT} ${site.writer.actor} ${text}`)
+  }
+
+  /**
+   * The expiry of a key removes what a daemon had counted, and a reset elsewhere has seen that. An earlier reset shows the daemon
+   * an older total of the same lane. What it counts in the key's next generation must not be taken for what the other reset had
+   * seen (K7).
+   */
+  #countInTwoLives(): void {
+    const random = this.#random
+    const { key, field } = REBORN
+    const [here, away] = this.#sites as [Site, Site]
+    const count = (times: number, site = here): void => {
+      for (let i = 0; i < times; i++) site.write((txn) => increment(txn, key, 1n, field))
+    }
+    const reset = (site: Site): unknown => site.write((txn) => removePart(txn, key, 'f', field))
+    // An increment takes the place of a tombstone that is only about its own daemon.
+    count(1, away)
+    this.#heal()
+    count(random.int(1, 3))
+    reset(here)
+    count(random.int(1, 3))
+    this.#heal()
+    reset(away)
+    here.write((txn) => setExpiry(txn, key, this.now + UNIT, {}))
+    this.now += 2 * UNIT
+    const last = random.int(2, 4)
+    count(last)
+    this.#heal()
+    for (const site of this.#sites) {
+      const has = site.value(REBORN)
+      if (has === String(last)) continue
+      throw new CheckFailure('count', `in its second life ${key} is ${has}, and should be ${last}`)
+    }
+  }
+
+  /**
+   * One side of a partition makes the TTL of a set longer. The other side does not learn of it, and begins a new generation when
+   * the earlier end has passed, while the members have not expired. Nothing that either side has may be lost (K9).
+   */
+  #liveApart(): void {
+    const { key, fields } = APART
+    const [here, away] = this.#sites as [Site, Site]
+    const end = this.now + this.#random.int(2, 20) * UNIT
+    here.write((txn) => addMember(txn, key, fields[0]!))
+    here.write((txn) => setExpiry(txn, key, end, {}))
+    this.#heal()
+    here.write((txn) => setExpiry(txn, key, end + UNIT, {}))
+    this.now = end
+    away.write((txn) => addMember(txn, key, fields[1]!))
+    // Which of the two was written last makes no difference.
+    if (this.#random.chance(0.5)) {
+      this.now++
+      here.write((txn) => setExpiry(txn, key, end + 2 * UNIT, {}))
+    }
+    this.#heal()
+    this.#mustHold(key, fields)
+    // What began again without a TTL stays when the longer TTL is over, too.
+    this.#rest(2 * GRACE)
+    this.#mustHold(key, fields.slice(1))
+  }
+
+  /** Whoever purges an expired key removes nothing of it elsewhere, because its members have expired by themselves (K9). */
+  #purgeApart(): void {
+    const { key, field } = PURGED
+    const [here, away] = this.#sites as [Site, Site]
+    const end = this.now + 2 * UNIT
+    here.write((txn) => addMember(txn, key, field))
+    here.write((txn) => setExpiry(txn, key, end, {}))
+    this.#heal()
+    here.write((txn) => setExpiry(txn, key, end + 4 * GRACE, {}))
+    this.now = end + 2 * GRACE
+    away.purge()
+    this.#heal()
+    this.#mustHold(key, [field])
+  }
+
+  #mustHold(key: string, members: readonly string[]): void {
+    for (const site of this.#sites) {
+      const entries = entriesOf(viewOf(site.replica), key, 'm', site.wall)
+      const has = Array.from(entries, ({ field }) => field)
+      if (members.every((member) => has.includes(member))) continue
+      throw new CheckFailure('lost', `of the members of ${key} there is only ${has.join(' and ')}`)
+    }
+  }
+
+  #step(): void {
+    const random = this.#random
+    this.now += UNIT
+    const x = random.float()
+    if (x < this.#busy) return this.#clients.operate(random.pick(this.#sites))
+    if (x < 0.5 && this.#net.length > 0) return this.#deliver()
+    if (x < 0.58) {
+      const [asker, answerer] = random.some(this.#sites, 2) as [Site, Site]
+      const steps = pull({ asker, answerer, random, mayBreak: true })
+      this.#pulls.push({ a: asker, b: answerer, steps })
+    } else if (x < 0.6) random.pick(this.#sites).tidy()
+    else if (x < 0.62) random.pick(this.#sites).save()
+    else if (x < 0.62 + this.#restless) this.#restart(random.pick(this.#sites))
+    else if (this.#pulls.length > 0) {
+      const at = random.int(0, this.#pulls.length - 1)
+      if (this.#pulls[at]!.steps.next().done === true) this.#pulls.splice(at, 1)
+    }
+  }
+
+  /** Some message, and sometimes once more later. */
+  #deliver(): void {
+    const at = this.#random.int(0, this.#net.length - 1)
+    const { to, deltas } = this.#net[at]!
+    if (this.#random.chance(0.9)) this.#net.splice(at, 1)
+    to.change((change) => {
+      for (const delta of deltas) {
+        applyDelta(change, delta.item ? { ...delta, item: copyOf(delta.item) } : delta)
+      }
+    })
+  }
+
+  /** A power loss. If another disk has everything that this one has, also an older image of it, or a copy of another one's. */
+  #restart(site: Site): void {
+    const random = this.#random
+    if (this.#hasBadClocks) site.skew = random.pick([0, 0, 0, -3, 3]) * RETENTION_MS
+    this.#pulls = this.#pulls.filter(({ a, b }) => a !== site && b !== site)
+    site.load(site.synced)
+    this.#say(site, 'restarts')
+    if (!this.#hasCopies) return
+    if (random.chance(0.5)) site.images.push(site.image())
+    const witness = this.#sites.find((other) => other !== site && other.hasAllOf(site))
+    if (witness === undefined || random.chance(0.3)) return
+    witness.save()
+    const images = site.images.filter(({ at }) => this.now - at < RETENTION_MS / 2)
+    if (images.length > 0 && random.chance(0.7)) {
+      site.load(random.pick(images))
+      return this.#say(site, 'begins from an older image')
+    }
+    const other = random.pick(this.#sites)
+    site.peer = other.peer
+    site.load(other.image())
+    this.#say(site, `begins from a copy of ${other.writer.actor}`)
+  }
+
+  /** All learn everything. */
+  #heal(): void {
+    const random = this.#random
+    this.#net = []
+    this.#pulls = []
+    for (let round = 0; round < 2; round++) {
+      for (const asker of this.#sites) {
+        for (const answerer of this.#sites) {
+          if (asker === answerer) continue
+          for (const _ of pull({ asker, answerer, random, mayBreak: false }));
+        }
+      }
+    }
+    for (const site of this.#sites) {
+      site.skew = 0
+      site.save()
+    }
+  }
+
+  /** Time passes without faults. */
+  #rest(pause: number): void {
+    this.now += pause
+    for (const site of this.#sites) {
+      site.purge()
+      site.tidy()
+    }
+    this.#heal()
+  }
+}

@@ -1,0 +1,147 @@
+/** The type and members of a key inside a transaction, and how many reads they cost. */
+import assert from 'node:assert/strict'
+import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
+import { RefusedWrite } from '../../../../src/core/data-types/write/refusals.ts'
+import { entriesInOrder, entriesOf, kindOf } from '../../../../src/core/data-types/read/reading.ts'
+import {
+  addMember,
+  removePart,
+  setExpiry,
+  setField,
+} from '../../../../src/core/data-types/index.ts'
+import { binary, Fleet } from '../../../harness/fleet.ts'
+import type { SimNode } from '../../../harness/fleet.ts'
+import { Seeded } from '../../../harness/seeded.ts'
+
+const KEY = binary('online')
+const LIFE_MS = 20_000
+
+const addMembers =
+  (names: readonly string[]) =>
+  (txn: WriteTransaction): void => {
+    for (const name of names) addMember(txn, KEY, name)
+  }
+
+const addFields =
+  (names: readonly string[]) =>
+  (txn: WriteTransaction): void => {
+    for (const name of names) setField(txn, KEY, name, new Uint8Array(1))
+  }
+
+/** A node whose key has expired. What it had is hidden. */
+function expired(had: (txn: WriteTransaction) => void): { fleet: Fleet; node: SimNode } {
+  const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
+  const [node] = fleet.nodes as [SimNode]
+  fleet.startAll()
+  fleet.command(node, had)
+  fleet.pass(1_000)
+  fleet.command(node, (txn) => setExpiry(txn, KEY, txn.wall + LIFE_MS, {}))
+  fleet.pass(LIFE_MS + 1_000)
+  return { fleet, node }
+}
+
+/** How many cells and items a command reads. */
+function readsOf(txn: WriteTransaction, run: () => void): number {
+  let reads = 0
+  const siblings = txn.siblings.bind(txn)
+  txn.siblings = (name) => {
+    reads++
+    return siblings(name)
+  }
+  const { committed } = txn
+  const fromKey = committed.fromKey.bind(committed)
+  committed.fromKey = function* (name) {
+    for (const item of fromKey(name)) {
+      reads++
+      yield item
+    }
+  }
+  run()
+  committed.fromKey = fromKey
+  return reads
+}
+
+describe('the type of a key', () => {
+  const members = Array.from({ length: 900 }, (_, at) => `member ${at}`)
+
+  for (const [what, had] of [
+    ['is new', () => undefined],
+    ['was a set when it expired', addMembers(['a', 'z'])],
+    ['was a hash when it expired', addFields(members)],
+  ] as const) {
+    it(`takes a bounded number of reads per removed member, if the key ${what}`, () => {
+      const { fleet, node } = expired(had)
+      fleet.command(node, addMembers(members))
+      fleet.pass(1_000)
+      const [reads] = fleet.command(node, (txn) =>
+        readsOf(txn, () => {
+          for (const member of members) assert.ok(removePart(txn, KEY, 'm', member))
+          for (const member of members) assert.ok(!removePart(txn, KEY, 'm', `no ${member}`))
+        }),
+      )
+      assert.ok(reads! < 50 * members.length, `${reads} reads`)
+    })
+  }
+
+  it('is correct after each add and remove, also after rejected commands', () => {
+    const { fleet, node } = expired(addMembers(['b', 'earlier', 'n']))
+    const random = new Seeded(1)
+    const seen = new Set<string | undefined>()
+    const members = Array.from('abcdefgh')
+    const step = (txn: WriteTransaction): void => {
+      const member = random.pick(members)
+      if (random.chance(0.4)) addMember(txn, KEY, member)
+      else if (random.chance(0.1)) setExpiry(txn, KEY, txn.wall + 100 * LIFE_MS, {})
+      else removePart(txn, KEY, 'm', member)
+      const isThere = entriesOf(txn, KEY, 'm', txn.wall).next().done !== true
+      const kind = kindOf(txn, KEY, txn.wall)
+      assert.equal(kind, isThere ? 'set' : undefined)
+      seen.add(kind)
+    }
+    for (let count = 0; count < 300; count++) {
+      fleet.command(node, (txn) => {
+        for (let steps = random.int(1, 12); steps > 0; steps--) step(txn)
+        if (random.chance(0.3)) throw new RefusedWrite('BAD_ARGUMENT', 'refused')
+      })
+      if (random.chance(0.5)) fleet.pass(100)
+    }
+    assert.equal(seen.size, 2)
+  })
+})
+
+describe('the members of a set with uncommitted changes', () => {
+  const membersAfter = (txn: WriteTransaction, after?: string) =>
+    entriesInOrder(txn, KEY, 'm', txn.wall, after)
+
+  function withSaved<T>(
+    members: readonly string[],
+    command: (txn: WriteTransaction) => T,
+  ): T | undefined {
+    const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
+    const [node] = fleet.nodes as [SimNode]
+    fleet.startAll()
+    fleet.command(node, addMembers(members))
+    fleet.pass(1_000)
+    return fleet.command(node, command)[0]
+  }
+
+  it('are scanned in order from any cursor', () => {
+    const found = withSaved(['b', 'e', 'f'], (txn) => {
+      addMembers(['g', 'd', 'a', 'c', 'b'])(txn)
+      removePart(txn, KEY, 'm', 'e')
+      return [undefined, 'c', 'g'].map((after) =>
+        Array.from(membersAfter(txn, after), ({ field }) => field).join(''),
+      )
+    })
+    assert.deepEqual(found, ['abcdfg', 'dfg', ''])
+  })
+
+  it('are read lazily', () => {
+    const saved = Array.from({ length: 1_000 }, (_, n) => `m${n}`)
+    const reads = withSaved(saved, (txn) => {
+      addMember(txn, KEY, 'new')
+      return readsOf(txn, () => membersAfter(txn).next())
+    })
+    assert.ok(reads! < 50, `${reads} reads`)
+  })
+})

@@ -1,0 +1,108 @@
+/** Keys whose TTL is refreshed repeatedly, like sessions and rate limits. */
+import assert from 'node:assert/strict'
+import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
+import { entriesOf, viewOf } from '../../../../src/core/data-types/read/reading.ts'
+import {
+  addMember,
+  increment,
+  removeKey,
+  setExpiry,
+  setField,
+  setString,
+} from '../../../../src/core/data-types/index.ts'
+import { RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
+import { binary, Fleet } from '../../../harness/fleet.ts'
+import type { SimNode } from '../../../harness/fleet.ts'
+
+const [KEY, LIMIT] = [binary('session'), binary('limit')]
+const MINUTE_MS = 60_000
+const VALUE = Uint8Array.of(1)
+
+function expire(fleet: Fleet, node: SimNode, key: string, ms: number): void {
+  const { wall } = fleet.now(node)
+  const progress = {}
+  fleet.command(node, (txn) => setExpiry(txn, key, ms === 0 ? 0 : wall + ms, progress))
+}
+
+function membersOf(fleet: Fleet, node: SimNode): string[] {
+  const entries = entriesOf(viewOf(node.live.replica), KEY, 'm', fleet.now(node).wall)
+  return Array.from(entries, ({ field }) => field)
+}
+
+function started(nodes: number): { fleet: Fleet; a: SimNode; b: SimNode } {
+  const fleet = new Fleet({ seed: 1, nodes, format: 1 })
+  fleet.startAll()
+  fleet.pass(5_000)
+  const [a, b = a] = fleet.nodes
+  return { fleet, a: a!, b: b! }
+}
+
+const KINDS: Record<string, (txn: WriteTransaction) => unknown> = {
+  string: (txn) => setString(txn, KEY, VALUE, 0, {}),
+  counter: (txn) => increment(txn, KEY, 1n),
+  hash: (txn) => setField(txn, KEY, 'name', VALUE),
+  set: (txn) => addMember(txn, KEY, 'anna'),
+}
+
+describe('a key whose TTL is refreshed repeatedly', () => {
+  for (const [kind, write] of Object.entries(KINDS)) {
+    it(`does not grow when two daemons refresh it concurrently: ${kind}`, () => {
+      const { fleet, a } = started(2)
+      fleet.command(a, write)
+      fleet.pass(1_000)
+      const sizes = Array.from({ length: 12 }, () => {
+        for (const node of fleet.nodes) expire(fleet, node, KEY, 60 * MINUTE_MS)
+        fleet.pass(50 * MINUTE_MS)
+        return a.live.replica.size
+      })
+      assert.ok(Math.max(...sizes) <= 5, `numbers of items: ${sizes.join()}`)
+    })
+  }
+
+  for (const ms of [60 * MINUTE_MS, 0]) {
+    it(`${ms === 0 ? 'is persisted' : 'survives'} although the old deadline passes before all its cells are rewritten`, () => {
+      const { fleet, a } = started(1)
+      fleet.command(a, (txn) => {
+        for (let at = 0; at < 3_000; at++) addMember(txn, KEY, String(at))
+      })
+      fleet.pass(1_000)
+      expire(fleet, a, KEY, 1_000)
+      fleet.pass(995)
+      expire(fleet, a, KEY, ms)
+      fleet.pass(MINUTE_MS)
+      assert.equal(membersOf(fleet, a).length, 3_000)
+    })
+  }
+
+  it('does not starve the TTL extension of other keys, at one refresh per second', () => {
+    const { fleet, a, b } = started(2)
+    const count = (seconds: number): void => {
+      for (let second = 0; second < seconds; second++) {
+        fleet.command(b, (txn) => increment(txn, LIMIT, 1n))
+        expire(fleet, b, LIMIT, MINUTE_MS)
+        fleet.pass(1_000)
+      }
+    }
+    fleet.command(a, (txn) => addMember(txn, KEY, 'old'))
+    expire(fleet, a, KEY, 5 * MINUTE_MS)
+    count(5)
+    fleet.partition(a, b)
+    expire(fleet, a, KEY, 180 * MINUTE_MS)
+    fleet.command(b, (txn) => addMember(txn, KEY, 'new'))
+    count(10)
+    fleet.heal()
+    count(12 * 60)
+    for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), ['new', 'old'])
+  })
+
+  it('leaves nothing beyond the retention period when it is deleted', () => {
+    const { fleet, a } = started(1)
+    fleet.command(a, (txn) => addMember(txn, KEY, 'anna'))
+    expire(fleet, a, KEY, 10 * RETENTION_MS)
+    fleet.command(a, (txn) => removeKey(txn, KEY))
+    fleet.pass(1_000)
+    const expiries = Array.from(a.live.replica.fromKey(''), ({ expiry }) => expiry)
+    const { wall } = fleet.now(a)
+    assert.ok(expiries.every((expiry) => expiry > 0 && expiry <= wall + RETENTION_MS))
+  })
+})

@@ -1,0 +1,207 @@
+/** User keys on top of cells: listing, counting, types and sizes. */
+import assert from 'node:assert/strict'
+import { keyOfCell, parseCell } from '../../../../src/core/data-types/cells/cells.ts'
+import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
+import { beginTransaction } from '../../../../src/core/data-types/write/attempt.ts'
+import type { KeyKind } from '../../../../src/core/data-types/read/reading.ts'
+import {
+  entriesOf,
+  isTombstone,
+  kindOf,
+  readCellOf,
+  viewOf,
+} from '../../../../src/core/data-types/read/reading.ts'
+import { readVisibleValues } from '../../../../src/core/data-types/read/shown.ts'
+import { DATABASES } from '../../../../src/core/data-types/cells/databases.ts'
+import { keysFrom, sizeOfKey } from '../../../../src/core/data-types/cells/user-keys.ts'
+import {
+  addMember,
+  increment,
+  removePart,
+  removeKey,
+  setExpiry,
+  setField,
+  setString,
+} from '../../../../src/core/data-types/index.ts'
+import { RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
+import { Change } from '../../../../src/core/map/change.ts'
+import { Replica } from '../../../../src/core/map/replica.ts'
+import { quickHash } from '../../../harness/quick-hash.ts'
+import { Seeded } from '../../../harness/seeded.ts'
+
+const NOW = 1_800_000_000_000
+const LIMITS = { valueBytes: 1_000, siblings: 64 }
+const VALUE = Buffer.from('1')
+
+class World {
+  readonly replica = new Replica(quickHash)
+  readonly #writers = ['a', 'b'].map((name) => ({ actor: name.repeat(16), head: 0 }))
+
+  do(command: (txn: WriteTransaction) => unknown, wall = NOW): void {
+    const change = new Change(this.replica)
+    const clock = { wall, clockInDoubt: false, latestWall: wall }
+    const writer = this.#writers.reverse()[0]!
+    const host = { change, writer, ...clock, hash: quickHash, limits: LIMITS }
+    const txn = beginTransaction({ ...host, isWhole: false })
+    command(txn)
+    txn.apply()
+    change.apply()
+  }
+
+  /** As who walks through all cells finds them. */
+  naive(from: string): string[] {
+    const keys = new Set(Array.from(this.replica.fromKey(''), ({ key }) => keyOfCell(key)))
+    return [...keys]
+      .filter((key) => key >= from && (from.startsWith(DATABASES) || !key.startsWith(DATABASES)))
+      .sort((a, b) => (a < b ? -1 : 1))
+  }
+}
+
+/** As who reads all cells finds it. */
+function naiveKind(txn: WriteTransaction, key: string): KeyKind | undefined {
+  const value = readCellOf(txn, key, key, NOW)
+  if (value !== undefined) return value.number === undefined ? 'string' : 'counter'
+  if ([...entriesOf(txn, key, 'f', NOW)].length > 0) return 'hash'
+  return [...entriesOf(txn, key, 'm', NOW)].length > 0 ? 'set' : undefined
+}
+
+const KINDS = [
+  (txn: WriteTransaction, key: string) => setString(txn, key, VALUE, 0, {}),
+  (txn: WriteTransaction, key: string) => increment(txn, key, 1n),
+  (txn: WriteTransaction, key: string, part: string) => setField(txn, key, part, VALUE),
+  (txn: WriteTransaction, key: string, part: string) => increment(txn, key, 1n, part),
+  (txn: WriteTransaction, key: string, part: string) => addMember(txn, key, part),
+  (txn: WriteTransaction, key: string, part: string) => removePart(txn, key, 'f', part),
+  (txn: WriteTransaction, key: string, part: string) => removePart(txn, key, 'm', part),
+  (txn: WriteTransaction, key: string) => removeKey(txn, key),
+  (txn: WriteTransaction, key: string) => setExpiry(txn, key, NOW + 1_000, {}),
+]
+
+function someText(random: Seeded, length: number): string {
+  const letters = ['\0', '\x01', '\xff', 'a', 'f', 'g', 'm', 't', 'u']
+  return Array.from({ length }, () => letters[Math.floor(random.float() * letters.length)]!).join(
+    '',
+  )
+}
+
+describe('user keys', () => {
+  it('are listed in order from any cursor, without duplicates, and counted, for arbitrary bytes', () => {
+    for (let seed = 1; seed <= 12; seed++) {
+      const random = new Seeded(seed)
+      const world = new World()
+      const prefixes = ['', '', '\0\xffx', DATABASES]
+      const some = Array.from({ length: 12 }, () => {
+        const prefix = prefixes[Math.floor(random.float() * prefixes.length)]!
+        return prefix + someText(random, 1 + Math.floor(random.float() * 3))
+      })
+      const keys = some.filter((key) => parseCell(key) === undefined)
+      for (let step = 0; step < 80; step++) {
+        const key = keys[Math.floor(random.float() * keys.length)]!
+        const command = KINDS[Math.floor(random.float() * KINDS.length)]!
+        const part = someText(random, Math.floor(random.float() * 3))
+        try {
+          world.do((txn) => {
+            command(txn, key, part)
+            assert.equal(kindOf(txn, key, NOW), naiveKind(txn, key), `seed ${seed}`)
+          })
+        } catch (error) {
+          assert.equal((error as { refusal: { code: string } }).refusal.code, 'WRONG_KIND')
+        }
+      }
+      const loaded = new Replica(quickHash)
+      loaded.load([...world.replica.fromDot('', 0)])
+      for (const replica of [world.replica, loaded]) {
+        for (const from of ['', DATABASES, ...keys, ...keys.map((key) => `${key}\0`)]) {
+          assert.deepEqual([...keysFrom(replica, from)], world.naive(from), `seed ${seed}`)
+        }
+        const there = [...replica.fromKey('')].filter((item) => !isTombstone(item))
+        const all = new Set(there.map(({ key }) => keyOfCell(key)))
+        assert.equal(replica.keys, all.size, `seed ${seed}`)
+        for (const key of keys) {
+          for (const tag of ['f', 'm'] as const) {
+            for (const wall of [NOW, NOW + 1_499, NOW + 1_500, NOW + RETENTION_MS, NOW]) {
+              const entries = [...entriesOf(viewOf(replica), key, tag, wall)]
+              assert.equal(sizeOfKey(replica, key, tag, wall), entries.length, `seed ${seed}`)
+            }
+          }
+        }
+      }
+    }
+  })
+
+  it('report their size without reading each member, also with a TTL or counter fields', () => {
+    const world = new World()
+    for (let i = 0; i < 100; i++) {
+      world.do((txn) => addMember(txn, 's', String(i)))
+      world.do((txn) => increment(txn, 'h', 1n, String(i)))
+      world.do((txn) => increment(txn, 'h', 1n, String(i)))
+    }
+    for (const key of ['s', 'h']) world.do((txn) => setExpiry(txn, key, NOW + 1_000, {}))
+    let reads = 0
+    const siblings = world.replica.siblings.bind(world.replica)
+    world.replica.siblings = (key) => {
+      reads++
+      return siblings(key)
+    }
+    assert.equal(sizeOfKey(world.replica, 's', 'm', NOW), 100)
+    assert.equal(sizeOfKey(world.replica, 'h', 'f', NOW), 100)
+    assert.ok(reads < 10, `${reads} cells were read`)
+  })
+
+  it('report their type without reading deleted counter fields', () => {
+    const world = new World()
+    for (let i = 0; i < 100; i++) {
+      for (const key of ['gone', 'there']) {
+        world.do((txn) => increment(txn, key, 1n, String(i)))
+        world.do((txn) => removePart(txn, key, 'f', String(i)))
+      }
+    }
+    world.do((txn) => increment(txn, 'there', 1n, 'x'))
+    let reads = 0
+    const siblings = world.replica.siblings.bind(world.replica)
+    world.replica.siblings = (key) => {
+      reads++
+      return siblings(key)
+    }
+    for (const [key, kind] of [
+      ['gone', undefined],
+      ['there', 'hash'],
+    ] as const) {
+      assert.equal(kindOf(viewOf(world.replica), key, NOW), kind)
+      world.do((txn) => assert.equal(kindOf(txn, key, NOW), kind))
+      // Each of these sees the ones before it in the same write.
+      world.do((txn) => {
+        for (const field of ['x', 'y', 'z']) increment(txn, key, 1n, field)
+        assert.equal(kindOf(txn, key, NOW), 'hash')
+      })
+    }
+    assert.ok(reads < 100, `${reads} cells were read`)
+  })
+
+  it('are shown with their type, and their value or size', () => {
+    const one = new World()
+    const shown = (key: string, wall = NOW) =>
+      readVisibleValues(one.replica, key, wall).map(({ kind, value, size }) => {
+        const text = Buffer.from(value).toString()
+        return size === undefined ? `${kind} ${text}` : `${kind} of ${size}`
+      })
+    one.do((txn) => increment(txn, 'n', 5n))
+    one.do((txn) => setString(txn, 's', Buffer.from('7'), 0, {}))
+    one.do((txn) => increment(txn, 's', 5n))
+    one.do((txn) => setField(txn, 'h', 'a', VALUE))
+    one.do((txn) => increment(txn, 'h', 5n, 'b'))
+    one.do((txn) => addMember(txn, 'm', 'a'))
+    assert.deepEqual(shown('n'), ['counter 5'])
+    assert.deepEqual(shown('s'), ['counter 12'])
+    assert.deepEqual(shown('h'), ['hash of 2'])
+    assert.deepEqual(shown('m'), ['set of 1'])
+    one.do((txn) => removePart(txn, 'h', 'f', 'b'))
+    assert.deepEqual(shown('h'), ['hash of 1'])
+    one.do((txn) => removeKey(txn, 'n'))
+    assert.deepEqual(shown('n'), [])
+    one.do((txn) => setExpiry(txn, 'm', NOW + 10, {}))
+    assert.deepEqual(shown('m'), ['set of 1'])
+    assert.deepEqual(shown('m', NOW + 10), [])
+    assert.deepEqual(shown('\0\xffm\0ma'), [], 'a cell is no key')
+  })
+})

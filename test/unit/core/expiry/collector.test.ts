@@ -1,0 +1,359 @@
+/** Garbage collection in simulated fleets: what is freed, when, and what it waits for (docs/concepts/expiry.md). */
+import assert from 'node:assert/strict'
+import type { Generation } from '../../../../src/core/expiry/generation-index.ts'
+import { decodeLink } from '../../../../src/core/wire/link.ts'
+import type { SimNode } from '../../../harness/fleet.ts'
+import { HOUR_MS, ROUNDS_MS, World } from './world.ts'
+
+describe('garbage collection', () => {
+  for (const [nodes, isStar] of [
+    [1, false],
+    [2, false],
+    [5, false],
+    [5, true],
+  ] as const) {
+    it(`frees expired keys of every type and their expiry records, with ${nodes} members${isStar ? ' behind a hub' : ''}`, () => {
+      const world = new World(nodes, { isStar })
+      const last = world.fleet.nodes.at(-1)!
+      world.do(last, 'SET s v EX 5', 'INCR n', 'HSET h f 1 g 2', 'SADD m a b', 'SET kept v')
+      world.do(last, 'EXPIRE n 5', 'EXPIRE h 5', 'EXPIRE m 5')
+      world.fleet.pass(ROUNDS_MS)
+      assert.deepEqual(world.held(), Array(nodes).fill(1))
+      assert.deepEqual([...last.live.replica.generations.all()], [])
+    })
+  }
+
+  it('deletes a large expired set, and notifies watchers only of its expiry', () => {
+    const world = new World(2)
+    const [a] = world.nodes
+    world.do(a, `SADD s ${Array.from({ length: 2_500 }, (_, i) => i).join(' ')}`, 'EXPIRE s 5')
+    world.fleet.pass(1_000)
+    world.effects.length = 0
+    world.fleet.pass(ROUNDS_MS)
+    assert.deepEqual(world.held(), [0, 0])
+    const told = world.effects.flatMap((one) => (one.type === 'changed' ? [...one.keys] : []))
+    assert.deepEqual(told, ['s', 's'])
+  })
+
+  it('notifies watchers when removing an expiry record makes a key expire', () => {
+    const world = new World(2)
+    const [a, b] = world.nodes
+    world.do(a, 'SET k v')
+    world.fleet.split([a])
+    world.do(a, 'EXPIRE k 1000')
+    world.do(b, 'EXPIRE k 1')
+    world.fleet.heal()
+    world.fleet.pass(ROUNDS_MS)
+    const [{ name }] = [...a.live.replica.generations.all()] as [Generation]
+    world.effects.length = 0
+    world.fleet.command(a, (txn) => txn.mutate(name, txn.siblings(name).slice(1)))
+    world.fleet.pass(200)
+    assert.equal(world.shows(b, 'k'), '')
+    assert.equal(world.effects.filter(({ type }) => type === 'changed').length, 2)
+  })
+
+  it('starts no round while nothing has expired', () => {
+    const world = new World(3)
+    world.do(world.nodes[0], 'SET k v EX 9000')
+    world.fleet.pass(ROUNDS_MS)
+    const rounds = (): number[] =>
+      world.fleet.nodes.map(({ live }) => live.counters()['collectionRounds'] ?? 0)
+    const before = rounds()
+    world.fleet.pass(HOUR_MS)
+    assert.deepEqual(rounds(), before)
+  })
+
+  it('keeps a key that an absent member may have extended, names that member, and frees newer keys', () => {
+    const world = new World(2)
+    const [a, b] = world.nodes
+    world.do(a, 'SET old v EX 100')
+    world.fleet.split([b])
+    world.do(b, 'PERSIST old')
+    world.fleet.pass(ROUNDS_MS)
+    world.do(a, 'SET new v EX 5')
+    world.fleet.pass(3 * HOUR_MS)
+    assert.equal(a.live.replica.size, 1)
+    assert.deepEqual(world.waitsFor(a), [b.id])
+    world.fleet.heal()
+    world.fleet.agree()
+    assert.equal(world.shows(a, 'old'), 'v')
+  })
+
+  it('frees a key once an operator retires the absent member', () => {
+    const world = new World(2)
+    const [a, b] = world.nodes
+    world.do(a, 'SET old v EX 100')
+    world.fleet.crash(b)
+    world.fleet.pass(HOUR_MS)
+    assert.equal(a.live.replica.size, 1)
+    world.fleet.roster.lists.of(a).retire(b.id, world.fleet.now(a))
+    world.fleet.pass(ROUNDS_MS)
+    assert.equal(a.live.replica.size, 0)
+  })
+
+  it('does not run on an isolated daemon whose members have all timed out, even after a restart', () => {
+    const world = new World(3)
+    const [a, , laptop] = world.nodes
+    world.do(a, 'SET session v EX 100')
+    world.fleet.split([laptop])
+    world.do(a, 'PERSIST session')
+    world.fleet.pass(ROUNDS_MS)
+    const now = world.fleet.now(laptop)
+    assert.equal(
+      world.fleet.roster.lists.of(laptop).expire({ ...now, mono: now.mono + 400 * HOUR_MS }).length,
+      2,
+    )
+    world.fleet.crash(laptop)
+    world.fleet.restart(laptop)
+    world.fleet.pass(2 * HOUR_MS)
+    world.fleet.heal()
+    world.fleet.agree()
+    assert.equal(world.shows(laptop, 'session'), 'v')
+  })
+
+  it('does not run on an isolated daemon if one member has left and another has only timed out', () => {
+    const world = new World(3)
+    const [a, b, laptop] = world.nodes
+    world.do(a, 'SET session v EX 100')
+    world.fleet.split([laptop])
+    world.do(a, 'PERSIST session')
+    world.fleet.pass(ROUNDS_MS)
+    const [list, now] = [world.fleet.roster.lists.of(laptop), world.fleet.now(laptop)]
+    list.expire({ ...now, mono: now.mono + 400 * HOUR_MS })
+    list.retire(b.id, now)
+    world.fleet.pass(2 * HOUR_MS)
+    world.fleet.heal()
+    world.fleet.agree()
+    assert.equal(world.shows(laptop, 'session'), 'v')
+  })
+
+  it('proceeds with a quorum after expiry.hold, and the absent member logs its lost TTL extension', () => {
+    const world = new World(3)
+    const [a, , away] = world.nodes
+    world.do(a, 'SET lost v EX 100', 'SET other v EX 100', 'SET deleted v')
+    world.fleet.split([away])
+    world.do(away, 'EXPIRE lost 100000')
+    world.do(a, 'DEL deleted')
+    world.fleet.pass(HOUR_MS - ROUNDS_MS)
+    assert.equal(a.live.replica.size, 2)
+    world.fleet.pass(100_000 + 2 * ROUNDS_MS)
+    assert.equal(a.live.replica.size, 0)
+    world.fleet.heal()
+    world.fleet.pass(ROUNDS_MS)
+    assert.equal(world.shows(away, 'lost'), '')
+    assert.deepEqual(
+      world.fleet.nodes.map(({ live }) => live.counters()['extensionsLost']),
+      [undefined, undefined, 1],
+    )
+    const logged = world.effects.flatMap((one) =>
+      one.type === 'log' && one.level === 'error' ? [one.fields] : [],
+    )
+    assert.deepEqual(logged, [{ code: 'EXTENSION_LOST', count: 1, keys: ['lost'] }])
+  })
+
+  it('counts a lost TTL extension of a counter that the absent member incremented', () => {
+    const world = new World(3)
+    const [a, , away] = world.nodes
+    world.do(a, 'INCRBY n 10', 'EXPIRE n 100')
+    world.fleet.split([away])
+    world.do(away, 'INCR n', 'EXPIRE n 100000')
+    world.fleet.pass(2 * HOUR_MS)
+    world.fleet.heal()
+    world.fleet.pass(ROUNDS_MS)
+    assert.deepEqual([world.shows(away, 'n'), away.live.counters()['extensionsLost']], ['1', 1])
+  })
+
+  it('frees the first keys with a TTL although the only other member is down', () => {
+    const world = new World(2)
+    const [a, b] = world.nodes
+    world.fleet.crash(b)
+    world.fleet.pass(ROUNDS_MS)
+    world.do(a, 'SET k v EX 1')
+    world.fleet.pass(ROUNDS_MS)
+    assert.equal(a.live.replica.size, 0)
+  })
+
+  for (const line of ['GETDEL k', 'EXPIRE k 0']) {
+    it(`is not needed after ${line} of an expired key: a concurrent extension cannot resurrect it`, () => {
+      const world = new World(2)
+      const [a, b] = world.nodes
+      world.do(a, 'SET k old EX 15')
+      world.fleet.split([b])
+      world.do(b, 'EXPIRE k 6000')
+      world.fleet.pass(ROUNDS_MS)
+      world.do(a, line)
+      world.fleet.heal()
+      world.fleet.agree()
+      assert.equal(world.shows(b, 'k'), '')
+    })
+  }
+
+  for (const nodes of [1, 3]) {
+    it(`frees memory before a write would be rejected, with ${nodes} members`, () => {
+      const world = new World(nodes)
+      const [a] = world.nodes
+      for (const node of world.fleet.nodes) world.limit(node, 200_000)
+      const value = 'v'.repeat(10_000)
+      for (let i = 0; i < 100; i++)
+        world.do(a, ...[1, 2, 3].map((n) => `SET k${i}.${n} ${value} PX 50`))
+      world.fleet.pass(ROUNDS_MS)
+      assert.deepEqual(world.refusals(), [])
+      assert.deepEqual(world.held(), Array(nodes).fill(0))
+    })
+  }
+
+  it('proceeds although a member is at its memory limit', () => {
+    const world = new World(2)
+    const [a, small] = world.nodes
+    world.limit(small, 30_000)
+    const value = 'v'.repeat(10_000)
+    for (let i = 0; i < 10; i++) world.do(a, `SET k${i} ${value} EX 20`)
+    assert.ok(small.live.replica.memory.isSkippingItems)
+    world.fleet.pass(2 * ROUNDS_MS)
+    assert.deepEqual(world.held(), [0, 0])
+  })
+
+  it('rejects a write if nothing can be freed, and still accepts a delete', () => {
+    const world = new World(2)
+    const [a, b] = world.nodes
+    world.do(b, `SET old ${'v'.repeat(10_000)} EX 10`)
+    world.fleet.crash(b)
+    world.fleet.pass(ROUNDS_MS)
+    world.limit(a, 0)
+    world.do(a, 'SET new v')
+    world.fleet.pass(5_000)
+    assert.deepEqual(world.refusals(), ['MEMORY_FULL'])
+    assert.match(
+      JSON.stringify(world.effects.filter(({ type }) => type === 'commanded')),
+      /cannot be freed without node1.*expiry\.evict/,
+    )
+    world.do(a, 'DEL old')
+    assert.equal(a.live.replica.size, 0)
+  })
+
+  for (const [evict, creator] of [
+    ['own', 0],
+    ['all', 1],
+  ] as const) {
+    it(`evicts only as much as needed, and logs it, with expiry.evict: ${evict}`, () => {
+      const world = new World(2, { expiry: { evict } })
+      const [a, b] = world.nodes
+      const value = 'v'.repeat(10_000)
+      for (let i = 0; i < 40; i++) world.do(world.nodes[creator], `SET k${i} ${value} EX 20`)
+      world.fleet.crash(b)
+      world.fleet.pass(ROUNDS_MS)
+      world.limit(a, 0)
+      world.do(a, `SET new ${value}`)
+      world.fleet.pass(1_000)
+      assert.deepEqual(world.refusals(), [])
+      const count = 41 - a.live.replica.size
+      assert.ok(count > 1 && count < 6, `${count} keys`)
+      assert.deepEqual(world.logged('EXPIRED_EVICTED'), [
+        { code: 'EXPIRED_EVICTED', count, absent: [b.id] },
+      ])
+      assert.deepEqual(a.live.replica.siblings('k39'), [])
+    })
+  }
+
+  it('evicts enough on the retry of a write whose memory use was underestimated', () => {
+    const world = new World(2)
+    const [a, b] = world.nodes
+    for (let i = 0; i < 40; i++) world.do(a, `SET k${i} ${'v'.repeat(10_000)} EX 20`)
+    world.fleet.crash(b)
+    world.fleet.pass(ROUNDS_MS)
+    world.limit(a, 2_000)
+    const line = `SADD s ${Array.from({ length: 20 }, (_, i) => i).join(' ')}`
+    for (const _attempt of [1, 2]) world.do(a, line)
+    assert.deepEqual([world.refusals(), world.fleet.view(a, 's').cells.size], [['MEMORY_FULL'], 20])
+  })
+
+  it('applies the delete of a counter on a full peer, and accounts for its tombstone', () => {
+    const world = new World(2)
+    const [a, b] = world.nodes
+    world.do(a, 'INCR n')
+    b.live.replica.memory.set({ writes: 0, peers: 0 })
+    world.do(a, 'DEL n')
+    assert.deepEqual([world.refusals(), world.shows(b, 'n')], [[], ''])
+    assert.deepEqual(b.live.replica.tombstones, { items: 1, bytes: b.live.replica.bytes })
+  })
+
+  it('names only the absent members that have not confirmed yet', () => {
+    const world = new World(3, { isStar: true })
+    const [hub, first, second] = world.nodes
+    world.do(hub, 'SET k v EX 5')
+    for (const device of [first, second]) world.fleet.crash(device)
+    world.fleet.pass(ROUNDS_MS)
+    world.fleet.restart(first)
+    world.fleet.pass(5_000)
+    world.fleet.crash(first)
+    world.fleet.pass(5_000)
+    assert.deepEqual(world.waitsFor(hub), [second.id])
+  })
+
+  it('does not poll a metered member each time another member reconnects', () => {
+    const options = ({ index }: SimNode): { metered: boolean } => ({ metered: index === 1 })
+    const world = new World(4, { isStar: true, options })
+    const [hub, metered, visitor, dead] = world.nodes
+    let asked = 0
+    world.fleet.observers.push({
+      after: (node, event) => {
+        const message = node === metered && event.type === 'message' && decodeLink(event.bytes)
+        if (typeof message === 'object' && message.type === 'roundAsk') asked++
+      },
+    })
+    world.do(hub, 'SET k v EX 1')
+    world.fleet.crash(dead)
+    for (let visit = 0; visit < 30; visit++) {
+      world.fleet.split([visitor])
+      world.fleet.pass(7_000)
+      world.fleet.network.heal()
+      world.fleet.pass(3_000)
+    }
+    // It compares every 30 s.
+    assert.ok(asked > 0 && asked <= 12, `${asked} rounds`)
+  })
+
+  for (const [event, alarms] of [
+    ['nothing', 0],
+    ['a goodbye', 0],
+    ['a restore', 1],
+  ] as const) {
+    it(`raises ${alarms} alarms for a renewed key that a client deleted, after ${event}`, () => {
+      let restoredAt: number | undefined
+      const world = new World(3, { options: () => ({ restoredAt }) })
+      const [a, away, third] = world.nodes
+      world.do(a, 'SET k v EX 100', 'EXPIRE k 1000')
+      if (event === 'a goodbye') {
+        world.fleet.roster.lists.of(third).describe({ isGone: true })
+        world.fleet.pass(ROUNDS_MS)
+      }
+      world.fleet.crash(third)
+      world.fleet.pass(ROUNDS_MS)
+      if (event === 'a restore') {
+        restoredAt = world.fleet.now(third).wall
+        world.fleet.restart(third)
+      }
+      world.fleet.split([away])
+      world.do(a, 'DEL k')
+      world.fleet.network.heal()
+      world.fleet.agree()
+      assert.equal(world.logged('EXTENSION_LOST').length, alarms)
+    })
+  }
+
+  it('keeps a counter small although it expires or is reset hundreds of times', () => {
+    const world = new World(1)
+    const [a] = world.nodes
+    let most = 0
+    for (let i = 0; i < 300; i++) {
+      world.do(a, 'INCR n', 'PEXPIRE n 10')
+      world.do(a, 'INCR n', i % 2 === 0 ? 'DEL n' : 'SET n 0 PX 10')
+      const items = a.live.replica.siblings('n')
+      most = Math.max(
+        most,
+        items.reduce((bytes, item) => bytes + item.envelopeBytes, 0),
+      )
+    }
+    assert.ok(most < 4_000, `${most} bytes`)
+  })
+})

@@ -1,0 +1,64 @@
+/**
+ * A receiver applies gossip before the fsync, and only its local readers can observe that (R18).
+ */
+import assert from 'node:assert/strict'
+import { FleetChecks } from '../../../harness/fleet-checks.ts'
+import { Fleet } from '../../../harness/fleet.ts'
+import type { SimNode } from '../../../harness/fleet.ts'
+
+const isSynced = ({ disk }: SimNode): boolean => disk.durable === disk.batches
+
+describe('gossip that is applied but not yet fsynced', () => {
+  let fleet: Fleet
+  let writer: SimNode
+  let receiver: SimNode
+
+  beforeEach(() => {
+    fleet = new Fleet({ seed: 1, nodes: 2 })
+    void new FleetChecks(fleet)
+    fleet.startAll()
+    fleet.pass(3_000)
+    ;[writer, receiver] = fleet.nodes as [SimNode, SimNode]
+    fleet.write(writer, [{ op: 'put', key: 'key' }])
+    assert.ok(fleet.until(() => receiver.live.replica.keys === 1, 100))
+    assert.ok(!isSynced(receiver))
+  })
+
+  it('reaches the disk soon, and then causes no more commits', () => {
+    assert.ok(fleet.until(() => isSynced(receiver), 300))
+    const { batches } = receiver.disk
+    fleet.pass(10_000)
+    assert.equal(receiver.disk.batches, batches)
+  })
+
+  it('is fetched again after a crash', () => {
+    fleet.crash(receiver, receiver.disk.durable)
+    fleet.start(receiver)
+    assert.equal(receiver.live.replica.keys, 0)
+    fleet.connect(writer, receiver)
+    assert.ok(fleet.until(() => receiver.live.replica.keys === 1, 10_000))
+  })
+
+  it('is fsynced immediately before a digest exchange', () => {
+    fleet.repair(receiver, writer)
+    assert.ok(fleet.until(() => isSynced(receiver), 50))
+  })
+
+  it('is fsynced by a no-op write', () => {
+    fleet.write(receiver, [{ op: 'delete', key: 'absent' }])
+    assert.ok(fleet.until(() => isSynced(receiver), 50))
+  })
+
+  it('is included in digests when the disk is full', () => {
+    receiver.disk.full = true
+    const outcomes: string[] = []
+    fleet.observers.push({
+      after: (_node, _event, effects) => {
+        for (const one of effects) if (one.type === 'repaired') outcomes.push(one.receipt.outcome)
+      },
+    })
+    fleet.repair(writer, receiver)
+    fleet.pass(100)
+    assert.deepEqual(outcomes, ['equal'])
+  })
+})

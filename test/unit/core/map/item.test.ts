@@ -1,0 +1,67 @@
+/** What an item keeps of its envelope. */
+import assert from 'node:assert/strict'
+import fc from 'fast-check'
+import { toBinary } from '../../../../src/core/dots/bytes.ts'
+import { readHead } from '../../../../src/core/map/envelope-head.ts'
+import { decodeItem, makeItem, makeRegister } from '../../../../src/core/map/item.ts'
+import { Slabs } from '../../../../src/core/map/slabs.ts'
+import { Envelope } from '../../../../src/core/wire/messages.ts'
+
+const hash = (): Uint8Array => new Uint8Array(16)
+
+describe('an item', () => {
+  const fields = { actor: 'a'.repeat(16), counter: 1, key: 'k', value: hash(), expiry: 0 }
+
+  it('keeps its kind, field and envelope at any offset in a slab', () => {
+    const slabs = new Slabs(() => undefined)
+    for (let i = 0; i < 3_000; i++) {
+      const kind = [1, 254, 255, 256, 2 ** 32 - 1][i % 5]!
+      const known = makeItem(kind, { ...fields, ms: i, tick: 0 }, hash).envelope
+      const envelope = Uint8Array.of(...known, (5 << 3) | 2, 1, 0x66)
+      const item = decodeItem(envelope, hash)!
+      item.moveTo(slabs)
+      item.moveTo(slabs)
+      assert.deepEqual([item.kind, item.field, item.envelope], [kind, 'f', envelope])
+    }
+  })
+
+  it('reads any envelope as the generated decoder does', () => {
+    const more = { ms: 2 ** 40, tick: 3, tallies: hash(), isFixed: true, expiry: 7 }
+    const lifetime = { generation: 'g'.repeat(24), deadline: 2 ** 41 }
+    const { envelope } = makeRegister({ ...fields, ...more, lifetime }, hash)
+    const text = (bytes?: Uint8Array): string | undefined => bytes && toBinary(bytes)
+    const edit = fc.tuple(fc.nat(envelope.length - 1), fc.nat(255))
+    const property = fc.property(fc.array(edit, { maxLength: 3 }), fc.nat(3), (edits, cut) => {
+      const bytes = envelope.slice(0, envelope.length - cut)
+      for (const [at, byte] of edits) bytes[at] = byte
+      let decoded: Envelope
+      try {
+        decoded = Envelope.decode(bytes)
+      } catch {
+        return assert.throws(() => readHead(bytes))
+      }
+      const { actor, key, field, value, tallies, generation, isFixed, ...numbers } = decoded
+      assert.deepEqual(Object.assign({}, readHead(bytes)), {
+        ...numbers,
+        actor: text(actor) ?? '',
+        key: text(key) ?? '',
+        generation: text(generation),
+        fieldBytes: field?.length ?? 0,
+        valueBytes: value?.length ?? 0,
+        hasTallies: tallies !== undefined,
+        isFixed: isFixed ?? false,
+      })
+    })
+    fc.assert(property, { seed: 1, numRuns: 3_000 })
+  })
+
+  it('round-trips every bit of its timestamp', () => {
+    for (let bits = 0; bits <= 48; bits++) {
+      for (const tick of [0, 1, 2 ** 15, 2 ** 16 - 1]) {
+        const ms = 2 ** bits - 1
+        const item = decodeItem(makeRegister({ ...fields, ms, tick }, hash).envelope, hash)!
+        assert.deepEqual([item.ms, item.tick], [ms, tick])
+      }
+    }
+  })
+})

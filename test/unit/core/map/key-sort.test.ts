@@ -1,0 +1,28 @@
+/** The radix sort agrees with the language's own stable sort. */
+import assert from 'node:assert/strict'
+import { sortedByKey } from '../../../../src/core/map/key-sort.ts'
+import { Seeded } from '../../../harness/seeded.ts'
+
+function check(keys: string[]): void {
+  const items = keys.map((key, position) => ({ key, position }))
+  const expected = items.toSorted((a, b) => (a.key === b.key ? 0 : a.key < b.key ? -1 : 1))
+  assert.deepEqual(sortedByKey(items), expected)
+}
+
+describe('the sort by key', () => {
+  it('sorts duplicates, prefixes, and the bytes 0x00 and 0xff', () => {
+    const prefixes = ['', 'a', 'user:', 'user:session:', '\0\xff'.repeat(100)]
+    for (let seed = 0; seed < 100; seed++) {
+      const random = new Seeded(seed)
+      const rest = (): string =>
+        Array.from({ length: random.int(0, 8) }, () => '\0\x01a\xff'[random.int(0, 3)]).join('')
+      check(Array.from({ length: 3 * seed }, () => prefixes[random.int(0, seed % 5)] + rest()))
+    }
+  })
+
+  it('sorts keys of up to 4,096 bytes that are prefixes of each other', () => {
+    check(Array.from({ length: 4096 }, (_, i) => 'k'.repeat(4096 - i)))
+  })
+
+  it('leaves sorted keys unchanged', () => check(['a', 'a', 'a\0', 'b']))
+})

@@ -1,0 +1,121 @@
+/**
+ * The memory limit of a map: which local writes it rejects, and which items from peers it skips.
+ */
+import assert from 'node:assert/strict'
+import { Change } from '../../../../src/core/map/change.ts'
+import { makeRegister, sizeOf } from '../../../../src/core/map/item.ts'
+import type { Item } from '../../../../src/core/map/item.ts'
+import { Replica } from '../../../../src/core/map/replica.ts'
+import { applyDelta } from '../../../../src/core/map/delta.ts'
+import { applyWrite } from '../../../harness/writes.ts'
+import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
+import { quickHash } from '../../../harness/quick-hash.ts'
+
+const LIMITS = { valueBytes: 1_000_000, siblings: 64 }
+const VALUE_BYTES = 1_000
+
+describe('the memory bound', () => {
+  let replica: Replica
+  const writer = { actor: 'a'.repeat(16), head: 0 }
+  const value = (bytes = VALUE_BYTES): Uint8Array => new Uint8Array(bytes)
+  const put = (key: string, bytes?: number): LocalMutation => ({
+    op: 'put',
+    key,
+    value: value(bytes),
+  })
+
+  beforeEach(() => {
+    replica = new Replica(quickHash)
+    writer.head = 0
+    assert.equal(write(put('a'), put('b'), put('c')), 'done')
+  })
+
+  /** The code of the refusal, or `done`. */
+  function write(...mutations: LocalMutation[]): string {
+    const change = new Change(replica)
+    const applied = applyWrite(change, mutations, writer, 1, quickHash, LIMITS)
+    change.apply()
+    return 'code' in applied ? applied.code : 'done'
+  }
+
+  function bound(writes: number, peers: number): void {
+    replica.memory.set({ writes: replica.bytes + writes, peers: replica.bytes + peers })
+  }
+
+  function itemOf(key: string, counter: number, bytes = VALUE_BYTES): Item {
+    const fields = { actor: 'p'.repeat(16), counter, ms: 1, tick: 0, expiry: 0 }
+    return makeRegister({ ...fields, key, value: value(bytes) }, quickHash)
+  }
+
+  function gossip(item: Item, supersedes: { actor: string; counter: number }[] = []): void {
+    const change = new Change(replica)
+    applyDelta(change, { dot: item, item, supersedes, announcedBytes: 0 })
+    change.apply()
+  }
+
+  it('stops skipping items once the limit is raised far enough', () => {
+    bound(0, 0)
+    gossip(itemOf('d', 1))
+    assert.equal(replica.memory.isSkippingItems, true)
+    bound(1, 1)
+    assert.equal(replica.memory.isSkippingItems, true)
+    bound(replica.bytes, replica.bytes)
+    assert.equal(replica.memory.isSkippingItems, false)
+  })
+
+  it('tracks the bytes of the items across writes, overwrites, deletes and loading', () => {
+    const held = (): Item[] => [...replica.fromDot('', 0)]
+    const sum = (): number => held().reduce((bytes, item) => bytes + sizeOf(item), 0)
+    assert.equal(replica.bytes, sum())
+    write(put('a', 5), { op: 'delete', key: 'b' }, put('d', 3_000), put('d', 10))
+    assert.equal(replica.keys, 3)
+    assert.equal(replica.bytes, sum())
+    const loaded = new Replica(quickHash)
+    loaded.load(held())
+    assert.equal(loaded.bytes, sum())
+    for (const key of ['a', 'c', 'd']) write({ op: 'delete', key })
+    assert.equal(replica.bytes, 0)
+  })
+
+  it('rejects writes that grow the map beyond the limit, atomically, and accepts all others', () => {
+    bound(100, 10_000)
+    assert.equal(write(put('d')), 'MEMORY_FULL')
+    assert.equal(write(put('a', 2 * VALUE_BYTES)), 'MEMORY_FULL')
+    assert.equal(write(put('a', 1), put('d'), put('e')), 'MEMORY_FULL')
+    assert.equal(replica.siblings('a')[0]?.value().length, VALUE_BYTES, 'a part was written')
+    assert.equal(replica.memory.writesRefused, 3)
+    for (let i = 0; i < 300; i++) assert.equal(write(put('a')), 'done', 'of the same size')
+    assert.equal(write({ op: 'delete', key: 'b' }, put('d')), 'done', 'one for another')
+    assert.equal(write(put('c', 10)), 'done')
+    assert.equal(write(put('e', 100)), 'done', 'there is room again')
+  })
+
+  it('skips items of peers only above a second limit, and then keeps the old values', () => {
+    bound(0, 2_000)
+    gossip(itemOf('d', 1))
+    assert.equal(replica.siblings('d').length, 1, 'it was acknowledged elsewhere')
+    const [own] = replica.siblings('a')
+    const larger = itemOf('a', 2, 5 * VALUE_BYTES)
+    gossip(larger, [own!])
+    assert.deepEqual(replica.siblings('a'), [own])
+    assert.ok(!replica.context.covers(larger.actor, 2), 'it looks removed')
+    assert.equal(replica.memory.itemsLeftOut, 1)
+    gossip(itemOf('b', 3), replica.siblings('b'))
+    assert.equal(replica.siblings('b')[0]?.counter, 3, 'it is no larger')
+  })
+
+  it('backs off from a peer that resends skipped items, and pulls again once memory is freed', () => {
+    bound(0, 0)
+    const { memory } = replica
+    assert.ok(memory.mayPull(replica.bytes, 0, false))
+    gossip(itemOf('d', 1))
+    assert.ok(memory.mayPull(replica.bytes, 1, false), 'the first one tells of removals')
+    gossip(itemOf('e', 2))
+    assert.ok(!memory.mayPull(replica.bytes, 60_000, false))
+    assert.ok(memory.mayPull(replica.bytes, 6 * 60_000, false))
+    gossip(itemOf('e', 2))
+    assert.ok(!memory.mayPull(replica.bytes, 7 * 60_000, false))
+    write({ op: 'delete', key: 'a' })
+    assert.ok(memory.mayPull(replica.bytes, 7 * 60_000, false))
+  })
+})

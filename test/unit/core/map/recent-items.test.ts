@@ -1,0 +1,32 @@
+import assert from 'node:assert/strict'
+import { makeRegister } from '../../../../src/core/map/item.ts'
+import type { Item } from '../../../../src/core/map/item.ts'
+import { Replica } from '../../../../src/core/map/replica.ts'
+import { hash } from '../../../harness/fleet.ts'
+import { Seeded } from '../../../harness/seeded.ts'
+
+describe('the cache of recent lookups', () => {
+  it('never returns stale items after inserts and removals', () => {
+    const random = new Seeded(1)
+    const replica = new Replica(hash)
+    const held = new Map<string, Set<Item>>()
+    for (let counter = 1; counter <= 20_000; counter++) {
+      // More and more keys, so that the places are distributed again, and some of them taken.
+      const key = `key ${random.int(0, counter >> 4)}`
+      const items = held.get(key) ?? new Set()
+      held.set(key, items)
+      assert.deepEqual(new Set(replica.siblings(key)), items)
+      if (items.size > 0 && random.chance(0.6)) {
+        const item = random.pick([...items])
+        replica.remove(item)
+        items.delete(item)
+      } else {
+        const at = { actor: 'a'.repeat(16), counter, ms: counter, tick: 0, expiry: 0 }
+        const item = makeRegister({ ...at, key, value: new Uint8Array(0) }, hash)
+        replica.insert(item)
+        items.add(item)
+      }
+      if (random.chance(0.5)) assert.deepEqual(new Set(replica.siblings(key)), items)
+    }
+  })
+})

@@ -1,0 +1,183 @@
+import assert from 'node:assert/strict'
+import { emptyMemberFields, makeRecord, shortId } from '../../../../src/core/members/record.ts'
+import type { MemberFields } from '../../../../src/core/members/record.ts'
+import { encodeLink } from '../../../../src/core/wire/link.ts'
+import { RedisFleet } from '../../../harness/redis-fleet.ts'
+import { Fleet, hash } from '../../../harness/fleet.ts'
+import type { SimNode } from '../../../harness/fleet.ts'
+import { MemberLists } from '../../../harness/member-lists.ts'
+import { HOUR_MS, World } from '../expiry/world.ts'
+
+const MINUTE_MS = 60_000
+
+function completenessOf(fleet: Fleet, node: SimNode): string {
+  return node.live.completeness(fleet.now(node)).state
+}
+
+function restart(fleet: Fleet, node: SimNode): void {
+  fleet.crash(node)
+  fleet.restart(node)
+}
+
+describe('a named map', () => {
+  it('starts in format 2, and is syncing until it is bootstrapped', () => {
+    const fleet = new RedisFleet({ seed: 1, nodes: 3, writers: 1, hold: HOUR_MS, isOld: true })
+    const founder = fleet.nodes[1]!
+    fleet.startAll()
+    assert.ok(fleet.hasSwitched)
+    fleet.pass(10 * MINUTE_MS)
+    for (const node of fleet.nodes) assert.equal(completenessOf(fleet, node), 'syncing')
+    fleet.ask(founder, (id) => ({ type: 'found', id }))
+    fleet.pass(2 * MINUTE_MS)
+    for (const node of fleet.nodes) assert.equal(completenessOf(fleet, node), 'complete')
+  })
+
+  it('is durably complete when its bootstrap is acknowledged', () => {
+    const fleet = new RedisFleet({ seed: 1, nodes: 2, writers: 0, hold: HOUR_MS })
+    const founder = fleet.nodes[0]!
+    let isFounded = false
+    fleet.observers.push({
+      after: (_node, _event, effects) => {
+        isFounded ||= effects.some((one) => one.type === 'founded' && one.isComplete)
+      },
+    })
+    fleet.start(founder)
+    fleet.ask(founder, (id) => ({ type: 'found', id }))
+    assert.ok(fleet.until(() => isFounded, 1_000))
+    fleet.crash(founder, founder.disk.durable)
+    fleet.restart(founder)
+    assert.equal(completenessOf(fleet, founder), 'complete-as-of')
+  })
+
+  it('lets its only member trust its data and its clock while the leaf is offline', () => {
+    const { fleet, nodes } = new World(2, { writers: 1 })
+    const [member, leaf] = nodes
+    fleet.move(leaf, undefined)
+    restart(fleet, member)
+    fleet.pass(11 * MINUTE_MS)
+    assert.equal(completenessOf(fleet, member), 'complete')
+    assert.equal(member.live.clock(fleet.now(member)).doubt, false)
+    assert.equal(completenessOf(fleet, leaf), 'complete-as-of')
+  })
+
+  it('frees expired keys on a member that is its only replica', () => {
+    const world = new World(1, { writers: 0 })
+    world.do(world.nodes[0], 'SET k v EX 5')
+    restart(world.fleet, world.nodes[0])
+    world.fleet.pass(15 * MINUTE_MS)
+    assert.deepEqual(world.held(), [0])
+  })
+
+  it('passes the writes of a leaf to the other members and leaves by gossip', () => {
+    const world = new World(4, { writers: 2 })
+    world.fleet.pass(MINUTE_MS)
+    world.do(world.nodes[2], 'SET k v')
+    assert.deepEqual(world.held(), [1, 1, 1, 1])
+    const [member, other, leaf] = world.nodes
+    assert.equal(member.live.needsForwarding(other.id), false)
+    assert.equal(leaf.live.needsForwarding(other.id), false)
+  })
+})
+
+describe('the member list of a named map (N3)', () => {
+  const expectedBy = ({ fleet }: World, node: SimNode): string[] =>
+    fleet.roster.lists
+      .of(node)
+      .expected()
+      .map(({ record }) => record.peer)
+      .sort()
+
+  it('expects an offline leaf after a restart, and so keeps a key whose TTL the leaf extended', () => {
+    const world = new World(2, { writers: 1 })
+    const [member, leaf] = world.nodes
+    world.do(member, 'SET session v EX 60')
+    world.fleet.move(leaf, undefined)
+    world.do(leaf, 'EXPIRE session 100000')
+    restart(world.fleet, member)
+    world.fleet.pass(2 * HOUR_MS)
+    world.fleet.move(leaf, member)
+    world.fleet.agree()
+    assert.equal(world.shows(member, 'session'), 'v')
+  })
+
+  it('accepts from a leaf only its own record, size-limited, and routes nothing through it', () => {
+    const world = new World(3, { writers: 1 })
+    const { fleet } = world
+    const [member, absent, leaf] = world.nodes
+    fleet.crash(absent)
+    fleet.pass(MINUTE_MS)
+    const send = (peer: string, fields: Partial<MemberFields>): void => {
+      const { bytes } = makeRecord(
+        { ...emptyMemberFields(peer), version: 2 ** 50, ...fields },
+        hash,
+      )
+      const updates = [{ record: bytes as Uint8Array<ArrayBuffer>, knownMs: 0, silentMs: 0 }]
+      const message = encodeLink('memberUpdates', { updates, endsSync: false })
+      fleet.dispatch(member, { type: 'message', peer: leaf.id, bytes: message })
+      fleet.pass(1_000)
+    }
+    send('stranger', {})
+    send(absent.id, { isGone: true })
+    assert.deepEqual(expectedBy(world, member), [absent.id, leaf.id])
+    send(leaf.id, { name: 'large', links: Array.from({ length: 200 }, () => '12345678') })
+    assert.equal(fleet.roster.lists.of(member).get(leaf.id)?.record.name, leaf.id)
+    send(leaf.id, { links: [shortId(absent.id, hash)] })
+    assert.deepEqual(fleet.roster.lists.reachableFrom(member), [member.id, leaf.id])
+  })
+
+  it('stops waiting for a removed member or a revoked leaf', () => {
+    const world = new World(4, { writers: 2 })
+    const { fleet } = world
+    const [member, gone, leaf, revoked] = world.nodes
+    world.do(member, 'SET k v EX 5')
+    for (const node of [gone, revoked]) fleet.crash(node)
+    fleet.pass(MINUTE_MS)
+    fleet.roster.removed.add(revoked)
+    fleet.roster.recheck(leaf)
+    fleet.roster.removed.add(gone)
+    fleet.roster.recheck(member)
+    fleet.pass(20 * MINUTE_MS)
+    assert.deepEqual(expectedBy(world, member), [leaf.id])
+    assert.deepEqual(expectedBy(world, leaf), [member.id])
+    assert.equal(member.live.replica.size, 0)
+  })
+
+  it('fetches a skipped member record once the roster lists that daemon', () => {
+    const { fleet, nodes } = new World(3, { writers: 1 })
+    const [, late, leaf] = nodes
+    fleet.roster.removed.add(leaf)
+    restart(fleet, late)
+    fleet.pass(MINUTE_MS)
+    assert.equal(fleet.roster.lists.of(late).get(leaf.id), undefined)
+    fleet.roster.removed.clear()
+    fleet.roster.recheck(late)
+    fleet.pass(1_000)
+    assert.equal(fleet.roster.lists.of(late).get(leaf.id)?.record.isProxy, false)
+  })
+})
+
+describe('the first leaf or named map (L3)', () => {
+  it('finalizes the provisional data format of a lone member', () => {
+    const lists = new MemberLists()
+    let hasLeaves = false
+    const fleet: Fleet = new Fleet({
+      seed: 1,
+      nodes: 1,
+      engine: (node) => ({
+        members: lists.open(node, fleet.now(node)),
+        formatMax: 2,
+        isFormatFinal: () => hasLeaves,
+      }),
+    })
+    const member = fleet.nodes[0]!
+    fleet.startAll()
+    fleet.pass(MINUTE_MS)
+    assert.equal(member.live.meta.format2?.isShared, false)
+    hasLeaves = true
+    fleet.dispatch(member, { type: 'tick' })
+    fleet.pass(100)
+    hasLeaves = false
+    restart(fleet, member)
+    assert.equal(member.live.meta.format2?.isShared, true)
+  })
+})

@@ -1,0 +1,71 @@
+import assert from 'node:assert/strict'
+import type { Answer, Question } from '../../../../src/core/asking.ts'
+import type { SimNode } from '../../../harness/fleet.ts'
+import { HOUR_MS, World } from '../expiry/world.ts'
+
+function ask<Q extends Question>(world: World, node: SimNode, question: Q): Answer<Q['type']> {
+  const from = world.effects.length
+  const id = world.fleet.ask(node, (n) => ({ ...question, id: n }))
+  const answer = (): unknown =>
+    world.effects.slice(from).find((one) => 'id' in one && one.id === id)
+  assert.ok(world.fleet.until(() => answer() !== undefined, 20_000))
+  return answer() as Answer<Q['type']>
+}
+
+describe('requests in a named map with two members, two leaves and no gossip', () => {
+  const withinMs = 10_000
+  let world: World
+  let leaf: SimNode
+
+  beforeEach(() => {
+    world = new World(4, { writers: 2 })
+    world.fleet.pass(60_000)
+    world.fleet.faults.gossipLoss = 1
+    leaf = world.nodes[2]
+    world.do(leaf, 'SET k v')
+    assert.deepEqual(world.held(), [0, 0, 1, 0])
+  })
+
+  it('a fleet-wide convergence check from a leaf converges all four replicas', () => {
+    const { result } = ask(world, world.nodes[3], { type: 'fleetConverged', withinMs })
+    assert.deepEqual([result.converged, result.count], [true, 4])
+    assert.deepEqual(world.held(), [1, 1, 1, 1])
+  })
+
+  it('the write of a leaf is confirmed by daemons beyond its member', () => {
+    const target = { dots: [...leaf.live.replica.fromDot('', 0)], gone: [] }
+    const { peers } = ask(world, leaf, { type: 'confirm', target, peers: 3, withinMs })
+    assert.equal(peers.length, 3)
+    assert.deepEqual(world.held(), [1, 1, 1, 1])
+  })
+
+  it('a freshness request on a member fetches the write of its leaf', () => {
+    ask(world, world.nodes[0], { type: 'fresh', staleMs: 0, withinMs })
+    assert.equal(world.shows(world.nodes[0], 'k'), 'v')
+  })
+
+  it('a leaf drains to its member', () => {
+    const { result } = ask(world, leaf, { type: 'drain', withinMs, leaves: false })
+    assert.equal(result.outcome, 'stored')
+    assert.equal(world.shows(world.nodes[0], 'k'), 'v')
+  })
+
+  it('a member drains to another member, although its leaf has everything', () => {
+    const [member, other] = world.nodes
+    ask(world, member, { type: 'fresh', staleMs: 0, withinMs })
+    ask(world, member, { type: 'drain', withinMs, leaves: false })
+    assert.equal(world.shows(other, 'k'), 'v')
+  })
+
+  it('members stop expecting leaves that have been offline for weeks', () => {
+    const { fleet } = world
+    for (const node of world.nodes.slice(1)) fleet.crash(node)
+    const [member] = world.nodes
+    fleet.pass(HOUR_MS)
+    assert.equal(fleet.roster.lists.of(member).expected().length, 3)
+    fleet.pass(15 * 24 * HOUR_MS)
+    fleet.restart(world.nodes[1])
+    fleet.pass(5 * 60_000)
+    for (const node of fleet.running) assert.equal(fleet.roster.lists.of(node).expected().length, 1)
+  })
+})

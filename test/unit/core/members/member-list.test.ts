@@ -1,0 +1,268 @@
+/**
+ * The member list in simulated fleets. The links of the simulator determine which members must be
+ * reachable.
+ */
+import assert from 'node:assert/strict'
+import { MemberList } from '../../../../src/core/members/member-list.ts'
+import {
+  emptyMemberFields,
+  decodeRecord,
+  makeRecord,
+  MEMBERS_MAX,
+} from '../../../../src/core/members/record.ts'
+import { decodeLink, encodeLink } from '../../../../src/core/wire/link.ts'
+import { Fleet, hash } from '../../../harness/fleet.ts'
+import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
+import { listOptions, MemberLists } from '../../../harness/member-lists.ts'
+import { Seeded } from '../../../harness/seeded.ts'
+
+const HOUR_MS = 3_600_000
+const chain = (a: SimNode, b: SimNode): boolean => Math.abs(a.index - b.index) === 1
+const star = (a: SimNode, b: SimNode): boolean => a.index === 0 || b.index === 0
+
+function begin(options: Partial<FleetOptions> & { nodes: number }, legacy: number[] = []) {
+  const lists = new MemberLists(HOUR_MS)
+  const fleet: Fleet = new Fleet({
+    seed: 1,
+    trace: false,
+    isLegacy: true,
+    ...options,
+    engine: (node) =>
+      legacy.includes(node.index) ? {} : { members: lists.open(node, fleet.now(node)) },
+  })
+  const sent = { records: 0 }
+  fleet.observers.push({
+    before: (_node, event) => {
+      const message = event.type === 'message' ? decodeLink(event.bytes) : 'unknown'
+      if (typeof message === 'string' || message.type !== 'memberUpdates') return
+      sent.records += message.body.updates.length
+    },
+  })
+  fleet.startAll()
+  fleet.pass(10_000)
+  /** What a shell does: it changes the list, and wakes the engine. */
+  const change = (node: SimNode, how: (list: MemberList) => void): void => {
+    how(lists.of(node))
+    fleet.dispatch(node, { type: 'tick' })
+    fleet.pass(10_000)
+  }
+  const isExact = (): void => assert.equal(lists.difference(fleet), undefined)
+  return {
+    fleet,
+    lists,
+    sent,
+    change,
+    isExact,
+    nodes: fleet.nodes as [SimNode, SimNode, SimNode, SimNode],
+  }
+}
+
+describe('the member list', () => {
+  it('lists every member of a chain with its release, and marks those behind a broken link unreachable', () => {
+    const { fleet, lists, nodes, isExact } = begin({ nodes: 4, topology: chain })
+    const [a, b, c, d] = nodes
+    isExact()
+    assert.equal(lists.of(a).get(d.id)?.record.release, '1.0.0')
+    fleet.partition(b, c)
+    fleet.pass(5_000)
+    assert.deepEqual(lists.reachableFrom(a), [a.id, b.id])
+    isExact()
+    fleet.heal()
+    fleet.pass(5_000)
+    assert.equal(lists.reachableFrom(a).length, 4)
+  })
+
+  it('hides a forgotten member that has stopped, but not one that is still running', () => {
+    const { fleet, lists, nodes } = begin({ nodes: 4, topology: star })
+    const [, a, stopped, running] = nodes
+    const list = lists.of(a)
+    fleet.crash(stopped)
+    for (const { id } of [stopped, running]) list.forget(id, fleet.now(a))
+    fleet.pass(120_000)
+    list.expire(fleet.now(a))
+    assert.deepEqual(
+      [stopped, running].map(({ id }) => list.get(id)?.isForgotten),
+      [true, false],
+    )
+  })
+
+  it('propagates all forty spokes to each spoke, and sends nothing while idle', () => {
+    const { fleet, sent, isExact } = begin({ nodes: 41, topology: star })
+    isExact()
+    sent.records = 0
+    fleet.pass(120_000)
+    assert.equal(sent.records, 0)
+  })
+
+  it('sends nothing when a redundant link goes up and down', () => {
+    const ends = (a: SimNode, b: SimNode): boolean => Math.abs(a.index - b.index) === 3
+    let isLinkable = false
+    const { fleet, sent, nodes } = begin({
+      nodes: 4,
+      topology: (a, b) => chain(a, b) || (isLinkable && ends(a, b)),
+    })
+    isLinkable = true
+    sent.records = 0
+    fleet.connect(nodes[0], nodes[3])
+    fleet.pass(5_000)
+    fleet.partition(nodes[0], nodes[3])
+    fleet.pass(5_000)
+    assert.equal(sent.records, 0)
+  })
+
+  for (let seed = 1; seed <= 20; seed++) {
+    it(`tracks reachability under random crashes, partitions and clock skew (seed ${seed})`, () => {
+      const { fleet, isExact } = begin({
+        seed,
+        nodes: 8,
+        topology: seed % 2 === 0 ? chain : () => true,
+      })
+      const random = new Seeded(seed, 'members')
+      for (let round = 0; round < 6; round++) {
+        for (let step = 0; step < 12; step++) {
+          const [a, b] = random.some(fleet.nodes, 2) as [SimNode, SimNode]
+          const kind = random.int(0, 9)
+          if (kind < 5) fleet.partition(a, b)
+          else if (kind < 7) fleet.connect(a, b)
+          else if (a.isOn) fleet.crash(a)
+          else {
+            a.wallAhead = random.int(-HOUR_MS, HOUR_MS)
+            fleet.restart(a)
+          }
+          fleet.pass(random.int(0, 400))
+        }
+        fleet.pass(10_000)
+        isExact()
+      }
+    })
+  }
+
+  it('propagates a retirement to all members, including offline ones, until the member refutes it', () => {
+    const { fleet, lists, nodes, change } = begin({ nodes: 4, topology: chain })
+    const [a, b, , d] = nodes
+    const isGone = (at: SimNode): unknown => lists.of(at).get(d.id)?.record.isGone
+    fleet.crash(a)
+    fleet.crash(d)
+    fleet.pass(5_000)
+    change(b, (list) => list.retire(d.id, fleet.now(b)))
+    fleet.restart(a)
+    fleet.pass(5_000)
+    assert.deepEqual(nodes.slice(0, 3).map(isGone), [true, true, true])
+    // Its new version is then lower than that of the record that says it is gone.
+    d.wallAhead = -HOUR_MS
+    fleet.restart(d)
+    fleet.pass(5_000)
+    assert.deepEqual(nodes.map(isGone), [false, false, false, false])
+    change(a, (list) => list.retire(d.id, fleet.now(a)))
+    assert.deepEqual(nodes.map(isGone), [false, false, false, false])
+  })
+
+  it('passes the last-seen time of a member to a daemon that joins later', () => {
+    const { fleet, lists, nodes } = begin({ nodes: 4 })
+    const [a, b, c] = nodes
+    fleet.crash(c)
+    fleet.pass(5_000)
+    fleet.crash(b)
+    const { wall } = fleet.now(a)
+    fleet.pass(600_000)
+    const fresh = new MemberList(listOptions('new'), [], fleet.now(c))
+    const entry = lists.of(a).get(b.id)!
+    fresh.merge(entry.record, lists.of(a).computeMemberAges(entry, fleet.now(a)), fleet.now(c))
+    assert.ok(Math.abs(fresh.get(b.id)!.lastSeen - wall) < 5_000)
+  })
+
+  it('does not re-add an expired member from the stale list of a restarted daemon', () => {
+    const { fleet, lists, nodes } = begin({ nodes: 3 })
+    const [a, b, c] = nodes
+    fleet.crash(c)
+    fleet.pass(5_000)
+    fleet.crash(b)
+    fleet.pass(HOUR_MS - 2_000)
+    assert.deepEqual(lists.of(a).expire(fleet.now(a)), [c.id])
+    fleet.restart(b)
+    fleet.pass(5_000)
+    assert.deepEqual([lists.of(a).get(c.id), lists.reachableFrom(a)], [undefined, [a.id, b.id]])
+  })
+
+  it('propagates overdue members, and expects one again once a peer has seen it', () => {
+    const at = (hours: number) => ({ wall: hours * HOUR_MS, mono: hours * HOUR_MS })
+    const open = (peer: string, hours: number) =>
+      new MemberList({ ...listOptions(peer, HOUR_MS), keeps: () => true }, [], at(hours))
+    const expected = (list: MemberList) => list.expected().map(({ record }) => record.peer)
+    const [a, fresh] = [open('a', 0), open('fresh', 2)]
+    a.merge(open('b', 0).self.record, { knownMs: 0, silentMs: 0 }, at(0))
+    assert.deepEqual([a.expire(at(2)), a.expire(at(2)), expected(a)], [['b'], [], []])
+    fresh.merge(a.get('b')!.record, a.computeMemberAges(a.get('b')!, at(2)), at(2))
+    assert.deepEqual([fresh.get('b')?.lastSeen, expected(fresh)], [0, []])
+    a.merge(open('b', 3).self.record, { knownMs: 0, silentMs: HOUR_MS / 2 }, at(4))
+    assert.deepEqual([a.expire(at(4)), expected(a)], [[], ['b']])
+  })
+
+  it('includes members of old releases, and the members that those report', () => {
+    const { fleet, lists, nodes, change } = begin({ nodes: 4, topology: chain }, [2, 3])
+    const [a, b, c, d] = nodes
+    change(b, (list) => list.reportLegacy(new Map([[d.id, { name: 'behind c' }]])))
+    assert.equal(lists.reachableFrom(a).length, 4)
+    const about = ({ id }: SimNode): unknown[] => {
+      const { name, isProxy } = lists.of(a).get(id)!.record
+      return [name, isProxy]
+    }
+    assert.deepEqual([c, d].map(about), [
+      [c.id, true],
+      ['behind c', true],
+    ])
+    assert.equal(c.live.counters()['messagesUnknown'], undefined)
+    fleet.crash(c)
+    change(b, (list) => list.reportLegacy(new Map()))
+    assert.deepEqual(lists.reachableFrom(a), [a.id, b.id])
+  })
+
+  it('skips an undecodable record, and forwards unknown fields', () => {
+    const { fleet, lists, nodes } = begin({ nodes: 3, topology: chain })
+    const [a, b, c] = nodes
+    const later = Uint8Array.from([
+      ...makeRecord(emptyMemberFields('later'), hash).bytes,
+      0xa2,
+      6,
+      1,
+      7,
+    ])
+    const updates = [Uint8Array.of(0x0a, 0x7f), later].map((record) => ({
+      record,
+      knownMs: 0,
+      silentMs: 0,
+    }))
+    const bytes = encodeLink('memberUpdates', { updates, endsSync: false })
+    fleet.dispatch(b, { type: 'message', peer: a.id, bytes })
+    fleet.pass(1_000)
+    assert.deepEqual(lists.of(c).get('later')?.record.bytes, later)
+  })
+
+  it('never throws for a damaged record', () => {
+    const random = new Seeded(1, 'records')
+    const fields = {
+      ...emptyMemberFields('peer'),
+      name: 'name',
+      secrets: ['s'],
+      links: ['12345678'],
+    }
+    const { bytes } = makeRecord(fields, hash)
+    const read = Array.from({ length: 2_000 }, () => {
+      const damaged = bytes.slice(0, random.int(1, bytes.length))
+      damaged[random.int(0, damaged.length - 1)] = random.int(0, 255)
+      return decodeRecord(damaged, hash)
+    })
+    assert.ok(read.includes(undefined))
+    assert.ok(read.every((one) => one?.links.every(({ length }) => length === 8) ?? true))
+  })
+
+  it('evicts a retired member when it is full', () => {
+    const now = { wall: HOUR_MS, mono: 0 }
+    const list = new MemberList(listOptions('me'), [], now)
+    for (let i = 1; i <= MEMBERS_MAX; i++) {
+      const record = makeRecord({ ...emptyMemberFields(`p${i}`), isGone: i === 7 }, hash)
+      list.merge(record, { knownMs: 0, silentMs: 0 }, now)
+    }
+    assert.deepEqual([[...list.entries()].length, list.get('p7')], [MEMBERS_MAX, undefined])
+  })
+})

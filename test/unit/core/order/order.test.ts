@@ -1,0 +1,362 @@
+/** The order of writes, rule by rule, in small simulated fleets under the oracle. */
+import assert from 'node:assert/strict'
+import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
+import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
+import type { CoreEffect } from '../../../../src/core/events.ts'
+import { MARKS_MAX } from '../../../../src/core/order/watermarks.ts'
+import { ORDER_WAIT_MS } from '../../../../src/core/settings.ts'
+import { OrderOracle } from '../../../harness/checks/order.ts'
+import { Fleet } from '../../../harness/fleet.ts'
+import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
+
+const MINUTE_MS = 60_000
+const put = (key: string, bytes = 1): LocalMutation => ({
+  op: 'put',
+  key,
+  value: new Uint8Array(bytes),
+})
+const del = (key: string): LocalMutation => ({ op: 'delete', key })
+
+class World extends Fleet {
+  readonly oracle = new OrderOracle(this)
+  readonly effects: { node: SimNode; effect: CoreEffect }[] = []
+  readonly a = this.nodes[0]!
+  readonly b = this.nodes[1]!
+  readonly c = this.nodes[2]!
+
+  constructor(options: Partial<FleetOptions> = {}, prepare?: (world: World) => void) {
+    super({ seed: 1, nodes: 2, trace: false, ...options })
+    this.observers.push({
+      after: (node, _event, effects) =>
+        this.effects.push(...effects.map((effect) => ({ node, effect }))),
+    })
+    prepare?.(this)
+    this.startAll()
+    this.pass(3_000)
+  }
+
+  do(node: SimNode, ...mutations: LocalMutation[]): void {
+    this.write(node, mutations)
+    this.pass(50)
+  }
+
+  /** A write whose gossip is lost. */
+  lose(node: SimNode, ...mutations: LocalMutation[]): void {
+    this.faults.gossipLoss = 1
+    this.do(node, ...mutations)
+    this.faults.gossipLoss = 0
+  }
+
+  keys({ live }: SimNode): string[] {
+    return Array.from(live.replica.fromKey(''), ({ key }) => key)
+  }
+
+  order(node: SimNode) {
+    return node.live.status(this.now(node)).order
+  }
+
+  shows(node: SimNode, keys: string[], withinMs = MINUTE_MS): void {
+    this.until(() => this.keys(node).join() === keys.join(), withinMs)
+    assert.deepEqual(this.keys(node), keys)
+  }
+
+  returnsToOrder(node: SimNode, withinMs = MINUTE_MS): void {
+    assert.ok(
+      this.until(() => this.order(node).state === 'kept', withinMs),
+      this.order(node).state,
+    )
+  }
+
+  logged(node: SimNode): unknown[] {
+    return this.effects.flatMap((one) =>
+      one.node === node && one.effect.type === 'log' ? (one.effect.fields['code'] ?? []) : [],
+    )
+  }
+
+  /** `missing` of the answer to a question; undefined while there is none. */
+  awaited(id: number): number | undefined {
+    const answers = this.effects.map(({ effect }) => effect).filter((one) => one.type === 'awaited')
+    return answers.find((one) => one.id === id)?.missing
+  }
+}
+
+describe('the order of writes', () => {
+  it('holds back a write until the lost write before it is pulled, which happens immediately', () => {
+    const world = new World()
+    const { a, b } = world
+    world.lose(a, put('data'))
+    world.do(a, put('pointer'))
+    assert.deepEqual(world.keys(b), [])
+    assert.equal(world.order(b).waitingWrites, 1)
+    world.shows(b, ['data', 'pointer'], 500)
+    assert.deepEqual([world.oracle.commits.notKept, world.order(b).waitingBytes], [0, 0])
+  })
+
+  it('keeps the old key of a large value whose writer crashes during a rename', () => {
+    const world = new World({ faults: { linkDelay: [100, 100] } })
+    const { a, b } = world
+    world.do(a, put('tmp', 20_000))
+    world.shows(b, ['tmp'])
+    world.do(a, put('live', 20_000), del('tmp'))
+    world.crash(a, a.disk.batches)
+    world.pass(5 * MINUTE_MS)
+    assert.deepEqual(world.keys(b), ['tmp'])
+    world.restart(a)
+    world.shows(b, ['live'])
+    assert.equal(world.oracle.commits.notKept, 0)
+  })
+
+  it('never shows a write whose predecessor was lost in a crash, and warns', () => {
+    const world = new World()
+    const { a, b } = world
+    world.lose(a, put('data'))
+    world.do(a, put('pointer'))
+    world.crash(a, a.disk.batches)
+    world.pass(5 * MINUTE_MS)
+    assert.deepEqual(world.keys(b), [])
+    assert.deepEqual(world.logged(b), ['WRITES_INCOMPLETE'])
+    assert.deepEqual([world.order(b).state, world.order(b).waitingBytes], ['kept', 0])
+  })
+
+  it('waits for a writer that reconnects after a long outage', () => {
+    const world = new World()
+    const { a, b } = world
+    world.lose(a, put('data'))
+    world.do(a, put('pointer'))
+    world.partition(a, b)
+    world.pass(3 * ORDER_WAIT_MS)
+    world.connect(a, b)
+    world.shows(b, ['data', 'pointer'])
+    assert.equal(world.oracle.commits.notKept, 0)
+  })
+
+  it('shows the first write after a restart only after the last writes before it', () => {
+    const world = new World({ nodes: 3, topology: (x, y) => x.index === 1 || y.index === 1 })
+    const { a, b, c } = world
+    world.lose(a, put('before'))
+    world.crash(a, a.disk.batches)
+    world.restart(a)
+    world.shows(b, ['before'])
+    world.do(a, put('later'))
+    world.shows(c, ['before', 'later'])
+    assert.equal(world.oracle.commits.notKept, 0)
+  })
+
+  it('applies the deletes of a daemon that restarted offline together with its writes', () => {
+    const world = new World()
+    const { a, b } = world
+    world.do(a, put('x'))
+    world.partition(a, b)
+    world.do(a, del('x'))
+    world.do(a, put('y'))
+    world.crash(a, a.disk.batches)
+    world.restart(a)
+    world.connect(a, b)
+    world.shows(b, ['y'])
+    assert.equal(world.oracle.commits.notKept, 0)
+  })
+
+  it('splits removals that exceed one commit, and reports the order as not kept meanwhile', () => {
+    const world = new World({ sizes: { ...SIZES, atomic: { items: 4, bytes: 1e6 } } })
+    const { a, b } = world
+    const keys = Array.from({ length: 20 }, (_, at) => `k${at}`)
+    world.do(a, ...keys.map((key) => put(key)))
+    world.partition(a, b)
+    world.do(a, ...keys.map(del))
+    world.crash(a, a.disk.batches)
+    world.restart(a)
+    world.connect(a, b)
+    world.shows(b, [])
+    world.returnsToOrder(b, 100)
+    assert.ok(world.oracle.commits.notKept >= 3)
+    assert.equal(b.live.counters()['repairKeysByRangeStep'], 0)
+  })
+
+  it('does not report kept while a long pull has omitted a concurrently overwritten value', () => {
+    const sizes = { ...SIZES, atomic: { items: 2, bytes: 50_000 } }
+    const world = new World({ sizes }, ({ settings }) => (settings.repair.windowBytes = 40_000))
+    const { a, b } = world
+    world.faults.bandwidth = 80_000
+    const keys = [1, 2, 3, 4, 5, 6, 7, 8].map((n) => `large${n}`)
+    world.do(a, ...keys.map((key) => put(key, 30_000)))
+    assert.ok(world.until(() => world.keys(b).length > 0, MINUTE_MS))
+    world.lose(a, put('large8'))
+    world.returnsToOrder(b)
+    assert.deepEqual(world.keys(b), keys)
+  })
+
+  describe('behind a large value on a slow link', () => {
+    function slowValue(): World {
+      const world = new World({ nodes: 3 })
+      world.settings.repair.sessionTimeout = 10 * MINUTE_MS
+      world.partition(world.a, world.c)
+      world.faults.bandwidth = 8_000
+      world.do(world.a, ...[1, 2, 3, 4, 5, 6, 7, 8].map((n) => put(`large${n}`, 30_000)))
+      return world
+    }
+
+    it('a small write waits for order.wait, and the status names only its writer', () => {
+      const world = slowValue()
+      const { a, b } = world
+      world.do(a, put('small'))
+      world.pass(ORDER_WAIT_MS - 500)
+      assert.deepEqual([world.keys(b), world.order(b).state], [[], 'kept'])
+      assert.ok(world.until(() => world.keys(b).includes('small'), 3_000))
+      const { state, members, isPartial } = world.order(b)
+      assert.deepEqual(
+        [state, members, isPartial],
+        ['catching-up', [{ peer: a.id, name: a.id }], true],
+      )
+      world.returnsToOrder(b)
+      assert.equal(world.keys(b).length, 9)
+    })
+
+    it('the writes of a healthy daemon are not delayed', () => {
+      const world = slowValue()
+      world.do(world.c, put('healthy'))
+      world.shows(world.b, ['healthy'], 200)
+    })
+
+    it('a confirmation waits for the large value, although the small write is shown', () => {
+      const world = slowValue()
+      const { a, b } = world
+      world.do(a, put('small'))
+      const target = { dots: [a.live.replica.watermarks.lastDot!], gone: [] }
+      const id = world.ask(b, (id) => ({ type: 'await', id, target, withinMs: 5 * MINUTE_MS }))
+      world.until(() => world.awaited(id) !== undefined, 5 * MINUTE_MS)
+      assert.deepEqual([world.awaited(id), world.keys(b).length], [0, 9])
+    })
+
+    it('a link that drops every few seconds still delivers the value', () => {
+      const world = slowValue()
+      for (let times = 0; times < 40 && world.keys(world.b).length < 8; times++) {
+        world.pass(9_000)
+        world.drop(world.a, world.b)
+      }
+      assert.equal(world.keys(world.b).length, 8)
+    })
+
+    it('a restart does not end the catch-up', () => {
+      const world = slowValue()
+      const { a, b } = world
+      assert.ok(world.until(() => world.order(b).state === 'catching-up', MINUTE_MS))
+      world.crash(a, a.disk.batches)
+      world.crash(b, b.disk.batches)
+      world.restart(b)
+      assert.equal(world.order(b).state, 'catching-up')
+    })
+  })
+
+  for (const isMember of [false, true]) {
+    it(`${isMember ? 'waits for an offline member' : 'stops waiting for a removed daemon, with an alarm'}, if its writes are partly visible`, () => {
+      const world = new World({ nodes: 3 }, ({ settings }) => (settings.order = { wait: 0 }))
+      const { a, b } = world
+      world.lose(a, put('data'))
+      world.do(a, put('pointer'))
+      world.crash(a, a.disk.batches)
+      world.pass(MINUTE_MS)
+      if (!isMember) world.roster.remove(a)
+      world.pass(10 * MINUTE_MS)
+      assert.equal(world.order(b).state, isMember ? 'catching-up' : 'kept')
+      const alarms = [b, world.c].flatMap((node) => world.logged(node))
+      assert.equal(alarms.includes('ORDER_BROKEN'), !isMember)
+    })
+  }
+
+  it('applies an atomic write on a full replica if its net size fits', () => {
+    const world = new World()
+    const { a, b } = world
+    world.do(a, put('old', 10_000))
+    b.live.replica.memory.set({ writes: 0, peers: 0 })
+    world.do(a, put('new', 10_000), del('old'))
+    assert.deepEqual([world.keys(b), world.order(b).state], [['new'], 'kept'])
+    world.do(a, put('more'))
+    assert.deepEqual([world.keys(b), world.order(b).state], [['new'], 'catching-up'])
+    world.do(a, del('new'))
+    assert.deepEqual(world.keys(b), [], 'deletes still arrive')
+  })
+
+  it('bounds the hold-back queue without losing writes', () => {
+    const world = new World({ sizes: { ...SIZES, atomic: { items: 1_000, bytes: 200_000 } } })
+    const { a, b } = world
+    world.settings.repair.gapDelay = 5_000
+    world.lose(a, put('first'))
+    for (let at = 0; at < 15; at++) {
+      world.do(a, put(`k${at}`, 10_000))
+      assert.ok(world.order(b).waitingBytes <= 100_000)
+    }
+    assert.ok(world.until(() => world.keys(b).length === 16, MINUTE_MS))
+  })
+
+  it('delivers a message after the preceding write, and drops it if the author crashes', () => {
+    const world = new World()
+    const { a, b } = world
+    const follow = (): number => {
+      const dot = a.live.replica.watermarks.lastDot!
+      return world.ask(b, (id) => ({ type: 'follow', id, author: a.id, dot }))
+    }
+    world.lose(a, put('x'))
+    const first = follow()
+    assert.ok(world.until(() => world.awaited(first) === 0, 500))
+    assert.deepEqual(world.keys(b), ['x'])
+    world.lose(a, put('y'))
+    const second = follow()
+    world.crash(a)
+    world.pass(5 * MINUTE_MS)
+    assert.equal(world.awaited(second), 1)
+  })
+
+  it('is off while an older release is in the fleet, and kept after its upgrade', () => {
+    const world = new World({ nodes: 3 }, ({ c }) => (c.isOlder = true))
+    const { a, b, c } = world
+    world.do(c, put('old'))
+    world.do(a, put('new'))
+    assert.deepEqual(world.keys(b), ['new', 'old'])
+    assert.deepEqual(
+      [world.order(b).state, world.order(b).members],
+      ['off', [{ peer: c.id, name: c.id }]],
+    )
+    c.isOlder = false
+    world.restartWithoutLogs(c)
+    assert.equal(world.order(c).state, 'catching-up')
+    world.pass(20_000)
+    assert.deepEqual(
+      world.nodes.map((node) => world.order(node).state),
+      ['kept', 'kept', 'kept'],
+    )
+  })
+
+  it('is not reported as kept across a gap left by an older release', () => {
+    const world = new World({ nodes: 3 }, ({ a }) => (a.isOlder = true))
+    const { a, b } = world
+    world.lose(a, put('data'))
+    world.do(a, put('pointer'))
+    world.crash(a, a.disk.batches)
+    world.pass(30_000)
+    assert.deepEqual([world.keys(b), world.order(b).state], [['pointer'], 'catching-up'])
+    a.isOlder = false
+    world.restartWithoutLogs(a)
+    world.shows(b, ['data', 'pointer'])
+    world.returnsToOrder(b)
+  })
+
+  it('is kept by a new member of a fleet with more past actors than watermarks', () => {
+    const world = new World()
+    const { a, b } = world
+    world.crash(b)
+    for (let run = 0; run < MARKS_MAX + 10; run++) {
+      world.do(a, put(`k${run}`))
+      world.crash(a, a.disk.batches)
+      world.restart(a)
+    }
+    world.replaceDisk(b, undefined)
+    world.restart(b)
+    assert.ok(world.until(() => world.keys(b).length === MARKS_MAX + 10, MINUTE_MS))
+    world.returnsToOrder(b, 5_000)
+    const { notKept } = world.oracle.commits
+    world.lose(a, del('k0'))
+    world.do(a, put('last'))
+    assert.ok(world.until(() => world.keys(b).includes('last'), 1_000))
+    assert.equal(world.oracle.commits.notKept, notKept)
+  })
+})

@@ -1,0 +1,112 @@
+/**
+ * Whether a replica may still lack the successors of values that it knows only second-hand to be
+ * removed.
+ */
+import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
+
+import { CatchUp } from '../../../../src/core/peers/catch-up.ts'
+import { Context } from '../../../../src/core/dots/context.ts'
+import { Peer } from '../../../../src/core/peers/peer.ts'
+import type { Answerer } from '../../../../src/core/anti-entropy/answerer.ts'
+import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
+import { binary, Fleet } from '../../../harness/fleet.ts'
+import type { SimNode } from '../../../harness/fleet.ts'
+
+const ACTOR = 'a'.repeat(16)
+const LINKED_AT = 1_000
+const MINUTE_MS = 60_000
+
+const hash = (bytes: Uint8Array): Uint8Array => createHash('md5').update(bytes).digest()
+
+function start(): { peers: Map<string, Peer>; peer: Peer; catchUp: CatchUp; context: Context } {
+  const peer = new Peer('them', {} as Answerer, {
+    linkedAt: LINKED_AT,
+    nextDigestAt: 0,
+    helloBy: 0,
+  })
+  const peers = new Map([['them', peer]])
+  return { peers, peer, catchUp: new CatchUp(peers, undefined), context: new Context(hash) }
+}
+
+describe('core: catching up', () => {
+  it('lasts until a peer has reported its changes, and until they have arrived', () => {
+    const { peer, catchUp, context } = start()
+    assert.equal(catchUp.isInProgress(context, LINKED_AT), true)
+    peer.noteMissing(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
+    context.add(ACTOR, [1, 1])
+    assert.equal(catchUp.isInProgress(context, LINKED_AT), true)
+    context.add(ACTOR, [2, 2])
+    assert.equal(catchUp.isInProgress(context, LINKED_AT), false)
+  })
+
+  it('does not end between two pulls of one session', () => {
+    const sizes = { ...SIZES, actorsInline: 0, actorsPerPull: 1 }
+    const fleet = new Fleet({ seed: 1, nodes: 2, sizes })
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    fleet.startAll()
+    fleet.partition(a, b)
+    for (let run = 0; run < 4; run++) {
+      fleet.write(a, [{ op: 'put', key: binary('key') }])
+      fleet.pass(4_000)
+      fleet.crash(a)
+      fleet.restart(a)
+    }
+    const lacks = (): boolean => !b.live.replica.context.includes(a.live.replica.context)
+    assert.ok(lacks())
+    let looks = 0
+    fleet.observers.push({
+      after: (node) => {
+        if (node !== b || !lacks()) return
+        looks++
+        assert.ok(b.live.links.isCatchingUp(), 'it says that it has all, and more is to come')
+      },
+    })
+    fleet.connect(a, b)
+    assert.ok(fleet.until(() => !lacks(), 20_000))
+    assert.ok(looks > 4)
+  })
+
+  it('does not end when the peer disconnects', () => {
+    const { peers, peer, catchUp, context } = start()
+    peer.noteMissing(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
+    peers.delete(peer.id)
+    catchUp.left(peer, context)
+    assert.equal(catchUp.isInProgress(context, LINKED_AT), true)
+    context.add(ACTOR, [1, 2])
+    assert.equal(catchUp.isInProgress(context, LINKED_AT), false)
+  })
+
+  it('is assumed to be interrupted if a daemon starts with second-hand removals (R5, seed 12035920)', () => {
+    const context = new Context(hash)
+    const begun = new CatchUp(new Map(), LINKED_AT)
+    assert.equal(begun.mayLackSupersedingWrites(context, LINKED_AT + MINUTE_MS), true)
+    assert.equal(begun.mayLackSupersedingWrites(context, LINKED_AT + 3 * MINUTE_MS), false)
+    const beganWithout = new CatchUp(new Map(), undefined)
+    assert.equal(beganWithout.mayLackSupersedingWrites(context, LINKED_AT + MINUTE_MS), false)
+  })
+
+  it('times out for a missing change and for an unresponsive peer', () => {
+    const { peers, peer, catchUp, context } = start()
+    const later = LINKED_AT + 3 * MINUTE_MS
+    assert.equal(catchUp.isInProgress(context, later), false)
+    peer.noteMissing(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
+    assert.equal(catchUp.isInProgress(context, later), false)
+    peers.delete(peer.id)
+    catchUp.left(peer, context)
+    assert.equal(catchUp.isInProgress(context, later), false)
+  })
+
+  it('is assumed to be interrupted after a restart only until its timeout', () => {
+    const { catchUp, context } = { ...start(), catchUp: new CatchUp(new Map(), LINKED_AT) }
+    assert.equal(catchUp.mayLackSupersedingWrites(context, LINKED_AT + MINUTE_MS), true)
+    assert.equal(catchUp.mayLackSupersedingWrites(context, LINKED_AT + 3 * MINUTE_MS), false)
+    const heardNothing = new CatchUp(new Map(), undefined)
+    assert.equal(heardNothing.mayLackSupersedingWrites(context, LINKED_AT), false)
+  })
+
+  it('does not happen without peers', () => {
+    const { catchUp, context } = { ...start(), catchUp: new CatchUp(new Map(), LINKED_AT) }
+    assert.equal(catchUp.isInProgress(context, 0), false)
+  })
+})

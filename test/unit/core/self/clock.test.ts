@@ -1,0 +1,114 @@
+/** When the wall clock is untrusted, and for how long (R12). */
+import assert from 'node:assert/strict'
+import { ClockMonitor } from '../../../../src/core/self/clock.ts'
+
+const SKEW = 5_000
+const START = { wall: 1_700_000_000_000, mono: 0 }
+const HOUR = 3_600_000
+
+function watchOf({ configured = true, committedAt = 0 } = {}): ClockMonitor {
+  return new ClockMonitor(SKEW, configured, START, committedAt)
+}
+
+/** This long after the start, on a clock that was moved by `drift` in the meantime. */
+function after(ms: number, drift = 0): { wall: number; mono: number } {
+  return { wall: START.wall + ms + drift, mono: ms }
+}
+
+describe('core: the wall clock', () => {
+  it('is untrusted after a start until a peer agrees with it', () => {
+    const watch = watchOf()
+    assert.ok(watch.state(after(HOUR)).doubt)
+    watch.peerClock('a', SKEW)
+    assert.ok(!watch.state(after(HOUR)).doubt)
+  })
+
+  it('is untrusted once its accumulated drift exceeds the skew, however slowly', () => {
+    const watch = watchOf()
+    watch.peerClock('a', 0)
+    const step = SKEW / 10
+    for (let i = 1; i <= 10; i++) watch.observe(after(i * HOUR, i * step))
+    assert.ok(!watch.state(after(11 * HOUR)).doubt)
+    watch.observe(after(11 * HOUR, 11 * step))
+    const { doubt, reason } = watch.state(after(11 * HOUR))
+    assert.ok(doubt)
+    assert.match(reason ?? '', /moved by 6 s/)
+  })
+
+  it('stays trusted when its drift cancels out', () => {
+    const watch = watchOf()
+    watch.peerClock('a', 0)
+    for (let i = 1; i <= 100; i++) watch.observe(after(i * HOUR, i % 2 === 0 ? SKEW : -SKEW))
+    assert.ok(!watch.state(after(101 * HOUR)).doubt)
+  })
+
+  it('is trusted again after a jump when a peer reports the same time after it', () => {
+    const watch = watchOf()
+    watch.peerClock('a', 0)
+    watch.observe(after(1, HOUR))
+    assert.ok(watch.state(after(1)).doubt)
+    watch.peerClock('a', -HOUR)
+    assert.ok(watch.state(after(2)).doubt)
+    watch.observe(after(3, 0))
+    watch.peerClock('a', 0)
+    assert.ok(!watch.state(after(4)).doubt)
+  })
+
+  it('is untrusted when more than half of the reporting peers disagree', () => {
+    const watch = watchOf()
+    watch.peerClock('a', 0)
+    watch.peerClock('b', HOUR)
+    assert.ok(!watch.state(after(1)).doubt)
+    watch.peerClock('c', HOUR)
+    assert.ok(watch.state(after(1)).doubt)
+    assert.equal(watch.state(after(1)).reason, '2 of 3 peers have another time')
+  })
+
+  it('is trusted after ten steady minutes without any peers, but never while known peers are away', () => {
+    const [alone, isolated] = [watchOf({ configured: false }), watchOf()]
+    assert.ok(alone.state(after(599_999)).doubt)
+    assert.ok(!alone.state(after(600_000)).doubt)
+    assert.ok(isolated.state(after(24 * HOUR)).doubt)
+  })
+
+  it('reports the reason when it is behind the latest commit', () => {
+    const watch = watchOf({ committedAt: START.wall + SKEW + 1 })
+    assert.match(watch.state(after(0)).reason ?? '', /earlier than the latest commit/)
+  })
+
+  it('raises an objection only on evidence: disagreeing peers, a jump, or a later commit', () => {
+    const watch = watchOf()
+    assert.equal(watch.objection(after(HOUR)), undefined)
+    watch.peerClock('a', 2 * HOUR)
+    assert.match(watch.objection(after(HOUR)) ?? '', /1 of 1 peers have another time/)
+    watch.peerClock('a', 0)
+    assert.equal(watch.objection(after(HOUR)), undefined)
+    watch.observe(after(HOUR, -HOUR))
+    assert.match(watch.objection(after(HOUR, -HOUR)) ?? '', /moved by -3600 s/)
+    const behindStore = watchOf({ configured: false, committedAt: START.wall + HOUR })
+    assert.match(behindStore.objection(after(0)) ?? '', /earlier than the latest commit/)
+  })
+
+  it('raises no objection after a suspend of a machine without peers', () => {
+    const alone = watchOf({ configured: false })
+    assert.ok(alone.observe(after(1, 8 * HOUR)))
+    assert.ok(alone.state(after(1, 8 * HOUR)).doubt)
+    assert.equal(alone.objection(after(1, 8 * HOUR)), undefined)
+  })
+
+  it('distinguishes even a short suspend from slight drift', () => {
+    const watch = watchOf()
+    assert.ok(!watch.observe(after(HOUR, 999)))
+    assert.ok(watch.hasSlept(after(HOUR, 2_000)))
+    assert.ok(watch.observe(after(HOUR, 2_000)))
+    assert.ok(!watch.hasSlept(after(HOUR, 2_000)))
+    assert.ok(!watch.observe(after(2 * HOUR, 2_000)))
+  })
+
+  it('stays trusted when the peers that agreed have left', () => {
+    const watch = watchOf()
+    watch.peerClock('a', 0)
+    watch.peerGone('a')
+    assert.ok(!watch.state(after(HOUR)).doubt)
+  })
+})

@@ -1,0 +1,67 @@
+/** Dots far beyond the known counter of their actor are not accepted immediately (R15). */
+import assert from 'node:assert/strict'
+import { Context } from '../../../../src/core/dots/context.ts'
+import { FAR_DOTS, FAR_HOLD_MS, ImplausibleRanges } from '../../../../src/core/trust/far-ranges.ts'
+import { hash } from '../../../harness/fleet.ts'
+import type { SimNode } from '../../../harness/fleet.ts'
+import { A, agree, fleetOf, putKeys } from '../../../harness/wary-fleet.ts'
+
+describe('the guard against implausible dot ranges (R15)', () => {
+  const range = (from: number, to: number) => ({ actor: A, from, to })
+
+  it('accepts a range near the known counter', () => {
+    const far = new ImplausibleRanges()
+    const near = range(1, FAR_DOTS)
+    assert.equal(far.judge(near, 0, 'p', 0).range, near)
+    assert.equal(far.doubted(new Context(hash)), 0)
+  })
+
+  it('rejects a far range as a whole, including its plausible part', () => {
+    const far = new ImplausibleRanges()
+    assert.deepEqual(far.judge(range(1, 2 ** 40), 0, 'p', 0), { range: undefined, overdue: false })
+    assert.equal(far.judge(range(1, 2 ** 40), 7, 'p', 0).range, undefined)
+    far.observeHead(A, 20)
+    assert.equal(far.judge(range(8, 2 ** 40), 7, 'p', 0).range, undefined)
+    const context = new Context(hash)
+    assert.equal(far.doubted(context), 1)
+    context.add(A, [1, 2 ** 40])
+    assert.equal(far.doubted(context), 0)
+  })
+
+  it('accepts a far range that a second peer confirms, but not a repeat from the first', () => {
+    const far = new ImplausibleRanges()
+    far.judge(range(1, 2 ** 30), 0, 'p', 0)
+    assert.equal(far.judge(range(1, 2 ** 30), 0, 'p', 1).range, undefined)
+    assert.deepEqual(far.judge(range(1, 2 ** 30), 0, 'q', 2).range, range(1, 2 ** 30))
+    assert.equal(far.judge(range(1, 2 ** 40), 0, 'q', 3).range, undefined, 'that is more')
+  })
+
+  it('accepts a far range after a timeout, and flags it as overdue', () => {
+    const far = new ImplausibleRanges()
+    far.judge(range(1, 2 ** 30), 0, 'p', 0)
+    assert.equal(far.judge(range(1, 2 ** 30), 0, 'p', FAR_HOLD_MS - 1).range, undefined)
+    assert.deepEqual(far.judge(range(1, 2 ** 30), 0, 'p', FAR_HOLD_MS), {
+      range: range(1, 2 ** 30),
+      overdue: true,
+    })
+  })
+})
+
+describe('a causal context with a flipped bit (R15)', function () {
+  this.timeout(120_000)
+
+  it('does not hide the next writes of its actor', () => {
+    const fleet = fleetOf(3)
+    const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
+    fleet.startAll()
+    putKeys(fleet, a, 3)
+    assert.ok(agree(fleet))
+    c.live.replica.context.add(a.live.actor!, [1, 2 ** 40])
+    fleet.pass(10 * fleet.settings.repair.interval)
+    assert.equal(b.live.doubts().actors, 1)
+    putKeys(fleet, a, 5)
+    fleet.pass(10 * fleet.settings.repair.interval)
+    assert.equal(a.live.replica.keys, 5)
+    assert.equal(b.live.replica.keys, 5)
+  })
+})

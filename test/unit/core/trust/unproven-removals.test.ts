@@ -1,0 +1,250 @@
+/** One replica that lost its items does not empty the others, and real deletes reach all (R13). */
+import assert from 'node:assert/strict'
+import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
+import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
+import { binary, loseItems } from '../../../harness/fleet.ts'
+import type { Fleet, SimNode } from '../../../harness/fleet.ts'
+import { stateOf, summaryOf } from '../../../harness/fleet-text.ts'
+import { agree, fleetOf, putKeys } from '../../../harness/wary-fleet.ts'
+
+/** One node loses all of 600 keys. The other holds back these deletes, except for one percent, which is allowed. */
+function holdMost(fleet: Fleet, holder: SimNode, loser: SimNode): void {
+  fleet.startAll()
+  putKeys(fleet, holder, 600)
+  assert.ok(agree(fleet))
+  loseItems(loser)
+  fleet.pass(40 * fleet.settings.repair.interval)
+  assert.equal(holder.live.doubts().removals, 594)
+}
+
+describe('a replica that silently lost its items (R13)', function () {
+  this.timeout(120_000)
+
+  it('does not empty its peers: they hold back its removals', () => {
+    const fleet = fleetOf(3)
+    const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
+    fleet.startAll()
+    putKeys(fleet, a, 20)
+    assert.ok(agree(fleet))
+    loseItems(c)
+    fleet.pass(20 * fleet.settings.repair.interval)
+    assert.equal(a.live.replica.keys, 20)
+    assert.equal(b.live.replica.keys, 20)
+    assert.equal(a.live.doubts().removals, 20)
+    assert.ok((a.live.counters()['removalsHeldBack'] ?? 0) > 0)
+  })
+
+  it('does not empty a peer through an intermediary either', () => {
+    const fleet = fleetOf(3)
+    const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
+    fleet.startAll()
+    fleet.partition(a, b)
+    fleet.partition(b, c)
+    putKeys(fleet, a, 20)
+    fleet.until(() => summaryOf(a) === summaryOf(c), 60_000)
+    loseItems(c)
+    fleet.connect(b, c)
+    const knows = (): boolean => b.live.replica.context.includes(a.live.replica.context)
+    assert.ok(fleet.until(knows, 60_000))
+    // What a peer knows only from others stays that way after a restart.
+    fleet.crash(b, b.disk.batches)
+    fleet.restart(b)
+    fleet.connect(a, b)
+    fleet.pass(60 * fleet.settings.repair.interval)
+    assert.equal(a.live.replica.keys, 20)
+    assert.equal(a.live.doubts().removals, 20)
+  })
+
+  it('removes neither sibling of a key with two values', () => {
+    const fleet = fleetOf(2)
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    fleet.startAll()
+    fleet.partition(a, b)
+    for (const node of [a, b]) putKeys(fleet, node, 20)
+    fleet.connect(a, b)
+    assert.ok(agree(fleet))
+    for (let i = 0; i < 20; i++) {
+      const [winner] = b.live.replica.siblings(binary(`key${i}`))
+      b.live.replica.remove(winner!)
+    }
+    fleet.pass(20 * fleet.settings.repair.interval)
+    assert.equal(a.live.replica.size, 40)
+    assert.equal(a.live.doubts().removals, 20)
+  })
+
+  it('is not mistaken for a peer that shows a later value of each key', () => {
+    const fleet = fleetOf(2)
+    fleet.settings.order = { wait: 0 }
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    fleet.startAll()
+    const putAll = (value: number): void => {
+      const put = (i: number): LocalMutation => ({
+        op: 'put',
+        key: binary(`key${i}`),
+        value: Uint8Array.of(value),
+      })
+      fleet.write(
+        a,
+        Array.from({ length: 20 }, (_, i) => put(i)),
+      )
+      fleet.pass(100)
+    }
+    putAll(1)
+    assert.ok(agree(fleet))
+    // Of three values of each key, the peer hears of the first and the last. The last replaced nothing that it has.
+    fleet.faults.gossipLoss = 1
+    putAll(2)
+    fleet.faults.gossipLoss = 0
+    putAll(3)
+    fleet.restartWithoutLogs(a)
+    assert.equal(b.live.replica.size, 40)
+    assert.ok(agree(fleet, 12), stateOf(b))
+    assert.equal(b.live.replica.size, 20)
+    assert.equal(b.live.counters()['removalsHeldBack'], undefined)
+  })
+
+  it('when its removals are approved, they are applied over several commits', () => {
+    const fleet = fleetOf(2)
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    const sizes: number[] = []
+    fleet.observers.push({
+      after: (node, { type }) => {
+        if (node === a && type === 'committed') sizes.push(a.live.replica.size)
+      },
+    })
+    holdMost(fleet, a, b)
+    sizes.length = 0
+    fleet.dispatch(a, { type: 'removals', decision: 'approve' })
+    assert.ok(fleet.until(() => a.live.replica.size === 0, 60_000))
+    assert.ok(sizes.filter((size) => size > 0).length >= 2, sizes.join())
+    assert.equal(a.live.doubts().removals, 0)
+  })
+
+  it('when its removals are refused, it gets the items back', () => {
+    const fleet = fleetOf(3)
+    const [a, , c] = fleet.nodes as [SimNode, SimNode, SimNode]
+    holdMost(fleet, a, c)
+    fleet.dispatch(a, { type: 'removals', decision: 'refuse' })
+    assert.ok(agree(fleet), 'the fleet agrees again')
+    for (const node of fleet.nodes) {
+      assert.equal(node.live.replica.keys, 594)
+      assert.equal(node.live.doubts().removals, 0)
+    }
+  })
+
+  it('when its removals are refused, a key deleted meanwhile stays deleted', () => {
+    const fleet = fleetOf(2)
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    fleet.startAll()
+    putKeys(fleet, a, 2)
+    assert.ok(agree(fleet))
+    loseItems(b)
+    fleet.pass(40 * fleet.settings.repair.interval)
+    fleet.write(a, [{ op: 'delete', key: binary('key0') }])
+    fleet.dispatch(a, { type: 'removals', decision: 'refuse' })
+    assert.ok(agree(fleet))
+    assert.deepEqual(
+      Array.from(a.live.replica.fromKey(''), ({ key }) => key),
+      [binary('key1')],
+    )
+  })
+
+  it('when its removals are approved, the peer applies them', () => {
+    const fleet = fleetOf(2)
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    fleet.startAll()
+    putKeys(fleet, a, 20)
+    assert.ok(agree(fleet))
+    loseItems(b)
+    fleet.pass(20 * fleet.settings.repair.interval)
+    fleet.dispatch(a, { type: 'removals', decision: 'approve' })
+    assert.ok(agree(fleet))
+    assert.equal(a.live.replica.keys, 0)
+  })
+})
+
+describe('real deletes that a replica has missed', function () {
+  this.timeout(120_000)
+
+  it('are never held back while they are in the removal log of a peer', () => {
+    const fleet = fleetOf(2)
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    fleet.startAll()
+    putKeys(fleet, a, 50)
+    assert.ok(agree(fleet))
+    fleet.partition(a, b)
+    for (let i = 0; i < 50; i++) fleet.write(a, [{ op: 'delete', key: binary(`key${i}`) }])
+    fleet.pass(10_000)
+    fleet.connect(a, b)
+    assert.ok(agree(fleet))
+    assert.equal(b.live.replica.keys, 0)
+    assert.equal(b.live.counters()['removalsHeldBack'], undefined)
+  })
+
+  /** Node c was away while this many keys, of this many, were deleted. Nobody remembers it. */
+  function awayWhileDeleted(keys: number, deleted = keys): { fleet: Fleet; c: SimNode } {
+    const fleet = fleetOf(3)
+    const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
+    fleet.startAll()
+    putKeys(fleet, a, keys)
+    assert.ok(agree(fleet))
+    fleet.crash(c)
+    for (let i = 0; i < deleted; i++) fleet.write(a, [{ op: 'delete', key: binary(`key${i}`) }])
+    fleet.pass(10_000)
+    for (const node of [a, b]) fleet.restartWithoutLogs(node)
+    fleet.restart(c)
+    for (const [x, y] of [
+      [a, b],
+      [a, c],
+      [b, c],
+    ] as const) {
+      fleet.connect(x, y)
+    }
+    return { fleet, c }
+  }
+
+  it('are applied without a removal log, up to the number of missed mutations', () => {
+    const { fleet, c } = awayWhileDeleted(50)
+    assert.ok(agree(fleet), stateOf(c))
+    assert.equal(c.live.replica.keys, 0)
+    assert.equal(c.live.counters()['removalsHeldBack'], undefined)
+  })
+
+  it('do not let a peer that lost its items remove any more keys', () => {
+    const { fleet, c } = awayWhileDeleted(50, 30)
+    assert.ok(agree(fleet))
+    loseItems(fleet.nodes[0]!)
+    fleet.pass(20 * fleet.settings.repair.interval)
+    assert.equal(c.live.replica.keys, 20)
+    assert.equal(c.live.doubts().removals, 20)
+  })
+
+  it('do not include the mutations from before a new daemon joined', () => {
+    const fleet = fleetOf(2)
+    const [a, b] = fleet.nodes as [SimNode, SimNode]
+    fleet.start(a)
+    for (let round = 0; round < 10; round++) putKeys(fleet, a, 20)
+    fleet.start(b)
+    fleet.connect(a, b)
+    assert.ok(agree(fleet))
+    loseItems(a)
+    fleet.pass(20 * fleet.settings.repair.interval)
+    assert.equal(b.live.replica.keys, 20)
+  })
+})
+
+describe('removals that are held back (R13)', function () {
+  this.timeout(120_000)
+
+  it('are applied once a second peer confirms them, even if they exceed one range reconciliation', () => {
+    const fleet = fleetOf(3, 0, { ...SIZES, compared: 1 })
+    const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
+    fleet.startAll()
+    putKeys(fleet, a, 1600)
+    assert.ok(agree(fleet))
+    for (const node of [a, b]) loseItems(node)
+    assert.ok(agree(fleet, 40), stateOf(c))
+    assert.equal(c.live.replica.keys, 0)
+    assert.ok((c.live.counters()['removalsHeldBack'] ?? 0) > 0, 'they were held back')
+  })
+})

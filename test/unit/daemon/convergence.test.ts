@@ -1,0 +1,75 @@
+/** How the response of `converged` reports the daemons that were not queried. */
+import assert from 'node:assert/strict'
+import type { Convergence, FleetConvergence } from '../../../src/core/answers.ts'
+import { convergedFleetView, convergedView } from '../../../src/daemon/data/convergence.ts'
+import type { KnownPeer } from '../../../src/api/membership.ts'
+
+const known = (peer: string, linked: boolean): KnownPeer => ({
+  peer,
+  linked,
+  addresses: [],
+  lastSeen: 0,
+})
+const HAS_ALL = { standing: 'has-all', missing: 0 } as const
+
+describe('the convergence response', () => {
+  const peer = { peer: 'b', here: HAS_ALL, there: HAS_ALL } as unknown as Convergence['peers'][0]
+  const alone: Convergence = { converged: true, asOf: 5.5, durationMs: 7, peers: [] }
+
+  it("contains the engine's result, and lists known daemons that are not connected", () => {
+    const found = { ...alone, peers: [peer] }
+    const expected = { converged: true, asOf: 5, durationMs: 7, peers: [peer] }
+    assert.deepEqual(convergedView(found, [known('b', true), known('c', false)], true), {
+      ...expected,
+      unlinked: ['c'],
+    })
+    const slow = { ...found, converged: false, reason: 'busy' } as Convergence
+    assert.deepEqual(convergedView(slow, [], false), {
+      ...expected,
+      converged: false,
+      unlinked: [],
+      reason: 'busy',
+    })
+  })
+
+  it('is "not converged" for an isolated daemon, unless no other daemon is known or expected', () => {
+    const { converged, reason } = convergedView(alone, [], false)
+    assert.deepEqual([converged, reason], [true, undefined])
+    const views = [convergedView(alone, [], true), convergedView(alone, [known('b', false)], false)]
+    for (const view of views) assert.deepEqual([view.converged, view.reason], [false, 'alone'])
+  })
+})
+
+describe('the fleet-wide convergence response', () => {
+  const alone: FleetConvergence = {
+    converged: true,
+    asOf: 5.5,
+    durationMs: 7,
+    count: 1,
+    members: ['a'],
+    laggards: [],
+  }
+  const fleet = ['a', 'b', 'c', 'd'].map((name) => known(name, false))
+
+  it("contains the engine's result, and lists known daemons that were not reached", () => {
+    const late = [{ peer: 'c', why: 'late', missing: 3 }] as unknown as FleetConvergence['laggards']
+    const found = { ...alone, converged: false, count: 2, members: ['a', 'b'], laggards: late }
+    assert.deepEqual(convergedFleetView(found, fleet, true), {
+      ...found,
+      asOf: 5,
+      unreached: ['d'],
+    })
+  })
+
+  it('lists no unreached daemons if the list of reached ones is truncated', () => {
+    const found = { ...alone, count: 3, members: ['a', 'b'] }
+    assert.deepEqual(convergedFleetView(found, fleet, true).unreached, [])
+  })
+
+  it('is "not converged" for an isolated daemon, unless no other daemon is known or expected', () => {
+    const { converged, reason } = convergedFleetView(alone, [], false)
+    assert.deepEqual([converged, reason], [true, undefined])
+    const views = [convergedFleetView(alone, [], true), convergedFleetView(alone, fleet, false)]
+    for (const view of views) assert.deepEqual([view.converged, view.reason], [false, 'alone'])
+  })
+})

@@ -1,0 +1,114 @@
+/**
+ * The history of the last hour: a sample every ten seconds, and since when the fleet has been
+ * settled.
+ */
+import assert from 'node:assert/strict'
+import { HourSampler } from '../../../src/daemon/health/last-hour.ts'
+import type { Facts } from '../../../src/daemon/health/last-hour.ts'
+import type { Member, PeerStatus } from '../../../src/api/daemon.ts'
+
+const START = 1_800_000_000_000
+const peer: PeerStatus = {
+  peer: 'b',
+  address: '/memory/b',
+  direction: 'inbound',
+  connectedAt: START,
+  gossip: true,
+  repairing: false,
+  lastDigest: { at: START, agreed: true },
+}
+const member: Member = { peer: 'b', state: 'linked', addresses: [], behind: 0 }
+const calm: Facts = {
+  completeness: { state: 'complete' },
+  quietMs: 60_000,
+  peers: [peer],
+  members: [member],
+  totals: { changes: 0, repaired: 0 },
+}
+
+describe('the sampler of the last hour', () => {
+  let watch: HourSampler
+  let seconds: number
+  beforeEach(() => {
+    seconds = 0
+    watch = new HourSampler(5_000, { wall: START, mono: 0 })
+  })
+  /** Looks once a second. */
+  const pass = (count: number, factsOf: (second: number) => Partial<Facts> = () => ({})): void => {
+    for (let i = 0; i < count; i++, seconds++) {
+      const now = { wall: START + seconds * 1_000, mono: seconds * 1_000 }
+      watch.observe({ ...calm, ...factsOf(seconds) }, now)
+    }
+  }
+
+  it('starts unsettled and without samples', () => {
+    const begun = { intervalMs: 10_000, settled: false, since: START, samples: [] }
+    assert.deepEqual(watch.view(), begun)
+  })
+
+  it('records counter deltas and the peak lag in each sample', () => {
+    pass(21, (second) => ({
+      totals: { changes: 100 * second, repaired: second },
+      peers: [{ ...peer, dotsBehind: second === 3 ? 70 : 0 }],
+      members: [{ ...member, behind: second === 5 ? 9 : 0 }],
+    }))
+    assert.deepEqual(watch.view().samples, [
+      {
+        at: START + 10_000,
+        changes: 1_000,
+        repaired: 10,
+        lackedHere: 70,
+        lackedElsewhere: 9,
+        missing: 0,
+      },
+      {
+        at: START + 20_000,
+        changes: 1_000,
+        repaired: 10,
+        lackedHere: 0,
+        lackedElsewhere: 0,
+        missing: 0,
+      },
+    ])
+  })
+
+  it('keeps at most 360 samples', () => {
+    pass(5_000)
+    const { samples } = watch.view()
+    assert.equal(samples.length, 360)
+    assert.equal(samples.at(-1)?.at, START + 4_990_000)
+  })
+
+  it('reports since when the fleet has been settled or unsettled', () => {
+    pass(5)
+    assert.deepEqual([watch.view().settled, watch.view().since], [true, START])
+    pass(5, () => ({ members: [{ ...member, state: 'away' }] }))
+    assert.deepEqual([watch.view().settled, watch.view().since], [false, START + 5_000])
+    pass(5)
+    assert.deepEqual([watch.view().settled, watch.view().since], [true, START + 10_000])
+  })
+
+  it('is not settled while the map is incomplete, or a peer has not been compared', () => {
+    const { lastDigest: _none, ...unknown } = peer
+    for (const facts of [{ completeness: { state: 'syncing' } as const }, { peers: [unknown] }]) {
+      pass(1, () => facts)
+      assert.equal(watch.view().settled, false, JSON.stringify(facts))
+      pass(1)
+      assert.equal(watch.view().settled, true)
+    }
+  })
+
+  it('treats a digest mismatch as unsettled only if it persists', () => {
+    const differing = [{ ...peer, lastDigest: { at: START, agreed: false } }]
+    pass(5, () => ({ quietMs: 0, peers: differing }))
+    assert.equal(watch.view().settled, true)
+    pass(1, () => ({ quietMs: 10_000, peers: differing }))
+    assert.equal(watch.view().settled, false)
+    pass(1, () => ({ quietMs: 0, peers: [{ ...differing[0]!, behindMs: 10_000 }] }))
+    assert.equal(watch.view().settled, false)
+    // Two intervals of repair.
+    watch = new HourSampler(60_000, { wall: START, mono: 0 })
+    pass(1, () => ({ quietMs: 119_000, peers: differing }))
+    assert.equal(watch.view().settled, true)
+  })
+})

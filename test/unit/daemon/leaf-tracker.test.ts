@@ -1,0 +1,178 @@
+/** The records of leaves among three members, a - b - c. Links are fakes, and deliver at once. */
+import assert from 'node:assert/strict'
+import { cpSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import { LeafRecords } from '../../../src/daemon/leaves/leaf-records.ts'
+import { LeafTracker } from '../../../src/daemon/leaves/leaf-tracker.ts'
+import { encode } from '../../../src/daemon/leaves/messages.ts'
+import type { ReportSession } from '../../../src/net/leaves/observer.ts'
+import { CollectedLog } from '../../harness/collected-log.ts'
+import { useStoppedTime } from '../../harness/stopped-time.ts'
+import { turns } from '../../harness/turns.ts'
+
+const PUMP = { peer: 'p', name: 'pump' }
+const MINUTE_MS = 60_000
+
+describe('the tracker of leaves', () => {
+  const time = useStoppedTime()
+  let directory: string
+  let log: CollectedLog
+  let running: LeafTracker[]
+  let a: LeafTracker, b: LeafTracker, c: LeafTracker
+  let messages: number
+
+  async function member(self: string, file = self): Promise<LeafTracker> {
+    const tracker = new LeafTracker({
+      self,
+      records: await LeafRecords.open(path.join(directory, file), log.logger),
+      listed: () => [PUMP],
+      isLeaf: () => true,
+      isReachable: () => true,
+      log: log.logger,
+    })
+    running.push(tracker)
+    return tracker
+  }
+
+  function link(
+    [oneId, one]: [string, LeafTracker],
+    [otherId, other]: [string, LeafTracker],
+  ): void {
+    const deliver = (to: () => ReportSession) => (bytes: Uint8Array) => {
+      messages++
+      to().receive(bytes)
+      return true
+    }
+    const atOne: ReportSession = one.memberConnected(
+      otherId,
+      deliver(() => atOther),
+    )
+    const atOther: ReportSession = other.memberConnected(
+      oneId,
+      deliver(() => atOne),
+    )
+  }
+
+  /** A process of the pump connects, and sends its report. */
+  function connect(tracker: LeafTracker, id: string, upMs: number) {
+    const process = { isAlive: true, isExpelled: false, close: () => session.close() }
+    const neighbour = { ...PUMP, address: id, connectedAt: Date.now(), gossip: true }
+    const session = tracker.leafConnected({
+      neighbour: { ...neighbour, direction: 'inbound' },
+      run: { id, startedAt: Date.now() - upMs },
+      ping: () => Promise.resolve(process.isAlive),
+      expel: () => Promise.resolve(session.close()).then(() => void (process.isExpelled = true)),
+    })
+    session.receive(encode({ release: '9.9.9', clock: Date.now(), problems: [] }))
+    return process
+  }
+
+  async function pass(seconds: number): Promise<void> {
+    for (let second = 0; second < seconds; second++) {
+      time.tick(1_000)
+      for (const tracker of running) tracker.poll()
+      await turns()
+    }
+  }
+
+  const views = () =>
+    running.map(({ records }) => `${records.get('p')?.member} ${records.get('p')?.isConnected}`)
+
+  beforeEach(async () => {
+    directory = mkdtempSync(path.join(tmpdir(), 'hearsay-leaves-'))
+    log = new CollectedLog()
+    running = []
+    messages = 0
+    ;[a, b, c] = [await member('a'), await member('b'), await member('c')]
+    link(['a', a], ['b', b])
+    link(['b', b], ['c', c])
+  })
+  afterEach(async () => {
+    await Promise.all(running.map((tracker) => tracker.stop()))
+    rmSync(directory, { recursive: true })
+  })
+
+  it('relays a record to every member, and then sends nothing while the leaf is idle', async () => {
+    connect(a, 'run', 0)
+    await pass(5)
+    assert.deepEqual(views(), ['a true', 'a true', 'a true'])
+    const before = messages
+    await pass(120)
+    assert.equal(messages, before)
+  })
+
+  it('keeps a leaf at its new member when the old member detects the dead connection later', async () => {
+    const atA = connect(a, 'run', 0)
+    await pass(3)
+    atA.isAlive = false
+    connect(c, 'run', 3_000)
+    await pass(5)
+    atA.close()
+    await pass(5)
+    assert.deepEqual(views(), ['c true', 'c true', 'c true'])
+  })
+
+  it('keeps a leaf at its member if the leaf has only probed another member', async () => {
+    connect(a, 'run', 0)
+    await pass(3)
+    connect(b, 'run', 3_000).close()
+    await pass(5)
+    assert.deepEqual(views(), ['a true', 'a true', 'a true'])
+  })
+
+  for (const order of ['original', 'copy']) {
+    it(`expels a cloned leaf at another member if the ${order} has connected first`, async () => {
+      const start = {
+        original: () => connect(a, 'original', MINUTE_MS),
+        copy: () => connect(b, 'copy', 0),
+      }
+      const first = order === 'original' ? start.original() : start.copy()
+      await pass(3)
+      const second = order === 'original' ? start.copy() : start.original()
+      await pass(8)
+      const [original, copy] = order === 'original' ? [first, second] : [second, first]
+      assert.deepEqual([original.isExpelled, copy.isExpelled], [false, true])
+      assert.deepEqual(views(), ['a true', 'a true', 'a true'])
+      assert.equal(c.records.get('p')?.clone?.address, 'copy')
+      assert.match(log.text(), /DUPLICATE_IDENTITY.*pump/)
+    })
+  }
+
+  it('keeps a clone on record if the clone dials a member that has not heard of it yet', async () => {
+    connect(a, 'original', MINUTE_MS)
+    await pass(3)
+    a.leafDuplicated('p', 'copy')
+    connect(b, 'copy', 0).close()
+    await pass(5)
+    assert.deepEqual(views(), ['a true', 'a true', 'a true'])
+    for (const { records } of running) assert.equal(records.get('p')?.clone?.address, 'copy')
+    const before = messages
+    await pass(10)
+    assert.equal(messages, before)
+  })
+
+  it('does not mistake a restarted leaf for a clone while its dead connection lingers elsewhere', async () => {
+    const crashed = connect(a, 'earlier', MINUTE_MS)
+    await pass(3)
+    crashed.isAlive = false
+    const restarted = connect(b, 'later', 0)
+    await pass(8)
+    assert.deepEqual([restarted.isExpelled, c.records.get('p')?.clone], [false, undefined])
+  })
+
+  it('marks its leaves as disconnected after a crash, last seen at the last save', async () => {
+    connect(a, 'run', 0)
+    await pass(1)
+    time.tick(20 * MINUTE_MS)
+    await pass(1)
+    const savedAt = Date.now()
+    await a.records.close()
+    cpSync(path.join(directory, 'a'), path.join(directory, 'crashed'))
+    time.tick(60 * MINUTE_MS)
+    const again = await member('a', 'crashed')
+    again.poll()
+    const { isConnected, seenAt, release } = again.records.get('p')!
+    assert.deepEqual([isConnected, seenAt, release], [false, savedAt, '9.9.9'])
+  })
+})

@@ -1,0 +1,298 @@
+/** How a daemon persists its member list, and whose addresses it drops. The transport is a fake. */
+import assert from 'node:assert/strict'
+import files, { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
+import { syncBuiltinESMExports } from 'node:module'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+import { mock } from 'node:test'
+import type { LinkedMember } from '../../../src/daemon/members/member-states.ts'
+import { Members } from '../../../src/daemon/members/members.ts'
+import type { MembersOptions } from '../../../src/daemon/members/members.ts'
+import { readSystemClocks } from '../../../src/daemon/now.ts'
+import type { About, FleetTransport } from '../../../src/net/fleet-transport.ts'
+import { CollectedLog } from '../../harness/collected-log.ts'
+import { listOptions } from '../../harness/member-lists.ts'
+import { NOW, peer as linkedPeer } from '../../harness/status-fixture.ts'
+import { useStoppedTime } from '../../harness/stopped-time.ts'
+
+const ADDRESS = '/ip4/10.0.0.2/tcp/4001'
+const MINUTE_MS = 60_000
+const DAY_MS = 24 * 60 * MINUTE_MS
+
+describe('the persisted member list', () => {
+  const time = useStoppedTime()
+  const started: Members[] = []
+  let file: string
+  let log: CollectedLog
+  let world: {
+    linked: LinkedMember[]
+    reported: Map<string, About>
+    book: Set<string>
+    atAddress: string | undefined
+    removed?: string
+  }
+
+  beforeEach(async () => {
+    file = path.join(await mkdtemp(path.join(tmpdir(), 'hearsay-remembered-')), 'members.json')
+    log = new CollectedLog()
+    world = { linked: [], reported: new Map(), book: new Set(), atAddress: 'b' }
+  })
+  afterEach(async () => {
+    // A list that still runs may be writing its file.
+    await Promise.all(started.splice(0).map((members) => members.stop()))
+    mock.reset()
+    syncBuiltinESMExports()
+    await rm(path.dirname(file), { recursive: true })
+  })
+
+  const link = (changes: Partial<LinkedMember> = {}): void => {
+    world.linked = [{ ...linkedPeer, peer: 'b', name: 'b', dots: 1, ...changes }]
+  }
+
+  /** As version 0.2.0 writes the file. */
+  const remember = (members: object[]): Promise<void> =>
+    writeFile(file, JSON.stringify({ version: 1, members }))
+
+  async function start(
+    bootstrap: string[] = [],
+    more: Partial<MembersOptions> = {},
+  ): Promise<Members> {
+    const members = await Members.open(file, { ...listOptions('me'), ...more }, log.logger)
+    const transport: Partial<FleetTransport> = {
+      self: 'me',
+      addresses: () => [],
+      neighbours: () => world.linked,
+      legacyReports: () => ({ running: world.reported, lost: new Set(['old']) }),
+      failures: () => [],
+      known: () => [...world.book].map((peer) => ({ peer, addresses: [ADDRESS], lastSeen: 0 })),
+      forget: (peer) => world.book.delete(peer),
+      bootstrapEndpoints: () =>
+        world.atAddress === undefined
+          ? []
+          : [{ configured: ADDRESS, address: ADDRESS, isOwn: false, peer: world.atAddress }],
+    }
+    members.start({
+      transport: transport as FleetTransport,
+      bootstrap,
+      allows: () => true,
+      isRemoved: (peer) => peer === world.removed,
+      linked: () => world.linked,
+      dots: () => 10,
+      changed: () => undefined,
+      last: () => undefined,
+    })
+    started.push(members)
+    return members
+  }
+
+  /** As the engine does, and the daemon every second. All neighbours are of an old release. */
+  function look(members: Members): string[] {
+    members.all()
+    const legacy = new Map(world.linked.map((one) => [one.peer, one]))
+    members.list.settle({ synced: [], legacy }, readSystemClocks())
+    return members.all().map(({ peer, state }) => `${peer} ${state}`)
+  }
+
+  it('survives a restart, with the members and their configured addresses', async () => {
+    const before = await start([ADDRESS])
+    link({ name: 'edge-2', release: '0.2.0', dots: 7 })
+    world.reported.set('c', { name: 'edge-3', release: '0.2.1' })
+    assert.deepEqual(look(before), ['b linked', 'c known', 'me self'])
+    assert.deepEqual(before.about('c'), { name: 'edge-3', release: '0.2.1' })
+    assert.deepEqual(before.about('nobody'), {})
+    // What it learns last is kept, too.
+    link({ name: 'edge-2', release: '0.2.0', dots: 8 })
+    await before.stop()
+    assert.deepEqual(before.all(), [])
+    Object.assign(world, { linked: [], reported: new Map() })
+
+    const others = (members: Members): object[] => {
+      time.tick(MINUTE_MS)
+      return members.all().filter(({ state }) => state !== 'self')
+    }
+    const away = { addresses: [], state: 'away', lastSeen: NOW }
+    const b = { peer: 'b', name: 'edge-2', release: '0.2.0', behind: 2, ...away }
+    const c = { peer: 'c', name: 'edge-3', release: '0.2.1', ...away }
+    const after = await start([ADDRESS])
+    assert.deepEqual(others(after), [{ ...b, configuredAt: [ADDRESS] }, c])
+    await after.stop()
+    // The setting has changed.
+    const other = await start(['/ip4/10.0.0.9/tcp/4001'])
+    assert.deepEqual(others(other), [{ ...b, configuredAt: [] }, c])
+    other.forget('b', false)
+    await other.stop()
+    assert.deepEqual(others(await start()), [c])
+    assert.equal(log.text(), '')
+  })
+
+  it('is stored so that version 0.2.0 lists neither forgotten members nor the daemon itself', async () => {
+    await remember(['b', 'c', 'd'].map((peer) => ({ peer, firstSeen: 0, lastSeen: NOW })))
+    const members = await start()
+    members.forget('b', true)
+    members.forget('c', false)
+    await members.stop()
+    const stored = JSON.parse(await readFile(file, 'utf8')) as { members: { peer: string }[] }
+    assert.deepEqual(
+      stored.members.map(({ peer }) => peer),
+      ['d'],
+    )
+    assert.equal((await start()).isGone('b'), true)
+  })
+
+  const events: [string, (members: Members) => unknown, boolean][] = [
+    ['a member changes its name', () => link({ name: 'new' }), true],
+    ['a member changes its version', () => link({ release: '2.0.0' }), true],
+    ['a member disconnects', () => (world.linked = []), true],
+    ['a member answers at a configured address', () => (world.atAddress = 'b'), true],
+    ['a member is forgotten', (members) => members.forget('old', false), true],
+    ['more than an hour has passed', () => time.tick(60 * MINUTE_MS + 1), true],
+    ['a member has only seen more changes', () => link({ dots: 2 }), false],
+  ]
+  for (const [what, happen, isWritten] of events) {
+    it(`is ${isWritten ? 'written' : 'not written'} to the disk when ${what}`, async () => {
+      await remember([{ peer: 'old', firstSeen: 0, lastSeen: 0 }])
+      world.atAddress = undefined
+      const members = await start([ADDRESS])
+      // Each write ends when the new file gets its name.
+      const renamed = mock.method(files, 'rename')
+      syncBuiltinESMExports()
+      link()
+      look(members)
+      happen(members)
+      look(members)
+      await members.stop()
+      assert.equal(
+        renamed.mock.callCount() - 3,
+        isWritten ? 1 : 0,
+        'writes besides those at the start, for the new link and at the end',
+      )
+    })
+  }
+
+  it('drops a member and its address after fourteen days, not counting local downtime', async () => {
+    await remember([
+      { peer: 'old', firstSeen: 0, lastSeen: DAY_MS },
+      { peer: 'recent', firstSeen: 0, lastSeen: 2 * DAY_MS },
+    ])
+    world.book = new Set(['old', 'recent'])
+    const members = await start()
+    for (const [ms, left] of [
+      [13 * DAY_MS, ['old', 'recent']],
+      [1, ['recent']],
+      [DAY_MS, []],
+    ] as const) {
+      time.tick(ms)
+      assert.deepEqual(look(members), [...left.map((peer) => `${peer} away`), 'me self'])
+      assert.deepEqual([...world.book], left)
+    }
+    await members.stop()
+  })
+
+  describe('after a long outage', () => {
+    const roster = {
+      listed: () => ['me', 'b'].map((peer) => ({ peer, name: peer })),
+      lists: (peer: string) => ['me', 'b'].includes(peer),
+    }
+
+    /** It has met `b`, has not heard of it for a month, and was restarted. */
+    async function cutOff(more: Partial<MembersOptions>): Promise<Members> {
+      const before = await start([], more)
+      link()
+      look(before)
+      world.linked = []
+      look(before)
+      time.tick(30 * DAY_MS)
+      look(before)
+      assert.deepEqual([before.hasFleet(), before.isLast()], [true, false])
+      await before.stop()
+      const members = await start([], more)
+      time.tick(MINUTE_MS)
+      return members
+    }
+
+    const kinds: [string, Partial<MembersOptions>, string[]][] = [
+      ['without a roster', {}, ['me self']],
+      ['with a roster', { roster, keepsRoster: true }, ['b away', 'me self']],
+      ['with a roster and forgetAfter', { roster }, ['me self']],
+    ]
+    for (const [kind, more, shown] of kinds) {
+      it(`remembers that it is in a fleet ${kind}, but expects the absent member only once it reconnects`, async () => {
+        const members = await cutOff(more)
+        assert.deepEqual(look(members), shown)
+        assert.deepEqual([members.hasFleet(), members.isLast()], [true, false])
+        assert.deepEqual([members.list.expected(), members.list.size], [[], 1])
+        link()
+        assert.deepEqual(look(members), ['b linked', 'me self'])
+        assert.deepEqual([members.list.expected().length, members.silent()], [1, []])
+        await members.stop()
+      })
+
+      for (const inFleet of [false, true]) {
+        it(`stays empty ${kind} after forget${inFleet ? ' --fleet' : ''}, also across a restart`, async () => {
+          const members = await cutOff(more)
+          look(members)
+          members.forget('b', inFleet)
+          assert.deepEqual([look(members), members.isLast()], [['me self'], true])
+          time.tick(30 * DAY_MS)
+          look(members)
+          await members.stop()
+          const again = await start([], more)
+          assert.deepEqual([look(again), again.hasFleet()], [['me self'], false])
+          await again.stop()
+        })
+      }
+    }
+
+    it('drops a silent member that is removed from the roster', async () => {
+      const members = await cutOff({})
+      world.removed = 'b'
+      assert.deepEqual([look(members), members.list.silent()], [['me self'], []])
+      await members.stop()
+    })
+
+    it('marks this daemon as the last member if the only other one is removed right after startup', async () => {
+      const members = await cutOff({})
+      world.removed = 'b'
+      look(members)
+      assert.equal(members.isLast(), true)
+      await members.stop()
+    })
+
+    it('is rebuilt from the roster if the file is lost', async () => {
+      const members = await start([], { roster, keepsRoster: true })
+      assert.deepEqual(
+        members.summary(false).silent?.map(({ name }) => name),
+        ['b'],
+      )
+      members.forget('b', false)
+      assert.deepEqual([look(members), members.hasFleet()], [['me self'], false])
+      await members.stop()
+    })
+  })
+
+  it('keeps a member as "replaced", without its address, even after its successor disconnects', async () => {
+    await remember([{ peer: 'old', name: 'b', firstSeen: 0, lastSeen: NOW - 1 }])
+    world.book = new Set(['old', 'b'])
+    const members = await start()
+    time.tick(MINUTE_MS)
+    link()
+    look(members)
+    world.linked = []
+    look(members)
+    time.tick(MINUTE_MS)
+    assert.deepEqual(
+      [look(members), [...world.book]],
+      [['b away', 'old replaced', 'me self'], ['b']],
+    )
+    await members.stop()
+  })
+
+  it("keeps the addresses of members that leave during this daemon's shutdown", async () => {
+    world.book = new Set(['b'])
+    const members = await start()
+    members.stopping(true)
+    members.forget('b', true)
+    await members.stop()
+    assert.deepEqual([...world.book], ['b'])
+  })
+})

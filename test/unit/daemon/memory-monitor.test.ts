@@ -1,0 +1,270 @@
+/** How large the map may become, and when garbage is collected. The memory is simulated. */
+import assert from 'node:assert/strict'
+import { MemoryBound } from '../../../src/core/map/memory-bound.ts'
+import type { MemoryBounds } from '../../../src/core/map/memory-bound.ts'
+import type { RequestMemory } from '../../../src/core/map/request-memory.ts'
+import { MemoryBudget } from '../../../src/daemon/memory/memory-budget.ts'
+import type { MemoryShare } from '../../../src/daemon/memory/memory-budget.ts'
+import { LoadGuard } from '../../../src/daemon/memory/load-guard.ts'
+import type { Collection, ProcessMemory } from '../../../src/daemon/memory/process-memory.ts'
+import { useStoppedTime } from '../../harness/stopped-time.ts'
+
+const KEY_BYTES = 10
+
+class Memory implements ProcessMemory {
+  limit = 10_000
+  live = 1_000
+  garbage = 0
+  young = 0
+  /** Dead buffers, which V8 counts until the collection after the one that found them. */
+  unswept = 0
+  machine = 1_000_000
+  collections = 0
+  report: ((collections: Collection[]) => void) | undefined
+
+  heapLimit = () => this.limit
+  heapUsed = () => this.live + this.garbage
+  youngUsed = () => this.young
+  youngSize = () => this.young
+  external = () => 500 + this.unswept
+  machineMemory = () => this.machine
+  collect = (collection: Collection = 'full') => {
+    this.unswept = 0
+    if (collection === 'young') return
+    this.collections++
+    this.garbage = 0
+  }
+  onCollections = (report: Memory['report']) => {
+    this.report = report
+    return () => void (this.report = undefined)
+  }
+}
+
+describe('the memory monitor', () => {
+  let memory: Memory
+  let map: { bytes: number; memory: MemoryBound }
+  let budget: MemoryBudget
+  let watch: MemoryShare
+  let requests: RequestMemory
+
+  beforeEach(() => {
+    memory = new Memory()
+    map = { bytes: 2_000, memory: new MemoryBound() }
+    requests = map.memory.requests
+  })
+  afterEach(() => watch.stop())
+  const time = useStoppedTime()
+
+  function start(limit?: number): void {
+    budget = new MemoryBudget(limit, memory)
+    watch = budget.share({ replica: () => map })
+  }
+
+  const boundOf = (from: keyof MemoryBounds, of = map): number =>
+    Math.round(from === 'writes' ? of.memory.capacity : of.memory.capacityForPeers)
+
+  /** Adds keys, which are on the heap, until the monitor refuses them. Calls `each` before every one. */
+  function fill(from: keyof MemoryBounds, each = (): void => {}): void {
+    while (map.bytes + KEY_BYTES <= boundOf(from)) {
+      each()
+      map.bytes += KEY_BYTES
+      memory.live += KEY_BYTES
+      memory.report?.(['full'])
+    }
+  }
+
+  // `fatal`: the memory in use at which V8 aborts, or the kernel kills the process.
+  for (const { boundBy, limit, machine, fatal } of [
+    { boundBy: 'heap', limit: 9_000, machine: 1_000_000, fatal: 8_500 },
+    { boundBy: 'limits.memory', limit: 3_500, machine: 1_000_000, fatal: 4_000 },
+    { boundBy: 'machine', limit: undefined, machine: 2_800, fatal: 2_800 },
+  ]) {
+    it(`rejects local writes, then replicated ones, before "${boundBy}" is exhausted, and names that limit`, () => {
+      memory.machine = machine
+      start(limit)
+      const used = (): number => memory.live + memory.external()
+      assert.equal(watch.room().nearlyFull, false)
+      fill('writes')
+      const refusedAt = used()
+      assert.ok(refusedAt > fatal * 0.7, `memory is wasted: writes are refused at ${refusedAt}`)
+      assert.ok(refusedAt <= (limit ?? Infinity), `${refusedAt} is above the setting`)
+      assert.equal(watch.room().boundBy, boundBy)
+      fill('peers')
+      assert.ok(used() > refusedAt, 'a full daemon takes nothing from its peers')
+      assert.ok(used() < fatal, `the process has died at ${used()}`)
+      assert.equal(memory.collections, 0, 'it has collected garbage without need')
+    })
+  }
+
+  it('caps a named map at its size, and rejects its writes before those of `default` (N4)', () => {
+    start()
+    let size = 1_000
+    const named = { bytes: 0, memory: new MemoryBound() }
+    const share = budget.share({ replica: () => named, bytesMax: () => size })
+    assert.deepEqual([share.room().mapBytesMax, share.room().boundBy], [1_000, 'size'])
+    assert.ok(boundOf('peers', named) > 1_000, 'concurrent writes would never converge')
+    size = 1_000_000
+    time.tick(1_000)
+    named.bytes = boundOf('writes', named)
+    memory.live += named.bytes
+    memory.report?.(['full'])
+    assert.deepEqual([share.room().nearlyFull, share.room().boundBy], [true, 'heap'])
+    assert.equal(watch.room().nearlyFull, false)
+    share.stop()
+  })
+
+  it('registers a thousand small maps in less than quadratic time', () => {
+    start()
+    let visits = 0
+    const shares = Array.from({ length: 1_000 }, () => {
+      const named = { bytes: 0, memory: new MemoryBound() }
+      const replica = (): typeof named => {
+        visits++
+        return named
+      }
+      return budget.share({ replica, bytesMax: () => 100 })
+    })
+    assert.ok(visits < 10_000, `${visits} visits`)
+    assert.equal(shares.at(-1)!.room().mapBytesMax, 100)
+    for (const share of shares) share.stop()
+  })
+
+  it('derives the limit from live memory, and ignores garbage', () => {
+    start()
+    const room = (): number => watch.room().mapBytesMax
+    const before = room()
+    memory.live += 3_000
+    time.tick(1_000)
+    memory.report?.(['young'])
+    assert.equal(room(), before, 'it may be garbage')
+    memory.report?.(['young', 'full'])
+    assert.equal(room(), before - 3_000, 'it is in use')
+    memory.live -= 1_000
+    time.tick(1_000)
+    assert.equal(room(), before - 2_000, 'some is free again')
+  })
+
+  it('does not lower the limit for buffers that a full collection has not swept yet', () => {
+    start(5_000)
+    const before = watch.room().mapBytesMax
+    memory.unswept = 3_000
+    memory.report?.(['full'])
+    assert.equal(watch.room().mapBytesMax, before)
+  })
+
+  it('does not lower the limit for memory that requests held during a collection', () => {
+    start()
+    const before = watch.room().mapBytesMax
+    const footprint = { heap: 3_000, external: 0 }
+    requests.hold(footprint)
+    memory.live += 3_500
+    memory.report?.(['full'])
+    assert.equal(watch.room().mapBytesMax, before - 500)
+    requests.release(footprint)
+    for (let n = 0; n < 3; n++) memory.report?.(['full'])
+    assert.equal(watch.room().mapBytesMax, before - 3_500, 'it has stayed')
+  })
+
+  it('accepts writes at once although startup has left the heap full of garbage', () => {
+    memory.garbage = 6_000
+    start()
+    assert.ok(boundOf('writes') > 2 * map.bytes)
+  })
+
+  it('reports "nearly full" shortly before the first write is rejected', () => {
+    start()
+    const warnings: boolean[] = []
+    fill('writes', () => warnings.push(watch.room().nearlyFull))
+    const share = warnings.indexOf(true) / warnings.length
+    assert.ok(share > 0.8 && share < 0.98, `it warns after ${share} of the writes`)
+    assert.ok(warnings.at(-1))
+  })
+
+  it('reports "nearly full" while replicated values are being skipped', () => {
+    start()
+    Object.defineProperty(map.memory, 'isSkippingItems', { value: true })
+    assert.ok(watch.room().nearlyFull)
+  })
+
+  it('reports "nearly full" after a rejected write long enough for a scrape, but not forever', () => {
+    start()
+    watch.onWriteRefused()
+    time.tick(30_000)
+    assert.ok(watch.room().nearlyFull)
+    time.tick(5 * 60_000)
+    assert.ok(!watch.room().nearlyFull)
+  })
+
+  it('throttles garbage collection under rejected writes, but collects after mass deletes', () => {
+    start()
+    for (let second = 0; second < 600; second++) {
+      watch.onWriteRefused()
+      time.tick(1_000)
+    }
+    const { collections } = memory
+    assert.ok(collections > 1 && collections <= 20, `${collections} collections in ten minutes`)
+    watch.onWriteRefused()
+    const before = memory.collections
+    map.bytes /= 2
+    watch.onWriteRefused()
+    assert.equal(memory.collections, before + 1, 'after half of the keys were deleted')
+  })
+
+  it('collects garbage once after 20 idle seconds', () => {
+    memory.young = memory.live / 4
+    start()
+    time.tick(10_000)
+    memory.report?.(['young'])
+    time.tick(19_000)
+    assert.equal(memory.collections, 0, 'too early')
+    time.tick(1_000)
+    assert.equal(memory.collections, 1, 'at rest')
+    memory.report?.(['full'])
+    time.tick(60_000)
+    assert.equal(memory.collections, 1, 'its own collection is no work')
+  })
+
+  it('skips the idle collection if it would take long and free little', () => {
+    memory.young = memory.live / 4 - 1
+    start()
+    time.tick(60_000)
+    assert.equal(memory.collections, 0)
+  })
+
+  it('leaves no timer and no observer', () => {
+    start()
+    watch.stop()
+    assert.deepEqual([time.timers(), memory.report], [0, undefined])
+  })
+})
+
+describe('the memory guard while a store is loaded', () => {
+  it('does not mistake garbage for a full heap, and does not collect for each record', () => {
+    const memory = new Memory()
+    const guard = new LoadGuard('/data', memory)
+    for (let record = 0; record < 6_900; record++) {
+      memory.live += 1
+      memory.garbage += 1
+      guard.check()
+      assert.ok(memory.heapUsed() < 0.9 * memory.limit, 'garbage fills the heap')
+    }
+    assert.ok(memory.collections < 20, `${memory.collections} collections`)
+  })
+
+  it('counts young objects, and the memory that the next step needs', () => {
+    const memory = Object.assign(new Memory(), { limit: 100, live: 50 })
+    const guard = new LoadGuard('/data', memory)
+    guard.check(20)
+    assert.throws(() => guard.check(40), { code: 'MEMORY_FULL' })
+    memory.young = 45
+    assert.throws(() => guard.check(), { code: 'MEMORY_FULL' })
+  })
+
+  it('rejects a map that takes 80 % of the heap, and suggests doubling the heap', () => {
+    const memory = Object.assign(new Memory(), { limit: 100 * 2 ** 20, live: 80 * 2 ** 20 })
+    assert.throws(() => new LoadGuard('/data', memory).check(), {
+      code: 'MEMORY_FULL',
+      message: /map in \/data does not fit .*\(100 MiB of heap\).*--max-old-space-size=200\. /,
+    })
+  })
+})

@@ -1,0 +1,245 @@
+/** Compares the metrics with the list that explains them, and with the conventions of Prometheus. */
+import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
+import { readdirSync, readFileSync } from 'node:fs'
+import path from 'node:path'
+import { parse } from 'yaml'
+import { FLEET_GAUGES, MEMBER_GAUGES } from '../../../src/daemon/metrics/member-metrics.ts'
+import { dropProcessMetrics } from '../../../src/cli/commands/metrics.ts'
+import { COUNTERS, describedSources } from '../../../src/daemon/metrics/counter-list.ts'
+import { GAUGES, PEER_GAUGES } from '../../../src/daemon/metrics/metric-list.ts'
+import { FORWARD_METRICS } from '../../../src/cli/forward/metrics-file.ts'
+import { Metrics } from '../../../src/daemon/metrics/metrics.ts'
+import { REDIS_METRICS } from '../../../src/daemon/metrics/redis-metrics.ts'
+import { CERTIFICATE_METRIC } from '../../../src/daemon/metrics/certificate-metric.ts'
+import { HTTP_METRICS } from '../../../src/daemon/metrics/http-metrics.ts'
+import { zeroCounters } from '../../../src/net/transport.ts'
+import type { Member } from '../../../src/api/membership.ts'
+import { peer, status } from '../../harness/status-fixture.ts'
+import { PROJECT_ROOT, skipBecause } from '../../harness/daemons.ts'
+import { MAP_METRICS } from '../../../src/daemon/metrics/map-metrics.ts'
+
+const LISTED = [
+  ...GAUGES,
+  ...FLEET_GAUGES,
+  ...PEER_GAUGES,
+  ...MEMBER_GAUGES,
+  ...COUNTERS,
+  ...REDIS_METRICS,
+  ...HTTP_METRICS,
+  CERTIFICATE_METRIC,
+  ...MAP_METRICS,
+]
+
+/** The names of our metrics in the output, with their types. */
+function families(text: string): Map<string, string> {
+  return new Map(
+    [...text.matchAll(/^# TYPE (hearsay_\S+) (\S+)$/gm)].map(([, name, type]) => [name!, type!]),
+  )
+}
+
+/** The names that the sources of the core and of the daemon count under. */
+function countedNames(): string[] {
+  const dir = path.join(PROJECT_ROOT, 'src')
+  const files = readdirSync(dir, { recursive: true, encoding: 'utf8' })
+  const text = files
+    .filter((file) => file.endsWith('.ts'))
+    .map((file) => readFileSync(path.join(dir, file), 'utf8'))
+    .join('\n')
+  return [...text.matchAll(/count\(\s*'([A-Za-z.]+)'/g)].map(([, name]) => name!)
+}
+
+describe('metrics', () => {
+  it('exports exactly the listed metrics, and the version', async () => {
+    const text = await new Metrics().render(status)
+    assert.deepEqual(
+      [...families(text).keys()].sort(),
+      ['hearsay_build_info', ...LISTED.map(({ name }) => name)].sort(),
+    )
+    assert.match(text, /^hearsay_build_info\{version="1\.2\.3"\} 1$/m)
+  })
+
+  it('lists every counter of the transport and of the core', () => {
+    const described = describedSources()
+    const transport = Object.keys(zeroCounters()).filter(
+      (name) => !described.has(`transport.${name}`),
+    )
+    assert.deepEqual(transport, [], 'without an entry in src/daemon/metrics/counter-list.ts')
+    const counted = countedNames()
+    assert.ok(counted.includes('commits'), 'the search finds what is counted')
+    const core = counted.filter((name) => !described.has(`counters.${name}`))
+    assert.deepEqual(core, [], 'without an entry in src/daemon/metrics/counter-list.ts')
+  })
+
+  it('follows the conventions: a sentence of help, base units, _total only for counters', () => {
+    for (const { name, help } of LISTED) {
+      assert.match(help, /^[A-Z0-9].*\.$/, name)
+      assert.match(name, /^hearsay_[a-z0-9]+(_[a-z0-9]+)*$/)
+      assert.doesNotMatch(name, /_(ms|milliseconds|minutes|kib|mib|percent|count)(_|$)/)
+    }
+    for (const { name } of COUNTERS) assert.match(name, /_total$/)
+    for (const { name } of [...GAUGES, ...PEER_GAUGES]) assert.doesNotMatch(name, /_total$/)
+    assert.equal(new Set(LISTED.map(({ name }) => name)).size, LISTED.length)
+  })
+
+  it('exports the values of a status and of its peers', async () => {
+    const metrics = new Metrics()
+    const behind = { ...peer, dotsBehind: 7, behindMs: 1_500, stuckMs: 500 }
+    const text = await metrics.render({
+      ...status,
+      peers: [behind],
+      counters: { 'sessions.failed': 3, writes: 41 },
+      transport: { ...zeroCounters(), bytesSent: 1234 },
+    })
+    assert.match(text, /^hearsay_keys 2503$/m)
+    assert.match(text, /^hearsay_behind_seconds 1\.5$/m)
+    assert.match(text, new RegExp(`^hearsay_peer_dots_behind\\{peer="${peer.peer}"\\} 7$`, 'm'))
+    assert.match(text, /^hearsay_repair_sessions_total\{outcome="failed"\} 3$/m)
+    assert.match(text, /^hearsay_writes_total 41$/m)
+    assert.match(text, /^hearsay_link_sent_bytes_total 1234$/m)
+    assert.equal(families(text).get('hearsay_writes_total'), 'counter')
+    assert.equal(families(text).get('hearsay_keys'), 'gauge')
+  })
+
+  it('exports every duration in seconds', async () => {
+    const times = { behindMs: 5000, stuckMs: 5000, differsMs: 5000, unansweredMs: 5000 }
+    const text = await new Metrics().render({
+      ...status,
+      quietMs: 5000,
+      store: { ...status.store, commitMs: 5000 },
+      peers: [{ ...peer, ...times, clockOffsetMs: 5000 }],
+      members: { known: 3, missing: 0, named: [] },
+    })
+    const durations = [...text.matchAll(/^hearsay_(?!.*timestamp)\S*_seconds(?:\{.*\})? (.+)$/gm)]
+    assert.equal(durations.length, 8)
+    for (const [line, value] of durations) assert.equal(value, '5', line)
+  })
+
+  it('names missing daemons, and for how long they are missing', async () => {
+    const member = { peer: peer.peer, name: 'edge-9', state: 'away', addresses: [] } as const
+    const lastSeen = Date.now() - 60_000
+    const members = { known: 3, missing: 1, named: [{ ...member, addresses: [], lastSeen }] }
+    const text = await new Metrics().render({ ...status, members })
+    assert.match(text, /^hearsay_members 3$/m)
+    assert.match(text, /^hearsay_members_missing 1$/m)
+    assert.match(
+      text,
+      new RegExp(
+        `^hearsay_member_missing_seconds\\{peer="${peer.peer}",name="edge-9"\\} 6\\d(\\.\\d+)?$`,
+        'm',
+      ),
+    )
+  })
+
+  it('exports current values on each scrape: no departed peers, no accumulated counters', async () => {
+    const metrics = new Metrics()
+    await metrics.render({ ...status, counters: { writes: 2 } })
+    const text = await metrics.render({ ...status, peers: [], counters: { writes: 3 } })
+    assert.doesNotMatch(text, /peer=/)
+    assert.match(text, /^hearsay_writes_total 3$/m)
+  })
+
+  it('exports the same values on a second scrape, and drops a missing daemon that is back', async () => {
+    const metrics = new Metrics()
+    const counted = { ...status, counters: { 'sessions.failed': 3, unlisted: 5, watchers: 2 } }
+    const away: Member = { peer: 'b', state: 'away', addresses: [], lastSeen: 0 }
+    await metrics.render({ ...counted, members: { known: 2, missing: 1, named: [away] } })
+    const text = await metrics.render(counted)
+    assert.deepEqual(text.match(/^hearsay_(watchers|unlisted|member_missing|.*"failed").*/gm), [
+      'hearsay_watchers 2',
+      'hearsay_repair_sessions_total{outcome="failed"} 3',
+      'hearsay_unlisted_total 5',
+    ])
+  })
+
+  it('exports timestamps in Unix seconds, and "nearly full" as 1', async () => {
+    const check = { at: 9_000, durationMs: 1, records: 1, bytes: 1, damage: [], rewritten: false }
+    const text = await new Metrics().render({
+      ...status,
+      startedAt: 5_000,
+      store: { ...status.store, check },
+      memory: { ...status.memory, nearlyFull: true },
+    })
+    assert.deepEqual(text.match(/^hearsay_.*(timestamp|nearly_full).*/gm), [
+      'hearsay_store_checked_timestamp_seconds 9',
+      'hearsay_memory_nearly_full 1',
+      'hearsay_started_timestamp_seconds 5',
+    ])
+  })
+
+  it('also exports a counter that is not in the list', async () => {
+    const text = await new Metrics().render({ ...status, counters: { 'new.thingsDone': 5 } })
+    assert.match(text, /^hearsay_new_things_done_total 5$/m)
+  })
+
+  it('omits only the process metrics from a node_exporter textfile', async () => {
+    const served = await new Metrics().render(status)
+    assert.match(served, /^process_cpu_seconds_total /m)
+    const text = dropProcessMetrics(served)
+    assert.doesNotMatch(text, /process_/)
+    const others = (exposition: string) =>
+      exposition.split('\n').filter((line) => line !== '' && !line.includes('process_'))
+    assert.deepEqual(others(text), others(served))
+  })
+
+  it('passes the linter of Prometheus', async function () {
+    if (spawnSync('promtool', ['--version']).status !== 0) skipBecause(this, 'needs promtool')
+    const input = await new Metrics().render(status)
+    const ran = spawnSync('promtool', ['check', 'metrics'], { input, encoding: 'utf8' })
+    const ours = `${ran.stdout}${ran.stderr}`
+      .split('\n')
+      .filter((line) => line.includes('hearsay_'))
+    assert.deepEqual(ours, [])
+  })
+})
+
+interface Alert {
+  alert: string
+  expr: string
+  labels: { severity: string }
+  annotations: { summary: string }
+}
+
+describe('config/alerts.yaml', () => {
+  const file = path.join(PROJECT_ROOT, 'config/alerts.yaml')
+  const { groups } = parse(readFileSync(file, 'utf8')) as { groups: { rules: Alert[] }[] }
+  const alerts = groups.flatMap(({ rules }) => rules)
+
+  it('uses only existing metrics', async () => {
+    const text = await new Metrics().render(status)
+    const known = new Set([...text.matchAll(/^# TYPE (\S+) /gm)].map(([, name]) => name!))
+    // From node_exporter.
+    known.add('node_textfile_mtime_seconds')
+    for (const { name } of FORWARD_METRICS) known.add(name)
+    assert.ok(alerts.length > 10)
+    for (const { alert, expr } of alerts) {
+      const named = [...expr.matchAll(/\b(?:hearsay|nodejs|process|node_textfile)_[a-z_]+/g)].map(
+        ([name]) => name,
+      )
+      assert.ok(named.length > 0, alert)
+      for (const name of named) assert.ok(known.has(name), `${alert} speaks of ${name}`)
+    }
+  })
+
+  it('gives every alert a severity and a summary', () => {
+    for (const { alert, labels, annotations } of alerts) {
+      assert.match(alert, /^Hearsay[A-Za-z]+$/)
+      assert.match(labels.severity, /^(page|ticket)$/, alert)
+      assert.ok(annotations.summary.length > 10, alert)
+    }
+    assert.equal(new Set(alerts.map(({ alert }) => alert)).size, alerts.length)
+  })
+
+  it('is accepted by Prometheus', function () {
+    if (spawnSync('promtool', ['--version']).status !== 0) skipBecause(this, 'needs promtool')
+    const ran = spawnSync('promtool', ['check', 'rules', file], { encoding: 'utf8' })
+    assert.equal(ran.status, 0, ran.stdout + ran.stderr)
+  })
+
+  it('alerts in the cases of alerts.rules-test.yaml, and in no others', function () {
+    if (spawnSync('promtool', ['--version']).status !== 0) skipBecause(this, 'needs promtool')
+    const rules = path.join(PROJECT_ROOT, 'test/unit/daemon/alerts.rules-test.yaml')
+    const ran = spawnSync('promtool', ['test', 'rules', rules], { encoding: 'utf8' })
+    assert.equal(ran.status, 0, ran.stdout + ran.stderr)
+  })
+})

@@ -1,0 +1,92 @@
+/** How memory statistics are read from V8 and the operating system. */
+import assert from 'node:assert/strict'
+import fs from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
+import { totalmem } from 'node:os'
+import { mock } from 'node:test'
+import v8 from 'node:v8'
+import { processMemory } from '../../../src/daemon/memory/process-memory.ts'
+import type { Collection } from '../../../src/daemon/memory/process-memory.ts'
+import { until } from '../../harness/control.ts'
+
+const MiB = 1024 * 1024
+
+describe('the memory of the process', () => {
+  afterEach(() => {
+    mock.reset()
+    syncBuiltinESMExports()
+  })
+
+  it('counts only the old generation as in use', () => {
+    const used = {
+      old_space: 1,
+      new_space: 20,
+      large_object_space: 300,
+      new_large_object_space: 4000,
+    }
+    mock.method(v8, 'getHeapSpaceStatistics', () =>
+      Object.entries(used).map(([name, bytes]) => ({
+        space_name: name,
+        space_used_size: bytes,
+        space_size: 2 * bytes,
+      })),
+    )
+    syncBuiltinESMExports()
+    assert.deepEqual(
+      { old: processMemory.heapUsed(), young: processMemory.youngSize() },
+      { old: 301, young: 40 },
+    )
+  })
+
+  for (const [title, allowed, expected] of [
+    ['its container', MiB, MiB],
+    ['the machine without a container', 0, totalmem()],
+    ['the machine in a container without a limit', 2 ** 64, totalmem()],
+  ] as const) {
+    it(`is limited by ${title}`, () => {
+      mock.method(process, 'constrainedMemory', () => allowed)
+      mock.method(fs, 'readFileSync', () => '')
+      syncBuiltinESMExports()
+      assert.equal(processMemory.machineMemory(), expected)
+    })
+  }
+
+  it('is limited by a parent of its cgroup', () => {
+    const files: Record<string, string> = {
+      '/proc/self/cgroup': '0::/pod/container\n',
+      '/sys/fs/cgroup/pod/memory.max': `${MiB}\n`,
+    }
+    mock.method(fs, 'readFileSync', (file: string) => files[file] ?? 'max\n')
+    syncBuiltinESMExports()
+    assert.equal(processMemory.machineMemory(), MiB)
+  })
+
+  it('reports young collections, and a forced full collection', async () => {
+    const seen: Collection[] = []
+    const end = processMemory.onCollections((collections) => seen.push(...collections))
+    try {
+      processMemory.collect()
+      await until('a full collection is reported', () => seen.includes('full'))
+      await until('garbage causes a small one', () => {
+        const garbage = Array.from({ length: 100_000 }, (_, i) => [i])
+        return garbage.length > 0 && seen.includes('young')
+      })
+    } finally {
+      end()
+    }
+  })
+
+  it('does not report a young collection that it forced', async () => {
+    processMemory.collect('young')
+    const seen: Collection[] = []
+    const end = processMemory.onCollections((collections) => seen.push(...collections))
+    try {
+      processMemory.collect('young')
+      processMemory.collect()
+      await until('a full collection is reported', () => seen.includes('full'))
+      assert.equal(seen[0], 'full')
+    } finally {
+      end()
+    }
+  })
+})

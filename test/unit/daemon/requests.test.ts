@@ -1,0 +1,105 @@
+import assert from 'node:assert/strict'
+import type { Answer } from '../../../src/core/asking.ts'
+import type { CommandOutcome, CoreEvent } from '../../../src/core/events.ts'
+import { Requests } from '../../../src/daemon/engine/requests.ts'
+import { HearsayError } from '../../../src/errors.ts'
+import { Yield } from '../../../src/core/data-types/write/step-limit.ts'
+import { RefusedWrite } from '../../../src/core/data-types/write/refusals.ts'
+import { Seeded } from '../../harness/seeded.ts'
+
+type Asked = Extract<CoreEvent, { type: 'command' }>
+
+function world(): { requests: Requests; asked: Asked[]; questions: CoreEvent[] } {
+  const asked: Asked[] = []
+  const questions: CoreEvent[] = []
+  const requests = new Requests({
+    handle: (event) => void questions.push(event),
+    queue: (event) => void asked.push(event as Asked),
+    refused: ({ code, message }) => new HearsayError(code, message),
+  })
+  return { requests, asked, questions }
+}
+
+function answer(requests: Requests, id: number, value: unknown): void {
+  const outcome: CommandOutcome = { ok: true, value, dots: [], removed: [] }
+  requests.settleWrite({ type: 'commanded', id, outcome })
+}
+
+describe('requests to the core', () => {
+  it('each get their own response, in any order of responses', async () => {
+    const random = new Seeded(1)
+    const { requests, asked } = world()
+    const values: Promise<unknown>[] = []
+    const numbers = new Set<number>()
+    let waitingMost = 0
+    const answerOne = (): void => {
+      const [{ id, run }] = asked.splice(random.int(0, asked.length - 1), 1) as [Asked]
+      answer(requests, id, run(undefined as never))
+    }
+    for (let count = 0; count < 1_000; count++) {
+      values.push(requests.command(() => count, {}).then(({ value }) => value))
+      numbers.add(asked.at(-1)!.id)
+      waitingMost = Math.max(waitingMost, asked.length)
+      while (asked.length > 0 && random.chance(0.5)) answerOne()
+    }
+    while (asked.length > 0) answerOne()
+    assert.deepEqual(
+      await Promise.all(values),
+      values.map((_, index) => index),
+    )
+    assert.equal(numbers.size, waitingMost, 'it keeps a place for requests that are answered')
+  })
+
+  it('match responses to queries by id, and reject pending queries on failure or shutdown', async () => {
+    const { requests, questions } = world()
+    const ask = (withinMs: number) => requests.ask({ type: 'fresh', staleMs: 7, withinMs })
+    const [first, second, late] = [ask(1), ask(2), ask(3)]
+    const ids = questions.map((event) => ('id' in event ? event.id : assert.fail(event.type)))
+    assert.deepEqual(
+      questions,
+      [1, 2, 3].map((withinMs, i) => ({ type: 'fresh', staleMs: 7, withinMs, id: ids[i] })),
+    )
+    const answerOf = (number: number, ageMs: number): Answer<'fresh'> => ({
+      type: 'freshness',
+      id: ids[number]!,
+      peers: [{ peer: 'b', ageMs }],
+    })
+    requests.settleQuestion(answerOf(1, 20))
+    requests.settleQuestion(answerOf(0, 10))
+    assert.deepEqual([await first, await second], [answerOf(0, 10), answerOf(1, 20)])
+    requests.failQuestions(new HearsayError('STORE_FAILED', 'read again'))
+    await assert.rejects(late, { code: 'STORE_FAILED' })
+    requests.settleQuestion(answerOf(2, 30))
+    requests.end(new HearsayError('STOPPING', 'stopped'))
+    await assert.rejects(ask(4), { code: 'STOPPING' })
+    assert.equal(questions.length, 3)
+  })
+
+  it('are rejected on shutdown, and a late response is ignored', async () => {
+    const { requests, asked } = world()
+    const before = requests.command(() => 'before', {})
+    const question = requests.ask({ type: 'converged', withinMs: 1 })
+    requests.end(new HearsayError('STOPPING', 'stopped'))
+    answer(requests, asked[0]!.id, 'before')
+    for (const request of [before, question]) {
+      await assert.rejects(request, { code: 'STOPPING' })
+    }
+    await assert.rejects(
+      requests.command(() => 'after', {}),
+      { code: 'STOPPING' },
+    )
+  })
+
+  it("propagate a command's Yield or RefusedWrite to the core", () => {
+    for (const signal of [new Yield(), new RefusedWrite('WRONG_KIND', 'refused')]) {
+      const { requests, asked } = world()
+      void requests.command(() => {
+        throw signal
+      }, {})
+      assert.throws(
+        () => asked[0]!.run(undefined as never),
+        (thrown) => thrown === signal,
+      )
+    }
+  })
+})

@@ -1,0 +1,86 @@
+/**
+ * The store writer commits batches one at a time, and reports the duration of the pending commit.
+ */
+import assert from 'node:assert/strict'
+import type { RawBatch } from '../../../src/core/map/records/raw-batch.ts'
+import { StoreWriter } from '../../../src/daemon/engine/store-writer.ts'
+import { MemoryData } from '../../harness/memory-data.ts'
+import { useStoppedTime } from '../../harness/stopped-time.ts'
+import { turns } from '../../harness/turns.ts'
+
+const BATCH: RawBatch = { puts: [], deletes: [] }
+
+describe('the store writer', () => {
+  const time = useStoppedTime()
+  let data: MemoryData
+  let events: string[]
+  let writer: StoreWriter
+
+  beforeEach(() => {
+    data = new MemoryData()
+    events = []
+    writer = new StoreWriter({
+      data: {
+        get store() {
+          return data.store
+        },
+        epoch: data.epoch,
+        inFormat: (format, write) => {
+          events.push('given')
+          return data.inFormat(format, write)
+        },
+      },
+      committed: () => void events.push('committed'),
+      failed: () => void events.push('failed'),
+    })
+  })
+
+  for (const outcome of ['committed', 'failed']) {
+    it(`reports the duration of a pending commit, until it has ${outcome}`, async () => {
+      assert.equal(writer.commitMs, undefined)
+      data.disk.full = outcome === 'failed'
+      const release = data.hold()
+      writer.commit(BATCH, true, 1)
+      await time.pass(100)
+      assert.equal(writer.commitMs, 100)
+      release()
+      await turns()
+      assert.deepEqual([events, writer.commitMs], [['given', outcome], undefined])
+    })
+  }
+
+  it('acknowledges unsynced batches at once, and writes them in order with the next synced one', async () => {
+    const put = (key: number, value: number) => ({
+      key: Uint8Array.of(key),
+      value: Uint8Array.of(value),
+    })
+    writer.commit({ puts: [put(1, 1), put(2, 1), put(3, 1)], deletes: [] }, false, 1)
+    writer.commit({ puts: [put(3, 2)], deletes: [Uint8Array.of(1), Uint8Array.of(2)] }, false, 1)
+    await turns()
+    assert.deepEqual([events, data.disk.batches], [['committed', 'committed'], 0])
+    writer.commit({ puts: [put(2, 3)], deletes: [] }, true, 1)
+    await turns()
+    assert.deepEqual([data.disk.records(), data.disk.durable], [[put(2, 3), put(3, 2)], 1])
+  })
+
+  it('syncs every batch while a crash would not start a new epoch', async () => {
+    data.epoch.endsAtCrash = () => false
+    writer.commit(BATCH, false, 1)
+    await turns()
+    assert.deepEqual(events, ['given', 'committed'])
+  })
+
+  it('replaces the store between two commits, one replacement at a time', async () => {
+    const replace = async (): Promise<void> => {
+      events.push('begun')
+      await new Promise((resolve) => setImmediate(resolve))
+      events.push('replaced')
+    }
+    writer.commit(BATCH, true, 1)
+    void writer.betweenCommits(replace)
+    void writer.betweenCommits(replace)
+    writer.commit(BATCH, true, 1)
+    await turns()
+    assert.equal(events.join(' '), 'given committed begun replaced begun replaced given committed')
+  })
+})

@@ -1,0 +1,69 @@
+/** Marked sections of the manual become text for a terminal. */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import path from 'node:path'
+
+import { markedSections, writeHelpTopics } from '../../../src/build/help-topics.ts'
+
+const MARKED = '## Title\n\n<!-- help: expiry -->\n\n'
+const shown = (...lines: string[]): string[] =>
+  markedSections('page.md', MARKED + lines.join('\n'))[0]!
+    .text.split('\n')
+    .slice(2)
+
+describe('help topics from the manual', () => {
+  it('have a marked section up to the next heading, and know where its links lead', () => {
+    const page =
+      '# Page\n\nNo.\n\n## Set a TTL\n\n<!-- help: a, b -->\n\nSee [this](../reference/http.md#keys), [it](near.md), [that](../../README.md).\n\n### More\n\nNo.'
+    assert.deepEqual(markedSections('guides/page.md', page), [
+      {
+        page: 'guides/page.md',
+        topics: ['a', 'b'],
+        text: 'SET A TTL\n\nSee this, it, that.',
+        linkedPages: ['reference/http.md', 'guides/near.md'],
+      },
+    ])
+  })
+
+  it('have no markup, and quote code that could be read as prose', () => {
+    assert.deepEqual(shown('**Run** `hearsay ttl` or\n`get` with `--json`: a < b & "c".'), [
+      'Run "hearsay ttl" or "get" with --json: a < b & "c".',
+    ])
+  })
+
+  it('indent lists, and keep the lines of code blocks', () => {
+    const long = 'x'.repeat(75)
+    assert.deepEqual(shown(`1. ${long} y`, '2. z', '', '```sh', '# a  comment', '```'), [
+      `  1. ${long}`,
+      '     y',
+      '  2. z',
+      '',
+      '  # a  comment',
+    ])
+  })
+
+  it('align a table that fits, and list the rows of a wider one', () => {
+    assert.deepEqual(shown('|a|b|', '|-|-|', '|`put`|c|'), ['  a    b', '  ---  -', '  put  c'])
+    const long = 'x'.repeat(71)
+    assert.deepEqual(shown('|a|b|c|', '|-|-|-|', `|put|${long}|d|`, '|get||e|').slice(2), [
+      '  put',
+      `      b: ${long}`,
+      '      c: d',
+      '  get',
+      '      c: e',
+    ])
+  })
+
+  it('fail the build for what a terminal cannot show, and for a mark that no topic takes', () => {
+    assert.throws(() => shown('<img src="a.png">'), /cannot show this: <img/)
+    const manual = mkdtempSync(path.join(tmpdir(), 'hearsay-manual-'))
+    try {
+      assert.throws(() => writeHelpTopics(manual, manual), /has no section for the help topic/)
+      writeFileSync(path.join(manual, 'web.md'), `${MARKED}Text.`)
+      assert.throws(() => writeHelpTopics(manual, manual), /web\.md is not a page of .* expiry/)
+    } finally {
+      rmSync(manual, { recursive: true })
+    }
+  })
+})

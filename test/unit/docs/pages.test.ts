@@ -1,0 +1,174 @@
+/** Links and commands on the pages exist, and every rule that the code cites has its entry. */
+import assert from 'node:assert/strict'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import path from 'node:path'
+
+import { program } from '../../../src/cli/program.ts'
+import { PROJECT_ROOT } from '../../harness/daemons.ts'
+
+const read = (file: string): string => readFileSync(path.join(PROJECT_ROOT, file), 'utf8')
+const filesOf = (folder: string, ending: string): string[] =>
+  readdirSync(path.join(PROJECT_ROOT, folder), { encoding: 'utf8', recursive: true })
+    .filter((name) => name.endsWith(ending))
+    .map((name) => path.join(folder, name))
+
+/** As GitHub makes them of headings. The heading of a rule has an explicit one. */
+function anchorsOf(page: string): Set<string> {
+  const headings = [...read(page).matchAll(/^#+ (.+)$/gm)].map(([, heading = '']) => heading)
+  return new Set(
+    headings.map(
+      (heading) =>
+        /^<a id="(\w+)">/.exec(heading)?.[1] ??
+        heading
+          .toLowerCase()
+          .replaceAll(/[^\p{L}\p{N} _-]/gu, '')
+          .replaceAll(' ', '-'),
+    ),
+  )
+}
+
+describe('pages', () => {
+  const pages = ['README.md', 'CHANGELOG.md', ...filesOf('docs', '.md')]
+
+  const { files: packed } = JSON.parse(read('package.json')) as { files: string[] }
+  const isPacked = (file: string): boolean =>
+    packed.some((entry) => file === entry || file.startsWith(`${entry}/`))
+
+  for (const page of pages) {
+    it(`${page}: every link leads somewhere, also in the installed package`, () => {
+      // Not what only looks like a link, in code.
+      const prose = read(page).replaceAll(/^```.*?^```$/gms, '')
+      for (const [, target = ''] of prose.matchAll(/(?:\]\(|\bsrc(?:set)?=")([^)"\s]+)/g)) {
+        if (/^https?:/.test(target)) continue
+        const [file = '', anchor] = target.split('#')
+        const led = file === '' ? page : path.join(path.dirname(page), file)
+        assert.ok(existsSync(path.join(PROJECT_ROOT, led)), `${target}: no such file`)
+        assert.ok(isPacked(led), `${target}: not in the package`)
+        if (anchor !== undefined)
+          assert.ok(anchorsOf(led).has(anchor), `${target}: no such heading`)
+      }
+    })
+  }
+
+  it('name only source files that exist', () => {
+    const missing = pages.flatMap((page) =>
+      [...read(page).matchAll(/`((?:src|test)\/[\w./-]+)`/g)]
+        .filter(([, file = '']) => !existsSync(path.join(PROJECT_ROOT, file)))
+        .map(([named]) => `${page}: ${named}`),
+    )
+    assert.deepEqual(missing, [])
+  })
+
+  it('name each function on the path of a write as its file does', () => {
+    const rows = /^\| \d+ +\| `(?:\w+\.)?([#\w]+)` +\| `(src\/\S+)`/gm
+    const steps = [...read('docs/internals/architecture.md').matchAll(rows)]
+    assert.ok(steps.length > 10)
+    for (const [, name, file] of steps) assert.ok(read(file!).includes(name!), `${name} in ${file}`)
+  })
+
+  it('there is an entry for every rule that the code cites', () => {
+    const entries = new Set(
+      ['protocol', 'data-types', 'expiry', 'order'].flatMap((page) => [
+        ...anchorsOf(`docs/internals/${page}.md`),
+      ]),
+    )
+    const cited = new Set<string>()
+    for (const file of [...filesOf('src', '.ts'), ...filesOf('test', '.ts')]) {
+      for (const [rule] of read(file).matchAll(
+        /\b(?:R(?:1[0-8]|[1-9])|O(?:1[01]|[1-9])|K(?:10|[1-9])|E(?:1[0-5]|[1-9]))\b/g,
+      ))
+        cited.add(rule)
+    }
+    assert.ok(cited.size >= 15, 'found too few rules to be right')
+    assert.deepEqual(
+      [...cited].filter((rule) => !entries.has(rule.toLowerCase())),
+      [],
+    )
+  })
+
+  it('give each rule one name, and the code cites it by that name', () => {
+    const namedRulesIn = (files: string[]): Set<string> =>
+      new Set(files.flatMap((file) => read(file).match(/\b[RKEOLN]\d+ [a-z]+(?:-[a-z]+)+/g) ?? []))
+    const defined = namedRulesIn(filesOf('docs/internals', '.md'))
+    const numbers = new Set([...defined].map((rule) => rule.split(' ')[0]))
+    assert.equal(numbers.size, defined.size, 'a rule has two names')
+    const cited = [...namedRulesIn(filesOf('src', '.ts'))]
+    assert.ok(cited.length >= 50, 'found too few rules to be right')
+    assert.deepEqual(
+      cited.filter((rule) => !defined.has(rule)),
+      [],
+    )
+  })
+
+  it('with the rules are named in every source file that cites one', () => {
+    const isCiting = /\b(?:R(?:1[0-7]|[1-9])|O(?:1[01]|[1-9])|K(?:10|[1-9])|E(?:1[0-5]|[1-9]))\b/
+    const isNaming = /docs\/internals\/(?:protocol|data-types|expiry|order|maps)\.md/
+    assert.deepEqual(
+      filesOf('src', '.ts').filter(
+        (file) => isCiting.test(read(file)) && !isNaming.test(read(file)),
+      ),
+      [],
+    )
+  })
+
+  it('name only commands and npm scripts that exist', () => {
+    const commands = program().commands.map((command) => command.name())
+    const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> }
+    assert.ok(commands.length > 20, 'found too few commands to be right')
+    for (const page of pages) {
+      const text = read(page)
+      for (const [shown, name = ''] of text.matchAll(/(?:`|\$ )hearsay ([a-z][\w-]*)/g))
+        assert.ok(commands.includes(name), `${page}: ${shown}`)
+      for (const [shown, name = ''] of text.matchAll(/npm run ([\w:-]+)/g))
+        assert.ok(name in scripts, `${page}: ${shown}`)
+    }
+  })
+
+  it('show only the commands and flags that the help shows, except for upgrades', () => {
+    const root = program()
+    const help = root.createHelp()
+    const unlisted: string[] = []
+    for (const page of pages.filter((name) => name !== 'docs/operating/upgrade.md')) {
+      for (const [line, typed = ''] of read(page).matchAll(/(?:^|`|\$ )hearsay ([^`|#\n]+)/gm)) {
+        // What follows " -- " is the command line of another program.
+        const words = typed.split(' -- ')[0]!.split(' ')
+        let command = root
+        for (const word of words) {
+          const next = command.commands.find((one) => one.name() === word)
+          if (next !== undefined && !help.visibleCommands(command).includes(next))
+            unlisted.push(line)
+          command = next ?? command
+        }
+        const flags = [root, command].flatMap((one) => help.visibleOptions(one))
+        const isUnlisted = (word: string): boolean =>
+          /^--[a-z]/.test(word) && !flags.some(({ long }) => long === word)
+        if (words.some(isUnlisted)) unlisted.push(line)
+      }
+    }
+    assert.deepEqual(unlisted, [])
+  })
+
+  it('exist under each path that the source code and the configuration name', () => {
+    const files = [
+      ...filesOf('src', '.ts'),
+      ...['.yaml', '.service'].flatMap((ending) => filesOf('config', ending)),
+    ]
+    const missing = files.flatMap((file) =>
+      [...read(file).matchAll(/\b(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)]
+        .filter(
+          ([, page = '', anchor]) =>
+            !pages.includes(page) || (anchor !== undefined && !anchorsOf(page).has(anchor)),
+        )
+        .map(([named]) => `${file}: ${named}`),
+    )
+    assert.deepEqual(missing, [])
+  })
+
+  it('README.md leads to every page', () => {
+    const readme = read('README.md')
+    // These only point to the new places of two pages.
+    const redirects = ['docs/redis.md', 'docs/store.md']
+    for (const page of filesOf('docs', '.md').filter((name) => !redirects.includes(name)))
+      assert.ok(readme.includes(`](${page})`), page)
+  })
+})

@@ -1,0 +1,168 @@
+/** CSV as spreadsheets and people write it. */
+import assert from 'node:assert/strict'
+
+import { readCsv } from '../../../src/import/csv.ts'
+import { LeftOut } from '../../../src/import/file-key.ts'
+import { readKeys } from '../../../src/import/read-file.ts'
+import { pieces, read, readRedis, refusal as refusalOf } from './reading.ts'
+
+const pairs = (text: string) =>
+  readCsv(text, new LeftOut()).keys.map(({ key }) =>
+    [key.key, key.siblings[0]!.value].map((bytes) => Buffer.from(bytes).toString()),
+  )
+
+describe('import: CSV', () => {
+  const expected = [
+    ['color', 'blue'],
+    ['a, b', ' say "hi"'],
+  ]
+  const same = {
+    plain: 'key,value\ncolor,blue\n"a, b"," say ""hi"""\n',
+    'a space behind each separator': 'key, value\ncolor, blue\n"a, b", " say ""hi"""\n',
+    'spaces in the header': 'key ,value \ncolor,blue\n"a, b"," say ""hi"""\n',
+    'an empty third column': 'key,value,\ncolor,blue,\n"a, b"," say ""hi""",\n',
+    'blank lines': 'key,value\n\ncolor,blue\n   \n,\n"a, b"," say ""hi"""\n',
+    'the value first': '\nvalue;key\nblue;color\n" say ""hi""";"a, b"',
+    'names in the place of keys': 'Name,Value\ncolor,blue\n"a, b"," say ""hi"""\n',
+    "Excel's own line": 'sep=;\r\nKey;Value\r\ncolor;blue\r\n"a, b";" say ""hi"""\r\n',
+  }
+  for (const [name, text] of Object.entries(same)) {
+    it(`reads one with ${name}`, () => assert.deepEqual(pairs(text), expected))
+  }
+
+  it("detects CSV by Excel's sep= line", async () => {
+    async function* file() {
+      yield Buffer.from('sep=,\r\nkey,value\r\na,b\r\n')
+    }
+    assert.equal((await readKeys(file(), new LeftOut())).form, 'CSV')
+  })
+
+  it('warns if two stray quotes in a TSV file join several rows into one cell', async () => {
+    const warningOf = async (rows: string) =>
+      (await readKeys(pieces(Buffer.from(`key\tvalue\n${rows}`), 1000), new LeftOut())).warning
+    assert.match((await warningOf('a\t1\nb\t"open\nc\t2\nd\t27"\n')) ?? '', /begin on line 3 /)
+    assert.equal(await warningOf('a\t"two\nlines"\nb\t27"\n'), undefined)
+  })
+
+  it('reports an unusable column, and the line of a surplus cell', () => {
+    assert.throws(() => pairs('key,value,Remarks\na,b,c\n'), /the CSV column "Remarks" is neither/)
+    assert.throws(() => pairs('key,value,\na,b,\na,b,c\n'), { line: 3, message: /^3 columns/ })
+    assert.throws(() => pairs('color,blue\n'), /first line does not name the columns/)
+  })
+
+  it("keeps a cell's leading space if the header has none, and reads empty cells", () => {
+    assert.deepEqual(pairs('key,value\na, b\nc,""\n ,d\ne,'), [
+      ['a', ' b'],
+      ['c', ''],
+      [' ', 'd'],
+      ['e', ''],
+    ])
+    assert.deepEqual(pairs('key,value'), [])
+  })
+
+  for (const [text, refusal] of [
+    ['key,color\n', { message: /does not name the columns/ }],
+    ['color,value\n', { message: /does not name the columns/ }],
+    ['sep=,\n\nkey,value\nalone\n', { line: 4, message: /^1 columns?, but there must be two/ }],
+    ['key,value\na,"b,"c\n', { line: 2, message: /only a part of a cell/ }],
+    ['"key","value"\na,"b', { line: 2, message: /is not closed/ }],
+    ['\nkey,value\na,"b', { line: 3, message: /is not closed/ }],
+  ] as const) {
+    it(`rejects ${JSON.stringify(text)}`, () => assert.throws(() => pairs(text), refusal))
+  }
+})
+
+describe('import: a catalogue in CSV', () => {
+  const CLEAN = 'sku,title,price\nt-1,"Tea, green",3.50\nt-2,Tee €,\n'
+  const HASHES = {
+    't-1': ['price=3.50', 'sku=t-1', 'title=Tea, green'],
+    't-2': ['price=', 'sku=t-2', `title=${Buffer.from('Tee €').toString('latin1')}`],
+  }
+  async function hashes(content: string | Buffer, options = {}) {
+    const leftOut = new LeftOut()
+    const keys = await readKeys(pieces(Buffer.from(content), 7), leftOut, {
+      key: 'SKU',
+      ...options,
+    })
+    return readRedis(keys, leftOut)
+  }
+
+  const same = {
+    'as it is': CLEAN,
+    'from Excel':
+      '\ufeffsep=;\r\nsku;title;price;\r\nt-1;Tea, green;3.50;\r\n;;;\r\nt-2;Tee €;;\r\n',
+    'as Unicode text': Buffer.from(
+      '\ufeffsku\ttitle\tprice\r\nt-1\tTea, green\t3.50\r\nt-2\tTee €\t',
+      'utf16le',
+    ),
+    'with a title': `Products, 2024\n,,\n${CLEAN}`,
+    'with a title that begins in the second column': `,Products,2024\n${CLEAN}`,
+    'with old line ends': CLEAN.replaceAll('\n', '\r'),
+  }
+  for (const [name, content] of Object.entries(same)) {
+    it(`makes a hash of each row: ${name}`, async () => {
+      assert.deepEqual((await hashes(content)).found, HASHES)
+    })
+  }
+
+  it('reads a Windows code page if it is specified', async () => {
+    const bytes = Buffer.from(CLEAN.replace('€', '\x80'), 'latin1')
+    assert.match((await refusalOf(bytes, { key: 'sku' })).message, /--encoding windows-1252/)
+    assert.deepEqual((await hashes(bytes, { encoding: 'windows-1252' })).found, HASHES)
+  })
+
+  it('reports a title row as skipped, and numbers an unnamed column', async () => {
+    const { found, leftOut } = await hashes('Products\n,sku,n\n0,a,1\n')
+    assert.deepEqual(
+      [found, leftOut],
+      [{ a: ['column1=0', 'n=1', 'sku=a'] }, ['1 line above the header']],
+    )
+    assert.deepEqual((await read('Settings\n\nkey,value\na,b\n', 3)).keys, { a: 'b' })
+  })
+
+  it('accepts an unnamed column as the key', async () => {
+    const { found } = await hashes(',n\n0,a\n1,b\n', { key: 'column1' })
+    assert.deepEqual(found, { 0: ['column1=0', 'n=a'], 1: ['column1=1', 'n=b'] })
+  })
+
+  it("prefers the header to a title row that contains the key column's name", async () => {
+    assert.deepEqual((await hashes(`Sorted by,sku\n${CLEAN}`)).found, HASHES)
+  })
+
+  const refused: [text: string, key: string | undefined, line: number | undefined, RegExp][] = [
+    [CLEAN, undefined, undefined, /columns "sku", "title", "price": .*--key COLUMN/],
+    [CLEAN, 'id', undefined, /no column "id"; its columns are "sku", "title", "price"$/],
+    [
+      'a,b\n1,"x\r\ny"\n1,x\n ,x\n1,x\n',
+      'a',
+      4,
+      /"1" is already on line 2.*line 5 is empty, line 6 repeats line 2$/,
+    ],
+    ['a,b\n1,id\n2,x\n', 'id', undefined, /no column "id"; its columns are "a", "b"$/],
+    [',a,b\n0,x,y\n', undefined, undefined, /columns "column1", "a", "b": .*--key COLUMN/],
+    [',a,b\n0,id,y\n1,z,y\n', 'id', undefined, /its columns are "column1", "a", "b"$/],
+    [`Products, 2024\n${CLEAN}`, undefined, undefined, /with the columns "sku", "title", "price"/],
+    [`Products, 2024\n${CLEAN}`, 'nr', undefined, /its columns are "sku", "title", "price"$/],
+    ['a\tb\n1\t"open\n2\t27" monitor\n', 'a', 2, /^a quotation mark is not closed/],
+    ['a,b\n1, "x"\n', 'a', 2, /encloses only a part of a cell/],
+    ['a,b\n1,"x""y" z\n', 'a', 2, /encloses only a part of a cell/],
+    ['a,b\n1,x\n1,y\n', 'a', 3, /several columns: --key A,B$/],
+    ['a,b\n1,x\n', 'a,c', undefined, /no column "a,c"/],
+    ['[{"id":1},\n{"n":"a"}]', 'id', 2, /^this object has no field "id"; its fields are "n"$/],
+    ['[{"id":1},\n7]', 'id', 2, /^--key needs JSON objects/],
+    ['{"products":[{"id":1}]}', 'id', 1, /take that out first: jq/],
+    ['[{"id":1,"a/b":1,"a":{"b":2}}]', 'id', 1, /^two fields are called "a\/b"$/],
+    ['- id: 1\n  n: a\n', 'id', undefined, /looks like YAML: convert it to JSON$/],
+    ['// shop\n[{"id":1}]', 'id', undefined, /this file is neither$/],
+    ['a,b,c\n1,2\n', 'a', 2, /^2 columns, but the header has 3$/],
+    ['a,b\n1,2,3\n', 'a', 2, /^3 columns, but the header has 2$/],
+    ['a,b,b\n1,2,3\n', 'a', 1, /^two columns are called "b"$/],
+  ]
+  for (const [text, key, line, message] of refused) {
+    it(`says ${message.source}`, async () => {
+      const found = await refusalOf(text, key === undefined ? {} : { key })
+      assert.match(found.message, message)
+      assert.equal(found.line, line)
+    })
+  }
+})

@@ -1,0 +1,67 @@
+/** How the bytes of a file become UTF-8 before `import` looks at its format. */
+import assert from 'node:assert/strict'
+import { Readable } from 'node:stream'
+import { buffer } from 'node:stream/consumers'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { gzipSync } from 'node:zlib'
+import { utf8Of } from '../../../src/import/text.ts'
+import type { Chunks } from '../../../src/import/text.ts'
+import { pieces } from './reading.ts'
+
+const textOf = async (chunks: Chunks): Promise<string> =>
+  String(await buffer(Readable.from(utf8Of(chunks))))
+const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le')
+
+describe('import: the text of a file', () => {
+  const TEXT = 'a=grün 🌳\n'
+  const encodings = {
+    'UTF-8 with a mark': Buffer.from(`\ufeff${TEXT}`),
+    'UTF-16LE': utf16(TEXT),
+    'UTF-16LE with a mark': utf16(`\ufeff${TEXT}`),
+    'UTF-16BE': utf16(TEXT).swap16(),
+    'UTF-16BE with a mark': utf16(`\ufeff${TEXT}`).swap16(),
+    'UTF-16 in gzip': gzipSync(utf16(TEXT)),
+  }
+  for (const [name, bytes] of Object.entries(encodings)) {
+    it(`is read from ${name}, byte by byte`, async () =>
+      assert.equal(await textOf(pieces(bytes, 1)), TEXT))
+  }
+
+  it('is not mistaken for UTF-16 because of unrelated zero bytes', async () => {
+    for (const text of ['\0\0\0\0', '\0abc', 'a\0bc', 'ab\0c', 'abc\0']) {
+      assert.equal(await textOf(pieces(Buffer.from(text), 1)), text)
+    }
+  })
+
+  it('is rejected if UTF-16 ends inside a character', async () => {
+    await assert.rejects(
+      textOf(pieces(utf16(TEXT).subarray(0, -1), 1)),
+      /the UTF-16 text is incomplete/,
+    )
+  })
+
+  it('is not reported as corrupt after an I/O error', async () => {
+    const failure = new Error('the disk failed')
+    for (const bytes of Object.values(encodings)) {
+      async function* file(): Chunks {
+        yield bytes.subarray(0, 8)
+        throw failure
+      }
+      await assert.rejects(textOf(file()), failure)
+    }
+  })
+
+  it('closes its file if the reader stops early', async () => {
+    let isClosed = false
+    async function* file(): Chunks {
+      try {
+        yield* pieces(Buffer.from(TEXT), 1)
+      } finally {
+        await nextTurn()
+        isClosed = true
+      }
+    }
+    for await (const _chunk of utf8Of(file())) break
+    assert.ok(isClosed, 'the file is still open')
+  })
+})

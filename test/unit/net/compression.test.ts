@@ -1,0 +1,194 @@
+/** Compression on a link: negotiation, backoff and limits. Time is simulated. */
+import assert from 'node:assert/strict'
+import { createHash, randomBytes } from 'node:crypto'
+import { setImmediate } from 'node:timers/promises'
+import { deflateRawSync, inflateRawSync } from 'node:zlib'
+import { Compressor } from '../../../src/net/link/compression.ts'
+import { encodeAck, encodeFrame, PIECE_BYTES, splitFrames } from '../../../src/net/link/frames.ts'
+import { Link, MEMBER_LIMITS } from '../../../src/net/link/link.ts'
+import type { LinkLimits } from '../../../src/net/link/link.ts'
+import { zeroCounters } from '../../../src/net/transport.ts'
+import { turns, turnsUntil } from '../../harness/turns.ts'
+import { MemoryConnection } from './memory-connection.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+
+const KiB = 1024
+const MiB = 1024 * KiB
+const TUNING = { linkSetupMs: 20_000, sendStallMs: 30_000, pingAfterMs: 15_000 }
+
+/** JSON documents that deflate to less than a quarter. */
+function documents(bytes: number): Buffer {
+  const lines = Array.from({ length: Math.ceil(bytes / 60) }, (_, id) => {
+    const ean = createHash('md5').update(String(id)).digest('hex').slice(0, 10)
+    return JSON.stringify({ id, ean, currency: 'EUR', category: 'garden', stock: id % 7 })
+  })
+  return Buffer.from(lines.join('\n')).subarray(0, bytes)
+}
+
+type Stream = Parameters<Link['openOn']>[0]
+
+function linkOn(stream: Stream, compression: boolean, limits?: Partial<LinkLimits>) {
+  const [messages, ends, counters] = [[] as Buffer[], [] as string[], zeroCounters()]
+  const events = {
+    up: () => undefined,
+    message: (bytes: Uint8Array) => messages.push(Buffer.from(bytes)),
+    down: (reason: string, isViolation: boolean) =>
+      ends.push(`${isViolation ? 'violation' : 'down'}: ${reason}`),
+  }
+  const link = new Link(stream, { ...TUNING, compression }, counters, events, {
+    ...MEMBER_LIMITS,
+    ...limits,
+  })
+  link.openOn(stream)
+  return { link, messages, ends, counters }
+}
+
+describe('compression on a link', () => {
+  const time = useTimeAndChance()
+
+  async function linked({ sends = true, receives = true, limits = {} } = {}) {
+    const line = new MemoryConnection()
+    const { near, far, arrived } = await line.peerOpens()
+    const [sender, receiver] = [linkOn(near, sends), linkOn(far, receives, limits)]
+    await turns()
+    /** Sends a message, and returns its bytes on the wire. */
+    const carry = async (message: Buffer, flow = 0): Promise<number> => {
+      arrived.length = 0
+      assert.ok(sender.link.send('bulk', message, flow))
+      await turnsUntil('the message arrived', () => receiver.messages.length > 0)
+      assert.ok(receiver.messages.pop()!.equals(message))
+      return Buffer.concat(arrived).length
+    }
+    return { line, near, arrived, sender, receiver, carry }
+  }
+
+  it('shrinks messages of any size, and the counters keep the uncompressed size', async () => {
+    const { sender, receiver, carry } = await linked()
+    const sizes = [KiB, 4 * KiB + 1, 32 * KiB, PIECE_BYTES, PIECE_BYTES + 1, MiB]
+    for (const size of sizes) assert.ok((await carry(documents(size))) < size / 2, `${size} bytes`)
+    const total = sizes.reduce((sum, size) => sum + size)
+    assert.deepEqual([sender.counters.bytesSent, receiver.counters.bytesReceived], [total, total])
+  })
+
+  for (const end of ['sends', 'receives']) {
+    it(`is off if the side that ${end} has not offered it`, async () => {
+      const { carry } = await linked({ [end]: false })
+      assert.ok((await carry(documents(100 * KiB))) > 100 * KiB)
+    })
+  }
+
+  it('adds one byte to the first acknowledgement, and none to later ones', async () => {
+    const idleBytes = async (isOn: boolean): Promise<number> => {
+      const { sender, arrived } = await linked({ sends: isOn, receives: isOn })
+      for (let i = 0; i < 5; i++) assert.ok(await sender.link.ping(1_000))
+      return Buffer.concat(arrived).length
+    }
+    assert.equal(await idleBytes(true), (await idleBytes(false)) + 1)
+  })
+
+  it('shares no dictionary between messages', async () => {
+    const { carry, arrived } = await linked()
+    const message = documents(2 * KiB)
+    const sizes = [await carry(message, 1), await carry(message, 2), await carry(message, 1)]
+    assert.equal(new Set(sizes).size, 1)
+    const [frame] = splitFrames(arrived)
+    assert.deepEqual(inflateRawSync(frame!.subarray(1)), message)
+  })
+
+  it('carries a message whose compressibility varies, and adds no overhead to random data', async () => {
+    const { carry } = await linked()
+    const parts = [documents(100_000), randomBytes(100_000), Buffer.alloc(2 * MiB), randomBytes(9)]
+    assert.ok((await carry(Buffer.concat(parts))) < MiB / 2)
+    assert.ok((await carry(randomBytes(MiB))) < 1.002 * MiB)
+  })
+
+  it('backs off on random data, for that flow alone, and resumes', () => {
+    const compressor = new Compressor(PIECE_BYTES)
+    const [text, random] = [documents(32 * KiB), randomBytes(32 * KiB)]
+    const isDeflated = (flow: number, message: Buffer): boolean =>
+      compressor.piece(flow, message, 0, PIECE_BYTES).isDeflated
+    for (let i = 0; i < 200; i++) assert.ok(!isDeflated(1, random))
+    assert.ok(compressor.processedBytes <= 20 * random.length)
+    assert.ok(isDeflated(2, text))
+    const later = Array.from({ length: 20 }, () => isDeflated(1, text))
+    assert.deepEqual(later.slice(-3), [true, true, true])
+  })
+
+  it('saturates a slow link with compressed bytes, and lets a small message overtake', async () => {
+    const { line, sender, receiver } = await linked()
+    line.throttle(8_000, 20)
+    // 150 seconds without compression.
+    sender.link.send('bulk', documents(1_200_000))
+    for (let second = 0; second < 40; second++) {
+      if (second === 8) sender.link.send('control', Buffer.from('small'))
+      if (second === 12)
+        assert.deepEqual(
+          receiver.messages.map(({ length }) => length),
+          [5],
+        )
+      await time.pass(1_000)
+    }
+    assert.ok(receiver.messages[1]?.equals(documents(1_200_000)))
+  })
+
+  it('yields to the event loop while it deflates a large message', async () => {
+    const { sender, receiver } = await linked()
+    sender.link.send('bulk', Buffer.alloc(16 * MiB))
+    for (let before = 0; receiver.messages.length === 0; before = sender.counters.bytesSent) {
+      await setImmediate()
+      assert.ok(sender.counters.bytesSent - before < MiB)
+    }
+  })
+
+  describe('with a peer that sends hand-crafted frames', () => {
+    const zeros = (bytes: number, last: boolean): Uint8Array =>
+      encodeFrame('bulk', last, deflateRawSync(Buffer.alloc(bytes)), true).subarray()
+    const times = (count: number, frame: Uint8Array): Buffer =>
+      Buffer.concat(Array<Uint8Array>(count).fill(frame))
+
+    async function receiving(bytes: Uint8Array, limits = {}, compression = true) {
+      const { near, far } = await new MemoryConnection().peerOpens()
+      const receiver = linkOn(near, compression, limits)
+      far.send(encodeAck({ position: 0, pingAfterMs: 0, inflates: true }).bytes)
+      far.send(bytes)
+      return receiver
+    }
+
+    const violations: Record<string, () => Uint8Array> = {
+      'a piece that inflates to more than 65535 bytes': () => zeros(32 * MiB, true),
+      'a message of more than 100000 bytes': () => times(2, zeros(PIECE_BYTES, false)),
+      'a piece that cannot be inflated': () =>
+        encodeFrame('bulk', true, deflateRawSync(documents(KiB)).subarray(0, 99), true).subarray(),
+      "a piece of 10 bytes that is not its message's last": () => zeros(10, false),
+    }
+    for (const [what, frames] of Object.entries(violations)) {
+      it(`rejects ${what}`, async () => {
+        const { ends, messages } = await receiving(frames(), { messageBytesMax: 100_000 })
+        await turns()
+        assert.deepEqual([ends, messages], [[`violation: the peer sent ${what}`], []])
+      })
+    }
+
+    it('rejects a deflated fragment if compression is off', async () => {
+      const { ends } = await receiving(zeros(KiB, true), {}, false)
+      await turns()
+      assert.deepEqual(ends, ['violation: the peer sent unknown frame header 11'])
+    })
+
+    it('rate-limits a leaf by the decompressed size', async () => {
+      const frames = times(200, zeros(PIECE_BYTES, true))
+      const { counters } = await receiving(frames, { readBytesPerSecond: MiB })
+      for (let step = 0; step < 20; step++) await time.pass(100)
+      const { bytesReceived } = counters
+      assert.ok(bytesReceived > MiB && bytesReceived < 2.5 * MiB, `${bytesReceived} bytes`)
+    })
+
+    it('yields to the event loop while it inflates', async () => {
+      const { counters } = await receiving(times(200, zeros(PIECE_BYTES, true)))
+      for (let before = 0; counters.messagesReceived < 200; before = counters.bytesReceived) {
+        await setImmediate()
+        assert.ok(counters.bytesReceived - before < MiB)
+      }
+    })
+  })
+})

@@ -1,0 +1,382 @@
+/** The exact moments at which the dial loop dials, and the addresses that it uses. */
+import assert from 'node:assert/strict'
+import { AddressBook } from '../../../src/net/address/address-book.ts'
+import { Dialler } from '../../../src/net/dial/dialler.ts'
+import type { DiallerDeps, DialTuning } from '../../../src/net/dial/dialler.ts'
+import { ringNeighbours } from '../../../src/net/discovery/neighbourhood.ts'
+import { notingLog } from '../../integration/contract/libp2p-world.ts'
+import type { LogLine } from '../../integration/contract/libp2p-world.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+import { HOUR_MS, MINUTE_MS } from '../../harness/stopped-time.ts'
+import { peerId } from './peer-ids.ts'
+
+/** With a random number of 0.5, a pause is three quarters of its limit: 300, 600, 1200, 2400 ms. */
+const TUNING: DialTuning = {
+  dialBackoffMinMs: 400,
+  dialBackoffMaxMs: 3_200,
+  linksWanted: 24,
+  exploreIntervalMs: HOUR_MS,
+}
+const P = peerId(1)
+const at = (port: number): string => `/ip4/10.0.0.1/tcp/${port}`
+const peers = (count: number): string[] => Array.from({ length: count }, (_, i) => `peer${i}`)
+
+describe('the dial loop', () => {
+  const time = useTimeAndChance()
+  let book: AddressBook
+  let log: LogLine[]
+  let linked: Set<string>
+  let excluded: Set<string>
+  let own: Set<string>
+  let dials: { ms: number; peer: string; addresses: string[] }[]
+  let answer: (peer: string) => Promise<string>
+
+  const refuse = (): Promise<string> => Promise.reject(new Error('no'))
+  const hang = (): Promise<string> => new Promise(() => undefined)
+  const accept = async (peer: string): Promise<string> => {
+    await Promise.resolve()
+    linked.add(peer)
+    return peer
+  }
+
+  beforeEach(async () => {
+    log = []
+    book = await AddressBook.open(undefined, notingLog(log))
+    linked = new Set()
+    excluded = new Set()
+    own = new Set()
+    dials = []
+    answer = refuse
+  })
+
+  /** `P` is at every address that names no peer. */
+  function start(
+    bootstrap: string[] = [],
+    tuning: Partial<DialTuning> = {},
+    more: Partial<DiallerDeps> = {},
+  ): Dialler {
+    const dialler = new Dialler(bootstrap, {
+      self: 'self',
+      dial: (addresses) => {
+        const peer = addresses[0]?.split('/p2p/')[1] ?? P
+        // A loop without pauses must fail the test, not block it.
+        return dials.push({ ms: performance.now(), peer, addresses }) > 300 ? hang() : answer(peer)
+      },
+      linked: () => linked,
+      allows: (peer) => !excluded.has(peer),
+      isOwn: (address) => own.has(address),
+      book,
+      tuning: { ...TUNING, ...tuning },
+      log: notingLog(log),
+      ...more,
+    })
+    dialler.start()
+    return dialler
+  }
+
+  function know(...all: string[]): void {
+    for (const peer of all) book.markSeen(peer, [at(1)])
+  }
+
+  /** The dials since the last look and within the next `ms`. Their times count from now. */
+  async function dialsWithin(ms: number): Promise<typeof dials> {
+    const now = performance.now()
+    await time.pass(ms)
+    return dials.splice(0).map((dial) => ({ ...dial, ms: dial.ms - now }))
+  }
+  const timesWithin = async (ms: number): Promise<number[]> =>
+    (await dialsWithin(ms)).map((dial) => dial.ms)
+  const peersWithin = async (ms: number): Promise<string[]> =>
+    (await dialsWithin(ms)).map(({ peer }) => peer).sort()
+
+  describe('with a bootstrap address', () => {
+    it('dials at once, then with exponential backoff up to the limit', async () => {
+      start([at(1), at(1)])
+      assert.deepEqual(await timesWithin(7_000), [0, 300, 900, 2_100, 4_500, 6_900])
+      const reason = 'Error: no'
+      assert.deepEqual(log.slice(0, 2), [
+        {
+          level: 'warn',
+          message: 'bootstrap peer not reached; retrying',
+          fields: { address: at(1), reason },
+        },
+        {
+          level: 'debug',
+          message: 'dial failed',
+          fields: { addresses: [at(1)], failures: 2, reason },
+        },
+      ])
+    })
+
+    it('logs nothing after it has stopped, even if a pending dial fails', async () => {
+      start([at(1)]).stop()
+      time.assertNoTimers()
+      assert.deepEqual([await timesWithin(5_000), log], [[0], []])
+    })
+
+    it('neither warns nor dials again when the address turns out to be its own', async () => {
+      start([at(1)])
+      own.add(at(1))
+      assert.deepEqual(await timesWithin(5_000), [0])
+      assert.deepEqual(
+        log.map(({ level }) => level),
+        ['debug'],
+      )
+    })
+
+    it('does not dial while a dial is in progress', async () => {
+      answer = hang
+      start([at(1)]).resetBackoff()
+      assert.deepEqual(await timesWithin(2 * MINUTE_MS), [0])
+    })
+
+    it('does not dial the same peer from the address book as well', async () => {
+      answer = hang
+      know(P)
+      const dialler = start([`${at(2)}/p2p/${P}`])
+      assert.deepEqual(await timesWithin(2 * MINUTE_MS), [0])
+      dialler.stop()
+      answer = refuse
+      start([at(1)])
+      assert.deepEqual(await timesWithin(1_000), [0, 300, 900])
+    })
+
+    it('identifies its peer by the address or the address book, and skips a linked or disallowed one', async () => {
+      know(P)
+      linked.add(P)
+      excluded.add(peerId(2))
+      start([at(1), `${at(2)}/p2p/${P}`, `${at(3)}/p2p/${peerId(2)}`, at(4)])
+      assert.deepEqual(await dialsWithin(0), [{ ms: 0, peer: P, addresses: [at(4)] }])
+    })
+
+    for (const bootstrap of [at(1), `${at(1)}/p2p/${P}`]) {
+      it(`tries the other addresses of its peer, too, when ${bootstrap} has failed`, async () => {
+        book.markSeen(P, [at(1)], [at(2)])
+        start([bootstrap]).discovered(P, [at(3)])
+        const tried = (await dialsWithin(300)).map(({ addresses }) => addresses)
+        assert.deepEqual(tried, [
+          [bootstrap],
+          [bootstrap, `${at(3)}/p2p/${P}`, `${at(2)}/p2p/${P}`],
+        ])
+      })
+    }
+
+    it('dials no more addresses than links are missing', async () => {
+      answer = hang
+      linked.add('other')
+      start([at(1), at(2), at(3)], { linksWanted: 3 })
+      assert.deepEqual(await timesWithin(5_000), [0, 0])
+    })
+
+    it('keeps its backoff when the link to another peer ends', async () => {
+      const dialler = start([at(1)])
+      await dialsWithin(2_100)
+      dialler.linkDown('other', true)
+      assert.deepEqual(await timesWithin(2_400), [2_400])
+    })
+  })
+
+  describe('with a roster', () => {
+    const roster = { isInForce: true, isRemoved: (peer: string) => excluded.has(peer) }
+    const Q = peerId(2)
+
+    it('tries fallback addresses with backoff while it is alone, and rarely while it has a link', async () => {
+      const dialler = start([], {}, { roster, fallback: () => [at(1)] })
+      assert.deepEqual(await timesWithin(7_000), [300, 900, 2_100, 4_500, 6_900])
+      const warnings = log.filter(({ level }) => level === 'warn').map(({ message }) => message)
+      assert.deepEqual(warnings, ['no member is reached; retrying'])
+      linked.add('other')
+      assert.equal((await timesWithin(HOUR_MS)).length, 6)
+      linked.clear()
+      dialler.linkDown('other', true)
+      assert.deepEqual(await timesWithin(1_000), [0, 300, 900])
+    })
+
+    for (const isInForce of [true, false]) {
+      it(`dials an unexpected peer that responds at the address: ${isInForce ? 'yes' : 'not without one'}`, async () => {
+        know(P)
+        linked.add('other')
+        const mismatch = `Payload identity key ${Q} does not match expected remote identity key ${P}`
+        answer = (peer) => (peer === Q ? accept(Q) : Promise.reject(new Error(mismatch)))
+        start([], {}, { roster: { ...roster, isInForce } })
+        await time.pass(1_000)
+        assert.equal(linked.has(Q), isInForce)
+      })
+    }
+
+    it('still dials the bootstrap address of a removed member, unless it names the peer', async () => {
+      know(P)
+      excluded.add(P)
+      start([at(1), `${at(2)}/p2p/${P}`], {}, { roster })
+      assert.deepEqual(await dialsWithin(0), [{ ms: 0, peer: P, addresses: [at(1)] }])
+    })
+  })
+
+  for (const kind of ['a bootstrap peer', 'a peer of the book']) {
+    describe(`with ${kind}`, () => {
+      function startWithPeer(): Dialler {
+        if (kind === 'a bootstrap peer') return start([at(1)])
+        know(P)
+        return start()
+      }
+
+      it('backs off further after each short-lived link, and resets the backoff after a stable one', async () => {
+        answer = accept
+        const dialler = startWithPeer()
+        assert.deepEqual(await peersWithin(5_000), [P])
+        const pauses: number[] = []
+        for (const stable of [false, false, false, true]) {
+          linked.delete(P)
+          dialler.linkDown(P, stable)
+          pauses.push(...(await timesWithin(5_000)))
+        }
+        assert.deepEqual(pauses, [300, 600, 1_200, 300])
+      })
+
+      it('resets its backoff when the admission rules change', async () => {
+        const dialler = startWithPeer()
+        await dialsWithin(2_500)
+        dialler.resetBackoff()
+        assert.deepEqual(await timesWithin(1_200), [300, 600, 1_200])
+        dialler.stop()
+        time.assertNoTimers()
+      })
+    })
+  }
+
+  describe('with the address book', () => {
+    it('dials allowed peers with an address after a delay, and logs no warning on failure', async () => {
+      book.markSeen(P, [at(1)], [at(2)])
+      book.markSeen('without an address', [])
+      know('excluded')
+      excluded.add('excluded')
+      start()
+      const addresses = [`${at(1)}/p2p/${P}`, `${at(2)}/p2p/${P}`]
+      assert.deepEqual(await dialsWithin(300), [{ ms: 300, peer: P, addresses }])
+      assert.deepEqual(
+        log.map(({ level }) => level),
+        ['debug'],
+      )
+    })
+
+    it('counts a short-lived link as a failure, even if the peer dialled', async () => {
+      const dialler = start()
+      know(P)
+      dialler.linkDown(P, false)
+      assert.deepEqual(await timesWithin(1_000), [300, 900])
+    })
+
+    it('resets its backoff when it learns a new address', async () => {
+      know(P)
+      const dialler = start()
+      await dialsWithin(2_400)
+      dialler.learned([P])
+      assert.deepEqual(await timesWithin(1_200), [300, 600, 1_200])
+    })
+
+    it("keeps a peer's failure count if its new address arrives during a short-lived link", async () => {
+      know(P)
+      const dialler = start()
+      await dialsWithin(2_400)
+      linked.add(P)
+      dialler.learned([P])
+      linked.delete(P)
+      dialler.linkDown(P, false)
+      assert.deepEqual(await timesWithin(2_400), [2_400])
+    })
+
+    it('clears the failure count of a forgotten peer', async () => {
+      know(P)
+      const dialler = start()
+      await dialsWithin(2_400)
+      book.forget(P)
+      assert.deepEqual(await timesWithin(5_000), [])
+      dialler.discovered(P, [at(1)])
+      assert.deepEqual(await timesWithin(600), [300, 600])
+    })
+
+    it('does not dial twice if a peer is forgotten and found again during a dial', async () => {
+      answer = hang
+      know(P)
+      const dialler = start()
+      await dialsWithin(300)
+      book.forget(P)
+      await time.pass(MINUTE_MS)
+      dialler.discovered(P, [at(1)])
+      assert.deepEqual(await timesWithin(5_000), [])
+    })
+
+    it('does not dial a peer until its latest pause ends or is lifted', async () => {
+      know(P)
+      const dialler = start()
+      dialler.pause(P, HOUR_MS)
+      assert.deepEqual(await timesWithin(5_000), [])
+      dialler.pause(P, 1_000)
+      assert.deepEqual(await timesWithin(1_000), [1_000])
+      dialler.pause(P, HOUR_MS)
+      assert.deepEqual(await timesWithin(5_000), [])
+      dialler.resume(P)
+      assert.deepEqual(await timesWithin(0), [0])
+    })
+
+    for (const [linksWanted, count] of [
+      [6, 6],
+      [24, 8],
+    ] as const) {
+      it(`dials ${count} peers at a time if it wants ${linksWanted} links`, async () => {
+        answer = hang
+        know(...peers(12))
+        start([], { linksWanted })
+        assert.deepEqual(await timesWithin(2 * MINUTE_MS), Array(count).fill(300))
+      })
+    }
+  })
+
+  describe('with enough links', () => {
+    const ringOf = (all: string[]): string[] => [...ringNeighbours('self', all)].sort()
+
+    it('dials only its neighbours on the ring', async () => {
+      answer = accept
+      know(...peers(12))
+      start([at(2)], { linksWanted: 0 })
+      assert.deepEqual(await peersWithin(2 * MINUTE_MS), ringOf(peers(12)))
+    })
+
+    it('skips a ring neighbour after two failures, and retries it after ten minutes', async () => {
+      know(P)
+      start([], { linksWanted: 0 })
+      assert.deepEqual(await timesWithin(10 * MINUTE_MS), [300, 600])
+      assert.deepEqual(await peersWithin(2 * MINUTE_MS), [P])
+    })
+
+    it('probes one more address in each jittered interval', async () => {
+      time.random = 0.75
+      start([at(1), at(2)], { linksWanted: 0, exploreIntervalMs: 80_000 })
+      assert.deepEqual(await timesWithin(300_000), [100_000, 200_000, 300_000])
+    })
+  })
+
+  describe('with peers discovered by mDNS', () => {
+    it('tries the announced addresses before those in the address book', async () => {
+      book.markSeen(P, [at(1), at(2)])
+      start().discovered(P, [at(2), at(3)])
+      const addresses = [2, 3, 1].map((port) => `${at(port)}/p2p/${P}`)
+      assert.deepEqual(await dialsWithin(300), [{ ms: 300, peer: P, addresses }])
+    })
+
+    it('forgets one after ten minutes', async () => {
+      const tuning = { dialBackoffMinMs: 160_000, dialBackoffMaxMs: 160_000 }
+      start([], tuning).discovered(P, [at(1)])
+      assert.deepEqual(
+        await timesWithin(20 * MINUTE_MS),
+        [2, 4, 6, 8].map((minutes) => minutes * MINUTE_MS),
+      )
+    })
+
+    it('remembers the first 64', async () => {
+      const dialler = start()
+      for (const peer of peers(66)) dialler.discovered(peer, [at(1)])
+      assert.deepEqual(await peersWithin(300), peers(64).sort())
+    })
+  })
+})

@@ -1,0 +1,87 @@
+/** How much a neighbour is sent that asks for payloads which it has missed, and when only a new connection helps. */
+import assert from 'node:assert/strict'
+import { Gossip } from '../../../src/net/gossip/gossip.ts'
+import type { GossipService } from '../../../src/net/gossip/gossip.ts'
+import { zeroCounters } from '../../../src/net/transport.ts'
+
+const MIB = 1024 * 1024
+
+/** The parts of gossipsub that `Gossip` uses, with one neighbour for which so many bytes wait. */
+function gossipsub(waiting: number) {
+  const sent: { data: Uint8Array }[][] = []
+  const controls: unknown[] = []
+  const service = {
+    opts: { seenTTL: 1, idontwantMinDataSize: 1 },
+    fastMsgIdCache: {},
+    seenCache: {},
+    publishedMessageIds: {},
+    directPayloads: { authors: new Set(['b']) },
+    backoff: new Map(),
+    peers: new Map(),
+    streamsInbound: new Map(),
+    streamsOutbound: new Map([['b', { rawStream: { writeBufferLength: waiting } }]]),
+    connect: () => Promise.resolve(),
+    sendRpcInBatch: () => undefined,
+    sendRpc: (_peer: string, rpc: { messages: { data: Uint8Array }[]; control?: string }) => {
+      sent.push(rpc.messages)
+      controls.push(rpc.control)
+      return true
+    },
+  }
+  const gossip = new Gossip(service as unknown as GossipService, 'topic', zeroCounters())
+  return { gossip, service, sent, controls }
+}
+
+describe('gossip', () => {
+  it("answers a neighbour's request up to the buffer limit, in messages of an acceptable size", () => {
+    const messages = Array.from({ length: 200 }, () => ({ data: new Uint8Array(60 * 1024) }))
+    for (const [waiting, most] of [
+      [0, 8 * MIB],
+      [6 * MIB, 2 * MIB],
+      [16 * MIB, 0],
+    ] as const) {
+      const { service, sent } = gossipsub(waiting)
+      service.sendRpc('b', { messages })
+      const sizes = sent.map((part) => part.reduce((sum, { data }) => sum + data.length, 0))
+      const total = sizes.reduce((sum, size) => sum + size, 0)
+      assert.ok(total <= most && total >= most - MIB, `${total} bytes behind ${waiting}`)
+      assert.ok(Math.max(...sizes) <= MIB, `a part of ${Math.max(...sizes)} bytes`)
+    }
+  })
+
+  const answers: [payloads: number, waitingMib: number, parts: number[]][] = [
+    [40, 0, [16, 16, 8]],
+    [40, 6, [16, 16]],
+    [2, 8, [0]],
+    // A single payload is a new one, for which the rest of the buffer is kept.
+    [1, 8, [1]],
+  ]
+  for (const [length, waitingMib, parts] of answers) {
+    it(`sends ${parts.join(' + ')} of ${length} payloads behind ${waitingMib} MiB, and control messages once`, () => {
+      const { service, sent, controls } = gossipsub(waitingMib * MIB)
+      const data = new Uint8Array(64 * 1024)
+      service.sendRpc('b', { messages: Array.from({ length }, () => ({ data })), control: 'graft' })
+      assert.deepEqual(
+        [sent.map((part) => part.length), controls.filter(Boolean)],
+        [parts, ['graft']],
+      )
+    })
+  }
+
+  it('requests a new connection if streams cannot be reopened, and forgets departed peers', () => {
+    const { gossip, service } = gossipsub(0)
+    const linked = new Map([['b', []]])
+    const looks = Array.from({ length: 5 }, () => gossip.watch(linked))
+    assert.deepEqual(
+      looks.map(({ reopened, peersToReconnect }) => [reopened, ...peersToReconnect]),
+      [[1], [1], [1], [0, 'b'], [1]],
+    )
+    gossip.watch(new Map())
+    assert.deepEqual([...service.directPayloads.authors], [])
+    assert.deepEqual(gossip.watch(linked), { reopened: 1, peersToReconnect: [] })
+    assert.equal(
+      gossip.watch(linked).peersToReconnect.length + gossip.watch(linked).peersToReconnect.length,
+      0,
+    )
+  })
+})

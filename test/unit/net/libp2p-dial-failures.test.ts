@@ -1,0 +1,144 @@
+/** What a transport reports about peers that are not connected: the reason, and whether others are connected to them. */
+import assert from 'node:assert/strict'
+import { peerIdFromPrivateKey } from '@libp2p/peer-id'
+import { linked, useLibp2p } from './libp2p-fixture.ts'
+import type { FleetPeer } from './libp2p-fixture.ts'
+import { until } from '../../integration/contract/libp2p-world.ts'
+import { isUp } from '../../integration/contract/transport.ts'
+import type { RosterPort } from '../../../src/net/roster-port.ts'
+import { StreamChannel } from '../../../src/roster/channel.ts'
+import { createJoinEncrypter } from '../../../src/roster/join-protocol.ts'
+
+/** A roster that lists everybody, and sends a large message in each handshake. */
+const LARGE_ROSTER: RosterPort = {
+  isInForce: true,
+  admits: () => true,
+  isRemoved: () => false,
+  ticketAddresses: () => [],
+  memberAddresses: () => [],
+  exchangeInHandshake: async (stream, _peer, signal) => {
+    const channel = new StreamChannel(stream, signal)
+    channel.send({ records: 'x'.repeat(4_000) })
+    await channel.receive()
+    channel.release()
+  },
+  joinEncrypter: (components) =>
+    createJoinEncrypter({ secretOf: () => undefined, redeem: () => assert.fail() }, components),
+  attach: () => Promise.resolve(),
+}
+
+describe('libp2p transport: peers that are not linked', () => {
+  const net = useLibp2p()
+
+  it('reports why a configured address is not linked, until it is, and omits its own address', async () => {
+    const [wrong, late] = [
+      await net.world.peer('wrong', { admission: [] }),
+      await net.world.peer('late'),
+    ]
+    await late.transport.close()
+    const a = await net.fleetPeer('a', { bootstrap: [wrong.address, late.address] })
+    const failureAt = (address: string) =>
+      a.transport.failures().find((failure) => failure.address === address)
+    await until('both failures', () => a.transport.failures().length === 2)
+    assert.equal(failureAt(wrong.address)?.kind, 'network-key')
+    assert.match(failureAt(wrong.address)?.reason ?? '', /another network key/)
+    assert.equal(failureAt(late.address)?.kind, 'unreachable')
+    const back = await net.world.peer('late')
+    await linked(a, back)
+    await until('the second to be forgotten', () => failureAt(late.address) === undefined)
+    await back.transport.close()
+    await until('a failure of the peer by name', () =>
+      a.transport.failures().some(({ peer }) => peer === back.self),
+    )
+  })
+
+  for (const [who, dialTimeoutMs] of [
+    ['the peer', 60_000],
+    ['the dialler', 1_800],
+  ] as const) {
+    it(`reports on both ends that large packets are lost in a handshake that ${who} aborts`, async () => {
+      const tuning = { addressDialTimeoutMs: 2_000, dialTimeoutMs }
+      const hub = await net.fleetPeer('hub', { roster: LARGE_ROSTER, tuning })
+      const path = await net.proxyTo(hub.address)
+      path.bytesMax = 2_000
+      const bootstrap = [`${path.address}/p2p/${hub.self}`]
+      const device = await net.fleetPeer('device', { roster: LARGE_ROSTER, tuning, bootstrap })
+      const stallOf = ({ transport }: FleetPeer) =>
+        transport.failures().find(({ reason }) => /stalled.*MTU/.test(reason))
+      await until('both to notice', () => [hub, device].every((one) => stallOf(one) !== undefined))
+      assert.deepEqual(
+        [hub, device].map((one) => [stallOf(one)?.peer, stallOf(one)?.kind]),
+        [
+          [device.self, 'unreachable'],
+          [hub.self, 'unreachable'],
+        ],
+      )
+      path.bytesMax = Infinity
+      await linked(hub, device)
+      assert.deepEqual([hub, device].map(stallOf), [undefined, undefined])
+    })
+  }
+
+  it('reports which peers it rejected, and why', async () => {
+    const a = await net.fleetPeer('a')
+    const b = await net.fleetPeer('b', { bootstrap: [a.address] })
+    await linked(a, b)
+    a.transport.disconnect(b.self, 'WRONG_CLUSTER: another map', 60_000)
+    const [failure] = a.transport.failures()
+    assert.deepEqual([failure?.peer, failure?.kind], [b.self, 'refused'])
+    assert.equal(failure?.reason, 'WRONG_CLUSTER: another map')
+  })
+
+  it('learns of peers that are linked elsewhere, with their names', async () => {
+    const tuning = { exchangePeers: true, linksWanted: 1 }
+    const about = () => ({ name: 'n'.repeat(300), release: '9.9.9' })
+    const members = { about, isReachable: () => false, isGone: () => false }
+    const hub = await net.fleetPeer('hub', { tuning, members })
+    const a = await net.fleetPeer('a', { tuning, bootstrap: [hub.address] })
+    const b = await net.fleetPeer('b', {
+      tuning,
+      bootstrap: [hub.address],
+      allows: (peer) => peer === hub.self,
+    })
+    await linked(hub, a)
+    await linked(hub, b)
+    await until('a to hear of b', () => a.transport.legacyReports().running.has(b.self))
+    const { name, release } = a.transport.legacyReports().running.get(b.self)!
+    assert.deepEqual([name, release], ['n'.repeat(100), '9.9.9'])
+    assert.equal(a.transport.legacyReports().running.has(a.self), false)
+    await b.transport.close()
+    await until('nobody to tell of b', () => !a.transport.legacyReports().running.has(b.self))
+    assert.ok(isUp(a, hub.self))
+  })
+
+  it('learns that a peer two hops away was lost, and that it is back', async () => {
+    const tuning = { exchangePeers: true, exchangeIntervalMs: 100 }
+    // A line: near, middle, far, last.
+    const names = ['near', 'middle', 'far', 'last']
+    const ids = await Promise.all(
+      names.map(async (name) => String(peerIdFromPrivateKey(await net.world.key(name)))),
+    )
+    const line: FleetPeer[] = []
+    const start = async (at: number): Promise<FleetPeer> => {
+      const allows = (peer: string): boolean => Math.abs(ids.indexOf(peer) - at) === 1
+      const bootstrap = line.slice(0, at).map(({ address }) => address)
+      line[at] = await net.fleetPeer(names[at]!, { tuning, allows, bootstrap: bootstrap.slice(-1) })
+      if (at > 0) await linked(line[at - 1]!, line[at])
+      return line[at]
+    }
+    for (const at of names.keys()) await start(at)
+    const [near, middle, , last] = line as [FleetPeer, FleetPeer, FleetPeer, FleetPeer]
+    const isLostFor = ({ transport }: FleetPeer): boolean =>
+      transport.legacyReports().lost.has(last.self) &&
+      !transport.legacyReports().running.has(last.self)
+    await until('middle to hear of it', () =>
+      middle.transport.legacyReports().running.has(last.self),
+    )
+    await last.transport.close()
+    await until('both to miss it', () => isLostFor(middle) && isLostFor(near))
+    await start(3)
+    await until('both to hear that it is back', () =>
+      [near, middle].every(({ transport }) => !transport.legacyReports().lost.has(last.self)),
+    )
+  })
+})

@@ -1,0 +1,68 @@
+/** Two processes with one peer id: what a peer that is connected to one of them does when the other one connects. */
+import assert from 'node:assert/strict'
+import { decodeLink } from '../../../src/core/wire/link.ts'
+import { decode, encode, linked, useLibp2p } from './libp2p-fixture.ts'
+import { until } from '../../integration/contract/libp2p-world.ts'
+import type { LogLine } from '../../integration/contract/libp2p-world.ts'
+import type { TestPeer } from '../../integration/contract/transport.ts'
+
+const ANY_PORT = { listen: ['/ip4/127.0.0.1/tcp/0'] }
+
+function codes({ messages }: TestPeer): string[] {
+  return messages.flatMap(({ bytes }) => {
+    const message = decodeLink(bytes)
+    return typeof message === 'object' && message.type === 'refused' ? [message.body.code] : []
+  })
+}
+
+describe('a duplicate of a peer over libp2p', function () {
+  this.timeout(60_000)
+  const net = useLibp2p()
+
+  /** Two peers. The first leads the connection, or does not. */
+  async function pair(leads: boolean): Promise<[string, TestPeer & { log: LogLine[] }, TestPeer]> {
+    const a = await net.world.peer('a')
+    for (let i = 0; ; i++) {
+      const b = await net.world.peer(`b${i}`, ANY_PORT)
+      if (a.self < b.self === leads) return [`b${i}`, a, b]
+    }
+  }
+
+  for (const leads of [true, false]) {
+    const role = leads ? 'leads' : 'follows'
+
+    it(`is notified, and the original keeps its link, if the daemon between them ${role}`, async () => {
+      const [name, a, original] = await pair(leads)
+      await original.transport.connect(a.address)
+      await linked(a, original)
+      for (let round = 1; round <= 3; round++) {
+        const copy = await net.world.peer(name, ANY_PORT)
+        await copy.transport.connect(a.address)
+        await until('the refusal', () => codes(copy).length > 0)
+        assert.deepEqual(codes(copy), ['DUPLICATE_IDENTITY'])
+        await copy.transport.close()
+      }
+      const warnings = a.log.filter(({ level }) => level === 'warn').map(({ message }) => message)
+      assert.deepEqual(warnings, Array(3).fill('two processes run with the identity of this peer'))
+      assert.deepEqual(a.events, [`up ${original.self}`])
+      assert.deepEqual(original.events, [`up ${a.self}`])
+      assert.ok(a.transport.send(original.self, 'control', encode('still there')))
+      await until('the message', () => original.messages.length > 0)
+      assert.equal(decode(original.messages[0]!.bytes), 'still there')
+      await net.gossipFlows(a, original)
+    })
+
+    it(`yields to the original peer, if the daemon between them ${role}`, async () => {
+      const [name, a, original] = await pair(leads)
+      const copy = await net.world.peer(name, ANY_PORT)
+      await copy.transport.connect(a.address)
+      await linked(a, copy)
+      await original.transport.connect(a.address)
+      await until('the refusal', () => codes(copy).length > 0)
+      await copy.transport.close()
+      await until('the other link', () => a.events.length === 3)
+      await linked(a, original)
+      assert.deepEqual(codes(original), [])
+    })
+  }
+})

@@ -1,0 +1,300 @@
+/** What a peer tells another one about the rest of the fleet, and what it believes. */
+import assert from 'node:assert/strict'
+import { generateKeyPair } from '@libp2p/crypto/keys'
+import type { Connection, Stream } from '@libp2p/interface'
+import { peerIdFromPrivateKey } from '@libp2p/peer-id'
+import { decode, encode } from 'it-length-prefixed'
+import type { Uint8ArrayList } from 'uint8arraylist'
+import { AddressBook, ADVERTISED_ADDRESSES_MAX } from '../../../src/net/address/address-book.ts'
+import {
+  decodeExchangeMessage,
+  PeerExchange,
+  PEERS_PROTOCOL,
+} from '../../../src/net/discovery/peer-exchange.ts'
+import type { ExchangeDeps } from '../../../src/net/discovery/peer-exchange.ts'
+import { notingLog } from '../../integration/contract/libp2p-world.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+import { follow, stateOf } from '../../harness/turns.ts'
+import { MemoryConnection } from './memory-connection.ts'
+import { peerId } from './peer-ids.ts'
+
+const NEAR = '/ip4/127.0.0.1/tcp/4001'
+const FAR = '/ip4/10.0.0.5/tcp/4001'
+
+describe('an outgoing peer-exchange message', () => {
+  let book: AddressBook
+  let neighbours: string[]
+  let excluded: string
+  let reported: ReturnType<typeof decodeExchangeMessage>[]
+  let exchange: PeerExchange
+
+  /** A connection to a peer at this address. What is sent over it is noted. */
+  function connectionTo(address: string): Connection {
+    const stream = Object.assign(new EventTarget(), {
+      writeStatus: 'writable',
+      send: (bytes: Uint8ArrayList) => {
+        for (const one of decode([bytes])) reported.push(decodeExchangeMessage(one.subarray()))
+        return true
+      },
+      close: () => Promise.resolve(),
+    }) as unknown as Stream
+    return {
+      remoteAddr: address,
+      newStream: () => Promise.resolve(stream),
+    } as unknown as Connection
+  }
+
+  beforeEach(async () => {
+    book = await AddressBook.open(undefined, notingLog([]))
+    neighbours = []
+    excluded = ''
+    reported = []
+    exchange = new PeerExchange({
+      self: 'self',
+      neighbours: () => neighbours,
+      connectionTo: (peer) => connectionTo(peer === 'local' ? NEAR : FAR),
+      book,
+      accepts: () => ['label'],
+      allows: (peer) => peer !== excluded,
+      about: (peer) => ({ name: `name of ${peer}`, release: 'r'.repeat(300) }),
+      learned: () => undefined,
+      leaving: () => undefined,
+    })
+  })
+
+  const peerIds = (count: number): Promise<string[]> =>
+    Promise.all(
+      Array.from({ length: count }, async () =>
+        String(peerIdFromPrivateKey(await generateKeyPair('Ed25519'))),
+      ),
+    )
+
+  it('has only addresses that the receiver can use, and no disallowed peer', async () => {
+    const [a, b] = (await peerIds(2)) as [string, string]
+    neighbours = ['local', 'remote', a, b]
+    excluded = b
+    for (const peer of [a, b]) book.markSeen(peer, [NEAR, FAR])
+    for (const to of ['local', 'remote']) await exchange.sendTo(to)
+    const [near, far] = reported.map(({ peers }) => peers.find(({ peer }) => peer === a)!.addresses)
+    assert.deepEqual(near!.sort(), [FAR, NEAR])
+    assert.deepEqual(far, [FAR], 'loopback of this machine is of no use elsewhere')
+    for (const { peers, links, accepts, leaving } of reported) {
+      assert.equal(peers.length, 2, 'neither the receiver nor the one that may not connect')
+      assert.ok(peers.every(({ peer }) => peer !== b))
+      assert.deepEqual([links, accepts, leaving], [4, ['label'], undefined])
+    }
+  })
+
+  it("stays within the receiver's size limit for any fleet", async () => {
+    neighbours = await peerIds(100)
+    const addresses = Array.from({ length: 30 }, (_, at) => `/ip4/10.0.0.${at}/tcp/4001`)
+    for (const peer of neighbours) book.markSeen(peer, [], addresses)
+    const lost = await peerIds(100)
+    for (const peer of lost) {
+      book.markSeen(peer, [FAR])
+      exchange.linkDown(peer, true)
+    }
+    await exchange.sendTo('remote', true)
+    const [telling] = reported
+    assert.equal(telling!.peers.length, 32)
+    assert.ok(telling!.peers.every((one) => one.addresses.length === ADVERTISED_ADDRESSES_MAX))
+    assert.ok(telling!.peers.every(({ release }) => release === 'r'.repeat(100)))
+    assert.equal(telling!.lost?.length, 32)
+    assert.equal(telling!.leaving, true)
+  })
+
+  it('omits an address that would make the receiver reject the whole message', async () => {
+    const [longest, tooLong] = [200, 201].map((length) => `/dns/${'a'.repeat(length - 11)}/tcp/1`)
+    neighbours = ['p']
+    book.markSeen('p', [tooLong!, longest!])
+    await exchange.sendTo('remote')
+    assert.deepEqual(reported[0]?.peers[0]?.addresses, [longest])
+  })
+
+  it('lists lost peers, unless they are back, were disconnected on purpose, or were forgotten', async () => {
+    const [lost, back, parted, forgotten] = (await peerIds(4)) as [string, string, string, string]
+    for (const peer of [lost, back, parted, forgotten]) book.markSeen(peer, [FAR])
+    for (const peer of [lost, back, forgotten]) exchange.linkDown(peer, true)
+    exchange.linkDown(parted, false)
+    exchange.linkUp(back)
+    book.forget(forgotten)
+    await exchange.sendTo('remote')
+    assert.deepEqual(reported[0]!.lost, [lost])
+  })
+})
+
+describe('an incoming peer-exchange message', () => {
+  const [SELF, A, B, X, Y, EXCLUDED] = [
+    peerId(0),
+    peerId(1),
+    peerId(2),
+    peerId(3),
+    peerId(4),
+    peerId(5),
+  ]
+  const time = useTimeAndChance()
+  let book: AddressBook
+  let line: MemoryConnection
+  let exchange: PeerExchange
+  let events: object[]
+  let deps: ExchangeDeps
+
+  beforeEach(async () => {
+    book = await AddressBook.open(undefined, notingLog([]))
+    line = new MemoryConnection()
+    events = []
+    deps = {
+      self: SELF,
+      neighbours: () => [A, B],
+      connectionTo: (peer) => ([A, B].includes(peer) ? line.connection : undefined),
+      book,
+      accepts: () => [],
+      allows: (peer) => peer !== EXCLUDED,
+      about: () => ({}),
+      learned: (learned) => events.push({ learned }),
+      leaving: (leaving) => events.push({ leaving }),
+    }
+    exchange = new PeerExchange(deps)
+  })
+
+  const entry = (peer: string, more: object = {}): object => ({ peer, addresses: [FAR], ...more })
+
+  async function hear(from: string, telling: object): Promise<void> {
+    const { near, far } = await line.peerOpens()
+    far.send(
+      encode.single(
+        Buffer.from(JSON.stringify({ links: 3, accepts: ['label'], peers: [], ...telling })),
+      ),
+    )
+    assert.equal(await stateOf(exchange.receive(near, from)), 'done')
+    assert.equal(far.remoteWriteStatus, 'closed')
+    time.assertNoTimers()
+  }
+
+  async function lossesReported(): Promise<object> {
+    await stateOf(exchange.sendTo(A))
+    const { arrived, far } = line.opened(PEERS_PROTOCOL).at(-1)!
+    assert.equal(far.remoteWriteStatus, 'closed')
+    const [frame] = decode(arrived)
+    const { lost, lostElsewhere } = decodeExchangeMessage(frame!.subarray())
+    return { lost, lostElsewhere }
+  }
+
+  it('adds dialable, allowed peers to the address book, and reports only new ones', async () => {
+    const peers = [
+      entry(SELF),
+      entry('no peer id'),
+      entry(EXCLUDED),
+      entry(Y, { addresses: ['nonsense'] }),
+      entry(X, { addresses: ['nonsense', `${FAR}/p2p/${X}`] }),
+    ]
+    for (const from of [A, B]) await hear(from, { peers })
+    assert.deepEqual(
+      Array.from(book.entries(), ({ peer, addresses }) => ({ peer, addresses })),
+      [entry(X)],
+    )
+    assert.deepEqual(events, [{ learned: [X] }])
+  })
+
+  it('is kept for as long as its sender is linked', async () => {
+    const known = (peer: string): unknown[] => [exchange.linksOf(peer), exchange.acceptedBy(peer)]
+    for (const from of [A, B, X]) await hear(from, {})
+    exchange.linkDown(B, true)
+    assert.deepEqual([A, B, X].map(known), [
+      [3, ['label']],
+      [undefined, undefined],
+      [undefined, undefined],
+    ])
+  })
+
+  it("is merged with other senders' reports of the same peer, and keeps the newest timestamp", async () => {
+    await hear(A, {})
+    await hear(B, { peers: [entry(X, { release: '1.0.0' }), entry(SELF), entry('no peer id')] })
+    await time.pass(1_000)
+    await hear(A, { peers: [entry(X, { name: 'db' })] })
+    assert.deepEqual(
+      [...exchange.legacy.reports().running],
+      [[X, { name: 'db', release: '1.0.0', at: performance.now() }]],
+    )
+  })
+
+  it('has its loss reports forwarded one hop, unless the receiver knows better', async () => {
+    await hear(A, { lost: [X, B], lostElsewhere: [Y] })
+    assert.deepEqual(exchange.legacy.reports().lost, new Set([X, B, Y]))
+    assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [X] })
+    await hear(B, { peers: [entry(X)] })
+    assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [] })
+  })
+
+  it("clears the receiver's own loss report, unless it arrived before the loss", async () => {
+    await hear(B, { peers: [entry(X)] })
+    await time.pass(1)
+    exchange.linkDown(X, true)
+    assert.deepEqual(await lossesReported(), { lost: [X], lostElsewhere: [] })
+    await hear(B, { peers: [entry(X)] })
+    assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [] })
+  })
+
+  it('with a goodbye counts, even if the link ends before it is read', async () => {
+    book.markSeen(X, [FAR])
+    exchange.linkDown(X, true)
+    await hear(X, { leaving: true })
+    assert.deepEqual(
+      [events, await lossesReported()],
+      [[{ leaving: X }], { lost: [], lostElsewhere: [] }],
+    )
+  })
+
+  it('is answered with changes only, if both keep a member list', async () => {
+    const reported: string[][] = []
+    const stream = Object.assign(new EventTarget(), {
+      writeStatus: 'writable',
+      send: (bytes: Uint8ArrayList) => {
+        for (const one of decode([bytes])) {
+          reported.push(
+            decodeExchangeMessage(one.subarray())
+              .peers.map(({ peer }) => peer)
+              .sort(),
+          )
+        }
+        return true
+      },
+      close: () => Promise.resolve(),
+    }) as unknown as Stream
+    line.newStream = () => Promise.resolve(stream)
+    const members = { about: () => ({}), isReachable: () => true, isGone: () => false }
+    exchange = new PeerExchange({ ...deps, neighbours: () => [A, B, X], members })
+    for (const peer of [A, B, X]) book.markSeen(peer, [FAR])
+    await hear(A, { memberList: true })
+    await hear(B, {})
+    const sendTo = async (peer: string): Promise<string[][]> => {
+      await exchange.sendTo(peer)
+      return reported.splice(0)
+    }
+    assert.deepEqual(await sendTo(A), [[B, X].sort()])
+    assert.deepEqual(await sendTo(A), [])
+    book.markSeen(X, ['/ip4/10.0.0.6/tcp/4001'])
+    assert.deepEqual(await sendTo(A), [[X]])
+    for (let i = 0; i < 2; i++)
+      assert.deepEqual(await sendTo(B), [[A, X].sort()], 'an older release')
+  })
+
+  it('must arrive within ten seconds', async () => {
+    const hearing = follow(exchange.receive((await line.peerOpens()).near, A))
+    await time.pass(10_000)
+    assert.equal(await hearing(), 'peer exchange timed out')
+  })
+
+  const broken = {
+    send: () => assert.fail('broken'),
+    close: () => Promise.reject(new Error('broken')),
+  }
+  for (const [step, fail] of Object.entries(broken)) {
+    it(`is dropped if the stream cannot ${step}, and that stream is reset`, async () => {
+      const { near, far } = await line.peerOpens()
+      Object.assign(near, { [step]: fail })
+      line.newStream = () => Promise.resolve(near)
+      assert.deepEqual([await stateOf(exchange.sendTo(A)), far.status], ['broken', 'reset'])
+    })
+  }
+})

@@ -1,0 +1,161 @@
+/** Two ends of a link with acknowledgements, on a line with a fixed rate and an endless queue. Time is simulated. */
+import assert from 'node:assert/strict'
+import type { Connection } from '@libp2p/interface'
+import { Uint8ArrayList } from 'uint8arraylist'
+import { encodeAck } from '../../../src/net/link/frames.ts'
+import { ACKED_LINK_PROTOCOL, Link } from '../../../src/net/link/link.ts'
+import { zeroCounters } from '../../../src/net/transport.ts'
+import { turns } from '../../harness/turns.ts'
+import { MemoryConnection } from './memory-connection.ts'
+import { useTimeAndChance } from './time-and-chance.ts'
+
+const PING_AFTER_MS = 15_000
+const KBIT = 1000 / 8
+
+describe('a link on a slow network', () => {
+  const time = useTimeAndChance()
+
+  async function linked(
+    bytesPerSecond: number,
+    { delayMs = 20, farPingAfterMs = PING_AFTER_MS } = {},
+  ) {
+    const line = new MemoryConnection()
+    line.isReleased = false
+    const begun = performance.now()
+    /** With the time since the start. */
+    const events = { near: [] as [string, number][], far: [] as [string, number][] }
+    const end = (side: 'near' | 'far', connection: Connection, pingAfterMs: number): Link => {
+      const note = (what: string): void => void events[side].push([what, performance.now() - begun])
+      const tuning = { linkSetupMs: 20_000, sendStallMs: 30_000, pingAfterMs }
+      const link = new Link(connection, tuning, zeroCounters(), {
+        up: () => undefined,
+        message: ({ length }) => note(`${length} bytes`),
+        progress: () => note('progress'),
+        suspect: (isSuspect) => note(isSuspect ? 'suspect' : 'trusted'),
+        down: (reason) => note(`down: ${reason}`),
+      })
+      setInterval(() => link.checkLiveness(pingAfterMs / 3), pingAfterMs / 3)
+      return link
+    }
+    const near = end('near', line.connection, PING_AFTER_MS)
+    near.open()
+    await turns()
+    const back = await line.peerOpens(ACKED_LINK_PROTOCOL)
+    const other = { newStream: () => Promise.resolve(back.far), abort: () => undefined }
+    const far = end('far', other as unknown as Connection, farPingAfterMs)
+    far.accept(line.opened(ACKED_LINK_PROTOCOL)[0]!.far)
+    line.throttle(bytesPerSecond, delayMs)
+    far.open()
+    near.accept(back.near)
+    await time.pass(1_000)
+    const when = (side: 'near' | 'far', what: string): number[] =>
+      events[side].filter(([one]) => one.startsWith(what)).map(([, ms]) => ms)
+    return { line, near, far, back, when }
+  }
+
+  it('drops the gossip of channels instead of queueing it for minutes', async () => {
+    const line = new MemoryConnection()
+    const ends = await line.peerOpens()
+    line.throttle(64 * KBIT, 20)
+    let [arrived, skipped] = [0, 0]
+    const tuning = { linkSetupMs: 20_000, sendStallMs: 30_000, pingAfterMs: PING_AFTER_MS }
+    const [near] = [ends.near, ends.far].map((stream) => {
+      const link = new Link(stream, tuning, zeroCounters(), {
+        up: () => undefined,
+        message: () => arrived++,
+        gossipSkipped: () => skipped++,
+        down: (reason) => assert.fail(reason),
+      })
+      link.openOn(stream)
+      return link
+    })
+    const bytes = new Uint8Array(20_000)
+    const send = (): void => void near!.send('control', bytes)
+    for (let i = 0; i < 60; i++) {
+      if (near!.admitsGossip({ bytes: bytes.length, isMessage: false, send })) send()
+      await time.pass(500)
+    }
+    await time.pass(15_000)
+    const before = arrived
+    await time.pass(10_000)
+    assert.deepEqual([arrived > 0, arrived, skipped > 0], [true, before, true])
+  })
+
+  for (const [kbit, bytes] of [
+    [16, 200_000],
+    [64, 400_000],
+    [1_000, 8_000_000],
+  ] as const) {
+    it(`carries ${bytes} bytes at ${kbit} kbit/s at nearly that rate, and lets small messages overtake`, async () => {
+      const { near, when } = await linked(kbit * KBIT)
+      const idealMs = (bytes / (kbit * KBIT)) * 1000
+      near.send('bulk', new Uint8Array(bytes))
+      await time.pass(20_000)
+      near.send('control', new Uint8Array(10))
+      await time.pass(idealMs * 1.1 - 20_000)
+      assert.deepEqual([when('near', 'down'), when('far', 'down')], [[], []])
+      assert.equal(when('far', `${bytes} bytes`).length, 1)
+      const [smallAt = Infinity] = when('far', '10 bytes')
+      assert.ok(smallAt - 21_000 < 6_000, `the small one took ${smallAt - 21_000} ms`)
+      for (const side of ['near', 'far'] as const) {
+        const reports = when(side, 'progress')
+        const pauses = reports.slice(1).map((ms, i) => ms - reports[i]!)
+        assert.ok(reports.length > 10 && Math.max(...pauses) < 5_000, `${side} sees progress`)
+      }
+    })
+  }
+
+  it('saturates a fast network with high latency', async () => {
+    const { near, when } = await linked(80_000 * KBIT, { delayMs: 100 })
+    near.send('bulk', new Uint8Array(4_000_000))
+    await time.pass(6_000)
+    assert.equal(when('far', '4000000 bytes').length, 1)
+  })
+
+  it('stays up while idle, and ends 30 seconds after the network fails', async () => {
+    const { line, near, when } = await linked(64 * KBIT)
+    await time.pass(120_000)
+    assert.equal(near.state, 'up')
+    line.throttle(0, 0)
+    await time.pass(2 * PING_AFTER_MS + PING_AFTER_MS / 3)
+    assert.equal(when('near', 'down').length, 1)
+    assert.ok(near.silentMs >= 2 * PING_AFTER_MS)
+  })
+
+  it("pings at the longer of the two ends' intervals", async () => {
+    const { line } = await linked(64 * KBIT, { farPingAfterMs: 120_000 })
+    const before = line.wire.packets
+    await time.pass(600_000)
+    const packets = line.wire.packets - before
+    assert.ok(packets >= 3 && packets <= 10, `${packets} packets`)
+  })
+
+  it('is suspect a few seconds after an unanswered probe, until the response arrives', async () => {
+    const { line, near, when } = await linked(64 * KBIT)
+    near.probe()
+    await time.pass(4_000)
+    assert.deepEqual(when('near', 'suspect'), [])
+    line.throttle(64 * KBIT, 4_000)
+    near.probe()
+    await time.pass(4_000)
+    assert.deepEqual([when('near', 'suspect').length, when('near', 'trusted').length], [1, 0])
+    await time.pass(5_000)
+    assert.deepEqual([when('near', 'trusted').length, near.state], [1, 'up'])
+  })
+
+  for (const [what, frame] of [
+    [
+      'an acknowledgement of more than was sent',
+      encodeAck({ position: 1e9, pingAfterMs: 0 }).bytes,
+    ],
+    ['a malformed acknowledgement', new Uint8ArrayList(Uint8Array.of(2, 4, 0x80))],
+    ['a piece of 1 bytes', new Uint8ArrayList(Uint8Array.of(2, 1, 0))],
+  ] as const) {
+    it(`ends when the peer sends ${what}`, async () => {
+      const { back, when } = await linked(64 * KBIT)
+      back.far.send(frame)
+      await time.pass(1_000)
+      assert.equal(when('near', `down: the peer sent ${what}`).length, 1)
+    })
+  }
+})

@@ -1,0 +1,106 @@
+/** The keyspace events that a client receives, especially for changes made on other daemons. */
+import assert from 'node:assert/strict'
+import { dialogues } from '../../harness/redis-dialogues.ts'
+import { MemoryRedis } from '../../harness/redis-memory.ts'
+
+const MANY = Array.from({ length: 2500 }, (_, i) => i).join(' ')
+
+describe('keyspace events', () => {
+  const redis = MemoryRedis.forEachTest()
+  dialogues(redis, {
+    'report remote changes to a string': `
+      remote: MSET a 1 b 1       +OK       set a, set b
+      remote: INCR a             :2        incrby a
+      remote: DEL a b            :2        del a, del b
+      remote: SELECT 2; SET a 1  +OK; +OK  set a in 2`,
+    'report a remote change to a hash or a set once, not per field': `
+      remote: HSET h f 1 g 1 i 1  :3  hset h
+      remote: HDEL h f            :1  hdel h
+      remote: DEL h               :1  hdel h, del h
+      remote: SADD s a b          :2  sadd s
+      remote: EXPIRE s 100        :1  expire s
+      remote: SADD s c            :1  sadd s
+      remote: PERSIST s           :1  persist s
+      remote: SREM s a            :1  srem s
+      remote: DEL s               :1  srem s, del s`,
+    'report no expiry when a key with a TTL is deleted remotely': `
+      SADD s a; EXPIRE s 100  :1; :1  sadd s, expire s
+      remote: DEL s           :1      srem s, del s`,
+    'report no delete when a key changes its type remotely': `
+      SET a 1                  +OK     set a
+      remote: DEL a; SADD a m  :1; :1  sadd a`,
+    'report the expiry of a string once': `
+      SET a 1 PX 1000  +OK        set a, expire a
+      1100 ms later    (nothing)  expired a
+      20000 ms later   (nothing)`,
+    'report the expiry of a hash once': `
+      HSET h f 1; PEXPIRE h 1000  :1; :1     hset h, expire h
+      1100 ms later               (nothing)  expired h
+      20000 ms later              (nothing)`,
+    'report the expiry of a counter once': `
+      INCR n; PEXPIRE n 1000  :1; :1     incrby n, expire n
+      1100 ms later           (nothing)  expired n
+      20000 ms later          (nothing)`,
+    'report nothing further for a deleted counter': `
+      INCR n                :1  incrby n
+      DEL n                 :1  del n
+      90000000 ms later     (nothing)`,
+    'report nothing for the expired fields of a recreated key': `
+      HSET h f 1; PEXPIRE h 1000  :1; :1     hset h, expire h
+      1100 ms later               (nothing)  expired h
+      HSET h g 1                  :1         hset h
+      200000 ms later             (nothing)
+      90000000 ms later           (nothing)`,
+    'report each commit of a multi-commit delete': `
+      SADD s ${MANY}  :2500  sadd s
+      DEL s           :1     srem s, srem s, del s`,
+    'report each local command, even if a later one in the same commit undoes it': `
+      SET a 1; GETDEL a                +OK; "1"             set a, del a
+      INCR n; EXPIRE n 0               :1; :1               incrby n, del n
+      HSET h f 1; HSETNX h g 1; DEL h  :1; :1; :1           hset h, hset h, del h
+      SADD s m; SREM s m               :1; :1               sadd s, srem s, del s
+      MULTI; INCR n; EXEC              +OK; +QUEUED; *[:1]  incrby n`,
+    'report remote changes again after several local writes': `
+      INCR n; INCR n  :1; :2  incrby n, incrby n
+      remote: INCR n  :3      incrby n`,
+  })
+
+  for (const [letters, ...expected] of [
+    ['K$', '"__keyspace@0__:a" "set"'],
+    ['Eg', '"__keyevent@0__:del" "a"'],
+    ['KEh', '"__keyspace@0__:h" "hset"', '"__keyevent@0__:hset" "h"'],
+    ['KE'],
+    ['A'],
+  ]) {
+    it(`are filtered by the flags ${letters}`, async () => {
+      const listener = redis.client()
+      await listener.say(`CONFIG SET notify-keyspace-events ${letters}; PSUBSCRIBE *`)
+      await redis.client().say('SET a 1; HSET h f 1; DEL a')
+      assert.deepEqual(
+        await listener.received(),
+        expected.map((event) => `*["pmessage" "*" ${event}]`),
+      )
+    })
+  }
+
+  it('cause no reads of the map while they are disabled', () => {
+    redis.serverState.events.changed(['a'], () => assert.fail('the map was read'))
+  })
+})
+
+describe('a key that expires before its write is on the disk', () => {
+  const redis = MemoryRedis.forEachTest()
+
+  it('causes exactly one expired event', async () => {
+    const [client, listener] = [redis.client(), redis.client()]
+    await listener.say('CONFIG SET notify-keyspace-events Ex; SUBSCRIBE __keyevent@0__:expired')
+    redis.holdDisk()
+    client.send('SET k v PX 1')
+    await redis.settle()
+    redis.clock.tick(5)
+    redis.releaseDisk()
+    await redis.settle()
+    redis.clock.tick(1_000)
+    assert.deepEqual(await listener.received(), ['*["message" "__keyevent@0__:expired" "k"]'])
+  })
+})

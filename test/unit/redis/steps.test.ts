@@ -1,0 +1,74 @@
+/**
+ * Commands that take several commits: the size of each commit, and concurrent writes between them.
+ */
+import assert from 'node:assert/strict'
+import { MemoryRedis } from '../../harness/redis-memory.ts'
+
+const NUMBERS = Array.from({ length: 3_000 }, (_, at) => at)
+const words = (each: (at: number) => string): string => NUMBERS.map(each).join(' ')
+const SADD = `SADD big ${words((at) => `m${at}`)}`
+const ZADD = `ZADD big ${words((at) => `${at} m${at}`)}`
+
+describe('Redis: multi-commit commands', () => {
+  const redis = MemoryRedis.forEachTest()
+
+  for (const [fill, command, left] of [
+    [SADD, 'DEL big', ':0'],
+    [SADD, 'SUNIONSTORE copy big', ':2'],
+    [ZADD, 'ZUNIONSTORE copy 1 big', ':2'],
+    [ZADD, 'ZPOPMIN big 5000', ':0'],
+    [ZADD, 'ZREMRANGEBYRANK big 0 -1', ':0'],
+    [`RPUSH big ${words(String)}`, 'LTRIM big 1 0', ':0'],
+  ] as const) {
+    it(`${command} changes at most 750 elements per commit`, async () => {
+      const client = redis.client()
+      await client.say(fill)
+      const before = redis.commits
+      await client.say(command)
+      assert.ok(redis.commits - before >= NUMBERS.length / 750)
+      assert.equal(await client.say('EXISTS big copy'), left)
+    })
+  }
+
+  for (const [fill, store, change, check, expected] of [
+    [
+      SADD,
+      'SUNIONSTORE copy big',
+      'SREM big m999; SADD big z',
+      'SMISMEMBER copy m999 z',
+      '*[:1 :0]',
+    ],
+    [
+      ZADD,
+      'ZUNIONSTORE copy 1 big',
+      'ZADD big 7 m2999 9999 z',
+      'ZMSCORE copy m2999 z',
+      '*["2999" $-1]',
+    ],
+  ] as const) {
+    it(`${store} stores a snapshot of its input`, async () => {
+      const [client, other] = [redis.client(), redis.client()]
+      await client.say(fill)
+      redis.holdDisk()
+      await client.say(store)
+      await other.say(change)
+      redis.releaseDisk()
+      assert.deepEqual(await client.received(), [':3000'])
+      assert.equal(await client.say(check), expected)
+    })
+  }
+
+  it('a union may replace its own input', async () => {
+    const client = redis.client()
+    await client.say(`${SADD}; SADD more z m7`)
+    assert.equal(await client.say('SUNIONSTORE big big more; SCARD big'), ':3001; :3001')
+    assert.equal(await client.say('ZUNIONSTORE big 2 big more; ZSCORE big m7'), ':3001; "2"')
+  })
+
+  it('FLUSHALL deletes more keys than fit in one batch, in every database', async () => {
+    const client = redis.client()
+    for (const start of ['a', 'b']) await client.say(`MSET ${words((at) => `${start}${at} v`)}`)
+    await client.say('SELECT 3; SADD set m')
+    assert.equal(await client.say('FLUSHALL; DBSIZE; SELECT 0; DBSIZE'), '+OK; :0; +OK; :0')
+  })
+})

@@ -1,0 +1,125 @@
+/** Rosters that meet in memory, with the real records, tickets and exchange. */
+import { generateKeyPair } from '@libp2p/crypto/keys'
+import type { PrivateKey } from '@libp2p/interface'
+import { peerIdFromPrivateKey } from '@libp2p/peer-id'
+import type { InviteRequest } from '../../../src/api/requests.ts'
+import type { Channel } from '../../../src/roster/channel.ts'
+import { exchange } from '../../../src/roster/exchange.ts'
+import type { RosterState } from '../../../src/roster/files.ts'
+import { Roster } from '../../../src/roster/roster.ts'
+import { sign } from '../../../src/roster/signed.ts'
+import type { Signed } from '../../../src/roster/signed.ts'
+import { issue, redeem } from '../../../src/roster/tickets.ts'
+
+export class Machine {
+  readonly peer: string
+  readonly state: RosterState
+  readonly identity: PrivateKey
+  readonly admin: PrivateKey
+  /** The maps for which it has made a store. */
+  readonly created: string[] = []
+
+  private constructor(identity: PrivateKey, admin: PrivateKey) {
+    this.identity = identity
+    this.admin = admin
+    this.peer = peerIdFromPrivateKey(identity).toString()
+    const roster = new Roster(admin.publicKey)
+    this.state = { roster, adopts: false, joinedWith: [], secrets: new Map() }
+  }
+
+  static async found(): Promise<Machine> {
+    const first = new Machine(await generateKeyPair('Ed25519'), await generateKeyPair('Ed25519'))
+    await first.roster.append(first.admin, { type: 'member', peer: first.peer, name: 'first' })
+    return first
+  }
+
+  get roster(): Roster {
+    return this.state.roster
+  }
+
+  get proof(): Signed | undefined {
+    return this.roster.proofOf(this.peer)
+  }
+
+  /** Knows the admin public key, and is on no roster. */
+  async outsider(): Promise<Machine> {
+    return new Machine(await generateKeyPair('Ed25519'), this.admin)
+  }
+
+  async ticket(name: string, more: Omit<InviteRequest, 'name'> = {}): Promise<string> {
+    return (await issue(this.state, { peer: this.peer, key: this.admin }, { name, ...more }, 0))
+      .ticket
+  }
+
+  async redeem(ticket: string, other: Machine, now = 0): Promise<Machine> {
+    const host = {
+      adminKey: () => Promise.resolve(this.admin),
+      createMap: (name: string) => Promise.resolve(void this.created.push(name)),
+    }
+    await redeem(this.roster, host, { ticket, peer: other.peer }, now)
+    await meet(this, other)
+    return other
+  }
+
+  async add(name: string, more: Omit<InviteRequest, 'name'> = {}): Promise<Machine> {
+    return this.redeem(await this.ticket(name, more), await this.outsider())
+  }
+
+  remove({ peer }: Machine): Promise<void> {
+    const name = this.roster.nameOf(peer)!
+    return this.roster.append(this.admin, { type: 'remove', peer, name, at: 0 })
+  }
+
+  async confirm(): Promise<void> {
+    const { roster, peer } = this
+    const saved = { removals: roster.removals.size, latest: roster.latestRemovals() }
+    const body = { peer, ...saved, addresses: [], version: 1 }
+    await roster.mergeReceipt(await sign(this.identity, 'receipt', body))
+  }
+
+  admits({ peer }: Machine): boolean {
+    return this.roster.standingOf(peer) === 'member'
+  }
+
+  names(): string[] {
+    return this.roster
+      .members()
+      .map(({ name }) => name)
+      .sort()
+  }
+}
+
+export class MemoryChannel implements Channel {
+  readonly sent: Buffer[] = []
+  other!: MemoryChannel
+  /** The link breaks when this many messages were read. */
+  breaksAfter = Infinity
+  #read = 0
+  #wake: (() => void) | undefined
+
+  send(message: object): void {
+    this.sent.push(Buffer.from(JSON.stringify(message)))
+    this.other.#wake?.()
+  }
+
+  async receive(): Promise<Uint8Array> {
+    if (this.#read >= this.breaksAfter) throw new Error('the link broke')
+    while (this.#read === this.other.sent.length) {
+      await new Promise<void>((resolve) => (this.#wake = resolve))
+    }
+    return this.other.sent[this.#read++]!
+  }
+}
+
+/** Returns what each has sent. */
+export async function meet(a: Machine, b: Machine, breaksAfter = Infinity): Promise<Buffer[][]> {
+  const [ofA, ofB] = [new MemoryChannel(), new MemoryChannel()]
+  Object.assign(ofA, { other: ofB, breaksAfter })
+  Object.assign(ofB, { other: ofA, breaksAfter })
+  const sides = [
+    exchange(a.roster, b.peer, ofA, 0, a.proof),
+    exchange(b.roster, a.peer, ofB, 0, b.proof),
+  ]
+  await (breaksAfter === Infinity ? Promise.all(sides) : Promise.allSettled(sides))
+  return [ofA.sent, ofB.sent]
+}

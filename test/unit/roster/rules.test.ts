@@ -1,0 +1,290 @@
+/** The rules of the roster that need no daemon. F7 and F8 are in `test/integration/roster/roster.slow.test.ts`. */
+import assert from 'node:assert/strict'
+import { HearsayError } from '../../../src/errors.ts'
+import { decodeMessage, exchange } from '../../../src/roster/exchange.ts'
+import { MESSAGE_BYTES_MAX } from '../../../src/roster/limits.ts'
+import { sign } from '../../../src/roster/signed.ts'
+import { formatTicket, parseTicket } from '../../../src/roster/ticket.ts'
+import { openTickets, takeOver } from '../../../src/roster/tickets.ts'
+import { confirmationsOf } from '../../../src/roster/views.ts'
+import { mutateText } from '../../tools/fuzz/mutate.ts'
+import { Seeded } from '../../harness/seeded.ts'
+import { Machine, meet, MemoryChannel } from './machines.ts'
+
+const recordsIn = (messages: Buffer[] = []) => messages.flatMap((one) => decodeMessage(one).records)
+const allOf = ({ roster }: Machine) => roster.recordsMissingFrom([]).map(({ signed }) => signed)
+
+describe('the roster', function () {
+  this.timeout(60_000)
+  let first: Machine
+  beforeEach(async () => (first = await Machine.found()))
+
+  it('F1: a removal wins over a concurrent re-join at another admin machine', async () => {
+    const [second, x] = [await first.add('second'), await first.add('x')]
+    await meet(first, second)
+    await first.remove(x)
+    await second.redeem(await second.ticket('x'), x)
+    await second.add('y')
+    await meet(first, second)
+    for (const one of [first, second]) assert.deepEqual(one.names(), ['first', 'second', 'y'])
+  })
+
+  it('F2: a member cannot invite', async () => {
+    const [x, next] = [await first.add('x'), await first.outsider()]
+    await x.roster.append(x.identity, { type: 'member', peer: next.peer, name: 'next' })
+    await assert.rejects(meet(first, x), /a record with a wrong signature/)
+    assert.deepEqual(first.names(), ['first', 'x'])
+  })
+
+  it('F3: a copy of the roster does not admit a new peer id', async () => {
+    const next = await first.outsider()
+    for (const signed of allOf(first)) await next.roster.mergeRecord(signed)
+    await meet(first, next)
+    assert.equal(first.admits(next), false)
+  })
+
+  it('F4: a returning member exchanges records with a member that joined meanwhile', async () => {
+    const away = await first.add('away')
+    const newer = await first.add('newer')
+    await away.add('other')
+    assert.equal(away.admits(newer), false)
+    await meet(away, newer)
+    for (const one of [away, newer])
+      assert.deepEqual(one.names(), ['away', 'first', 'newer', 'other'])
+  })
+
+  it('F4: neither an outsider nor a removed member gets records or acknowledgements', async () => {
+    const x = await first.add('x')
+    await first.remove(x)
+    await first.confirm()
+    for (const [other, you] of [
+      [x, 'removed'],
+      [await first.outsider(), 'unlisted'],
+    ] as const) {
+      const [sent = []] = await meet(first, other)
+      for (const { records, receipts } of sent.map(decodeMessage))
+        assert.deepEqual([...records, ...receipts], [])
+      assert.equal(decodeMessage(sent.at(-1)!).you, you)
+    }
+  })
+
+  it('F4: a peer that never ends an exchange is cut off', async () => {
+    const message = {
+      admin: first.roster.label,
+      digests: ['d'.repeat(43), 'd'.repeat(43)],
+      you: 'member',
+      records: allOf(first),
+    }
+    let rounds = 0
+    const channel = {
+      send: () => assert.ok(rounds++ < 10_000, 'the exchange does not end'),
+      receive: () => Promise.resolve(Buffer.from(JSON.stringify(message))),
+    }
+    await assert.rejects(exchange(first.roster, 'anybody', channel), /too many roster messages/)
+  })
+
+  it('F4: a mutated message adds only records that the admin key has signed', async () => {
+    const away = await first.add('away')
+    const newer = await first.add('newer')
+    const [, sent = []] = await meet(await first.outsider(), newer)
+    const valid = Buffer.from(
+      JSON.stringify({ ...decodeMessage(sent[0]!), records: allOf(first).slice(-2) }),
+    )
+    const random = new Seeded(1)
+    for (let run = 0; run < 1_000; run++) {
+      const inputs = [mutateText(valid, valid, random), sent[0]!]
+      const channel = {
+        send: () => undefined,
+        receive: () => Promise.resolve(inputs.shift() ?? sent[0]!),
+      }
+      await exchange(away.roster, newer.peer, channel).catch((error: unknown) =>
+        assert.ok(error instanceof HearsayError),
+      )
+    }
+    const bodies = new Set(allOf(first).map(({ body }) => body))
+    assert.ok(allOf(away).every(({ body }) => bodies.has(body)))
+  })
+
+  it('F5: a record is rejected without the removal that precedes it', async () => {
+    const [away, x] = [await first.add('away'), await first.add('x')]
+    await meet(first, away)
+    await first.remove(x)
+    await first.ticket('later')
+    await assert.rejects(away.roster.mergeRecord(allOf(first).at(-1)!), /before its predecessors/)
+    assert.deepEqual(openTickets(away.roster, 0), [])
+  })
+
+  it('F6: a ticket works once, and again only for the same peer id', async () => {
+    const ticket = await first.ticket('x')
+    const x = await first.redeem(ticket, await first.outsider())
+    await first.redeem(ticket, x)
+    await assert.rejects(first.redeem(ticket, await first.outsider()), /used already/)
+    assert.deepEqual(first.names(), ['first', 'x'])
+  })
+
+  it('F6: a ticket expires', async () => {
+    const ticket = await first.ticket('x', { ttlMs: 1_000, uses: 2 })
+    await first.redeem(ticket, await first.outsider(), 999)
+    await assert.rejects(first.redeem(ticket, await first.outsider(), 1_000), /expired at 1970/)
+  })
+
+  it('F6: no daemon gets the name of another', async () => {
+    const tickets = [
+      await first.ticket('x'),
+      await first.ticket('x'),
+      await first.ticket('pump', { uses: 2 }),
+    ]
+    const ends: string[] = []
+    for (const ticket of [...tickets, tickets[2]!]) {
+      ends.push((await first.redeem(ticket, await first.outsider())).peer.slice(-6))
+    }
+    const names = ['first', 'x', `x-${ends[1]}`, `pump-${ends[2]}`, `pump-${ends[3]}`]
+    assert.deepEqual(first.names(), names.sort())
+    await assert.rejects(first.add('x'), /is for the member x/)
+  })
+
+  it('F6: a removed machine cannot use its ticket again, under any peer id', async () => {
+    const ticket = await first.ticket('pump', { uses: 5 })
+    const x = await first.redeem(ticket, await first.outsider())
+    await first.remove(x)
+    await assert.rejects(first.redeem(ticket, x), /removed from the fleet/)
+    await assert.rejects(first.redeem(ticket, await first.outsider()), /revoked/)
+  })
+
+  it('F6: one removal without keepsTicket revokes the ticket, in any order', async () => {
+    const ticket = await first.ticket('pump', { uses: 5 })
+    const x = await first.redeem(ticket, await first.outsider())
+    const second = await first.add('second')
+    const removal = { type: 'remove', peer: x.peer, name: 'x', at: 0, keepsTicket: true } as const
+    await first.roster.append(first.admin, removal)
+    await first.redeem(ticket, await first.outsider())
+    await second.remove(x)
+    await meet(first, second)
+    for (const { roster } of [first, second]) assert.deepEqual(openTickets(roster, 0), [])
+  })
+
+  it('F6: a ticket has one redeeming hub, also after concurrent takeovers', async () => {
+    const ticket = await first.ticket('pump', { uses: 5 })
+    const [b, c] = [await first.add('b'), await first.add('c')]
+    const redeemers = ({ roster }: Machine) =>
+      [first, b, c].filter(({ peer }) => roster.mayRedeem(peer, ticket))
+    const take = ({ state, roster, peer, admin }: Machine) =>
+      takeOver(state, { peer, key: admin }, openTickets(roster, 0))
+    assert.deepEqual(redeemers(c), [first])
+    await Promise.all([take(b), take(c)])
+    assert.equal(b.state.secrets.get(ticket), first.state.secrets.get(ticket))
+    await meet(b, c)
+    assert.deepEqual([redeemers(b), redeemers(b).length], [redeemers(c), 1])
+    await meet(first, c)
+    await take(first)
+    await meet(first, b)
+    assert.deepEqual(redeemers(b), [first])
+  })
+
+  it('F9: two members that do not know each other admit each other', async () => {
+    const first = await Machine.found()
+    const second = await first.add('second')
+    const [a, b] = [await first.add('a'), await second.add('b')]
+    await meet(a, b)
+    assert.deepEqual([a.admits(b), b.admits(a)], [true, true])
+  })
+
+  it('F9: the membership proof of another peer, or of a removed one, is not accepted', async () => {
+    const first = await Machine.found()
+    const second = await first.add('second')
+    const [x, b] = [await first.add('x'), await second.add('b')]
+    const outsider = await first.outsider()
+    const [ofOutsider, ofB] = [new MemoryChannel(), new MemoryChannel()]
+    Object.assign(ofOutsider, { other: ofB, breaksAfter: 2 })
+    ofB.other = ofOutsider
+    void exchange(outsider.roster, b.peer, ofOutsider, 0, x.proof).catch(() => undefined)
+    await assert.rejects(exchange(b.roster, outsider.peer, ofB, 0, b.proof), /another peer/)
+    await first.remove(x)
+    await meet(first, b)
+    await meet(x, b)
+    assert.deepEqual([b.admits(x), x.admits(b), outsider.roster.size], [false, false, 0])
+  })
+
+  it('stores and forwards records of a later release', async () => {
+    const [x, y] = [await first.add('x'), await first.add('y')]
+    const later = await sign(first.admin, 'record', { type: 'group', name: 'grüße', parents: [] })
+    await first.roster.mergeRecord(later)
+    await meet(first, x)
+    await meet(x, y)
+    assert.deepEqual(allOf(y).at(-1), later)
+  })
+
+  it('counts a removal as confirmed only by an acknowledgement that the member itself signed', async () => {
+    const [b, c, x] = [await first.add('b'), await first.add('c'), await first.add('x')]
+    const missing = () =>
+      confirmationsOf(first.roster)
+        .missingFor(x.peer)
+        .map(({ name }) => name)
+    await c.confirm()
+    await first.remove(x)
+    await first.confirm()
+    await meet(first, b)
+    await b.confirm()
+    await meet(b, c)
+    await meet(first, c)
+    assert.deepEqual(missing(), ['c'])
+    const body = { ...b.roster.receiptOf(b.peer), signed: undefined, peer: c.peer }
+    await assert.rejects(
+      first.roster.mergeReceipt(await sign(b.identity, 'receipt', body)),
+      /wrong signature/,
+    )
+    await c.confirm()
+    await meet(first, c)
+    assert.deepEqual(missing(), [])
+  })
+
+  it('does not resend all acknowledgements when one is new', async () => {
+    const members: Machine[] = []
+    for (let i = 0; i < 30; i++) members.push(await first.add(`m${i}`))
+    for (const one of members) {
+      await one.confirm()
+      await meet(first, one)
+    }
+    await first.confirm()
+    const last = members.at(-1)!
+    const sent = (await meet(first, last)).flat().flatMap((one) => decodeMessage(one).receipts)
+    const alike = members.filter(({ peer }) => peer.at(-1) === first.peer.at(-1))
+    assert.equal(sent.length, 1 + 2 * alike.length)
+    assert.deepEqual(last.roster.digests().both, first.roster.digests().both)
+  })
+
+  it('sends a long history in bounded messages, and later only what is new', async () => {
+    const x = await first.add('x')
+    for (let i = 0; i < 700; i++) await first.ticket(`t${i}`)
+    const [whole = []] = await meet(first, x)
+    assert.equal(x.roster.size, first.roster.size)
+    assert.ok(whole.length > 3 && whole.every(({ length }) => length <= MESSAGE_BYTES_MAX))
+    await first.ticket('one-more')
+    assert.ok((await meet(first, x)).flatMap(recordsIn).length <= 3)
+    assert.equal((await meet(first, x)).flat().length, 2)
+  })
+
+  it('parses a ticket, also line-wrapped, and detects any changed character', () => {
+    const addresses = [
+      '/ip4/10.0.0.1/tcp/4001',
+      '/ip6/2001:db8::1/tcp/1',
+      '/dns/hub.example/tcp/4001',
+    ]
+    const hexes = {
+      id: '01'.repeat(8),
+      secret: '02'.repeat(32),
+      cluster: '03'.repeat(16),
+      admin: '04'.repeat(8),
+    }
+    const ticket = { ...hexes, peer: first.peer, addresses }
+    const text = formatTicket(ticket)
+    assert.deepEqual(parseTicket(` ${text.slice(0, 70)}\n${text.slice(70)}\n`), ticket)
+    for (let at = 9; at < text.length - 1; at++) {
+      const changed = text.slice(0, at) + (text[at] === 'A' ? 'B' : 'A') + text.slice(at + 1)
+      for (const bad of [changed, text.slice(0, at)])
+        assert.throws(() => parseTicket(bad), /damaged/)
+    }
+    assert.throws(() => parseTicket(text.slice(1)), /not a ticket/)
+    assert.throws(() => parseTicket(text.replace('hearsay1', 'hearsay3')), /later version/)
+  })
+})
