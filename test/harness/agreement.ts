@@ -1,7 +1,7 @@
 /** Real daemons under concurrent writes, judged by the kept list of acknowledged ones. */
 import assert from 'node:assert/strict'
 import { converged } from './daemons.ts'
-import type { Fleet, TestDaemon } from './daemons.ts'
+import type { ProcessCluster, TestDaemon } from './daemons.ts'
 import { Ledger } from './ledger.ts'
 
 export const WRITES_EACH = 120
@@ -26,7 +26,7 @@ export async function checkAll(ledger: Ledger, daemons: readonly TestDaemon[]): 
   for (const one of daemons) await ledger.check(one.client, one.name)
 }
 
-export function agreesAfterWrites(count: number, fleet: () => Fleet): void {
+export function agreesAfterWrites(count: number, fleet: () => ProcessCluster): void {
   it(`of ${count} agrees after concurrent writes, and holds what was acknowledged`, async () => {
     const daemons = await fleet().startMany(count)
     const ledger = new Ledger()

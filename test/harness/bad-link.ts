@@ -8,7 +8,7 @@ import type { ChildProcess } from 'node:child_process'
 import path from 'node:path'
 import { createInterface } from 'node:readline'
 import { PROJECT_ROOT, within } from './daemons.ts'
-import type { Fleet } from './daemons.ts'
+import type { ProcessCluster } from './daemons.ts'
 import { ip } from './network.ts'
 
 /** What happens to a packet, in either direction. */
@@ -38,7 +38,7 @@ const NETEM_PACKETS_MAX = 20_000
 
 /** Connects the bridges of two network namespaces. Returns the reason if that is not permitted here. */
 export async function joinSites(
-  fleet: Fleet,
+  fleet: ProcessCluster,
   ends: Ends,
   quality: Quality,
   seed: number,
@@ -109,7 +109,11 @@ class EmulatedLink implements BadLink {
     this.#answers = createInterface({ input: child.stdout! })[Symbol.asyncIterator]()
   }
 
-  static async create(fleet: Fleet, ends: Ends, seed: number): Promise<EmulatedLink | string> {
+  static async create(
+    fleet: ProcessCluster,
+    ends: Ends,
+    seed: number,
+  ): Promise<EmulatedLink | string> {
     const child = spawn('python3', [EMULATOR, ...ends, String(seed)], {
       stdio: ['pipe', 'pipe', 'inherit'],
     })

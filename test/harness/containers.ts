@@ -11,7 +11,7 @@ import path from 'node:path'
 import { finished } from './cli.ts'
 import type { Ran } from './cli.ts'
 import { PROJECT_ROOT } from './daemons.ts'
-import type { Fleet } from './daemons.ts'
+import type { ProcessCluster } from './daemons.ts'
 import { Namespaces } from './network.ts'
 
 export const STAGE = fs
@@ -54,20 +54,20 @@ export interface Container {
 export class Containers {
   static readonly entrypoint = JSON.parse(instruction('ENTRYPOINT')) as string[]
   static readonly volumes = instruction('VOLUME').split(' ')
-  readonly #fleet: Fleet
+  readonly #fleet: ProcessCluster
   readonly #network: Namespaces
   readonly #root: string
   readonly #system: Mount[] = []
 
   /** The reason why it is not possible here, or the containers. They end with the fleet. */
-  static create(fleet: Fleet, machines: number): Containers | string {
+  static create(fleet: ProcessCluster, machines: number): Containers | string {
     const tried = spawnSync('unshare', ['-mu', 'setpriv', '--reuid', '1', 'curl', '--version'])
     if (tried.status !== 0) return 'needs root, unshare, setpriv and curl'
     const network = Namespaces.create(fleet, machines)
     return typeof network === 'string' ? network : new Containers(fleet, network)
   }
 
-  private constructor(fleet: Fleet, network: Namespaces) {
+  private constructor(fleet: ProcessCluster, network: Namespaces) {
     this.#fleet = fleet
     this.#network = network
     this.#root = path.join(fleet.dir, 'image')

@@ -15,7 +15,7 @@ import type { Replica } from '../../src/core/map/replica.ts'
 import { check } from './checks/check-failure.ts'
 import { summaryOf } from './fleet-text.ts'
 import { hash } from './fleet.ts'
-import type { Fleet, SimNode } from './fleet.ts'
+import type { SimCluster, SimNode } from './fleet.ts'
 
 interface Seen {
   context: Map<string, Intervals>
@@ -40,7 +40,7 @@ interface Question extends Asked, AskedFleet {
 }
 
 export class ConvergeCheck {
-  readonly #fleet: Fleet
+  readonly #fleet: SimCluster
   readonly #questions = new Map<number, Question>()
   readonly #isExcused: () => boolean
   #writes = 0
@@ -48,7 +48,7 @@ export class ConvergeCheck {
   no = 0
 
   /** `isExcused`: whether a replica may have lied. */
-  constructor(fleet: Fleet, isExcused = (): boolean => false) {
+  constructor(fleet: SimCluster, isExcused = (): boolean => false) {
     this.#isExcused = isExcused
     this.#fleet = fleet
     fleet.observers.push({

@@ -1,7 +1,7 @@
 /**
  * Fleets of real daemons as processes, for tests and for anybody who wants to watch some.
  *
- * `Fleet.close` ends every process that was started here. If it is never called, they end with this process.
+ * `ProcessCluster.close` ends every process that was started here. If it is never called, they end with this process.
  */
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -20,7 +20,7 @@ export { PROJECT_ROOT, TestDaemon } from './test-daemon.ts'
 export type { DaemonOptions, Settings } from './test-daemon.ts'
 export { until, WAIT_MS, within } from './waits.ts'
 
-export class Fleet {
+export class ProcessCluster {
   /** Short: a socket's path has about 100 bytes. */
   readonly dir = mkdtempSync(path.join(tmpdir(), 'hs-'))
   readonly daemons: TestDaemon[] = []
@@ -119,10 +119,10 @@ function secretsIn(dir: string): string[] {
 }
 
 /** A fleet for each test of the current suite. A failed test shows the logs of its daemons. */
-export function useFleet(): () => Fleet {
-  let fleet: Fleet
+export function useFleet(): () => ProcessCluster {
+  let fleet: ProcessCluster
   beforeEach(() => {
-    fleet = new Fleet()
+    fleet = new ProcessCluster()
   })
   afterEach(async function () {
     // Without a deadline of its own the report of a slow failure would be cut off.

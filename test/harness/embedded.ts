@@ -7,7 +7,7 @@ import type { DaemonOptions } from '../../src/daemon.ts'
 import { createDaemon, defaultConfig } from '../../src/index.ts'
 import type { Daemon, DaemonConfig } from '../../src/index.ts'
 
-export class EmbeddedDaemons {
+export class EmbeddedCluster {
   readonly #daemons: Daemon[] = []
   #directory: string | undefined
 

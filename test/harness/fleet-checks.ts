@@ -18,7 +18,7 @@ import { Knowledge } from './checks/knowledge.ts'
 import { Messages } from './checks/messages.ts'
 import { heldAsTold } from './checks/successors.ts'
 import { summaryOf } from './fleet-text.ts'
-import type { Fleet, Observer, SimNode } from './fleet.ts'
+import type { SimCluster, Observer, SimNode } from './fleet.ts'
 
 export class FleetChecks implements Observer {
   /** What must be true when all has healed. */
@@ -28,7 +28,7 @@ export class FleetChecks implements Observer {
   readonly #answers: Answers
   readonly #messages: Messages
 
-  constructor(fleet: Fleet) {
+  constructor(fleet: SimCluster) {
     const known = new Knowledge(fleet)
     this.#known = known
     this.#commits = new Commits(known)

@@ -37,7 +37,7 @@ export { quickHash as hash } from './quick-hash.ts'
 export { START_WALL_MS } from './sim-node.ts'
 export type { SimNode } from './sim-node.ts'
 
-export class Fleet implements NetworkHost<SimNode>, GossipHost<SimNode>, ShellHost {
+export class SimCluster implements NetworkHost<SimNode>, GossipHost<SimNode>, ShellHost {
   readonly seed: number
   /** For random choices of a test. */
   readonly random: Seeded

@@ -4,7 +4,7 @@ import { ControlClient, defaultConfig, formatNetworkKey, newNetworkKey } from '.
 import type { Daemon, DaemonConfig, DaemonMap, InviteRequest } from '../../src/index.ts'
 import type { RosterAdmin } from '../../src/api/roster.ts'
 import { until, utf8 } from './control.ts'
-import { EmbeddedDaemons } from './embedded.ts'
+import { EmbeddedCluster } from './embedded.ts'
 
 const { connections } = defaultConfig('')
 const QUICK = { connections: { ...connections, dialBackoffMax: 1_000 }, drainTimeout: 2_000 }
@@ -21,7 +21,7 @@ export function sees(daemon: Daemon, map: string, key: string, value?: string): 
   })
 }
 
-export class MapFleet extends EmbeddedDaemons {
+export class MapFleet extends EmbeddedCluster {
   hub!: Daemon
   admin!: RosterAdmin
 

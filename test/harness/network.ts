@@ -13,7 +13,7 @@ import { spawnSync } from 'node:child_process'
 import { connect, createServer } from 'node:net'
 import type { Server, Socket } from 'node:net'
 import { freePort } from './daemons.ts'
-import type { DaemonOptions, Fleet } from './daemons.ts'
+import type { DaemonOptions, ProcessCluster } from './daemons.ts'
 
 export interface Network {
   /** Options with which the daemon of this number is made. */
@@ -71,7 +71,7 @@ export class Namespaces implements Network {
    * one.
    */
   static create(
-    fleet: Fleet,
+    fleet: ProcessCluster,
     count: number,
     sites = 1,
     machines: Machines = {},
@@ -255,7 +255,7 @@ export class Relays implements Network {
   readonly #passing = new Set<Passing>()
   readonly #cuts = new Set<string>()
 
-  static async create(fleet: Fleet): Promise<Relays> {
+  static async create(fleet: ProcessCluster): Promise<Relays> {
     const relays = new Relays()
     fleet.onClose(() => relays.#close())
     for (const index of [0, 1]) {

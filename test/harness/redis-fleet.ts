@@ -17,7 +17,7 @@ import { check } from './checks/check-failure.ts'
 import { OrderOracle } from './checks/order.ts'
 import { checkRanks } from './checks/ranks.ts'
 import type { FleetOptions } from './fleet-options.ts'
-import { Fleet, SETTINGS } from './fleet.ts'
+import { SimCluster, SETTINGS } from './fleet.ts'
 import type { SimNode } from './fleet.ts'
 import { FIXED_PREFIX, NO_KEY, REFUSED } from './redis-model.ts'
 import type { Answer, Type, View, Words } from './redis-model.ts'
@@ -64,7 +64,7 @@ export function settingsOf({ hold, expiry: more }: FleetShape): CoreSettings {
   return { ...SETTINGS, repair: { ...SETTINGS.repair, interval: 30_000 }, expiry }
 }
 
-export class RedisFleet extends Fleet {
+export class RedisFleet extends SimCluster {
   readonly order: OrderOracle
   /** What each node has shown since its latest event. Several checks read each key, and reading is a large part of a run. */
   readonly #views = new Map<SimNode, { replica: Replica; wall: number; byKey: Map<string, View> }>()

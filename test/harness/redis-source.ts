@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync } from 'node:fs'
 import path from 'node:path'
-import type { Fleet, TestDaemon } from './daemons.ts'
+import type { ProcessCluster, TestDaemon } from './daemons.ts'
 import { hearsay } from './hearsay.ts'
 import { WireClient } from './redis.ts'
 import { Seeded } from './seeded.ts'
@@ -21,7 +21,7 @@ export interface RedisSource {
 
 /** It ends with the fleet. */
 export async function startRedis(
-  fleet: Fleet,
+  fleet: ProcessCluster,
   settings: readonly string[] = [],
   program = 'redis-server',
 ): Promise<RedisSource> {
@@ -221,7 +221,7 @@ async function contentsOf(client: WireClient, prefix = ''): Promise<Map<string, 
 
 /** Writes random data to a server, and imports it in all three ways. Returns one line about each. */
 export async function compareImports(
-  fleet: Fleet,
+  fleet: ProcessCluster,
   daemon: TestDaemon,
   { program = 'redis-server', seed = 1, commands = 2000, preamble = 'yes' },
 ): Promise<string[]> {

@@ -1,5 +1,5 @@
 /** Copies of a broadcast in a simulated fleet that is linked as another one is, under the same writes. */
-import { binary, Fleet } from './fleet.ts'
+import { binary, SimCluster } from './fleet.ts'
 import { summaryOf } from './fleet-text.ts'
 
 /** In which all have met, formed their meshes, and told each other of their neighbours. */
@@ -20,7 +20,7 @@ export function simulatedCopies(
   { rounds, valueBytes }: Workload,
   seed: number,
 ): number {
-  const fleet = new Fleet({
+  const fleet = new SimCluster({
     seed,
     nodes: topology.length,
     topology: (a, b) => topology[a.index]!.has(b.index),

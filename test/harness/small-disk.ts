@@ -2,13 +2,13 @@
 import { spawnSync } from 'node:child_process'
 import { closeSync, mkdirSync, openSync, writeSync } from 'node:fs'
 import path from 'node:path'
-import type { Fleet } from './daemons.ts'
+import type { ProcessCluster } from './daemons.ts'
 
 const DISK_MIB = 48
 const MIB = 1024 * 1024
 
 /** A file system of its own; absent where that is not permitted, with the reason. */
-export function smallDisk(fleet: Fleet): { dir: string } | { reason: string } {
+export function smallDisk(fleet: ProcessCluster): { dir: string } | { reason: string } {
   const dir = path.join(fleet.dir, 'disk')
   mkdirSync(dir)
   const args = ['-t', 'tmpfs', '-o', `size=${DISK_MIB}m`, 'hearsay-test', dir]

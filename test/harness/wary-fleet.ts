@@ -2,7 +2,7 @@
 import { makeRegister } from '../../src/core/map/item.ts'
 import type { Item } from '../../src/core/map/item.ts'
 import { SIZES } from '../../src/core/anti-entropy/sizes.ts'
-import { binary, Fleet, hash, SETTINGS } from './fleet.ts'
+import { binary, SimCluster, hash, SETTINGS } from './fleet.ts'
 import type { SimNode } from './fleet.ts'
 import { summaryOf } from './fleet-text.ts'
 
@@ -15,19 +15,19 @@ export function item(counter: number, key = `key${counter}`, value = counter): I
 }
 
 /** A fleet with a strict guard. Node 0 is complete. */
-export function fleetOf(nodes: number, removalsMax = 0, sizes = SIZES): Fleet {
+export function fleetOf(nodes: number, removalsMax = 0, sizes = SIZES): SimCluster {
   const repair = { ...SETTINGS.repair, removalsMax }
-  return new Fleet({ seed: 1, nodes, settings: { ...SETTINGS, repair }, sizes })
+  return new SimCluster({ seed: 1, nodes, settings: { ...SETTINGS, repair }, sizes })
 }
 
-export function agree(fleet: Fleet, intervals = 6): boolean {
+export function agree(fleet: SimCluster, intervals = 6): boolean {
   const [first, ...others] = fleet.nodes
   fleet.pass(50)
   const agreed = (): boolean => others.every((node) => summaryOf(node) === summaryOf(first!))
   return fleet.until(agreed, intervals * fleet.settings.repair.interval)
 }
 
-export function putKeys(fleet: Fleet, node: SimNode, keys: number): void {
+export function putKeys(fleet: SimCluster, node: SimNode, keys: number): void {
   for (let i = 0; i < keys; i++) {
     fleet.write(node, [{ op: 'put', key: binary(`key${i}`), value: Uint8Array.of(i) }])
     fleet.pass(50)

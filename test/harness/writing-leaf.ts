@@ -8,7 +8,7 @@ import type { SimNode } from './fleet.ts'
 
 export const MAP_BYTES = 1024 * 1024
 
-export class LeafWorld {
+export class WritingLeafFixture {
   readonly fleet: RedisFleet
   readonly member: SimNode
   readonly other: SimNode

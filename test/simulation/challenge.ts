@@ -4,7 +4,7 @@
  * last node shows it.
  */
 import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
-import { binary, Fleet, SETTINGS } from '../harness/fleet.ts'
+import { binary, SimCluster, SETTINGS } from '../harness/fleet.ts'
 import type { SimNode } from '../harness/fleet.ts'
 import { Seeded } from '../harness/seeded.ts'
 
@@ -30,7 +30,7 @@ export interface ChallengeResult {
 
 export function challenge(nodes: number, repairIntervalMs: number): ChallengeResult {
   const { repair } = SETTINGS
-  const fleet = new Fleet({
+  const fleet = new SimCluster({
     isLegacy: true,
     seed: 1,
     nodes,
@@ -87,7 +87,7 @@ interface Shown {
   late(): number
 }
 
-function watch(fleet: Fleet): Shown {
+function watch(fleet: SimCluster): Shown {
   const writes = new Map<string, { at: number; nodes: Set<SimNode>; last: number }>()
   fleet.observers.push({
     after: (node, _event, effects) => {

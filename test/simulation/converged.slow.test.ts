@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { PERSISTENT_MS } from '../../src/core/peers/peer.ts'
 import type { LocalMutation } from '../../src/core/data-types/write/put-delete.ts'
 import { ConvergeCheck } from '../harness/converge-check.ts'
-import { binary, Fleet, SETTINGS } from '../harness/fleet.ts'
+import { binary, SimCluster, SETTINGS } from '../harness/fleet.ts'
 import type { SimNode } from '../harness/fleet.ts'
 import { Seeded } from '../harness/seeded.ts'
 import { SCALE } from '../harness/scale.ts'
@@ -25,7 +25,7 @@ function nearby(a: SimNode, b: SimNode): boolean {
 }
 
 class Run {
-  readonly fleet: Fleet
+  readonly fleet: SimCluster
   readonly check: ConvergeCheck
   readonly #draw: Seeded
   readonly #faultChance: number
@@ -38,7 +38,7 @@ class Run {
     this.#pauseMs = draw.pick([3, 30, 300])
     const guarded = draw.chance(0.2)
     const repair = { ...SETTINGS.repair, ...(guarded ? { removalsMax: REMOVALS_MAX } : {}) }
-    this.fleet = new Fleet({
+    this.fleet = new SimCluster({
       seed,
       nodes: draw.int(2, 6),
       // Half of the fleets are not completely linked: a ring, with neighbours of neighbours.

@@ -5,7 +5,7 @@
 import type { PullStep } from '../../src/core/anti-entropy/pull/pull-step.ts'
 import { PERSISTENT_MS } from '../../src/core/peers/peer.ts'
 import type { Observer } from '../harness/fleet-options.ts'
-import type { Fleet } from '../harness/fleet.ts'
+import type { SimCluster } from '../harness/fleet.ts'
 import type { SimNode } from '../harness/sim-node.ts'
 import { DATA_TYPES } from './generator/commands.ts'
 import { FAULT_KINDS, FORMATS, TOPOLOGIES, WORKLOADS, membersOf } from './scenario.ts'
@@ -69,11 +69,11 @@ export function featuresOf(world: World): string[] {
 }
 
 export class Coverage implements Observer {
-  readonly #fleet: Fleet
+  readonly #fleet: SimCluster
   readonly #world: World
   readonly #seen = new Set<(typeof SITUATIONS)[number]>()
 
-  constructor(fleet: Fleet, world: World) {
+  constructor(fleet: SimCluster, world: World) {
     this.#fleet = fleet
     this.#world = world
     fleet.observers.push(this)

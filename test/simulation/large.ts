@@ -12,7 +12,7 @@
  * operator would have them, so that an hour of silence does not cost an hour of computing.
  */
 import { TUNING_DEFAULTS } from '../../src/net/tuning.ts'
-import { binary, Fleet, SETTINGS } from '../harness/fleet.ts'
+import { binary, SimCluster, SETTINGS } from '../harness/fleet.ts'
 import { summaryOf } from '../harness/fleet-text.ts'
 import type { SimNode } from '../harness/fleet.ts'
 import { Seeded } from '../harness/seeded.ts'
@@ -55,7 +55,7 @@ export function large(count: number, repairIntervalMs: number): LargeResult {
   const from = process.cpuUsage()
   const links = linksOf(count)
   const { repair } = SETTINGS
-  const fleet = new Fleet({
+  const fleet = new SimCluster({
     isLegacy: true,
     seed: 1,
     nodes: count,
@@ -132,7 +132,7 @@ function linksOf(count: number): ReadonlySet<number>[] {
 }
 
 function eachLink(
-  fleet: Fleet,
+  fleet: SimCluster,
   links: readonly ReadonlySet<number>[],
   act: (a: SimNode, b: SimNode) => void,
 ): void {
@@ -144,7 +144,7 @@ function eachLink(
 }
 
 /** Ten keys at a time, one writer after the other. */
-function write(fleet: Fleet, writers: readonly SimNode[], keys: number, prefix: string): void {
+function write(fleet: SimCluster, writers: readonly SimNode[], keys: number, prefix: string): void {
   for (let i = 0; i < keys; i++) {
     const writer = writers[Math.floor(i / 10) % writers.length]!
     const key = binary(`${prefix}${i}`)
@@ -153,7 +153,7 @@ function write(fleet: Fleet, writers: readonly SimNode[], keys: number, prefix: 
   }
 }
 
-function untilAgreed(fleet: Fleet): number {
+function untilAgreed(fleet: SimCluster): number {
   const from = fleet.time
   while (!agreed(fleet)) {
     if (fleet.time - from > AGREED_MS_MAX) throw new Error('the fleet does not agree')
@@ -162,7 +162,7 @@ function untilAgreed(fleet: Fleet): number {
   return fleet.time - from
 }
 
-function agreed(fleet: Fleet): boolean {
+function agreed(fleet: SimCluster): boolean {
   const dots = Math.max(...fleet.nodes.map((node) => node.live.replica.context.dots))
   if (fleet.nodes.some((node) => node.live.replica.context.dots !== dots)) return false
   const first = summaryOf(fleet.nodes[0]!)

@@ -13,7 +13,7 @@ import path from 'node:path'
 
 import type { ControlClient } from '../../../src/control/client/client.ts'
 import { program } from '../../harness/program.ts'
-import { Fleet, PROJECT_ROOT, bytes } from '../../harness/daemons.ts'
+import { ProcessCluster, PROJECT_ROOT, bytes } from '../../harness/daemons.ts'
 import { surfaceOf } from './surface.ts'
 
 const FOR_EVER = Date.UTC(2200, 0, 1)
@@ -30,7 +30,7 @@ const target = path.join(PROJECT_ROOT, 'test/compat/released', version)
 rmSync(target, { recursive: true, force: true })
 mkdirSync(target, { recursive: true })
 
-const fleet = new Fleet()
+const fleet = new ProcessCluster()
 try {
   const { file } = fleet.networkKey()
   const daemon = await fleet.start({

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { cpSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { Fleet, PROJECT_ROOT } from '../../harness/daemons.ts'
+import { ProcessCluster, PROJECT_ROOT } from '../../harness/daemons.ts'
 
 describe('an upgrade under a running daemon', function () {
   this.timeout(120_000)
 
-  const fleet = new Fleet()
+  const fleet = new ProcessCluster()
   const installed = mkdtempSync(path.join(tmpdir(), 'hearsay-installed-'))
   const bundle = path.join('dist', 'program')
 

@@ -20,11 +20,11 @@ import { connect } from 'hearsay/client'
 import type { Client } from 'hearsay/client'
 import { Home, parseLines } from '../../harness/cli.ts'
 import { PROJECT_ROOT, until } from '../../harness/daemons.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 
 describe('acting on changes', function () {
   this.timeout(120_000)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   let home: Home
   let map: Client
 

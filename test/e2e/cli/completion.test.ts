@@ -4,14 +4,14 @@ import { spawn, spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
-import { bytes, Fleet, PROJECT_ROOT, skipBecause, WAIT_MS } from '../../harness/daemons.ts'
+import { bytes, ProcessCluster, PROJECT_ROOT, skipBecause, WAIT_MS } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 
 const SHELLS = ['bash', 'zsh', 'fish'] as const
 
 describe('completion', function () {
   this.timeout(120_000)
-  const fleet = new Fleet()
+  const fleet = new ProcessCluster()
   let daemon: TestDaemon
   let other: TestDaemon
   let dir: string

@@ -9,14 +9,14 @@ import type { Daemon } from '../../../src/index.ts'
 import { certify } from '../../harness/certificates.ts'
 import { finished, Home } from '../../harness/cli.ts'
 import { bytes, PROJECT_ROOT, skipBecause, until, WAIT_MS } from '../../harness/daemons.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { Postgres, postgresBin } from '../../harness/postgres.ts'
 
 const read = (file: string): string => readFileSync(path.join(PROJECT_ROOT, file), 'utf8')
 
 describe('hearsay forward into PostgreSQL', function () {
   this.timeout(4 * WAIT_MS)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   let postgres: Postgres
   let home: Home
   let daemon: Daemon

@@ -9,7 +9,7 @@ import type { WriteAnswer } from '../../../src/control/client/streaming-writes.t
 import { ControlClient } from '../../../src/index.ts'
 import type { Operation } from '../../../src/index.ts'
 import { coded, collect } from '../../harness/control.ts'
-import { bytes, Fleet, freePort, skipBecause, until } from '../../harness/daemons.ts'
+import { bytes, ProcessCluster, freePort, skipBecause, until } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { hasNginx, Nginx } from '../../harness/nginx.ts'
 import { blocksOf } from '../../harness/terminals.ts'
@@ -22,14 +22,14 @@ const MANUAL = blocksOf('docs/guides/remote.md').find(({ language }) => language
 
 describe('behind nginx', function () {
   this.timeout(180_000)
-  let fleet: Fleet
+  let fleet: ProcessCluster
   let daemon: TestDaemon
   let port: number
   let tokenFile: string
 
   before(async function () {
     if (!hasNginx()) skipBecause(this, 'needs nginx')
-    fleet = new Fleet()
+    fleet = new ProcessCluster()
     port = await freePort()
     tokenFile = path.join(fleet.dir, 'token')
     writeFileSync(tokenFile, TOKEN, { mode: 0o600 })

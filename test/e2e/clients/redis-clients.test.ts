@@ -13,7 +13,7 @@ import { PARTITION_SETTINGS } from '../../harness/partition-cases.ts'
 import {
   bytes,
   converged,
-  Fleet,
+  ProcessCluster,
   linked,
   PROJECT_ROOT,
   skipBecause,
@@ -36,7 +36,7 @@ function hearsay(socket: string, ...args: string[]) {
 
 describe('Redis libraries on three machines, after a partition and a kill', function () {
   this.timeout(180_000)
-  const fleet = new Fleet()
+  const fleet = new ProcessCluster()
   const world = new RedisWorld()
   const libraries = isInstalled('redis-cli') ? { ...LIBRARIES, ...TOOLS } : LIBRARIES
   const programs = new Map<string, Program[]>()

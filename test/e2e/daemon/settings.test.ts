@@ -7,7 +7,7 @@ import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { knobPaths } from '../../../src/config/schema.ts'
 import type { Status } from '../../../src/api/daemon.ts'
-import { bytes, Fleet, freePort, PROJECT_ROOT, until } from '../../harness/daemons.ts'
+import { bytes, ProcessCluster, freePort, PROJECT_ROOT, until } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { WireClient } from '../../harness/redis.ts'
 import { deadAddress } from '../../harness/free-port.ts'
@@ -75,7 +75,7 @@ const DIALS = 8
 
 describe('the setting', function () {
   this.timeout(120_000)
-  let fleet: Fleet
+  let fleet: ProcessCluster
   let daemon: TestDaemon
   let redisPort: number
   let redisSocket: string
@@ -83,7 +83,7 @@ describe('the setting', function () {
   let announced: string
 
   before(async () => {
-    fleet = new Fleet()
+    fleet = new ProcessCluster()
     redisPort = await freePort()
     redisSocket = path.join(fleet.dir, 'redis')
     bootstrap = await deadAddress()

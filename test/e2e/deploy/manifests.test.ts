@@ -14,7 +14,7 @@ import { VERSION } from '../../../src/version.ts'
 import { finished } from '../../harness/cli.ts'
 import { Containers } from '../../harness/containers.ts'
 import type { Container } from '../../harness/containers.ts'
-import { Fleet, PROJECT_ROOT, skipBecause, until } from '../../harness/daemons.ts'
+import { ProcessCluster, PROJECT_ROOT, skipBecause, until } from '../../harness/daemons.ts'
 
 interface Service {
   image: string
@@ -82,13 +82,13 @@ const OUTSIDE = 4
 
 describe('the deployment', function () {
   this.timeout(240_000)
-  let fleet: Fleet
+  let fleet: ProcessCluster
   let containers: Containers
   let secrets: Record<string, string>
   let logs = ''
 
   beforeEach(function () {
-    fleet = new Fleet()
+    fleet = new ProcessCluster()
     logs = ''
     const made = Containers.create(fleet, OUTSIDE + 1)
     if (typeof made === 'string') skipBecause(this, made)

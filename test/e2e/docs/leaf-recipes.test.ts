@@ -9,7 +9,7 @@ import type { Client } from 'hearsay/client'
 import { product, update } from '../../../docs/examples/catalogue.ts'
 import { readings, record } from '../../../docs/examples/sensors.ts'
 import { bytes, skipBecause, until, useFleet } from '../../harness/daemons.ts'
-import type { Fleet, TestDaemon } from '../../harness/daemons.ts'
+import type { ProcessCluster, TestDaemon } from '../../harness/daemons.ts'
 import { hearsay } from '../../harness/in-process.ts'
 import { ip, Namespaces } from '../../harness/network.ts'
 
@@ -58,7 +58,7 @@ class Site {
   }
 
   /** Starts the hubs. */
-  static async found(context: Mocha.Context, fleet: Fleet, map: string): Promise<Site> {
+  static async found(context: Mocha.Context, fleet: ProcessCluster, map: string): Promise<Site> {
     const network = Namespaces.create(fleet, 5)
     if (typeof network === 'string') return skipBecause(context, `not permitted here: ${network}`)
     for (const [index, name] of ['berlin', 'oslo', 'a', 'b', 'c'].entries()) {

@@ -5,7 +5,7 @@ import type { Delta } from '../../../src/core/map/delta.ts'
 import { dotToMapKey } from '../../../src/core/map/item.ts'
 import type { Dot, Item } from '../../../src/core/map/item.ts'
 import { short } from '../fleet-text.ts'
-import type { Fleet, SimNode } from '../fleet.ts'
+import type { SimCluster, SimNode } from '../fleet.ts'
 import type { BatchAccount } from './batch-account.ts'
 import { check } from './check-failure.ts'
 import { Facts } from './facts.ts'
@@ -49,7 +49,7 @@ interface Forgotten {
 }
 
 export class Knowledge {
-  readonly fleet: Fleet
+  readonly fleet: SimCluster
   readonly facts = new Facts()
   readonly twins: Twins
   /** Nodes whose disks lost what was durable, or never return: what only they had is lost. */
@@ -59,7 +59,7 @@ export class Knowledge {
   readonly #accounts = new Map<SimNode, Account>()
   readonly #origins = new Map<string, SimNode | undefined>()
 
-  constructor(fleet: Fleet) {
+  constructor(fleet: SimCluster) {
     this.fleet = fleet
     this.twins = new Twins(fleet, (actor) => this.originOf(actor))
   }

@@ -15,7 +15,7 @@ import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import { short } from '../fleet-text.ts'
-import type { Fleet, Observer, SimNode } from '../fleet.ts'
+import type { SimCluster, Observer, SimNode } from '../fleet.ts'
 import { readBatch } from './batch-account.ts'
 import { check } from './check-failure.ts'
 import { isExpiryRecordName } from '../../../src/core/data-types/cells/cells.ts'
@@ -56,14 +56,14 @@ export class OrderOracle implements Observer {
   readonly commits = { kept: 0, notKept: 0 }
   /** A node has logged that the writes so far may be out of order. */
   isBroken = false
-  readonly #fleet: Fleet
+  readonly #fleet: SimCluster
   readonly #runs = new Map<ActorId, Run>()
   readonly #pending = new Map<SimNode, Pending>()
   /** The runs of each node on its present disk, the latest last. */
   readonly #runsOf = new Map<SimNode, ActorId[]>()
   readonly #questions = new Map<number, readonly Dot[]>()
 
-  constructor(fleet: Fleet) {
+  constructor(fleet: SimCluster) {
     this.#fleet = fleet
     fleet.observers.push(this)
   }

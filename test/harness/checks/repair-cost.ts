@@ -19,7 +19,7 @@ import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
 import { RANGE_STEP } from '../faulty-peer.ts'
 import type { FleetChecks } from '../fleet-checks.ts'
 import { SETTINGS } from '../fleet-options.ts'
-import type { Fleet, Observer, SimNode } from '../fleet.ts'
+import type { SimCluster, Observer, SimNode } from '../fleet.ts'
 import { check } from './check-failure.ts'
 
 /** How often the missing changes may be sent: sessions are interrupted, and two peers may begin to send the same. */
@@ -38,7 +38,7 @@ const SMALL_TIMES = 10
 const INTERVAL_BYTES = 240
 
 export class RepairCostWatch implements Observer {
-  readonly #fleet: Fleet
+  readonly #fleet: SimCluster
   readonly #checks: FleetChecks
   readonly #since: number
   readonly #bytesBefore: number
@@ -52,7 +52,7 @@ export class RepairCostWatch implements Observer {
   readonly #seen: ReadonlyMap<string, Intervals>[] = []
 
   /** From now on. */
-  constructor(fleet: Fleet, checks: FleetChecks) {
+  constructor(fleet: SimCluster, checks: FleetChecks) {
     this.#fleet = fleet
     this.#checks = checks
     this.#since = fleet.time

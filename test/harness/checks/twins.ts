@@ -10,10 +10,10 @@ import type { StoredItem } from './batch-account.ts'
 import { check } from './check-failure.ts'
 import type { Fact } from './facts.ts'
 import { short } from '../fleet-text.ts'
-import type { Fleet, SimNode } from '../fleet.ts'
+import type { SimCluster, SimNode } from '../fleet.ts'
 
 export class Twins {
-  readonly #fleet: Fleet
+  readonly #fleet: SimCluster
   readonly #originOf: (actor: string) => SimNode | undefined
   readonly #actors = new Set<string>()
   /** Dots that got two contents, with these. */
@@ -23,7 +23,7 @@ export class Twins {
   /** Dots with two contents of which a node held one when it was stopped. */
   readonly #heldAtStop = new Map<SimNode, Fact[]>()
 
-  constructor(fleet: Fleet, originOf: (actor: string) => SimNode | undefined) {
+  constructor(fleet: SimCluster, originOf: (actor: string) => SimNode | undefined) {
     this.#fleet = fleet
     this.#originOf = originOf
   }

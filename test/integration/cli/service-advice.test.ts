@@ -6,12 +6,12 @@ import { pino } from 'pino'
 import { evaluateChecks } from '../../../src/cli/health/checks.ts'
 import { adaptAdviceToService } from '../../../src/cli/output/service-advice.ts'
 import { formatNetworkKey, newNetworkKey } from '../../../src/config/key-file.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { printed, typingAt } from '../../harness/typing.ts'
 
 describe('advice for a service', function () {
   this.timeout(60_000)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   const overridden = [{ setting: 'data', variable: 'HEARSAY_DATA' }]
   const launch = { systemd: true, settingsFile: '/etc/h.yaml', overridden }
   afterEach(() => daemons.end())

@@ -7,12 +7,12 @@ import type { AddressInfo } from 'node:net'
 import { connect } from '../../../src/client/index.ts'
 import type { Client, Lease, LeaseOptions } from '../../../src/client/index.ts'
 import { REQUESTS_MAX } from '../../../src/control/format/limits.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { until } from '../../harness/waits.ts'
 
 describe('a lease', function () {
   this.timeout(60_000)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   const leases: Lease[] = []
   let map: Client
   let statuses: string[]

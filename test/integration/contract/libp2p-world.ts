@@ -7,7 +7,7 @@ import { createLibp2pTransport } from '../../../src/net/libp2p-transport.ts'
 import type { Libp2pTransportOptions } from '../../../src/net/fleet-transport.ts'
 import type { Log } from '../../../src/log.ts'
 import { startNoting } from './transport.ts'
-import type { TestPeer, World } from './transport.ts'
+import type { TestPeer, TransportFixture } from './transport.ts'
 
 /** Much longer than anything here takes on a busy machine, and shorter than mocha's own time limit. */
 const TIMEOUT_MS = 30_000
@@ -59,7 +59,7 @@ export async function freePort(): Promise<number> {
   return address.port
 }
 
-export interface Libp2pWorld extends World {
+export interface Libp2pWorld extends TransportFixture {
   peer(
     name: string,
     options?: Partial<Libp2pTransportOptions>,

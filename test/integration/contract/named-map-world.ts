@@ -3,9 +3,9 @@ import type { FleetTransport } from '../../../src/net/fleet-transport.ts'
 import type { Transport } from '../../../src/net/transport.ts'
 import { libp2pWorld } from './libp2p-world.ts'
 import { startNoting } from './transport.ts'
-import type { World } from './transport.ts'
+import type { TransportFixture } from './transport.ts'
 
-export async function namedMapWorld(): Promise<World> {
+export async function namedMapWorld(): Promise<TransportFixture> {
   const world = await libp2pWorld()
   return {
     ...world,

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { TransportNetwork } from '../../harness/sim-transport.ts'
 import { VirtualClock } from '../../harness/virtual-clock.ts'
 import { startNoting } from './transport.ts'
-import type { TestPeer, World } from './transport.ts'
+import type { TestPeer, TransportFixture } from './transport.ts'
 
 /** Virtual time that no condition may exceed, in milliseconds. */
 const TIMEOUT_MS = 300_000
 
-export interface SimulatedWorld extends World {
+export interface SimulatedWorld extends TransportFixture {
   network: TransportNetwork
   clock: VirtualClock
   advance: (ms: number) => Promise<void>

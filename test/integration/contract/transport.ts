@@ -27,7 +27,7 @@ export interface TestPeer {
 }
 
 /** One network for one test. */
-export interface World {
+export interface TransportFixture {
   /** Starts a peer. The same name gives the same identity. */
   peer(name: string, options?: { bootstrap?: string[] }): Promise<TestPeer>
   /** Lets time pass until the condition is true. If it fails, the message says what it waited for. */
@@ -109,11 +109,11 @@ const MIB = 1024 * 1024
 /** `hasChannels`: a pause of either end keeps the link down, because nobody dials. */
 export function transportContract(
   name: string,
-  makeWorld: () => Promise<World>,
+  makeWorld: () => Promise<TransportFixture>,
   { hasChannels = false } = {},
 ): void {
   describe(`transport: ${name}`, () => {
-    let world: World
+    let world: TransportFixture
 
     beforeEach(async () => {
       world = await makeWorld()

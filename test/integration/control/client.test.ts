@@ -11,7 +11,7 @@ import type { HearsayError } from '../../../src/errors.ts'
 import { defaultConfig } from '../../../src/config/config.ts'
 import { VERSION } from '../../../src/version.ts'
 import { collect, until, utf8 } from '../../harness/control.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 
 const EMPTY = { 'hearsay-version': '1', 'hearsay-completeness': 'complete' }
 const ANSWER = 'HTTP/1.1 200 OK\r\nhearsay-version: 1\r\ncontent-length: 2\r\n\r\n{}'
@@ -21,7 +21,7 @@ describe('control: connections of a client', () => {
   let socketPath: string
   let client: ControlClient
   const servers: Server[] = []
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   after(() => daemons.end())
 
   beforeEach(async () => {

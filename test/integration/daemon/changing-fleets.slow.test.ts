@@ -12,7 +12,7 @@ import { defaultConfig } from '../../../src/index.ts'
 import type { Daemon, DaemonConfig } from '../../../src/index.ts'
 import { Home } from '../../harness/cli.ts'
 import { bytes, freePort, until } from '../../harness/daemons.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { WireClient } from '../../harness/redis.ts'
 
 const { connections } = defaultConfig('')
@@ -42,7 +42,7 @@ async function isContentAlone(last: Daemon): Promise<void> {
 
 describe('a fleet that changes', function () {
   this.timeout(120_000)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   afterEach(async () => {
     await daemons.end()
     mock.reset()

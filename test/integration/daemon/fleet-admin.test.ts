@@ -13,12 +13,12 @@ import { FleetAdmin } from '../../../src/daemon/members/fleet-admin.ts'
 import type { FleetTransport } from '../../../src/net/fleet-transport.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
 import { until } from '../../harness/control.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { listOptions } from '../../harness/member-lists.ts'
 import { peer as linkedPeer } from '../../harness/status-fixture.ts'
 
 describe('a running daemon', () => {
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   let file: string
   let log: CollectedLog
 

@@ -11,13 +11,13 @@ import type { Daemon, DaemonConfig } from '../../../src/index.ts'
 import { writeImage } from '../../../src/store/image-file.ts'
 import { openLevelStore } from '../../../src/store/level-store.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 
 const REFUSED = /image of the map cannot be used/
 const key = (name: string): Buffer => Buffer.from(name)
 
 describe('the shutdown image (snapshot file) of a map', () => {
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   const image = (): string => daemons.path('copy', 'image')
   /** Outside of the slabs, and larger than a block of the image. */
   const values = { long: randomBytes(3_000), huge: randomBytes(300_000), last: key('small') }

@@ -4,14 +4,14 @@ import assert from 'node:assert/strict'
 import { defaultConfig, HearsayError } from '../../../src/index.ts'
 import type { Operation, ScanOptions, SnapshotPart } from '../../../src/index.ts'
 import { until } from '../../harness/daemons.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { freePort } from '../../harness/free-port.ts'
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 const text = (value: Uint8Array | undefined): string => new TextDecoder().decode(value)
 
 describe('the library', () => {
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   afterEach(() => daemons.end())
 
   it('writes, reads, scans and deletes', async () => {

@@ -4,13 +4,13 @@ import { writeFile } from 'node:fs/promises'
 import { defaultConfig } from '../../../src/config/config.ts'
 import type { Daemon, Member } from '../../../src/api/daemon.ts'
 import { until } from '../../harness/daemons.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 
 const DAEMONS = 8
 
 describe('members of a fleet that is not a full mesh', function () {
   this.timeout(120_000)
-  const embedded = new EmbeddedDaemons()
+  const embedded = new EmbeddedCluster()
   afterEach(() => embedded.end())
 
   // As few connections, for its size, as in a fleet of hundreds.

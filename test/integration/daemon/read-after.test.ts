@@ -5,7 +5,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Daemon, Operation } from '../../../src/api/daemon.ts'
 import { encodeToken } from '../../../src/daemon/data/token.ts'
 import { until, utf8 } from '../../harness/control.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 
 const [member, field, value] = [utf8('m'), utf8('f'), utf8('v')]
 const SETTINGS = { drainTimeout: 0 }
@@ -31,7 +31,7 @@ const CHANGES: Record<string, (key: Uint8Array) => [Operation[], Operation]> = {
 
 describe('a read with an `after` token from another daemon', function () {
   this.timeout(60_000)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   after(() => daemons.end())
 
   function read(key: string, token: string, timeoutMs: number): Promise<IncomingMessage> {

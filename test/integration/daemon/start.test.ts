@@ -4,12 +4,12 @@ import { cpSync, writeFileSync } from 'node:fs'
 import { formatNetworkKey, newNetworkKey } from '../../../src/config/key-file.ts'
 import { openDataDirectory } from '../../../src/store/data-dir.ts'
 import { until, utf8 } from '../../harness/control.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { freePort } from '../../harness/free-port.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
 
 describe('the start of a daemon', () => {
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   afterEach(() => daemons.end())
 
   function keyFile(): string {

@@ -13,11 +13,11 @@ import type { Daemon, PeerStatus } from '../../../src/index.ts'
 import { VERSION } from '../../../src/version.ts'
 import { until, utf8 } from '../../harness/control.ts'
 import { peer as linkedPeer, status as daemonThatIsWell } from '../../harness/status-fixture.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { deadAddress } from '../../harness/free-port.ts'
 
 describe('the status of a daemon', () => {
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   const startedAfter = Date.now()
   const from = performance.now()
   let a: Daemon

@@ -11,7 +11,7 @@ import type { DaemonConfig } from '../../../src/index.ts'
 import { utf8 } from '../../harness/control.ts'
 import { freePort, PROJECT_ROOT, within } from '../../harness/daemons.ts'
 import { WireClient } from '../../harness/redis.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 
 /** What keeps a program from ending, or serves nobody any more. */
 const TYPES = /^(?:Timeout|\w+WRAP|MESSAGEPORT|WORKER)$/i
@@ -65,7 +65,7 @@ function openFiles(dir: string): string[] {
 
 describe('a daemon that has stopped', function () {
   this.timeout(120_000)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   const sockets: Socket[] = []
   /** Accepts connections, and says nothing. */
   const mute = createServer((socket) => void sockets.push(socket))

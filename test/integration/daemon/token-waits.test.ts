@@ -7,14 +7,14 @@ import type { Daemon } from '../../../src/api/daemon.ts'
 import { decodeToken, encodeToken } from '../../../src/daemon/data/token.ts'
 import { defaultConfig } from '../../../src/index.ts'
 import { utf8 } from '../../harness/control.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 
 const valuesOf = (daemon: Daemon, key: string): string[] =>
   (daemon.get(utf8(key))?.siblings ?? []).map(({ value }) => Buffer.from(value).toString()).sort()
 
 describe('a version token from another daemon', function () {
   this.timeout(60_000)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   let a: Daemon
   let b: Daemon
   const start = (name: string, settings = {}) =>

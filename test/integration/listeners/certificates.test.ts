@@ -9,11 +9,11 @@ import type { Daemon } from '../../../src/index.ts'
 import { certify, lackOfOpenssl } from '../../harness/certificates.ts'
 import { coded } from '../../harness/control.ts'
 import { skipBecause } from '../../harness/daemons.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 
 describe('the certificates of a daemon', function () {
   this.timeout(60_000)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   const filesOf = (name: string) => ({
     tlsCertFile: daemons.path(`${name}.crt`),
     tlsKeyFile: daemons.path(`${name}.key`),

@@ -9,7 +9,7 @@ import type { Daemon, DaemonConfig } from '../../../src/index.ts'
 import { certify, lackOfOpenssl } from '../../harness/certificates.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
 import { coded, collect, utf8 } from '../../harness/control.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { useReplacements } from '../../harness/replacements.ts'
 import { printed, shownBy } from '../../harness/typing.ts'
 import { routesOf } from '../../harness/description.ts'
@@ -20,7 +20,7 @@ const lack = lackOfOpenssl()
 
 describe('the HTTP port', function () {
   this.timeout(60_000)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   const replace = useReplacements()
   const log = new CollectedLog()
   let daemon: Daemon

@@ -15,7 +15,7 @@ import { resolveConfig } from '../../../src/config/resolve.ts'
 import { ControlClient } from '../../../src/control/client/client.ts'
 import type { Daemon } from '../../../src/api/daemon.ts'
 import { COMMANDS } from '../../../src/redis/commands/table.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { RedisWorld, shown } from '../../harness/redis.ts'
 import { routesOf } from '../../harness/description.ts'
 
@@ -26,7 +26,7 @@ const wordsOf = (name: string, arity: number, key: string): string[] =>
 
 describe('read-only sockets', function () {
   this.timeout(60_000)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   const world = new RedisWorld()
   const at = (name: string): string => daemons.path(name)
   let daemon: Daemon

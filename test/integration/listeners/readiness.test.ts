@@ -9,7 +9,7 @@ import { startMetricsPort } from '../../../src/listeners/metrics-port.ts'
 import { COMMANDS } from '../../../src/redis/commands/table.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
 import { utf8 } from '../../harness/control.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { deadAddress, freePort } from '../../harness/free-port.ts'
 import { RedisWorld, shown } from '../../harness/redis.ts'
 
@@ -20,7 +20,7 @@ async function get(port: number, path: string, method = 'GET'): Promise<string> 
 
 describe('a daemon that is still syncing', function () {
   this.timeout(60_000)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   const world = new RedisWorld()
   const socket = () => daemons.path('new', 'hearsay.sock')
   const redisSocket = () => daemons.path('new', 'hearsay-redis.sock')

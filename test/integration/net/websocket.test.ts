@@ -19,13 +19,13 @@ import { libp2pWorld } from '../contract/libp2p-world.ts'
 import { certify, lackOfOpenssl } from '../../harness/certificates.ts'
 import { CollectedLog } from '../../harness/collected-log.ts'
 import { bytes, freePort, until } from '../../harness/daemons.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 
 const ANY = 'ws://127.0.0.1:0'
 
 describe('peers over WebSockets', function () {
   this.timeout(60_000)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   const cleanups: (() => unknown)[] = []
   const environment = process.env
   let networkKey: string

@@ -11,7 +11,7 @@ import { defaultConfig } from '../../../src/index.ts'
 import type { Daemon, DaemonConfig } from '../../../src/index.ts'
 import { createJoinEncrypter, askToJoin } from '../../../src/roster/join-protocol.ts'
 import { bytes, freePort } from '../../harness/daemons.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { printed, typingAt } from '../../harness/typing.ts'
 import type { Typing } from '../../harness/typing.ts'
 import { until } from '../../harness/waits.ts'
@@ -19,7 +19,7 @@ import { Machine } from '../../unit/roster/machines.ts'
 
 describe('a device', function () {
   this.timeout(120_000)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   const connections = { ...defaultConfig('').connections, dialBackoffMax: 1_000 }
   let warnings: string[]
   const log = pino({ level: 'warn' }, { write: (line) => warnings.push(line) })

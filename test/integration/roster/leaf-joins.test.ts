@@ -11,13 +11,13 @@ import { openRoster } from '../../../src/roster/opening.ts'
 import { rosterViewLines } from '../../../src/cli/output/roster-lines.ts'
 import { openDataDirectory } from '../../../src/store/data-dir.ts'
 import { until } from '../../harness/control.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { printed, typingAt } from '../../harness/typing.ts'
 import type { Typing } from '../../harness/typing.ts'
 
 describe('a fleet with leaves and maps', function () {
   this.timeout(120_000)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   const key = newNetworkKey()
   const log = pino({ level: 'silent' })
   const read = (...names: string[]): string => readFileSync(daemons.path(...names), 'utf8')

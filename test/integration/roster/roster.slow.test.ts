@@ -13,7 +13,7 @@ import { JOIN_PROTOCOL } from '../../../src/roster/join-protocol.ts'
 import { formatTicket, parseTicket } from '../../../src/roster/ticket.ts'
 import { Home } from '../../harness/cli.ts'
 import { bytes, freePort } from '../../harness/daemons.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { until } from '../../harness/waits.ts'
 
 const BEHIND_NAT = {
@@ -32,7 +32,7 @@ const arrives = (daemon: Daemon, key: string) =>
 
 describe('daemons with a roster', function () {
   this.timeout(120_000)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   const ports = new Map<string, number>()
   let warnings: string[] = []
   const log = pino({ level: 'warn' }, { write: (line) => warnings.push(line) })

@@ -6,17 +6,17 @@ import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
-import type { Fleet } from '../../harness/fleet.ts'
+import type { SimCluster } from '../../harness/fleet.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
 import type { Causes } from '../causes.ts'
 
 export class AlarmChecker implements Observer {
-  readonly #fleet: Fleet
+  readonly #fleet: SimCluster
   readonly #causes: Causes
   /** A node has evicted by a wrong clock. What no peer had of that is lost (E19). */
   #hasRevoked = false
 
-  constructor(fleet: Fleet, causes: Causes) {
+  constructor(fleet: SimCluster, causes: Causes) {
     this.#fleet = fleet
     this.#causes = causes
   }

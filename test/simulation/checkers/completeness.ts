@@ -11,7 +11,7 @@ import type { ContextSnapshot } from '../../../src/core/dots/context.ts'
 import type { CoreEvent } from '../../../src/core/events.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
-import type { Fleet } from '../../harness/fleet.ts'
+import type { SimCluster } from '../../harness/fleet.ts'
 import { quickHash } from '../../harness/quick-hash.ts'
 import { START_WALL_MS } from '../../harness/sim-node.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
@@ -34,7 +34,7 @@ interface Version {
 export class CompletenessChecker implements Observer {
   /** Whether a node has been `syncing` since this was last cleared. */
   hasSeenSyncing = false
-  readonly #fleet: Fleet
+  readonly #fleet: SimCluster
   readonly #causes: Causes
   readonly #momentMs: number
   /** For how long a digest can be in flight. Nobody can know its age. */
@@ -46,7 +46,7 @@ export class CompletenessChecker implements Observer {
   /** Until then the founder knew of no other member, and was the whole fleet. */
   #aloneUntil = 0
 
-  constructor(fleet: Fleet, causes: Causes, world: World) {
+  constructor(fleet: SimCluster, causes: Causes, world: World) {
     this.#fleet = fleet
     this.#causes = causes
     this.#momentMs = MOMENT_INTERVALS * intervalOf(world)

@@ -8,19 +8,19 @@ import { readBatch } from '../../harness/checks/batch-account.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import { short } from '../../harness/fleet-text.ts'
-import type { Fleet } from '../../harness/fleet.ts'
+import type { SimCluster } from '../../harness/fleet.ts'
 import { START_WALL_MS } from '../../harness/sim-node.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
 import type { Causes } from '../causes.ts'
 
 export class FastClockChecker implements Observer {
-  readonly #fleet: Fleet
+  readonly #fleet: SimCluster
   readonly #causes: Causes
   readonly #fast = new Set<SimNode>()
   /** The deadlines of the items that were collected too early, by their dots. */
   readonly #early = new Map<string, number>()
 
-  constructor(fleet: Fleet, causes: Causes) {
+  constructor(fleet: SimCluster, causes: Causes) {
     this.#fleet = fleet
     this.#causes = causes
   }

@@ -3,14 +3,14 @@ import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
 import { readBatch } from '../../harness/checks/batch-account.ts'
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
-import type { Fleet } from '../../harness/fleet.ts'
+import type { SimCluster } from '../../harness/fleet.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
 
 export class ReaderChecker implements Observer {
-  readonly #fleet: Fleet
+  readonly #fleet: SimCluster
   readonly #readers: ReadonlySet<string>
 
-  constructor(fleet: Fleet) {
+  constructor(fleet: SimCluster) {
     this.#fleet = fleet
     this.#readers = new Set(fleet.readers.map(({ id }) => id))
   }

@@ -1,9 +1,9 @@
 /** In a mixed fleet, no node switches the format early (E13), and each says that order is off (O11). */
 import { check } from '../../harness/checks/check-failure.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
-import type { Fleet } from '../../harness/fleet.ts'
+import type { SimCluster } from '../../harness/fleet.ts'
 
-export function releaseChecker(fleet: Fleet): Observer {
+export function releaseChecker(fleet: SimCluster): Observer {
   return {
     after(node) {
       const { format, watermarks } = node.live.replica

@@ -10,7 +10,7 @@ import { check } from '../../harness/checks/check-failure.ts'
 import { ConvergeCheck } from '../../harness/converge-check.ts'
 import type { Observer } from '../../harness/fleet-options.ts'
 import { short } from '../../harness/fleet-text.ts'
-import type { Fleet } from '../../harness/fleet.ts'
+import type { SimCluster } from '../../harness/fleet.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
 import type { Causes } from '../causes.ts'
 import type { Probe } from '../scenario.ts'
@@ -19,7 +19,7 @@ const WITHIN_MS = 5_000
 
 export class Probes implements Observer {
   readonly converge: ConvergeCheck
-  readonly #fleet: Fleet
+  readonly #fleet: SimCluster
   readonly #causes: Causes
   /** By request id: the member's context at a `readersConverged`, and the write of a `confirm`. */
   readonly #contexts = new Map<number, ContextSnapshot>()
@@ -27,7 +27,7 @@ export class Probes implements Observer {
   /** By peer id, the writes that it has confirmed. */
   readonly #confirmed = new Map<string, Dot[]>()
 
-  constructor(fleet: Fleet, causes: Causes) {
+  constructor(fleet: SimCluster, causes: Causes) {
     this.#fleet = fleet
     this.#causes = causes
     this.converge = new ConvergeCheck(fleet, () => causes.hasFalseClaims)

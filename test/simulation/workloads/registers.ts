@@ -1,17 +1,17 @@
 /** Clients that put, delete and read strings. `FleetChecks` judges their responses. */
 import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
 import type { Dot } from '../../../src/core/dots/dot.ts'
-import type { Fleet } from '../../harness/fleet.ts'
+import type { SimCluster } from '../../harness/fleet.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import type { SimNode } from '../../harness/sim-node.ts'
 import type { Op } from '../scenario.ts'
 
 export class RegisterClients {
-  readonly #fleet: Fleet
+  readonly #fleet: SimCluster
   /** Version tokens, by the id of the step that read them. */
   readonly #tokens = new Map<number, Dot[]>()
 
-  constructor(fleet: Fleet) {
+  constructor(fleet: SimCluster) {
     this.#fleet = fleet
   }
 

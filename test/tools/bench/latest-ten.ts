@@ -8,7 +8,7 @@ import assert from 'node:assert/strict'
 import { ControlClient } from '../../../src/index.ts'
 import type { Operation } from '../../../src/index.ts'
 import { collect, utf8 } from '../../harness/control.ts'
-import { EmbeddedDaemons } from '../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { program, wholeNumber } from '../../harness/program.ts'
 
 const SMALL_KEYS = 1_000
@@ -25,7 +25,7 @@ const { keys } = program(
   .parse()
   .opts<{ keys: number }>()
 
-const daemons = new EmbeddedDaemons()
+const daemons = new EmbeddedCluster()
 
 function writeOf(n: number): Operation {
   const key = utf8(PREFIXES[n % 2]! + String(n).padStart(10, '0'))

@@ -4,7 +4,7 @@
  */
 import { joinSites } from '../../harness/bad-link.ts'
 import type { BadLink, Quality } from '../../harness/bad-link.ts'
-import type { Fleet } from '../../harness/daemons.ts'
+import type { ProcessCluster } from '../../harness/daemons.ts'
 import { ip } from '../../harness/network.ts'
 import type { Host } from './systems/system.ts'
 
@@ -24,15 +24,15 @@ const macOf = (site: number): string => `02:00:00:00:00:0${site + 1}`
 export class Wan {
   readonly hosts: Host[] = []
   readonly #id = created++
-  readonly #owner: Fleet
+  readonly #owner: ProcessCluster
   readonly #links: { sites: number[]; link: BadLink }[] = []
 
-  private constructor(owner: Fleet) {
+  private constructor(owner: ProcessCluster) {
     this.#owner = owner
   }
 
   /** Closing `owner` removes the WAN. */
-  static async create(owner: Fleet, sites: number, quality: Quality): Promise<Wan> {
+  static async create(owner: ProcessCluster, sites: number, quality: Quality): Promise<Wan> {
     const wan = new Wan(owner)
     for (let site = 0; site < sites; site++) {
       wan.#addHost(site)

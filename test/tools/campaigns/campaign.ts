@@ -1,9 +1,9 @@
 /** What every campaign does with its fleets: a failure shows the daemons, and nothing is left behind, however the program ends. */
-import { Fleet } from '../../harness/daemons.ts'
+import { ProcessCluster } from '../../harness/daemons.ts'
 
 const EXIT_INTERRUPTED = 130
 
-const open = new Set<Fleet>()
+const open = new Set<ProcessCluster>()
 
 /** The machine does not allow it. */
 export class NotPermitted extends Error {}
@@ -11,9 +11,9 @@ export class NotPermitted extends Error {}
 /** `what` says in the report of a failure what has failed. */
 export async function withFleet<T>(
   what: () => string,
-  run: (fleet: Fleet) => Promise<T>,
+  run: (fleet: ProcessCluster) => Promise<T>,
 ): Promise<T> {
-  const fleet = new Fleet()
+  const fleet = new ProcessCluster()
   open.add(fleet)
   let result: T
   try {
@@ -27,7 +27,7 @@ export async function withFleet<T>(
   return result
 }
 
-async function close(fleet: Fleet): Promise<void> {
+async function close(fleet: ProcessCluster): Promise<void> {
   open.delete(fleet)
   await fleet.close()
 }
@@ -53,7 +53,7 @@ async function interrupted(): Promise<never> {
 }
 
 /** Each warning or error in the logs, with the number of its lines. */
-export function warningsOf(fleet: Fleet): string[] {
+export function warningsOf(fleet: ProcessCluster): string[] {
   const counts = new Map<string, number>()
   for (const line of fleet.daemons.flatMap(({ log }) => log.split('\n'))) {
     if (!/^\{"level":[456]0,.*\}$/.test(line)) continue

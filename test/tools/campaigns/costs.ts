@@ -1,6 +1,6 @@
 /** Walks the table of Redis commands at two sizes, and names the commands whose cost grows more than it should. */
 import { parseArgs } from 'node:util'
-import { Fleet } from '../../harness/daemons.ts'
+import { ProcessCluster } from '../../harness/daemons.ts'
 import { Pair } from './costs/pair.ts'
 import type { Cost, Mode } from './costs/pair.ts'
 import type { Usage } from './costs/probe.ts'
@@ -78,7 +78,7 @@ async function walk(row: Row, mode: Mode, [few, many]: Pair[]): Promise<number> 
   return found.filter(Boolean).length
 }
 
-const fleet = new Fleet()
+const fleet = new ProcessCluster()
 try {
   const pairs = [await Pair.start(fleet, SIZES[0]), await Pair.start(fleet, SIZES[1])]
   console.log(columns('', '', [...SIZES.map((size) => `ms, ${size}`), 'growth', 'stall, ms']))

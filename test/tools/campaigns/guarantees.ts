@@ -6,7 +6,7 @@ import { mkdtempSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { Option } from 'commander'
-import type { Fleet } from '../../harness/daemons.ts'
+import type { ProcessCluster } from '../../harness/daemons.ts'
 import { program, wholeNumber } from '../../harness/program.ts'
 import { campaign, NotPermitted, withFleet } from './campaign.ts'
 import { check, hasPassed } from './guarantees/checkers/all.ts'
@@ -70,7 +70,7 @@ function print({ name, counts, unchecked, violations }: Result): void {
   if (violations.length > VIOLATIONS_SHOWN) console.log(`    ${violations.length} in all`)
 }
 
-function saveEvidence(fleet: Fleet, history: History): string {
+function saveEvidence(fleet: ProcessCluster, history: History): string {
   const dir = mkdtempSync(path.join(tmpdir(), 'hearsay-guarantees-'))
   // The logs have wall-clock times.
   const header = JSON.stringify({ timeOrigin: performance.timeOrigin })

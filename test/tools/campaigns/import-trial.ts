@@ -5,7 +5,7 @@ import { copyFileSync } from 'node:fs'
 import path from 'node:path'
 import { parseArgs, promisify } from 'node:util'
 import { SAMPLE_COMMANDS, SNAPSHOTS } from '../../integration/import/snapshot-sample.ts'
-import { Fleet, PROJECT_ROOT } from '../../harness/daemons.ts'
+import { ProcessCluster, PROJECT_ROOT } from '../../harness/daemons.ts'
 import { compareImports, rewriteAppendOnlyFile, startRedis } from '../../harness/redis-source.ts'
 
 const USAGE = `npm run campaign -- import-trial [--seeds N] [--keys N] [--record] [PROGRAM...]
@@ -35,7 +35,7 @@ if (values.help === true) {
 const PRINT_PEAK =
   'data:text/javascript,process.on("exit",()=>console.log(process.resourceUsage().maxRSS))'
 
-async function compare(fleet: Fleet, program: string): Promise<void> {
+async function compare(fleet: ProcessCluster, program: string): Promise<void> {
   const daemon = await fleet.start()
   for (let seed = 1; seed <= Number(values.seeds); seed++) {
     const preamble = seed % 4 === 0 ? 'no' : 'yes'
@@ -44,7 +44,7 @@ async function compare(fleet: Fleet, program: string): Promise<void> {
   }
 }
 
-async function measure(fleet: Fleet, program: string): Promise<void> {
+async function measure(fleet: ProcessCluster, program: string): Promise<void> {
   const keys = Number(values.keys)
   const redis = await startRedis(fleet, ['--appendonly', 'yes'], program)
   for (let from = 0; from < keys; from += 1000) {
@@ -73,7 +73,7 @@ async function measure(fleet: Fleet, program: string): Promise<void> {
   }
 }
 
-async function record(fleet: Fleet, program: string): Promise<void> {
+async function record(fleet: ProcessCluster, program: string): Promise<void> {
   const { client, dir } = await startRedis(fleet, ['--maxmemory-policy', 'allkeys-lru'], program)
   await client.all([...SAMPLE_COMMANDS, ['SAVE']])
   const versions = (await client.say('INFO server')).matchAll(/(\w+)_version:(\d+\.\d+)/g)
@@ -83,7 +83,7 @@ async function record(fleet: Fleet, program: string): Promise<void> {
 
 const task = values.record === true ? record : values.keys === undefined ? compare : measure
 for (const program of positionals.length > 0 ? positionals : ['redis-server']) {
-  const fleet = new Fleet()
+  const fleet = new ProcessCluster()
   try {
     await task(fleet, program)
   } finally {

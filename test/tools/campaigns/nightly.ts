@@ -22,7 +22,7 @@ import { sideBySide } from './scenarios/side-by-side.ts'
 import { Operator } from './operator.ts'
 import { seconds } from './scenario.ts'
 import type { Plan, Scenario } from './scenario.ts'
-import { World } from './world.ts'
+import { CampaignCluster } from './world.ts'
 
 const SCENARIOS: readonly Scenario[] = [
   forming,
@@ -61,7 +61,7 @@ async function play(scenario: Scenario, plan: Plan): Promise<void> {
     const facts = await withFleet(
       () => title,
       async (fleet) => {
-        const world = new World(fleet, plan.seed, scenario.name)
+        const world = new CampaignCluster(fleet, plan.seed, scenario.name)
         try {
           return await measure(scenario, world, plan)
         } finally {
@@ -85,7 +85,7 @@ async function play(scenario: Scenario, plan: Plan): Promise<void> {
   }
 }
 
-async function measure(scenario: Scenario, world: World, plan: Plan): Promise<string[]> {
+async function measure(scenario: Scenario, world: CampaignCluster, plan: Plan): Promise<string[]> {
   const start = performance.now()
   const bytesBefore = loopbackBytes()
   const measured = await scenario.run({ world, operator: new Operator(world.fleet), plan })

@@ -1,7 +1,7 @@
 /** Runs daemons as users do: with the settings of a profile, one network key, and the address of a few others. */
 import { copyFileSync } from 'node:fs'
 import path from 'node:path'
-import type { DaemonOptions, Fleet, TestDaemon } from '../../harness/daemons.ts'
+import type { DaemonOptions, ProcessCluster, TestDaemon } from '../../harness/daemons.ts'
 import { profileSettings } from '../../harness/default-settings.ts'
 import { meshed } from './links.ts'
 import { TIMEOUT_MS } from './timeouts.ts'
@@ -12,9 +12,9 @@ const STARTS_AT_ONCE = 4
 export class Operator {
   profile: 'default' | 'wan' = 'default'
   readonly keyFile: string
-  readonly #fleet: Fleet
+  readonly #fleet: ProcessCluster
 
-  constructor(fleet: Fleet) {
+  constructor(fleet: ProcessCluster) {
     this.#fleet = fleet
     this.keyFile = fleet.networkKey('operator.key').file
   }

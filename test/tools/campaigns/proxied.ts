@@ -11,7 +11,7 @@ import path from 'node:path'
 import { examine } from '../../../src/cli/commands/doctor.ts'
 import { certify } from '../../harness/certificates.ts'
 import { bytes, converged, until } from '../../harness/daemons.ts'
-import type { Fleet, TestDaemon } from '../../harness/daemons.ts'
+import type { ProcessCluster, TestDaemon } from '../../harness/daemons.ts'
 import { Namespaces } from '../../harness/network.ts'
 import { program } from '../../harness/program.ts'
 import { blocksOf } from '../../harness/terminals.ts'
@@ -22,11 +22,11 @@ const PASSWORD = 'open-sesame'
 const LARGE_BYTES = 8 * 1024 * 1024
 
 class Site {
-  readonly #fleet: Fleet
+  readonly #fleet: ProcessCluster
   readonly network: Namespaces
   readonly certificate: Parameters<typeof certify>[0]
 
-  constructor(fleet: Fleet) {
+  constructor(fleet: ProcessCluster) {
     const network = Namespaces.create(fleet, 4)
     if (typeof network === 'string') throw new NotPermitted(network)
     for (const other of [HUB, SERVER]) {
@@ -98,7 +98,7 @@ async function diagnosed(daemon: TestDaemon, cause: RegExp): Promise<void> {
   console.log(`doctor: ${finding.text}`)
 }
 
-async function run(fleet: Fleet, old: string | undefined): Promise<void> {
+async function run(fleet: ProcessCluster, old: string | undefined): Promise<void> {
   const site = new Site(fleet)
   const { network } = site
   const overTcp = `${site.hostOf(HUB)}:4001`

@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { parseArgs, promisify } from 'node:util'
 import { format, resolveConfig } from 'prettier'
-import { converged, Fleet, freePort, PROJECT_ROOT, until } from '../../harness/daemons.ts'
+import { converged, ProcessCluster, freePort, PROJECT_ROOT, until } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { WireClient } from '../../harness/redis.ts'
 import { Installation } from './redis-programs/installation.ts'
@@ -46,7 +46,7 @@ if (values.help === true || chosen.length === 0 || (values.write && positionals.
   process.exit(values.help === true ? 0 : 2)
 }
 
-const fleet = new Fleet()
+const fleet = new ProcessCluster()
 const installation = new Installation(path.resolve(values.dir ?? path.join(fleet.dir, 'programs')))
 
 async function serversAt(ports: [number, number]): Promise<Servers> {

@@ -9,7 +9,7 @@ import { createInterface } from 'node:readline'
 import { certify } from '../../harness/certificates.ts'
 import { utf8 } from '../../harness/control.ts'
 import { PROJECT_ROOT, until } from '../../harness/daemons.ts'
-import type { Fleet, TestDaemon } from '../../harness/daemons.ts'
+import type { ProcessCluster, TestDaemon } from '../../harness/daemons.ts'
 import { Namespaces } from '../../harness/network.ts'
 import { program } from '../../harness/program.ts'
 import { campaign, NotPermitted, withFleet } from './campaign.ts'
@@ -21,7 +21,7 @@ const OPEN_FILES_MAX = 512
 
 program('npm run campaign -- remote', 'Uses the HTTP port from another machine, over TLS.').parse()
 
-async function run(fleet: Fleet): Promise<void> {
+async function run(fleet: ProcessCluster): Promise<void> {
   const network = Namespaces.create(fleet, 3)
   if (typeof network === 'string') throw new NotPermitted(network)
   const { host = '', wrap = [] } = network.options(0)

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { copyFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
 import { bytes, converged, until } from '../../harness/daemons.ts'
-import type { Fleet, TestDaemon } from '../../harness/daemons.ts'
+import type { ProcessCluster, TestDaemon } from '../../harness/daemons.ts'
 import { Namespaces } from '../../harness/network.ts'
 import { program, wholeNumber } from '../../harness/program.ts'
 import { Seeded } from '../../harness/seeded.ts'
@@ -18,7 +18,7 @@ const SETTINGS = { connections: { pingAfter: '2s' }, drainTimeout: '0s' }
 const SETTLE_MS = 90_000
 
 class History {
-  readonly #fleet: Fleet
+  readonly #fleet: ProcessCluster
   readonly #network: Namespaces
   readonly #random: Seeded
   /** What the operators have done, kept apart from any roster. */
@@ -26,7 +26,7 @@ class History {
   readonly #removed: TestDaemon[] = []
   #side = new Set<number>()
 
-  constructor(fleet: Fleet, seed: number) {
+  constructor(fleet: ProcessCluster, seed: number) {
     const network = Namespaces.create(fleet, MACHINES)
     if (typeof network === 'string') throw new Error(network)
     this.#fleet = fleet

@@ -1,6 +1,6 @@
 /** A part of the life of a fleet, for `npm run campaign -- nightly`. */
 import type { Operator } from './operator.ts'
-import type { World } from './world.ts'
+import type { CampaignCluster } from './world.ts'
 
 export interface Plan {
   /** Daemons of a fleet. */
@@ -11,7 +11,7 @@ export interface Plan {
 }
 
 export interface Stage {
-  world: World
+  world: CampaignCluster
   operator: Operator
   plan: Plan
 }

@@ -27,7 +27,7 @@ import { Operator } from './operator.ts'
 import { TIMEOUT_MS } from './timeouts.ts'
 import { seconds } from './scenario.ts'
 import type { Stage } from './scenario.ts'
-import { World } from './world.ts'
+import { CampaignCluster } from './world.ts'
 
 const JUDGED = 2
 const STAYING = JUDGED + 1
@@ -73,7 +73,7 @@ function* fillers(op: Mutation['op']): Generator<Mutation> {
   }
 }
 
-async function fillRemovalLogs({ running }: World): Promise<void> {
+async function fillRemovalLogs({ running }: CampaignCluster): Promise<void> {
   for (const op of ['put', 'delete'] as const) {
     for await (const answer of running[0]!.client.write(fillers(op))) {
       if ('error' in answer) throw answer.error
@@ -137,7 +137,7 @@ await campaign(() =>
     () => `seed ${seed}`,
     async (fleet) => {
       const startedAt = performance.now()
-      const world = new World(fleet, seed, 'soak')
+      const world = new CampaignCluster(fleet, seed, 'soak')
       const plan = { count, minutes, seed }
       const { staying, growth } = await soak({ world, operator: new Operator(fleet), plan })
       const from = WARM_UP_PART * minutes * 60

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { Option } from 'commander'
 import { isAtLeast, VERSIONS } from '../../compat/released/releases.ts'
-import type { Fleet } from '../../harness/daemons.ts'
+import type { ProcessCluster } from '../../harness/daemons.ts'
 import { program } from '../../harness/program.ts'
 import { campaign, withFleet } from './campaign.ts'
 import type { Plan } from './upgrade/builds.ts'
@@ -14,7 +14,11 @@ import { upgradeMembers } from './upgrade/members.ts'
 const FLEETS = VERSIONS.slice(1)
 
 /** `run` returns the number of acknowledged transactions. */
-const SHAPES: { name: string; since: string; run(fleet: Fleet, plan: Plan): Promise<number> }[] = [
+const SHAPES: {
+  name: string
+  since: string
+  run(fleet: ProcessCluster, plan: Plan): Promise<number>
+}[] = [
   { name: 'a fleet with leaves and named maps', since: '0.4.0', run: upgradeWithLeaves },
   { name: 'a mesh', since: '0.2.0', run: (fleet, plan) => upgradeMembers(fleet, plan, false) },
   { name: 'a star', since: '0.2.0', run: (fleet, plan) => upgradeMembers(fleet, plan, true) },

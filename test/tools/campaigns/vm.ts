@@ -7,7 +7,7 @@ import path from 'node:path'
 import { VERSION } from '../../../src/version.ts'
 import { VERSIONS } from '../../compat/released/releases.ts'
 import { PROJECT_ROOT } from '../../harness/daemons.ts'
-import type { Fleet } from '../../harness/daemons.ts'
+import type { ProcessCluster } from '../../harness/daemons.ts'
 import { createPeerNamer, program } from '../../harness/program.ts'
 import { campaign, withFleet } from './campaign.ts'
 import { built } from './upgrade/builds.ts'
@@ -92,7 +92,7 @@ async function timed(name: string, run: () => Promise<void>): Promise<void> {
   console.log(`${name}: passed in ${Math.round((performance.now() - beganAt) / 1000)} s`)
 }
 
-function createMachine(fleet: Fleet, { prepare }: Guest): Machine {
+function createMachine(fleet: ProcessCluster, { prepare }: Guest): Machine {
   const files = path.join(fleet.dir, 'files')
   mkdirSync(files)
   copyFileSync(packageFile('x64', `hearsay_${VERSION}_amd64.deb`), path.join(files, 'new.deb'))
@@ -112,7 +112,7 @@ async function runGuest(guest: Guest): Promise<void> {
   )
   if (steps.length === 0) return
   let current = 'the boot'
-  const run = async (fleet: Fleet): Promise<void> => {
+  const run = async (fleet: ProcessCluster): Promise<void> => {
     const vm = createMachine(fleet, guest)
     const { file } = fleet.networkKey()
     // The short timeouts of tests do not suit an emulated peer.
@@ -137,7 +137,8 @@ await campaign(async () => {
   mkdirSync(cache, { recursive: true })
   if (chosen.includes('arm64')) {
     const archive = packageFile('arm64', `hearsay-${VERSION}-linux-arm64.tar.gz`)
-    const run = (fleet: Fleet): Promise<void> => timed('arm64', () => arm64(fleet, archive))
+    const run = (fleet: ProcessCluster): Promise<void> =>
+      timed('arm64', () => arm64(fleet, archive))
     await withFleet(() => 'arm64', run)
   }
   for (const guest of GUESTS) await runGuest(guest)

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as pause } from 'node:timers/promises'
 import { converged } from '../../harness/daemons.ts'
-import type { Fleet, TestDaemon } from '../../harness/daemons.ts'
+import type { ProcessCluster, TestDaemon } from '../../harness/daemons.ts'
 import { Ledger } from '../../harness/ledger.ts'
 import { Seeded } from '../../harness/seeded.ts'
 import { Judge } from './judge.ts'
@@ -30,15 +30,15 @@ const QUESTIONS: readonly Question[] = [
   'fleet command',
 ]
 
-export class World {
-  readonly fleet: Fleet
+export class CampaignCluster {
+  readonly fleet: ProcessCluster
   readonly random: Seeded
   readonly ledger = new Ledger()
   readonly load = new Load()
   readonly judge: Judge
   readonly #written: Seeded
 
-  constructor(fleet: Fleet, seed: number, name: string) {
+  constructor(fleet: ProcessCluster, seed: number, name: string) {
     this.fleet = fleet
     this.random = new Seeded(seed, name)
     this.#written = new Seeded(seed, `${name} load`)

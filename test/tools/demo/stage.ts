@@ -9,7 +9,7 @@ import path from 'node:path'
 import { promisify } from 'node:util'
 
 import { span } from '../../../src/text/quantities.ts'
-import { contents, converged, Fleet, PROJECT_ROOT } from '../../harness/daemons.ts'
+import { contents, converged, ProcessCluster, PROJECT_ROOT } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { differs } from './claims.ts'
 import { Proxy } from './proxy.ts'
@@ -19,7 +19,7 @@ import * as screen from './screen.ts'
 export const REPAIR_INTERVAL_MS = 500
 
 export class Stage {
-  readonly fleet = new Fleet()
+  readonly fleet = new ProcessCluster()
   /** The values of every key, however many siblings carry each. */
   readonly expected = new Map<string, Set<string>>()
   readonly #proxies = new Map<TestDaemon, Proxy>()

@@ -7,7 +7,7 @@ import { hash } from '../../harness/fleet.ts'
 import { summaryOf } from '../../harness/fleet-text.ts'
 import type { SimNode } from '../../harness/fleet.ts'
 import { Seeded } from '../../harness/seeded.ts'
-import { LeafWorld, MAP_BYTES } from '../../harness/writing-leaf.ts'
+import { WritingLeafFixture, MAP_BYTES } from '../../harness/writing-leaf.ts'
 import { mutateProtobuf } from './mutate.ts'
 import { PARTINGS } from './samples.ts'
 
@@ -29,7 +29,7 @@ const COMMANDS = [
 ]
 
 function fuzz(seed: number, types: Set<string>): void {
-  const world = new LeafWorld(seed)
+  const world = new WritingLeafFixture(seed)
   const { fleet, member, other, leaf } = world
   const random = new Seeded(seed, 'leaf')
   const earlier = PARTINGS.map(([, bytes]) => bytes)

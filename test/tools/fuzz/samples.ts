@@ -5,7 +5,7 @@ import type { LinkType } from '../../../src/core/wire/link.ts'
 import { toBinary } from '../../../src/core/dots/bytes.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
 import type { RawRecord } from '../../../src/core/map/records/raw-batch.ts'
-import { binary, Fleet, hash } from '../../harness/fleet.ts'
+import { binary, SimCluster, hash } from '../../harness/fleet.ts'
 import type { Observer } from '../../harness/fleet.ts'
 
 /** Messages that end a session or a link, which never happens in the scene. */
@@ -24,8 +24,8 @@ export const PARTINGS: readonly (readonly [LinkType, Uint8Array])[] = [
 const MANY_ACTORS = 300
 
 /** Two nodes whose sessions use every message: pulls with and without buckets, the range step, a question of convergence. */
-export function everyMessageScene(observer: Observer = {}): Fleet {
-  const fleet = new Fleet({ seed: 3, nodes: 2 })
+export function everyMessageScene(observer: Observer = {}): SimCluster {
+  const fleet = new SimCluster({ seed: 3, nodes: 2 })
   fleet.observers.push(observer)
   const [a, b] = fleet.nodes
   for (const node of fleet.nodes) fleet.start(node)
@@ -108,7 +108,7 @@ export function gossipSample(): Uint8Array {
 
 /** The records of a small store. */
 export function recordSamples(): RawRecord[] {
-  const fleet = new Fleet({ seed: 4, nodes: 1 })
+  const fleet = new SimCluster({ seed: 4, nodes: 1 })
   const [node] = fleet.nodes
   fleet.startAll()
   for (let i = 0; i < 4; i++) {

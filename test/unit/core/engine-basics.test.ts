@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import type { EngineOptions } from '../../../src/core/settings.ts'
-import { Fleet } from '../../harness/fleet.ts'
+import { SimCluster } from '../../harness/fleet.ts'
 import { stateOf } from '../../harness/fleet-text.ts'
 import type { FleetOptions, SimNode } from '../../harness/fleet.ts'
 
-function busyRun(options: FleetOptions): Fleet {
-  const fleet = new Fleet(options)
+function busyRun(options: FleetOptions): SimCluster {
+  const fleet = new SimCluster(options)
   fleet.startAll()
   for (let i = 0; i < 20; i++) {
     const node = fleet.random.pick(fleet.nodes)
@@ -39,8 +39,8 @@ describe('an engine in a simulated fleet', () => {
   })
 
   /** A fleet with ten keys. Its first daemon returns with an empty disk and without connections. */
-  function withNewDisk(engine: Partial<EngineOptions>): [Fleet, SimNode] {
-    const fleet = new Fleet({
+  function withNewDisk(engine: Partial<EngineOptions>): [SimCluster, SimNode] {
+    const fleet = new SimCluster({
       seed: 1,
       nodes: 3,
       engine: ({ index }) => (index === 0 ? engine : {}),
@@ -62,7 +62,7 @@ describe('an engine in a simulated fleet', () => {
   }
 
   /** After a comparison with a peer, it never says that an incomplete map is complete. */
-  function pullsBeforeItIsReady(fleet: Fleet, first: SimNode): void {
+  function pullsBeforeItIsReady(fleet: SimCluster, first: SimNode): void {
     const states = new Set<string>()
     fleet.observers.push({
       after: (node) => {
@@ -94,7 +94,7 @@ describe('an engine in a simulated fleet', () => {
   })
 
   it('becomes complete as the first daemon, although its peers have keys and are incomplete', () => {
-    const fleet = new Fleet({
+    const fleet = new SimCluster({
       seed: 1,
       nodes: 2,
       engine: ({ index }) => ({ first: index === 0, searches: true }),

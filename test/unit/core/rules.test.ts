@@ -4,7 +4,7 @@ import type { Dot } from '../../../src/core/map/item.ts'
 import { makeRegister } from '../../../src/core/map/item.ts'
 import type { Delta } from '../../../src/core/map/delta.ts'
 import type { LocalMutation } from '../../../src/core/data-types/write/put-delete.ts'
-import { binary, Fleet, hash, SETTINGS, START_WALL_MS } from '../../harness/fleet.ts'
+import { binary, SimCluster, hash, SETTINGS, START_WALL_MS } from '../../harness/fleet.ts'
 import { summaryOf } from '../../harness/fleet-text.ts'
 import type { SimNode } from '../../harness/fleet.ts'
 
@@ -15,7 +15,7 @@ function put(value: number, more: Partial<LocalMutation> = {}): LocalMutation[] 
 }
 
 /** The answers that a node gave, by the id of the write. */
-function dotsWritten(fleet: Fleet): Map<number, Dot> {
+function dotsWritten(fleet: SimCluster): Map<number, Dot> {
   const dots = new Map<number, Dot>()
   fleet.observers.push({
     after: (_node, _event, effects) => {
@@ -29,7 +29,7 @@ function dotsWritten(fleet: Fleet): Map<number, Dot> {
   return dots
 }
 
-function agree(fleet: Fleet, intervals = 4): boolean {
+function agree(fleet: SimCluster, intervals = 4): boolean {
   const [first, ...others] = fleet.nodes
   fleet.pass(50)
   const agreed = (): boolean => others.every((node) => summaryOf(node) === summaryOf(first!))
@@ -44,7 +44,7 @@ function forged(dot: Dot, key = KEY): Delta {
   return { dot: item, item, supersedes: [], announcedBytes: 0 }
 }
 
-function gossipTo(fleet: Fleet, node: SimNode, deltas: Delta[]): void {
+function gossipTo(fleet: SimCluster, node: SimNode, deltas: Delta[]): void {
   fleet.dispatch(node, { type: 'gossip', author: 'node9', deltas, bytes: 100 })
 }
 
@@ -54,7 +54,7 @@ describe('protocol rules', function () {
 
   describe('R7: every start writes under a new actor', () => {
     it('even after a clean shutdown', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 1 })
+      const fleet = new SimCluster({ seed: 1, nodes: 1 })
       const dots = dotsWritten(fleet)
       const [node] = fleet.nodes
       fleet.startAll()
@@ -69,7 +69,7 @@ describe('protocol rules', function () {
     })
 
     it('and a failed commit retires the actor', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 1 })
+      const fleet = new SimCluster({ seed: 1, nodes: 1 })
       const [node] = fleet.nodes
       fleet.startAll()
       fleet.write(node!, put(1))
@@ -91,7 +91,7 @@ describe('protocol rules', function () {
 
   describe('R14: an actor retires when it sees one of its own dots that it has not issued', () => {
     it('in a gossiped item', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 1 })
+      const fleet = new SimCluster({ seed: 1, nodes: 1 })
       const [node] = fleet.nodes
       fleet.startAll()
       fleet.write(node!, put(1))
@@ -104,7 +104,7 @@ describe('protocol rules', function () {
     })
 
     it('among the superseded dots of a gossiped delta', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 1 })
+      const fleet = new SimCluster({ seed: 1, nodes: 1 })
       const dots = dotsWritten(fleet)
       const [node] = fleet.nodes
       fleet.startAll()
@@ -119,7 +119,7 @@ describe('protocol rules', function () {
     })
 
     it('in a repair session', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 2, faults: { gossipLoss: 1 } })
+      const fleet = new SimCluster({ seed: 1, nodes: 2, faults: { gossipLoss: 1 } })
       const dots = dotsWritten(fleet)
       const [a, b] = fleet.nodes
       fleet.startAll()
@@ -137,7 +137,7 @@ describe('protocol rules', function () {
   })
 
   it('R14: dots reused after a disk rollback resolve to the same item on all replicas', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 2 })
+    const fleet = new SimCluster({ seed: 1, nodes: 2 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     const keys = Array.from({ length: 20 }, (_, at) => binary(`key ${at}`))
     const write = (key: string, value: number): void => {
@@ -171,7 +171,7 @@ describe('protocol rules', function () {
     const purgedAfter = 60_000 + skew + grace
 
     it('accepts an already expired item, and purges it after the skew and grace period', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
+      const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
       const [node] = fleet.nodes
       fleet.startAll()
       fleet.pass(200_000)
@@ -196,7 +196,7 @@ describe('protocol rules', function () {
     })
 
     it('purges an item only after the skew and grace period', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 3, format: 1 })
+      const fleet = new SimCluster({ seed: 1, nodes: 3, format: 1 })
       fleet.startAll()
       fleet.write(fleet.nodes[0]!, put(1, { expiry }))
       fleet.pass(purgedAfter - 1)
@@ -206,7 +206,7 @@ describe('protocol rules', function () {
     })
 
     it('purges many items in bounded batches', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
+      const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
       fleet.startAll()
       const keys = 25_000
       const writes = Array.from({ length: keys }, (_, i): LocalMutation => ({
@@ -236,7 +236,7 @@ describe('protocol rules', function () {
 
     for (const nodes of [1, 2, 3]) {
       it(`pauses purging while the clock is untrusted after a jump, in a fleet of ${nodes}`, () => {
-        const fleet = new Fleet({ seed: 1, nodes, format: 1 })
+        const fleet = new SimCluster({ seed: 1, nodes, format: 1 })
         fleet.startAll()
         const [node] = fleet.nodes
         fleet.pass(700_000)
@@ -261,7 +261,7 @@ describe('protocol rules', function () {
     }
 
     it('keeps purging after the peers that confirmed the clock have left, but not after a restart alone (seeds 346022, 348686, 501442, 502459)', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
+      const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
       fleet.startAll()
       const [node, leaves] = fleet.nodes
       fleet.pass(1_000)
@@ -278,7 +278,7 @@ describe('protocol rules', function () {
     })
 
     it('lets a majority purge although one clock runs ahead', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 3, format: 1 })
+      const fleet = new SimCluster({ seed: 1, nodes: 3, format: 1 })
       fleet.nodes[2]!.wallAhead = 10 * 86_400_000
       fleet.startAll()
       fleet.write(fleet.nodes[0]!, put(1, { expiry }))
@@ -290,7 +290,7 @@ describe('protocol rules', function () {
     })
 
     it('triggers no repair while only some replicas have purged an item', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
+      const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
       const [a, b] = fleet.nodes
       fleet.startAll()
       fleet.write(a!, put(1, { expiry }))
@@ -314,7 +314,7 @@ describe('protocol rules', function () {
   })
 
   it('R11: no item is rejected or held back because of its timestamp', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 2, faults: { gossipLoss: 1 } })
+    const fleet = new SimCluster({ seed: 1, nodes: 2, faults: { gossipLoss: 1 } })
     const [a, b] = fleet.nodes
     fleet.startAll()
     const stamps = [0, 1, START_WALL_MS + 10 * 365 * 86_400_000, 2 ** 48 - 1]

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import type { Engine } from '../../../src/core/engine.ts'
 import type { CoreEffect } from '../../../src/core/events.ts'
-import { Fleet, START_WALL_MS } from '../../harness/fleet.ts'
+import { SimCluster, START_WALL_MS } from '../../harness/fleet.ts'
 
 const STALL_MS = 60_000
 
@@ -20,7 +20,11 @@ const hungUp = (effects: CoreEffect[]) => effects.some(({ type }) => type === 'd
 
 /** An engine in the middle of a comparison, and its time. */
 function asking(): { engine: Engine; mono: number } {
-  const fleet = new Fleet({ seed: 1, nodes: 2, faults: { gossipLoss: 1, linkDelay: [50, 50] } })
+  const fleet = new SimCluster({
+    seed: 1,
+    nodes: 2,
+    faults: { gossipLoss: 1, linkDelay: [50, 50] },
+  })
   fleet.startAll()
   fleet.pass(1_000)
   const [node] = fleet.nodes
@@ -33,7 +37,7 @@ function asking(): { engine: Engine; mono: number } {
 
 describe('a stall of the local process', () => {
   it('extends the hello timeout of a peer, but only once', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 1 })
     fleet.startAll()
     const engine = fleet.nodes[0]!.live
     engine.handle({ type: 'linkUp', peer: 'slow' }, { wall: START_WALL_MS, mono: 0 })

@@ -18,7 +18,7 @@ const view = (counter: number): DotView => ({ actor: toHex(ACTOR), counter })
 
 const member = (peer: string, state: Member['state']): Member => ({ peer, state, addresses: [] })
 
-interface World {
+interface WaitsFixture {
   waits: Waits
   asked: Question[]
 }
@@ -31,7 +31,7 @@ function world(
     silent = [] as string[],
     expectsPeers = false,
   } = {},
-): World {
+): WaitsFixture {
   const asked: Question[] = []
   const ask = (question: Question): Promise<Answer> => {
     asked.push(question)

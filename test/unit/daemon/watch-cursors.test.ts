@@ -8,7 +8,7 @@ import type { WatchEvent } from '../../../src/api/daemon.ts'
 import { Views } from '../../../src/daemon/data/views.ts'
 import { boundAt } from '../../../src/core/map/replica.ts'
 import { decodeCursor, encodeCursor } from '../../../src/daemon/data/watch-cursor.ts'
-import { binary, Fleet, SETTINGS } from '../../harness/fleet.ts'
+import { binary, SimCluster, SETTINGS } from '../../harness/fleet.ts'
 import type { SimNode } from '../../harness/fleet.ts'
 import { Seeded } from '../../harness/seeded.ts'
 
@@ -19,14 +19,14 @@ const KEYS = ['a/1', 'a/2', 'a/3', 'b/1', 'b/2', 'c'].map(binary)
 
 /** A node with watchers, as a daemon has them. */
 class Watched {
-  readonly fleet: Fleet
+  readonly fleet: SimCluster
   readonly node: SimNode
   readonly #views = new Views()
   watchers!: Watchers
   /** Whether the next start is in the same process, which reads its store again. */
   isReread = false
 
-  constructor(fleet: Fleet, node: SimNode, watchKeys: number) {
+  constructor(fleet: SimCluster, node: SimNode, watchKeys: number) {
     this.fleet = fleet
     this.node = node
     fleet.observers.push({
@@ -140,7 +140,7 @@ async function run(seed: number): Promise<{ anew: number }> {
     ...SETTINGS,
     expiry: { skew: 1_000, grace: 1_000, purgeInterval: 2_000 },
   }
-  const fleet = new Fleet({ seed, nodes: 2, settings, faults: { commitTime: [0, 50] } })
+  const fleet = new SimCluster({ seed, nodes: 2, settings, faults: { commitTime: [0, 50] } })
   const [node, other] = fleet.nodes as [SimNode, SimNode]
   const watched = new Watched(fleet, node, random.int(1, 4))
   fleet.startAll()

@@ -11,13 +11,13 @@ import { loadTemplate } from '../../../../src/cli/act/template.ts'
 import { View } from '../../../../src/cli/act/view.ts'
 import { ControlClient } from '../../../../src/control/client/client.ts'
 import { bytes } from '../../../harness/daemons.ts'
-import { EmbeddedDaemons } from '../../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../../harness/embedded.ts'
 import { useReplacements } from '../../../harness/replacements.ts'
 import { typingAt } from '../../../harness/typing.ts'
 
 describe('acting on changes', function () {
   this.timeout(60_000)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   const replace = useReplacements()
   let client: ControlClient
   const socket = (): string => daemons.path('a', 'hearsay.sock')

@@ -14,7 +14,7 @@ import type { Daemon } from '../../../../src/index.ts'
 import { certify } from '../../../harness/certificates.ts'
 import { parseLines } from '../../../harness/cli.ts'
 import { bytes, WAIT_MS } from '../../../harness/daemons.ts'
-import { EmbeddedDaemons } from '../../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../../harness/embedded.ts'
 import { replacements } from '../../../harness/replacements.ts'
 import { typingAt } from '../../../harness/typing.ts'
 
@@ -22,7 +22,7 @@ type Line = Record<string, string>
 
 describe('hearsay forward', function () {
   this.timeout(2 * WAIT_MS)
-  const daemons = new EmbeddedDaemons()
+  const daemons = new EmbeddedCluster()
   const { replace, restore } = replacements()
   const servers: Server[] = []
   let daemon: Daemon

@@ -7,7 +7,7 @@ import { HearsayError } from '../../../../src/errors.ts'
 import { coreKey } from '../../../../src/redis/db/databases.ts'
 import { writeBackup } from '../../../../src/store/backup-writer.ts'
 import { until, utf8 } from '../../../harness/control.ts'
-import { EmbeddedDaemons } from '../../../harness/embedded.ts'
+import { EmbeddedCluster } from '../../../harness/embedded.ts'
 import { describeEachMap } from '../../../harness/each-map.ts'
 import { ended, useFileCommands } from '../../../harness/file-commands.ts'
 import { hangUp } from '../../../harness/hang-up.ts'
@@ -160,7 +160,7 @@ describeEachMap('hearsay restore --revive of keys with a TTL', (served) => {
 })
 
 describe('hearsay restore --revive of a key with two types', () => {
-  const [daemons, key] = [new EmbeddedDaemons(), utf8('k')]
+  const [daemons, key] = [new EmbeddedCluster(), utf8('k')]
   after(() => daemons.end())
 
   it('restores only the visible type', async () => {
@@ -182,7 +182,7 @@ describe('hearsay restore --revive of a key with two types', () => {
 })
 
 describe('hearsay restore --revive and import on a daemon that lacks a part of the map', () => {
-  const [daemons, key] = [new EmbeddedDaemons(), utf8('visits')]
+  const [daemons, key] = [new EmbeddedCluster(), utf8('visits')]
   const at = (name: string) => typingAt(daemons.path(name, 'hearsay.sock'))
   afterEach(() => daemons.end())
 

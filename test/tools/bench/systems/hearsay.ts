@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import path from 'node:path'
 import type { Mutation, Status } from '../../../../src/api/daemon.ts'
 import { redisSocketOf } from '../../../../src/config/config.ts'
-import { Fleet } from '../../../harness/daemons.ts'
+import { ProcessCluster } from '../../../harness/daemons.ts'
 import type { Settings, TestDaemon } from '../../../harness/daemons.ts'
 import { profileSettings } from '../../../harness/default-settings.ts'
 import { VERSION } from '../../../../src/version.ts'
@@ -135,7 +135,7 @@ export class HearsayNode implements Node {
 }
 
 export interface HearsayCluster extends Cluster<HearsayNode> {
-  readonly fleet: Fleet
+  readonly fleet: ProcessCluster
   /** Settings for another daemon that gets the addresses of these. */
   settings(peers: readonly HearsayNode[]): Settings
 }
@@ -159,7 +159,7 @@ async function openOn(
   settings: Settings = {},
   program?: string,
 ): Promise<HearsayCluster> {
-  const fleet = new Fleet()
+  const fleet = new ProcessCluster()
   // A daemon without a network key listens on loopback only.
   const isLocal = hosts.every(({ address }) => address === LOOPBACK.address)
   const key = isLocal ? {} : { networkKey: fleet.networkKey().file }

@@ -1,6 +1,6 @@
 /** What an idle daemon sends and receives in a day, with each profile. Every daemon has a network namespace. Needs root. */
 import { setTimeout as rest } from 'node:timers/promises'
-import { Fleet, until } from '../../../harness/daemons.ts'
+import { ProcessCluster, until } from '../../../harness/daemons.ts'
 import type { Settings } from '../../../harness/daemons.ts'
 import { profileSettings } from '../../../harness/default-settings.ts'
 import { Namespaces } from '../../../harness/network.ts'
@@ -29,7 +29,7 @@ function shapes(count: number): Shape[] {
 }
 
 /** Returns a function that counts the IP bytes of an average daemon, or why there can be no network. */
-async function start(fleet: Fleet, { settings }: Shape): Promise<(() => number) | string> {
+async function start(fleet: ProcessCluster, { settings }: Shape): Promise<(() => number) | string> {
   const network = Namespaces.create(fleet, settings.length)
   if (typeof network === 'string') return network
   const networkKey = fleet.networkKey().file
@@ -54,7 +54,7 @@ export const idleTrafficWorkload: Workload = {
     const seconds = bench.size(2, 1_200)
     const runs = shapes(bench.size(3, 10)).map((shape) => ({
       shape,
-      fleet: new Fleet(),
+      fleet: new ProcessCluster(),
       bytes: (): number => 0,
     }))
     try {

@@ -10,7 +10,7 @@
  * it is like any other. The systems run this part at the same time, each on its own WAN.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Fleet } from '../../../harness/daemons.ts'
+import { ProcessCluster } from '../../../harness/daemons.ts'
 import { groupBy } from '../bench-run.ts'
 import type { Bench, Notes, Workload } from '../bench-run.ts'
 import { underLoad } from '../load.ts'
@@ -120,7 +120,7 @@ async function measurePartition(
   }
 }
 
-async function deploy(bench: Bench, owner: Fleet, system: System): Promise<Deployment> {
+async function deploy(bench: Bench, owner: ProcessCluster, system: System): Promise<Deployment> {
   bench.progress(`sites  ${system.name} starts and warms up`)
   const wan = await Wan.create(owner, SITES, LINK)
   const cluster = await system.openOn!(wan.hosts)
@@ -132,7 +132,7 @@ async function deploy(bench: Bench, owner: Fleet, system: System): Promise<Deplo
   return { wan, cluster }
 }
 
-async function measure(bench: Bench, owner: Fleet): Promise<void> {
+async function measure(bench: Bench, owner: ProcessCluster): Promise<void> {
   const systems = [hearsay, ...bench.rivalsAmong('etcd', 'NATS KV')]
   const deployments = new Map<System, Deployment>()
   for (const system of systems) deployments.set(system, await deploy(bench, owner, system))
@@ -168,7 +168,7 @@ export const sitesWorkload: Workload = {
   id: 'sites',
   title: `${SITES} sites, ${LINK.delayMs} ms apart in each direction`,
   async run(bench) {
-    const owner = new Fleet()
+    const owner = new ProcessCluster()
     try {
       await measure(bench, owner)
     } catch (error) {

@@ -4,7 +4,7 @@ import { connect } from 'node:net'
 import type { Socket } from 'node:net'
 import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
-import type { Fleet, TestDaemon } from '../../../harness/daemons.ts'
+import type { ProcessCluster, TestDaemon } from '../../../harness/daemons.ts'
 import { until } from '../../../harness/daemons.ts'
 import { encodeCommand } from '../../../harness/redis.ts'
 import type { Usage } from './probe.ts'
@@ -51,7 +51,7 @@ export class Pair {
     )
   }
 
-  static async start(fleet: Fleet, size: number): Promise<Pair> {
+  static async start(fleet: ProcessCluster, size: number): Promise<Pair> {
     const daemons = await fleet.startMany(2, SETTINGS, () => ({
       wrap: ['env', `NODE_OPTIONS=--import=${PROBE}`],
       settings: { redis: { socket: 'redis' } },

@@ -1,7 +1,12 @@
 /** The machines of `npm run campaign -- edge`: two hubs on a fast network, and devices that dial them over slow links. All are in a roster. */
 import path from 'node:path'
 import { until } from '../../../harness/daemons.ts'
-import type { DaemonOptions, Fleet, Settings, TestDaemon } from '../../../harness/daemons.ts'
+import type {
+  DaemonOptions,
+  ProcessCluster,
+  Settings,
+  TestDaemon,
+} from '../../../harness/daemons.ts'
 import { profileSettings } from '../../../harness/default-settings.ts'
 import { Namespaces } from '../../../harness/network.ts'
 import { merge } from '../../../harness/test-daemon.ts'
@@ -34,11 +39,11 @@ export class Site {
   /** The first has the admin key. */
   readonly hubs: TestDaemon[] = []
   readonly devices: TestDaemon[] = []
-  readonly #fleet: Fleet
+  readonly #fleet: ProcessCluster
   readonly #options: SiteOptions
   readonly #network: Namespaces
 
-  constructor(fleet: Fleet, options: SiteOptions) {
+  constructor(fleet: ProcessCluster, options: SiteOptions) {
     const network = Namespaces.create(fleet, HUBS + options.devices)
     if (typeof network === 'string') throw new Error(network)
     this.#fleet = fleet

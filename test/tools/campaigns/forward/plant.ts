@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { Home } from '../../../harness/cli.ts'
 import { until } from '../../../harness/daemons.ts'
-import type { Fleet, Settings, TestDaemon } from '../../../harness/daemons.ts'
+import type { ProcessCluster, Settings, TestDaemon } from '../../../harness/daemons.ts'
 import { profileSettings } from '../../../harness/default-settings.ts'
 import { Namespaces } from '../../../harness/network.ts'
 import { Postgres } from '../../../harness/postgres.ts'
@@ -69,7 +69,7 @@ export interface Plant {
 }
 
 export async function buildPlant(
-  fleet: Fleet,
+  fleet: ProcessCluster,
   options: { leaves: number; kbit: number },
 ): Promise<Plant> {
   const network = Namespaces.create(fleet, HUBS + options.leaves)

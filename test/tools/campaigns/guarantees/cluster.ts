@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Fleet, Settings, TestDaemon } from '../../../harness/daemons.ts'
+import type { ProcessCluster, Settings, TestDaemon } from '../../../harness/daemons.ts'
 import { Namespaces } from '../../../harness/network.ts'
 import { PowerLoss, traced } from '../../../harness/power-loss.ts'
 import { Seeded } from '../../../harness/seeded.ts'
@@ -30,7 +30,7 @@ export interface ClusterOptions {
 }
 
 export class Cluster {
-  readonly #fleet: Fleet
+  readonly #fleet: ProcessCluster
   readonly #network: Namespaces
   readonly #history: History
   readonly #random: Seeded
@@ -38,7 +38,11 @@ export class Cluster {
   readonly #throttled = new Set<number>()
   #startMs = 0
 
-  private constructor(fleet: Fleet, history: History, { seed, powerLoss }: ClusterOptions) {
+  private constructor(
+    fleet: ProcessCluster,
+    history: History,
+    { seed, powerLoss }: ClusterOptions,
+  ) {
     const network = Namespaces.create(fleet, DAEMONS.length)
     if (typeof network === 'string') throw new NotPermitted(`needs root and "ip": ${network}`)
     this.#fleet = fleet
@@ -49,7 +53,11 @@ export class Cluster {
   }
 
   /** Starts the first member, and creates the roster and the named map. */
-  static async found(fleet: Fleet, history: History, options: ClusterOptions): Promise<Cluster> {
+  static async found(
+    fleet: ProcessCluster,
+    history: History,
+    options: ClusterOptions,
+  ): Promise<Cluster> {
     const cluster = new Cluster(fleet, history, options)
     for (const name of DAEMONS) await cluster.#create(name, options)
     await history.during('outage', { daemon: 'a', cause: 'join' }, async () => {

@@ -1,7 +1,7 @@
 /** One seed: the fleet forms under load, suffers its faults, heals, and is read a last time. */
 import { createHash } from 'node:crypto'
 import { bytes, digestText } from '../../../harness/daemons.ts'
-import type { Fleet } from '../../../harness/daemons.ts'
+import type { ProcessCluster } from '../../../harness/daemons.ts'
 import { Seeded } from '../../../harness/seeded.ts'
 import { eventually, TIMEOUT_MS } from '../timeouts.ts'
 import { alarmsInLog } from './alarms.ts'
@@ -25,7 +25,7 @@ export interface RunOptions extends ClusterOptions {
 
 /** Ends early once `isDecided`. Throws if a condition that must come does not. */
 export async function run(
-  fleet: Fleet,
+  fleet: ProcessCluster,
   history: History,
   options: RunOptions,
   isDecided: () => boolean,

@@ -9,9 +9,9 @@ import assert from 'node:assert/strict'
 import { cpSync, existsSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { converged, linked, until } from '../../../harness/daemons.ts'
-import type { Fleet, TestDaemon } from '../../../harness/daemons.ts'
+import type { ProcessCluster, TestDaemon } from '../../../harness/daemons.ts'
 import { Seeded } from '../../../harness/seeded.ts'
-import { World } from '../world.ts'
+import { CampaignCluster } from '../world.ts'
 import { DAMAGES, corrupt } from './corrupt.ts'
 import type { Damage } from './corrupt.ts'
 
@@ -33,21 +33,21 @@ export interface Outcome {
 }
 
 export class Damaged {
-  readonly #world: World
+  readonly #world: CampaignCluster
   readonly #victim: TestDaemon
   readonly #older: string
   #isNew = true
 
-  private constructor(world: World) {
+  private constructor(world: CampaignCluster) {
     this.#world = world
     // The last one, because it has the others as bootstrap peers, whatever happens to its address book.
     this.#victim = world.running.at(-1)!
     this.#older = path.join(this.#victim.dir, 'older')
   }
 
-  static async start(fleet: Fleet): Promise<Damaged> {
+  static async start(fleet: ProcessCluster): Promise<Damaged> {
     const daemons = await fleet.startMany(3)
-    const world = new World(fleet, 0, 'damage')
+    const world = new CampaignCluster(fleet, 0, 'damage')
     const damaged = new Damaged(world)
     const { client } = damaged.#victim
     let more = KEYS_FIRST

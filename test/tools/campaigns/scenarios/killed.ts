@@ -13,10 +13,10 @@ import assert from 'node:assert/strict'
 import path from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
 import { linked, until } from '../../../harness/daemons.ts'
-import type { Fleet, TestDaemon } from '../../../harness/daemons.ts'
+import type { ProcessCluster, TestDaemon } from '../../../harness/daemons.ts'
 import { PowerLoss, traced } from '../../../harness/power-loss.ts'
 import type { Loss } from '../../../harness/power-loss.ts'
-import { World } from '../world.ts'
+import { CampaignCluster } from '../world.ts'
 import { killWhileShowing } from './shown.ts'
 
 /** When a kill came. `lagging`: the daemon had just answered, and lacked writes of its peers. `showing`: see `shown.ts`. */
@@ -49,7 +49,7 @@ const VALUE_BYTES = [0, 0, 300, 40_000] as const
 const MANY = { writes: 300, bytes: 60_000, chance: 0.02 }
 
 export class Kills {
-  readonly #world: World
+  readonly #world: CampaignCluster
   readonly #options: KillOptions
   readonly #daemons: readonly TestDaemon[]
   #power: PowerLoss | undefined
@@ -62,20 +62,20 @@ export class Kills {
   takenBack = 0
   starts = 0
 
-  private constructor(world: World, options: KillOptions) {
+  private constructor(world: CampaignCluster, options: KillOptions) {
     this.#world = world
     this.#options = options
     this.#daemons = world.fleet.daemons
   }
 
-  static async start(fleet: Fleet, options: KillOptions): Promise<Kills> {
+  static async start(fleet: ProcessCluster, options: KillOptions): Promise<Kills> {
     const { seed, daemons: count, losesPower, withoutSync } = options
     for (let i = 0; i < count; i++) {
       const bootstrap = fleet.daemons.map(({ address }) => address)
       const wrap = losesPower && i === count - 1 ? traced('trace', withoutSync) : []
       await fleet.create({ settings: { bootstrap }, wrap })
     }
-    const kills = new Kills(new World(fleet, seed, 'kills'), options)
+    const kills = new Kills(new CampaignCluster(fleet, seed, 'kills'), options)
     for (const daemon of fleet.daemons) await kills.#start(daemon)
     return kills
   }

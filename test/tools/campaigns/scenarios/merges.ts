@@ -12,7 +12,7 @@ import path from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
 import type { Mutation } from '../../../../src/api/daemon.ts'
 import { bytes, until } from '../../../harness/daemons.ts'
-import type { Fleet, TestDaemon } from '../../../harness/daemons.ts'
+import type { ProcessCluster, TestDaemon } from '../../../harness/daemons.ts'
 import { Seeded } from '../../../harness/seeded.ts'
 import { undamaged } from './killed.ts'
 
@@ -79,7 +79,11 @@ async function check({ client, name }: TestDaemon, keys: readonly Writes[]): Pro
 }
 
 /** @param ends how often the daemon is stopped or killed; how many writes it acknowledged */
-export async function endDuringMerges(fleet: Fleet, seed: number, ends: number): Promise<number> {
+export async function endDuringMerges(
+  fleet: ProcessCluster,
+  seed: number,
+  ends: number,
+): Promise<number> {
   const random = new Seeded(seed, 'merges')
   const keys = Array.from({ length: KEYS }, (): Writes => ({ asked: 0, acknowledged: 0 }))
   const daemon = await fleet.start()

@@ -8,7 +8,7 @@ import { contents } from '../../../harness/daemons.ts'
 import { joinSites } from '../../../harness/bad-link.ts'
 import { Namespaces } from '../../../harness/network.ts'
 import { linksOf } from '../links.ts'
-import type { World } from '../world.ts'
+import type { CampaignCluster } from '../world.ts'
 import { eventually } from '../timeouts.ts'
 import { NotPermitted } from '../campaign.ts'
 import { seconds } from '../scenario.ts'
@@ -80,7 +80,7 @@ export const partition: Scenario = {
 }
 
 /** Waits until no daemon of a site is linked with the other site. */
-async function apart(world: World, site: World['running']): Promise<void> {
+async function apart(world: CampaignCluster, site: CampaignCluster['running']): Promise<void> {
   const own = new Set(site.map(({ peerId }) => peerId))
   for (const one of site) {
     await eventually(`${one.name} to notice the cut`, async () =>
@@ -89,6 +89,6 @@ async function apart(world: World, site: World['running']): Promise<void> {
   }
 }
 
-async function has(one: World['running'][number], key: string): Promise<boolean> {
+async function has(one: CampaignCluster['running'][number], key: string): Promise<boolean> {
   return (await contents(one.client)).has(key)
 }

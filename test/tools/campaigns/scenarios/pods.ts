@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { bytes, converged, until } from '../../../harness/daemons.ts'
-import type { Fleet, TestDaemon } from '../../../harness/daemons.ts'
+import type { ProcessCluster, TestDaemon } from '../../../harness/daemons.ts'
 import { profileSettings } from '../../../harness/default-settings.ts'
 import { hearsay } from '../../../harness/hearsay.ts'
 import { Ledger } from '../../../harness/ledger.ts'
@@ -31,7 +31,7 @@ export interface PodPlan {
 
 /** Returns the number of acknowledged writes. */
 export async function replacePods(
-  fleet: Fleet,
+  fleet: ProcessCluster,
   { pods, rounds, keepsNames }: PodPlan,
 ): Promise<number> {
   const network = Namespaces.create(fleet, pods * (rounds + 1))

@@ -10,7 +10,7 @@ import { rmSync } from 'node:fs'
 import { setTimeout as pause } from 'node:timers/promises'
 import type { TestDaemon } from '../../../harness/daemons.ts'
 import { hearsay } from '../../../harness/hearsay.ts'
-import type { World } from '../world.ts'
+import type { CampaignCluster } from '../world.ts'
 import { eventually } from '../timeouts.ts'
 import { seconds } from '../scenario.ts'
 import type { Scenario, Stage } from '../scenario.ts'
@@ -75,7 +75,7 @@ async function replace(
   )
 }
 
-async function retire(world: World, one: TestDaemon): Promise<void> {
+async function retire(world: CampaignCluster, one: TestDaemon): Promise<void> {
   await world.load.stop(one)
   const { code, out, err } = await hearsay(one, 'converged', '--wait', '5m')
   assert.equal(code, 0, `${one.name} cannot be retired: ${out}${err}`)

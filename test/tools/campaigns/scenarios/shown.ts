@@ -10,7 +10,7 @@ import type { FollowEvent } from '../../../../src/control/client/client.ts'
 import { bytes, converged, linked } from '../../../harness/daemons.ts'
 import type { TestDaemon } from '../../../harness/daemons.ts'
 import { TIMEOUT_MS } from '../timeouts.ts'
-import type { World } from '../world.ts'
+import type { CampaignCluster } from '../world.ts'
 
 export interface Receiver {
   daemon: TestDaemon
@@ -50,7 +50,7 @@ class Copy {
 
 /** Returns whether the kill has taken back a change that the watcher had seen. */
 export async function killWhileShowing(
-  { ledger, fleet }: World,
+  { ledger, fleet }: CampaignCluster,
   receiver: Receiver,
   prefix: string,
 ): Promise<boolean> {

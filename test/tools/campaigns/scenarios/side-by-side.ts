@@ -6,7 +6,7 @@ import type { TestDaemon } from '../../../harness/daemons.ts'
 import { Namespaces } from '../../../harness/network.ts'
 import { NotPermitted, withFleet } from '../campaign.ts'
 import { Operator } from '../operator.ts'
-import { World } from '../world.ts'
+import { CampaignCluster } from '../world.ts'
 import { seconds } from '../scenario.ts'
 import type { Scenario } from '../scenario.ts'
 
@@ -22,7 +22,7 @@ export const sideBySide: Scenario = {
     return withFleet(
       () => 'the second cluster',
       async (fleet) => {
-        const south = new World(fleet, seed, 'south')
+        const south = new CampaignCluster(fleet, seed, 'south')
         const start = performance.now()
         const half = Math.ceil(count / 2)
         const clusters = [
@@ -63,7 +63,10 @@ async function create(
 }
 
 /** Checked by the cluster's own ledger. Here: nobody even knows a daemon of the other cluster. */
-async function checkApart({ ledger }: World, daemons: readonly TestDaemon[]): Promise<void> {
+async function checkApart(
+  { ledger }: CampaignCluster,
+  daemons: readonly TestDaemon[],
+): Promise<void> {
   const own = new Set(daemons.map(({ peerId }) => peerId))
   assert.ok(ledger.acknowledged > 0)
   for (const { client, name } of daemons) {

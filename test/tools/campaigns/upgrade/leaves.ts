@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { bytes, digestText } from '../../../harness/daemons.ts'
-import type { Fleet, Settings, TestDaemon } from '../../../harness/daemons.ts'
+import type { ProcessCluster, Settings, TestDaemon } from '../../../harness/daemons.ts'
 import { alarmsInLog } from '../guarantees/alarms.ts'
 import { eventually } from '../timeouts.ts'
 import { built, upgrade } from './builds.ts'
@@ -27,7 +27,7 @@ async function untilSettled(daemons: readonly TestDaemon[], map: string): Promis
   await eventually(`the replicas of ${map} to converge`, isSettled, () => states.join('\n'))
 }
 
-export async function upgradeWithLeaves(fleet: Fleet, plan: Plan): Promise<number> {
+export async function upgradeWithLeaves(fleet: ProcessCluster, plan: Plan): Promise<number> {
   const extraSockets = [{ path: `${SHARED}.sock`, protocol: 'redis', access: 'full', map: SHARED }]
   const start = (name: string, settings: Settings): Promise<TestDaemon> =>
     fleet.start({ name, program: built(plan), settings: { ...settings, extraSockets } })

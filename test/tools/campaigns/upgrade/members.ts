@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { isAtLeast } from '../../../compat/released/releases.ts'
 import { bytes, converged, until } from '../../../harness/daemons.ts'
-import type { Fleet, TestDaemon } from '../../../harness/daemons.ts'
+import type { ProcessCluster, TestDaemon } from '../../../harness/daemons.ts'
 import { built, upgrade } from './builds.ts'
 import type { Plan } from './builds.ts'
 import { checkAll, Clients, redisOf, TTL_S } from './clients.ts'
@@ -15,7 +15,11 @@ async function formatOf(daemon: TestDaemon): Promise<number> {
   return (await daemon.client.status()).format?.active ?? 1
 }
 
-export async function upgradeMembers(fleet: Fleet, plan: Plan, isStar: boolean): Promise<number> {
+export async function upgradeMembers(
+  fleet: ProcessCluster,
+  plan: Plan,
+  isStar: boolean,
+): Promise<number> {
   const { old, transactions } = plan
   const hasFormat2 = isAtLeast(old, '0.3.0')
   const networkKey = fleet.networkKey().file

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { mkdirSync } from 'node:fs'
 import path from 'node:path'
 import { bytes, converged } from '../../../harness/daemons.ts'
-import type { Fleet } from '../../../harness/daemons.ts'
+import type { ProcessCluster } from '../../../harness/daemons.ts'
 import { WireClient } from '../../../harness/redis.ts'
 import { tool } from './root-disk.ts'
 
-export async function arm64(fleet: Fleet, archive: string): Promise<void> {
+export async function arm64(fleet: ProcessCluster, archive: string): Promise<void> {
   const tree = path.join(fleet.dir, 'tree')
   mkdirSync(tree)
   tool(tree, 'tar', '-xzf', archive, '--strip-components=1')

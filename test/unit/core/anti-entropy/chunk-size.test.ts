@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
 import { CHUNK } from '../../../harness/faulty-peer.ts'
 import { summaryOf } from '../../../harness/fleet-text.ts'
-import { Fleet } from '../../../harness/fleet.ts'
+import { SimCluster } from '../../../harness/fleet.ts'
 
 const BACKLOG = { keys: 400, bytes: 8_000 }
 /** The chunks of an atomic pull are built in advance, so the backlog must not be one. */
@@ -11,7 +11,7 @@ const sizes = { ...SIZES, atomic: { items: 10, bytes: 100_000 } }
 
 /** The largest chunk with which a backlog is pulled, in multiples of `chunkBytes`. */
 function largestChunk({ bandwidth = Infinity, hasClient = false }): number {
-  const fleet = new Fleet({ seed: 1, nodes: 2, trace: false, sizes })
+  const fleet = new SimCluster({ seed: 1, nodes: 2, trace: false, sizes })
   const [source, peer] = [fleet.nodes[0]!, fleet.nodes[1]!]
   fleet.startAll()
   fleet.pass(3_000)

@@ -1,7 +1,7 @@
 /** How often daemons compare their data, and in which order they pull from several peers. */
 import assert from 'node:assert/strict'
 import { decodeLink } from '../../../../src/core/wire/link.ts'
-import { binary, Fleet, SETTINGS } from '../../../harness/fleet.ts'
+import { binary, SimCluster, SETTINGS } from '../../../harness/fleet.ts'
 import { summaryOf } from '../../../harness/fleet-text.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 
@@ -10,11 +10,11 @@ const INTERVALS = 10
 /** An exchange helps both sides. If two peers wait, the one with the shorter random delay asks. */
 const EXCHANGES_MAX = ((NODES * 4) / 2) * INTERVALS * 1.25
 
-function put(fleet: Fleet, node: SimNode, key: string): void {
+function put(fleet: SimCluster, node: SimNode, key: string): void {
   fleet.write(node, [{ op: 'put', key: binary(key), value: new Uint8Array(8) }])
 }
 
-function countMessages(fleet: Fleet): Map<string, number> {
+function countMessages(fleet: SimCluster): Map<string, number> {
   const counts = new Map<string, number>()
   fleet.observers.push({
     before: (_node, event) => {
@@ -27,8 +27,8 @@ function countMessages(fleet: Fleet): Map<string, number> {
   return counts
 }
 
-function settledFleet(): Fleet {
-  const fleet = new Fleet({ seed: 1, nodes: NODES, isLegacy: true })
+function settledFleet(): SimCluster {
+  const fleet = new SimCluster({ seed: 1, nodes: NODES, isLegacy: true })
   fleet.startAll()
   fleet.pass(60_000)
   return fleet
@@ -63,7 +63,7 @@ describe('digest comparisons', function () {
   })
 
   it('let a lagging daemon pull from several peers back to back', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 4 })
+    const fleet = new SimCluster({ seed: 1, nodes: 4 })
     const [late, ...others] = fleet.nodes as [SimNode, ...SimNode[]]
     fleet.startAll()
     for (const a of fleet.nodes) for (const b of fleet.nodes) if (a !== b) fleet.partition(a, b)

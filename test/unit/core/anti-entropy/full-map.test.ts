@@ -2,18 +2,18 @@
 import assert from 'node:assert/strict'
 import { decodeLink, encodeLink } from '../../../../src/core/wire/link.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
-import { HOUR_MS, World } from '../expiry/world.ts'
+import { HOUR_MS, ExpiryFixture } from '../expiry/world.ts'
 
 const MINUTE_MS = 60_000
 const VALUE_BYTES = 10_000
 const VALUE = 'v'.repeat(VALUE_BYTES)
 
-function fill(world: World, node: SimNode, prefix: string, count: number): void {
+function fill(world: ExpiryFixture, node: SimNode, prefix: string, count: number): void {
   for (let n = 0; n < count; n++) world.do(node, `SET ${prefix}${n} ${VALUE}`)
 }
 
 /** The bytes and the types of the messages on all links during `run`. */
-function traffic({ fleet }: World, run: () => void): { bytes: number; types: string[] } {
+function traffic({ fleet }: ExpiryFixture, run: () => void): { bytes: number; types: string[] } {
   let bytes = 0
   const types = new Set<string>()
   fleet.observers.push({
@@ -30,7 +30,7 @@ function traffic({ fleet }: World, run: () => void): { bytes: number; types: str
 }
 
 /** The second node has room for ten of the first one's forty values, `k0` to `k9`. */
-function overfill(world: World): World {
+function overfill(world: ExpiryFixture): ExpiryFixture {
   const [large, small] = world.nodes
   world.limit(small, 9.5 * VALUE_BYTES)
   world.fleet.split([small])
@@ -42,7 +42,7 @@ function overfill(world: World): World {
 }
 
 /** The first node runs commands whose gossip does not reach the second. */
-function doApart(world: World, ...lines: string[]): void {
+function doApart(world: ExpiryFixture, ...lines: string[]): void {
   world.fleet.split([world.nodes[1]])
   world.do(world.nodes[0], ...lines)
   world.fleet.pass(MINUTE_MS)
@@ -50,16 +50,16 @@ function doApart(world: World, ...lines: string[]): void {
   world.fleet.pass(3 * MINUTE_MS)
 }
 
-function assertIdle(world: World, idle: World): void {
+function assertIdle(world: ExpiryFixture, idle: ExpiryFixture): void {
   const [full, equal] = [world, idle].map((one) => traffic(one, () => one.fleet.pass(HOUR_MS)))
   assert.deepEqual(full!.types, ['digestAnswer', 'digestAsk'])
   assert.ok(full!.bytes < 2 * equal!.bytes, `${full!.bytes} bytes, and ${equal!.bytes} when equal`)
 }
 
 const SHAPES = {
-  member: (): World => new World(2),
-  writer: (): World => new World(2, { writers: 1 }),
-  reader: (): World => new World(1, { readers: 1 }),
+  member: (): ExpiryFixture => new ExpiryFixture(2),
+  writer: (): ExpiryFixture => new ExpiryFixture(2, { writers: 1 }),
+  reader: (): ExpiryFixture => new ExpiryFixture(1, { readers: 1 }),
 }
 
 for (const [role, newWorld] of Object.entries(SHAPES)) {
@@ -117,7 +117,7 @@ describe('a map at its memory limit', () => {
   })
 
   it('is not sent skipped values again while other keys are written', () => {
-    const world = overfill(new World(2))
+    const world = overfill(new ExpiryFixture(2))
     const [large, small] = world.nodes
     world.do(large, `SET k0 ${VALUE}${VALUE}`)
     world.fleet.pass(MINUTE_MS)
@@ -131,7 +131,7 @@ describe('a map at its memory limit', () => {
   })
 
   it('applies an overwrite that fits after skipping one that was too large', () => {
-    const world = overfill(new World(2))
+    const world = overfill(new ExpiryFixture(2))
     const [large, small] = world.nodes
     world.do(large, `SET k0 ${VALUE}${'v'.repeat(4_000)}`)
     world.do(large, `SET k0 ${'w'.repeat(VALUE_BYTES)}`)
@@ -140,7 +140,7 @@ describe('a map at its memory limit', () => {
   })
 
   it('applies a delete that is no longer in any removal log', () => {
-    const world = overfill(new World(2))
+    const world = overfill(new ExpiryFixture(2))
     const [large, small] = world.nodes
     world.fleet.split([small])
     world.do(large, 'DEL k0')
@@ -150,7 +150,7 @@ describe('a map at its memory limit', () => {
   })
 
   it('becomes idle with a 0.4.0 peer, which resends skipped values', () => {
-    const world = new World(2)
+    const world = new ExpiryFixture(2)
     world.fleet.observers.push({
       before: (_node, event) => {
         if (event.type !== 'message') return
@@ -162,7 +162,7 @@ describe('a map at its memory limit', () => {
       },
     })
     overfill(world).fleet.pass(10 * MINUTE_MS)
-    assertIdle(world, new World(2))
+    assertIdle(world, new ExpiryFixture(2))
     doApart(world, 'DEL k0')
     assert.equal(world.shows(world.nodes[1], 'k0'), '')
   })

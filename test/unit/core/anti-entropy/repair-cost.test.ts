@@ -4,7 +4,7 @@ import type { RawRecord } from '../../../../src/core/map/records/raw-batch.ts'
 import { decodeLink } from '../../../../src/core/wire/link.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
 import { itemLists } from '../../../harness/faulty-peer.ts'
-import { binary, Fleet } from '../../../harness/fleet.ts'
+import { binary, SimCluster } from '../../../harness/fleet.ts'
 import { summaryOf } from '../../../harness/fleet-text.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 
@@ -12,7 +12,7 @@ function keysOf(count: number, from = 0): string[] {
   return Array.from({ length: count }, (_, i) => binary(`key-${String(from + i).padStart(8, '0')}`))
 }
 
-function write(fleet: Fleet, node: SimNode, mutations: LocalMutation[]): void {
+function write(fleet: SimCluster, node: SimNode, mutations: LocalMutation[]): void {
   fleet.write(node, mutations)
   fleet.pass(10)
 }
@@ -27,7 +27,7 @@ const recordsByKeys = new Map<number, RawRecord[]>()
 function recordsOf(keys: number): RawRecord[] {
   let records = recordsByKeys.get(keys)
   if (records === undefined) {
-    const fleet = new Fleet({ seed: 2, nodes: 1 })
+    const fleet = new SimCluster({ seed: 2, nodes: 1 })
     fleet.startAll()
     write(fleet, fleet.nodes[0]!, keysOf(keys).map(put))
     recordsByKeys.set(keys, (records = fleet.nodes[0]!.disk.records()))
@@ -36,8 +36,8 @@ function recordsOf(keys: number): RawRecord[] {
 }
 
 /** Two nodes with the same keys that are disconnected from each other. */
-function equalMaps(keys: number): { fleet: Fleet; a: SimNode; b: SimNode } {
-  const fleet = new Fleet({ seed: 1, nodes: 2 })
+function equalMaps(keys: number): { fleet: SimCluster; a: SimNode; b: SimNode } {
+  const fleet = new SimCluster({ seed: 1, nodes: 2 })
   const [a, b] = fleet.nodes as [SimNode, SimNode]
   for (const node of fleet.nodes) {
     node.disk.write({ puts: recordsOf(keys), deletes: [] })
@@ -59,7 +59,7 @@ interface Cost {
   agreedAfterMs: number
 }
 
-function repairCost(fleet: Fleet): Cost {
+function repairCost(fleet: SimCluster): Cost {
   const cost: Cost = { messages: [], sizes: [], bytes: 0, payloadBytes: 0, agreedAfterMs: 0 }
   fleet.observers.push({
     before: (node, event) => {

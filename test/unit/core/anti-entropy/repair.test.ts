@@ -5,7 +5,7 @@ import { Item, KEY_BYTES_MAX, lanesToBytes, makeRegister } from '../../../../src
 import type { NewItem } from '../../../../src/core/map/item.ts'
 import type { Delta } from '../../../../src/core/map/delta.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
-import { binary, Fleet, hash, SETTINGS } from '../../../harness/fleet.ts'
+import { binary, SimCluster, hash, SETTINGS } from '../../../harness/fleet.ts'
 import { stateOf, summaryOf } from '../../../harness/fleet-text.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { FleetChecks } from '../../../harness/fleet-checks.ts'
@@ -13,12 +13,12 @@ import { CHUNK } from '../../../harness/faulty-peer.ts'
 import { Seeded } from '../../../harness/seeded.ts'
 import { readHead } from '../../../../src/core/map/envelope-head.ts'
 
-function agreed(fleet: Fleet): boolean {
+function agreed(fleet: SimCluster): boolean {
   const [first, ...others] = fleet.nodes
   return others.every((node) => summaryOf(node) === summaryOf(first!))
 }
 
-function agree(fleet: Fleet, intervals = 4): void {
+function agree(fleet: SimCluster, intervals = 4): void {
   fleet.pass(50)
   const done = fleet.until(() => agreed(fleet), intervals * fleet.settings.repair.interval)
   assert.ok(done, `${fleet.nodes.map(stateOf).join('\n--\n')}\n${fleet.history.join('\n')}`)
@@ -31,8 +31,8 @@ function randomMutation(random: Seeded, keys = 8): LocalMutation {
 }
 
 /** Two nodes whose maps became different while they were disconnected. */
-function apart(seed: number): { fleet: Fleet; checks: FleetChecks } {
-  const fleet = new Fleet({ seed, nodes: 2 })
+function apart(seed: number): { fleet: SimCluster; checks: FleetChecks } {
+  const fleet = new SimCluster({ seed, nodes: 2 })
   const checks = new FleetChecks(fleet)
   const [a, b] = fleet.nodes
   fleet.startAll()
@@ -48,7 +48,7 @@ function apart(seed: number): { fleet: Fleet; checks: FleetChecks } {
 }
 
 /** Calls back after every delivered message, with its number. */
-function onMessage(fleet: Fleet, act: (count: number) => void): void {
+function onMessage(fleet: SimCluster, act: (count: number) => void): void {
   let count = 0
   fleet.observers.push({
     after: (_node, event) => {
@@ -57,7 +57,7 @@ function onMessage(fleet: Fleet, act: (count: number) => void): void {
   })
 }
 
-function reconnect(fleet: Fleet): void {
+function reconnect(fleet: SimCluster): void {
   const [first, ...others] = fleet.nodes
   for (const node of others) fleet.connect(first!, node)
 }
@@ -69,7 +69,7 @@ function item(fields: Partial<NewItem> & { counter: number }): Delta {
 }
 
 /** As if it had come by gossip from somewhere. It is not checked like data from the network. */
-function feed(fleet: Fleet, node: SimNode, deltas: Delta[]): void {
+function feed(fleet: SimCluster, node: SimNode, deltas: Delta[]): void {
   fleet.dispatch(node, { type: 'gossip', author: 'nobody', deltas, bytes: 100 })
   fleet.pass(20)
 }
@@ -133,7 +133,7 @@ describe('repair', function () {
 
   it('does not report a dot as dead if it is superseded mid-pull by an item that the pull omits', () => {
     const repair = { ...SETTINGS.repair, windowBytes: 1, pullDelay: 0 }
-    const fleet = new Fleet({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
+    const fleet = new SimCluster({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
     const [a, b] = fleet.nodes
     fleet.startAll()
     fleet.partition(a!, b!)
@@ -165,7 +165,7 @@ describe('repair', function () {
   })
 
   it('finds unlogged removals by range reconciliation', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 2 })
+    const fleet = new SimCluster({ seed: 1, nodes: 2 })
     const checks = new FleetChecks(fleet)
     const [a, b] = fleet.nodes
     fleet.startAll()
@@ -186,7 +186,7 @@ describe('repair', function () {
   it('finds 3,000 scattered unlogged removals in one session', () => {
     const removalsMax = 10_000
     const repair = { ...SETTINGS.repair, removalsMax }
-    const fleet = new Fleet({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
+    const fleet = new SimCluster({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
     const [a, b] = fleet.nodes
     fleet.startAll()
     const count = 48_000
@@ -215,7 +215,7 @@ describe('repair', function () {
   })
 
   it('sends a removal within the pull while it is in the removal log of the responder', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 2 })
+    const fleet = new SimCluster({ seed: 1, nodes: 2 })
     const [a, b] = fleet.nodes
     fleet.startAll()
     for (let i = 0; i < 20; i++) fleet.write(a!, [{ op: 'put', key: binary(`key${i}`) }])
@@ -232,7 +232,7 @@ describe('repair', function () {
 
   it('does not ask a lagging peer to resolve keys that the peer has never seen', () => {
     const repair = { ...SETTINGS.repair, bytesPerSecond: 64 * 1024 }
-    const fleet = new Fleet({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
+    const fleet = new SimCluster({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
     const [a, b] = fleet.nodes
     for (const node of fleet.nodes) fleet.start(node)
     for (let i = 0; i < 2_000; i++) {
@@ -252,7 +252,7 @@ describe('repair', function () {
     ]
 
     it('starts as soon as gossip announces the item', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 2 })
+      const fleet = new SimCluster({ seed: 1, nodes: 2 })
       const [a, b] = fleet.nodes
       fleet.startAll()
       fleet.pass(20_000)
@@ -262,7 +262,7 @@ describe('repair', function () {
     })
 
     it('starts promptly when the item is announced during a session', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 2, faults: { linkDelay: [150, 150] } })
+      const fleet = new SimCluster({ seed: 1, nodes: 2, faults: { linkDelay: [150, 150] } })
       const [a, b] = fleet.nodes
       fleet.startAll()
       fleet.pass(1_000)
@@ -274,7 +274,7 @@ describe('repair', function () {
     })
 
     it('propagates along a chain of peers without delay', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 4 })
+      const fleet = new SimCluster({ seed: 1, nodes: 4 })
       for (const node of fleet.nodes) fleet.start(node)
       for (let i = 1; i < 4; i++) fleet.connect(fleet.nodes[i - 1]!, fleet.nodes[i]!)
       fleet.pass(20_000)
@@ -284,7 +284,7 @@ describe('repair', function () {
     })
 
     it('removes the old value only once the new one has arrived (R5)', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 2, faults: { linkDelay: [300, 300] } })
+      const fleet = new SimCluster({ seed: 1, nodes: 2, faults: { linkDelay: [300, 300] } })
       const [a, b] = fleet.nodes
       fleet.startAll()
       fleet.write(a!, [{ op: 'put', key: binary('large') }])
@@ -318,7 +318,7 @@ describe('repair', function () {
       [6_000, 6_000],
     ] as const) {
       it(`converges with ${mine} shared actors and ${theirs} more on the peer`, () => {
-        const fleet = new Fleet({ seed: 1, nodes: 2 })
+        const fleet = new SimCluster({ seed: 1, nodes: 2 })
         const [a, b] = fleet.nodes
         for (const node of fleet.nodes) fleet.start(node)
         feed(fleet, a!, ofActors(0, mine))
@@ -331,7 +331,7 @@ describe('repair', function () {
     }
 
     it('makes progress past actors whose items are rejected', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 2 })
+      const fleet = new SimCluster({ seed: 1, nodes: 2 })
       const [a, b] = fleet.nodes
       for (const node of fleet.nodes) fleet.start(node)
       feed(fleet, b!, ofActors(0, 9_000))
@@ -351,7 +351,7 @@ describe('repair', function () {
 
   describe('with corrupt items (R16)', () => {
     it('transfers all other items, and keeps the corrupt dots out of the causal context', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 2 })
+      const fleet = new SimCluster({ seed: 1, nodes: 2 })
       const [a, b] = fleet.nodes
       for (const node of fleet.nodes) fleet.start(node)
       const poison = [
@@ -380,7 +380,7 @@ describe('repair', function () {
     })
 
     it('rejects a value with a flipped bit, and fetches the intact one from another peer', () => {
-      const fleet = new Fleet({ seed: 1, nodes: 3 })
+      const fleet = new SimCluster({ seed: 1, nodes: 3 })
       const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
       fleet.startAll()
       fleet.partition(a, b)
@@ -411,7 +411,7 @@ function withFlippedBit(item: Item): Item {
 
 describe('a pull that leaves recent writes to gossip', () => {
   it('also omits the dots that those writes supersede (R5; seeds 345013 and 350593)', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 2, faults: { gossipLoss: 1 } })
+    const fleet = new SimCluster({ seed: 1, nodes: 2, faults: { gossipLoss: 1 } })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
     fleet.pass(10_000)

@@ -1,7 +1,7 @@
 /** A slow link slows only its own member, and items do not cross it twice needlessly (R17). */
 import assert from 'node:assert/strict'
 import { summaryOf } from '../../../harness/fleet-text.ts'
-import { Fleet } from '../../../harness/fleet.ts'
+import { SimCluster } from '../../../harness/fleet.ts'
 import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
 import { CHUNK } from '../../../harness/faulty-peer.ts'
 
@@ -12,7 +12,7 @@ const BACKLOG_BYTES = BACKLOG.keys * BACKLOG.bytes
 const MINUTE_MS = 60_000
 
 /** Two servers on a LAN, and devices that are not linked yet. */
-class World extends Fleet {
+class SlowLinkCluster extends SimCluster {
   readonly hub = this.nodes[0]!
   readonly server = this.nodes[1]!
   readonly devices = this.nodes.slice(2)
@@ -69,7 +69,7 @@ class World extends Fleet {
 
 describe('a slow link', () => {
   it('does not delay a large value between two servers while a device uploads', () => {
-    const world = new World()
+    const world = new SlowLinkCluster()
     const { hub, server, device } = world
     world.fill(device)
     world.connect(device, hub)
@@ -82,7 +82,7 @@ describe('a slow link', () => {
   })
 
   it("uploads a device's backlog about once, although two hubs need it", () => {
-    const world = new World()
+    const world = new SlowLinkCluster()
     world.fill(world.device)
     world.linkToBoth(world.device)
     world.agree(world.nodes, 3 * MINUTE_MS)
@@ -90,7 +90,7 @@ describe('a slow link', () => {
   })
 
   it('carries the large value of a metered device to two hubs once', () => {
-    const world = new World({ engine: ({ index }) => ({ metered: index === 2 }) })
+    const world = new SlowLinkCluster({ engine: ({ index }) => ({ metered: index === 2 }) })
     world.linkToBoth(world.device)
     world.pass(10_000)
     world.put(world.device, 'photo', 400_000)
@@ -100,7 +100,7 @@ describe('a slow link', () => {
   })
 
   it('carries the backlog of two hubs to a device once', () => {
-    const world = new World()
+    const world = new SlowLinkCluster()
     world.fill(world.hub)
     world.linkToBoth(world.device)
     world.agree(world.nodes, 3 * MINUTE_MS)
@@ -108,7 +108,7 @@ describe('a slow link', () => {
   })
 
   it('does not block a new server by occupying the session slots of a hub', () => {
-    const world = new World({ nodes: 8 })
+    const world = new SlowLinkCluster({ nodes: 8 })
     const { hub, server } = world
     world.crash(server)
     world.fill(hub)
@@ -121,7 +121,7 @@ describe('a slow link', () => {
   })
 
   it('stops carrying a backlog once a fast link offers the same data', () => {
-    const world = new World()
+    const world = new SlowLinkCluster()
     const { hub, server, device } = world
     world.partition(hub, server)
     device.bandwidth = Infinity
@@ -139,7 +139,7 @@ describe('a slow link', () => {
   })
 
   it('promptly repairs a write whose gossip was dropped, even on a metered device', () => {
-    const world = new World({ engine: ({ index }) => ({ metered: index === 2 }) })
+    const world = new SlowLinkCluster({ engine: ({ index }) => ({ metered: index === 2 }) })
     const { hub, device } = world
     world.settings.repair.interval = 5 * MINUTE_MS
     world.connect(device, hub)

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { Delta } from '../../../../src/core/map/delta.ts'
 import { binary } from '../../../harness/fleet.ts'
-import type { Fleet, SimNode } from '../../../harness/fleet.ts'
+import type { SimCluster, SimNode } from '../../../harness/fleet.ts'
 import { stateOf } from '../../../harness/fleet-text.ts'
 import { A, agree, fleetOf, item } from '../../../harness/wary-fleet.ts'
 
@@ -15,7 +15,11 @@ describe('one dot with two contents (R14)', function () {
   }
 
   /** Each half of the fleet gets one of the two contents. */
-  function settle(keys: [string, string]): { fleet: Fleet; contents: string[]; twins: number } {
+  function settle(keys: [string, string]): {
+    fleet: SimCluster
+    contents: string[]
+    twins: number
+  } {
     const fleet = fleetOf(4)
     const contents: string[] = []
     let twins = 0

@@ -6,7 +6,7 @@ import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
 import type { RepairSizes } from '../../../../src/core/anti-entropy/sizes.ts'
 import type { LinkMessage } from '../../../../src/core/wire/link.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
-import { binary, Fleet, loseItems, SETTINGS } from '../../../harness/fleet.ts'
+import { binary, SimCluster, loseItems, SETTINGS } from '../../../harness/fleet.ts'
 import { summaryOf } from '../../../harness/fleet-text.ts'
 import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
 import { ConvergeCheck } from '../../../harness/converge-check.ts'
@@ -19,8 +19,8 @@ const put = (key: string, value = 'v'): LocalMutation => ({
 
 const del = (key: string): LocalMutation => ({ op: 'delete', key: binary(key) })
 
-function started(options: Partial<FleetOptions> = {}): { fleet: Fleet; check: ConvergeCheck } {
-  const fleet = new Fleet({ seed: 1, nodes: 3, ...options })
+function started(options: Partial<FleetOptions> = {}): { fleet: SimCluster; check: ConvergeCheck } {
+  const fleet = new SimCluster({ seed: 1, nodes: 3, ...options })
   const check = new ConvergeCheck(fleet)
   fleet.startAll()
   fleet.pass(100)
@@ -28,7 +28,12 @@ function started(options: Partial<FleetOptions> = {}): { fleet: Fleet; check: Co
 }
 
 /** Asks, and lets time pass until the answer. */
-function ask(fleet: Fleet, check: ConvergeCheck, node: SimNode, withinMs = 5_000): Convergence {
+function ask(
+  fleet: SimCluster,
+  check: ConvergeCheck,
+  node: SimNode,
+  withinMs = 5_000,
+): Convergence {
   const answer = check.ask(node, withinMs)
   fleet.until(() => answer.result !== undefined, withinMs + 100)
   assert.ok(answer.result !== undefined, 'an answer in time')
@@ -36,7 +41,10 @@ function ask(fleet: Fleet, check: ConvergeCheck, node: SimNode, withinMs = 5_000
 }
 
 /** Lets every message between nodes change in flight. */
-function tamper(fleet: Fleet, change: (message: LinkMessage, bytes: Uint8Array) => Uint8Array) {
+function tamper(
+  fleet: SimCluster,
+  change: (message: LinkMessage, bytes: Uint8Array) => Uint8Array,
+) {
   const { network } = fleet
   const send = network.send.bind(network)
   network.send = (from, to, lane, bytes) => {

@@ -4,13 +4,13 @@
  */
 import assert from 'node:assert/strict'
 import type { DrainResult } from '../../../../src/core/answers.ts'
-import { binary, Fleet, SETTINGS } from '../../../harness/fleet.ts'
+import { binary, SimCluster, SETTINGS } from '../../../harness/fleet.ts'
 import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
 
 const LIMIT_MS = 20_000
 const chain = (a: SimNode, b: SimNode): boolean => Math.abs(a.index - b.index) === 1
 
-class World extends Fleet {
+class DrainCluster extends SimCluster {
   readonly ends = new Map<SimNode, DrainResult & { ms: number }>()
   leaves = false
   #stoppedAt = 0
@@ -58,7 +58,7 @@ class World extends Fleet {
 
 describe('a drain', () => {
   it('ends once a peer has synced the last writes, including large values and deletes', () => {
-    const world = new World({ nodes: 2 })
+    const world = new DrainCluster({ nodes: 2 })
     const [a, b] = world.nodes as [SimNode, SimNode]
     world.put(a, 'deleted')
     world.pass(10_000)
@@ -72,7 +72,7 @@ describe('a drain', () => {
   })
 
   it('needs one peer only', () => {
-    const world = new World({ nodes: 3 })
+    const world = new DrainCluster({ nodes: 3 })
     const [a, b, c] = world.nodes as [SimNode, SimNode, SimNode]
     world.stop(b)
     world.put(a, 'k')
@@ -82,7 +82,7 @@ describe('a drain', () => {
   })
 
   it('ends immediately without a peer, and counts the unreplicated writes', () => {
-    const world = new World({ nodes: 2 })
+    const world = new DrainCluster({ nodes: 2 })
     const [a, b] = world.nodes as [SimNode, SimNode]
     world.put(a, 'shared')
     world.pass(20_000)
@@ -94,7 +94,7 @@ describe('a drain', () => {
 
   it('waits for an unresponsive peer until the timeout, but only if that peer lacks writes', () => {
     for (const lacks of [false, true]) {
-      const world = new World({ nodes: 2 })
+      const world = new DrainCluster({ nodes: 2 })
       const [a, b] = world.nodes as [SimNode, SimNode]
       world.put(a, 'shared')
       world.pass(20_000)
@@ -107,7 +107,7 @@ describe('a drain', () => {
   })
 
   it('counts writes from before a restart that no peer has confirmed', () => {
-    const world = new World({ nodes: 2 })
+    const world = new DrainCluster({ nodes: 2 })
     const [a, b] = world.nodes as [SimNode, SimNode]
     world.crash(b)
     world.put(a, 'k')
@@ -116,7 +116,7 @@ describe('a drain', () => {
   })
 
   it('counts writes handed off by a departed peer as unconfirmed', () => {
-    const world = new World({ nodes: 2 })
+    const world = new DrainCluster({ nodes: 2 })
     const [a, b] = world.nodes as [SimNode, SimNode]
     world.put(a, 'k')
     world.pass(20_000)
@@ -127,7 +127,7 @@ describe('a drain', () => {
   })
 
   it('of a leaving daemon needs an acknowledgement, even with nothing to hand off', () => {
-    const world = new World({ nodes: 2 })
+    const world = new DrainCluster({ nodes: 2 })
     const [a, b] = world.nodes as [SimNode, SimNode]
     b.stopped = []
     world.leaves = true
@@ -135,7 +135,7 @@ describe('a drain', () => {
   })
 
   it('waits for a peer that is reachable only through this daemon', () => {
-    const world = new World({ nodes: 3, topology: chain })
+    const world = new DrainCluster({ nodes: 3, topology: chain })
     const [spoke, hub, core] = world.nodes as [SimNode, SimNode, SimNode]
     core.stopped = []
     world.put(spoke, 'k')
@@ -147,7 +147,7 @@ describe('a drain', () => {
 
   it('stops waiting for a dependent peer if its link is suspect, or at the timeout', () => {
     for (const isSuspect of [true, false]) {
-      const world = new World({ nodes: 3, topology: chain })
+      const world = new DrainCluster({ nodes: 3, topology: chain })
       const [a, hub, b] = world.nodes as [SimNode, SimNode, SimNode]
       b.stopped = []
       world.dispatch(hub, { type: 'linkSuspect', peer: b.id, isSuspect })
@@ -161,7 +161,7 @@ describe('a drain', () => {
   for (const hasWritten of [false, true]) {
     it(`of a daemon in its initial sync ${hasWritten ? 'hands off its own write' : 'ends immediately'}`, () => {
       const repair = { ...SETTINGS.repair, bytesPerSecond: 64 * 1024, windowBytes: 64 * 1024 }
-      const world = new World({ nodes: 2, settings: { ...SETTINGS, repair } }, 1)
+      const world = new DrainCluster({ nodes: 2, settings: { ...SETTINGS, repair } }, 1)
       const [a, b] = world.nodes as [SimNode, SimNode]
       for (let i = 0; i < 20; i++)
         world.write(
@@ -185,7 +185,7 @@ describe('a drain', () => {
   }
 
   it('does not rely on a peer that stops at the same moment', () => {
-    const world = new World({ nodes: 3 })
+    const world = new DrainCluster({ nodes: 3 })
     const [a, b, c] = world.nodes as [SimNode, SimNode, SimNode]
     c.stopped = []
     world.put(a, 'k')
@@ -200,7 +200,7 @@ describe('a drain', () => {
 
   for (const seed of [1, 2, 3, 4, 5]) {
     it(`relays writes through a hub that is also stopping (seed ${seed})`, () => {
-      const world = new World({ seed, nodes: 3, topology: chain })
+      const world = new DrainCluster({ seed, nodes: 3, topology: chain })
       const [a, b, c] = world.nodes as [SimNode, SimNode, SimNode]
       world.put(b, 'b')
       world.put(a, 'a', 1_000_000)
@@ -209,7 +209,7 @@ describe('a drain', () => {
     })
 
     it(`exchanges the last writes of a fleet that stops together (seed ${seed})`, () => {
-      const world = new World({ seed, nodes: 5 })
+      const world = new DrainCluster({ seed, nodes: 5 })
       for (const node of world.nodes) world.put(node, node.id)
       for (const { outcome, ms } of world.drain(...world.nodes)) {
         assert.equal(outcome, 'exchanged')

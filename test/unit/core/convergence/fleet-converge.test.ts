@@ -2,17 +2,17 @@
 import type { FleetConvergence } from '../../../../src/core/answers.ts'
 import assert from 'node:assert/strict'
 import { ConvergeCheck } from '../../../harness/converge-check.ts'
-import { binary, Fleet } from '../../../harness/fleet.ts'
+import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
 
 const inARow = (a: SimNode, b: SimNode): boolean => Math.abs(a.index - b.index) === 1
 
-class World {
-  readonly fleet: Fleet
+class ConvergenceFixture {
+  readonly fleet: SimCluster
   readonly check: ConvergeCheck
 
   constructor(options: Partial<FleetOptions> = {}) {
-    this.fleet = new Fleet({ seed: 1, nodes: 6, topology: inARow, ...options })
+    this.fleet = new SimCluster({ seed: 1, nodes: 6, topology: inARow, ...options })
     this.check = new ConvergeCheck(this.fleet)
     this.fleet.startAll()
     this.fleet.pass(5_000)
@@ -39,7 +39,7 @@ describe('the fleet-wide convergence check', function () {
 
   for (const at of [0, 3, 5]) {
     it(`spreads the writes of both ends of a chain to all daemons, started at node ${at}`, () => {
-      const world = new World({ faults: { gossipLoss: 1 } })
+      const world = new ConvergenceFixture({ faults: { gossipLoss: 1 } })
       const { nodes } = world.fleet
       world.write(nodes[0]!, 'x')
       world.write(nodes[5]!, 'y')
@@ -54,14 +54,14 @@ describe('the fleet-wide convergence check', function () {
   }
 
   it('counts each daemon once in a full mesh', () => {
-    const world = new World({ topology: () => true })
+    const world = new ConvergenceFixture({ topology: () => true })
     const result = world.ask(world.fleet.nodes[2]!)
     assert.equal(result.converged, true)
     assert.equal(result.count, 6)
   })
 
   it('succeeds for a point in time while all daemons keep writing', () => {
-    const world = new World({ faults: { gossipLoss: 0.3 } })
+    const world = new ConvergenceFixture({ faults: { gossipLoss: 0.3 } })
     const { fleet } = world
     let count = 0
     const write = (): void => {
@@ -78,7 +78,7 @@ describe('the fleet-wide convergence check', function () {
   })
 
   it('names a stalled daemon that is no neighbour, and counts the others', () => {
-    const world = new World()
+    const world = new ConvergenceFixture()
     const { nodes } = world.fleet
     world.fleet.stop(nodes[4]!)
     const result = world.ask(nodes[0]!)
@@ -88,7 +88,7 @@ describe('the fleet-wide convergence check', function () {
   })
 
   it('names an unresponsive daemon once, although all its neighbours report it', () => {
-    const world = new World({ topology: () => true })
+    const world = new ConvergenceFixture({ topology: () => true })
     const { nodes } = world.fleet
     world.fleet.stop(nodes[4]!)
     const result = world.ask(nodes[0]!)
@@ -97,7 +97,7 @@ describe('the fleet-wide convergence check', function () {
   })
 
   it('fails if a link is lost during the check', () => {
-    const world = new World()
+    const world = new ConvergenceFixture()
     const { fleet } = world
     const [a, , , d, e, f] = fleet.nodes
     fleet.stop(f!)
@@ -110,7 +110,7 @@ describe('the fleet-wide convergence check', function () {
   })
 
   it('succeeds on a daemon without peers', () => {
-    const world = new World({ nodes: 1 })
+    const world = new ConvergenceFixture({ nodes: 1 })
     const { count, converged } = world.ask(world.fleet.nodes[0]!)
     assert.deepEqual([count, converged], [1, true])
   })

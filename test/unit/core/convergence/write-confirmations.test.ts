@@ -4,18 +4,18 @@ import assert from 'node:assert/strict'
 import type { CoreEffect } from '../../../../src/core/events.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
 import type { LocalResult } from '../../../../src/core/data-types/write/operations.ts'
-import { binary, Fleet } from '../../../harness/fleet.ts'
+import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
 
 type Answer = Extract<CoreEffect, { type: 'confirmed' | 'awaited' | 'freshness' }>
 
-class World {
-  readonly fleet: Fleet
+class ConfirmationFixture {
+  readonly fleet: SimCluster
   readonly #written = new Map<number, readonly LocalResult[]>()
   readonly #answers = new Map<number, Answer>()
 
   constructor(options: Partial<FleetOptions> = {}) {
-    this.fleet = new Fleet({ seed: 1, nodes: 3, ...options })
+    this.fleet = new SimCluster({ seed: 1, nodes: 3, ...options })
     this.fleet.observers.push({
       after: (_node, _event, effects) => {
         for (const effect of effects) {
@@ -82,7 +82,7 @@ const del = (key: string): LocalMutation => ({ op: 'delete', key: binary(key) })
 
 describe('waiting for writes', () => {
   it('ends as soon as enough peers have made the write durable', () => {
-    const world = new World()
+    const world = new ConfirmationFixture()
     const { fleet } = world
     const [a, b, c] = fleet.nodes
     const target = world.write(a!, put('x'))
@@ -104,7 +104,7 @@ describe('waiting for writes', () => {
     ['ring', (a: SimNode, b: SimNode) => [1, 5].includes(Math.abs(a.index - b.index))],
   ] as const) {
     it(`counts each daemon of a ${shape} once, at any distance, without gossip`, () => {
-      const world = new World({ nodes: 6, topology, faults: { gossipLoss: 1 } })
+      const world = new ConfirmationFixture({ nodes: 6, topology, faults: { gossipLoss: 1 } })
       const [a, ...others] = world.fleet.nodes
       const target = world.write(a!, put('x'))
       assert.deepEqual(
@@ -120,14 +120,17 @@ describe('waiting for writes', () => {
   }
 
   it('queries more distant daemons if a neighbour is unresponsive', () => {
-    const world = new World({ nodes: 4, topology: (a, b) => Math.abs(a.index - b.index) === 1 })
+    const world = new ConfirmationFixture({
+      nodes: 4,
+      topology: (a, b) => Math.abs(a.index - b.index) === 1,
+    })
     const [a, b, c, d] = world.fleet.nodes
     world.fleet.stop(a!)
     assert.deepEqual(world.confirm(b!, world.write(b!, put('x')), 2), [c!.id, d!.id])
   })
 
   it('triggers repair of a write that gossip lost', () => {
-    const world = new World({ faults: { gossipLoss: 1 } })
+    const world = new ConfirmationFixture({ faults: { gossipLoss: 1 } })
     const [a] = world.fleet.nodes
     const target = world.write(a!, put('x'))
     const before = world.fleet.time
@@ -136,7 +139,7 @@ describe('waiting for writes', () => {
   })
 
   it('returns the confirming peers at the timeout, and includes newly connected peers', () => {
-    const world = new World({ faults: { gossipLoss: 1 } })
+    const world = new ConfirmationFixture({ faults: { gossipLoss: 1 } })
     const { fleet } = world
     const [a, b, c] = fleet.nodes
     fleet.partition(a!, c!)
@@ -149,7 +152,7 @@ describe('waiting for writes', () => {
   })
 
   it('does not mistake the dot of a delete for the applied delete', () => {
-    const world = new World({ faults: { gossipLoss: 1 } })
+    const world = new ConfirmationFixture({ faults: { gossipLoss: 1 } })
     const { fleet } = world
     const [a, b, c] = fleet.nodes
     world.write(a!, put('x'))
@@ -170,7 +173,7 @@ describe('waiting for writes', () => {
   })
 
   it('of another daemon ends when they arrive, or reports how many are missing', () => {
-    const world = new World({ faults: { gossipLoss: 1 } })
+    const world = new ConfirmationFixture({ faults: { gossipLoss: 1 } })
     const { fleet } = world
     const [a, b, c] = fleet.nodes
     const target = world.write(a!, put('x'))
@@ -183,7 +186,7 @@ describe('waiting for writes', () => {
   })
 
   it('returns no confirmations for a request with too many dots', () => {
-    const world = new World()
+    const world = new ConfirmationFixture()
     const [a] = world.fleet.nodes
     const [dot] = world.write(a!, put('x')).dots
     const confirmations = (times: number): number =>
@@ -194,7 +197,7 @@ describe('waiting for writes', () => {
 
 describe('staleness', () => {
   it('is answered without a round trip after a recent digest exchange', () => {
-    const world = new World()
+    const world = new ConfirmationFixture()
     const { fleet } = world
     fleet.pass(20_000)
     const [a] = fleet.nodes
@@ -205,7 +208,7 @@ describe('staleness', () => {
   })
 
   it('is reduced on request, also under load, and earlier writes are then visible', () => {
-    const world = new World({ faults: { gossipLoss: 0.5 } })
+    const world = new ConfirmationFixture({ faults: { gossipLoss: 0.5 } })
     const { fleet } = world
     const [a, b, c] = fleet.nodes
     const write = (): void => {
@@ -226,7 +229,7 @@ describe('staleness', () => {
   })
 
   it('grows while a peer is unresponsive', () => {
-    const world = new World({ nodes: 2 })
+    const world = new ConfirmationFixture({ nodes: 2 })
     const { fleet } = world
     const [a, b] = fleet.nodes
     fleet.pass(10_000)

@@ -22,26 +22,26 @@ import {
   setExpiry,
   setField,
 } from '../../../../src/core/data-types/index.ts'
-import { binary, Fleet } from '../../../harness/fleet.ts'
+import { binary, SimCluster } from '../../../harness/fleet.ts'
 import { stateOf } from '../../../harness/fleet-text.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 
 const KEY = binary('likes')
 const MINUTE_MS = 60_000
 
-function valueOf(fleet: Fleet, node: SimNode, name = KEY): string | undefined {
+function valueOf(fleet: SimCluster, node: SimNode, name = KEY): string | undefined {
   const cell = readCell(node.live.replica.siblings(name), fleet.now(node).wall)
   return cell && Buffer.from(bytesOf(cell)).toString()
 }
 
-function agree(fleet: Fleet): void {
+function agree(fleet: SimCluster): void {
   fleet.pass(50)
   const isEqual = (): boolean => new Set(fleet.nodes.map(stateOf)).size === 1
   assert.ok(fleet.until(isEqual, 10 * MINUTE_MS), 'the fleet agrees')
 }
 
-function twoNodes(): { fleet: Fleet; a: SimNode; b: SimNode } {
-  const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
+function twoNodes(): { fleet: SimCluster; a: SimNode; b: SimNode } {
+  const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
   const [a, b] = fleet.nodes
   fleet.startAll()
   agree(fleet)
@@ -89,7 +89,7 @@ describe('a counter', () => {
   })
 
   it('stays small over 200 restarts of its daemon in ten retention periods', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
     const [node] = fleet.nodes as [SimNode]
     // Nothing expires here, and so much time has very many purges.
     fleet.settings.expiry.purgeInterval = RETENTION_MS
@@ -114,8 +114,8 @@ describe('a counter', () => {
 
 describe('a counter incremented before the clock is verified', () => {
   /** Alone, it trusts its clock ten minutes after the start. */
-  function aloneNode(): { fleet: Fleet; node: SimNode } {
-    const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
+  function aloneNode(): { fleet: SimCluster; node: SimNode } {
+    const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
     fleet.settings.expiry.purgeInterval = RETENTION_MS
     fleet.startAll()
     return { fleet, node: fleet.nodes[0]! }

@@ -24,27 +24,32 @@ import {
   setString,
 } from '../../../../src/core/data-types/index.ts'
 import type { Item } from '../../../../src/core/map/item.ts'
-import { binary, Fleet } from '../../../harness/fleet.ts'
+import { binary, SimCluster } from '../../../harness/fleet.ts'
 import { stateOf } from '../../../harness/fleet-text.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 
 const KEY = binary('online')
 const MINUTE_MS = 60_000
 
-function membersOf(fleet: Fleet, node: SimNode): string[] {
+function membersOf(fleet: SimCluster, node: SimNode): string[] {
   const entries = entriesOf(viewOf(node.live.replica), KEY, 'm', fleet.now(node).wall)
   return Array.from(entries, ({ field }) => field)
 }
 
-function agree(fleet: Fleet): void {
+function agree(fleet: SimCluster): void {
   fleet.pass(50)
   const isEqual = (): boolean => new Set(fleet.nodes.map(stateOf)).size === 1
   assert.ok(fleet.until(isEqual, 10 * MINUTE_MS), 'the fleet agrees')
 }
 
 /** Two nodes that are cut off from each other, after both know a member, and the deadlines that its key was given (minutes). */
-function cutAfter(ends: readonly number[]): { fleet: Fleet; a: SimNode; b: SimNode; wall: number } {
-  const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
+function cutAfter(ends: readonly number[]): {
+  fleet: SimCluster
+  a: SimNode
+  b: SimNode
+  wall: number
+} {
+  const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
   const [a, b] = fleet.nodes as [SimNode, SimNode]
   fleet.startAll()
   agree(fleet)
@@ -77,7 +82,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
   }
 
   it('keeps its members when the earlier of two deadlines is purged', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
     fleet.command(a, (txn) => addMember(txn, KEY, 'old'))
@@ -95,7 +100,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
   })
 
   /** After the end of the longer TTL, and of everything that it has left. */
-  function assertStays(fleet: Fleet, members: readonly string[]): void {
+  function assertStays(fleet: SimCluster, members: readonly string[]): void {
     fleet.heal()
     agree(fleet)
     for (const minutes of [0, 15, 240]) {
@@ -195,7 +200,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
   })
 
   it('shows no members of earlier generations that expired on both sides', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
     agree(fleet)
@@ -218,7 +223,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
   })
 
   it('keeps the increments of both sides for a counter whose TTL was shortened', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
     agree(fleet)
@@ -264,7 +269,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
   }
 
   it('ignores a malformed deadline', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
     const [node] = fleet.nodes as [SimNode]
     fleet.startAll()
     fleet.command(node, (txn) => addMember(txn, KEY, 'old'))
@@ -282,8 +287,8 @@ describe('a key that expires on one side of a partition, and is extended on the 
 })
 
 describe('a key that has expired', () => {
-  function oneNode(): { fleet: Fleet; node: SimNode } {
-    const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
+  function oneNode(): { fleet: SimCluster; node: SimNode } {
+    const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
     fleet.startAll()
     return { fleet, node: fleet.nodes[0]! }
   }
@@ -348,7 +353,7 @@ describe('a key that has expired', () => {
 
 describe('a large key whose TTL is extended elsewhere', () => {
   it('is rechecked in bounded batches', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
     agree(fleet)

@@ -46,7 +46,7 @@ const WRITES: Write[] = [
   (txn, key) => setExpiry(txn, key, NOW + 1_000, {}),
 ]
 
-class World {
+class KeyCountFixture {
   readonly replica = new Replica(quickHash)
   readonly #writers = ['a', 'b', 'c'].map((name) => ({ actor: name.repeat(16), head: 0 }))
 
@@ -92,7 +92,7 @@ describe('the count of a range of keys', () => {
       for (let seed = 1; seed <= 5; seed++) {
         const random = new Seeded(seed)
         const pick = <T>(all: readonly T[]): T => all[Math.floor(random.float() * all.length)]!
-        const world = new World(format)
+        const world = new KeyCountFixture(format)
         for (let step = 0; step < 80; step++) {
           world.write(pick(WRITES), pick(KEYS))
           const replica = step % 8 === 0 ? world.reloaded() : world.replica
@@ -110,7 +110,7 @@ describe('the count of a range of keys', () => {
   }
 
   it('is unknown while there is a value of a later version', () => {
-    const world = new World(1)
+    const world = new KeyCountFixture(1)
     world.write((txn, key) => txn.mutate(key, [], { kind: 7 }), 'next')
     assert.equal(countKeys(world.replica, ALL, NOW), undefined)
     world.write((txn, key) => txn.mutate(key, txn.siblings(key)), 'next')
@@ -118,7 +118,7 @@ describe('the count of a range of keys', () => {
   })
 
   it('is unknown for a range with a key that begins like a cell', () => {
-    const world = new World(1)
+    const world = new KeyCountFixture(1)
     for (const key of ['\0\xffx', 'a']) world.write(WRITES[0]!, key)
     assert.equal(countKeys(world.replica, ALL, NOW), undefined)
     assert.equal(countKeys(world.replica, { ...ALL, from: '\x01' }, NOW), 1)

@@ -3,14 +3,14 @@ import assert from 'node:assert/strict'
 
 import { addMember, setExpiry } from '../../../../src/core/data-types/index.ts'
 import type { WatchPosition } from '../../../../src/core/map/change-log/missed.ts'
-import { binary, Fleet } from '../../../harness/fleet.ts'
+import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 
 const KEY = binary('visitors')
 const HOUR_MS = 3_600_000
 
-function withLife(): { fleet: Fleet; node: SimNode } {
-  const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
+function withLife(): { fleet: SimCluster; node: SimNode } {
+  const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
   const [node] = fleet.nodes as [SimNode]
   fleet.startAll()
   fleet.command(node, (txn) => addMember(txn, KEY, 'x'))

@@ -9,7 +9,7 @@ import {
   setExpiry,
   setField,
 } from '../../../../src/core/data-types/index.ts'
-import { binary, Fleet } from '../../../harness/fleet.ts'
+import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { Seeded } from '../../../harness/seeded.ts'
 
@@ -29,8 +29,8 @@ const addFields =
   }
 
 /** A node whose key has expired. What it had is hidden. */
-function expired(had: (txn: WriteTransaction) => void): { fleet: Fleet; node: SimNode } {
-  const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
+function expired(had: (txn: WriteTransaction) => void): { fleet: SimCluster; node: SimNode } {
+  const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
   const [node] = fleet.nodes as [SimNode]
   fleet.startAll()
   fleet.command(node, had)
@@ -117,7 +117,7 @@ describe('the members of a set with uncommitted changes', () => {
     members: readonly string[],
     command: (txn: WriteTransaction) => T,
   ): T | undefined {
-    const fleet = new Fleet({ seed: 1, nodes: 1, format: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
     const [node] = fleet.nodes as [SimNode]
     fleet.startAll()
     fleet.command(node, addMembers(members))

@@ -10,15 +10,15 @@ import {
   setExpiry,
 } from '../../../../src/core/data-types/index.ts'
 import type { WatchPosition } from '../../../../src/core/map/change-log/missed.ts'
-import { binary, Fleet } from '../../../harness/fleet.ts'
+import { binary, SimCluster } from '../../../harness/fleet.ts'
 import { stateOf } from '../../../harness/fleet-text.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 
 const KEY = binary('key')
 const HOUR_MS = 3_600_000
 
-function twoNodes(): { fleet: Fleet; a: SimNode; b: SimNode; told: Map<SimNode, string[]> } {
-  const fleet = new Fleet({ seed: 1, nodes: 2, format: 1 })
+function twoNodes(): { fleet: SimCluster; a: SimNode; b: SimNode; told: Map<SimNode, string[]> } {
+  const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
   const [a, b] = fleet.nodes as [SimNode, SimNode]
   const told = new Map<SimNode, string[]>(fleet.nodes.map((node) => [node, []]))
   fleet.observers.push({
@@ -35,7 +35,7 @@ function twoNodes(): { fleet: Fleet; a: SimNode; b: SimNode; told: Map<SimNode, 
   return { fleet, a, b, told }
 }
 
-function agree(fleet: Fleet): void {
+function agree(fleet: SimCluster): void {
   fleet.pass(50)
   assert.ok(fleet.until(() => new Set(fleet.nodes.map(stateOf)).size === 1, HOUR_MS))
 }

@@ -11,26 +11,26 @@ import {
   setString,
 } from '../../../../src/core/data-types/index.ts'
 import { RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
-import { binary, Fleet } from '../../../harness/fleet.ts'
+import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 
 const [KEY, LIMIT] = [binary('session'), binary('limit')]
 const MINUTE_MS = 60_000
 const VALUE = Uint8Array.of(1)
 
-function expire(fleet: Fleet, node: SimNode, key: string, ms: number): void {
+function expire(fleet: SimCluster, node: SimNode, key: string, ms: number): void {
   const { wall } = fleet.now(node)
   const progress = {}
   fleet.command(node, (txn) => setExpiry(txn, key, ms === 0 ? 0 : wall + ms, progress))
 }
 
-function membersOf(fleet: Fleet, node: SimNode): string[] {
+function membersOf(fleet: SimCluster, node: SimNode): string[] {
   const entries = entriesOf(viewOf(node.live.replica), KEY, 'm', fleet.now(node).wall)
   return Array.from(entries, ({ field }) => field)
 }
 
-function started(nodes: number): { fleet: Fleet; a: SimNode; b: SimNode } {
-  const fleet = new Fleet({ seed: 1, nodes, format: 1 })
+function started(nodes: number): { fleet: SimCluster; a: SimNode; b: SimNode } {
+  const fleet = new SimCluster({ seed: 1, nodes, format: 1 })
   fleet.startAll()
   fleet.pass(5_000)
   const [a, b = a] = fleet.nodes

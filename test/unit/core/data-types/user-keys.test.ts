@@ -33,7 +33,7 @@ const NOW = 1_800_000_000_000
 const LIMITS = { valueBytes: 1_000, siblings: 64 }
 const VALUE = Buffer.from('1')
 
-class World {
+class UserKeysFixture {
   readonly replica = new Replica(quickHash)
   readonly #writers = ['a', 'b'].map((name) => ({ actor: name.repeat(16), head: 0 }))
 
@@ -88,7 +88,7 @@ describe('user keys', () => {
   it('are listed in order from any cursor, without duplicates, and counted, for arbitrary bytes', () => {
     for (let seed = 1; seed <= 12; seed++) {
       const random = new Seeded(seed)
-      const world = new World()
+      const world = new UserKeysFixture()
       const prefixes = ['', '', '\0\xffx', DATABASES]
       const some = Array.from({ length: 12 }, () => {
         const prefix = prefixes[Math.floor(random.float() * prefixes.length)]!
@@ -130,7 +130,7 @@ describe('user keys', () => {
   })
 
   it('report their size without reading each member, also with a TTL or counter fields', () => {
-    const world = new World()
+    const world = new UserKeysFixture()
     for (let i = 0; i < 100; i++) {
       world.do((txn) => addMember(txn, 's', String(i)))
       world.do((txn) => increment(txn, 'h', 1n, String(i)))
@@ -149,7 +149,7 @@ describe('user keys', () => {
   })
 
   it('report their type without reading deleted counter fields', () => {
-    const world = new World()
+    const world = new UserKeysFixture()
     for (let i = 0; i < 100; i++) {
       for (const key of ['gone', 'there']) {
         world.do((txn) => increment(txn, key, 1n, String(i)))
@@ -179,7 +179,7 @@ describe('user keys', () => {
   })
 
   it('are shown with their type, and their value or size', () => {
-    const one = new World()
+    const one = new UserKeysFixture()
     const shown = (key: string, wall = NOW) =>
       readVisibleValues(one.replica, key, wall).map(({ kind, value, size }) => {
         const text = Buffer.from(value).toString()

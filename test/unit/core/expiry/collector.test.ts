@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { Generation } from '../../../../src/core/expiry/generation-index.ts'
 import { decodeLink } from '../../../../src/core/wire/link.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
-import { HOUR_MS, ROUNDS_MS, World } from './world.ts'
+import { HOUR_MS, ROUNDS_MS, ExpiryFixture } from './world.ts'
 
 describe('garbage collection', () => {
   for (const [nodes, isStar] of [
@@ -13,7 +13,7 @@ describe('garbage collection', () => {
     [5, true],
   ] as const) {
     it(`frees expired keys of every type and their expiry records, with ${nodes} members${isStar ? ' behind a hub' : ''}`, () => {
-      const world = new World(nodes, { isStar })
+      const world = new ExpiryFixture(nodes, { isStar })
       const last = world.fleet.nodes.at(-1)!
       world.do(last, 'SET s v EX 5', 'INCR n', 'HSET h f 1 g 2', 'SADD m a b', 'SET kept v')
       world.do(last, 'EXPIRE n 5', 'EXPIRE h 5', 'EXPIRE m 5')
@@ -24,7 +24,7 @@ describe('garbage collection', () => {
   }
 
   it('deletes a large expired set, and notifies watchers only of its expiry', () => {
-    const world = new World(2)
+    const world = new ExpiryFixture(2)
     const [a] = world.nodes
     world.do(a, `SADD s ${Array.from({ length: 2_500 }, (_, i) => i).join(' ')}`, 'EXPIRE s 5')
     world.fleet.pass(1_000)
@@ -36,7 +36,7 @@ describe('garbage collection', () => {
   })
 
   it('notifies watchers when removing an expiry record makes a key expire', () => {
-    const world = new World(2)
+    const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(a, 'SET k v')
     world.fleet.split([a])
@@ -53,7 +53,7 @@ describe('garbage collection', () => {
   })
 
   it('starts no round while nothing has expired', () => {
-    const world = new World(3)
+    const world = new ExpiryFixture(3)
     world.do(world.nodes[0], 'SET k v EX 9000')
     world.fleet.pass(ROUNDS_MS)
     const rounds = (): number[] =>
@@ -64,7 +64,7 @@ describe('garbage collection', () => {
   })
 
   it('keeps a key that an absent member may have extended, names that member, and frees newer keys', () => {
-    const world = new World(2)
+    const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(a, 'SET old v EX 100')
     world.fleet.split([b])
@@ -80,7 +80,7 @@ describe('garbage collection', () => {
   })
 
   it('frees a key once an operator retires the absent member', () => {
-    const world = new World(2)
+    const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(a, 'SET old v EX 100')
     world.fleet.crash(b)
@@ -92,7 +92,7 @@ describe('garbage collection', () => {
   })
 
   it('does not run on an isolated daemon whose members have all timed out, even after a restart', () => {
-    const world = new World(3)
+    const world = new ExpiryFixture(3)
     const [a, , laptop] = world.nodes
     world.do(a, 'SET session v EX 100')
     world.fleet.split([laptop])
@@ -112,7 +112,7 @@ describe('garbage collection', () => {
   })
 
   it('does not run on an isolated daemon if one member has left and another has only timed out', () => {
-    const world = new World(3)
+    const world = new ExpiryFixture(3)
     const [a, b, laptop] = world.nodes
     world.do(a, 'SET session v EX 100')
     world.fleet.split([laptop])
@@ -128,7 +128,7 @@ describe('garbage collection', () => {
   })
 
   it('proceeds with a quorum after expiry.hold, and the absent member logs its lost TTL extension', () => {
-    const world = new World(3)
+    const world = new ExpiryFixture(3)
     const [a, , away] = world.nodes
     world.do(a, 'SET lost v EX 100', 'SET other v EX 100', 'SET deleted v')
     world.fleet.split([away])
@@ -152,7 +152,7 @@ describe('garbage collection', () => {
   })
 
   it('counts a lost TTL extension of a counter that the absent member incremented', () => {
-    const world = new World(3)
+    const world = new ExpiryFixture(3)
     const [a, , away] = world.nodes
     world.do(a, 'INCRBY n 10', 'EXPIRE n 100')
     world.fleet.split([away])
@@ -164,7 +164,7 @@ describe('garbage collection', () => {
   })
 
   it('frees the first keys with a TTL although the only other member is down', () => {
-    const world = new World(2)
+    const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.fleet.crash(b)
     world.fleet.pass(ROUNDS_MS)
@@ -175,7 +175,7 @@ describe('garbage collection', () => {
 
   for (const line of ['GETDEL k', 'EXPIRE k 0']) {
     it(`is not needed after ${line} of an expired key: a concurrent extension cannot resurrect it`, () => {
-      const world = new World(2)
+      const world = new ExpiryFixture(2)
       const [a, b] = world.nodes
       world.do(a, 'SET k old EX 15')
       world.fleet.split([b])
@@ -190,7 +190,7 @@ describe('garbage collection', () => {
 
   for (const nodes of [1, 3]) {
     it(`frees memory before a write would be rejected, with ${nodes} members`, () => {
-      const world = new World(nodes)
+      const world = new ExpiryFixture(nodes)
       const [a] = world.nodes
       for (const node of world.fleet.nodes) world.limit(node, 200_000)
       const value = 'v'.repeat(10_000)
@@ -203,7 +203,7 @@ describe('garbage collection', () => {
   }
 
   it('proceeds although a member is at its memory limit', () => {
-    const world = new World(2)
+    const world = new ExpiryFixture(2)
     const [a, small] = world.nodes
     world.limit(small, 30_000)
     const value = 'v'.repeat(10_000)
@@ -214,7 +214,7 @@ describe('garbage collection', () => {
   })
 
   it('rejects a write if nothing can be freed, and still accepts a delete', () => {
-    const world = new World(2)
+    const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(b, `SET old ${'v'.repeat(10_000)} EX 10`)
     world.fleet.crash(b)
@@ -236,7 +236,7 @@ describe('garbage collection', () => {
     ['all', 1],
   ] as const) {
     it(`evicts only as much as needed, and logs it, with expiry.evict: ${evict}`, () => {
-      const world = new World(2, { expiry: { evict } })
+      const world = new ExpiryFixture(2, { expiry: { evict } })
       const [a, b] = world.nodes
       const value = 'v'.repeat(10_000)
       for (let i = 0; i < 40; i++) world.do(world.nodes[creator], `SET k${i} ${value} EX 20`)
@@ -256,7 +256,7 @@ describe('garbage collection', () => {
   }
 
   it('evicts enough on the retry of a write whose memory use was underestimated', () => {
-    const world = new World(2)
+    const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     for (let i = 0; i < 40; i++) world.do(a, `SET k${i} ${'v'.repeat(10_000)} EX 20`)
     world.fleet.crash(b)
@@ -268,7 +268,7 @@ describe('garbage collection', () => {
   })
 
   it('applies the delete of a counter on a full peer, and accounts for its tombstone', () => {
-    const world = new World(2)
+    const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(a, 'INCR n')
     b.live.replica.memory.set({ writes: 0, peers: 0 })
@@ -278,7 +278,7 @@ describe('garbage collection', () => {
   })
 
   it('names only the absent members that have not confirmed yet', () => {
-    const world = new World(3, { isStar: true })
+    const world = new ExpiryFixture(3, { isStar: true })
     const [hub, first, second] = world.nodes
     world.do(hub, 'SET k v EX 5')
     for (const device of [first, second]) world.fleet.crash(device)
@@ -292,7 +292,7 @@ describe('garbage collection', () => {
 
   it('does not poll a metered member each time another member reconnects', () => {
     const options = ({ index }: SimNode): { metered: boolean } => ({ metered: index === 1 })
-    const world = new World(4, { isStar: true, options })
+    const world = new ExpiryFixture(4, { isStar: true, options })
     const [hub, metered, visitor, dead] = world.nodes
     let asked = 0
     world.fleet.observers.push({
@@ -320,7 +320,7 @@ describe('garbage collection', () => {
   ] as const) {
     it(`raises ${alarms} alarms for a renewed key that a client deleted, after ${event}`, () => {
       let restoredAt: number | undefined
-      const world = new World(3, { options: () => ({ restoredAt }) })
+      const world = new ExpiryFixture(3, { options: () => ({ restoredAt }) })
       const [a, away, third] = world.nodes
       world.do(a, 'SET k v EX 100', 'EXPIRE k 1000')
       if (event === 'a goodbye') {
@@ -342,7 +342,7 @@ describe('garbage collection', () => {
   }
 
   it('keeps a counter small although it expires or is reset hundreds of times', () => {
-    const world = new World(1)
+    const world = new ExpiryFixture(1)
     const [a] = world.nodes
     let most = 0
     for (let i = 0; i < 300; i++) {

@@ -7,13 +7,16 @@ import { REFUSED } from '../../../harness/redis-model.ts'
 import type { Answer } from '../../../harness/redis-model.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { Seeded } from '../../../harness/seeded.ts'
-import { HOUR_MS, ROUNDS_MS, World } from './world.ts'
+import { HOUR_MS, ROUNDS_MS, ExpiryFixture } from './world.ts'
 
-function worldOf(nodes: number, shape: Partial<FleetShape> = {}): World {
-  return new World(nodes, { expiry: { fixedPrefixes: ['f'], grace: 10 * 60_000 }, ...shape })
+function worldOf(nodes: number, shape: Partial<FleetShape> = {}): ExpiryFixture {
+  return new ExpiryFixture(nodes, {
+    expiry: { fixedPrefixes: ['f'], grace: 10 * 60_000 },
+    ...shape,
+  })
 }
 
-function answerTo(world: World, node: SimNode, line: string): Answer | undefined {
+function answerTo(world: ExpiryFixture, node: SimNode, line: string): Answer | undefined {
   let answer: Answer | undefined
   world.fleet.send(node, [line.split(' ')], ([one]) => (answer = one!.answer))
   world.fleet.pass(200)

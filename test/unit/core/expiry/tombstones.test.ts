@@ -1,11 +1,11 @@
 /** Tombstones of resets on daemons that are short of memory (K18, K19). */
 import assert from 'node:assert/strict'
 import { isTombstone } from '../../../../src/core/data-types/counter/item-counts.ts'
-import { ROUNDS_MS, World } from './world.ts'
+import { ROUNDS_MS, ExpiryFixture } from './world.ts'
 
 describe('tombstones of counter resets', () => {
   it('stay near a tenth of the memory limit, also for counters with several writers', () => {
-    const world = new World(3)
+    const world = new ExpiryFixture(3)
     const [a, b, away] = world.nodes
     for (const node of world.fleet.nodes) world.limit(node, 100_000)
     world.do(a, 'INCRBY n0 5')
@@ -31,7 +31,7 @@ describe('tombstones of counter resets', () => {
   })
 
   it('are rewritten if they are removed while the shard that they cancel still exists', () => {
-    const world = new World(2)
+    const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(a, 'INCR n')
     world.fleet.split([a])
@@ -45,7 +45,7 @@ describe('tombstones of counter resets', () => {
   })
 
   it('of a larger peer do not fill a hub that has no writes of its own', () => {
-    const world = new World(2)
+    const world = new ExpiryFixture(2)
     const [hub, peer] = world.nodes
     world.limit(hub, 20_000)
     for (let i = 0; i < 200; i++) world.do(peer, `INCR n${i}`, `DEL n${i}`)
@@ -62,7 +62,7 @@ describe('tombstones of counter resets', () => {
 
   for (const live of ['SET live 1', 'SET live 1 EX 100000']) {
     it(`of a larger peer do not block the initial sync of a small hub, after ${live}`, () => {
-      const world = new World(3)
+      const world = new ExpiryFixture(3)
       const { fleet } = world
       const [peer, other, hub] = world.nodes
       fleet.crash(hub)
@@ -87,7 +87,7 @@ describe('tombstones of counter resets', () => {
   }
 
   it('of another daemon are evicted only when a write would otherwise be rejected', () => {
-    const world = new World(2)
+    const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     for (let i = 0; i < 50; i++) world.do(b, `INCR n${i}`, `DEL n${i}`)
     world.fleet.crash(b)

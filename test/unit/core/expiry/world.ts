@@ -8,7 +8,7 @@ export const HOUR_MS = 3_600_000
 /** Enough for another member to take over, and for the records to follow the values. */
 export const ROUNDS_MS = 6 * PURGE_INTERVAL_MS
 
-export class World {
+export class ExpiryFixture {
   readonly fleet: RedisFleet
   readonly effects: CoreEffect[] = []
 
@@ -21,7 +21,7 @@ export class World {
   }
 
   get nodes(): [SimNode, SimNode, SimNode, SimNode, SimNode] {
-    return this.fleet.nodes as World['nodes']
+    return this.fleet.nodes as ExpiryFixture['nodes']
   }
 
   do(node: SimNode, ...lines: string[]): void {

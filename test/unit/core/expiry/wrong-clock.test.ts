@@ -1,7 +1,7 @@
 /** Eviction and purging based on a clock that no peer has confirmed (E19). */
 import assert from 'node:assert/strict'
 import type { SimNode } from '../../../harness/fleet.ts'
-import { HOUR_MS, World } from './world.ts'
+import { HOUR_MS, ExpiryFixture } from './world.ts'
 
 const DAY_S = 86_400
 const YEAR_MS = 365 * DAY_S * 1_000
@@ -10,24 +10,27 @@ const VALUE = 'v'.repeat(1_000)
 const ALARMS = ['STORE_ROLLED_BACK', 'ORDER_BROKEN', 'EXTENSION_LOST']
 
 /** Keys that begin with `f` get a fixed TTL. */
-function worldOf(nodes: number, hasLeaf: boolean): World {
-  return new World(nodes, { expiry: { fixedPrefixes: ['f'] }, ...(hasLeaf && { writers: 1 }) })
+function worldOf(nodes: number, hasLeaf: boolean): ExpiryFixture {
+  return new ExpiryFixture(nodes, {
+    expiry: { fixedPrefixes: ['f'] },
+    ...(hasLeaf && { writers: 1 }),
+  })
 }
 
-function write(world: World, node: SimNode, prefix: string, count: number): string[] {
+function write(world: ExpiryFixture, node: SimNode, prefix: string, count: number): string[] {
   const keys = Array.from({ length: count }, (_, n) => `${prefix}${n}`)
   for (const key of keys) world.do(node, `SET ${key} ${VALUE} EX ${7 * DAY_S}`)
   return keys
 }
 
-function boot({ fleet }: World, node: SimNode, aheadMs: number): void {
+function boot({ fleet }: ExpiryFixture, node: SimNode, aheadMs: number): void {
   fleet.crash(node)
   node.wallAhead = aheadMs
   fleet.restart(node)
 }
 
 /** The node boots offline a year ahead, and makes room for new keys by evicting old ones. */
-function fillAhead(world: World, node: SimNode, prefix: string): string[] {
+function fillAhead(world: ExpiryFixture, node: SimNode, prefix: string): string[] {
   world.fleet.split([node])
   boot(world, node, YEAR_MS)
   world.limit(node, 0)
@@ -38,12 +41,12 @@ function fillAhead(world: World, node: SimNode, prefix: string): string[] {
   return keys
 }
 
-function lacks(world: World, node: SimNode, keys: string[]): string[] {
+function lacks(world: ExpiryFixture, node: SimNode, keys: string[]): string[] {
   return keys.filter((key) => world.shows(node, key) === '')
 }
 
 /** All nodes agree and show the keys, and none has raised an alarm or still tracks a removal. */
-function assertHealed(world: World, keys: string[]): void {
+function assertHealed(world: ExpiryFixture, keys: string[]): void {
   const { fleet } = world
   fleet.network.heal()
   fleet.pass(SETTLE_MS)

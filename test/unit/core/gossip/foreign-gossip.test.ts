@@ -6,13 +6,13 @@ import assert from 'node:assert/strict'
 import { toBinary } from '../../../../src/core/dots/bytes.ts'
 import { encodeBirth } from '../../../../src/core/map/records/records.ts'
 import type { EngineOptions } from '../../../../src/core/settings.ts'
-import { Fleet, hash } from '../../../harness/fleet.ts'
+import { SimCluster, hash } from '../../../harness/fleet.ts'
 
 const MAP = new Uint8Array(16).fill(7)
 
 /** Two daemons that were started separately. They are connected and write at the same time. */
 function meet(engineOf: (index: number) => Partial<EngineOptions>): void {
-  const fleet = new Fleet({ seed: 1, nodes: 2, engine: ({ index }) => engineOf(index) })
+  const fleet = new SimCluster({ seed: 1, nodes: 2, engine: ({ index }) => engineOf(index) })
   const [a, b] = fleet.nodes
   assert.ok(a !== undefined && b !== undefined)
   for (const node of fleet.nodes) {

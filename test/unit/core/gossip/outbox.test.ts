@@ -7,7 +7,7 @@ import { Outbox } from '../../../../src/core/gossip/outbox.ts'
 import { makeRegister } from '../../../../src/core/map/item.ts'
 import { decodeGossip } from '../../../../src/core/gossip/codec.ts'
 import type { Delta } from '../../../../src/core/map/delta.ts'
-import { Fleet, hash } from '../../../harness/fleet.ts'
+import { SimCluster, hash } from '../../../harness/fleet.ts'
 
 const ACTOR = 'a'.repeat(16)
 const INLINE_BYTES = 16 * 1024
@@ -126,7 +126,7 @@ describe('outbox', () => {
 })
 
 describe('broadcasts', () => {
-  function put(fleet: Fleet, count: number): void {
+  function put(fleet: SimCluster, count: number): void {
     for (let i = 0; i < count; i++) {
       const value = new Uint8Array([i])
       fleet.write(fleet.nodes[0]!, [{ op: 'put', key: `key ${i}`, value }])
@@ -134,7 +134,7 @@ describe('broadcasts', () => {
     }
   }
 
-  function published(fleet: Fleet): { count: number } {
+  function published(fleet: SimCluster): { count: number } {
     const seen = { count: 0 }
     fleet.observers.push({
       after: (_node, _event, effects) => {
@@ -146,7 +146,7 @@ describe('broadcasts', () => {
 
   it('batch frequent writes, and deliver all of them', () => {
     // No comparison happens during this test.
-    const fleet = new Fleet({ seed: 1, nodes: 2 })
+    const fleet = new SimCluster({ seed: 1, nodes: 2 })
     fleet.startAll()
     fleet.pass(2_000)
     const seen = published(fleet)
@@ -158,7 +158,7 @@ describe('broadcasts', () => {
 
   it('are not sent without a peer; a peer that connects later catches up by repair', () => {
     let met = false
-    const fleet = new Fleet({ seed: 1, nodes: 2, topology: () => met })
+    const fleet = new SimCluster({ seed: 1, nodes: 2, topology: () => met })
     for (const node of fleet.nodes) fleet.start(node)
     const seen = published(fleet)
     put(fleet, 100)

@@ -3,18 +3,18 @@
  */
 import assert from 'node:assert/strict'
 import { FleetChecks } from '../../../harness/fleet-checks.ts'
-import { Fleet } from '../../../harness/fleet.ts'
+import { SimCluster } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 
 const isSynced = ({ disk }: SimNode): boolean => disk.durable === disk.batches
 
 describe('gossip that is applied but not yet fsynced', () => {
-  let fleet: Fleet
+  let fleet: SimCluster
   let writer: SimNode
   let receiver: SimNode
 
   beforeEach(() => {
-    fleet = new Fleet({ seed: 1, nodes: 2 })
+    fleet = new SimCluster({ seed: 1, nodes: 2 })
     void new FleetChecks(fleet)
     fleet.startAll()
     fleet.pass(3_000)

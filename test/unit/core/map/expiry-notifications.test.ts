@@ -1,12 +1,12 @@
 /** Watchers are notified when a value expires, even if the clock was wrong in the meantime. */
 import assert from 'node:assert/strict'
-import { binary, Fleet, START_WALL_MS } from '../../../harness/fleet.ts'
+import { binary, SimCluster, START_WALL_MS } from '../../../harness/fleet.ts'
 
 const HOUR_MS = 3_600_000
 
 describe('expiry notifications', () => {
   it('fire again when a fast clock is set back: the value reappears, and expires later', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 1 })
     const [node] = fleet.nodes
     const told: { key: string; at: number }[] = []
     fleet.observers.push({

@@ -60,7 +60,7 @@ function dotsOf(dots: readonly Dot[]): string {
   return dots.map(textOf).join()
 }
 
-class World {
+class ReplicaSet {
   readonly sites = ['a', 'b', 'c'].map((name) => new Site(name))
   readonly deltas: Delta[] = []
 
@@ -164,7 +164,7 @@ describe('laws of the map', function () {
 
   it('writes, deltas and key states in any order match a naive model', () => {
     fc.assert(
-      fc.property(history, (steps) => new World().run(steps)),
+      fc.property(history, (steps) => new ReplicaSet().run(steps)),
       { numRuns: 1000 },
     )
   })
@@ -206,7 +206,7 @@ describe('laws of the map', function () {
   it('deltas in any order, some of them several times, give the same state', () => {
     fc.assert(
       fc.property(history, fc.infiniteStream(fc.nat()), (steps, choices) => {
-        const world = new World()
+        const world = new ReplicaSet()
         world.run(steps)
         const states = [0, 1].map(() => {
           const replica = new Replica(hash)
@@ -242,7 +242,7 @@ describe('laws of the map', function () {
   it('deltas round-trip through the gossip encoding, with large items only announced', () => {
     fc.assert(
       fc.property(history, fc.integer({ min: 0, max: 120 }), (steps, inlineBytes) => {
-        const world = new World()
+        const world = new ReplicaSet()
         world.run(steps)
         const payloads = encodeGossip(world.deltas, inlineBytes, 400)
         const back = payloads.flatMap((bytes) => decodeGossip(bytes, hash) ?? assert.fail())

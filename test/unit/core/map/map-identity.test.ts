@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { toBinary } from '../../../../src/core/dots/bytes.ts'
 import { encodeBirth } from '../../../../src/core/map/records/records.ts'
 import type { EngineOptions } from '../../../../src/core/settings.ts'
-import { binary, Fleet, hash } from '../../../harness/fleet.ts'
+import { binary, SimCluster, hash } from '../../../harness/fleet.ts'
 import { stateOf } from '../../../harness/fleet-text.ts'
 import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
 
@@ -23,8 +23,8 @@ interface Options extends Partial<FleetOptions> {
   old?: number
 }
 
-function keyless(nodes: number, { founders = [], old, ...others }: Options = {}): Fleet {
-  const fleet = new Fleet({
+function keyless(nodes: number, { founders = [], old, ...others }: Options = {}): SimCluster {
+  const fleet = new SimCluster({
     seed: 1,
     nodes,
     engine: ({ index }) => {
@@ -42,11 +42,11 @@ function keyless(nodes: number, { founders = [], old, ...others }: Options = {})
   return fleet
 }
 
-function put(fleet: Fleet, node: SimNode, key: string): void {
+function put(fleet: SimCluster, node: SimNode, key: string): void {
   fleet.write(node, [{ op: 'put', key: binary(key), value: new Uint8Array(1) }])
 }
 
-function assertOne(fleet: Fleet, nodes: readonly SimNode[] = fleet.nodes): void {
+function assertOne(fleet: SimCluster, nodes: readonly SimNode[] = fleet.nodes): void {
   const [first, ...others] = nodes
   assert.notEqual(identityOf(first!), undefined)
   for (const other of others) {

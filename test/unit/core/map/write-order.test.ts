@@ -1,6 +1,6 @@
 /** Watchers get the keys of one commit in the order of their writes, live and from the log. */
 import assert from 'node:assert/strict'
-import { Fleet } from '../../../harness/fleet.ts'
+import { SimCluster } from '../../../harness/fleet.ts'
 
 describe('the keys that a pull changes', () => {
   /** `-key` is a delete. The keys `old` and `pointer` exist before. */
@@ -14,7 +14,7 @@ describe('the keys that a pull changes', () => {
     ['c restart b restart a pointer', 'c b a pointer'],
   ] as const) {
     it(`reach watchers in write order: ${writes}`, () => {
-      const fleet = new Fleet({ seed: 1, nodes: 2, trace: false })
+      const fleet = new SimCluster({ seed: 1, nodes: 2, trace: false })
       const [a, b] = [fleet.nodes[0]!, fleet.nodes[1]!]
       const play = (line: string): void => {
         for (const key of line.split(' ')) {

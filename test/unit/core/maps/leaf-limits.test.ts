@@ -11,8 +11,8 @@ import type { LinkBodies, LinkType } from '../../../../src/core/wire/link.ts'
 import type { DotRange } from '../../../../src/core/dots/codec.ts'
 import { hash } from '../../../harness/fleet.ts'
 import { summaryOf } from '../../../harness/fleet-text.ts'
-import { LeafWorld, MAP_BYTES } from '../../../harness/writing-leaf.ts'
-import { World } from '../expiry/world.ts'
+import { WritingLeafFixture, MAP_BYTES } from '../../../harness/writing-leaf.ts'
+import { ExpiryFixture } from '../expiry/world.ts'
 
 const MINUTE_MS = 60_000
 
@@ -27,7 +27,11 @@ function deltaOf(dot: Dot, item?: Item, supersedes: Dot[] = []): Delta {
   return { dot, item, supersedes, announcedBytes: 0, write }
 }
 
-function sent<T extends LinkType>({ effects }: LeafWorld, to: string, type: T): LinkBodies[T][] {
+function sent<T extends LinkType>(
+  { effects }: WritingLeafFixture,
+  to: string,
+  type: T,
+): LinkBodies[T][] {
   return effects.flatMap((effect) => {
     const message = effect.type === 'send' && effect.peer === to && decodeLink(effect.bytes)
     const isWanted = typeof message === 'object' && message.type === type
@@ -37,7 +41,7 @@ function sent<T extends LinkType>({ effects }: LeafWorld, to: string, type: T): 
 
 /** Makes the member pull these ranges from the leaf. Returns what sends a chunk. */
 function offer(
-  world: LeafWorld,
+  world: WritingLeafFixture,
   ranges: readonly DotRange[],
 ): (ranges: readonly DotRange[], items?: Item[]) => void {
   const { fleet, member, leaf } = world
@@ -60,7 +64,7 @@ function offer(
 
 describe('a writing leaf that has filled its map offline', () => {
   it('uploads all of it within the limits of N4, and can still delete', () => {
-    const world = new LeafWorld()
+    const world = new WritingLeafFixture()
     const { fleet, member, leaf } = world
     fleet.move(leaf, undefined)
     for (let from = 0; leaf.live.replica.memory.writesRefused === 0; from += 100) {
@@ -83,14 +87,14 @@ describe('a writing leaf that has filled its map offline', () => {
 
 describe('a writing leaf that misbehaves (N4)', () => {
   it('cannot make a member exit', () => {
-    const world = new LeafWorld()
+    const world = new WritingLeafFixture()
     world.say('refused', { code: 'DUPLICATE_IDENTITY', message: 'x'.repeat(100_000), retryMs: 0 })
     assert.deepEqual(world.disconnected(), [world.leaf.id])
     assert.ok(JSON.stringify(world.effects.at(-1)).length < 2_000)
   })
 
   it('cannot grow the causal context without bound by gossip, nor flood the log', () => {
-    const world = new LeafWorld()
+    const world = new WritingLeafFixture()
     for (let payload = 0; payload < 40; payload++) {
       const gone = Array.from({ length: 250 }, (_, n) => ({
         actor: actorOf(250 * payload + n),
@@ -107,7 +111,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
   })
 
   it('cannot grow the causal context without bound by a pull with many gaps', () => {
-    const world = new LeafWorld()
+    const world = new WritingLeafFixture()
     const actor = actorOf(1)
     const chunk = offer(world, [{ actor, from: 1, to: 1_000_000 }])
     for (let at = 1; at < 200_000; at += 8_000) {
@@ -123,7 +127,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
     ['values that list the same superseded dot many times', KIND_REGISTER],
   ] as const) {
     it(`cannot overfill its map with ${what}`, () => {
-      const world = new LeafWorld()
+      const world = new WritingLeafFixture()
       const actor = actorOf(1)
       for (let counter = 1; counter < 200; counter += 2) {
         const [small, large] = [
@@ -143,7 +147,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
   }
 
   it('cannot overfill its map or the conflicts file by reusing dots with other contents', () => {
-    const world = new LeafWorld()
+    const world = new WritingLeafFixture()
     const dots = Array.from({ length: 200 }, (_, n) => ({ actor: actorOf(1), counter: n + 1 }))
     world.gossip(dots.map((dot) => deltaOf(dot, itemOf(dot, `k${dot.counter}`, new Uint8Array(1)))))
     world.fleet.pass(100)
@@ -161,14 +165,14 @@ describe('a writing leaf that misbehaves (N4)', () => {
   })
 
   it('is disconnected if it sends faster than the disk can commit', () => {
-    const world = new LeafWorld()
+    const world = new WritingLeafFixture()
     for (let forcedAt = 1; forcedAt < 20_000; forcedAt++)
       world.say('roundHistory', { quorumNumber: 1, forcedAt })
     assert.deepEqual(world.disconnected(), [world.leaf.id])
   })
 
   it('cannot exceed its quota in the inbox and the hold-back queue', () => {
-    const world = new LeafWorld()
+    const world = new WritingLeafFixture()
     const announced = (n: number): Delta => ({
       ...deltaOf({ actor: actorOf(n), counter: 1 }),
       announcedBytes: 9,
@@ -186,7 +190,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
   })
 
   it('cannot overflow the dot count in the digests of members', () => {
-    const world = new LeafWorld()
+    const world = new WritingLeafFixture()
     const { fleet, member, other } = world
     const to = Number.MAX_SAFE_INTEGER - 1
     const ranges = [1, 2, 3].map((n) => ({ actor: actorOf(n), from: 1, to }))
@@ -200,7 +204,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
   })
 
   it('starts only one collection round at a time, and confirms writes only for itself', () => {
-    const world = new LeafWorld()
+    const world = new WritingLeafFixture()
     const { fleet, member, other, leaf } = world
     for (let n = 0; n < 100; n++)
       world.say('roundAsk', { round: new Uint8Array(8).fill(n), withinMs: 30_000 })
@@ -221,7 +225,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
   })
 
   it('cannot make its only member distrust its own clock', () => {
-    const { fleet, nodes } = new World(2, { writers: 1 })
+    const { fleet, nodes } = new ExpiryFixture(2, { writers: 1 })
     const [member, leaf] = nodes
     leaf.wallAhead = -24 * 60 * MINUTE_MS
     fleet.pass(15 * MINUTE_MS)
@@ -230,7 +234,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
   })
 
   it('does not delay the drain of its member', () => {
-    const world = new LeafWorld()
+    const world = new WritingLeafFixture()
     const { fleet, member, leaf } = world
     fleet.stop(leaf)
     fleet.write(member, [{ op: 'put', key: 'k', value: new Uint8Array(1) }])

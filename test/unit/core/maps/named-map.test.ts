@@ -3,18 +3,18 @@ import { emptyMemberFields, makeRecord, shortId } from '../../../../src/core/mem
 import type { MemberFields } from '../../../../src/core/members/record.ts'
 import { encodeLink } from '../../../../src/core/wire/link.ts'
 import { RedisFleet } from '../../../harness/redis-fleet.ts'
-import { Fleet, hash } from '../../../harness/fleet.ts'
+import { SimCluster, hash } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { MemberLists } from '../../../harness/member-lists.ts'
-import { HOUR_MS, World } from '../expiry/world.ts'
+import { HOUR_MS, ExpiryFixture } from '../expiry/world.ts'
 
 const MINUTE_MS = 60_000
 
-function completenessOf(fleet: Fleet, node: SimNode): string {
+function completenessOf(fleet: SimCluster, node: SimNode): string {
   return node.live.completeness(fleet.now(node)).state
 }
 
-function restart(fleet: Fleet, node: SimNode): void {
+function restart(fleet: SimCluster, node: SimNode): void {
   fleet.crash(node)
   fleet.restart(node)
 }
@@ -50,7 +50,7 @@ describe('a named map', () => {
   })
 
   it('lets its only member trust its data and its clock while the leaf is offline', () => {
-    const { fleet, nodes } = new World(2, { writers: 1 })
+    const { fleet, nodes } = new ExpiryFixture(2, { writers: 1 })
     const [member, leaf] = nodes
     fleet.move(leaf, undefined)
     restart(fleet, member)
@@ -61,7 +61,7 @@ describe('a named map', () => {
   })
 
   it('frees expired keys on a member that is its only replica', () => {
-    const world = new World(1, { writers: 0 })
+    const world = new ExpiryFixture(1, { writers: 0 })
     world.do(world.nodes[0], 'SET k v EX 5')
     restart(world.fleet, world.nodes[0])
     world.fleet.pass(15 * MINUTE_MS)
@@ -69,7 +69,7 @@ describe('a named map', () => {
   })
 
   it('passes the writes of a leaf to the other members and leaves by gossip', () => {
-    const world = new World(4, { writers: 2 })
+    const world = new ExpiryFixture(4, { writers: 2 })
     world.fleet.pass(MINUTE_MS)
     world.do(world.nodes[2], 'SET k v')
     assert.deepEqual(world.held(), [1, 1, 1, 1])
@@ -80,7 +80,7 @@ describe('a named map', () => {
 })
 
 describe('the member list of a named map (N3)', () => {
-  const expectedBy = ({ fleet }: World, node: SimNode): string[] =>
+  const expectedBy = ({ fleet }: ExpiryFixture, node: SimNode): string[] =>
     fleet.roster.lists
       .of(node)
       .expected()
@@ -88,7 +88,7 @@ describe('the member list of a named map (N3)', () => {
       .sort()
 
   it('expects an offline leaf after a restart, and so keeps a key whose TTL the leaf extended', () => {
-    const world = new World(2, { writers: 1 })
+    const world = new ExpiryFixture(2, { writers: 1 })
     const [member, leaf] = world.nodes
     world.do(member, 'SET session v EX 60')
     world.fleet.move(leaf, undefined)
@@ -101,7 +101,7 @@ describe('the member list of a named map (N3)', () => {
   })
 
   it('accepts from a leaf only its own record, size-limited, and routes nothing through it', () => {
-    const world = new World(3, { writers: 1 })
+    const world = new ExpiryFixture(3, { writers: 1 })
     const { fleet } = world
     const [member, absent, leaf] = world.nodes
     fleet.crash(absent)
@@ -126,7 +126,7 @@ describe('the member list of a named map (N3)', () => {
   })
 
   it('stops waiting for a removed member or a revoked leaf', () => {
-    const world = new World(4, { writers: 2 })
+    const world = new ExpiryFixture(4, { writers: 2 })
     const { fleet } = world
     const [member, gone, leaf, revoked] = world.nodes
     world.do(member, 'SET k v EX 5')
@@ -143,7 +143,7 @@ describe('the member list of a named map (N3)', () => {
   })
 
   it('fetches a skipped member record once the roster lists that daemon', () => {
-    const { fleet, nodes } = new World(3, { writers: 1 })
+    const { fleet, nodes } = new ExpiryFixture(3, { writers: 1 })
     const [, late, leaf] = nodes
     fleet.roster.removed.add(leaf)
     restart(fleet, late)
@@ -160,7 +160,7 @@ describe('the first leaf or named map (L3)', () => {
   it('finalizes the provisional data format of a lone member', () => {
     const lists = new MemberLists()
     let hasLeaves = false
-    const fleet: Fleet = new Fleet({
+    const fleet: SimCluster = new SimCluster({
       seed: 1,
       nodes: 1,
       engine: (node) => ({

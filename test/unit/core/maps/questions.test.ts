@@ -1,9 +1,13 @@
 import assert from 'node:assert/strict'
 import type { Answer, Question } from '../../../../src/core/asking.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
-import { HOUR_MS, World } from '../expiry/world.ts'
+import { HOUR_MS, ExpiryFixture } from '../expiry/world.ts'
 
-function ask<Q extends Question>(world: World, node: SimNode, question: Q): Answer<Q['type']> {
+function ask<Q extends Question>(
+  world: ExpiryFixture,
+  node: SimNode,
+  question: Q,
+): Answer<Q['type']> {
   const from = world.effects.length
   const id = world.fleet.ask(node, (n) => ({ ...question, id: n }))
   const answer = (): unknown =>
@@ -14,11 +18,11 @@ function ask<Q extends Question>(world: World, node: SimNode, question: Q): Answ
 
 describe('requests in a named map with two members, two leaves and no gossip', () => {
   const withinMs = 10_000
-  let world: World
+  let world: ExpiryFixture
   let leaf: SimNode
 
   beforeEach(() => {
-    world = new World(4, { writers: 2 })
+    world = new ExpiryFixture(4, { writers: 2 })
     world.fleet.pass(60_000)
     world.fleet.faults.gossipLoss = 1
     leaf = world.nodes[2]

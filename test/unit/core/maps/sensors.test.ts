@@ -2,14 +2,17 @@ import assert from 'node:assert/strict'
 import { FIXED_PREFIX } from '../../../harness/redis-model.ts'
 import { SETTINGS } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
-import { HOUR_MS, World } from '../expiry/world.ts'
+import { HOUR_MS, ExpiryFixture } from '../expiry/world.ts'
 
 const DAY_MS = 24 * HOUR_MS
 
 /** A member and a leaf with the default settings. */
-function sensorWorld(): World {
+function sensorWorld(): ExpiryFixture {
   const expiry = { ...SETTINGS.expiry, fixedPrefixes: [FIXED_PREFIX] }
-  return new World(2, { writers: 1, options: () => ({ settings: { ...SETTINGS, expiry } }) })
+  return new ExpiryFixture(2, {
+    writers: 1,
+    options: () => ({ settings: { ...SETTINGS, expiry } }),
+  })
 }
 
 for (const [kind, prefix] of [
@@ -18,7 +21,7 @@ for (const [kind, prefix] of [
 ] as const) {
   describe(`a leaf that writes readings with a ${kind}`, () => {
     let readings = 0
-    const write = (world: World, leaf: SimNode, seconds: number): void =>
+    const write = (world: ExpiryFixture, leaf: SimNode, seconds: number): void =>
       world.do(leaf, `SET ${prefix}${readings++} v EX ${seconds}`)
 
     it('costs its member about one synced commit per reading (N5)', () => {

@@ -11,7 +11,7 @@ import {
   MEMBERS_MAX,
 } from '../../../../src/core/members/record.ts'
 import { decodeLink, encodeLink } from '../../../../src/core/wire/link.ts'
-import { Fleet, hash } from '../../../harness/fleet.ts'
+import { SimCluster, hash } from '../../../harness/fleet.ts'
 import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
 import { listOptions, MemberLists } from '../../../harness/member-lists.ts'
 import { Seeded } from '../../../harness/seeded.ts'
@@ -22,7 +22,7 @@ const star = (a: SimNode, b: SimNode): boolean => a.index === 0 || b.index === 0
 
 function begin(options: Partial<FleetOptions> & { nodes: number }, legacy: number[] = []) {
   const lists = new MemberLists(HOUR_MS)
-  const fleet: Fleet = new Fleet({
+  const fleet: SimCluster = new SimCluster({
     seed: 1,
     trace: false,
     isLegacy: true,

@@ -6,7 +6,7 @@ import type { CoreEffect } from '../../../../src/core/events.ts'
 import { MARKS_MAX } from '../../../../src/core/order/watermarks.ts'
 import { ORDER_WAIT_MS } from '../../../../src/core/settings.ts'
 import { OrderOracle } from '../../../harness/checks/order.ts'
-import { Fleet } from '../../../harness/fleet.ts'
+import { SimCluster } from '../../../harness/fleet.ts'
 import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
 
 const MINUTE_MS = 60_000
@@ -17,14 +17,14 @@ const put = (key: string, bytes = 1): LocalMutation => ({
 })
 const del = (key: string): LocalMutation => ({ op: 'delete', key })
 
-class World extends Fleet {
+class OrderCluster extends SimCluster {
   readonly oracle = new OrderOracle(this)
   readonly effects: { node: SimNode; effect: CoreEffect }[] = []
   readonly a = this.nodes[0]!
   readonly b = this.nodes[1]!
   readonly c = this.nodes[2]!
 
-  constructor(options: Partial<FleetOptions> = {}, prepare?: (world: World) => void) {
+  constructor(options: Partial<FleetOptions> = {}, prepare?: (world: OrderCluster) => void) {
     super({ seed: 1, nodes: 2, trace: false, ...options })
     this.observers.push({
       after: (node, _event, effects) =>
@@ -82,7 +82,7 @@ class World extends Fleet {
 
 describe('the order of writes', () => {
   it('holds back a write until the lost write before it is pulled, which happens immediately', () => {
-    const world = new World()
+    const world = new OrderCluster()
     const { a, b } = world
     world.lose(a, put('data'))
     world.do(a, put('pointer'))
@@ -93,7 +93,7 @@ describe('the order of writes', () => {
   })
 
   it('keeps the old key of a large value whose writer crashes during a rename', () => {
-    const world = new World({ faults: { linkDelay: [100, 100] } })
+    const world = new OrderCluster({ faults: { linkDelay: [100, 100] } })
     const { a, b } = world
     world.do(a, put('tmp', 20_000))
     world.shows(b, ['tmp'])
@@ -107,7 +107,7 @@ describe('the order of writes', () => {
   })
 
   it('never shows a write whose predecessor was lost in a crash, and warns', () => {
-    const world = new World()
+    const world = new OrderCluster()
     const { a, b } = world
     world.lose(a, put('data'))
     world.do(a, put('pointer'))
@@ -119,7 +119,7 @@ describe('the order of writes', () => {
   })
 
   it('waits for a writer that reconnects after a long outage', () => {
-    const world = new World()
+    const world = new OrderCluster()
     const { a, b } = world
     world.lose(a, put('data'))
     world.do(a, put('pointer'))
@@ -131,7 +131,7 @@ describe('the order of writes', () => {
   })
 
   it('shows the first write after a restart only after the last writes before it', () => {
-    const world = new World({ nodes: 3, topology: (x, y) => x.index === 1 || y.index === 1 })
+    const world = new OrderCluster({ nodes: 3, topology: (x, y) => x.index === 1 || y.index === 1 })
     const { a, b, c } = world
     world.lose(a, put('before'))
     world.crash(a, a.disk.batches)
@@ -143,7 +143,7 @@ describe('the order of writes', () => {
   })
 
   it('applies the deletes of a daemon that restarted offline together with its writes', () => {
-    const world = new World()
+    const world = new OrderCluster()
     const { a, b } = world
     world.do(a, put('x'))
     world.partition(a, b)
@@ -157,7 +157,7 @@ describe('the order of writes', () => {
   })
 
   it('splits removals that exceed one commit, and reports the order as not kept meanwhile', () => {
-    const world = new World({ sizes: { ...SIZES, atomic: { items: 4, bytes: 1e6 } } })
+    const world = new OrderCluster({ sizes: { ...SIZES, atomic: { items: 4, bytes: 1e6 } } })
     const { a, b } = world
     const keys = Array.from({ length: 20 }, (_, at) => `k${at}`)
     world.do(a, ...keys.map((key) => put(key)))
@@ -174,7 +174,10 @@ describe('the order of writes', () => {
 
   it('does not report kept while a long pull has omitted a concurrently overwritten value', () => {
     const sizes = { ...SIZES, atomic: { items: 2, bytes: 50_000 } }
-    const world = new World({ sizes }, ({ settings }) => (settings.repair.windowBytes = 40_000))
+    const world = new OrderCluster(
+      { sizes },
+      ({ settings }) => (settings.repair.windowBytes = 40_000),
+    )
     const { a, b } = world
     world.faults.bandwidth = 80_000
     const keys = [1, 2, 3, 4, 5, 6, 7, 8].map((n) => `large${n}`)
@@ -186,8 +189,8 @@ describe('the order of writes', () => {
   })
 
   describe('behind a large value on a slow link', () => {
-    function slowValue(): World {
-      const world = new World({ nodes: 3 })
+    function slowValue(): OrderCluster {
+      const world = new OrderCluster({ nodes: 3 })
       world.settings.repair.sessionTimeout = 10 * MINUTE_MS
       world.partition(world.a, world.c)
       world.faults.bandwidth = 8_000
@@ -249,7 +252,7 @@ describe('the order of writes', () => {
 
   for (const isMember of [false, true]) {
     it(`${isMember ? 'waits for an offline member' : 'stops waiting for a removed daemon, with an alarm'}, if its writes are partly visible`, () => {
-      const world = new World({ nodes: 3 }, ({ settings }) => (settings.order = { wait: 0 }))
+      const world = new OrderCluster({ nodes: 3 }, ({ settings }) => (settings.order = { wait: 0 }))
       const { a, b } = world
       world.lose(a, put('data'))
       world.do(a, put('pointer'))
@@ -264,7 +267,7 @@ describe('the order of writes', () => {
   }
 
   it('applies an atomic write on a full replica if its net size fits', () => {
-    const world = new World()
+    const world = new OrderCluster()
     const { a, b } = world
     world.do(a, put('old', 10_000))
     b.live.replica.memory.set({ writes: 0, peers: 0 })
@@ -277,7 +280,9 @@ describe('the order of writes', () => {
   })
 
   it('bounds the hold-back queue without losing writes', () => {
-    const world = new World({ sizes: { ...SIZES, atomic: { items: 1_000, bytes: 200_000 } } })
+    const world = new OrderCluster({
+      sizes: { ...SIZES, atomic: { items: 1_000, bytes: 200_000 } },
+    })
     const { a, b } = world
     world.settings.repair.gapDelay = 5_000
     world.lose(a, put('first'))
@@ -289,7 +294,7 @@ describe('the order of writes', () => {
   })
 
   it('delivers a message after the preceding write, and drops it if the author crashes', () => {
-    const world = new World()
+    const world = new OrderCluster()
     const { a, b } = world
     const follow = (): number => {
       const dot = a.live.replica.watermarks.lastDot!
@@ -307,7 +312,7 @@ describe('the order of writes', () => {
   })
 
   it('is off while an older release is in the fleet, and kept after its upgrade', () => {
-    const world = new World({ nodes: 3 }, ({ c }) => (c.isOlder = true))
+    const world = new OrderCluster({ nodes: 3 }, ({ c }) => (c.isOlder = true))
     const { a, b, c } = world
     world.do(c, put('old'))
     world.do(a, put('new'))
@@ -327,7 +332,7 @@ describe('the order of writes', () => {
   })
 
   it('is not reported as kept across a gap left by an older release', () => {
-    const world = new World({ nodes: 3 }, ({ a }) => (a.isOlder = true))
+    const world = new OrderCluster({ nodes: 3 }, ({ a }) => (a.isOlder = true))
     const { a, b } = world
     world.lose(a, put('data'))
     world.do(a, put('pointer'))
@@ -341,7 +346,7 @@ describe('the order of writes', () => {
   })
 
   it('is kept by a new member of a fleet with more past actors than watermarks', () => {
-    const world = new World()
+    const world = new OrderCluster()
     const { a, b } = world
     world.crash(b)
     for (let run = 0; run < MARKS_MAX + 10; run++) {

@@ -10,7 +10,7 @@ import { Context } from '../../../../src/core/dots/context.ts'
 import { Peer } from '../../../../src/core/peers/peer.ts'
 import type { Answerer } from '../../../../src/core/anti-entropy/answerer.ts'
 import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
-import { binary, Fleet } from '../../../harness/fleet.ts'
+import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 
 const ACTOR = 'a'.repeat(16)
@@ -42,7 +42,7 @@ describe('core: catching up', () => {
 
   it('does not end between two pulls of one session', () => {
     const sizes = { ...SIZES, actorsInline: 0, actorsPerPull: 1 }
-    const fleet = new Fleet({ seed: 1, nodes: 2, sizes })
+    const fleet = new SimCluster({ seed: 1, nodes: 2, sizes })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
     fleet.partition(a, b)

@@ -1,13 +1,18 @@
 /** Waiting for the hello of a linked peer: `hearsay connect` responds only then. */
 import assert from 'node:assert/strict'
 import type { CoreEffect } from '../../../../src/core/events.ts'
-import { Fleet } from '../../../harness/fleet.ts'
+import { SimCluster } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 
 describe('waiting for the hello of a peer', () => {
-  function pair(): { fleet: Fleet; a: SimNode; b: SimNode; answerTo: (id: number) => unknown } {
+  function pair(): {
+    fleet: SimCluster
+    a: SimNode
+    b: SimNode
+    answerTo: (id: number) => unknown
+  } {
     const answers = new Map<number, CoreEffect>()
-    const fleet = new Fleet({ seed: 1, nodes: 2 })
+    const fleet = new SimCluster({ seed: 1, nodes: 2 })
     fleet.observers.push({
       after: (_node, _event, effects) => {
         for (const effect of effects) if (effect.type === 'greeted') answers.set(effect.id, effect)
@@ -21,7 +26,7 @@ describe('waiting for the hello of a peer', () => {
     }
     return { fleet, a, b, answerTo }
   }
-  const greet = (fleet: Fleet, node: SimNode, peer: SimNode): number =>
+  const greet = (fleet: SimCluster, node: SimNode, peer: SimNode): number =>
     fleet.ask(node, (id) => ({ type: 'greet', id, peer: peer.id }))
 
   it('succeeds when the hello arrives, or immediately if it already has', () => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { RepairResult } from '../../../../src/core/anti-entropy/receipt.ts'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
-import { binary, Fleet, SETTINGS, START_WALL_MS } from '../../../harness/fleet.ts'
+import { binary, SimCluster, SETTINGS, START_WALL_MS } from '../../../harness/fleet.ts'
 import { summaryOf } from '../../../harness/fleet-text.ts'
 import type { FleetOptions, SimNode } from '../../../harness/fleet.ts'
 
@@ -16,8 +16,8 @@ function puts(count: number, bytes: number, more: Partial<LocalMutation> = {}): 
 }
 
 /** Two connected nodes. What node 0 writes reaches node 1 only by repair. */
-function deafPair(options: Partial<FleetOptions> = {}): Fleet {
-  const fleet = new Fleet({ seed: 1, nodes: 2, ...options })
+function deafPair(options: Partial<FleetOptions> = {}): SimCluster {
+  const fleet = new SimCluster({ seed: 1, nodes: 2, ...options })
   fleet.faults = { ...fleet.faults, gossipLoss: 1 }
   fleet.startAll()
   fleet.pass(1_000)
@@ -41,7 +41,7 @@ describe('liveness', function () {
   })
 
   it('notifies watchers of 25,000 items that expire in the same millisecond', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 1 })
     fleet.startAll()
     const told = new Set<string>()
     fleet.observers.push({
@@ -58,7 +58,7 @@ describe('liveness', function () {
   })
 
   it('pulls a gap soon after detecting it, although the missing writes are recent', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 2 })
+    const fleet = new SimCluster({ seed: 1, nodes: 2 })
     fleet.startAll()
     fleet.pass(1_000)
     const [a, b] = fleet.nodes
@@ -74,7 +74,11 @@ describe('liveness', function () {
   })
 
   it('runs a full session for a manual repair requested during a digest exchange', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 2, faults: { gossipLoss: 1, linkDelay: [50, 50] } })
+    const fleet = new SimCluster({
+      seed: 1,
+      nodes: 2,
+      faults: { gossipLoss: 1, linkDelay: [50, 50] },
+    })
     const [a, b] = fleet.nodes
     fleet.startAll()
     fleet.pass(1_000)
@@ -100,7 +104,7 @@ describe('liveness', function () {
   })
 
   it('fails a manual repair when the link is lost', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 2, faults: { linkDelay: [500, 500] } })
+    const fleet = new SimCluster({ seed: 1, nodes: 2, faults: { linkDelay: [500, 500] } })
     const [a, b] = fleet.nodes
     fleet.startAll()
     fleet.pass(10_000)
@@ -121,7 +125,7 @@ describe('liveness', function () {
 
   it('rejects writes and drops gossip when their queues are full, even for tiny entries', () => {
     const limits = { ...SETTINGS.limits, writeQueueBytes: 64 * 1024, inboxBytes: 64 * 1024 }
-    const fleet = new Fleet({
+    const fleet = new SimCluster({
       seed: 1,
       nodes: 1,
       settings: { ...SETTINGS, limits },
@@ -155,7 +159,7 @@ describe('liveness', function () {
 
   it('pulls a gap although new gaps keep appearing', () => {
     const repair = { ...SETTINGS.repair, interval: 3_600_000 }
-    const fleet = new Fleet({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
+    const fleet = new SimCluster({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
     fleet.startAll()
     fleet.pass(5_000)
     const [a, b] = fleet.nodes
@@ -174,7 +178,7 @@ describe('liveness', function () {
   })
 
   it('disconnects a peer that never sends its hello', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 1 })
     fleet.startAll()
     const [node] = fleet.nodes as [SimNode]
     const { wall, mono } = fleet.now(node)
@@ -192,7 +196,7 @@ describe('liveness', function () {
 describe('link events from the transport', () => {
   it('linkProgress keeps a repair alive while one large value outlasts the session timeout', () => {
     const arrives = (reportsProgress: boolean): boolean => {
-      const fleet = new Fleet({ seed: 1, nodes: 2, faults: { bandwidth: 8_000 } })
+      const fleet = new SimCluster({ seed: 1, nodes: 2, faults: { bandwidth: 8_000 } })
       const [a, b] = fleet.nodes as [SimNode, SimNode]
       fleet.startAll()
       fleet.write(a, [{ op: 'put', key: 'large', value: new Uint8Array(400_000) }])
@@ -206,7 +210,7 @@ describe('link events from the transport', () => {
   })
 
   it('linkSuspect makes other daemons forward gossip around the link, until it recovers', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 3 })
+    const fleet = new SimCluster({ seed: 1, nodes: 3 })
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()
     for (const isSuspect of [false, true, false]) {

@@ -1,23 +1,23 @@
 /** A metered spoke sets the interval of its digest exchanges with its hub. */
 import assert from 'node:assert/strict'
 import { decodeLink } from '../../../../src/core/wire/link.ts'
-import { binary, Fleet, SETTINGS } from '../../../harness/fleet.ts'
+import { binary, SimCluster, SETTINGS } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { summaryOf } from '../../../harness/fleet-text.ts'
 
 const INTERVAL_MS = 300_000
 
-function hubAndSpoke(metered: boolean): { fleet: Fleet; hub: SimNode; spoke: SimNode } {
+function hubAndSpoke(metered: boolean): { fleet: SimCluster; hub: SimNode; spoke: SimNode } {
   const settings = { ...SETTINGS, repair: { ...SETTINGS.repair, interval: INTERVAL_MS } }
   const engine = ({ index }: SimNode): object => (index === 1 ? { settings, metered } : {})
-  const fleet = new Fleet({ seed: 1, nodes: 2, trace: false, engine })
+  const fleet = new SimCluster({ seed: 1, nodes: 2, trace: false, engine })
   fleet.startAll()
   fleet.pass(60_000)
   const [hub, spoke] = fleet.nodes as [SimNode, SimNode]
   return { fleet, hub, spoke }
 }
 
-function comparisonsInAnHour(fleet: Fleet): number {
+function comparisonsInAnHour(fleet: SimCluster): number {
   let count = 0
   fleet.observers.push({
     before: (_node, event) => {

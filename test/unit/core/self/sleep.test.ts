@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import type { CoreEffect } from '../../../../src/core/events.ts'
-import { binary, Fleet } from '../../../harness/fleet.ts'
+import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 
 const HOUR_MS = 3_600_000
@@ -12,13 +12,13 @@ const STALE_MS = 60_000
 type Freshness = Extract<CoreEffect, { type: 'freshness' }>
 
 describe('a replica after a system suspend', () => {
-  let fleet: Fleet
+  let fleet: SimCluster
   let answers: Map<number, Freshness>
   let a: SimNode
   let b: SimNode
 
   beforeEach(() => {
-    fleet = new Fleet({ seed: 1, nodes: 2 })
+    fleet = new SimCluster({ seed: 1, nodes: 2 })
     answers = new Map()
     fleet.observers.push({
       after: (_node, _event, effects) => {

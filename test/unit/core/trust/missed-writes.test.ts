@@ -1,14 +1,14 @@
 /** A key was written again and then deleted. A replica that missed the write still has the first value (R13). */
 import assert from 'node:assert/strict'
 import { binary, loseItems } from '../../../harness/fleet.ts'
-import type { Fleet, SimNode } from '../../../harness/fleet.ts'
+import type { SimCluster, SimNode } from '../../../harness/fleet.ts'
 import { stateOf } from '../../../harness/fleet-text.ts'
 import { agree, fleetOf, putKeys } from '../../../harness/wary-fleet.ts'
 
 const KEYS = 10
 
 describe('a missed write that is known only from its delete (R13)', () => {
-  let fleet: Fleet
+  let fleet: SimCluster
   let writer: SimNode
   let reader: SimNode
 

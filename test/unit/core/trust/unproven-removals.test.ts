@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import type { LocalMutation } from '../../../../src/core/data-types/write/put-delete.ts'
 import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
 import { binary, loseItems } from '../../../harness/fleet.ts'
-import type { Fleet, SimNode } from '../../../harness/fleet.ts'
+import type { SimCluster, SimNode } from '../../../harness/fleet.ts'
 import { stateOf, summaryOf } from '../../../harness/fleet-text.ts'
 import { agree, fleetOf, putKeys } from '../../../harness/wary-fleet.ts'
 
 /** One node loses all of 600 keys. The other holds back these deletes, except for one percent, which is allowed. */
-function holdMost(fleet: Fleet, holder: SimNode, loser: SimNode): void {
+function holdMost(fleet: SimCluster, holder: SimNode, loser: SimNode): void {
   fleet.startAll()
   putKeys(fleet, holder, 600)
   assert.ok(agree(fleet))
@@ -182,7 +182,7 @@ describe('real deletes that a replica has missed', function () {
   })
 
   /** Node c was away while this many keys, of this many, were deleted. Nobody remembers it. */
-  function awayWhileDeleted(keys: number, deleted = keys): { fleet: Fleet; c: SimNode } {
+  function awayWhileDeleted(keys: number, deleted = keys): { fleet: SimCluster; c: SimNode } {
     const fleet = fleetOf(3)
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()

@@ -17,7 +17,7 @@ import { decodeLink, encodeLink } from '../../../../src/core/wire/link.ts'
 import type { LinkType } from '../../../../src/core/wire/link.ts'
 import { Envelope } from '../../../../src/core/wire/messages.ts'
 import { everyMessageScene, PARTINGS } from '../../../tools/fuzz/samples.ts'
-import { Fleet, hash } from '../../../harness/fleet.ts'
+import { SimCluster, hash } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
 import { SCALE } from '../../../harness/scale.ts'
 
@@ -56,7 +56,7 @@ const DAMAGES_PER_FLEET = 3
 interface Captured {
   bytes: Uint8Array
   /** A fleet just before this message arrives at a node. */
-  replay: () => { fleet: Fleet; to: SimNode; from: string }
+  replay: () => { fleet: SimCluster; to: SimNode; from: string }
 }
 
 /** The largest message of each type that engines really send, except for those that are too large. */
@@ -88,7 +88,7 @@ function replayUntil(
   number: number,
   index: number,
   from: string,
-): { fleet: Fleet; to: SimNode; from: string } {
+): { fleet: SimCluster; to: SimNode; from: string } {
   const fleet = everyMessageScene()
   let count = 0
   fleet.observers.push({
@@ -215,7 +215,7 @@ describe('the wire format', function () {
   }
 
   it('a corrupt gossip payload is rejected as a whole, or harmless', () => {
-    const fleet = new Fleet({ seed: 1, nodes: 1 })
+    const fleet = new SimCluster({ seed: 1, nodes: 1 })
     const [node] = fleet.nodes
     fleet.startAll()
     const item = makeRegister(

@@ -10,7 +10,7 @@
 import type { Format } from '../../../../../src/core/map/item.ts'
 import { failureOf } from '../../../../simulation/batch.ts'
 import type { Failure } from '../../../../simulation/batch.ts'
-import { World } from './world.ts'
+import { ModelCluster } from './world.ts'
 
 /** Its worlds take longer. */
 const FORMAT_2_EVERY = 5
@@ -19,7 +19,7 @@ const FORMAT_2_EVERY = 5
 export function runCounting(seed: number, isVerbose = false): void {
   const formats: Format[] = seed % FORMAT_2_EVERY === 0 ? [1, 2] : [1]
   for (const format of formats) {
-    const world = new World(seed, format)
+    const world = new ModelCluster(seed, format)
     try {
       world.run()
     } catch (error) {

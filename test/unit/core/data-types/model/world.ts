@@ -23,7 +23,7 @@ import type { Surroundings } from './site.ts'
 
 const BEGIN = 1_700_000_000_000
 
-export class World implements Surroundings {
+export class ModelCluster implements Surroundings {
   now = BEGIN
   readonly format: Format
   readonly log: string[] = []
