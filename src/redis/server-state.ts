@@ -36,6 +36,20 @@ const BACKLOG_SHARE = 1 / 16
 const WRITE_IF_ABSENT =
   'a Redis client sent a write if absent, such as SETNX, during the first sync: the fleet may have a value that is not here yet, and this write can replace it as the value that every daemon shows. Set redis.loadingUntilReady to make clients wait'
 
+/** The buffer limits of the process, which the clients of all maps share. */
+export interface BufferBudgets {
+  input: ByteBudget
+  backlogs: Shared['backlogs']
+}
+
+export function createBufferBudgets(memoryBytes: number): BufferBudgets {
+  const max = Math.min(BACKLOG_BYTES_MAX, memoryBytes * BACKLOG_SHARE)
+  return {
+    input: { taken: 0, max: INPUT_BYTES_MAX },
+    backlogs: { replies: { taken: 0, max }, commands: { taken: 0, max } },
+  }
+}
+
 export interface ServerStateOptions {
   driver: MapPort
   password: Password | undefined
@@ -48,6 +62,7 @@ export interface ServerStateOptions {
   valueBytesMax: number
   /** How much memory the daemon may use. */
   memoryBytes: number
+  budgets: BufferBudgets
   clientsMax?: number | undefined
   log: Pick<Log, 'warn'>
   /** Sends to all other daemons; absent where there is no gossip. */
@@ -76,7 +91,7 @@ export class ServerState implements Shared {
   readonly clients = new Map<number, Caller>()
   readonly since = Date.now()
   readonly limits: RequestLimits
-  readonly input: ByteBudget = { taken: 0, max: INPUT_BYTES_MAX }
+  readonly input: ByteBudget
   readonly memory = (): RequestMemory => this.driver.map.memory.requests
   readonly backlogs: Shared['backlogs']
   readonly disconnects: ThrottledLog
@@ -99,8 +114,8 @@ export class ServerState implements Shared {
     const { valueBytesMax, publishPubsub, memoryBytes, log } = options
     this.memoryBytes = memoryBytes
     this.clientsMax = options.clientsMax ?? CLIENTS_MAX
-    const max = Math.min(BACKLOG_BYTES_MAX, memoryBytes * BACKLOG_SHARE)
-    this.backlogs = { replies: { taken: 0, max }, commands: { taken: 0, max } }
+    this.input = options.budgets.input
+    this.backlogs = options.budgets.backlogs
     this.disconnects = new ThrottledLog(log)
     this.scriptLog = new ThrottledLog(log)
     const syncLog = new ThrottledLog(log)

@@ -6,7 +6,7 @@ import type { Format } from '../../src/core/map/item.ts'
 import type { CoreSettings } from '../../src/core/settings.ts'
 import type { CoreDriver } from '../../src/daemon/engine/core-driver.ts'
 import { Connection } from '../../src/redis/connection/connection.ts'
-import { ServerState } from '../../src/redis/server-state.ts'
+import { createBufferBudgets, ServerState } from '../../src/redis/server-state.ts'
 import type { ServerStateOptions } from '../../src/redis/server-state.ts'
 import { committedView } from '../../src/redis/db/read-view.ts'
 import type { DataDirectory } from '../../src/store/data-dir.ts'
@@ -171,6 +171,7 @@ export class MemoryRedis {
   /** To the first server, writes through this one look like those of another machine. */
   anotherServer({
     password,
+    memoryBytes = 2 ** 32,
     ...options
   }: Partial<Omit<ServerStateOptions, 'password'>> & {
     password?: string | undefined
@@ -181,7 +182,8 @@ export class MemoryRedis {
       password: password === undefined ? undefined : { accepts: (given) => given === password },
       allowFlush: true,
       valueBytesMax: 16 * 1024 * 1024,
-      memoryBytes: 2 ** 32,
+      memoryBytes,
+      budgets: createBufferBudgets(memoryBytes),
       log: this.log.logger,
       fleet: { status: unknown, waits: { converged: unknown } },
       about: { name: 'a', version: '0.0.0', peerId: 'a' },

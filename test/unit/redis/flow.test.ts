@@ -1,5 +1,7 @@
 /** Backpressure on a connection: what it buffers, when it stops reading, and how it closes. */
 import assert from 'node:assert/strict'
+import type { MapPort } from '../../../src/redis/db/port.ts'
+import { ServedMaps } from '../../../src/redis/served-maps.ts'
 import type { ServerState } from '../../../src/redis/server-state.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 import type { MemoryClient } from '../../harness/redis-memory.ts'
@@ -131,6 +133,37 @@ describe('flow control of a Redis connection', () => {
       await redis.clock.tickAsync(5_000)
       await redis.settle()
       assert.deepEqual(clients.map(stateOf), ['closed', 'closed', 'reading'])
+    })
+
+    it('bounds the buffers of the clients of all maps together', async () => {
+      const { about, fleet, memoryBytes } = smallServer()
+      const { driver, log } = redis
+      // A new port is another map to `ServedMaps`.
+      const newPort = (): MapPort => ({
+        map: driver.map,
+        read: () => driver.read(),
+        ask: (question) => driver.ask(question),
+        command: (run, options) => driver.command(run, options),
+      })
+      const maps = new ServedMaps(() => ({ driver: newPort(), fleet, onChange: () => () => {} }), {
+        about,
+        memoryBytes,
+        password: undefined,
+        allowFlush: false,
+        loadsUntilReady: false,
+        valueBytesMax: MIB,
+        log: log.logger,
+      })
+      const clients = ['a', 'b', 'c'].map((name) => redis.client(maps.stateOf(name)))
+      for (const client of clients) {
+        client.socket.block()
+        await flood(client)
+        redis.clock.tick(1)
+      }
+      await redis.clock.tickAsync(5_000)
+      await redis.settle()
+      assert.deepEqual(clients.map(stateOf), ['closed', 'closed', 'reading'])
+      maps.stop()
     })
 
     it('buffers nothing before authentication', async () => {
