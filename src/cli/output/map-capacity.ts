@@ -2,8 +2,8 @@
 import { formatSize } from '../../config/units.ts'
 import { number, span } from '../../text/quantities.ts'
 
-/** At most what a map is charged for a string with a key of 20 bytes, a value of 8, and a fixed TTL. */
-const READING_BYTES = 304
+/** At most what a map is charged for a string with a short value, under a key of `append` or with a fixed TTL. */
+const READING_BYTES = 340
 const MINUTE_MS = 60_000
 
 export function capacityText(bytesMax: number): string {
