@@ -25,10 +25,10 @@ All daemons of a fleet have the same key file: make it once, and copy it over a
 safe channel. If you redirect it into a file, that file becomes readable by you
 alone (mode 0600). hearsayd requires this.
 
-The secret can be rotated while the fleet runs, without interrupting any
-connection. It takes three rounds: change the file with "rotate", copy it to
-every machine, run "reload" there, and check with "status" that all daemons have
-it.`,
+The secret can be rotated while the fleet runs. It takes three rounds: change
+the file with "rotate", copy it to every machine, run "reload" there, and check
+with "status" that all daemons have it. After the last round, connections that
+were made with the old secret are closed and dialled again.`,
     )
   return withExamples(command, [
     'hearsay network-key > fleet.key',
