@@ -161,8 +161,12 @@ export function read(
   return { does: 'read', arity, keys, run }
 }
 
-export function scanCommand(arity: number, run: ScanCommand['run']): ScanCommand {
-  return { does: 'scan', arity, keys: NO_KEYS, run }
+export function scanCommand(
+  arity: number,
+  run: ScanCommand['run'],
+  keys: Common['keys'] = ONE_KEY,
+): ScanCommand {
+  return { does: 'scan', arity, keys, run }
 }
 
 export function write(

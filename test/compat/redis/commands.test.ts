@@ -320,6 +320,28 @@ describe('commands, compared with redis-server', function () {
     }
   }
 
+  it('have the same arity and key positions in COMMAND INFO', async () => {
+    const { socket } = await world.start()
+    const [theirs, ours] = await Promise.all(
+      [redis!, socket].map(async (where) => {
+        const { items } = await world.client(where).ask('COMMAND', 'INFO')
+        const entries = items!.map(({ items: [name, arity, , ...rest] = [] }) => {
+          return [name!.text!, [arity!, ...rest.slice(0, 3)].map(shown).join(' ')] as const
+        })
+        return new Map(entries)
+      }),
+    )
+    // Redis lists shard channels as keys, to route them in a cluster.
+    for (const name of ['ssubscribe', 'sunsubscribe', 'spublish']) theirs!.delete(name)
+    const common = [...ours!.keys()].filter((name) => theirs!.has(name))
+    assert.ok(common.includes('mset'))
+    const differing = common.filter((name) => ours!.get(name) !== theirs!.get(name))
+    assert.deepEqual(
+      differing.map((name) => `${name} ${ours!.get(name)}, but in Redis ${theirs!.get(name)}`),
+      [],
+    )
+  })
+
   it('emit the same keyspace events for each notify-keyspace-events flag', async () => {
     const { socket } = await world.start({ allowFlush: true })
     const pairs = [redis!, socket].map((where) => [world.client(where), world.client(where)])
