@@ -158,7 +158,7 @@ async function assembleMember(
   const members = await Members.open(path.join(data.path, MEMBERS_FILE), listOptions, options.log)
   const hasPeers = knowsPeers || expectsFleet || members.hasFleet()
   const engineOptions = {
-    ...memberOptions(config, environmentOf(cluster, peerId), {
+    ...memberOptions(config, createEngineEnvironment(cluster, peerId), {
       hasPeers,
       members: members.list,
       isFormatFinal: () => roster.hasMapsOrLeaves,
@@ -258,7 +258,7 @@ async function assembleLeaf(
     tuning: networkTuning(config),
   })
   const engineOptions: EngineOptions = {
-    ...leafOptions(config, environmentOf(cluster, network.self)),
+    ...leafOptions(config, createEngineEnvironment(cluster, network.self)),
     nonce: startNonce(),
   }
   const parts = { config, roster, network, log }
@@ -276,7 +276,7 @@ async function assembleLeaf(
   return daemon
 }
 
-function environmentOf(cluster: Cluster, peerId: string): EngineEnvironment {
+function createEngineEnvironment(cluster: Cluster, peerId: string): EngineEnvironment {
   const random = {
     bytes: (count: number) => randomBytes(count),
     float: () => randomBytes(6).readUIntBE(0, 6) / 2 ** 48,

@@ -97,10 +97,10 @@ export function throwProgramReplaced(cause: unknown): never {
 
 /** A mistake of the calling program. */
 export function wrongType(what: string, wanted: string, value: unknown): TypeError {
-  return new TypeError(`${what} must be ${wanted}, not ${nameOf(value)}`)
+  return new TypeError(`${what} must be ${wanted}, not ${describeValue(value)}`)
 }
 
-function nameOf(value: unknown): string {
+function describeValue(value: unknown): string {
   if (value === null || value === undefined || Number.isNaN(value)) return String(value)
   return typeof value === 'object' ? 'an object' : `a ${typeof value}`
 }

@@ -17,6 +17,6 @@ export const wallClock = count.describe('wall clock, milliseconds since 1970')
 export const hex32 = text.regex(/^[0-9a-f]{32}$/)
 
 /** Gives a schema a narrower type, for values that later versions may extend: the OpenAPI document stays open to them. */
-export function typed<T>(schema: z.ZodType): z.ZodType<T> {
+export function withNarrowedType<T>(schema: z.ZodType): z.ZodType<T> {
   return schema as z.ZodType<T>
 }

@@ -1,7 +1,17 @@
 /** The status of a daemon. `daemon.ts` has the methods, and says how times are given. */
 import * as z from 'zod'
 import { Launch } from './launch.ts'
-import { count, duration, flag, hex32, ms, text, texts, typed, wallClock } from './fields.ts'
+import {
+  count,
+  duration,
+  flag,
+  hex32,
+  ms,
+  text,
+  texts,
+  withNarrowedType,
+  wallClock,
+} from './fields.ts'
 import { Formation, MemberSummary } from './membership.ts'
 import { NamedPeer, RosterSummary } from './roster.ts'
 import { LeafStatus, LeavesStatus, MapProblem, MapStatus, Role } from './map-status.ts'
@@ -296,7 +306,7 @@ export interface TransportCounters {
   protocolViolations: number
 }
 
-const format = typed<1 | 2>(count)
+const format = withNarrowedType<1 | 2>(count)
 const counters = z.record(text, z.number())
 
 /** All maps of a daemon. With a thousand of them it can be five seconds old. */
@@ -429,7 +439,7 @@ export const Status = z.strictObject({
   http: HttpStatus.describe('Absent without `http.listen`.').exactOptional(),
   redis: RedisStatus.describe('Absent for daemons before version 0.3.0.').exactOptional(),
   counters,
-  transport: typed<TransportCounters>(counters),
+  transport: withNarrowedType<TransportCounters>(counters),
 })
 export type Status = z.infer<typeof Status>
 

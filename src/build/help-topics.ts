@@ -8,7 +8,7 @@ import { lexer } from 'marked'
 import type { MarkedToken, Token, Tokens } from 'marked'
 
 import { TOPICS } from '../cli/topics/index.ts'
-import { COLUMNS, definitions, INDENT, wrapped } from '../cli/topics/layout.ts'
+import { COLUMNS, formatDefinitions, INDENT, wrapText } from '../cli/topics/layout.ts'
 
 const MARK = /^<!-- help: (.+) -->/
 
@@ -25,28 +25,31 @@ export function writeHelpTopics(manual: string, out: string): void {
     .filter((page) => page.endsWith('.md'))
     .flatMap((page) => markedSections(page, readFileSync(path.join(manual, page), 'utf8')))
   for (const { page, topics } of sections) {
-    const stray = topics.find((topic) => !pagesOf(topic).includes(page))
+    const stray = topics.find((topic) => !sourcePagesOfTopic(topic).includes(page))
     if (stray !== undefined) throw new Error(`${page} is not a page of the help topic ${stray}`)
   }
   mkdirSync(out, { recursive: true })
-  for (const topic of Object.keys(TOPICS).filter((name) => pagesOf(name).length > 0)) {
+  for (const topic of Object.keys(TOPICS).filter((name) => sourcePagesOfTopic(name).length > 0)) {
     writeFileSync(path.join(out, `${topic}.txt`), buildTopic(topic, sections))
   }
 }
 
-function pagesOf(topic: string): readonly string[] {
+function sourcePagesOfTopic(topic: string): readonly string[] {
   const source = TOPICS[topic]?.source
   return typeof source === 'object' ? source : []
 }
 
 function buildTopic(topic: string, all: readonly Section[]): string {
-  const sections = pagesOf(topic).flatMap((page) => {
+  const sections = sourcePagesOfTopic(topic).flatMap((page) => {
     const found = all.filter((section) => section.page === page && section.topics.includes(topic))
     if (found.length === 0) throw new Error(`${page} has no section for the help topic ${topic}`)
     return found
   })
-  const pages = new Set([...pagesOf(topic), ...sections.flatMap(({ linkedPages }) => linkedPages)])
-  const manual = wrapped([...pages].map((page) => `docs/${page}`).join(', '), INDENT)
+  const pages = new Set([
+    ...sourcePagesOfTopic(topic),
+    ...sections.flatMap(({ linkedPages }) => linkedPages),
+  ])
+  const manual = wrapText([...pages].map((page) => `docs/${page}`).join(', '), INDENT)
   return `${[...sections.map(({ text }) => text), `IN THE MANUAL\n${manual}`].join('\n\n')}\n`
 }
 
@@ -71,17 +74,17 @@ export function markedSections(page: string, markdown: string): Section[] {
 function renderBlock(token: Token): string {
   const known = token as MarkedToken
   if (known.type === 'heading') return renderInline(known.tokens).toUpperCase()
-  if (known.type === 'paragraph') return wrapped(renderInline(known.tokens))
+  if (known.type === 'paragraph') return wrapText(renderInline(known.tokens))
   if (known.type === 'code') return known.text.replaceAll(/^(?=.)/gm, INDENT)
-  if (known.type === 'list') return list(known)
+  if (known.type === 'list') return renderList(known)
   if (known.type === 'table') return renderTable(known)
   throw new Error(`a help topic cannot show this: ${token.raw}`)
 }
 
-function list({ ordered, items }: Tokens.List): string {
+function renderList({ ordered, items }: Tokens.List): string {
   return items
     .map(({ tokens }, at) =>
-      wrapped(renderInline(tokens), `${INDENT}${ordered ? `${at + 1}.` : '-'} `),
+      wrapText(renderInline(tokens), `${INDENT}${ordered ? `${at + 1}.` : '-'} `),
     )
     .join('\n')
 }
@@ -97,11 +100,11 @@ function renderTable({ header, rows }: Tokens.Table): string {
   )
   if (aligned.every((line) => line.length <= COLUMNS)) return aligned.join('\n')
   const rule = '-'.repeat(COLUMNS - INDENT.length)
-  if (head.length === 2) return definitions([head, [rule], ...body])
+  if (head.length === 2) return formatDefinitions([head, [rule], ...body])
   const labelled = body.map((row) =>
     row.map((cell, at) => (at === 0 || cell === '' ? cell : `${head[at]}: ${cell}`)),
   )
-  return definitions([head.slice(0, 1), [rule], ...labelled])
+  return formatDefinitions([head.slice(0, 1), [rule], ...labelled])
 }
 
 /** Code gets quotation marks where it could be read as prose. A link becomes its text. */

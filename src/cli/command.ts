@@ -1,11 +1,11 @@
 /** What the commands of `hearsay` share: the global options, the client for the chosen daemon, and the examples in the help. */
 import type { Command } from 'commander'
 
-import { surroundings } from '../config/config.ts'
+import { processEnvironment } from '../config/config.ts'
 import { ControlClient } from '../control/client/client.ts'
 import { HearsayError } from '../errors.ts'
 import { VERSION } from '../version.ts'
-import { say } from './output/output.ts'
+import { printToStderr } from './output/output.ts'
 import { withSlowNotice } from './output/slow-notice.ts'
 import { invocationOf } from './output/shell-words.ts'
 import { findDaemon } from '../config/find-daemon.ts'
@@ -21,7 +21,7 @@ export interface GlobalOptions extends UrlOptions, MapOptions {
 
 /** The daemon that the global options or the environment name. */
 export function daemonAddress(options: GlobalOptions): DaemonAddress {
-  const address = findDaemon(surroundings(), options)
+  const address = findDaemon(processEnvironment(), options)
   if (address.map?.endsWith('*') !== true || options.takesPattern === true) return address
   const message = `--map: ${address.map} is a pattern, which only "list", "export", "forward" and "watch" without --exec take: name one map`
   throw new HearsayError('BAD_ARGUMENT', message)
@@ -52,7 +52,9 @@ export async function withClient<T>(
   const what = awaited ?? `the daemon at ${name}; is it paused, or very busy?`
   const isSilent = awaited === null || options.json === true || !process.stderr.isTTY
   try {
-    return await task(isSilent ? client : withSlowNotice(client, () => say(`waiting for ${what}`)))
+    return await task(
+      isSilent ? client : withSlowNotice(client, () => printToStderr(`waiting for ${what}`)),
+    )
   } catch (error) {
     if (!(error instanceof HearsayError)) throw await explainVersionMismatch(error, client)
     throw error.code === 'NO_DAEMON' && 'socketPath' in address
@@ -72,7 +74,7 @@ async function withStartHint(
   const tried = others.length === 0 ? '' : `, and there is none at ${others.join(', ')}`
   // Loaded only here, because it loads everything that reads a daemon's settings.
   const { startHint } = await import('./output/start-hint.ts')
-  const hint = startHint(socketPath, surroundings(), invocationOf('hearsayd'))
+  const hint = startHint(socketPath, processEnvironment(), invocationOf('hearsayd'))
   return new HearsayError('NO_DAEMON', `${error.message}${tried}. ${hint}`, { cause: error })
 }
 

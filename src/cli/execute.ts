@@ -5,7 +5,7 @@ import type { Command } from 'commander'
 import { HearsayError } from '../errors.ts'
 import { EXIT, exitCodeOf, formatErrorLine } from './exit.ts'
 import { rejectFlagsAsValues } from './options/flag-values.ts'
-import { say } from './output/output.ts'
+import { printToStderr } from './output/output.ts'
 
 /** Returns the exit code. */
 export async function execute(hearsay: Command, args: readonly string[]): Promise<number> {
@@ -14,20 +14,20 @@ export async function execute(hearsay: Command, args: readonly string[]): Promis
     await hearsay.parseAsync(args, { from: 'user' })
     return Number(process.exitCode ?? EXIT.done)
   } catch (error) {
-    report(error, hearsay.opts<{ json?: boolean }>().json === true)
+    reportError(error, hearsay.opts<{ json?: boolean }>().json === true)
     return exitCodeOf(error)
   }
 }
 
-function report(error: unknown, json: boolean): void {
+function reportError(error: unknown, json: boolean): void {
   // Commander has printed the message already.
   if (error instanceof CommanderError) return
   if (!(error instanceof HearsayError)) {
-    say(
+    printToStderr(
       `a bug in hearsay: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}`,
     )
   } else if (json) {
     const { code, message } = error
     process.stderr.write(`${JSON.stringify({ error: { code, message } })}\n`)
-  } else say(formatErrorLine(error))
+  } else printToStderr(formatErrorLine(error))
 }

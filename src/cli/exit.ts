@@ -3,7 +3,7 @@ import { CommanderError } from 'commander'
 
 import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
-import { printable } from './options/bytes.ts'
+import { sanitizeForTerminal } from './options/bytes.ts'
 
 export const EXIT = {
   done: 0,
@@ -37,5 +37,5 @@ export function exitCodeOf(error: unknown): number {
 
 /** An error on one line and harmless to a terminal, whatever its message quotes from a damaged file or a peer. */
 export function formatErrorLine({ message, code }: HearsayError): string {
-  return `${printable(message)} (${code})`
+  return `${sanitizeForTerminal(message)} (${code})`
 }

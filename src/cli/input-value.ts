@@ -6,14 +6,14 @@ import { HearsayError } from '../errors.ts'
 import { readAtMost } from './input.ts'
 import { parseBytes } from './options/bytes.ts'
 import type { Form } from './options/bytes.ts'
-import { say } from './output/output.ts'
+import { printToStderr } from './output/output.ts'
 
 /** Twice the size of the largest value, because it may be hexadecimal. The daemon refuses a value that is too large. */
 const INPUT_BYTES_MAX = 2 * VALUE_BYTES_MAX + 2
 
 /** All of standard input, as one value. */
 export async function readValue(form: Form): Promise<Uint8Array> {
-  if (process.stdin.isTTY) say('type the value, and end it with Ctrl-D')
+  if (process.stdin.isTTY) printToStderr('type the value, and end it with Ctrl-D')
   const input = await readAtMost(process.stdin, INPUT_BYTES_MAX)
   if (input === undefined) {
     const message = `standard input has more bytes than a value may have (${VALUE_BYTES_MAX} bytes)`
@@ -40,7 +40,9 @@ export async function readDash(
     throw new HearsayError('BAD_ARGUMENT', message)
   }
   if (dashes > 0 && isInputPiped())
-    say('warning: "-" is taken as a dash, and standard input is not read: add --stdin to read it')
+    printToStderr(
+      'warning: "-" is taken as a dash, and standard input is not read: add --stdin to read it',
+    )
   return undefined
 }
 

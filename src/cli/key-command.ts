@@ -61,11 +61,12 @@ export interface WriteRow<Flags> extends Row {
 }
 
 export function readCommand<Flags>(row: ReadRow<Flags>): () => Command {
-  return () => withFormOptions(commandOf<Flags>(row, (input) => row.print(input)))
+  return () => withFormOptions(buildCommand<Flags>(row, (input) => row.print(input)))
 }
 
 export function writeCommand<Flags>(row: WriteRow<Flags>): () => Command {
-  return () => withWaitOptions(withFormOptions(commandOf<Flags>(row, (input) => write(row, input))))
+  return () =>
+    withWaitOptions(withFormOptions(buildCommand<Flags>(row, (input) => write(row, input))))
 }
 
 /** A command that prints a sorted set or a list by rank. */
@@ -89,7 +90,7 @@ export function rangeCommand(kind: Collection, row: Row): () => Command {
   })
 }
 
-function commandOf<Flags>(row: Row, run: (input: Input<Flags>) => Promise<void>): Command {
+function buildCommand<Flags>(row: Row, run: (input: Input<Flags>) => Promise<void>): Command {
   const command = new Command(row.name).description(row.description).argument('<key>')
   for (const [syntax, about, byDefault] of row.arguments ?? [])
     command.argument(syntax, about, byDefault)

@@ -1,7 +1,7 @@
 /** The text after a wrong command line: the error of the parser, a hint, and how to use the command. */
 import type { Command, CommanderError } from 'commander'
 
-import { say } from './output/output.ts'
+import { printToStderr } from './output/output.ts'
 
 const STOPPING =
   'Ctrl-C stops a daemon that runs on a terminal, and "systemctl stop hearsayd" one of the system'
@@ -58,7 +58,8 @@ const HINTS: Record<string, Hint> = {
 export function explainWrongUsage(command: Command, isTopic?: IsTopic): void {
   command.configureOutput({ outputError: () => undefined }).exitOverride((error) => {
     // Exit code 0 is for --help. A command without its subcommand prints its help too.
-    if (error.exitCode !== 0 && error.code !== 'commander.help') explain(command, error, isTopic)
+    if (error.exitCode !== 0 && error.code !== 'commander.help')
+      explainUsageError(command, error, isTopic)
     throw error
   })
   for (const part of command.commands) explainWrongUsage(part, isTopic)
@@ -72,13 +73,18 @@ export function warnOfRepeatedOptions(command: Command): void {
     command.on(`option:${option.name()}`, (value: string) => {
       const isSecond = values.size === 1 && !values.has(value)
       values.add(value)
-      if (isSecond) say(`warning: ${option.long} is given more than once; only the last one counts`)
+      if (isSecond)
+        printToStderr(`warning: ${option.long} is given more than once; only the last one counts`)
     })
   }
   command.commands.forEach(warnOfRepeatedOptions)
 }
 
-function explain(command: Command, { code, message }: CommanderError, isTopic?: IsTopic): void {
+function explainUsageError(
+  command: Command,
+  { code, message }: CommanderError,
+  isTopic?: IsTopic,
+): void {
   const hint = HINTS[code]?.(command, message, isTopic)
   const lines = [
     // A hint is better than the parser's proposal of a name with similar letters.

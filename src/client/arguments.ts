@@ -4,7 +4,7 @@
  */
 import { WHEN_FULL } from '../control/client/producer.ts'
 import { HearsayError, wrongType } from '../errors.ts'
-import { nearest } from '../util/nearest.ts'
+import { findClosestName } from '../util/nearest.ts'
 
 /** Returns the value as the client needs it. Throws if it cannot be obeyed. */
 type Reader = (value: unknown, name: string) => unknown
@@ -238,7 +238,7 @@ const WARNINGS_MAX = 100
 const warned = new Set<string>()
 
 function warnOf(method: string, name: string, known: readonly string[]): void {
-  const meant = nearest(name, known)
+  const meant = findClosestName(name, known)
   const message = `${method} ignores the option ${name}${meant === undefined ? '' : `; did you mean ${meant}?`}`
   if (warned.has(message) || warned.size >= WARNINGS_MAX) return
   warned.add(message)

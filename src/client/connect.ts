@@ -1,4 +1,4 @@
-import { surroundings } from '../config/config.ts'
+import { processEnvironment } from '../config/config.ts'
 import { findDaemon } from '../config/find-daemon.ts'
 import type { MapOptions, UrlOptions } from '../config/find-daemon.ts'
 import { awaitReady } from '../control/client/await-ready.ts'
@@ -40,7 +40,7 @@ export async function connect(...args: unknown[]): Promise<Client> {
   if (named === '') {
     throw new HearsayError('BAD_ARGUMENT', 'socket: the path is empty; is a variable not set?')
   }
-  const address = findDaemon(surroundings(), options)
+  const address = findDaemon(processEnvironment(), options)
   refusePattern(address.map)
   const control = new ControlClient({ ...address, refusesSyncing: waitForReady })
   try {

@@ -191,7 +191,7 @@ export interface Surroundings {
   platform: string
 }
 
-export function surroundings(): Surroundings {
+export function processEnvironment(): Surroundings {
   return {
     env: process.env,
     root: process.getuid?.() === 0,
@@ -248,7 +248,10 @@ function ifAbsolutePath(text: string | undefined): string | undefined {
 }
 
 /** The settings of a daemon without any flags or file. `data` may be given. */
-export function defaultConfig(data?: string, at: Surroundings = surroundings()): DaemonConfig {
+export function defaultConfig(
+  data?: string,
+  at: Surroundings = processEnvironment(),
+): DaemonConfig {
   const dir = data === undefined ? defaultDataDir(at) : path.resolve(data)
   return {
     data: dir,

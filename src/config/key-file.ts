@@ -19,7 +19,7 @@ import path from 'node:path'
 import * as z from 'zod'
 
 import { HearsayError } from '../errors.ts'
-import { nearest } from '../util/nearest.ts'
+import { findClosestName } from '../util/nearest.ts'
 import { isPrivate, privacyAdvice, processCredentials } from './secret-file.ts'
 import type { Permissions } from './secret-file.ts'
 import { holdsSecret, withoutSecrets } from './secrets.ts'
@@ -65,13 +65,13 @@ export function formatNetworkKey(key: NetworkKey): string {
 version: ${VERSION}
 
 # These two never change. Other values make another fleet.
-cluster: ${hex(key.clusterId)}
-fingerprint: ${hex(key.fingerprintKey)}
+cluster: ${toHex(key.clusterId)}
+fingerprint: ${toHex(key.fingerprintKey)}
 
 # A daemon needs one of these secrets to join. The first one is used, and all are accepted.
 # "hearsay network-key rotate FILE" replaces the secret in three steps, while the fleet runs.
 secrets:
-${key.secrets.map((secret) => `  - ${hex(secret)}\n`).join('')}`
+${key.secrets.map((secret) => `  - ${toHex(secret)}\n`).join('')}`
 }
 
 /** It has no `secrets`, so `readKeyFile` of every release refuses it. */
@@ -79,8 +79,8 @@ export function formatLeafKey(key: LeafKey): string {
   return `# The key of a leaf of a hearsay fleet. It is no network key, and admits nobody.
 
 version: ${VERSION}
-cluster: ${hex(key.clusterId)}
-fingerprint: ${hex(key.fingerprintKey)}
+cluster: ${toHex(key.clusterId)}
+fingerprint: ${toHex(key.fingerprintKey)}
 `
 }
 
@@ -92,7 +92,7 @@ export function parseLeafKey(text: string): LeafKey | undefined {
   return { clusterId: Buffer.from(cluster, 'hex'), fingerprintKey: Buffer.from(fingerprint, 'hex') }
 }
 
-export function hex(bytes: Uint8Array): string {
+export function toHex(bytes: Uint8Array): string {
   return Buffer.from(bytes).toString('hex')
 }
 
@@ -179,7 +179,7 @@ function read(file: string, isSafe: IsSafe): NetworkKey {
 /** The message does not show the unknown key: a secret may be where a name should be. */
 function unknownKeyMessage(name: string): string {
   const known = Object.keys(keySchema.shape)
-  const meant = nearest(name, known)
+  const meant = findClosestName(name, known)
   return meant === undefined
     ? `unknown key; known are ${known.join(', ')}`
     : `unknown key; did you mean ${meant}?`

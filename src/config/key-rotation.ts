@@ -20,7 +20,7 @@ import type { Document } from 'yaml'
 import { HearsayError } from '../errors.ts'
 import { labelOf } from '../net/admission/admission.ts'
 import { writeFileAtomic } from '../store/durable-files.ts'
-import { hex, readKeyFileToChange, SECRET_BYTES } from './key-file.ts'
+import { toHex, readKeyFileToChange, SECRET_BYTES } from './key-file.ts'
 import type { NetworkKey } from './key-file.ts'
 import { decodeYamlBytes } from './yaml-file.ts'
 
@@ -37,7 +37,7 @@ export interface RotationStep {
 export async function rotateKeyFile(file: string): Promise<RotationStep> {
   const key = readKeyFileToChange(file)
   const doc = parseDocument(decodeYamlBytes(await readFile(file)), { schema: 'failsafe' })
-  const taken = take(file, key, doc)
+  const taken = applyRotationStep(file, key, doc)
   await replaceKeyFile(file, doc.toString({ lineWidth: 0 }))
   return taken
 }
@@ -54,30 +54,30 @@ export async function replaceKeyFile(file: string, text: string): Promise<void> 
   }
 }
 
-function take(file: string, key: NetworkKey, doc: Document): RotationStep {
+function applyRotationStep(file: string, key: NetworkKey, doc: Document): RotationStep {
   const list = doc.get('secrets')
   if (!isSeq(list)) throw new HearsayError('BAD_KEY_FILE', `${file}: "secrets" is not a list`)
   const [first, second] = key.secrets
   if (key.rotation === undefined) {
     if (second !== undefined) throw ambiguousRotationError(file, key.secrets.length)
     const secret = randomBytes(SECRET_BYTES)
-    list.add(doc.createNode(hex(secret)))
+    list.add(doc.createNode(toHex(secret)))
     doc.set('rotation', 'added')
-    return step(1, [first, secret], { fresh: secret, old: first })
+    return describeRotationStep(1, [first, secret], { fresh: secret, old: first })
   }
   if (second === undefined || key.secrets.length > 2)
     throw ambiguousRotationError(file, key.secrets.length)
   if (key.rotation === 'added') {
     list.items.reverse()
     doc.set('rotation', 'used')
-    return step(2, [second, first], { fresh: second, old: first })
+    return describeRotationStep(2, [second, first], { fresh: second, old: first })
   }
   list.items.splice(1)
   doc.delete('rotation')
-  return step(3, [first], { fresh: first, old: second })
+  return describeRotationStep(3, [first], { fresh: first, old: second })
 }
 
-function step(
+function describeRotationStep(
   number: RotationStep['step'],
   secrets: Uint8Array[],
   { fresh, old }: { fresh: Uint8Array; old: Uint8Array },

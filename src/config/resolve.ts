@@ -10,8 +10,8 @@ import type * as z from 'zod'
 import type { Launch } from '../api/launch.ts'
 import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
-import { nearest } from '../util/nearest.ts'
-import { defaultConfig, defaultDataDir, redisSocketOf, surroundings } from './config.ts'
+import { findClosestName } from '../util/nearest.ts'
+import { defaultConfig, defaultDataDir, redisSocketOf, processEnvironment } from './config.ts'
 import type { DaemonConfig, Surroundings } from './config.ts'
 import { pathOfVariable } from './environment.ts'
 import { ROSTER_LISTEN, usesRoster } from './roster-settings.ts'
@@ -52,7 +52,7 @@ export function resolveSources(sources: Sources = {}): Resolved {
 }
 
 function resolve(sources: Sources): Resolved {
-  const at = sources.at ?? surroundings()
+  const at = sources.at ?? processEnvironment()
   const cwd = sources.cwd ?? process.cwd()
   const shown = sources.file ?? pathOfVariable(at.env, 'HEARSAY_CONFIG') ?? ''
   const file = shown === '' ? undefined : path.resolve(cwd, shown)
@@ -67,7 +67,7 @@ function resolve(sources: Sources): Resolved {
     combined,
   )
   if (combined.listen === undefined && usesRoster(config)) config.listen = [ROSTER_LISTEN]
-  checkTogether(config)
+  checkCombinations(config)
   const overridden = readEnvAssignments(at.env).flatMap(({ path: keys, by }) => {
     const [inFile, inEnvironment, inFlags] = layers.map((layer) => valueAt(layer, keys))
     const loses = inFile !== undefined && !isDeepStrictEqual(inFile, inEnvironment)
@@ -100,7 +100,7 @@ function fromAssignments(
   }
   const result = settingsSchema({ dir, home }).safeParse(raw)
   if (result.success) return result.data ?? {}
-  throw refuse(code, result.error.issues, (issue) => {
+  throw invalidConfigError(code, result.error.issues, (issue) => {
     const by = assignments.find(({ path: keys }) => keys.every((key, i) => key === issue.path[i]))
     const last = issue.path.slice(by?.path.length).at(-1)
     const field = typeof last === 'string' ? `${last}: ` : ''
@@ -113,13 +113,13 @@ function fromFile(file: string, shown: string, home: string): Settings {
   const schema = settingsSchema({ dir: path.dirname(file), home })
   const result = schema.safeParse(withoutNulls(yaml.content))
   if (result.success) return result.data ?? {}
-  throw refuse('BAD_CONFIG', result.error.issues, (issue) => {
+  throw invalidConfigError('BAD_CONFIG', result.error.issues, (issue) => {
     const at = issue.path.map(String)
     if (issue.code !== 'unrecognized_keys') {
       return `${[yaml.where(issue.path), ...(at.length > 0 ? [at.join('.')] : [])].join(': ')}: ${issue.message}`
     }
     const key = issue.keys[0] ?? ''
-    return `${yaml.whereKey(issue.path, key)}: ${[...at, key].join('.')}: unknown key${suggest(at, key)}`
+    return `${yaml.whereKey(issue.path, key)}: ${[...at, key].join('.')}: unknown key${suggestSetting(at, key)}`
   })
 }
 
@@ -134,7 +134,7 @@ function withoutNulls(value: unknown): unknown {
   )
 }
 
-function refuse(
+function invalidConfigError(
   code: ErrorCode,
   issues: readonly z.core.$ZodIssue[],
   describe: (issue: z.core.$ZodIssue) => string,
@@ -153,7 +153,7 @@ const plain = (text: string) => text.toLowerCase().replace(/[_-]/g, '')
  * The setting that was probably meant by `key` in section `at`: one with a similar name there, or with the same name
  * elsewhere.
  */
-function suggest(at: readonly string[], key: string): string {
+function suggestSetting(at: readonly string[], key: string): string {
   if (at[0] === 'extraSockets') return '; known here: path, protocol, access, mode, group'
   if (at[0] === 'http' && at[1] === 'tokens') return '; known here: file, access'
   const settings = knobPaths()
@@ -162,7 +162,7 @@ function suggest(at: readonly string[], key: string): string {
       .filter((keys) => at.every((part, i) => keys[i] === part))
       .map((keys) => keys[at.length] ?? ''),
   )
-  const near = nearest(key, siblings)
+  const near = findClosestName(key, siblings)
   const elsewhere = settings.find((keys) => plain(keys.at(-1) ?? '') === plain(key))
   const meant = near === undefined ? elsewhere?.join('.') : [...at, near].join('.')
   return meant === undefined
@@ -186,7 +186,7 @@ function isSection(value: unknown): value is object {
 }
 
 /** Errors that no single setting shows. */
-function checkTogether(config: DaemonConfig): void {
+function checkCombinations(config: DaemonConfig): void {
   const open = config.listen.find((address) => !isLoopback(address))
   if (config.networkKey === undefined && open !== undefined && !usesRoster(config)) {
     throw new HearsayError(

@@ -49,7 +49,7 @@ function defineSetting<T>(
       if (value !== undefined) return value
       const text = typeof found === 'number' ? String(found) : found
       const why = typeof text === 'string' ? hint(text) : undefined
-      const message = `expected ${expected}, found ${show(found)}${why === undefined ? '' : `; ${why}`}`
+      const message = `expected ${expected}, found ${formatFoundValue(found)}${why === undefined ? '' : `; ${why}`}`
       context.addIssue({ code: 'custom', message })
       return z.NEVER
     })
@@ -59,7 +59,7 @@ function defineSetting<T>(
 const FOUND_CHARACTERS_MAX = 60
 
 /** The value that was found, as it was typed, but shortened. */
-export function show(found: unknown): string {
+export function formatFoundValue(found: unknown): string {
   if (found === null || found === undefined) return 'nothing'
   const plain =
     typeof found === 'string' &&
@@ -151,7 +151,7 @@ function list(what: string, one: ReturnType<typeof defineSetting<string>>) {
               .filter((part) => part !== '')
           : found,
       z.array(one.unwrap(), {
-        error: (issue) => `expected a list of ${what}, found ${show(issue.input)}`,
+        error: (issue) => `expected a list of ${what}, found ${formatFoundValue(issue.input)}`,
       }),
     )
     .optional()
@@ -233,7 +233,7 @@ const section = <S extends z.core.$ZodLooseShape>(shape: S) =>
     .strictObject(shape, {
       error: (issue) =>
         issue.code === 'invalid_type'
-          ? `expected a section with the keys ${Object.keys(shape).join(', ')}; found ${show(issue.input)}`
+          ? `expected a section with the keys ${Object.keys(shape).join(', ')}; found ${formatFoundValue(issue.input)}`
           : undefined,
     })
     .optional()
@@ -257,7 +257,7 @@ function extraSocketsSetting(base: PathBase) {
   })
   const sockets = z.array(socket.unwrap(), {
     error: ({ input }) =>
-      `expected a list of sockets such as [{"path": "read.sock", "access": "read"}], found ${show(input)}`,
+      `expected a list of sockets such as [{"path": "read.sock", "access": "read"}], found ${formatFoundValue(input)}`,
   })
   const most = sockets.max(EXTRA_SOCKETS_MAX, `expected at most ${EXTRA_SOCKETS_MAX} sockets`)
   return z.preprocess(fromJson, most).optional()

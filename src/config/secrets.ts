@@ -14,11 +14,11 @@ export function withoutSecrets<T>(task: () => T): T {
     return task()
   } catch (error) {
     if (!(error instanceof HearsayError)) throw error
-    throw new HearsayError(error.code, masked(error.message), { cause: error })
+    throw new HearsayError(error.code, maskSecrets(error.message), { cause: error })
   }
 }
 
-export function masked(text: string): string {
+export function maskSecrets(text: string): string {
   return withoutTickets(text).replaceAll(SECRET, '…')
 }
 

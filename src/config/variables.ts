@@ -5,11 +5,11 @@
  * path of the socket is HEARSAY_SOCKET. An unknown variable does not stop the daemon, because container platforms add some.
  * If it looks like a misspelt setting, it is reported.
  */
-import { nearest } from '../util/nearest.ts'
+import { findClosestName } from '../util/nearest.ts'
 import { describePathProblem } from './environment.ts'
 import type { Environment } from './environment.ts'
 import { knobPaths } from './schema.ts'
-import { masked } from './secrets.ts'
+import { maskSecrets } from './secrets.ts'
 
 /** A setting from a flag or variable: its path in the settings, its value, and the name of the flag or variable. */
 export interface Assignment {
@@ -31,13 +31,13 @@ export function envVariableName(keys: readonly string[]): string {
 export function readEnvAssignments(env: Environment): Assignment[] {
   return knobPaths().flatMap((keys) => {
     const by = envVariableName(keys)
-    const value = valueOf(env, by)
+    const value = readVariable(env, by)
     // Empty means unset, as everywhere in shells and unit files.
     return value === undefined || value === '' ? [] : [{ path: keys, value, by }]
   })
 }
 
-function valueOf(env: Environment, name: string): string | undefined {
+function readVariable(env: Environment, name: string): string | undefined {
   if (PATHS.includes(name)) return env[name]
   // No other setting can begin or end with a space or a quotation mark.
   const text = env[name]?.trim()
@@ -55,7 +55,9 @@ export function environmentWarnings(env: Environment): string[] {
     if (value === '' || !/^hearsayd?_/i.test(name) || OF_PLATFORMS.test(name)) return []
     if (known.includes(name)) {
       const fault = PATHS.includes(name) ? describePathProblem(value) : undefined
-      return fault === undefined ? [] : [`${name} is ${masked(JSON.stringify(value))}; ${fault}`]
+      return fault === undefined
+        ? []
+        : [`${name} is ${maskSecrets(JSON.stringify(value))}; ${fault}`]
     }
     const meant = suggestVariable(name, known)
     return meant === undefined
@@ -69,7 +71,7 @@ function suggestVariable(name: string, known: readonly string[]): string | undef
   const variables = new Map(known.map((variable) => [variable.replace('HEARSAY_', ''), variable]))
   // HEARSAY_DATA_DIR, HEARSAY_SOCKET_PATH
   const longer = [...variables.keys()].filter((one) => own.startsWith(`${one}_`)).at(-1)
-  const near = nearest(own, variables.keys())
+  const near = findClosestName(own, variables.keys())
   // HEARSAY_HOME and HEARSAY_USER may belong to another program. People rarely mistype the first letter.
   return variables.get(longer ?? (near?.[0] === own[0] ? (near ?? '') : ''))
 }

@@ -34,7 +34,7 @@ import { OwnState } from './self/own-state.ts'
 import { readerOptions } from './settings.ts'
 import type { EngineOptions } from './settings.ts'
 import { Trust } from './trust/trust.ts'
-import { barrier } from './work.ts'
+import { syncBarrier } from './work.ts'
 import { HoldBack } from './order/hold-back.ts'
 import { OrderKeeper } from './order/order-keeper.ts'
 import { Staging } from './order/staging.ts'
@@ -130,7 +130,7 @@ export function connectParts(
   })
   // This needs an fsync: peers rely on the format and the garbage collection high-water mark that
   // this daemon has announced.
-  const store = (): void => shared.submit(barrier(() => undefined))
+  const store = (): void => shared.submit(syncBarrier(() => undefined))
   const format: FormatSwitch = new FormatSwitch(
     {
       ...shared,
@@ -318,7 +318,7 @@ export function connectParts(
     return new MapIdentity(meta.identity, {
       random,
       now,
-      store: (done) => submit(barrier((committed) => committed && done())),
+      store: (done) => submit(syncBarrier((committed) => committed && done())),
       changed: () => links.announceIdentity(),
     })
   }

@@ -6,7 +6,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { MapRole } from '../api/maps.ts'
-import { Answerer } from './anti-entropy/answerer.ts'
+import { Responder } from './anti-entropy/responder.ts'
 import { PullScheduler } from './anti-entropy/pull/pull-scheduler.ts'
 import { TokenBucket } from './anti-entropy/pull/token-bucket.ts'
 import { toBinary } from './dots/bytes.ts'
@@ -87,7 +87,7 @@ export class PeerLinks implements Part {
       disconnect: (peer, reason, retryMs) => this.#disconnect(peer, reason, retryMs),
       violation: (peer, what) => this.#closeForViolation(peer, what),
     })
-    const answerers = (): Answerer[] => [...this.peers.values()].map(({ answerer }) => answerer)
+    const answerers = (): Responder[] => [...this.peers.values()].map(({ answerer }) => answerer)
     this.pulls = new PullScheduler(
       new TokenBucket(repair, mono),
       repair.sessionsMax,
@@ -98,7 +98,7 @@ export class PeerLinks implements Part {
       ...host,
       map: options.map,
       send,
-      answering: this.#answererDependencies(),
+      answering: this.#responderDependencies(),
       hello: () => this.greeting.hello(),
       digest: (clock) => host.sessions.digest(clock),
       isProvisional: () => host.format.isProvisional,
@@ -124,7 +124,7 @@ export class PeerLinks implements Part {
     if (role === 'reader') return this.readers.up(id)
     this.readers.down(id)
     const { mono } = this.#host.now()
-    const peer = new Peer(id, this.#createAnswerer(id), {
+    const peer = new Peer(id, this.#createResponder(id), {
       linkedAt: mono,
       nextDigestAt: this.#host.schedule.firstComparisonAt(id, this.#host.policy),
       helloBy: mono + HELLO_TIMEOUT_MS,
@@ -153,7 +153,7 @@ export class PeerLinks implements Part {
     if (peer === undefined) return
     this.peers.delete(id)
     this.greeting.answerWaiters(peer, false)
-    this.#catchUp.left(peer, this.#host.replica.context)
+    this.#catchUp.onPeerLeft(peer, this.#host.replica.context)
     peer.session?.fail('the link was lost', this.#host.now())
     this.#host.lifeCycle.linkLost(peer, silentMs)
     this.#updateIdleMs()
@@ -357,10 +357,10 @@ export class PeerLinks implements Part {
     this.#host.emit({ type: 'disconnect', peer: peer.id, reason, retryMs })
   }
 
-  #createAnswerer(id: string): Answerer {
+  #createResponder(id: string): Responder {
     const peerOf = (): Peer | undefined => this.peers.get(id)
-    return new Answerer({
-      ...this.#answererDependencies(),
+    return new Responder({
+      ...this.#responderDependencies(),
       send: (type, body) => {
         const peer = peerOf()
         return peer === undefined ? 0 : this.#host.sender.send(peer, type, body)
@@ -382,7 +382,7 @@ export class PeerLinks implements Part {
   }
 
   /** The dependencies that the responders for peers and for readers have in common. */
-  #answererDependencies(): ReaderLinksHost['answering'] {
+  #responderDependencies(): ReaderLinksHost['answering'] {
     return {
       replica: this.#host.replica,
       peerHash: toBinary(this.#host.options.peerHash),

@@ -5,7 +5,7 @@
  * Rules: docs/internals/maps.md#writers
  */
 import type { CoreEffect } from './events.ts'
-import { sizeOf } from './map/item.ts'
+import { estimateItemBytes } from './map/item.ts'
 import type { MemoryBound } from './map/memory-bound.ts'
 
 const PERIOD_MS = 10 * 60_000
@@ -32,7 +32,7 @@ export class ReportLimit {
     }
     if (effect.type === 'twin') {
       if (this.#twinBytes > this.#memory.bufferBytes) return false
-      this.#twinBytes += sizeOf(effect.kept) + sizeOf(effect.lost)
+      this.#twinBytes += estimateItemBytes(effect.kept) + estimateItemBytes(effect.lost)
       return true
     }
     const lines = this.#lines.get(effect.message) ?? 0

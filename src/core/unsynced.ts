@@ -6,7 +6,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Change } from './map/change.ts'
-import { sizeOf } from './map/item.ts'
+import { estimateItemBytes } from './map/item.ts'
 import type { Now } from './now.ts'
 import { MUTATION_OVERHEAD_BYTES } from './work.ts'
 import type { Work } from './work.ts'
@@ -45,7 +45,7 @@ export class Unsynced {
    * is written even if its own change is empty.
    */
   begin(change: Change, needsSync: boolean, mono: number): boolean {
-    const bytes = needsSync ? Infinity : this.#bytes + bytesOf(change)
+    const bytes = needsSync ? Infinity : this.#bytes + estimateChangeBytes(change)
     // Peers rely on the format that a daemon has announced.
     const sync = bytes > UNSYNCED_BYTES_MAX || change.format !== change.replica.format
     if (sync && this.#any) change.forceCommit()
@@ -81,8 +81,8 @@ export class Unsynced {
   }
 }
 
-function bytesOf({ added, removed }: Change): number {
+function estimateChangeBytes({ added, removed }: Change): number {
   let bytes = removed.size * MUTATION_OVERHEAD_BYTES
-  for (const item of added) bytes += sizeOf(item)
+  for (const item of added) bytes += estimateItemBytes(item)
   return bytes
 }

@@ -3,7 +3,7 @@ import type { ActorId } from './dots/bytes.ts'
 import type { ExpiredArrival } from './expiry/expired-arrivals.ts'
 import type { GarbageState } from './expiry/gc/collector.ts'
 import type { EngineHost } from './host.ts'
-import { missedSince } from './map/change-log/missed.ts'
+import { findMissedKeys } from './map/change-log/missed.ts'
 import type { Missed, WatchPosition } from './map/change-log/missed.ts'
 import type { Meta } from './map/records/record-layout.ts'
 import { boundAt, compareBounds } from './map/replica.ts'
@@ -203,6 +203,11 @@ export class EngineView {
 
   /** A batch of the changes since a position; undefined if the change log does not cover it. */
   missedSince(position: WatchPosition): Missed | undefined {
-    return missedSince(this.#parts.replica, this.#parts.keyDeadlines, position, this.watchPosition)
+    return findMissedKeys(
+      this.#parts.replica,
+      this.#parts.keyDeadlines,
+      position,
+      this.watchPosition,
+    )
   }
 }

@@ -22,6 +22,6 @@ export interface Work {
 }
 
 /** A sync barrier: an empty commit. When it completes, the replica's current state is durable. */
-export function barrier(done: (committed: boolean) => void): Work {
+export function syncBarrier(done: (committed: boolean) => void): Work {
   return { bytes: 0, needsSync: true, run: (change) => change.forceCommit(), done }
 }

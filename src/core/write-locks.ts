@@ -28,7 +28,7 @@ export class WriteLocks<W extends WriteRequest> {
    */
   queueIfLocked(write: W): boolean {
     if (this.#byLock.size === 0 || this.#byWrite.has(write)) return false
-    for (const lock of locksOf(write)) {
+    for (const lock of requiredLocks(write)) {
       const holder = this.#byLock.get(lock)
       if (holder === undefined) continue
       holder.waiting.push(write)
@@ -46,7 +46,7 @@ export class WriteLocks<W extends WriteRequest> {
     if (this.#byWrite.has(write)) return
     const holder: LockHolder<W> = { locks: [], waiting: [] }
     this.#byWrite.set(write, holder)
-    for (const lock of locksOf(write)) this.#grant(lock, holder)
+    for (const lock of requiredLocks(write)) this.#grant(lock, holder)
   }
 
   /** Releases the locks of a write. Returns the writes that waited for them, in FIFO order. */
@@ -68,7 +68,7 @@ export class WriteLocks<W extends WriteRequest> {
  * The locks that a write needs: its stream, then its keys. A key name is locked in all databases,
  * because a transaction or a script can select another database.
  */
-function* locksOf({ stream, keys }: WriteRequest): Generator<Lock> {
+function* requiredLocks({ stream, keys }: WriteRequest): Generator<Lock> {
   if (stream !== undefined) yield stream
   for (const key of keys?.() ?? []) yield stripDatabasePrefix(key)
 }

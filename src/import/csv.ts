@@ -6,7 +6,7 @@
  */
 import { CsvError, parse } from 'csv-parse/sync'
 
-import { count } from '../text/quantities.ts'
+import { formatCount } from '../text/quantities.ts'
 import { BadLine, badFile, onLine, textKey } from './file-key.ts'
 import type { FileKey, LeftOut } from './file-key.ts'
 import { hashOfRow, indexOf, keyColumns, columnsText } from './rows.ts'
@@ -50,7 +50,7 @@ export function isSeparatorLine(line: string): boolean {
 
 /** Whether one of the first lines is a header with key and value columns. */
 export function hasCsvHeader(text: string): boolean {
-  return headersOf(text).some(({ names }) => pairColumns(names) !== undefined)
+  return candidateHeaders(text).some(({ names }) => pairColumns(names) !== undefined)
 }
 
 /** With `keyColumn` each row becomes a hash. */
@@ -59,15 +59,16 @@ export function readCsv(
   leftOut: LeftOut,
   keyColumn?: string,
 ): { keys: FileKey[]; warning?: string } {
-  const candidates = headersOf(text)
+  const candidates = candidateHeaders(text)
   const header =
     keyColumn === undefined
       ? candidates.find(({ names }) => pairColumns(names) !== undefined)
       : findHeaderWithColumn(keyColumn, candidates, text)
   if (header === undefined) throw noHeaderError(text, candidates, keyColumn)
   if (header.titles > 0) leftOut.add('line', ' above the header', header.titles)
-  const rows = rowsOf(text, header)
-  const keys = keyColumn === undefined ? pairsOf(rows, header) : hashesOf(rows, header, keyColumn)
+  const rows = parseDataRows(text, header)
+  const keys =
+    keyColumn === undefined ? rowsToKeyValues(rows, header) : rowsToHashes(rows, header, keyColumn)
   const doubtful = rows.find(({ mayBeSeveralRows: mayBeSeveral }) => mayBeSeveral)
   if (doubtful === undefined) return { keys }
   const warning = `the quotation marks that begin on line ${doubtful.line} make one cell of lines that look like rows. If the marks are text, put each such cell in quotation marks, and double the ones inside`
@@ -75,7 +76,7 @@ export function readCsv(
 }
 
 /** The possible headers: each of the first lines with each separator. Within a line, those with more columns come first. */
-function headersOf(text: string): Header[] {
+function candidateHeaders(text: string): Header[] {
   const headers: Header[] = []
   let line = 0
   let titles = 0
@@ -83,7 +84,9 @@ function headersOf(text: string): Header[] {
     line++
     if (/^[\s,;|"]*$/.test(content) || isSeparatorLine(content)) continue
     // With the wrong separator, the marks around a name would pass for text.
-    const hasBareMarks = SEPARATORS.every((one) => namesOf(text, at, one, false).length === 0)
+    const hasBareMarks = SEPARATORS.every(
+      (one) => parseHeaderRow(text, at, one, false).length === 0,
+    )
     const ofLine = SEPARATORS.map((separator) => {
       const first = content.indexOf(separator)
       const isPadded = first !== -1 && content[first + 1] === ' '
@@ -93,7 +96,7 @@ function headersOf(text: string): Header[] {
         titles,
         separator,
         isPadded,
-        names: namesOf(text, at, separator, hasBareMarks),
+        names: parseHeaderRow(text, at, separator, hasBareMarks),
       }
     })
     const wider = ofLine.filter((one) =>
@@ -158,7 +161,12 @@ const LINE_ENDS = ['\r\n', '\n', '\r']
 const HEADER_CHARACTERS_MAX = 64 * 1024
 
 /** The cells of the row that begins at `at`; none if it is no CSV with this separator. */
-function namesOf(text: string, at: number, delimiter: string, hasBareMarks: boolean): string[] {
+function parseHeaderRow(
+  text: string,
+  at: number,
+  delimiter: string,
+  hasBareMarks: boolean,
+): string[] {
   const [names = []] = firstRows(text, at, { delimiter, to: 1, relax_quotes: hasBareMarks })
   return names.map((name) => name.trim())
 }
@@ -220,7 +228,10 @@ function noHeaderError(text: string, candidates: readonly Header[], keyColumn?: 
 }
 
 /** The rows below the header that are not blank. */
-function rowsOf(text: string, { at, line: first, separator, isPadded, names }: Header): Row[] {
+function parseDataRows(
+  text: string,
+  { at, line: first, separator, isPadded, names }: Header,
+): Row[] {
   const bytes = Buffer.from(text.slice(at))
   // Not the option `ltrim`, which would also trim the first cell.
   const delimiter = [separator]
@@ -291,7 +302,7 @@ function badQuotesError(line: number): BadLine {
   )
 }
 
-function pairsOf(rows: readonly Row[], { names }: Header): FileKey[] {
+function rowsToKeyValues(rows: readonly Row[], { names }: Header): FileKey[] {
   const { key: keyAt, value: valueAt } = pairColumns(names)!
   const other = names.find((name, at) => name !== '' && at !== keyAt && at !== valueAt)
   if (other !== undefined) {
@@ -308,7 +319,7 @@ function pairsOf(rows: readonly Row[], { names }: Header): FileKey[] {
 }
 
 /** A column without a name becomes a field only if it has any value. */
-function hashesOf(rows: readonly Row[], header: Header, keyColumn: string): FileKey[] {
+function rowsToHashes(rows: readonly Row[], header: Header, keyColumn: string): FileKey[] {
   const { names } = header
   const keyAt = keyColumns(names, keyColumn) ?? keyColumns(columnNames(names), keyColumn)!
   const columns = columnNames(names)
@@ -322,7 +333,10 @@ function hashesOf(rows: readonly Row[], header: Header, keyColumn: string): File
   const fieldNames = columns.map(({ name }) => Buffer.from(name))
   return rows.map(({ line, cells }) => {
     if (!rowFitsHeader(cells, names)) {
-      throw new BadLine(line, `${count(cells.length, 'column')}, but the header has ${needed}`)
+      throw new BadLine(
+        line,
+        `${formatCount(cells.length, 'column')}, but the header has ${needed}`,
+      )
     }
     const fields = () =>
       columns.map(({ at }, index) => ({

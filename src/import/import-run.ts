@@ -19,8 +19,8 @@ import { HearsayError } from '../errors.ts'
 import type { ErrorCode } from '../errors.ts'
 import { BadLine } from './file-key.ts'
 import type { FileKey } from './file-key.ts'
-import { quoted } from '../text/escapes.ts'
-import { count } from '../text/quantities.ts'
+import { quoteBytes } from '../text/escapes.ts'
+import { formatCount } from '../text/quantities.ts'
 
 /** A mutation that was sent: its line, its key, and whether it is the last of that key. */
 interface Sent {
@@ -106,7 +106,7 @@ export class Import {
       oldest === undefined || !this.#hasLines
         ? ''
         : `; to resume, import again with --from-line ${oldest.line}`
-    return `imported until then: ${count(this.#keys, 'key')}${advice}`
+    return `imported until then: ${formatCount(this.#keys, 'key')}${advice}`
   }
 
   /** How many keys were written. Throws BAD_IMPORT_LINE, or the code of the daemon's refusal, naming the line. */
@@ -117,12 +117,12 @@ export class Import {
     try {
       const answers = this.#client.writeBlocks(this.#generateMutations(keys), { anySiblings: true })
       for await (const answer of answers) {
-        this.#settle(answer)
+        this.#onResponse(answer)
         if (this.#inFlight.size === 0) this.#whenIdle?.()
         progressed(this.#keys)
       }
     } catch (error) {
-      throw this.#explain(error)
+      throw this.#withProgressInError(error)
     }
     if (this.#clockDoubt !== undefined) this.#onClockDoubt?.(this.#clockDoubt)
     if (this.#failure !== undefined) throw this.#rejectionError(this.#failure)
@@ -133,16 +133,17 @@ export class Import {
     })
   }
 
-  #settle(answer: BlockAnswer): void {
-    if ('error' in answer) return this.#fail({ ...this.#take(answer.line), error: answer.error })
+  #onResponse(answer: BlockAnswer): void {
+    if ('error' in answer)
+      return this.#fail({ ...this.#takeInFlight(answer.line), error: answer.error })
     this.#clockDoubt ??= answer.clockDoubt
     for (let number = answer.line - answer.writes + 1; number <= answer.line; number++) {
-      const { line, lastOfKey } = this.#take(number)
+      const { line, lastOfKey } = this.#takeInFlight(number)
       if (lastOfKey) this.#count(line)
     }
   }
 
-  #take(number: number): Sent {
+  #takeInFlight(number: number): Sent {
     const sent = this.#inFlight.get(number)
     if (sent === undefined)
       throw new HearsayError('DAEMON_FAILED', 'the daemon answered a write that was not sent')
@@ -233,16 +234,17 @@ export class Import {
     const after =
       this.#keysAfterFailure === 0
         ? ''
-        : `, and ${count(this.#keysAfterFailure, 'key')} after it, which had been sent already`
-    const before = `imported before this ${this.#hasLines ? 'line' : 'key'}: ${count(this.#keys, 'key')}${after}`
+        : `, and ${formatCount(this.#keysAfterFailure, 'key')} after it, which had been sent already`
+    const before = `imported before this ${this.#hasLines ? 'line' : 'key'}: ${formatCount(this.#keys, 'key')}${after}`
     const advice = this.#hasLines ? `. ${resumeAdvice(error.code, line)}` : ''
-    const place = this.#hasLines || key === undefined ? line : ` key ${quoted(Buffer.from(key))}`
+    const place =
+      this.#hasLines || key === undefined ? line : ` key ${quoteBytes(Buffer.from(key))}`
     const message = `${this.#source}:${place}: ${error.message}; ${before}${advice}`
     return new HearsayError(error.code, message, { cause: error })
   }
 
   /** The request or the file failed: add how far the import came. */
-  #explain(error: unknown): unknown {
+  #withProgressInError(error: unknown): unknown {
     if (error instanceof HearsayError) {
       if (error.code === 'NO_DAEMON' && this.#sent === 0) return error
       const message = `${error.message}; ${this.soFar}`

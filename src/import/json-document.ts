@@ -3,7 +3,7 @@ import { bytesOfText, parseJson } from '../control/format/json.ts'
 import type { ImportedKey } from '../control/format/import-json.ts'
 import type { JsonObject } from '../control/format/json.ts'
 import { HearsayError } from '../errors.ts'
-import { nearest } from '../util/nearest.ts'
+import { findClosestName } from '../util/nearest.ts'
 import { consul, mayBeConsul } from './consul.ts'
 import { etcd, isEtcdAnswer, parseEtcdResponse } from './etcd.ts'
 import { badFile, onLine, textKey } from './file-key.ts'
@@ -22,7 +22,7 @@ export function detectJsonFormat(value: unknown): JsonForm | undefined {
 
 /** Reads one key in the given form. If that fails, the error says how to import settings or records instead. */
 export function readWith(form: JsonForm, value: unknown, leftOut: LeftOut): ImportedKey {
-  if (!isObject(value)) throw badFile(`not a JSON object, but ${nameOf(value)}`)
+  if (!isObject(value)) throw badFile(`not a JSON object, but ${describeJsonType(value)}`)
   try {
     return form.read(value, leftOut)
   } catch (error) {
@@ -69,7 +69,7 @@ export function readDocument(
     if (named === undefined) return readObject(value, { text, line }, leftOut)
   }
   if (Array.isArray(value) && mayBe(namedValues))
-    return { form: 'a JSON list of pairs', keys: each(pairOf) }
+    return { form: 'a JSON list of pairs', keys: each(parseKeyValuePair) }
   const objects = values.map((one) => one.value).filter(isObject)
   const form = named ?? detectObjectFormat(objects, alone)
   const read = { form: form.name, keys: each((one) => readWith(form, one, leftOut)) }
@@ -90,7 +90,7 @@ function detectObjectFormat(objects: readonly JsonObject[], alone: boolean): Jso
 
 /** Whether the field names resemble `key` and `value`. {"Key":"a","Val":"b"} is one key with a value, not two keys. */
 function isMisspelt(object: JsonObject): boolean {
-  const meant = Object.keys(object).map((name) => nearest(name, ['key', 'value']))
+  const meant = Object.keys(object).map((name) => findClosestName(name, ['key', 'value']))
   return meant.includes('key') && meant.includes('value')
 }
 
@@ -110,7 +110,7 @@ function readObject(
   return { form: 'a JSON object of texts', keys }
 }
 
-function pairOf(value: unknown): ImportedKey {
+function parseKeyValuePair(value: unknown): ImportedKey {
   if (!Array.isArray(value) || value.length !== 2) throw badFile('not a pair ["key", "value"]')
   const [key, text] = value as unknown[]
   return { key: bytesOfText(key, 'key'), siblings: [{ value: bytesOfText(text, 'value') }] }
@@ -120,7 +120,7 @@ function isObject(value: unknown): value is JsonObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
-function nameOf(value: unknown): string {
+function describeJsonType(value: unknown): string {
   if (value === null) return 'null'
   if (Array.isArray(value)) return 'a list'
   return typeof value === 'object' ? 'an object' : `a ${typeof value}`

@@ -14,8 +14,8 @@ export function readJsonRows(text: string, leftOut: LeftOut, option: string): Fi
   return Array.from(jsonValues(text), ({ line, column, text: row }) => {
     try {
       parseJson(row, { line, column })
-      const cells = keyCellsOf(row, fieldsOf(row, leftOut), option)
-      return { line, key: hashOfRow(cells, () => fieldsOf(row, new LeftOut())) }
+      const cells = keyCellsOf(row, parseRowFields(row, leftOut), option)
+      return { line, key: hashOfRow(cells, () => parseRowFields(row, new LeftOut())) }
     } catch (error) {
       if (!(error instanceof HearsayError)) throw error
       throw new BadLine(line, error.message, error)
@@ -23,7 +23,7 @@ export function readJsonRows(text: string, leftOut: LeftOut, option: string): Fi
   })
 }
 
-function fieldsOf(row: string, leftOut: LeftOut): Field[] {
+function parseRowFields(row: string, leftOut: LeftOut): Field[] {
   if (!row.startsWith('{')) throw badFile('--key needs JSON objects, and this is none')
   return readJsonSettings(row, leftOut).map(({ key }) => ({
     field: key.key,

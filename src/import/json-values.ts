@@ -18,18 +18,18 @@ export function* jsonValues(text: string): Generator<JsonValue> {
   let at = skipWhitespace(text, 0)
   const listAt = text[at] === '[' ? at : undefined
   if (listAt !== undefined) at = skipWhitespace(text, at + 1)
-  const listLine = lines.at(listAt ?? 0)
+  const listLine = lines.lineNumberAt(listAt ?? 0)
   let closed = listAt === undefined
   let separated = true
   while (at < text.length) {
     if (closed && listAt !== undefined)
-      throw new BadLine(lines.at(at), 'there is more text after the list')
+      throw new BadLine(lines.lineNumberAt(at), 'there is more text after the list')
     if (listAt !== undefined && text[at] === ']') {
       closed = true
       at = skipWhitespace(text, at + 1)
       continue
     }
-    const line = lines.at(at)
+    const line = lines.lineNumberAt(at)
     if (!separated) throw new BadLine(line, 'a comma is missing before this element of the list')
     const end = valueEnd(text, at)
     if (end === undefined)
@@ -55,7 +55,7 @@ class Lines {
     this.#text = text
   }
 
-  at(place: number): number {
+  lineNumberAt(place: number): number {
     for (;;) {
       const next = this.#text.indexOf('\n', this.#from)
       if (next === -1 || next >= place) return this.#line

@@ -29,23 +29,23 @@ export function readLongLine(line: Buffer, form: JsonForm, leftOut: LeftOut): Im
   const siblings: ImportedValue[] = []
   let key: Uint8Array = new Uint8Array(0)
   let at = found + VALUES.length
-  const head = textOf(line, 0, at)
+  const head = decodeUtf8Slice(line, 0, at)
   while (line[at] !== END_OF_LIST) {
     const end = objectEnd(line, at)
     if (end === undefined) throw badFile('the line is truncated')
     // Each value is read like a separate key, so that the same code checks all of them.
-    const one = readWith(form, parseJson(`${head}${textOf(line, at, end)}]}`), leftOut)
+    const one = readWith(form, parseJson(`${head}${decodeUtf8Slice(line, at, end)}]}`), leftOut)
     key = one.key
     siblings.push(...one.siblings)
     if (line[end] === COMMA && line[end + 1] === OPEN) at = end + 1
     else if (line[end] === END_OF_LIST) at = end
     else throw badFile('not JSON: two values need one comma between them')
   }
-  parseJson(head + textOf(line, at, line.length))
+  parseJson(head + decodeUtf8Slice(line, at, line.length))
   return { key, siblings }
 }
 
-function textOf(line: Buffer, from: number, to: number): string {
+function decodeUtf8Slice(line: Buffer, from: number, to: number): string {
   const part = line.subarray(from, to)
   if (isUtf8(part)) return part.toString('utf8')
   throw badFile('not UTF-8 text')

@@ -67,7 +67,8 @@ export async function readKeys(
   )
   if (isRdb(head)) return readPipedSnapshot(all, leftOut, options)
   const [, line = '', end] = FIRST_CONTENT.exec(head.toString('utf8')) ?? []
-  const asText = async (format: TextFormat) => readText(await textOf(all), format, leftOut, options)
+  const asText = async (format: TextFormat) =>
+    readText(await readAllText(all), format, leftOut, options)
   const chosen = chosenFormat(options, head)
   const isBlank = line === '' || (line.startsWith('#') && end === undefined)
   if (isBlank && head.length < HEAD_BYTES_MAX) return { form: 'an empty file', keys: [] }
@@ -104,7 +105,7 @@ export async function readKeys(
   if (looksLikeCsv(line)) return asText('csv')
   const more = await peek(all, (bytes) => bytes.length >= HEAD_BYTES_MAX)
   if (!hasCsvHeader(more.head.toString('utf8'))) throw unknownFormatError(line)
-  return readText(await textOf(more.all), 'csv', leftOut, options)
+  return readText(await readAllText(more.all), 'csv', leftOut, options)
 }
 
 /**
@@ -119,7 +120,7 @@ export async function readNamedProperties(
   if ((options.format ?? options.key ?? options.document ?? options.literal) !== undefined) {
     return readKeys(input, leftOut, options)
   }
-  const text = await textOf(utf8Of(input, options.encoding))
+  const text = await readAllText(utf8Of(input, options.encoding))
   const recognised = (counts: LeftOut) => readKeys(Readable.from([Buffer.from(text)]), counts)
   const agreement = async (): Promise<boolean> => {
     const plain = ({ key }: FileKey) => key
@@ -170,7 +171,7 @@ async function readJson(
     )
     return { form: form.name, keys }
   }
-  const read = readDocument(await textOf(text), leftOut, named)
+  const read = readDocument(await readAllText(text), leftOut, named)
   return { ...read, keys: refuseDuplicates(read.keys) }
 }
 
@@ -184,7 +185,7 @@ async function readObjects(text: Chunks, option: string, isLines: boolean): Prom
     const keys = keysOfLines(text, (one, line) => read(one, { line, column: 1 }), tooLong)
     return { form: 'JSON lines', keys }
   }
-  const keys = Array.from(jsonValues(await textOf(text)), ({ text: one, ...start }) => ({
+  const keys = Array.from(jsonValues(await readAllText(text)), ({ text: one, ...start }) => ({
     line: start.line,
     key: onLine(start.line, () => read(one, start)),
   }))
@@ -226,7 +227,7 @@ function readText(
 
 function unknownFormatError(line: string): HearsayError {
   return badFile(
-    `${nameOf(line)}, which import cannot read. It reads what "hearsay export" writes, JSON, YAML, .env files, Java properties, CSV, ` +
+    `${describeUnknownFormat(line)}, which import cannot read. It reads what "hearsay export" writes, JSON, YAML, .env files, Java properties, CSV, ` +
       'exports of Consul and etcd, and snapshots and commands of Redis. --format names the format',
   )
 }
@@ -264,7 +265,7 @@ function refuseDuplicates(keys: FileKey[], remedy = KEEP_ONE): FileKey[] {
   )
 }
 
-function nameOf(line: string): string {
+function describeUnknownFormat(line: string): string {
   if (/\0ustar/.test(line)) return 'it is a tar archive'
   if (line.includes('\0') || line.includes('\uFFFD'))
     return 'it is binary, or text in an old code page'
@@ -316,7 +317,7 @@ async function* keysOfLines(
 const NOT_UTF8 =
   'not UTF-8 text: save the file as UTF-8, convert it with iconv, or name its encoding: --encoding windows-1252'
 
-async function textOf(chunks: Chunks): Promise<string> {
+async function readAllText(chunks: Chunks): Promise<string> {
   const parts: Buffer[] = []
   let length = 0
   for await (const chunk of chunks) {

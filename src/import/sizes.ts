@@ -19,11 +19,11 @@ export function cellBytes(key: string, { tag, name }: CollectionType): number {
 
 /** Throws a `BadLine` if a key or one of its values exceeds a size limit. */
 export function checkSizes({ line, key }: FileKey): void {
-  const reason = excessOf(key)
+  const reason = describeExceededLimit(key)
   if (reason !== undefined) throw new BadLine(line, reason)
 }
 
-function excessOf({ key, siblings, operations }: ImportedKey): string | undefined {
+function describeExceededLimit({ key, siblings, operations }: ImportedKey): string | undefined {
   const over = (what: string, bytes: number, max: number) =>
     bytes > max ? `${what} ${bytes} bytes, at most ${max} are possible` : undefined
   let value = siblings.reduce((max, one) => Math.max(max, one.value.length), 0)

@@ -5,7 +5,7 @@ import { stat } from 'node:fs/promises'
 import path from 'node:path'
 
 import { reasonOf } from '../config/yaml-file.ts'
-import { databaseOf, prefixOf } from '../core/data-types/cells/databases.ts'
+import { databaseOf, databasePrefix } from '../core/data-types/cells/databases.ts'
 import { HearsayError } from '../errors.ts'
 import { latin1Of } from '../util/latin1.ts'
 import { codeOf } from '../store/durable-files.ts'
@@ -188,7 +188,7 @@ export class Source {
 function withPrefix(imported: FileKey['key'], prefix: Uint8Array): FileKey['key'] {
   const { key: old, operations } = imported
   if (old.length === 0) return imported
-  const at = prefixOf(databaseOf(latin1Of(old))).length
+  const at = databasePrefix(databaseOf(latin1Of(old))).length
   const key = Buffer.concat([old.subarray(0, at), prefix, old.subarray(at)])
   if (operations === undefined) return { ...imported, key }
   return { ...imported, key, operations: operations.map((operation) => ({ ...operation, key })) }

@@ -2,7 +2,7 @@
 import { isAlias, isMap, isScalar, LineCounter, parseAllDocuments } from 'yaml'
 import type { Document, ParsedNode, Scalar, YAMLMap } from 'yaml'
 
-import { count } from '../text/quantities.ts'
+import { formatCount } from '../text/quantities.ts'
 import { BadLine, badFile } from './file-key.ts'
 import type { FileKey, LeftOut } from './file-key.ts'
 import { DEPTH_MAX, keysOfSettings, stringSetting, nestingTooDeepError } from './settings.ts'
@@ -35,7 +35,7 @@ export function readYamlSettings(content: string, leftOut: LeftOut, chosen?: num
       errors.length > 0 || !(contents === null || (isScalar(contents) && contents.value === null)),
   )
   const lineOf = ({ range }: Document.Parsed): number => lineCounter.linePos(range[0]).line
-  const all = count(documents.length, 'YAML document')
+  const all = formatCount(documents.length, 'YAML document')
   const document = documents[(chosen ?? 1) - 1]
   if (document === undefined) {
     if (chosen === undefined) return []

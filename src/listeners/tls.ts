@@ -48,7 +48,7 @@ class Certificate {
     this.#files = files
     this.#log = log
     this.#warnings = new ThrottledLog(log)
-    this.#version = versionOf(files)
+    this.#version = certificateFileVersion(files)
     this.#pair = readPair(section, files)
   }
 
@@ -78,7 +78,7 @@ class Certificate {
   }
 
   #reload(): void {
-    const latest = versionOf(this.#files)
+    const latest = certificateFileVersion(this.#files)
     if (latest === this.#version) return
     this.#version = latest
     const protocol = PROTOCOLS[this.#section]
@@ -93,7 +93,7 @@ class Certificate {
   }
 }
 
-function versionOf({ tlsCertFile, tlsKeyFile }: TlsFiles): string {
+function certificateFileVersion({ tlsCertFile, tlsKeyFile }: TlsFiles): string {
   return `${fileVersion(tlsCertFile)}, ${fileVersion(tlsKeyFile)}`
 }
 

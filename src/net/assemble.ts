@@ -8,7 +8,7 @@ import { Dialler } from './dial/dialler.ts'
 import type { DiallerDeps } from './dial/dialler.ts'
 import { fallbackAddresses } from './dial/fallback.ts'
 import type { FallbackHost } from './dial/fallback.ts'
-import { discovery } from './discovery/mdns.ts'
+import { createMdnsDiscovery } from './discovery/mdns.ts'
 import type { Discovery } from './discovery/mdns.ts'
 import { Gossip } from './gossip/gossip.ts'
 import { KeepAlive } from './failure-detection/keep-alive.ts'
@@ -26,7 +26,10 @@ import { ExchangeSchedule } from './discovery/exchange-schedule.ts'
 import type { PeerId, TransportHandlers } from './transport.ts'
 
 /** Makes the parts of a transport. They do not listen or dial yet. */
-export async function assemble(host: TransportHost, handlers: TransportHandlers): Promise<Running> {
+export async function assembleTransport(
+  host: TransportHost,
+  handlers: TransportHandlers,
+): Promise<Running> {
   const { self, options, tuning, counters, gate, own, dialFailures, log } = host
   const book = await AddressBook.open(options.addressBookFile, log, tuning.forgetAfterMs)
   const { privateKey, listen, announce = [], topic, tls } = options
@@ -56,9 +59,9 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
     events: changes,
     log,
   })
-  node.addEventListener('connection:open', ({ detail }) => changes.opened(detail))
-  node.addEventListener('connection:close', ({ detail }) => links.connectionClosed(detail))
-  node.addEventListener('peer:identify', ({ detail }) => changes.identified(detail))
+  node.addEventListener('connection:open', ({ detail }) => changes.onConnectionOpened(detail))
+  node.addEventListener('connection:close', ({ detail }) => links.onConnectionClosed(detail))
+  node.addEventListener('peer:identify', ({ detail }) => changes.onIdentified(detail))
   const linkedPeers = (): PeerId[] => [...links.entries()].map(([peer]) => peer)
   const { members, needsAllBootstrap = () => false } = options
   const bootstrap = new Bootstrap(options.bootstrap, {
@@ -77,7 +80,7 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
     isGone: (peer) => members?.isGone(peer) === true,
     needsAllBootstrap,
     roster: options.roster,
-    fallback: fallbackOf(host, node, book),
+    fallback: createDialFallback(host, node, book),
     book,
     tuning,
     log,
@@ -91,10 +94,10 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
     allows: (peer) => gate.allows(peer),
     about: (peer) => members?.about(peer) ?? {},
     members,
-    learned: (peers) => dialler.learned(peers),
+    learned: (peers) => dialler.onAddressesLearned(peers),
     leaving: (peer) => {
       dialler.pause(peer, PRUNE_BACKOFF_MS)
-      dialFailures.pruned(peer)
+      dialFailures.recordPruned(peer)
     },
   })
   const exchangeSchedule = new ExchangeSchedule({
@@ -102,7 +105,8 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
     neighbours: linkedPeers,
     log,
   })
-  const silent = (forMs: number): Connection[] => links.silent(node.getConnections(), forMs)
+  const silent = (forMs: number): Connection[] =>
+    links.silentConnections(node.getConnections(), forMs)
   const keepAlive = new KeepAlive(silent, tuning.pingAfterMs, (stepMs) => {
     links.checkLiveness(stepMs)
     host.leaves?.check(stepMs)
@@ -129,7 +133,11 @@ export async function assemble(host: TransportHost, handlers: TransportHandlers)
   }
 }
 
-function fallbackOf(host: TransportHost, node: Node, book: AddressBook): DiallerDeps['fallback'] {
+function createDialFallback(
+  host: TransportHost,
+  node: Node,
+  book: AddressBook,
+): DiallerDeps['fallback'] {
   const { self, gate, own } = host
   const { roster, members } = host.options
   if (roster === undefined) return undefined
@@ -151,9 +159,9 @@ function lanDiscoveryOf(host: TransportHost, node: Node, dialler: Dialler): Disc
   const { self, options, tuning, gate, log } = host
   if (options.discovery === undefined) return undefined
   const found = (peer: PeerId, addresses: string[]): void => {
-    if (peer !== self && gate.mayDial(peer)) dialler.discovered(peer, addresses)
+    if (peer !== self && gate.mayDial(peer)) dialler.onPeerDiscovered(peer, addresses)
   }
-  return discovery(node, options.discovery, tuning.discoveryIntervalMs, found, log)
+  return createMdnsDiscovery(node, options.discovery, tuning.discoveryIntervalMs, found, log)
 }
 
 export async function listen(
@@ -162,7 +170,7 @@ export async function listen(
 ): Promise<void> {
   await node.handle(
     LINK_PROTOCOLS,
-    (stream, connection) => links.streamOpened(stream, connection),
+    (stream, connection) => links.onStreamOpened(stream, connection),
     {
       maxInboundStreams: LINK_STREAMS_MAX,
       maxOutboundStreams: LINK_STREAMS_MAX,
@@ -170,7 +178,7 @@ export async function listen(
   )
   await node.handle(
     CHANNELS_PROTOCOL,
-    (stream, connection) => memberStreams.streamOpened(stream, connection),
+    (stream, connection) => memberStreams.onStreamOpened(stream, connection),
     { maxInboundStreams: LINK_STREAMS_MAX, maxOutboundStreams: LINK_STREAMS_MAX },
   )
   if (tuning.exchangePeers) {

@@ -2,7 +2,7 @@
 import type { Log } from '../log.ts'
 
 /** If a handler throws, its owner has a bug. That must not close a connection or crash the process. */
-export function guard<T>(log: Log, name: string, call: () => T): T | undefined {
+export function callCatchingErrors<T>(log: Log, name: string, call: () => T): T | undefined {
   try {
     return call()
   } catch (error) {

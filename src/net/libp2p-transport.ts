@@ -26,17 +26,17 @@ import { DEFAULT_MAP } from '../api/maps.ts'
 import type { AdmissionSecret, HandshakeListener } from './admission/admission.ts'
 import type { BookEntry } from './address/address-book.ts'
 import { parseAddress } from './address/addresses.ts'
-import { assemble, listen } from './assemble.ts'
+import { assembleTransport, listen } from './assemble.ts'
 import { Channels } from './channels/channels.ts'
 import type { MapTransport } from './channels/map-transport.ts'
 import type { Endpoint } from './dial/bootstrap.ts'
-import { connectFailed, listenFailed } from './dial/connect-errors.ts'
+import { connectFailedError, listenFailedError } from './dial/connect-errors.ts'
 import { DialFailures } from './dial/dial-failures.ts'
 import type { Failure } from './dial/dial-failures.ts'
 import { dialLink } from './dial/dial-link.ts'
 import type { FleetTransport, LegacyReports, Libp2pTransportOptions } from './fleet-transport.ts'
 import { FleetGate } from './admission/gate.ts'
-import { guard } from './guard.ts'
+import { callCatchingErrors } from './guard.ts'
 import { Leaves } from './leaves/leaves.ts'
 import { OwnHandshakes } from './admission/own-handshakes.ts'
 import type { Running, TransportHost } from './running.ts'
@@ -111,7 +111,7 @@ class Libp2pTransport implements FleetTransport {
         nonce,
         connections: () => this.#running?.node.getConnections() ?? [],
         handshake: (handshake) => this.#onHandshake(handshake),
-        leafEncrypter: leaves && ((components) => this.#host.leaves!.encrypter(components)),
+        leafEncrypter: leaves && ((components) => this.#host.leaves!.createEncrypter(components)),
         detectStall: (peer, step) => this.#detectStall(peer, step),
         counters,
         log,
@@ -121,7 +121,7 @@ class Libp2pTransport implements FleetTransport {
       log,
       running: () => this.#running,
       dial: (addresses) => this.#dial(addresses),
-      guard: (name, call) => guard(log, name, call),
+      guard: (name, call) => callCatchingErrors(log, name, call),
     }
     this.#readers = channels.transportOf(DEFAULT_MAP, counters)
   }
@@ -133,20 +133,20 @@ class Libp2pTransport implements FleetTransport {
   async start(handlers: TransportHandlers): Promise<void> {
     if (this.#started) throw new TypeError('a transport is started once')
     this.#started = true
-    const running = await assemble(this.#host, handlers)
+    const running = await assembleTransport(this.#host, handlers)
     this.#running = running
     try {
       await listen(this.#host, running)
     } catch (error) {
       await this.close()
-      throw listenFailed(this.#host.options.listen, error)
+      throw listenFailedError(this.#host.options.listen, error)
     }
     void this.#readers.start(handlers)
     running.payloads.subscribe({
       ...handlers,
       gossip: (author, bytes, from) => {
         const verdict = handlers.gossip(author, bytes, from)
-        if (verdict !== 'reject') this.#readers.spread(author, bytes)
+        if (verdict !== 'reject') this.#readers.broadcast(author, bytes)
         return verdict
       },
     })
@@ -167,7 +167,7 @@ class Libp2pTransport implements FleetTransport {
   publish(bytes: Uint8Array): void {
     if (this.#running === undefined) this.#host.counters.messagesDropped++
     else this.#running.payloads.publish(bytes)
-    this.#readers.spread(this.self, bytes)
+    this.#readers.broadcast(this.self, bytes)
   }
 
   publishPubsub(bytes: Uint8Array): void {
@@ -177,7 +177,7 @@ class Libp2pTransport implements FleetTransport {
   async connect(text: string): Promise<PeerId> {
     const { peer } = parseAddress(text)
     const running = this.#running
-    if (running === undefined) throw connectFailed(text, stopping())
+    if (running === undefined) throw connectFailedError(text, stopping())
     if (peer !== undefined) {
       running.dialler.resume(peer)
       if (running.links.isUp(peer)) return peer
@@ -185,13 +185,13 @@ class Libp2pTransport implements FleetTransport {
     try {
       return await this.#dial([text])
     } catch (error) {
-      throw connectFailed(text, error)
+      throw connectFailedError(text, error)
     }
   }
 
   disconnect(peer: PeerId, reason: string, retryAfterMs: number): void {
     if (this.#isLeaf(peer)) return this.#readers.disconnect(peer, reason, retryAfterMs)
-    this.#host.dialFailures.refused(peer, reason)
+    this.#host.dialFailures.recordRefusal(peer, reason)
     this.#running?.dialler.pause(peer, retryAfterMs)
     this.#running?.links.hangUp(peer, reason)
   }
@@ -337,13 +337,13 @@ class Libp2pTransport implements FleetTransport {
         this.#host.tuning.dialTimeoutMs,
         this.#closing.signal,
       )
-      this.#host.dialFailures.reached(addresses, reached)
-      this.#running?.bootstrap.reached(addresses[0] ?? '', reached)
+      this.#host.dialFailures.recordSuccess(addresses, reached)
+      this.#running?.bootstrap.recordSuccess(addresses[0] ?? '', reached)
       return reached
     } catch (error) {
       this.#host.counters.dialsFailed++
-      this.#host.dialFailures.failed(addresses, error)
-      this.#running?.bootstrap.failed(addresses[0] ?? '', error)
+      this.#host.dialFailures.recordFailure(addresses, error)
+      this.#running?.bootstrap.recordFailure(addresses[0] ?? '', error)
       throw error
     }
   }

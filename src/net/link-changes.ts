@@ -14,13 +14,14 @@ export class LinkChanges implements LinksEvents {
     this.#handlers = handlers
   }
 
-  opened(connection: Connection): void {
+  onConnectionOpened(connection: Connection): void {
     const { gate } = this.#host
-    if (gate.admits(connection)) this.#host.running()?.links.connectionOpened(connection)
+    if (gate.admitsConnection(connection))
+      this.#host.running()?.links.onConnectionOpened(connection)
     else connection.abort(new Error('it is no longer admitted'))
   }
 
-  identified(answer: IdentifyResult): void {
+  onIdentified(answer: IdentifyResult): void {
     const running = this.#host.running()
     const { met, reported } = addressesOf(answer)
     running?.book.markSeen(answer.peerId.toString(), met, reported)
@@ -32,7 +33,7 @@ export class LinkChanges implements LinksEvents {
     const running = this.#host.running()
     if (running === undefined) return
     running.book.markSeen(peer, [])
-    this.#host.dialFailures.reached([], peer)
+    this.#host.dialFailures.recordSuccess([], peer)
     running.exchange.linkUp(peer)
     const address = String(connection.remoteAddr)
     this.#host.log.info({ peer, address }, 'peer connected')
@@ -75,7 +76,7 @@ export class LinkChanges implements LinksEvents {
   }
 
   /** The closed connection may have carried the gossip streams. */
-  connectionsChanged(peer: PeerId): void {
+  onConnectionsChanged(peer: PeerId): void {
     if (this.#host.running()?.gossip.reopen(peer) === true) {
       this.#host.counters.gossipStreamsReopened++
     }

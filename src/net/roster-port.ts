@@ -32,7 +32,7 @@ export interface LeafRosterPort extends Pick<RosterPort, 'ticketAddresses' | 'me
     signal: AbortSignal,
   ): Promise<boolean>
   /** On a member: keeps the roster of a leaf up to date. */
-  lead(leaf: PeerId, line: RosterLine): RosterSession
+  openSessionWithLeaf(leaf: PeerId, line: RosterLine): RosterSession
   /** On a leaf: answers its member. */
   follow(member: PeerId, line: RosterLine): RosterSession
 }

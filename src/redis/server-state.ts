@@ -82,7 +82,7 @@ export class ServerState implements Shared {
   readonly disconnects: ThrottledLog
   readonly scriptLog: ThrottledLog
   readonly refusals: RefusalLog
-  readonly subscriptions = new Subscriptions(() => this.messages.subscriptionsChanged())
+  readonly subscriptions = new Subscriptions(() => this.messages.onSubscriptionsChanged())
   readonly messages: FleetMessages
   readonly events = new KeyspaceEvents((channel, text) => this.subscriptions.deliver(channel, text))
   readonly warnIfSyncing: Shared['warnIfSyncing']
@@ -133,12 +133,12 @@ export class ServerState implements Shared {
     return this.#nextId++
   }
 
-  enter(client: Caller): void {
+  addClient(client: Caller): void {
     this.stats.connections++
     this.clients.set(client.id, client)
   }
 
-  leave(client: Caller): void {
+  removeClient(client: Caller): void {
     this.clients.delete(client.id)
   }
 }

@@ -72,7 +72,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
   const { config, log, stallMs, authMs = AUTH_MS, clientsMax = CLIENTS_MAX } = options
   const { map: mainMap = DEFAULT_MAP } = config.socket
   const { redis = {}, limits } = config
-  const tcp = tcpOf(redis)
+  const tcp = parseListenAddress(redis)
   const tls = certificateOf('redis', redis, log)
   const password =
     redis.passwordFile === undefined ? undefined : new PasswordFile(redis.passwordFile, log)
@@ -105,11 +105,11 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
         // Before the password, a client learns no name of a map.
         const { code, message } = error as HearsayError
         const why = rights.needsPassword ? 'the daemon does not hold the map of this port' : message
-        return refuse(socket, `${code}: ${why.replaceAll(/\s+/g, ' ')}`)
+        return rejectConnection(socket, `${code}: ${why.replaceAll(/\s+/g, ' ')}`)
       }
       if (connections.size >= clientsMax) {
         serverState.stats.rejectedConnections++
-        return refuse(socket, TOO_MANY)
+        return rejectConnection(socket, TOO_MANY)
       }
       if (map === mainMap) serverState.tcpPort = tcpPort
       // Otherwise the later replies to a pipeline wait 40 ms for the delayed ACK of the first ones.
@@ -196,7 +196,7 @@ export async function startRedisServer(options: RedisServerOptions): Promise<Red
   }
 }
 
-function refuse(socket: Socket, reason: string): void {
+function rejectConnection(socket: Socket, reason: string): void {
   socket.on('error', () => socket.destroy()).resume()
   socket.end(`-ERR ${reason}\r\n`)
   // It may never close its side, and a server closes after its last connection.
@@ -224,7 +224,7 @@ async function openSocket(
 }
 
 /** Throws BAD_CONFIG. */
-function tcpOf(redis: NonNullable<DaemonConfig['redis']>): TcpAddress | undefined {
+function parseListenAddress(redis: NonNullable<DaemonConfig['redis']>): TcpAddress | undefined {
   if (redis.listen === undefined) return undefined
   const tcp = tcpAddressOf('redis.listen', redis.listen)
   if (!tcp.isLoopback && redis.allowRemote !== true) {

@@ -12,7 +12,7 @@ import type { PeerId } from '../net/transport.ts'
 import type { Channel } from './channel.ts'
 import { OFFER_BYTES_MAX, PARENTS_MAX, ROUNDS_MAX } from './limits.ts'
 import type { Roster, MembershipState } from './roster.ts'
-import { Hash, parseJson, Signed, sizeOf, violation } from './signed.ts'
+import { Hash, parseJson, Signed, sizeOf, protocolViolationError } from './signed.ts'
 
 const Message = z.object({
   /** Label of the admin key. */
@@ -47,7 +47,7 @@ export function decodeMessage(bytes: Uint8Array): Message {
  *   admitted, and on a slow link they could outlast it.
  * @param proof the record that lists this daemon
  */
-export async function exchange(
+export async function exchangeRoster(
   roster: Roster,
   peer: PeerId,
   channel: Channel,
@@ -64,7 +64,12 @@ export async function exchange(
     const you = roster.standingOf(peer)
     let offer: Offer = { records: [], receipts: [] }
     if (last !== undefined && you !== 'removed' && (you !== 'unlisted' || isProven)) {
-      offer = offerOf(roster, last, withReceipts && last.you !== 'leaf' ? since : Infinity, passed)
+      offer = buildOffer(
+        roster,
+        last,
+        withReceipts && last.you !== 'leaf' ? since : Infinity,
+        passed,
+      )
     } else if (round === 1 && you === 'unlisted' && last?.you === 'unlisted') offer.proof = proof
     const { revision, label: admin } = roster
     const { both: digests, buckets } = roster.digests()
@@ -90,13 +95,13 @@ export async function exchange(
       break
     last = theirs
   }
-  throw violation('too many roster messages')
+  throw protocolViolationError('too many roster messages')
 }
 
 const isEmpty = ({ records, receipts }: Offer): boolean => records.length + receipts.length === 0
 
 /** Records first: a receipt is taken only from a known member. */
-function offerOf(
+function buildOffer(
   roster: Roster,
   { have, buckets }: Message,
   since: number,

@@ -75,11 +75,11 @@ export class RosterFiles {
   read(): Promise<RosterState | undefined> {
     return this.#roster.read((cause) => {
       // The messages of the parsers quote the file, which has secrets.
-      throw this.unusable(`cannot be read (${codeOf(cause) ?? 'it is damaged'})`)
+      throw this.unusableRosterError(`cannot be read (${codeOf(cause) ?? 'it is damaged'})`)
     })
   }
 
-  unusable(what: string): HearsayError {
+  unusableRosterError(what: string): HearsayError {
     return new HearsayError(
       'BAD_ROSTER',
       `the roster ${this.#roster.path} ${what}. Without it, removed machines could connect again. Restore it, or start once ` +

@@ -7,7 +7,7 @@ import type { DaemonConfig } from '../config/config.ts'
 import {
   formatLeafKey,
   formatNetworkKey,
-  hex,
+  toHex,
   newNetworkKey,
   readKeyFile,
 } from '../config/key-file.ts'
@@ -47,11 +47,11 @@ import { Keeper } from './keeper.ts'
 import {
   mapsMatching,
   outcomeOf,
-  toCreate,
-  toDrop,
-  toGrant,
-  toResize,
-  toResync,
+  planCreateMap,
+  planDropMap,
+  planGrant,
+  planResizeMaps,
+  planResyncMap,
 } from './map-changes.ts'
 import { CONFIRM_MS } from '../api/limits.ts'
 import { RosterNetwork } from './network.ts'
@@ -60,7 +60,7 @@ import type { MapStatement } from './records.ts'
 import { signRemoval, targetOf } from './removal.ts'
 import { Roster } from './roster.ts'
 import { formatTicket } from './ticket.ts'
-import { issue, openTickets, redeem, takeOver, withIdEnd } from './tickets.ts'
+import { issueTicket, openTickets, redeemTicket, takeOver, withIdEnd } from './tickets.ts'
 import { confirmationsOf, invitationOf, mapsViewOf, summaryOf } from './views.ts'
 import type { Confirmations, MembersView } from './views.ts'
 
@@ -145,11 +145,11 @@ export class FleetRoster implements RosterAdmin {
     const { state, files } = this.#keeper
     if (state?.adopts === true) {
       state.adopts = false
-      await this.#keeper.exclusive(() => files.write(state))
+      await this.#keeper.runExclusively(() => files.write(state))
     }
     await this.#keeper.start({
       enforce: () => this.#enforceRoster(),
-      spread: () => this.network.spread(),
+      spread: () => this.network.broadcastUpdates(),
       saved: () => this.#listeners.forEach((listener) => listener()),
       addresses: () => this.#addresses(),
     })
@@ -302,9 +302,9 @@ export class FleetRoster implements RosterAdmin {
       const { roster } = state
       const key = await this.#keeper.files.readAdminKey(roster)
       const addresses = ticketAddresses(request.addresses ?? [], this.#addresses())
-      const cluster = hex(readKeyFile(this.#config.networkKey!).clusterId)
+      const cluster = toHex(readKeyFile(this.#config.networkKey!).clusterId)
       if (request.leaf === true) this.#assertMapsOffered(roster)
-      const issued = await issue(state, { peer: this.#keeper.self, key }, request, Date.now())
+      const issued = await issueTicket(state, { peer: this.#keeper.self, key }, request, Date.now())
       await this.#keeper.commit()
       const invitation = invitationOf(issued)
       const { name, usesLeft, ...more } = invitation
@@ -323,7 +323,7 @@ export class FleetRoster implements RosterAdmin {
   }
 
   async grant(request: GrantRequest): Promise<Granted> {
-    const changed = await this.#sign((roster) => toGrant(roster, request))
+    const changed = await this.#sign((roster) => planGrant(roster, request))
     return { changed, ...outcomeOf(this.#requireState().roster, request) }
   }
 
@@ -335,7 +335,7 @@ export class FleetRoster implements RosterAdmin {
     const create = async (): Promise<void> => this.#fleet.createMap?.(name)
     return this.#buildMapChangeResult(
       name,
-      await this.#sign((roster) => toCreate(roster, request), create),
+      await this.#sign((roster) => planCreateMap(roster, request), create),
     )
   }
 
@@ -343,7 +343,7 @@ export class FleetRoster implements RosterAdmin {
   async #resizeMaps(request: MapRequest): Promise<MapChanged> {
     let resized = 0
     const changed = await this.#sign((roster) => {
-      const statements = toResize(roster, request)
+      const statements = planResizeMaps(roster, request)
       resized = statements.length
       return statements
     })
@@ -357,11 +357,14 @@ export class FleetRoster implements RosterAdmin {
   }
 
   async dropMap(name: string): Promise<MapChanged> {
-    return this.#buildMapChangeResult(name, await this.#sign((roster) => toDrop(roster, name)))
+    return this.#buildMapChangeResult(name, await this.#sign((roster) => planDropMap(roster, name)))
   }
 
   async resyncMap(name: string): Promise<MapChanged> {
-    return this.#buildMapChangeResult(name, await this.#sign((roster) => toResync(roster, name)))
+    return this.#buildMapChangeResult(
+      name,
+      await this.#sign((roster) => planResyncMap(roster, name)),
+    )
   }
 
   #buildMapChangeResult(name: string, changed: boolean): MapChanged {
@@ -449,7 +452,7 @@ export class FleetRoster implements RosterAdmin {
         await this.#fleet.createMap?.(name)
       },
     }
-    await redeem(roster, host, { ticket, peer }, Date.now())
+    await redeemTicket(roster, host, { ticket, peer }, Date.now())
     const isMember = roster.standingOf(peer) === 'member'
     return { keyFile: isMember ? formatNetworkKey(key) : formatLeafKey(key), roster }
   }
@@ -529,7 +532,7 @@ export class FleetRoster implements RosterAdmin {
   }
 
   #runExclusiveChange<T>(task: () => Promise<T>): Promise<T> {
-    return this.#keeper.exclusive(() => {
+    return this.#keeper.runExclusively(() => {
       if (this.#isStopped) throw new HearsayError('STOPPING', 'the daemon is stopping')
       this.assertMember()
       return task()

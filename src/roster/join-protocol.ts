@@ -25,7 +25,7 @@ import { rawTransport } from '../net/libp2p/raw-transport.ts'
 import { webSockets } from '../net/websocket/transport.ts'
 import type { WebSocketTls } from '../net/websocket/settings.ts'
 import { StreamChannel } from './channel.ts'
-import { exchange } from './exchange.ts'
+import { exchangeRoster } from './exchange.ts'
 import { MESSAGE_MS } from './limits.ts'
 import { TicketId } from './records.ts'
 import { Roster } from './roster.ts'
@@ -78,7 +78,7 @@ type Side = (connection: MessageStream, options: SecureOptions) => Promise<void>
 const noiseWith = (secret: string, components: NoiseComponents): ConnectionEncrypter =>
   noise({ prologueBytes: Buffer.from(secret, 'hex') })(components)
 
-function encrypterOf(sides: { inbound?: Side; outbound?: Side }): ConnectionEncrypter {
+function createEncrypter(sides: { inbound?: Side; outbound?: Side }): ConnectionEncrypter {
   const withoutConnection = (side: Side | undefined) => {
     return async (connection: MessageStream, options: SecureOptions): Promise<never> => {
       // A dialler offers this last, to a peer that has none of its secrets.
@@ -117,11 +117,11 @@ export function createJoinEncrypter(
       // The peer is listed now, and a large roster may take long on its link.
       channel.deadline = undefined
       channel.send({ keyFile, admin: Buffer.from(roster.admin.raw).toString('hex') })
-      await exchange(roster, peer, channel)
+      await exchangeRoster(roster, peer, channel)
     }
     await channel.linger()
   }
-  return encrypterOf({ inbound })
+  return createEncrypter({ inbound })
 }
 
 const FOREIGN =
@@ -136,7 +136,7 @@ interface Refused {
   error: HearsayError
 }
 
-async function ask(
+async function sendJoinRequest(
   ticket: Ticket,
   components: NoiseComponents,
   connection: MessageStream,
@@ -161,7 +161,7 @@ async function ask(
   }
   const roster = new Roster(publicKeyFromRaw(Buffer.from(answer.admin, 'hex')))
   if (roster.label !== ticket.admin) throw new Error(FOREIGN)
-  await exchange(roster, peer, channel)
+  await exchangeRoster(roster, peer, channel)
   const isListed = roster.standingOf(components.peerId.toString()) === (ticket.role ?? 'member')
   if (!isListed || !roster.mayRedeem(peer, ticket.id)) throw new Error(NO_REDEEMER)
   return { keyFile: answer.keyFile, roster, redeemer: peer }
@@ -178,9 +178,9 @@ export async function askToJoin(
   const answer = new Promise<Joined>((resolve, reject) => (answered = { resolve, reject }))
   let refusal: HearsayError | undefined
   const asking = (components: NoiseComponents): ConnectionEncrypter =>
-    encrypterOf({
+    createEncrypter({
       outbound: async (connection, options) => {
-        const result = await ask(ticket, components, connection, options)
+        const result = await sendJoinRequest(ticket, components, connection, options)
         if (!('error' in result)) return answered.resolve(result)
         refusal = result.error
         // A refusal has no proof of membership, so only that of the inviter ends the other dials.

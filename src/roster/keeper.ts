@@ -50,35 +50,35 @@ export class Keeper {
 
   async start(host: KeeperHost): Promise<void> {
     this.#host = host
-    await this.#upkeep()
+    await this.#runMaintenance()
   }
 
   async stop(): Promise<void> {
     clearTimeout(this.#timer)
     this.#host = undefined
-    await this.#upkeep()
+    await this.#runMaintenance()
   }
 
   /** Runs a task after all earlier ones, and before any later one. Every change of the roster goes through here. */
-  exclusive<T>(task: () => Promise<T>): Promise<T> {
+  runExclusively<T>(task: () => Promise<T>): Promise<T> {
     const done = this.#queue.then(task)
     this.#queue = done.catch(() => undefined)
     return done
   }
 
-  /** Puts another roster in force, which must be on disk already. Call it inside `exclusive`. */
+  /** Puts another roster in force, which must be on disk already. Call it inside `runExclusively`. */
   async replace(state: RosterState): Promise<void> {
     this.#setState(state)
     this.#host?.saved()
     await this.commit()
   }
 
-  /** Enforces and saves the state, and signs a receipt for it. Call it inside `exclusive`. Throws STORE_FAILED. */
+  /** Enforces and saves the state, and signs a receipt for it. Call it inside `runExclusively`. Throws STORE_FAILED. */
   async commit(): Promise<void> {
     const state = this.#state
     if (state === undefined) return
     this.#enforceIfChanged()
-    this.#scheduleUpkeep()
+    this.#scheduleMaintenance()
     const { roster } = state
     const { size, revision } = roster
     // A receipt promises that a removal survives a crash, so it names only what this write has.
@@ -108,7 +108,7 @@ export class Keeper {
       if (this.#host === undefined) return
       this.#enforceIfChanged()
       this.#host.spread()
-      if (this.#state?.roster.size !== this.#saved.size) void this.#upkeep()
+      if (this.#state?.roster.size !== this.#saved.size) void this.#runMaintenance()
     })
   }
 
@@ -119,17 +119,17 @@ export class Keeper {
     this.#host.enforce()
   }
 
-  #scheduleUpkeep(): void {
+  #scheduleMaintenance(): void {
     clearTimeout(this.#timer)
     if (this.#host === undefined) return
     this.#timer = setTimeout(() => {
       this.#host?.spread()
-      void this.#upkeep()
+      void this.#runMaintenance()
     }, UPKEEP_MS)
   }
 
-  #upkeep(): Promise<void> {
-    return this.exclusive(() => this.commit()).catch((err: unknown) =>
+  #runMaintenance(): Promise<void> {
+    return this.runExclusively(() => this.commit()).catch((err: unknown) =>
       this.#log.error(
         { err },
         'the roster was not saved; it is in force, and saved when the disk works',

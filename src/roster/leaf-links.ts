@@ -8,10 +8,10 @@ import type { LeafRosterPort, RosterLine, RosterSession } from '../net/roster-po
 import type { PeerId } from '../net/transport.ts'
 import { StreamChannel } from './channel.ts'
 import type { Channel } from './channel.ts'
-import { exchange } from './exchange.ts'
+import { exchangeRoster } from './exchange.ts'
 import { MESSAGE_BYTES_MAX, MESSAGE_MS } from './limits.ts'
 import type { Roster } from './roster.ts'
-import { violation } from './signed.ts'
+import { protocolViolationError } from './signed.ts'
 
 /** A member updates 100 leaves a second, so a change of the roster does not keep it from its clients. */
 const STEP_MS = 50
@@ -73,7 +73,7 @@ export class LeafLinks implements LeafRosterPort {
     const channel = new StreamChannel(stream, signal)
     const { revisionForLeaves } = roster
     const proof = roster.proofOf(this.#host.self)
-    const { standing, revision } = await exchange(roster, peer, channel, 'no receipts', proof)
+    const { standing, revision } = await exchangeRoster(roster, peer, channel, 'no receipts', proof)
     if (!accepts()) {
       await channel.linger()
       return false
@@ -88,13 +88,14 @@ export class LeafLinks implements LeafRosterPort {
     return true
   }
 
-  lead(leaf: PeerId, line: RosterLine): RosterSession {
+  openSessionWithLeaf(leaf: PeerId, line: RosterLine): RosterSession {
     const session = new Session(leaf, line, this.#sentInHandshake.get(line.stream))
     this.#leaves.add(session)
-    this.spread()
+    this.broadcastUpdates()
     return {
       receive: (bytes) => {
-        if (!session.isExchanging) throw violation('a roster message that was not asked for')
+        if (!session.isExchanging)
+          throw protocolViolationError('a roster message that was not asked for')
         session.take(bytes)
       },
       close: () => {
@@ -121,7 +122,7 @@ export class LeafLinks implements LeafRosterPort {
   }
 
   /** Sends each connected leaf what it has not been sent yet. */
-  spread(): void {
+  broadcastUpdates(): void {
     if (this.#leaves.size === 0 || this.#isScheduled) return
     this.#isScheduled = true
     setTimeout(() => this.#step(), STEP_MS).unref()
@@ -132,14 +133,14 @@ export class LeafLinks implements LeafRosterPort {
     const roster = this.#host.roster()
     if (roster === undefined) return
     const due = [...this.#leaves].filter(
-      (session) => !session.isExchanging && session.lacks(roster),
+      (session) => !session.isExchanging && session.hasUnsentUpdates(roster),
     )
     for (const session of due.slice(0, LEAVES_PER_STEP)) {
       this.#leaves.delete(session)
       this.#leaves.add(session)
-      void session.exchange(roster).then(() => this.spread())
+      void session.exchange(roster).then(() => this.broadcastUpdates())
     }
-    if (due.length > LEAVES_PER_STEP) this.spread()
+    if (due.length > LEAVES_PER_STEP) this.broadcastUpdates()
   }
 }
 
@@ -162,7 +163,7 @@ class Session implements Channel {
     return this.#unread.length > 0
   }
 
-  lacks(roster: Roster): boolean {
+  hasUnsentUpdates(roster: Roster): boolean {
     return (
       this.#sent?.roster !== roster || this.#sent.revisionForLeaves !== roster.revisionForLeaves
     )
@@ -173,7 +174,7 @@ class Session implements Channel {
     const { revisionForLeaves } = roster
     this.isExchanging = true
     try {
-      const { revision } = await exchange(roster, this.#peer, this, since)
+      const { revision } = await exchangeRoster(roster, this.#peer, this, since)
       this.#sent = { roster, revision, revisionForLeaves }
     } catch (error) {
       this.#line.end(`the roster was not exchanged: ${(error as Error).message}`)
@@ -185,7 +186,7 @@ class Session implements Channel {
   /** Throws PROTOCOL_VIOLATION. */
   take(bytes: Uint8Array): void {
     if (bytes.byteLength > MESSAGE_BYTES_MAX || this.#unread.length >= UNREAD_MAX) {
-      throw violation('too much of a roster')
+      throw protocolViolationError('too much of a roster')
     }
     this.#unread.push(bytes)
     this.#wake?.()

@@ -42,7 +42,7 @@ function assertExists({ maps }: Roster, map: string): void {
 }
 
 /** Throws BAD_ARGUMENT, ROSTER_FULL. */
-export function toCreate(roster: Roster, { name, bytesMax }: MapRequest): MapStatement[] {
+export function planCreateMap(roster: Roster, { name, bytesMax }: MapRequest): MapStatement[] {
   assertMapName(roster, name)
   if (bytesMax !== undefined) assertMapSize(bytesMax)
   const before = roster.maps.sizes.get(name)
@@ -59,7 +59,10 @@ export function mapsMatching({ maps }: Roster, pattern: string): string[] {
  * Raises the size of each named map that the pattern matches. Each has a record of its own, which
  * 0.4.0 understands. Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL.
  */
-export function toResize(roster: Roster, { name: pattern, bytesMax }: MapRequest): MapStatement[] {
+export function planResizeMaps(
+  roster: Roster,
+  { name: pattern, bytesMax }: MapRequest,
+): MapStatement[] {
   const quoted = JSON.stringify(pattern)
   if (!isPattern(pattern))
     throw badArgument(`${quoted} is no pattern: give a prefix with one * at its end`)
@@ -79,7 +82,7 @@ export function toResize(roster: Roster, { name: pattern, bytesMax }: MapRequest
 }
 
 /** Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL. */
-export function toDrop(roster: Roster, map: string): MapStatement[] {
+export function planDropMap(roster: Roster, map: string): MapStatement[] {
   if (map === DEFAULT_MAP) throw badArgument(`the map ${DEFAULT_MAP} cannot be dropped`)
   if (roster.maps.dropped.has(map)) return []
   assertExists(roster, map)
@@ -88,14 +91,14 @@ export function toDrop(roster: Roster, map: string): MapStatement[] {
 }
 
 /** Throws NO_SUCH_MAP, ROSTER_FULL. */
-export function toResync(roster: Roster, map: string): MapStatement[] {
+export function planResyncMap(roster: Roster, map: string): MapStatement[] {
   assertExists(roster, map)
   assertRoomToRemove(roster)
   return [{ type: 'resync', map }]
 }
 
 /** Throws BAD_ARGUMENT, NO_SUCH_MAP, ROSTER_FULL. */
-export function toGrant(roster: Roster, request: GrantRequest): MapStatement[] {
+export function planGrant(roster: Roster, request: GrantRequest): MapStatement[] {
   const { pattern, map, access, undo = false } = request
   if (!isPattern(pattern)) {
     throw badArgument(

@@ -8,7 +8,7 @@ import type { Log } from '../log.ts'
 import type { RosterPort } from '../net/roster-port.ts'
 import type { PeerId } from '../net/transport.ts'
 import { StreamChannel } from './channel.ts'
-import { exchange } from './exchange.ts'
+import { exchangeRoster } from './exchange.ts'
 import { createJoinEncrypter } from './join-protocol.ts'
 import type { Inviter } from './join-protocol.ts'
 import { LeafLinks } from './leaf-links.ts'
@@ -97,7 +97,7 @@ export class RosterNetwork implements RosterPort {
     if (roster === undefined || peer === this.#host.self) return
     const channel = new StreamChannel(stream, signal)
     const proof = roster.proofOf(this.#host.self)
-    const { standing, revision } = await exchange(roster, peer, channel, 'no receipts', proof)
+    const { standing, revision } = await exchangeRoster(roster, peer, channel, 'no receipts', proof)
     if (standing === 'removed') this.#noteRemoval(peer)
     if (!this.admits(peer)) await channel.linger()
     else if (standing !== 'member') throw new Error(`its roster says ${standing}`)
@@ -119,7 +119,7 @@ export class RosterNetwork implements RosterPort {
   async attach(node: Libp2p): Promise<void> {
     this.#node = node
     // The handshake carries no receipts, and the roster may have changed since.
-    node.addEventListener('connection:open', () => this.spread())
+    node.addEventListener('connection:open', () => this.broadcastUpdates())
     node.addEventListener('peer:disconnect', ({ detail }) =>
       this.#sentRevision.delete(detail.toString()),
     )
@@ -138,8 +138,8 @@ export class RosterNetwork implements RosterPort {
   }
 
   /** Sends each connected member and leaf what it has not been sent yet. A failed attempt is repeated at the next call. */
-  spread(): void {
-    this.leaves.spread()
+  broadcastUpdates(): void {
+    this.leaves.broadcastUpdates()
     if (this.#node === undefined || !this.isInForce) return
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined
@@ -161,7 +161,7 @@ export class RosterNetwork implements RosterPort {
     this.#sending.add(peer)
     try {
       await this.#exchangeOn(await connection.newStream(ROSTER_PROTOCOL), peer)
-      this.spread()
+      this.broadcastUpdates()
     } catch (err) {
       // The peer has no roster yet. When it joins, it connects again.
       if ((err as Error).name === 'UnsupportedProtocolError') this.#markSent(roster, peer, revision)
@@ -175,7 +175,7 @@ export class RosterNetwork implements RosterPort {
     const roster = this.#host.roster()!
     try {
       const channel = new StreamChannel(stream)
-      const { revision } = await exchange(roster, peer, channel, this.#sentUpTo(roster, peer))
+      const { revision } = await exchangeRoster(roster, peer, channel, this.#sentUpTo(roster, peer))
       this.#markSent(roster, peer, revision)
       await stream.close({ signal: AbortSignal.timeout(MESSAGE_MS) })
     } catch (error) {

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { DaemonConfig } from '../config/config.ts'
-import { hex, readKeyFile } from '../config/key-file.ts'
+import { toHex, readKeyFile } from '../config/key-file.ts'
 import type { LeafKey, NetworkKey } from '../config/key-file.ts'
 import { replaceKeyFile } from '../config/key-rotation.ts'
 import { readTicketFile } from '../config/roster-settings.ts'
@@ -62,7 +62,7 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
     if (!hasTicket) throw error
   })
   const isListed = stored !== undefined && stored.roster.standingOf(self) !== 'unlisted'
-  const ticket = ticketOf(given, isListed)
+  const ticket = configuredTicket(given, isListed)
   const joining = ticket && { ...host, ticket, files, networkKey: given.networkKey }
   const isOwn = isListed && ticket?.admin === stored.roster.label
   // After a change of the admin key, an earlier ticket must not lead back to the old one.
@@ -77,9 +77,9 @@ export async function openRoster(given: DaemonConfig, host: OpeningHost): Promis
     const joined = await join({ ...joining, ...waits }, state)
     state = joined.state
     inviter = { peer: joined.redeemer, addresses: joining.ticket.addresses }
-  } else if (isOwn && joining !== undefined) state = await repair(joining, stored)
+  } else if (isOwn && joining !== undefined) state = await rejoinWithNewTicket(joining, stored)
   if (state === undefined) {
-    if (await needsRoster(data)) throw files.unusable('is missing')
+    if (await needsRoster(data)) throw files.unusableRosterError('is missing')
     return { files, state: undefined, config: given }
   }
   const { roster } = state
@@ -130,7 +130,7 @@ function refuseMemberSettings({ networkKey, first, bootstrapExpect, adopt }: Dae
 }
 
 /** The ticket that the settings give. A member needs none, so its `joinFile` may have been deleted. */
-function ticketOf(config: DaemonConfig, isListed: boolean): Ticket | undefined {
+function configuredTicket(config: DaemonConfig, isListed: boolean): Ticket | undefined {
   const { join: text, joinFile } = config
   if (text !== undefined && joinFile !== undefined) {
     throw new HearsayError('BAD_CONFIG', 'join and joinFile exclude each other: give one ticket')
@@ -158,14 +158,14 @@ function withTicket(
  * A member or a leaf redeems a new ticket for the key file, which it may have lost, or which was rotated without it. A failure does not
  * end the start: the member may lack nothing, and be offline.
  */
-async function repair(joining: Joining, before: RosterState): Promise<RosterState> {
+async function rejoinWithNewTicket(joining: Joining, before: RosterState): Promise<RosterState> {
   const { ticket, files, networkKey, log } = joining
   const own =
     ticket.role === 'leaf' ? await files.readLeafKey() : tryReadKey(networkKey ?? files.networkKey)
   const state = { ...before, ...withTicket(before, ticket) }
   if (!hasUsedTicket(before, ticket) || before.pendingTicket === ticket.id || own === undefined) {
     // The store belongs to the key, and reading it takes long.
-    const fits = own !== undefined && hex(own.clusterId) === ticket.cluster
+    const fits = own !== undefined && toHex(own.clusterId) === ticket.cluster
     try {
       const repaired = await join(
         fits ? { ...joining, assertStoreFits: undefined } : joining,
@@ -197,7 +197,7 @@ async function join(
   before: RosterState | undefined,
 ): Promise<{ state: RosterState; redeemer: PeerId }> {
   const { ticket, networkKey, files, data, assertStoreFits, backoffMaxMs, signal, log } = joining
-  if (networkKey !== undefined && hex(readKeyFile(networkKey).clusterId) !== ticket.cluster) {
+  if (networkKey !== undefined && toHex(readKeyFile(networkKey).clusterId) !== ticket.cluster) {
     const message = `the ticket belongs to another fleet than the key file ${networkKey}`
     throw new HearsayError('TICKET_REFUSED', message)
   }
@@ -231,7 +231,7 @@ async function updateNamedKeyFile(
   text: string,
 ): Promise<void> {
   const inUse = /^ +- ([0-9a-f]{64})$/m.exec(text)?.[1]
-  if (inUse === undefined || readKeyFile(file).secrets.map(hex).includes(inUse)) return
+  if (inUse === undefined || readKeyFile(file).secrets.map(toHex).includes(inUse)) return
   try {
     await replaceKeyFile(file, text)
     log.warn({ file }, 'the key file was out of date, and was replaced with that of the inviter')

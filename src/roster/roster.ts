@@ -9,7 +9,7 @@ import { PARENTS_MAX, ROSTER_BYTES_MAX } from './limits.ts'
 import { MapTable } from './map-table.ts'
 import { isNewer, readReceipt, readRecord } from './records.ts'
 import type { RosterReceipt, RosterRecord, Statement, StatementOf } from './records.ts'
-import { hashOf, labelOf, sign, sizeOf, verify, violation } from './signed.ts'
+import { hashOf, labelOf, sign, sizeOf, verify, protocolViolationError } from './signed.ts'
 import type { Signed } from './signed.ts'
 
 export type MembershipState = 'member' | 'leaf' | 'removed' | 'unlisted'
@@ -139,9 +139,10 @@ export class Roster {
     await verify(this.admin, 'record', signed)
     const record = readRecord(signed)
     if (!record.parents.every((parent) => this.#records.has(parent))) {
-      throw violation('a record before its predecessors')
+      throw protocolViolationError('a record before its predecessors')
     }
-    if (this.bytes + sizeOf(signed) > ROSTER_BYTES_MAX.merge) throw violation('too many records')
+    if (this.bytes + sizeOf(signed) > ROSTER_BYTES_MAX.merge)
+      throw protocolViolationError('too many records')
     this.#add(record)
   }
 
@@ -154,7 +155,7 @@ export class Roster {
     await verify(this.admin, 'record', signed)
     const { statement } = readRecord(signed)
     if (!isListing(statement) || statement.peer !== peer) {
-      throw violation('a proof of another peer')
+      throw protocolViolationError('a proof of another peer')
     }
   }
 
@@ -163,7 +164,7 @@ export class Roster {
     const receipt = readReceipt(signed)
     if (!this.#isNewReceipt(receipt)) return
     const { publicKey } = peerIdFromString(receipt.peer)
-    if (publicKey === undefined) throw violation('a receipt without a key')
+    if (publicKey === undefined) throw protocolViolationError('a receipt without a key')
     await verify(publicKey, 'receipt', signed)
     this.#storeReceipt(receipt)
   }

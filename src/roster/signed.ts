@@ -52,7 +52,7 @@ export async function sign(key: PrivateKey, purpose: Purpose, content: object): 
 export async function verify(key: PublicKey, purpose: Purpose, signed: Signed): Promise<void> {
   const signature = Buffer.from(signed.signature, 'base64url')
   if (await key.verify(signedBytes(purpose, signed.body), signature)) return
-  throw violation(`a ${purpose} with a wrong signature`)
+  throw protocolViolationError(`a ${purpose} with a wrong signature`)
 }
 
 /** Throws PROTOCOL_VIOLATION. The error quotes nothing of the text, which may hold secrets. */
@@ -60,11 +60,11 @@ export function parseJson<T>(schema: z.ZodType<T>, text: string | Uint8Array, wh
   try {
     return schema.parse(JSON.parse(typeof text === 'string' ? text : Buffer.from(text).toString()))
   } catch {
-    throw violation(`a malformed ${what}`)
+    throw protocolViolationError(`a malformed ${what}`)
   }
 }
 
-export function violation(what: string): HearsayError {
+export function protocolViolationError(what: string): HearsayError {
   return new HearsayError('PROTOCOL_VIOLATION', `the peer sent ${what}`)
 }
 

@@ -88,7 +88,7 @@ export async function takeOver(
 }
 
 /** Makes a ticket, and adds its record to the roster. The caller saves the state. Throws BAD_ARGUMENT, ROSTER_FULL. */
-export async function issue(
+export async function issueTicket(
   state: RosterState,
   { peer: inviter, key }: Admin,
   request: InviteRequest,
@@ -171,7 +171,7 @@ export interface Redeemer {
  * Lists a peer that has proved the secret of the ticket. One call at a time; the caller saves the state before it answers.
  * Throws TICKET_REFUSED, NO_ADMIN_KEY, ROSTER_FULL, BAD_ARGUMENT.
  */
-export async function redeem(
+export async function redeemTicket(
   roster: Roster,
   host: Redeemer,
   { ticket, peer }: { ticket: string; peer: PeerId },

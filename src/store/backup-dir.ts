@@ -54,7 +54,7 @@ export class RecordsChecksum {
 
   add({ key, value }: StoreRecord): void {
     this.#records++
-    for (const bytes of [key, value]) this.#hash.update(lengthOf(bytes)).update(bytes)
+    for (const bytes of [key, value]) this.#hash.update(encodeLengthPrefix(bytes)).update(bytes)
   }
 
   /** Hexadecimal; can be called once. */
@@ -63,7 +63,7 @@ export class RecordsChecksum {
   }
 }
 
-function lengthOf(bytes: Uint8Array): Uint8Array {
+function encodeLengthPrefix(bytes: Uint8Array): Uint8Array {
   const length = Buffer.allocUnsafe(4)
   length.writeUInt32BE(bytes.length)
   return length

@@ -29,7 +29,7 @@ export async function writeBackup(
   snapshots: readonly AsyncIterable<SnapshotPart>[],
   identity: Uint8Array | undefined,
 ): Promise<BackupManifest[]> {
-  const isNew = await prepare(directory)
+  const isNew = await prepareBackupDirectory(directory)
   const file = (name: string): string => path.join(directory, name)
   try {
     const maps: BackupManifest[] = []
@@ -47,7 +47,7 @@ export async function writeBackup(
   }
 }
 
-async function prepare(directory: string): Promise<boolean> {
+async function prepareBackupDirectory(directory: string): Promise<boolean> {
   try {
     if (await makeDirectory(path.resolve(directory), DIRECTORY_MODE)) return true
     if ((await readdir(directory)).length === 0) return false

@@ -48,7 +48,7 @@ export class DiskReserve {
   /**
    * Makes the reserve large enough for logs of this size, as far as there is room. Never rejects.
    */
-  cover(logBytes: number): Promise<void> {
+  ensureCapacity(logBytes: number): Promise<void> {
     const bytes = STEP_BYTES * (1 + Math.round(logBytes / STEP_BYTES))
     if (bytes > this.#bytes && performance.now() >= this.#retryAt) {
       this.#growing ??= this.#grow(bytes)

@@ -20,7 +20,7 @@ interface Reason {
 }
 
 /** The innermost error, which LevelDB itself made. */
-function reasonOf(error: unknown): Reason {
+function innermostError(error: unknown): Reason {
   let code = ''
   let text = String(error)
   for (let at = error; at instanceof Error; at = at.cause) {
@@ -30,7 +30,7 @@ function reasonOf(error: unknown): Reason {
   return { code, text }
 }
 
-export function damaged(directory: string, what: string, cause?: unknown): HearsayError {
+export function storeDamagedError(directory: string, what: string, cause?: unknown): HearsayError {
   return new HearsayError(
     'STORE_DAMAGED',
     `the store in ${directory} is damaged: ${what}. Move ${directory} away (keep it) or restore it from a backup, and ` +
@@ -39,9 +39,9 @@ export function damaged(directory: string, what: string, cause?: unknown): Hears
   )
 }
 
-export function openFailed(directory: string, error: unknown): HearsayError {
-  const { code, text } = reasonOf(error)
-  if (code === 'LEVEL_CORRUPTION') return damaged(directory, text, error)
+export function openFailedError(directory: string, error: unknown): HearsayError {
+  const { code, text } = innermostError(error)
+  if (code === 'LEVEL_CORRUPTION') return storeDamagedError(directory, text, error)
   if (code === 'LEVEL_LOCKED' && NO_LOCKS.test(text)) {
     return new HearsayError(
       'DATA_DIR_UNUSABLE',
@@ -49,7 +49,7 @@ export function openFailed(directory: string, error: unknown): HearsayError {
       { cause: error },
     )
   }
-  if (code === 'LEVEL_LOCKED') return locked(directory, 'another process', error)
+  if (code === 'LEVEL_LOCKED') return storeLockedError(directory, 'another process', error)
   if (FULL.test(text)) {
     return new HearsayError(
       'STORE_FAILED',
@@ -66,7 +66,7 @@ export function openFailed(directory: string, error: unknown): HearsayError {
       { cause: error },
     )
   }
-  if (DAMAGED.test(text)) return damaged(directory, text, error)
+  if (DAMAGED.test(text)) return storeDamagedError(directory, text, error)
   return new HearsayError(
     'STORE_FAILED',
     `the store in ${directory} cannot be opened: ${text}; check the disk`,
@@ -74,7 +74,7 @@ export function openFailed(directory: string, error: unknown): HearsayError {
   )
 }
 
-export function locked(directory: string, holder: string, cause?: unknown): HearsayError {
+export function storeLockedError(directory: string, holder: string, cause?: unknown): HearsayError {
   return new HearsayError(
     'DATA_DIR_LOCKED',
     `${directory} is in use by ${holder}. Stop that process first, or choose another data directory`,
@@ -84,11 +84,11 @@ export function locked(directory: string, holder: string, cause?: unknown): Hear
 
 /** The text of LevelDB itself. */
 export function reasonText(error: unknown): string {
-  return reasonOf(error).text
+  return innermostError(error).text
 }
 
-export function commitFailed(directory: string, error: unknown): HearsayError {
-  const { text } = reasonOf(error)
+export function commitFailedError(directory: string, error: unknown): HearsayError {
+  const { text } = innermostError(error)
   const advice = FULL.test(text)
     ? 'the disk is full: free some space'
     : 'check the disk and the kernel log'
@@ -107,7 +107,7 @@ export function storeFailedError(directory: string, failure: HearsayError): Hear
   )
 }
 
-export function closed(directory: string): HearsayError {
+export function storeClosedError(directory: string): HearsayError {
   return new HearsayError(
     'STORE_FAILED',
     `the store in ${directory} is closed; open it again to use it`,

@@ -2,7 +2,7 @@
 import { decode, encodingLength } from 'uint8-varint'
 
 /** Masked, because the checksum of data that contains its own checksum would be weak. */
-export function masked(crc: number): number {
+export function maskCrc(crc: number): number {
   return (((crc >>> 15) | (crc << 17)) + 0xa282ead8) >>> 0
 }
 
@@ -19,7 +19,7 @@ export class Cursor {
   }
 
   /** Throws if the bytes end too early. */
-  varint(): number {
+  readVarint(): number {
     const value = decode(this.#bytes, this.#at)
     this.#at += encodingLength(value)
     return value

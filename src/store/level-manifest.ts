@@ -9,7 +9,7 @@
  * tables that were removed.
  */
 import { crc32c } from '@node-rs/crc32'
-import { Cursor, masked } from './level-format.ts'
+import { Cursor, maskCrc } from './level-format.ts'
 
 const BLOCK_BYTES = 32 * 1024
 const HEADER_BYTES = 7
@@ -30,11 +30,11 @@ const EditTag = {
 /** The size of each table, by its number. Throws if the manifest is damaged. An incomplete edit at the end counts as not made. */
 export function parseManifestTables(manifest: Buffer): Map<number, number> {
   const tables = new Map<number, number>()
-  for (const edit of recordsOf(manifest)) applyEdit(tables, new Cursor(edit))
+  for (const edit of readLogRecords(manifest)) applyEdit(tables, new Cursor(edit))
   return tables
 }
 
-function* recordsOf(log: Buffer): Generator<Buffer> {
+function* readLogRecords(log: Buffer): Generator<Buffer> {
   let parts: Buffer[] = []
   for (let at = 0; at + HEADER_BYTES <= log.length;) {
     const room = BLOCK_BYTES - (at % BLOCK_BYTES)
@@ -49,7 +49,7 @@ function* recordsOf(log: Buffer): Generator<Buffer> {
     }
     if (to > at + room) throw new Error(`the length of the record at ${at} is wrong`)
     if (to > log.length) return
-    if (log.readUInt32LE(at) !== masked(crc32c(log.subarray(at + 6, to)))) {
+    if (log.readUInt32LE(at) !== maskCrc(crc32c(log.subarray(at + 6, to)))) {
       throw new Error(`the checksum of the record at ${at} is wrong`)
     }
     if (part === RecordPart.whole || part === RecordPart.first) parts = []
@@ -61,7 +61,7 @@ function* recordsOf(log: Buffer): Generator<Buffer> {
 
 function applyEdit(tables: Map<number, number>, edit: Cursor): void {
   while (!edit.atEnd) {
-    const tag = edit.varint()
+    const tag = edit.readVarint()
     switch (tag) {
       case EditTag.comparator:
         skipText(edit)
@@ -70,20 +70,20 @@ function applyEdit(tables: Map<number, number>, edit: Cursor): void {
       case EditTag.nextFileNumber:
       case EditTag.lastSequence:
       case EditTag.previousLogNumber:
-        edit.varint()
+        edit.readVarint()
         break
       case EditTag.compactPointer:
-        edit.varint()
+        edit.readVarint()
         skipText(edit)
         break
       case EditTag.deletedFile:
-        edit.varint()
-        tables.delete(edit.varint())
+        edit.readVarint()
+        tables.delete(edit.readVarint())
         break
       case EditTag.newFile: {
-        edit.varint()
-        const number = edit.varint()
-        tables.set(number, edit.varint())
+        edit.readVarint()
+        const number = edit.readVarint()
+        tables.set(number, edit.readVarint())
         skipText(edit)
         skipText(edit)
         break
@@ -95,5 +95,5 @@ function applyEdit(tables: Map<number, number>, edit: Cursor): void {
 }
 
 function skipText(edit: Cursor): void {
-  edit.skip(edit.varint())
+  edit.skip(edit.readVarint())
 }

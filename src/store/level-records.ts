@@ -32,7 +32,7 @@ export function firstKeys(level: Level): Promise<Uint8Array[]> {
 }
 
 /** `subarray` would take twice as long on the Buffers of LevelDB, and this runs for every record at the start. */
-export function unsealed(key: Uint8Array, sealed: Uint8Array): StoreRecord {
+export function stripChecksum(key: Uint8Array, sealed: Uint8Array): StoreRecord {
   return {
     key: new Uint8Array(key.buffer, key.byteOffset + 1, key.length - 1),
     value: new Uint8Array(sealed.buffer, sealed.byteOffset, sealed.length - CRC_BYTES),
@@ -53,7 +53,7 @@ export function chainKey(commit: number): Uint8Array {
   return key
 }
 
-export function seal(key: Uint8Array, value: Uint8Array): Uint8Array {
+export function withChecksum(key: Uint8Array, value: Uint8Array): Uint8Array {
   const sealed = Buffer.allocUnsafe(value.length + CRC_BYTES)
   sealed.set(value)
   sealed.writeUInt32LE(checksum(key, value), value.length)

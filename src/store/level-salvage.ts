@@ -11,10 +11,10 @@ import { readdir, readFile, rm } from 'node:fs/promises'
 import path from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import { codeOf } from './durable-files.ts'
-import { damaged, openFailed, reasonText } from './level-errors.ts'
+import { storeDamagedError, openFailedError, reasonText } from './level-errors.ts'
 import { openLevel } from './level-open.ts'
 import type { Level } from './level-open.ts'
-import { CHAIN, CHAIN_KEY_BYTES, chainKey, firstKeys, seal } from './level-records.ts'
+import { CHAIN, CHAIN_KEY_BYTES, chainKey, firstKeys, withChecksum } from './level-records.ts'
 import { readRawFiles } from './plain-read.ts'
 import { fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
@@ -33,7 +33,7 @@ export async function discardUnfinished(directory: string): Promise<void> {
     // Opening tests the lock: another process may be creating the store now.
     await (await openLevel(directory)).close()
   } catch (error) {
-    if (openFailed(directory, error).code !== 'STORE_DAMAGED') throw error
+    if (openFailedError(directory, error).code !== 'STORE_DAMAGED') throw error
     for (const name of names) if (name.endsWith('.log')) await rm(path.join(directory, name))
     await rm(current)
   }
@@ -44,14 +44,14 @@ export async function findStoreCorruption(directory: string): Promise<string[]> 
   const damage: string[] = []
   const unreadable = (what: string, error: unknown): never => {
     // Files of another user are not damaged. Moving them away, as for damage, would lose the map.
-    const refusal = openFailed(directory, error)
-    throw refusal.code === 'DATA_DIR_UNUSABLE' ? refusal : damaged(directory, what)
+    const refusal = openFailedError(directory, error)
+    throw refusal.code === 'DATA_DIR_UNUSABLE' ? refusal : storeDamagedError(directory, what)
   }
   const listener = (name: string, fault: string): number => damage.push(`${name}: ${fault}`)
   for await (const _bytes of readRawFiles(directory, { unreadable, damaged: listener })) continue
   const death = damage.length === 0 ? undefined : await crashOfTrialOpen(directory)
   if (death === undefined) return damage
-  throw damaged(
+  throw storeDamagedError(
     directory,
     `${damage.join('; ')}; LevelDB would crash the process because of it (${death})`,
   )
@@ -89,7 +89,7 @@ export async function openChained(directory: string, writeBufferBytes?: number):
 }
 
 async function beginChain(level: Level): Promise<Opened> {
-  await level.put(chainKey(0), seal(chainKey(0), new Uint8Array(0)), { sync: true })
+  await level.put(chainKey(0), withChecksum(chainKey(0), new Uint8Array(0)), { sync: true })
   await level.close()
   // Opening moves the first link from the log into a table. There no damage to the log can remove it together with later
   // links.
@@ -106,7 +106,7 @@ async function openOrSalvage(
     if (reason === undefined)
       return { level: await openLevel(directory, writeBufferBytes), damage: [] }
   } catch (error) {
-    const refusal = openFailed(directory, error)
+    const refusal = openFailedError(directory, error)
     if (refusal.code !== 'STORE_DAMAGED') throw refusal
     return salvage(directory, reasonText(error))
   }
@@ -130,7 +130,7 @@ async function salvage(
     await ClassicLevel.repair(directory)
     return { level: await openLevel(directory), damage: [reason] }
   } catch (error) {
-    throw damaged(directory, `${reason}, and it cannot be rebuilt: ${reasonText(error)}`)
+    throw storeDamagedError(directory, `${reason}, and it cannot be rebuilt: ${reasonText(error)}`)
   }
 }
 

@@ -48,12 +48,12 @@ import type { ChainedBatch } from 'classic-level'
 import { HearsayError } from '../errors.ts'
 import { codeOf, makeDirectory, syncDirectory } from './durable-files.ts'
 import {
-  closed,
-  commitFailed,
-  damaged,
+  storeClosedError,
+  commitFailedError,
+  storeDamagedError,
   storeFailedError,
-  locked,
-  openFailed,
+  storeLockedError,
+  openFailedError,
   reasonText,
 } from './level-errors.ts'
 import type { Level } from './level-open.ts'
@@ -64,8 +64,8 @@ import {
   CRC_RESIDUE,
   firstKeys,
   recordKey,
-  seal,
-  unsealed,
+  withChecksum,
+  stripChecksum,
 } from './level-records.ts'
 import { findStoreCorruption, discardUnfinished, openChained } from './level-salvage.ts'
 import type { Opened } from './level-salvage.ts'
@@ -124,7 +124,8 @@ export function openLevelStore(directory: string, share = UNSHARED): Promise<Sto
 
 async function open(directory: string, share: StoreShare): Promise<Store> {
   const identity = await prepareDirectory(directory)
-  if (openDirectories.has(identity)) throw locked(directory, `this process (${process.pid})`)
+  if (openDirectories.has(identity))
+    throw storeLockedError(directory, `this process (${process.pid})`)
   openDirectories.add(identity)
   try {
     await discardUnfinished(directory)
@@ -134,7 +135,7 @@ async function open(directory: string, share: StoreShare): Promise<Store> {
     return new LevelStore(directory, opened, share, () => openDirectories.delete(identity))
   } catch (error) {
     openDirectories.delete(identity)
-    throw error instanceof HearsayError ? error : openFailed(directory, error)
+    throw error instanceof HearsayError ? error : openFailedError(directory, error)
   }
 }
 
@@ -182,7 +183,7 @@ class LevelStore implements Store {
     this.#damage = damage
     this.#share = share
     this.#release = release
-    if (damage.length > 0) this.#failure = damaged(directory, damage.join('; '))
+    if (damage.length > 0) this.#failure = storeDamagedError(directory, damage.join('; '))
   }
 
   async *load(
@@ -264,7 +265,7 @@ class LevelStore implements Store {
     const records: StoreRecord[] = []
     for (const [key, sealed] of entries) {
       if (sealed.length >= CRC_BYTES && checksum(key, sealed) === CRC_RESIDUE) {
-        records.push(unsealed(key, sealed))
+        records.push(stripChecksum(key, sealed))
       } else {
         const name = Buffer.from(key.subarray(1, 33)).toString('hex')
         report(`the checksum of record ${name} is wrong`)
@@ -297,11 +298,14 @@ class LevelStore implements Store {
       await this.#level.close()
       await this.#share.io(() => this.#level.open())
     } catch (error) {
-      throw openFailed(this.#directory, error)
+      throw openFailedError(this.#directory, error)
     }
     const [link] = await firstKeys(this.#level)
     if (link === undefined || Buffer.compare(link, chainKey(this.#head)) !== 0) {
-      throw locked(this.#directory, 'another process, which has changed it in the meantime')
+      throw storeLockedError(
+        this.#directory,
+        'another process, which has changed it in the meantime',
+      )
     }
   }
 
@@ -316,7 +320,7 @@ class LevelStore implements Store {
     this.#refuseClosed()
     const empty = batch.puts.length === 0 && batch.deletes.length === 0
     // LevelDB copies the batch here, so the caller may use its buffers again when `commit` returns.
-    const prepared = empty || this.#failure !== undefined ? undefined : this.#prepare(batch)
+    const prepared = empty || this.#failure !== undefined ? undefined : this.#prepareBatch(batch)
     await this.#tail
     if (this.#failure !== undefined) {
       await prepared?.batch.close()
@@ -331,7 +335,7 @@ class LevelStore implements Store {
     try {
       await this.#share.commit(write, prepared.bytes, this.#flush)
     } catch (error) {
-      this.#failure = commitFailed(this.#directory, error)
+      this.#failure = commitFailedError(this.#directory, error)
       throw this.#failure
     }
   }
@@ -343,7 +347,7 @@ class LevelStore implements Store {
     this.#syncedDirectoryMtime = Math.abs(Date.now() - mtimeMs) > TICK_MS ? mtimeMs : undefined
   }
 
-  #prepare({ puts, deletes }: StoreBatch): Prepared {
+  #prepareBatch({ puts, deletes }: StoreBatch): Prepared {
     const batch = this.#level.batch()
     let bytes = 0
     for (const key of deletes) {
@@ -352,13 +356,13 @@ class LevelStore implements Store {
     }
     for (const { key, value } of puts) {
       const ours = recordKey(key)
-      batch.put(ours, seal(ours, value))
+      batch.put(ours, withChecksum(ours, value))
       bytes += key.length + value.length
     }
     batch.del(chainKey(this.#head))
     this.#head++
     const link = chainKey(this.#head)
-    batch.put(link, seal(link, new Uint8Array(0)))
+    batch.put(link, withChecksum(link, new Uint8Array(0)))
     return { batch, bytes: bytes + ENTRY_BYTES * batch.length }
   }
 
@@ -395,6 +399,6 @@ class LevelStore implements Store {
   }
 
   #refuseClosed(): void {
-    if (this.#closing !== undefined) throw closed(this.#directory)
+    if (this.#closing !== undefined) throw storeClosedError(this.#directory)
   }
 }

@@ -37,7 +37,7 @@ export const mapPath = (data: string, id: Uint8Array): string =>
 
 /**
  * Opens the directory of a named map, and creates it if it is missing. `takeShare`: see
- * `StoreBudget.share`.
+ * `StoreBudget.createShare`.
  */
 export async function openMapDirectory(
   at: string,

@@ -77,7 +77,7 @@ export class StoreBudget {
   /**
    * For a store that is about to be opened. Throws STORE_FAILED if it would leave too few files.
    */
-  share(mapBytesMax: () => number): StoreShare {
+  createShare(mapBytesMax: () => number): StoreShare {
     if (FILES_RESERVED + FILES_PER_STORE * (this.#memtables.size + 1) > this.#filesMax) {
       const message = `the limit of ${this.#filesMax} open files leaves no room for another map: raise it (LimitNOFILE, or ulimit -n), and restart the daemon`
       throw new HearsayError('STORE_FAILED', message)

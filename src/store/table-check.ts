@@ -9,7 +9,7 @@
  */
 import { crc32c } from '@node-rs/crc32'
 import { uncompress } from 'snappyjs'
-import { Cursor, masked } from './level-format.ts'
+import { Cursor, maskCrc } from './level-format.ts'
 
 const FOOTER_BYTES = 48
 const MAGIC = 0xdb4775248b80fb57n
@@ -34,7 +34,7 @@ function checkTable(table: Buffer): void {
   if (!hasMagic) throw new Error('its footer is damaged')
   // The blocks of the filters, then those of the data.
   for (const index of [blockAt(table, footer), blockAt(table, footer)]) {
-    for (const handle of entriesOf(decompressBlock(index))) blockAt(table, handle)
+    for (const handle of blockEntries(decompressBlock(index))) blockAt(table, handle)
   }
 }
 
@@ -45,10 +45,10 @@ interface Block {
 
 /** The block at the offset and size that the cursor is at. */
 function blockAt(table: Buffer, cursor: Cursor): Block {
-  const offset = cursor.varint()
-  const end = offset + cursor.varint()
+  const offset = cursor.readVarint()
+  const end = offset + cursor.readVarint()
   if (end + TRAILER_BYTES > table.length) throw new Error('its index is damaged')
-  if (table.readUInt32LE(end + 1) !== masked(crc32c(table.subarray(offset, end + 1)))) {
+  if (table.readUInt32LE(end + 1) !== maskCrc(crc32c(table.subarray(offset, end + 1)))) {
     throw new Error(`the checksum of the block at ${offset} is wrong`)
   }
   return { bytes: table.subarray(offset, end), compression: table[end]! }
@@ -59,13 +59,13 @@ function decompressBlock({ bytes, compression }: Block): Buffer {
 }
 
 /** Cursors at the values of a block's entries. */
-function* entriesOf(block: Buffer): Generator<Cursor> {
+function* blockEntries(block: Buffer): Generator<Cursor> {
   const restarts = block.readUInt32LE(block.length - 4)
   const cursor = new Cursor(block.subarray(0, block.length - 4 * (restarts + 1)))
   while (!cursor.atEnd) {
-    cursor.varint()
-    const keyBytes = cursor.varint()
-    const valueBytes = cursor.varint()
+    cursor.readVarint()
+    const keyBytes = cursor.readVarint()
+    const valueBytes = cursor.readVarint()
     cursor.skip(keyBytes)
     yield new Cursor(cursor.skip(valueBytes))
   }

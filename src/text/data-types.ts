@@ -1,15 +1,15 @@
 /** Human-readable names of the data types. */
 import { COLLECTIONS } from '../api/data-types.ts'
 import type { Collection } from '../api/data-types.ts'
-import { count } from './quantities.ts'
+import { formatCount } from './quantities.ts'
 
 /** "hash, 3 fields" */
 export function collectionSummary(kind: Collection, size: number): string {
   const { label, part } = COLLECTIONS[kind]
-  return `${label}, ${count(size, part)}`
+  return `${label}, ${formatCount(size, part)}`
 }
 
-export function capitalised(word: string): string {
+export function capitalise(word: string): string {
   return word.charAt(0).toUpperCase() + word.slice(1)
 }
 

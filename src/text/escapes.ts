@@ -2,8 +2,8 @@
  * Bytes as text on one line that cannot control the terminal: a line feed, another control character, or a byte that is not
  * UTF-8 is shown as \n, \t or \xNN.
  *
- * `escaped` is only for reading: a backslash stays as it is, so different bytes may look the same. `quoted` is exact, and
- * `unquoted` reads it. It has the form of bash, zsh and ksh, $'…', so it can also be typed there. Text without special
+ * `escapeBytes` is only for reading: a backslash stays as it is, so different bytes may look the same. `quoteBytes` is exact, and
+ * `unquote` reads it. It has the form of bash, zsh and ksh, $'…', so it can also be typed there. Text without special
  * characters is not quoted.
  */
 import { isUtf8 } from 'node:buffer'
@@ -24,25 +24,25 @@ export function isPrintable(text: string): boolean {
   return !UNPRINTABLE.test(text)
 }
 
-export function escaped(bytes: Buffer): string {
-  if (!isUtf8(bytes)) return BINARY.in(bytes).toString('latin1')
+export function escapeBytes(bytes: Buffer): string {
+  if (!isUtf8(bytes)) return BINARY.applyTo(bytes).toString('latin1')
   const text = bytes.toString('utf8')
   if (isPrintable(text)) return text
-  return TEXT.in(bytes).toString('utf8').replace(UNPRINTABLES, hexOf)
+  return TEXT.applyTo(bytes).toString('utf8').replace(UNPRINTABLES, hexEscapeCharacter)
 }
 
-export function quoted(bytes: Buffer): string {
-  if (!isUtf8(bytes)) return `$'${QUOTED_BINARY.in(bytes).toString('latin1')}'`
+export function quoteBytes(bytes: Buffer): string {
+  if (!isUtf8(bytes)) return `$'${QUOTED_BINARY.applyTo(bytes).toString('latin1')}'`
   const text = bytes.toString('utf8')
   if (isPrintable(text) && !text.includes('\uFFFD') && !looksQuoted(text)) return text
-  return `$'${QUOTED_TEXT.in(bytes).toString('utf8').replace(UNTYPABLES, hexOf)}'`
+  return `$'${QUOTED_TEXT.applyTo(bytes).toString('utf8').replace(UNTYPABLES, hexEscapeCharacter)}'`
 }
 
 /**
- * The text that `quoted` was called with. Undefined for any other text, also for a quoted one that needs no quotes. So a
- * user's own text is never taken for a quoted one, unless it is exactly what `quoted` writes.
+ * The text that `quoteBytes` was called with. Undefined for any other text, also for a quoted one that needs no quotes. So a
+ * user's own text is never taken for a quoted one, unless it is exactly what `quoteBytes` writes.
  */
-export function unquoted(text: string): Buffer | undefined {
+export function unquote(text: string): Buffer | undefined {
   if (!looksQuoted(text)) return undefined
   const parts: Buffer[] = []
   let from = 2
@@ -54,14 +54,14 @@ export function unquoted(text: string): Buffer | undefined {
   }
   parts.push(Buffer.from(text.slice(from, -1), 'utf8'))
   const bytes = Buffer.concat(parts)
-  return quoted(bytes) === text ? bytes : undefined
+  return quoteBytes(bytes) === text ? bytes : undefined
 }
 
 function looksQuoted(text: string): boolean {
   return text.length > 2 && text.startsWith("$'") && text.endsWith("'")
 }
 
-function hexOf(character: string): string {
+function hexEscapeCharacter(character: string): string {
   return Array.from(Buffer.from(character, 'utf8'), hexOfByte).join('')
 }
 
@@ -90,7 +90,7 @@ class Escapes {
     }
   }
 
-  in(bytes: Uint8Array): Buffer {
+  applyTo(bytes: Uint8Array): Buffer {
     const widths = this.#widths
     const texts = this.#texts
     let length = 0

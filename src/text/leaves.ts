@@ -1,7 +1,7 @@
 /** The state of a leaf as text: for `leaves`, `doctor` and the web UI. */
 import type { LeafProblemKind } from '../api/problems.ts'
 import type { Leaf, LeafProblem } from '../api/leaves.ts'
-import { number, span } from './quantities.ts'
+import { formatNumber, formatTimeSpan } from './quantities.ts'
 
 /** A smaller clock offset is hard to tell from network delay. */
 const OFFSET_SHOWN_MS = 2_000
@@ -54,7 +54,7 @@ export function leafProblemText({ kind, detail }: LeafProblem): string {
 
 export function formatClockOffset(offsetMs: number): string {
   if (Math.abs(offsetMs) < OFFSET_SHOWN_MS) return 'same'
-  return `${span(Math.abs(offsetMs))} ${offsetMs > 0 ? 'ahead' : 'behind'}`
+  return `${formatTimeSpan(Math.abs(offsetMs))} ${offsetMs > 0 ? 'ahead' : 'behind'}`
 }
 
 /** The cells of a leaf's row. */
@@ -62,7 +62,7 @@ export function leafCells(leaf: Leaf) {
   const { connected, lastSeen, silentMs, clockOffsetMs, backlog, ownMap } = leaf
   return {
     member: connected ? (leaf.member?.name ?? '-') : '-',
-    seen: connected ? 'now' : lastSeen === undefined ? 'never' : `${span(silentMs)} ago`,
+    seen: connected ? 'now' : lastSeen === undefined ? 'never' : `${formatTimeSpan(silentMs)} ago`,
     version: leaf.release ?? '-',
     clock: clockOffsetMs === undefined ? '-' : formatClockOffset(clockOffsetMs),
     backlog: backlog === undefined ? '-' : describeBacklog(backlog),
@@ -71,6 +71,6 @@ export function leafCells(leaf: Leaf) {
 }
 
 function describeBacklog({ up, down }: NonNullable<Leaf['backlog']>): string {
-  const parts = [up > 0 && `${number(up)} up`, down > 0 && `${number(down)} down`]
+  const parts = [up > 0 && `${formatNumber(up)} up`, down > 0 && `${formatNumber(down)} down`]
   return parts.filter(Boolean).join(', ') || '0'
 }

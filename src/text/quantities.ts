@@ -6,7 +6,7 @@ const HOUR_MS = 60 * MINUTE_MS
 const DAY_MS = 24 * HOUR_MS
 
 /** A span of time in at most two units: `3h 12m`. */
-export function span(ms: number): string {
+export function formatTimeSpan(ms: number): string {
   if (ms < SECOND_MS) return `${Math.max(0, Math.round(ms))}ms`
   if (ms < MINUTE_MS) return `${Math.floor(ms / SECOND_MS)}s`
   if (ms < HOUR_MS) return formatTwoUnits(ms, MINUTE_MS, 'm', SECOND_MS, 's')
@@ -33,18 +33,18 @@ export function formatByteSize(bytes: number): string {
   return `${(bytes / 1024 ** power).toFixed(1)} ${units[power]}`
 }
 
-export function number(value: number): string {
+export function formatNumber(value: number): string {
   return value.toLocaleString('en-US')
 }
 
 /** `1 key`, `2,503 keys` */
-export function count(value: number, one: string, many = `${one}s`): string {
-  return `${number(value)} ${value === 1 ? one : many}`
+export function formatCount(value: number, one: string, many = `${one}s`): string {
+  return `${formatNumber(value)} ${value === 1 ? one : many}`
 }
 
 /** A moment, and how long ago it was. */
-export function instant(ms: number, now: number): string {
-  return `${new Date(ms).toISOString()} (${span(now - ms)} ago)`
+export function formatInstant(ms: number, now: number): string {
+  return `${new Date(ms).toISOString()} (${formatTimeSpan(now - ms)} ago)`
 }
 
 /** An address without the peer id at its end: people know a daemon by its name. */

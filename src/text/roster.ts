@@ -1,7 +1,7 @@
 /** The roster as text: for `members`, `doctor` and `fleet status`. */
 import type { LeavesStatus } from '../api/map-status.ts'
 import type { Grant, Invitation, NamedPeer, RosterMember, RosterSummary } from '../api/roster.ts'
-import { count, number, span } from './quantities.ts'
+import { formatCount, formatNumber, formatTimeSpan } from './quantities.ts'
 
 const NAMED_MAX = 10
 
@@ -12,12 +12,12 @@ export function namesOf(some: readonly Pick<NamedPeer, 'name'>[], total = some.l
 }
 
 export function ticketState({ usesLeft, expiresAt, leaf }: Invitation, now: number): string {
-  const uses = usesLeft === 1 ? '' : `${count(usesLeft, 'use')} left, `
-  return `${leaf === true ? 'as a leaf, ' : ''}${uses}expires in ${span(expiresAt - now)}`
+  const uses = usesLeft === 1 ? '' : `${formatCount(usesLeft, 'use')} left, `
+  return `${leaf === true ? 'as a leaf, ' : ''}${uses}expires in ${formatTimeSpan(expiresAt - now)}`
 }
 
 export function describeLeaves({ listed, connected }: LeavesStatus): string {
-  return `${number(listed)} listed, ${number(connected)} connected to this member`
+  return `${formatNumber(listed)} listed, ${formatNumber(connected)} connected to this member`
 }
 
 export function grantText({ pattern, access, map }: Grant): string {
@@ -26,7 +26,7 @@ export function grantText({ pattern, access, map }: Grant): string {
 
 export function memberState({ joined, unconfirmed }: RosterMember): string {
   if (!joined) return 'listed, but has not joined'
-  return unconfirmed === 0 ? 'member' : `has not confirmed ${count(unconfirmed, 'removal')}`
+  return unconfirmed === 0 ? 'member' : `has not confirmed ${formatCount(unconfirmed, 'removal')}`
 }
 
 /** One text for each kind that has entries. */
@@ -53,7 +53,7 @@ export function rosterLines(roster: RosterSummary, now: number): string[] {
   const { members, leaves = 0 } = roster.counts
   return [
     '',
-    `roster: ${count(members, 'member')}${leaves === 0 ? '' : `, ${count(leaves, 'leaf', 'leaves')}`}`,
+    `roster: ${formatCount(members, 'member')}${leaves === 0 ? '' : `, ${formatCount(leaves, 'leaf', 'leaves')}`}`,
     ...facts.map((one) => `  ${one}`),
   ]
 }

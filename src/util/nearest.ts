@@ -4,7 +4,7 @@ import leven from 'leven'
 const plain = (text: string): string => text.toLowerCase().replace(/[_-]/g, '')
 
 /** Undefined if no name is similar enough. */
-export function nearest(name: string, known: Iterable<string>): string | undefined {
+export function findClosestName(name: string, known: Iterable<string>): string | undefined {
   let best: { one: string; distance: number } | undefined
   for (const one of known) {
     const distance = leven(plain(one), plain(name))

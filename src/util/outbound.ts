@@ -6,6 +6,6 @@ import { VERSION } from '../version.ts'
 export const USER_AGENT = { 'user-agent': `hearsay/${VERSION}` }
 
 /** Makes each certificate of `ca` a trust anchor, so an issuing CA needs no root beside it. */
-export function trusting(ca: string | Buffer | undefined): SecureContextOptions {
+export function trustAnchorOptions(ca: string | Buffer | undefined): SecureContextOptions {
   return ca === undefined ? {} : { ca, allowPartialTrustChain: true }
 }

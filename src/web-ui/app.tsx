@@ -2,7 +2,7 @@
 import { useEffect } from 'preact/hooks'
 import type { Access } from '../api/web-ui.ts'
 import type { Member, Status } from '../api/daemon.ts'
-import { span } from '../text/quantities.ts'
+import { formatTimeSpan } from '../text/quantities.ts'
 import { FleetView } from './fleet/fleet.tsx'
 import { LeavesView } from './fleet/leaves.tsx'
 import { addressOf, useNow, usePlace, usePolled } from './hooks.ts'
@@ -88,7 +88,7 @@ function Tab({ place, current, children }: { place: Place; current: Place; child
 function Outage({ status: { failure, at } }: { status: Polled<Status> }) {
   const now = useNow()
   if (failure === undefined) return null
-  const age = at === undefined ? '' : ` What you see is from ${span(now - at)} ago.`
+  const age = at === undefined ? '' : ` What you see is from ${formatTimeSpan(now - at)} ago.`
   const [title, help] =
     failure.code === LOST
       ? ['The web UI has lost its server', `${failure.message} Start it again, and open its link.`]

@@ -1,5 +1,5 @@
 /** Moments by the clock of this machine. */
-import { span } from '../text/quantities.ts'
+import { formatTimeSpan } from '../text/quantities.ts'
 
 const DAY_MS = 86_400_000
 /** Later moments have no date in JavaScript, and an expiry may be later. */
@@ -21,7 +21,7 @@ export function Time({ at, now }: { at: number; now: number }) {
   const exact = new Date(Math.min(at, LATEST_MS)).toISOString()
   return (
     <time dateTime={exact} title={exact}>
-      {moment(at, now)} ({span(Math.max(0, now - at))} ago)
+      {moment(at, now)} ({formatTimeSpan(Math.max(0, now - at))} ago)
     </time>
   )
 }

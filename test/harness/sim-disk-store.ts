@@ -1,5 +1,10 @@
 /** The simulated disk as a store, so that the contract suite can check its promises. */
-import { closed, commitFailed, storeFailedError, locked } from '../../src/store/level-errors.ts'
+import {
+  storeClosedError,
+  commitFailedError,
+  storeFailedError,
+  storeLockedError,
+} from '../../src/store/level-errors.ts'
 import type { HearsayError } from '../../src/errors.ts'
 import type { KeyRange, Store, StoreBatch, StoreRecord } from '../../src/store/store.ts'
 import type { SimDisk } from './sim-disk.ts'
@@ -12,7 +17,7 @@ const LOAD_SLICE_BYTES_MAX = 256 * 1024
 const held = new WeakSet<SimDisk>()
 
 export function openSimDisk(disk: SimDisk): Store {
-  if (held.has(disk)) throw locked(NAME, 'another store of this process')
+  if (held.has(disk)) throw storeLockedError(NAME, 'another store of this process')
   held.add(disk)
   return new SimDiskStore(disk)
 }
@@ -47,7 +52,7 @@ class SimDiskStore implements Store {
   }
 
   commit(batch: StoreBatch, { sync }: { sync: boolean }): Promise<void> {
-    if (this.#closing !== undefined) return Promise.reject(closed(NAME))
+    if (this.#closing !== undefined) return Promise.reject(storeClosedError(NAME))
     const copy = copyOf(batch)
     const turn = this.#tail.then(() => this.#write(copy, sync))
     this.#tail = turn.catch(() => undefined)
@@ -57,7 +62,7 @@ class SimDiskStore implements Store {
   #write(batch: StoreBatch, sync: boolean): void {
     if (this.#failure !== undefined) throw storeFailedError(NAME, this.#failure)
     if (this.#disk.full) {
-      this.#failure = commitFailed(NAME, new Error('no space left'))
+      this.#failure = commitFailedError(NAME, new Error('no space left'))
       throw this.#failure
     }
     this.#disk.write(batch)
@@ -76,7 +81,7 @@ class SimDiskStore implements Store {
   }
 
   #refuseClosed(): void {
-    if (this.#closing !== undefined) throw closed(NAME)
+    if (this.#closing !== undefined) throw storeClosedError(NAME)
   }
 }
 

@@ -1,5 +1,5 @@
 /** Puts and deletes without a daemon. */
-import { attempt } from '../../src/core/data-types/write/attempt.ts'
+import { runCommandStep } from '../../src/core/data-types/write/attempt.ts'
 import { Operations } from '../../src/core/data-types/write/operations.ts'
 import type { LocalResult } from '../../src/core/data-types/write/operations.ts'
 import type { LocalMutation } from '../../src/core/data-types/write/put-delete.ts'
@@ -30,7 +30,7 @@ export function applyWrite(
 ): { results: LocalResult[]; deltas: readonly Delta[] } | WriteRejection {
   const operations = new Operations(mutations)
   const clock = { wall, latestWall: wall, clockInDoubt: false }
-  const done = attempt(
+  const done = runCommandStep(
     { ...clock, change, writer, hash, limits, isWhole: true },
     operations.request().run,
   )

@@ -46,7 +46,7 @@ function commandSections(command: Command): string[] {
     escapeRoff(command.createHelp().commandUsage(command)),
     '.SH DESCRIPTION',
     escapeRoff(command.description()),
-    ...renderVerbatim(epilogueOf(command)),
+    ...renderVerbatim(extraHelpText(command)),
     '.SH OPTIONS',
     ...renderParameters(command),
   ]
@@ -65,7 +65,7 @@ function renderSubsection(command: Command): string[] {
     `.SS ${escapeRoff(command.createHelp().commandUsage(command))}`,
     escapeRoff(command.description()),
     ...renderParameters(command),
-    ...renderVerbatim(epilogueOf(command)),
+    ...renderVerbatim(extraHelpText(command)),
   ]
 }
 
@@ -80,7 +80,7 @@ function renderParameters(command: Command): string[] {
 }
 
 /** What `addHelpText` has added. Commander gives it only to the output of the help. */
-function epilogueOf(command: Command): string {
+function extraHelpText(command: Command): string {
   let text = ''
   command.configureOutput({ writeOut: (part) => (text += part) })
   command.configureHelp({ ...command.configureHelp(), formatHelp: () => '' }).outputHelp()

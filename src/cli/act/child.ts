@@ -7,9 +7,9 @@ import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 
 import type { HealthCheck } from '../../client/health-check.ts'
-import { span } from '../../text/quantities.ts'
-import { say } from '../output/output.ts'
-import { printable } from '../options/bytes.ts'
+import { formatTimeSpan } from '../../text/quantities.ts'
+import { printToStderr } from '../output/output.ts'
+import { sanitizeForTerminal } from '../options/bytes.ts'
 
 /** The signals that ask a process to exit. */
 const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']
@@ -60,7 +60,7 @@ interface RunOptions {
 export async function runChild(words: readonly string[], options: RunOptions): Promise<Outcome> {
   const { input, onStart, limitMs, cleanUp } = options
   const [program = '', ...args] = words
-  const name = options.name ?? printable(program)
+  const name = options.name ?? sanitizeForTerminal(program)
   const detached = limitMs !== undefined
   const timers: NodeJS.Timeout[] = []
   let hasTimedOut = false
@@ -83,7 +83,7 @@ export async function runChild(words: readonly string[], options: RunOptions): P
       own.once('exit', (code, signal) => {
         if (!hasTimedOut) return resolve(exitOutcome(name, code, signal))
         killGroup(own.pid!, 'SIGKILL')
-        const problem = `${name} was ended after ${span(limitMs!)}`
+        const problem = `${name} was ended after ${formatTimeSpan(limitMs!)}`
         resolve({ code: TIMED_OUT_CODE, problem, started: true })
       })
       own.once('spawn', () => {
@@ -111,15 +111,18 @@ export async function runStep(
   words: readonly string[],
   options: Pick<RunOptions, 'input' | 'limitMs' | 'name'>,
 ): Promise<Outcome> {
-  const name = options.name ?? printable(words[0] ?? '')
+  const name = options.name ?? sanitizeForTerminal(words[0] ?? '')
   const advice = options.limitMs === undefined ? '; --command-timeout sets a limit' : ''
   const slow = setTimeout(
-    () => say(`${name} has run for ${span(SLOW_MS)}, and changes wait until it exits${advice}`),
+    () =>
+      printToStderr(
+        `${name} has run for ${formatTimeSpan(SLOW_MS)}, and changes wait until it exits${advice}`,
+      ),
     SLOW_MS,
   )
   const outcome = await runChild(words, { input: [], ...options }).finally(() => clearTimeout(slow))
   const { stoppedBy: signal } = outcome
-  if (signal !== undefined) exitWithChildStatus({ code: codeOf(signal), signal })
+  if (signal !== undefined) exitWithChildStatus({ code: exitCodeForSignal(signal), signal })
   return outcome
 }
 
@@ -139,7 +142,7 @@ export async function runUntilStopped({
   await cleanUp?.()
   clearInterval(alive)
   for (const one of STOP_SIGNALS) process.off(one, stop!)
-  return { code: codeOf(signal), signal, started: true }
+  return { code: exitCodeForSignal(signal), signal, started: true }
 }
 
 /** A health check that a shell runs, without input or output. */
@@ -174,7 +177,7 @@ export function exitWithChildStatus({ code, signal }: Pick<Outcome, 'code' | 'si
 function exitOutcome(name: string, code: number | null, signal: NodeJS.Signals | null): Outcome {
   if (signal !== null) {
     return {
-      code: codeOf(signal),
+      code: exitCodeForSignal(signal),
       signal,
       problem: `${name} was killed by ${signal}`,
       started: true,
@@ -190,11 +193,11 @@ function spawnFailureOutcome(program: string, { code, message }: NodeJS.ErrnoExc
     ENOENT: `no such program${hint}`,
     EACCES: 'permission denied',
   }
-  const problem = printable(`cannot run ${program}: ${reasons[code ?? ''] ?? message}`)
+  const problem = sanitizeForTerminal(`cannot run ${program}: ${reasons[code ?? ''] ?? message}`)
   return { code: code === 'ENOENT' ? 127 : 126, problem, started: false }
 }
 
-function codeOf(signal: NodeJS.Signals): number {
+function exitCodeForSignal(signal: NodeJS.Signals): number {
   return 128 + constants.signals[signal]
 }
 

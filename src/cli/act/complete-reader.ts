@@ -4,8 +4,8 @@ import { setTimeout } from 'node:timers/promises'
 import type { ControlClient } from '../../control/client/client.ts'
 import { isOutage } from '../../control/client/follow.ts'
 import { HearsayError } from '../../errors.ts'
-import { say, warnIfIncomplete } from '../output/output.ts'
-import { span } from '../../text/quantities.ts'
+import { printToStderr, warnIfIncomplete } from '../output/output.ts'
+import { formatTimeSpan } from '../../text/quantities.ts'
 import { OneMoment } from './one-moment.ts'
 import { refuseSyncing, View } from './view.ts'
 
@@ -33,7 +33,7 @@ export class CompleteReader {
   }
 
   /** Notes that the connection broke: the daemon may have restarted. */
-  lost(): void {
+  onConnectionLost(): void {
     this.#mayHaveRestarted = true
   }
 
@@ -44,15 +44,15 @@ export class CompleteReader {
       try {
         await this.#waitUntilComplete(Math.min(deadline, performance.now() + CATCH_UP_MS))
         const result = await this.#moment.read((client) => task(new View(client)), begin)
-        if (this.#awaited !== undefined) say('the daemon is ready')
+        if (this.#awaited !== undefined) printToStderr('the daemon is ready')
         this.#awaited = undefined
         return result
       } catch (error) {
         const isSyncing = error instanceof HearsayError && error.code === 'NOT_HERE_YET'
         if (!this.#hasAnswered || !(isSyncing || isOutage(error))) throw error
         if (performance.now() >= deadline) throw isSyncing ? this.#syncTimeoutError() : error
-        this.lost()
-        this.#await(isSyncing ? 'to finish syncing' : 'to return')
+        this.onConnectionLost()
+        this.#announceWait(isSyncing ? 'to finish syncing' : 'to return')
       }
       await setTimeout(POLL_MS)
     }
@@ -71,20 +71,20 @@ export class CompleteReader {
         this.#mayHaveRestarted = false
         return
       }
-      this.#await('to catch up with a peer')
+      this.#announceWait('to catch up with a peer')
       await setTimeout(POLL_MS)
     }
   }
 
-  #await(what: string): void {
-    if (what !== this.#awaited) say(`waiting for the daemon ${what}`)
+  #announceWait(what: string): void {
+    if (what !== this.#awaited) printToStderr(`waiting for the daemon ${what}`)
     this.#awaited = what
   }
 
   #syncTimeoutError(): HearsayError {
     return new HearsayError(
       'NOT_HERE_YET',
-      `the daemon is still syncing after ${span(this.#timeoutMs)}, so keys may be missing; "hearsay status" says why`,
+      `the daemon is still syncing after ${formatTimeSpan(this.#timeoutMs)}, so keys may be missing; "hearsay status" says why`,
     )
   }
 }

@@ -6,9 +6,9 @@ import { partJson } from '../../control/format/parts.ts'
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { bytesField } from '../../control/format/json.ts'
-import { say } from '../output/output.ts'
+import { printToStderr } from '../output/output.ts'
 import { exitWithChildStatus, runStep } from './child.ts'
-import { react } from './react.ts'
+import { runOnChanges } from './react.ts'
 import type { Timing } from './react.ts'
 import type { Item } from './view.ts'
 
@@ -20,7 +20,7 @@ export function execOnChange(
 ): Promise<never> {
   /** Digest of the input of the latest run. */
   let latest: string | undefined
-  return react(client, timing, {
+  return runOnChanges(client, timing, {
     read: (view) => view.list(prefix),
     async act(items) {
       const hash = createHash('sha256')
@@ -33,7 +33,7 @@ export function execOnChange(
       })
       // The command shares the output of this process, whose reader has gone: `watch --exec -- cat | head -1`.
       if (outcome.signal === 'SIGPIPE' && isPiped()) exitWithChildStatus(outcome)
-      if (outcome.problem !== undefined) say(outcome.problem)
+      if (outcome.problem !== undefined) printToStderr(outcome.problem)
       if (!outcome.started && latest === undefined) exitWithChildStatus(outcome)
       // A program that is being replaced, or a full process table, must not cost a change.
       if (!outcome.started) return 'retry'

@@ -3,7 +3,7 @@ import { setTimeout } from 'node:timers/promises'
 
 import type { ControlClient, OpenView } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
-import { say } from '../output/output.ts'
+import { printToStderr } from '../output/output.ts'
 
 const ATTEMPTS_MAX = 5
 /** The first pause when the daemon has too many views. It doubles with each attempt. */
@@ -31,7 +31,7 @@ export class OneMoment {
         begin?.()
         view = await this.#client.openView()
         const result = await task(view.client)
-        this.#report(
+        this.#reportInconsistency(
           view.order === 'kept' ? undefined : `the order of writes is not kept (${view.order})`,
         )
         return result
@@ -46,14 +46,16 @@ export class OneMoment {
     }
     begin?.()
     const result = await task(this.#client)
-    this.#report(`the daemon gave no read view (${reason}), and the keys were read one by one`)
+    this.#reportInconsistency(
+      `the daemon gave no read view (${reason}), and the keys were read one by one`,
+    )
     return result
   }
 
-  #report(doubt: string | undefined): void {
+  #reportInconsistency(doubt: string | undefined): void {
     if (doubt === this.#doubt) return
     this.#doubt = doubt
-    say(
+    printToStderr(
       doubt === undefined
         ? 'writes are whole and in order again'
         : `warning: ${doubt}, so the result may have a part of a write`,

@@ -33,20 +33,20 @@ export interface Reaction<T> {
 }
 
 /** Runs the loop. It ends only with an error. */
-export async function react<T>(
+export async function runOnChanges<T>(
   client: ControlClient,
   { debounceMs, timeoutMs }: Timing,
   reaction: Reaction<T>,
 ): Promise<never> {
   const reader = new CompleteReader(client, timeoutMs)
-  const changes = new Changes(client, () => reader.lost())
+  const changes = new Changes(client, () => reader.onConnectionLost())
   const delayMs = DEBOUNCES_MAX * debounceMs
   let dueAt = performance.now() + delayMs
   let retryMs = RETRY_MS.first
   try {
     for (;;) {
       const result = await reader.read(
-        (view) => changes.during(view, () => reaction.read(view)),
+        (view) => changes.trackReads(view, () => reaction.read(view)),
         () => changes.begin(),
       )
       // A change during the reading is debounced like any other.
@@ -56,7 +56,7 @@ export async function react<T>(
         retryMs = isDone ? RETRY_MS.first : Math.min(2 * retryMs, RETRY_MS.most)
         dueAt = performance.now() + delayMs
       }
-      await changes.quiet(debounceMs, dueAt)
+      await changes.waitUntilQuiet(debounceMs, dueAt)
     }
   } finally {
     changes.close()
@@ -93,7 +93,7 @@ class Changes {
   }
 
   /** Runs `read`, which fills `view`. */
-  async during<T>(view: View, read: () => Promise<T>): Promise<T> {
+  async trackReads<T>(view: View, read: () => Promise<T>): Promise<T> {
     try {
       const result = await read()
       // Nothing has reported the changes before a new watch began.
@@ -121,7 +121,7 @@ class Changes {
   }
 
   /** Resolves when nothing has changed for `ms`, or at `dueAt`. */
-  async quiet(ms: number, dueAt: number): Promise<void> {
+  async waitUntilQuiet(ms: number, dueAt: number): Promise<void> {
     for (;;) {
       const left = Math.min((this.#changedAt ?? -Infinity) + ms, dueAt) - performance.now()
       if (left <= 0) return
@@ -156,7 +156,7 @@ class Changes {
     const events = await this.#client.follow(bytesOfLatin1(prefix), { signal: watch.signal })
     this.#watches.set(prefix, watch)
     const consume = async (): Promise<void> => {
-      for await (const event of events) this.#note(event)
+      for await (const event of events) this.#onWatchEvent(event)
     }
     consume().catch((error: unknown) => {
       this.#failure = { error }
@@ -164,7 +164,7 @@ class Changes {
     })
   }
 
-  #note(event: FollowEvent): void {
+  #onWatchEvent(event: FollowEvent): void {
     if (event.notice === 'caught-up') return
     if (event.notice !== undefined) {
       this.#lost()

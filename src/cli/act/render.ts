@@ -5,14 +5,14 @@ import path from 'node:path'
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
 import { writeFileAtomic } from '../../store/durable-files.ts'
-import { printable } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../options/bytes.ts'
 import { formatErrorLine } from '../exit.ts'
 import { writeOutputFile } from '../output/output-file.ts'
-import { print, printLine, say } from '../output/output.ts'
+import { print, printLine, printToStderr } from '../output/output.ts'
 import { exitWithChildStatus, runStep } from './child.ts'
 import type { Outcome } from './child.ts'
 import { CompleteReader } from './complete-reader.ts'
-import { react } from './react.ts'
+import { runOnChanges } from './react.ts'
 import type { Timing } from './react.ts'
 import type { Template } from './template.ts'
 
@@ -32,12 +32,12 @@ export async function renderOnce(client: ControlClient, rendering: Rendering): P
   const text = await new CompleteReader(client, timeoutMs).read(template)
   if (text instanceof HearsayError) throw text
   if (file === '-') return print(text)
-  const changed = await update(rendering, text)
-  await report(file, changed, json)
+  const changed = await writeIfChanged(rendering, text)
+  await printRenderResult(file, changed, json)
   if (command.length === 0 || !(changed || (await hasFailedBefore(file)))) return
   const outcome = await runCommand(rendering)
   if (outcome.problem === undefined) return
-  say(outcome.problem)
+  printToStderr(outcome.problem)
   exitWithChildStatus(outcome)
 }
 
@@ -50,13 +50,13 @@ export function renderOnChange(client: ControlClient, rendering: Rendering): Pro
   let problem: string | undefined
   const keepOld = (error: HearsayError): void => {
     if (error.message !== problem)
-      say(`${formatErrorLine(error)}; ${printable(file)} stays as it is`)
+      printToStderr(`${formatErrorLine(error)}; ${sanitizeForTerminal(file)} stays as it is`)
     problem = error.message
   }
   const write = async (text: string): Promise<boolean> => {
     try {
-      const changed = await update(rendering, text)
-      if (changed || isFirst || problem !== undefined) await report(file, changed, json)
+      const changed = await writeIfChanged(rendering, text)
+      if (changed || isFirst || problem !== undefined) await printRenderResult(file, changed, json)
       if (changed || (isFirst && (await hasFailedBefore(file)))) isCommandDue = command.length > 0
       isFirst = false
       problem = undefined
@@ -69,7 +69,7 @@ export function renderOnChange(client: ControlClient, rendering: Rendering): Pro
       return false
     }
   }
-  return react(client, rendering, {
+  return runOnChanges(client, rendering, {
     read: template,
     async act(text) {
       if (text instanceof HearsayError) keepOld(text)
@@ -77,7 +77,7 @@ export function renderOnChange(client: ControlClient, rendering: Rendering): Pro
       if (!isCommandDue) return 'done'
       const outcome = await runCommand(rendering)
       isCommandDue = outcome.problem !== undefined
-      if (isCommandDue) say(`${outcome.problem}; it will run again`)
+      if (isCommandDue) printToStderr(`${outcome.problem}; it will run again`)
       return isCommandDue ? 'retry' : 'done'
     },
   })
@@ -86,7 +86,7 @@ export function renderOnChange(client: ControlClient, rendering: Rendering): Pro
 /** Leaves a marker after a failure. Otherwise the next `render` would find the file up to date, and never reload. */
 async function runCommand({ file, command, commandTimeoutMs }: Rendering): Promise<Outcome> {
   const outcome = await runStep(command, { limitMs: commandTimeoutMs })
-  const marker = await markerOf(file)
+  const marker = await failureMarkerPath(file)
   if (marker === undefined) return outcome
   const hasFailed = outcome.problem !== undefined
   // A full disk must not hide the outcome of the command.
@@ -95,7 +95,7 @@ async function runCommand({ file, command, commandTimeoutMs }: Rendering): Promi
 }
 
 async function hasFailedBefore(file: string): Promise<boolean> {
-  const marker = await markerOf(file)
+  const marker = await failureMarkerPath(file)
   return marker !== undefined && (await stat(marker).catch(() => undefined)) !== undefined
 }
 
@@ -103,7 +103,7 @@ async function hasFailedBefore(file: string): Promise<boolean> {
  * The path of the marker of a failed command. It is hidden from a reader that includes `DIRECTORY/*`. A pipe or a device has
  * none.
  */
-async function markerOf(file: string): Promise<string | undefined> {
+async function failureMarkerPath(file: string): Promise<string | undefined> {
   try {
     const target = await realpath(file)
     if (!(await stat(target)).isFile()) return undefined
@@ -114,7 +114,7 @@ async function markerOf(file: string): Promise<string | undefined> {
 }
 
 /** Writes the file if its content differs, and returns whether it did. */
-async function update(
+async function writeIfChanged(
   { file, check, commandTimeoutMs }: Rendering,
   text: string,
 ): Promise<boolean> {
@@ -147,7 +147,10 @@ async function runCheck(
     throw new HearsayError('BAD_TEMPLATE', `the result is refused: ${problem}`)
 }
 
-async function report(file: string, changed: boolean, json: boolean): Promise<void> {
+async function printRenderResult(file: string, changed: boolean, json: boolean): Promise<void> {
   if (json) await printLine(JSON.stringify({ file, changed }))
-  else say(changed ? `wrote ${printable(file)}` : `${printable(file)} is up to date`)
+  else
+    printToStderr(
+      changed ? `wrote ${sanitizeForTerminal(file)}` : `${sanitizeForTerminal(file)} is up to date`,
+    )
 }

@@ -13,12 +13,12 @@ export function listingOf(args: unknown[], warn: Warn): FolderOptions | undefine
   const query: Partial<FolderOptions> = {}
   for (const [name, value] of args.map(parseNamedArgument)) {
     if (name === 'from' || name === 'before' || name === 'after' || name === 'delimiter') {
-      query[name] = Buffer.from(textOf(name, value))
-    } else if (name === 'where') query.where = [...(query.where ?? []), textOf(name, value)]
+      query[name] = Buffer.from(textArgument(name, value))
+    } else if (name === 'where') query.where = [...(query.where ?? []), textArgument(name, value)]
     else if (name === 'where_json' || name === 'where-json') {
-      query.whereJson = [...(query.whereJson ?? []), textOf(name, value)]
-    } else if (name === 'limit') query.limit = numberOf(name, value)
-    else if (name === 'reverse') query.reverse = flagOf(name, value)
+      query.whereJson = [...(query.whereJson ?? []), textArgument(name, value)]
+    } else if (name === 'limit') query.limit = numberArgument(name, value)
+    else if (name === 'reverse') query.reverse = booleanArgument(name, value)
     else
       warn(
         `${name} is ignored; a listing takes from, before, reverse, after, limit, delimiter, where and where_json`,
@@ -31,9 +31,10 @@ export function scoreRangeOf(args: unknown[]): RangeOptions {
   const range: RangeOptions = {}
   for (const [name, value] of args.map(parseNamedArgument)) {
     if (name === 'from' || name === 'before' || name === 'start' || name === 'stop') {
-      range[name] = numberOf(name, value)
-    } else if (name === 'reverse') range.reverse = flagOf(name, value)
-    else if (name === 'cursor') Object.assign(range, parseCursor(textOf(name, value), 'text', name))
+      range[name] = numberArgument(name, value)
+    } else if (name === 'reverse') range.reverse = booleanArgument(name, value)
+    else if (name === 'cursor')
+      Object.assign(range, parseCursor(textArgument(name, value), 'text', name))
     else throw new Error(`zrange takes from, before, cursor, reverse, start and stop, not ${name}`)
   }
   return range
@@ -45,20 +46,20 @@ function parseNamedArgument(argument: unknown): [name: string, value: unknown] {
   return ['an argument without a name', argument]
 }
 
-function textOf(name: string, given: unknown): string {
+function textArgument(name: string, given: unknown): string {
   const value: unknown = given instanceof Compared ? String(given) : toValue(given)
   if (['string', 'number', 'boolean'].includes(typeof value)) return String(value)
   throw new Error(`${name} needs a text or a number`)
 }
 
-function numberOf(name: string, given: unknown): number {
-  const number = parseScoreText(textOf(name, given))
+function numberArgument(name: string, given: unknown): number {
+  const number = parseScoreText(textArgument(name, given))
   if (number === undefined) throw new Error(`${name} needs a number`)
   return number
 }
 
-function flagOf(name: string, given: unknown): boolean {
-  const flag = booleanOf(textOf(name, given))
+function booleanArgument(name: string, given: unknown): boolean {
+  const flag = booleanOf(textArgument(name, given))
   if (flag === undefined) throw new Error(`${name} needs true or false`)
   return flag
 }

@@ -11,7 +11,7 @@ import type { FolderOptions } from '../../control/client/client.ts'
 import { isOutage } from '../../control/client/follow.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatKey } from '../options/bytes.ts'
-import { say } from '../output/output.ts'
+import { printToStderr } from '../output/output.ts'
 import { fieldOf, strictLiquid } from './strict-liquid.ts'
 import { listingOf, scoreRangeOf } from './template-queries.ts'
 import { booleanOf, Decimal, decimalOf, Flag, coerceByDefaultType } from './template-values.ts'
@@ -32,21 +32,24 @@ export async function loadTemplate(file: string): Promise<Template> {
   let counters: Counters
   const warned = new Set<string>()
   const warn = (message: string): void => {
-    if (!warned.has(message)) say(`warning: ${file}: ${message}`)
+    if (!warned.has(message)) printToStderr(`warning: ${file}: ${message}`)
     warned.add(message)
   }
   const liquid = strictLiquid(warn)
   liquid.registerFilter('list', (prefix: unknown, ...args: unknown[]) =>
-    list(view, bytesOf(prefix, 'list'), listingOf(args, warn), counters),
+    list(view, filterInputBytes(prefix, 'list'), listingOf(args, warn), counters),
   )
   liquid.registerFilter('count', (prefix: unknown, ...args: unknown[]) =>
-    view.count(bytesOf(prefix, 'count'), listingOf(args, warn)),
+    view.count(filterInputBytes(prefix, 'count'), listingOf(args, warn)),
   )
   liquid.registerFilter('zrange', async (key: unknown, ...args: unknown[]) =>
-    valueOf(await view.zrange(bytesOf(key, 'zrange'), scoreRangeOf(args)), counters),
+    toTemplateValue(
+      await view.zrange(filterInputBytes(key, 'zrange'), scoreRangeOf(args)),
+      counters,
+    ),
   )
   liquid.registerFilter('get', (key: unknown, ...fallback: unknown[]) =>
-    get(view, bytesOf(key, 'get'), fallback, counters),
+    get(view, filterInputBytes(key, 'get'), fallback, counters),
   )
   liquid.registerFilter('env', readEnvVariable)
   liquid.registerFilter('parse_json', parseJson)
@@ -84,7 +87,7 @@ export async function loadTemplate(file: string): Promise<Template> {
   }
 }
 
-function bytesOf(input: unknown, filter: string): Uint8Array {
+function filterInputBytes(input: unknown, filter: string): Uint8Array {
   const text: unknown =
     input instanceof Decimal || input instanceof Flag ? String(input) : toValue(input)
   if (typeof text === 'string') return Buffer.from(text)
@@ -106,7 +109,7 @@ async function list(
       ...(query?.delimiter && { folder: item.isFolder === true }),
       // A binary value is an error only where it is used.
       get value() {
-        return valueOf(item, counters)
+        return toTemplateValue(item, counters)
       },
     }))
 }
@@ -118,12 +121,12 @@ async function get(
   counters: Counters,
 ): Promise<unknown> {
   const item = await view.get(key)
-  if (item !== undefined) return coerceByDefaultType(valueOf(item, counters), fallback[0])
+  if (item !== undefined) return coerceByDefaultType(toTemplateValue(item, counters), fallback[0])
   if (fallback.length > 0) return fallback[0]
   throw new Error(`${formatKey(key, 'text')} is not in the map ("get: DEFAULT" allows that)`)
 }
 
-function valueOf({ key, kind, value, parts = [] }: Item, counters: Counters): unknown {
+function toTemplateValue({ key, kind, value, parts = [] }: Item, counters: Counters): unknown {
   const text = (bytes: Uint8Array): string => {
     if (isUtf8(bytes)) return textOf(bytes)
     throw new Error(`the value of ${formatKey(key, 'text')} is not UTF-8 text`)
@@ -145,7 +148,7 @@ function valueOf({ key, kind, value, parts = [] }: Item, counters: Counters): un
 }
 
 function readEnvVariable(name: unknown, ...fallback: unknown[]): unknown {
-  const variable = textOf(bytesOf(name, 'env'))
+  const variable = textOf(filterInputBytes(name, 'env'))
   if (Object.hasOwn(process.env, variable))
     return coerceByDefaultType(process.env[variable], fallback[0])
   if (fallback.length > 0) return fallback[0]
@@ -162,21 +165,24 @@ function toBoolean(input: unknown): boolean {
   throw new Error('to_boolean: the value is none of true, yes, on, 1, false, no, off, 0')
 }
 
-function numberOf(input: unknown, filter: string): Big {
+function filterInputNumber(input: unknown, filter: string): Big {
   const number = decimalOf(input instanceof Flag ? String(input) : toValue(input))
   if (number === undefined) throw new Error(`${filter}: the value is no decimal number`)
   return number
 }
 
 function toNumber(input: unknown): unknown {
-  const exact = new Decimal(numberOf(input, 'to_number').toFixed())
+  const exact = new Decimal(filterInputNumber(input, 'to_number').toFixed())
   return typeof exact.valueOf() === 'number' ? exact.valueOf() : exact
 }
 
 function sortNumeric(input: unknown, path?: unknown): unknown[] {
   if (!Array.isArray(input)) throw new Error('sort_numeric needs a collection before it')
   return input
-    .map((element: unknown) => ({ element, by: numberOf(fieldOf(element, path), 'sort_numeric') }))
+    .map((element: unknown) => ({
+      element,
+      by: filterInputNumber(fieldOf(element, path), 'sort_numeric'),
+    }))
     .sort((a, b) => a.by.cmp(b.by))
     .map(({ element }) => element)
 }

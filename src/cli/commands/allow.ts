@@ -6,9 +6,9 @@ import type { AllowChange } from '../../api/requests.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { HearsayError } from '../../errors.ts'
-import { printJson, printLine, say } from '../output/output.ts'
+import { printJson, printLine, printToStderr } from '../output/output.ts'
 import { fleetNames, resolvePeerArgument } from '../options/peer-argument.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 
 interface AddOptions extends GlobalOptions {
   connected?: true
@@ -106,7 +106,7 @@ async function list(options: GlobalOptions): Promise<void> {
     }
     printSummary(view)
     if (view.removed.length > 0) {
-      say(
+      printToStderr(
         `in the configuration, but removed with "hearsay allow remove": ${view.removed.join(', ')}`,
       )
     }
@@ -137,7 +137,8 @@ async function withIds(client: ControlClient, what: AllowChange): Promise<AllowC
 }
 
 function printSummary({ inForce, peers }: AllowView): void {
-  if (!inForce) say('there is no allow list: every peer that has the network key may connect')
-  else if (peers.length === 0) say('the allow list is empty: no peer may connect')
-  else say(`${count(peers.length, 'peer')} may connect, and no others`)
+  if (!inForce)
+    printToStderr('there is no allow list: every peer that has the network key may connect')
+  else if (peers.length === 0) printToStderr('the allow list is empty: no peer may connect')
+  else printToStderr(`${formatCount(peers.length, 'peer')} may connect, and no others`)
 }

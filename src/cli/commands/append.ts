@@ -5,7 +5,7 @@ import type { ControlClient } from '../../control/client/client.ts'
 import { isTransient, Producer, WHEN_FULL } from '../../control/client/producer.ts'
 import type { ProducerOptions, WhenFull } from '../../control/client/producer.ts'
 import { HearsayError } from '../../errors.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { formatErrorLine } from '../exit.ts'
@@ -13,7 +13,7 @@ import { lineBatches } from '../input-lines.ts'
 import { whenInterrupted } from '../interrupt.ts'
 import { parseBytes, parseKey } from '../options/bytes.ts'
 import { parseDurationFlag } from '../options/durations.ts'
-import { printLine, say, printIfTerminal, warnOfClock } from '../output/output.ts'
+import { printLine, printToStderr, printIfTerminal, warnOfClock } from '../output/output.ts'
 
 interface Options extends GlobalOptions {
   ttl?: string
@@ -62,21 +62,22 @@ prints the totals after each batch. While it runs, it has a key in .append/.`,
 
 async function append(prefix: string, value: string | undefined, options: Options): Promise<void> {
   const prefixBytes = parseKey(prefix, 'text', 'PREFIX')
-  const settings = settingsOf(options)
+  const settings = producerOptions(options)
   const one = value === undefined || value === '-' ? undefined : parseBytes(value, 'text', 'VALUE')
   const task = async (client: ControlClient): Promise<void> => {
     // A wrong socket, map or prefix fails now, and not when the first line comes.
     await client.append(prefixBytes, []).catch((error: unknown) => {
       if (!isTransient(error) || options.retryTimeout === undefined) throw error
     })
-    if (one === undefined && process.stdin.isTTY) say('type lines, and end them with Ctrl-D')
+    if (one === undefined && process.stdin.isTTY)
+      printToStderr('type lines, and end them with Ctrl-D')
     const run = new AppendRun(client, prefixBytes, settings, options.json === true)
     await run.store(one === undefined ? lineBatches(process.stdin) : [[one]])
   }
   await withClient(options, task, null)
 }
 
-function settingsOf({ ttl, fixed, whenFull, retryTimeout }: Options): ProducerOptions {
+function producerOptions({ ttl, fixed, whenFull, retryTimeout }: Options): ProducerOptions {
   if (fixed === true && ttl === undefined)
     throw new HearsayError('BAD_ARGUMENT', '--fixed needs --ttl')
   const ttlRange = { like: '90s or 24h', least: 1, most: EXPIRY_MS_MAX }
@@ -119,14 +120,16 @@ class AppendRun {
   async store(
     batches: AsyncIterable<Uint8Array[] | 'too-long'> | Iterable<Uint8Array[]>,
   ): Promise<void> {
-    const stopListening = whenInterrupted(() => say(`interrupted: ${this.#formatSummary()}`))
+    const stopListening = whenInterrupted(() =>
+      printToStderr(`interrupted: ${this.#formatSummary()}`),
+    )
     try {
       for await (const batch of batches) {
         if (batch === 'too-long') this.#skip(`it has more than ${VALUE_BYTES_MAX} bytes`)
         else await this.#producer.send(batch)
       }
     } catch (error) {
-      say(`stopped: ${this.#formatSummary()}`)
+      printToStderr(`stopped: ${this.#formatSummary()}`)
       throw error
     } finally {
       await this.#producer.close()
@@ -135,37 +138,37 @@ class AppendRun {
     const { stored, dropped } = this.#producer.total
     if (stored === 0 || this.#skipped > 0) await this.#printTotals()
     if (this.#skipped > 0) throw new HearsayError('VALUE_TOO_LARGE', this.#formatSummary())
-    if (dropped > 0) say(this.#formatSummary())
+    if (dropped > 0) printToStderr(this.#formatSummary())
     else if (!this.#isJson) printIfTerminal(this.#formatSummary())
   }
 
   #formatSummary(): string {
     const { total, inDoubt } = this.#producer
     return [
-      `stored ${count(total.stored, 'line')}`,
-      ...(this.#skipped > 0 ? [`skipped ${count(this.#skipped, 'long line')}`] : []),
-      ...(total.dropped > 0 ? [`dropped ${count(total.dropped, 'old key')}`] : []),
-      ...(inDoubt > 0 ? [`the next ${count(inDoubt, 'line')} may be stored too`] : []),
+      `stored ${formatCount(total.stored, 'line')}`,
+      ...(this.#skipped > 0 ? [`skipped ${formatCount(this.#skipped, 'long line')}`] : []),
+      ...(total.dropped > 0 ? [`dropped ${formatCount(total.dropped, 'old key')}`] : []),
+      ...(inDoubt > 0 ? [`the next ${formatCount(inDoubt, 'line')} may be stored too`] : []),
     ].join('; ')
   }
 
   #skip(reason: string): void {
-    say(`skipped line ${this.#producer.total.stored + ++this.#skipped}: ${reason}`)
+    printToStderr(`skipped line ${this.#producer.total.stored + ++this.#skipped}: ${reason}`)
   }
 
   #onWait(cause: HearsayError): void {
     const what = cause.code === 'MEMORY_FULL' ? 'room in the map' : 'the daemon'
     if (!this.#isDue(what)) return
-    say(`waiting for ${what}: ${formatErrorLine(cause)}`)
+    printToStderr(`waiting for ${what}: ${formatErrorLine(cause)}`)
     this.#hasSaidWait = true
   }
 
   async #onStored(): Promise<void> {
     const { dropped, clockDoubt } = this.#producer.total
-    if (this.#hasSaidWait) say('appending again')
+    if (this.#hasSaidWait) printToStderr('appending again')
     this.#hasSaidWait = false
     if (dropped > this.#droppedSaid && this.#isDue('dropped')) {
-      say(`the map is full: dropped ${count(dropped, 'old key')} so far`)
+      printToStderr(`the map is full: dropped ${formatCount(dropped, 'old key')} so far`)
       this.#droppedSaid = dropped
     }
     if (clockDoubt !== undefined && !this.#saidAt.has('clock') && this.#isDue('clock'))

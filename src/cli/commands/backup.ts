@@ -8,8 +8,8 @@ import { HearsayError } from '../../errors.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { clientsByMap } from '../options/all-maps.ts'
-import { printJson, say, warnIfIncomplete } from '../output/output.ts'
-import { count } from '../../text/quantities.ts'
+import { printJson, printToStderr, warnIfIncomplete } from '../output/output.ts'
+import { formatCount } from '../../text/quantities.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
 
 type Options = GlobalOptions & { withIdentity?: boolean }
@@ -54,7 +54,7 @@ async function runBackup(dir: string, options: Options): Promise<void> {
     if (clients.size === 1) warnIfIncomplete(found.completeness)
     const identity = options.withIdentity === true ? await readIdentity(found.dataDir) : undefined
     const snapshots = Array.from(clients, ([name, one]) =>
-      snapshotOf(one, clients.size === 1 ? undefined : name),
+      streamSnapshot(one, clients.size === 1 ? undefined : name),
     )
     return [found, await writeBackup(dir, snapshots, identity)] as const
   })
@@ -62,25 +62,25 @@ async function runBackup(dir: string, options: Options): Promise<void> {
     formatFirstNames(maps.filter(is).map(nameOf))
   const behind = namesOf(({ completeness }) => completeness.state !== 'complete')
   if (maps.length > 1 && behind !== '')
-    say(`this daemon may lack the latest changes of these maps: ${behind}`)
+    printToStderr(`this daemon may lack the latest changes of these maps: ${behind}`)
   if (options.json === true) return printJson(jsonOf(maps))
   const { items, dots, asOf, inMaps } = totalOf(maps)
-  say(
-    `${count(items, 'value')} and ${count(dots, 'change')} seen${inMaps}, as of ${asOf}, are in ${dir}`,
+  printToStderr(
+    `${formatCount(items, 'value')} and ${formatCount(dots, 'change')} seen${inMaps}, as of ${asOf}, are in ${dir}`,
   )
   const read = namesOf(({ role }) => role === 'reader')
   if (read !== '')
-    say(`this leaf only reads ${read}: such a copy is good only for "restore --revive"`)
+    printToStderr(`this leaf only reads ${read}: such a copy is good only for "restore --revive"`)
   if (status.cluster.local || maps[0]!.role !== undefined) return
-  say(
+  printToStderr(
     'the backup does not have the network key, and a restored daemon needs it: keep a copy of the key file',
   )
   if (status.roster?.isAdmin === true)
-    say('nor does it have admin.key and roster.json: keep copies of them, too')
+    printToStderr('nor does it have admin.key and roster.json: keep copies of them, too')
 }
 
 /** Asks for the snapshot only when it is read. `name`: of a map that is one of several. */
-async function* snapshotOf(client: ControlClient, name?: string): AsyncGenerator<SnapshotPart> {
+async function* streamSnapshot(client: ControlClient, name?: string): AsyncGenerator<SnapshotPart> {
   try {
     yield* await client.snapshot()
   } catch (cause) {

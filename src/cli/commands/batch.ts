@@ -11,8 +11,8 @@ import type { GlobalOptions } from '../command.ts'
 import { writeBatch } from '../key-command.ts'
 import { withWaitOptions } from '../options/waiting.ts'
 import type { WaitOptions } from '../options/waiting.ts'
-import { printJson, say, printIfTerminal, warnOfClock } from '../output/output.ts'
-import { count } from '../../text/quantities.ts'
+import { printJson, printToStderr, printIfTerminal, warnOfClock } from '../output/output.ts'
+import { formatCount } from '../../text/quantities.ts'
 import { readAtMost } from '../input.ts'
 
 type Options = GlobalOptions & WaitOptions
@@ -62,7 +62,7 @@ async function runBatch(file: string, options: Options): Promise<void> {
   )
   warnOfClock(all.find(({ clockDoubt }) => clockDoubt !== undefined)?.clockDoubt)
   if (options.json === true) return printJson(all)
-  printIfTerminal(`done: ${count(all.length, 'write')}`)
+  printIfTerminal(`done: ${formatCount(all.length, 'write')}`)
 }
 
 /** The errors that the content of the file causes. */
@@ -88,7 +88,7 @@ async function withFileInError<T>(name: string, task: () => Promise<T>): Promise
 }
 
 async function readInput(): Promise<Buffer> {
-  if (process.stdin.isTTY) say('type the writes, one per line, and end with Ctrl-D')
+  if (process.stdin.isTTY) printToStderr('type the writes, one per line, and end with Ctrl-D')
   const input = await readAtMost(process.stdin, LINE_BYTES_MAX)
   if (input !== undefined) return input
   throw new HearsayError('WRITE_TOO_LARGE', `a batch has at most ${LINE_BYTES_MAX} bytes`)

@@ -16,7 +16,7 @@ import type { TimeoutOptions } from '../options/durations.ts'
 import { printJson, printLine, printIfTerminal } from '../output/output.ts'
 import { notifyIfSlow } from '../output/slow-notice.ts'
 import { fleetNames } from '../options/peer-argument.ts'
-import { span } from '../../text/quantities.ts'
+import { formatTimeSpan } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions, TimeoutOptions {
   fleet?: true
@@ -81,7 +81,7 @@ async function runConverged(options: Options): Promise<void> {
     if (options.json !== true) printIfTerminal('waiting for the other daemons')
   })
   if (isYes) return
-  const waited = waitMs === 0 ? 'not converged' : `not converged within ${span(waitMs)}`
+  const waited = waitMs === 0 ? 'not converged' : `not converged within ${formatTimeSpan(waitMs)}`
   throw new HearsayError('NOT_CONVERGED', waited)
 }
 
@@ -92,7 +92,7 @@ async function checkPeersConverged(
 ): Promise<boolean> {
   const ask = (timeoutMs: number) => client.converged({ timeoutMs })
   const answer = await pollUntilConverged({ withinMs, firstMs: CONVERGED_TIMEOUT_MS }, ask)
-  return show(options, answer, convergedLines(answer, await fleetNames(client)))
+  return printResult(options, answer, convergedLines(answer, await fleetNames(client)))
 }
 
 async function checkFleetConverged(
@@ -102,7 +102,7 @@ async function checkFleetConverged(
 ): Promise<boolean> {
   const ask = (timeoutMs: number) => client.convergedFleet({ timeoutMs })
   const answer = await pollUntilConverged({ withinMs, firstMs: CONVERGED_FLEET_TIMEOUT_MS }, ask)
-  return show(options, answer, convergedFleetLines(answer, await fleetNames(client)))
+  return printResult(options, answer, convergedFleetLines(answer, await fleetNames(client)))
 }
 
 async function checkLeavesConverged(
@@ -113,10 +113,10 @@ async function checkLeavesConverged(
   const connected = options.connectedLeaves === true
   const ask = (timeoutMs: number) => client.convergedLeaves({ timeoutMs, connected })
   const answer = await pollUntilConverged({ withinMs, firstMs: CONVERGED_FLEET_TIMEOUT_MS }, ask)
-  return show(options, answer, convergedLeavesLines(answer, await fleetNames(client)))
+  return printResult(options, answer, convergedLeavesLines(answer, await fleetNames(client)))
 }
 
-async function show(
+async function printResult(
   options: Options,
   answer: { converged: boolean },
   lines: readonly string[],

@@ -14,9 +14,15 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { EXIT } from '../exit.ts'
 import { confirm } from '../input.ts'
-import { LineWriter, printJson, say, printIfTerminal, warnIfIncomplete } from '../output/output.ts'
+import {
+  LineWriter,
+  printJson,
+  printToStderr,
+  printIfTerminal,
+  warnIfIncomplete,
+} from '../output/output.ts'
 import { withFlagInTokenError, parseToken } from '../options/tokens.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions, FormOptions, WaitOptions, KeyRangeOptions {
   dryRun?: boolean
@@ -95,7 +101,7 @@ async function delRange(keys: string[], options: Options): Promise<void> {
     warnIfIncomplete((await client.ready()).completeness)
     if (!(await mayDelete(client, range, options))) {
       process.exitCode = EXIT.failed
-      return say('nothing was deleted')
+      return printToStderr('nothing was deleted')
     }
     const found = await (options.dryRun === true ? showRange : deleteRange)(client, range, options)
     if (found > 0) return
@@ -120,8 +126,8 @@ async function mayDelete(client: ControlClient, range: KeyRange, options: Option
   const ends =
     from === undefined ? `the start of the map to ${bound}` : `${bound} to the end of the map`
   const reach = `without --prefix, this range reaches from ${ends}`
-  if (asks) return confirm(`${reach}. Delete ${count(found, 'key')}?`)
-  say(`warning: ${reach}. Deleting it; --force silences this warning`)
+  if (asks) return confirm(`${reach}. Delete ${formatCount(found, 'key')}?`)
+  printToStderr(`warning: ${reach}. Deleting it; --force silences this warning`)
   return true
 }
 
@@ -135,7 +141,7 @@ async function showRange(client: ControlClient, range: KeyRange, options: Option
     )
   }
   await lines.flush()
-  if (found > 0 && options.json !== true) say(`would delete ${count(found, 'key')}`)
+  if (found > 0 && options.json !== true) printToStderr(`would delete ${formatCount(found, 'key')}`)
   return found
 }
 
@@ -150,7 +156,7 @@ async function deleteRange(client: ControlClient, range: KeyRange, options: Opti
     deleted += await deletePage(client, keys, options)
     position = { after: keys.at(-1) }
   }
-  if (deleted > 0 && options.json !== true) say(`deleted ${count(deleted, 'key')}`)
+  if (deleted > 0 && options.json !== true) printToStderr(`deleted ${formatCount(deleted, 'key')}`)
   return deleted
 }
 
@@ -187,8 +193,9 @@ async function deleteAll(client: ControlClient, keys: Uint8Array[], options: Opt
   const { missing, superseded } = await deleteEach(client, keys, options)
   const deleted = keys.length - missing.length
   if (deleted > 0 && options.json !== true) {
-    const what = keys.length === 1 ? formatKey(keys[0]!, form) : count(deleted, 'key')
-    const values = options.versionToken === undefined ? '' : `${count(superseded, 'value')} of `
+    const what = keys.length === 1 ? formatKey(keys[0]!, form) : formatCount(deleted, 'key')
+    const values =
+      options.versionToken === undefined ? '' : `${formatCount(superseded, 'value')} of `
     printIfTerminal(`deleted ${values}${what}`)
   }
   if (missing.length === 0) return

@@ -9,7 +9,7 @@ import type { Finding, Probes } from '../health/doctor.ts'
 import { lag } from '../health/lag-checks.ts'
 import { EXIT } from '../exit.ts'
 import { printJson, printLine, styleFor } from '../output/output.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 import { members } from '../health/member-checks.ts'
 import type { Style } from '../output/output.ts'
 import { holdsNoMap } from '../health/map-checks.ts'
@@ -38,7 +38,7 @@ prints {"well", "findings": [{"check", "level", "text"}]}.`,
 }
 
 async function runDoctor(options: GlobalOptions): Promise<void> {
-  const findings = await withClient(options, examine)
+  const findings = await withClient(options, collectFindings)
   const problems = findings.filter(({ level }) => level === 'problem')
   if (options.json === true) await printJson({ well: problems.length === 0, findings })
   else await printFindings(findings, problems.length)
@@ -46,7 +46,7 @@ async function runDoctor(options: GlobalOptions): Promise<void> {
   if (problems.length > 0) process.exitCode = EXIT.failed
 }
 
-export async function examine(client: ControlClient): Promise<Finding[]> {
+export async function collectFindings(client: ControlClient): Promise<Finding[]> {
   const status = await client.status()
   // Loaded only here: the parser of addresses takes longer to load than the other commands take to run.
   const { diagnose, probeBootstrapAddresses } = await import('../health/doctor.ts')
@@ -90,16 +90,16 @@ async function printFindings(findings: readonly Finding[], problems: number): Pr
   await printLine('')
   await printLine(
     problems === 0
-      ? verdictOf(findings, style)
+      ? formatVerdict(findings, style)
       : style(
           ['bold', 'yellow'],
-          `${count(problems, 'check')} of ${findings.length} ${problems === 1 ? 'needs' : 'need'} you.`,
+          `${formatCount(problems, 'check')} of ${findings.length} ${problems === 1 ? 'needs' : 'need'} you.`,
         ),
   )
 }
 
 /** For findings without a problem. */
-function verdictOf(findings: readonly Finding[], style: Style): string {
+function formatVerdict(findings: readonly Finding[], style: Style): string {
   const notes = new Set(findings.filter(({ level }) => level === 'note').map(({ check }) => check))
   if (notes.has(members.name)) return 'No check has failed, but members are missing.'
   if (notes.has(lag.name)) return 'Nothing needs you, but not all have caught up.'

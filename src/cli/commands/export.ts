@@ -10,12 +10,12 @@ import { parseKeyRange, withBoundOptions } from '../options/key-range.ts'
 import type { KeyRangeOptions } from '../options/key-range.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { print, say, warnIfIncomplete } from '../output/output.ts'
+import { print, printToStderr, warnIfIncomplete } from '../output/output.ts'
 import { linesWithPrefix } from '../output/export-filter.ts'
 import { writeOutputFile } from '../output/output-file.ts'
 import type { Write } from '../output/output-file.ts'
 import { Progress } from '../output/progress.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 
 type Options = GlobalOptions & KeyRangeOptions
 
@@ -68,7 +68,7 @@ async function runExport(file: string, fill: (write: Write) => Promise<number>):
     return
   }
   const keys = await writeOutputFile(file, fill)
-  say(`exported ${count(keys, 'key')} to ${file}`)
+  printToStderr(`exported ${formatCount(keys, 'key')} to ${file}`)
 }
 
 /** Exports each map by itself, so this also works with a daemon of 0.4.0. Throws NO_SUCH_MAP. */
@@ -107,7 +107,7 @@ async function* decodeUtf8Stream(chunks: AsyncIterable<Uint8Array>): AsyncGenera
 }
 
 async function writeKeys(client: ControlClient, write: Write, range: KeyRange): Promise<number> {
-  const bytes = await exportOf(client, range)
+  const bytes = await openExportStream(client, range)
   warnIfIncomplete(bytes.completeness)
   const bar = process.stderr.isTTY && !process.stdout.isTTY
   const total = bar && !isPartial(range) ? (await client.status()).keys : undefined
@@ -117,7 +117,7 @@ async function writeKeys(client: ControlClient, write: Write, range: KeyRange): 
     for await (const chunk of bytes) {
       await write(chunk)
       counter.add(chunk)
-      progress?.at(counter.keys, counter.keys)
+      progress?.update(counter.keys, counter.keys)
     }
   } finally {
     progress?.stop()
@@ -125,7 +125,10 @@ async function writeKeys(client: ControlClient, write: Write, range: KeyRange): 
   return counter.keys
 }
 
-async function exportOf(client: ControlClient, range: KeyRange): Promise<Stream<Uint8Array>> {
+async function openExportStream(
+  client: ControlClient,
+  range: KeyRange,
+): Promise<Stream<Uint8Array>> {
   try {
     return await client.exportBytes(range)
   } catch (error) {

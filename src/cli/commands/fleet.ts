@@ -10,12 +10,12 @@ import { parseCount, parseSizeFlag } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
 import { legacyWaitOption, parseDurationFlag, parseTimeout } from '../options/durations.ts'
 import type { TimeoutOptions } from '../options/durations.ts'
-import { printJson, printLine, say, printIfTerminal } from '../output/output.ts'
+import { printJson, printLine, printToStderr, printIfTerminal } from '../output/output.ts'
 import { rosterViewLines } from '../output/roster-lines.ts'
 import { adaptAdviceToService, RESTART, settingsFileOf } from '../output/service-advice.ts'
 import { namesOf } from '../../text/roster.ts'
 import { quote, invocationOf } from '../output/shell-words.ts'
-import { formatByteSize, count, span } from '../../text/quantities.ts'
+import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
 import { capacityText } from '../output/map-capacity.ts'
 import { grantCommand } from './grant.ts'
@@ -124,14 +124,18 @@ function initLines(
   launch: Launch | undefined,
 ) {
   const lines = [
-    `The roster has ${count(members.length, 'member')}: ${members.map(({ name }) => name).join(', ')}.`,
+    `The roster has ${formatCount(members.length, 'member')}: ${members.map(({ name }) => name).join(', ')}.`,
     keptAdminKey === true
       ? `The admin key ${adminKeyFile} was there already, and is kept. Members of its roster accept this daemon.`
       : `The admin key is ${adminKeyFile}. Keep a copy in a safe place.`,
   ]
   if (maps.length > 0) {
     const sized = maps.map(({ name, bytesMax }) => `${name} (${formatByteSize(bytesMax)})`)
-    lines.splice(1, 0, `It has ${count(maps.length, 'named map')}: ${formatFirstNames(sized)}.`)
+    lines.splice(
+      1,
+      0,
+      `It has ${formatCount(maps.length, 'named map')}: ${formatFirstNames(sized)}.`,
+    )
   }
   if (members.length > 1 && keptAdminKey !== true) {
     lines.push(
@@ -180,12 +184,12 @@ async function runInvite(name: string, options: InviteOptions): Promise<void> {
   if (options.json === true) return printJson(made)
   const times = request.uses === 1 ? 'once' : `${request.uses} times`
   printIfTerminal(
-    `run this on the new machine, with --service at its end if that has the systemd unit; it works ${times}, within ${span(request.ttlMs)}. Keep it secret`,
+    `run this on the new machine, with --service at its end if that has the systemd unit; it works ${times}, within ${formatTimeSpan(request.ttlMs)}. Keep it secret`,
   )
   await printLine(`hearsayd --join ${made.ticket}`)
   const namesake = [...members, ...leaves].find((one) => one.name === name && one.joined)
   if (request.uses === 1 && namesake !== undefined) {
-    say(
+    printToStderr(
       `${name} is a ${leaf ? 'leaf' : 'member'} already, so the ticket works only with its present data directory. For a new disk, ` +
         `run "hearsay remove --revoke --keep-tickets ${namesake.peer}" first, and invite it again`,
     )
@@ -196,17 +200,19 @@ async function runInvite(name: string, options: InviteOptions): Promise<void> {
     namesake === undefined &&
     maps.some((map) => map.name === name)
   )
-    say(`the map ${name} exists: the new leaf gets it with its keys, and may change them`)
+    printToStderr(`the map ${name} exists: the new leaf gets it with its keys, and may change them`)
   if (ownMap) {
     const existing =
       request.uses === 1 ? maps.find((map) => map.name === name)?.bytesMax : undefined
-    say(capacityText(Math.max(existing ?? 0, request.bytesMax ?? existing ?? MAP_BYTES.own)))
+    printToStderr(
+      capacityText(Math.max(existing ?? 0, request.bytesMax ?? existing ?? MAP_BYTES.own)),
+    )
   }
   if (made.addresses.every((address) => /^\/(ip4\/127\.|ip6\/::1\/)/.test(address))) {
     const { launch } = await withClient(options, (client) => client.status())
     const advice =
       'this daemon listens on loopback, so the ticket works only on this machine; for others, restart it with --listen 0.0.0.0:4001'
-    say(adaptAdviceToService(advice, launch))
+    printToStderr(adaptAdviceToService(advice, launch))
   }
 }
 
@@ -233,20 +239,24 @@ export async function revoke(
   if (options.json === true) await printJson(result)
   else {
     if (ticketsRevoked > 0)
-      await printLine(`revoked ${count(ticketsRevoked, 'ticket')} of ${removed?.name ?? member}`)
+      await printLine(
+        `revoked ${formatCount(ticketsRevoked, 'ticket')} of ${removed?.name ?? member}`,
+      )
     if (ticketsRevoked > 0 && removed !== undefined)
       printIfTerminal(
         'it knows the ticket with which it joined, so other machines need a new one too',
       )
     if (ticketsTakenOver !== undefined)
       await printLine(
-        `this daemon now redeems ${count(ticketsTakenOver, 'ticket')} of ${removed?.name}`,
+        `this daemon now redeems ${formatCount(ticketsTakenOver, 'ticket')} of ${removed?.name}`,
       )
     if (ticketsOrphaned !== undefined) {
       const cure = keepTickets
         ? 'This daemon lacks the secrets: make new tickets'
         : 'Unless the machine is in other hands, repeat this with --keep-tickets to redeem them here'
-      say(`nobody redeems ${count(ticketsOrphaned, 'ticket')} of ${removed?.name} now. ${cure}`)
+      printToStderr(
+        `nobody redeems ${formatCount(ticketsOrphaned, 'ticket')} of ${removed?.name} now. ${cure}`,
+      )
     }
     const confirmed = unconfirmed.length === 0 ? '; every member has confirmed' : ''
     if (removed !== undefined) await printLine(`removed ${removed.name}${confirmed}`)
@@ -267,5 +277,7 @@ async function runFleetStatus(options: GlobalOptions & { all?: boolean }): Promi
   if (options.json === true) return printJson(view)
   for (const line of rosterViewLines(view, options.all === true, Date.now())) await printLine(line)
   if (view.needsRestart)
-    say('the roster is in force only after a restart; "hearsay fleet init" prints the command')
+    printToStderr(
+      'the roster is in force only after a restart; "hearsay fleet init" prints the command',
+    )
 }

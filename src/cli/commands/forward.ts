@@ -2,7 +2,7 @@ import { setFlagsFromString } from 'node:v8'
 import { Command, Option } from 'commander'
 
 import { HearsayError } from '../../errors.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 import { splitAtDashes } from '../act/arguments.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
@@ -15,7 +15,7 @@ import { Outbox } from '../forward/outbox.ts'
 import { ndjsonOf, TargetError } from '../forward/target.ts'
 import type { Target } from '../forward/target.ts'
 import { formatKey, parseKey } from '../options/bytes.ts'
-import { print, printJson, say } from '../output/output.ts'
+import { print, printJson, printToStderr } from '../output/output.ts'
 
 type Options = GlobalOptions &
   TargetOptions & { once?: boolean; dryRun?: boolean; metricsFile?: string }
@@ -92,7 +92,11 @@ async function run(self: Command): Promise<void> {
   await withClient(
     options,
     (client) => {
-      const outbox = new Outbox(client, { prefix, isPattern: map?.endsWith('*') === true }, say)
+      const outbox = new Outbox(
+        client,
+        { prefix, isPattern: map?.endsWith('*') === true },
+        printToStderr,
+      )
       return options.dryRun === true
         ? dryRun(outbox, source)
         : forward(outbox, target!, options, source)
@@ -108,19 +112,21 @@ async function forward(
   source: Source,
 ): Promise<void> {
   limitYoungGeneration()
-  const forwarder = new Forwarder(outbox, target, { once, say })
+  const forwarder = new Forwarder(outbox, target, { once, say: printToStderr })
   const stopMetrics =
     metricsFile === undefined
       ? undefined
       : startMetricsFileWriter(metricsFile, source, () => forwarder.progress)
   if (!once)
-    say(`delivering the keys with the prefix ${source.prefix} to ${target.name}, and deleting them`)
+    printToStderr(
+      `delivering the keys with the prefix ${source.prefix} to ${target.name}, and deleting them`,
+    )
   let isComplete = false
   try {
     isComplete = await forwarder.run()
   } catch (error) {
     if (!(error instanceof TargetError)) throw error
-    say(`delivery to ${target.name} failed: ${error.message}`)
+    printToStderr(`delivery to ${target.name} failed: ${error.message}`)
   } finally {
     stopMetrics?.()
     target.close?.()
@@ -129,14 +135,16 @@ async function forward(
   if (!isComplete) process.exitCode = EXIT.failed
   if (json === true) await printJson({ delivered, rejected, complete: isComplete })
   // Cron mails all output, so a success is silent there.
-  else if (!isComplete) say(`delivered ${count(delivered, 'value')}; the others stay`)
-  else if (process.stderr.isTTY) say(`delivered and deleted ${valuesText(delivered, source)}`)
+  else if (!isComplete)
+    printToStderr(`delivered ${formatCount(delivered, 'value')}; the others stay`)
+  else if (process.stderr.isTTY)
+    printToStderr(`delivered and deleted ${valuesText(delivered, source)}`)
 }
 
 /** On a hub, no value at all usually means that `--map` is missing. */
 function valuesText(values: number, { map }: Source): string {
   const hint = values === 0 && map === undefined ? "; for other maps, add --map 'NAME*'" : ''
-  return count(values, 'value') + hint
+  return formatCount(values, 'value') + hint
 }
 
 /** Under a steady load Node 24 grows the young generation to 128 MiB, nearly all of it garbage. */
@@ -157,5 +165,5 @@ async function dryRun(outbox: Outbox, source: Source): Promise<void> {
   } finally {
     pass.close()
   }
-  say(`would deliver and delete ${valuesText(total, source)}`)
+  printToStderr(`would deliver and delete ${valuesText(total, source)}`)
 }

@@ -10,14 +10,14 @@ import { formatKey, formOf, parseKey, PIPED_VALUES, withFormOptions } from '../o
 import type { Form, FormOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { print, printLine, say, table, warnIfIncomplete } from '../output/output.ts'
+import { print, printLine, printToStderr, formatTable, warnIfIncomplete } from '../output/output.ts'
 import { fleetNames } from '../options/peer-argument.ts'
 import { quote } from '../output/shell-words.ts'
 import { printAllParts, printLines } from '../output/printed-parts.ts'
 import { printValue, valueText } from '../output/printed-value.ts'
 import { withFlagInTokenError } from '../options/tokens.ts'
 import { describeAwaitedCondition, readOptions } from '../options/waiting.ts'
-import { span } from '../../text/quantities.ts'
+import { formatTimeSpan } from '../../text/quantities.ts'
 
 type NameOf = (peer: PeerId) => string
 
@@ -84,7 +84,7 @@ async function getWinner(key: Uint8Array, form: Form, options: Options): Promise
     throw new HearsayError('NOT_FOUND', found.message + hintOfPrefix(formatKey(key, form)))
   warnIfIncomplete(found.completeness)
   if (found.siblingCount > 1) {
-    say(`${found.siblingCount} concurrent values; this is the latest; --all shows all`)
+    printToStderr(`${found.siblingCount} concurrent values; this is the latest; --all shows all`)
   }
   if (isCollection(found.kind)) await printLines(found.value, found.kind, form)
   else await printValue(found.value, form)
@@ -134,7 +134,7 @@ async function printEntryJson(
 async function printEntry(entry: EntryView, form: Form, nameOf: NameOf): Promise<void> {
   const now = Date.now()
   for (const sibling of entry.siblings) {
-    await printLine(table(siblingRows(sibling, form, now, nameOf)).join('\n'))
+    await printLine(formatTable(siblingRows(sibling, form, now, nameOf)).join('\n'))
     await printLine('')
   }
 }
@@ -154,7 +154,7 @@ function siblingRows(sibling: SiblingView, form: Form, now: number, nameOf: Name
 
 function formatTimeWithAge(ms: number, now: number): string {
   const passed = now - ms
-  const relative = passed >= 0 ? `${span(passed)} ago` : `in ${span(-passed)}`
+  const relative = passed >= 0 ? `${formatTimeSpan(passed)} ago` : `in ${formatTimeSpan(-passed)}`
   return `${formatTimestamp(ms)} (${relative})`
 }
 

@@ -4,10 +4,10 @@ import { Command, Option } from 'commander'
 import type { GrantRequest } from '../../api/requests.ts'
 import type { Granted } from '../../api/roster.ts'
 import { HearsayError } from '../../errors.ts'
-import { count, number } from '../../text/quantities.ts'
+import { formatCount, formatNumber } from '../../text/quantities.ts'
 import { grantText, namesOf } from '../../text/roster.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine, say } from '../output/output.ts'
+import { printJson, printLine, printToStderr } from '../output/output.ts'
 import { withMaps } from './with-roster.ts'
 
 interface Options extends GlobalOptions {
@@ -44,17 +44,17 @@ async function runGrant(pattern: string, options: Options): Promise<void> {
   if (undo) {
     await printLine(`${result.changed ? 'undone' : 'there is no such grant'}: ${text}`)
     if (result.changed && request.access === 'write')
-      say('writes that these leaves have not handed over yet will stay on their disks')
+      printToStderr('writes that these leaves have not handed over yet will stay on their disks')
     return warnOfRest(request, result)
   }
-  const leaves = count(result.leaves, 'leaf matches', 'leaves match')
+  const leaves = formatCount(result.leaves, 'leaf matches', 'leaves match')
   await printLine(`${result.changed ? 'granted' : 'granted already'}: ${text}; ${leaves} now`)
 }
 
 function warnOfRest({ map, access }: GrantRequest, { withAccess, grants }: Granted): void {
   if (grants.length > 0)
-    say(`still granted: ${namesOf(grants.map((one) => ({ name: grantText(one) })))}`)
+    printToStderr(`still granted: ${namesOf(grants.map((one) => ({ name: grantText(one) })))}`)
   if (withAccess === 0) return
   const why = grants.length === 0 ? ', as its own map' : ''
-  say(`${number(withAccess)} of these leaves may still ${access} ${map}${why}`)
+  printToStderr(`${formatNumber(withAccess)} of these leaves may still ${access} ${map}${why}`)
 }

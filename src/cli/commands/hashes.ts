@@ -1,13 +1,13 @@
 /** The commands for hashes. */
 import { fieldJson } from '../../control/format/parts.ts'
 import { HearsayError } from '../../errors.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 import { withClient } from '../command.ts'
 import { countAdded, countChanged, pairsOf, readCommand, writeCommand } from '../key-command.ts'
 import type { Input } from '../key-command.ts'
 import { parseBytes, parseKey, PIPED_VALUES } from '../options/bytes.ts'
 import { checkFinite, parseBigInt } from '../options/numbers.ts'
-import { printLine, say, warnIfIncomplete } from '../output/output.ts'
+import { printLine, printToStderr, warnIfIncomplete } from '../output/output.ts'
 import { printParts } from '../output/printed-parts.ts'
 import { printValue } from '../output/printed-value.ts'
 
@@ -27,7 +27,7 @@ export const HASH_COMMANDS = [
         value: piped(value) ?? parseBytes(value, form, 'VALUE'),
       })),
     summary: (all, { shownKey }) =>
-      `wrote ${count(all.length, 'field')} of ${shownKey}, ${countAdded(all)} new`,
+      `wrote ${formatCount(all.length, 'field')} of ${shownKey}, ${countAdded(all)} new`,
   }),
   readCommand({
     name: 'hget',
@@ -67,7 +67,8 @@ export const HASH_COMMANDS = [
     operations: ({ key, args, form }) =>
       args.map((field) => ({ op: 'hdel', key, field: parseKey(field, form, 'FIELD') })),
     notFound: ({ shownKey, args }) => `nothing to delete in ${shownKey}: ${args.join(', ')}`,
-    summary: (all, { shownKey }) => `deleted ${count(countChanged(all), 'field')} of ${shownKey}`,
+    summary: (all, { shownKey }) =>
+      `deleted ${formatCount(countChanged(all), 'field')} of ${shownKey}`,
   }),
 ]
 
@@ -78,7 +79,9 @@ async function printField({ key, args: [name], form, options }: Input): Promise<
   warnIfIncomplete(found.completeness)
   if (options.json === true) return printLine(fieldJson({ ...found, field }))
   if (found.siblingCount > 1) {
-    say(`${found.siblingCount} concurrent values; this is the latest; "get --all" shows all`)
+    printToStderr(
+      `${found.siblingCount} concurrent values; this is the latest; "get --all" shows all`,
+    )
   }
   await printValue(found.value, form)
 }

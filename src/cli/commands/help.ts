@@ -1,7 +1,7 @@
 import { Command } from 'commander'
 
 import { ERROR_CODES, HearsayError } from '../../errors.ts'
-import { nearest } from '../../util/nearest.ts'
+import { findClosestName } from '../../util/nearest.ts'
 import { print } from '../output/output.ts'
 import { TOPICS, topicText } from '../topics/index.ts'
 
@@ -24,7 +24,7 @@ export function topicList(): string {
 async function runHelp(words: string[], self: Command): Promise<void> {
   const root = self.parent
   if (root === null) throw new TypeError('help belongs to a program')
-  const command = commandOf(root, words)
+  const command = findCommand(root, words)
   const [word = ''] = words
   const text = words.length === 1 ? topicText(word) : undefined
   // If a word is both, such as repair: first how to run the command, then the topic.
@@ -33,8 +33,8 @@ async function runHelp(words: string[], self: Command): Promise<void> {
   if (text !== undefined) await print(text)
   if (command !== undefined || text !== undefined) return
   const wanted = words.join(' ')
-  const known = [...root.commands.flatMap(namesOf), ...Object.keys(TOPICS), ...ERROR_CODES]
-  const meant = nearest(wanted, known)
+  const known = [...root.commands.flatMap(nameAndAliases), ...Object.keys(TOPICS), ...ERROR_CODES]
+  const meant = findClosestName(wanted, known)
   const rest =
     meant === undefined
       ? `topics: ${Object.keys(TOPICS).join(', ')}`
@@ -42,14 +42,14 @@ async function runHelp(words: string[], self: Command): Promise<void> {
   throw new HearsayError('BAD_ARGUMENT', `there is no command and no topic ${wanted}; ${rest}`)
 }
 
-function namesOf(command: Command): string[] {
+function nameAndAliases(command: Command): string[] {
   return [command.name(), ...command.aliases()]
 }
 
 /** The command that the words from `from` on name, subcommands included. */
-function commandOf(from: Command, words: readonly string[]): Command | undefined {
+function findCommand(from: Command, words: readonly string[]): Command | undefined {
   return words.reduce<Command | undefined>(
-    (at, word) => at?.commands.find((command) => namesOf(command).includes(word)),
+    (at, word) => at?.commands.find((command) => nameAndAliases(command).includes(word)),
     from,
   )
 }

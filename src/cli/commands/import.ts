@@ -16,11 +16,11 @@ import type { ServerFlags } from '../../import/redis/server-address.ts'
 import { checkSizes } from '../../import/sizes.ts'
 import type { Source } from '../../import/source.ts'
 import { whenInterrupted } from '../interrupt.ts'
-import { LineWriter, printJson, say, warnOfClock } from '../output/output.ts'
+import { LineWriter, printJson, printToStderr, warnOfClock } from '../output/output.ts'
 import { Progress } from '../output/progress.ts'
 import { createInitialSyncWaiter, withInitialSyncOptions } from '../options/whole-map.ts'
 import type { WholeMapOptions } from '../options/whole-map.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 
 interface Options
   extends
@@ -118,7 +118,7 @@ async function runImport(file: string, options: Options): Promise<void> {
   const { Source } = await import('../../import/source.ts')
   const source = new Source(file, {
     ...flags,
-    onWarning: (text) => say(`warning: ${text}`),
+    onWarning: (text) => printToStderr(`warning: ${text}`),
     fromLine: fromLine === undefined ? 1 : parseCount(fromLine, '--from-line'),
     ...(document === undefined ? {} : { document: parseCount(document, '--document') }),
     ...(ttl === undefined ? {} : { ttlMs: parseDurationFlag('--ttl', ttl, TTL) }),
@@ -128,7 +128,7 @@ async function runImport(file: string, options: Options): Promise<void> {
   try {
     keys =
       options.dryRun === true
-        ? await show(source, options)
+        ? await previewKeys(source, options)
         : await withClient(options, (client) =>
             importTo(client, source, () => awaitWholeMap(client)),
           )
@@ -137,12 +137,12 @@ async function runImport(file: string, options: Options): Promise<void> {
   }
   const { lines, form, expired, leftOut } = source
   if (expired > 0) leftOut.add('expired value', '', expired)
-  const all = Array.from(leftOut.counts, ({ one, why, count: n }) => count(n, one) + why)
-  if (all.length > 0) say(`left out: ${all.join('; ')}`)
-  if (lines === 0 && all.length === 0) say(`warning: ${source.name} has no keys`)
+  const all = Array.from(leftOut.counts, ({ one, why, count: n }) => formatCount(n, one) + why)
+  if (all.length > 0) printToStderr(`left out: ${all.join('; ')}`)
+  if (lines === 0 && all.length === 0) printToStderr(`warning: ${source.name} has no keys`)
   if (options.json === true) return printJson({ keys, lines, form, expired })
   const done = options.dryRun === true ? 'would import' : 'imported'
-  say(`${done} ${count(keys, 'key')}, read as ${form}`)
+  printToStderr(`${done} ${formatCount(keys, 'key')}, read as ${form}`)
 }
 
 function checkFlags(options: Options): void {
@@ -177,7 +177,7 @@ async function open(source: Source, isFormat1 = false): Promise<void> {
   let progress: Progress | undefined
   try {
     await source.open(
-      (keys) => (progress ??= new Progress('checking', undefined)).at(keys, keys),
+      (keys) => (progress ??= new Progress('checking', undefined)).update(keys, keys),
       isFormat1,
     )
   } finally {
@@ -194,7 +194,7 @@ async function importTo(
   let run: Import | undefined
   let progress: Progress | undefined
   const removeHandler = whenInterrupted(() =>
-    say(`interrupted; ${run?.soFar ?? 'nothing was imported'}`),
+    printToStderr(`interrupted; ${run?.soFar ?? 'nothing was imported'}`),
   )
   try {
     // Releases before 0.3.0 do not say their format.
@@ -203,7 +203,7 @@ async function importTo(
     run = new Import(client, source.name, { lines: source.hasLines, onClockDoubt: warnOfClock })
     progress = new Progress('importing', source.progress.total)
     return await run.run(waitBeforeTypedKeys(source.keys(), awaitWholeMap), (keys) =>
-      progress?.at(source.progress.done, keys),
+      progress?.update(source.progress.done, keys),
     )
   } finally {
     progress?.stop()
@@ -227,7 +227,10 @@ async function* waitBeforeTypedKeys(
 }
 
 /** Counts the keys, and prints them unless the user asked for JSON. */
-async function show(source: Source, { json = false, values = false }: Options): Promise<number> {
+async function previewKeys(
+  source: Source,
+  { json = false, values = false }: Options,
+): Promise<number> {
   await open(source)
   const lines = new LineWriter()
   let found = 0
@@ -240,7 +243,7 @@ async function show(source: Source, { json = false, values = false }: Options): 
       if (!json && !values) await lines.write(formatKey(key.key, 'text'))
     }
   } catch (error) {
-    throw source.withLocation(error, `before it: ${count(found, 'key')}`)
+    throw source.withLocation(error, `before it: ${formatCount(found, 'key')}`)
   } finally {
     await lines.flush()
   }

@@ -1,7 +1,7 @@
 /** The commands for the type and the TTL of a key of any type. */
 import type { About } from '../../control/client/data-types-client.ts'
 import { HearsayError } from '../../errors.ts'
-import { span } from '../../text/quantities.ts'
+import { formatTimeSpan } from '../../text/quantities.ts'
 import { withClient } from '../command.ts'
 import { readCommand, writeCommand } from '../key-command.ts'
 import type { Input } from '../key-command.ts'
@@ -24,9 +24,14 @@ export const KEY_COMMANDS = [
       'hearsay expire sessions/42 30m',
       'hearsay persist sessions/42    # it does not expire any more',
     ],
-    operations: (input) => ({ op: 'expire', key: input.key, expiresAt: Date.now() + ttlOf(input) }),
+    operations: (input) => ({
+      op: 'expire',
+      key: input.key,
+      expiresAt: Date.now() + parseTtlArgument(input),
+    }),
     notFound: ({ shownKey }) => `the key is not there: ${shownKey}`,
-    summary: (_, input) => `${input.shownKey} expires in ${span(ttlOf(input))}`,
+    summary: (_, input) =>
+      `${input.shownKey} expires in ${formatTimeSpan(parseTtlArgument(input))}`,
   }),
   readCommand({
     name: 'ttl',
@@ -45,7 +50,7 @@ export const KEY_COMMANDS = [
   }),
 ]
 
-function ttlOf({ args: [time] }: Input): number {
+function parseTtlArgument({ args: [time] }: Input): number {
   return parseDurationFlag('TIME', time!, { like: '90s or 24h', least: 1 })
 }
 
@@ -59,7 +64,7 @@ async function printTtl(input: Input): Promise<void> {
   const { expiresAt } = await readMetadata(input)
   const ms = expiresAt === undefined ? undefined : Math.max(0, expiresAt - Date.now())
   if (input.options.json === true) return printJson({ ttlMs: ms ?? null, expiresAt })
-  return printLine(ms === undefined ? 'never expires' : span(ms))
+  return printLine(ms === undefined ? 'never expires' : formatTimeSpan(ms))
 }
 
 /** Throws NOT_FOUND. */

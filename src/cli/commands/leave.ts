@@ -6,7 +6,7 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine } from '../output/output.ts'
 import { namesOf } from '../options/peer-argument.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 import { nameList } from '../output/names.ts'
 
 export function leaveCommand(): Command {
@@ -62,7 +62,7 @@ function handoverFailedError({ outcome, unconfirmed, maps }: Drained, peers: str
       : outcome === 'exchanged'
         ? `all its peers (${peers}) are stopping too`
         : `${peers} did not confirm in time`
-  const what = unconfirmed === 0 ? 'changes' : `up to ${count(unconfirmed, 'change')}`
+  const what = unconfirmed === 0 ? 'changes' : `up to ${formatCount(unconfirmed, 'change')}`
   const where =
     maps === undefined
       ? ''

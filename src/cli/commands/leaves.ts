@@ -2,13 +2,13 @@ import { Command } from 'commander'
 
 import type { LeafList } from '../../api/leaves.ts'
 import { leafCells, leafProblemText, describeLeafProblem } from '../../text/leaves.ts'
-import { count, number } from '../../text/quantities.ts'
+import { formatCount, formatNumber } from '../../text/quantities.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printable } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../options/bytes.ts'
 import { parseDurationFlag } from '../options/durations.ts'
-import { printJson, printLine, table } from '../output/output.ts'
+import { printJson, printLine, formatTable } from '../output/output.ts'
 
 interface Options extends GlobalOptions {
   silent?: string
@@ -57,22 +57,28 @@ function leafLines({ listed, connected, leaves: some, unheard }: LeafList): stri
   const rows = some.map((leaf) => {
     const { member, seen, version, clock, backlog, map } = leafCells(leaf)
     const problems = leaf.problems.map(({ kind }) => kind).join(', ')
-    return [leaf.name, member, seen, version, clock, backlog, map, problems].map(printable)
+    return [leaf.name, member, seen, version, clock, backlog, map, problems].map(
+      sanitizeForTerminal,
+    )
   })
   const header = ['NAME', 'MEMBER', 'SEEN', 'VERSION', 'CLOCK', 'BACKLOG', 'MAP', 'PROBLEMS']
   const causes = some.flatMap(({ name, problems }) =>
-    problems.map((problem) => printable(`${name}: ${leafProblemText(problem)}`)),
+    problems.map((problem) => sanitizeForTerminal(`${name}: ${leafProblemText(problem)}`)),
   )
   const kinds = new Set(some.flatMap(({ problems }) => problems.map(({ kind }) => kind)))
-  const advice = [...kinds].map((kind) => printable(`${kind}: ${describeLeafProblem(kind).advice}`))
-  const shown = some.length < listed ? `, ${number(some.length)} shown` : ''
-  const totals = [`${count(listed, 'leaf', 'leaves')}, ${number(connected)} connected${shown}`]
+  const advice = [...kinds].map((kind) =>
+    sanitizeForTerminal(`${kind}: ${describeLeafProblem(kind).advice}`),
+  )
+  const shown = some.length < listed ? `, ${formatNumber(some.length)} shown` : ''
+  const totals = [
+    `${formatCount(listed, 'leaf', 'leaves')}, ${formatNumber(connected)} connected${shown}`,
+  ]
   if (unheard.length > 0) {
     totals.push(
-      `Leaves of ${printable(formatFirstNames(unheard))} look offline: a member that is away or runs 0.4.0 reports none.`,
+      `Leaves of ${sanitizeForTerminal(formatFirstNames(unheard))} look offline: a member that is away or runs 0.4.0 reports none.`,
     )
   }
-  const sections = [some.length > 0 ? table([header, ...rows]) : [], causes, advice, totals]
+  const sections = [some.length > 0 ? formatTable([header, ...rows]) : [], causes, advice, totals]
   return sections
     .filter(({ length }) => length > 0)
     .flatMap((lines, at) => (at > 0 ? ['', ...lines] : lines))

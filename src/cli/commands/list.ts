@@ -5,7 +5,7 @@ import { partJson } from '../../control/format/parts.ts'
 import { COLLECTIONS } from '../../api/data-types.ts'
 import { HearsayError } from '../../errors.ts'
 import { bytesOfLatin1 } from '../../util/latin1.ts'
-import { DATABASE_COUNT, prefixOf } from '../../core/data-types/cells/databases.ts'
+import { DATABASE_COUNT, databasePrefix } from '../../core/data-types/cells/databases.ts'
 import type {
   ControlClient,
   FolderOptions,
@@ -30,14 +30,14 @@ import {
   LineWriter,
   printJson,
   printLine,
-  say,
+  printToStderr,
   styleFor,
   printIfTerminal,
   warnIfIncomplete,
 } from '../output/output.ts'
 import { noCandidateHint, typoHints } from '../output/filter-hints.ts'
 import { valueText } from '../output/printed-value.ts'
-import { formatByteSize, count } from '../../text/quantities.ts'
+import { formatByteSize, formatCount } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions, FormOptions, KeyRangeOptions {
   values?: boolean
@@ -110,7 +110,7 @@ export function listCommand(): Command {
 async function list(prefix: string, options: Options): Promise<void> {
   const form = formOf(options)
   const { after, limit, delimiter, reverse, where, whereJson, values, fields } = options
-  const start = databaseOf(options.database)
+  const start = parseDatabasePrefix(options.database)
   const inDatabase = (key: Uint8Array | undefined) => key && Buffer.concat([start, key])
   const begin = parseKey(prefix, form, 'PREFIX')
   const { from, before } = parseKeyRange(options, form)
@@ -127,7 +127,7 @@ async function list(prefix: string, options: Options): Promise<void> {
     values,
     fields,
   }
-  for (const hint of typoHints(where)) say(hint)
+  for (const hint of typoHints(where)) printToStderr(hint)
   await withClient({ ...options, takesPattern: true }, async (client) => {
     if (options.count === true) return printCount(client, query, options)
     const listing = await client.list(query)
@@ -148,13 +148,15 @@ async function list(prefix: string, options: Options): Promise<void> {
         )
       } else {
         const one = { ...listed, key: listed.key.subarray(start.length) }
-        await lines.write(options.json === true ? jsonOf(one) : column + textOf(one, form))
+        await lines.write(
+          options.json === true ? formatKeyAsJson(one) : column + formatKeyAsText(one, form),
+        )
       }
     }
     await lines.flush()
     const { summary } = listing
     if (summary !== undefined) {
-      say(`read ${count(summary.scanned, 'key')}, found ${summary.count}`)
+      printToStderr(`read ${formatCount(summary.scanned, 'key')}, found ${summary.count}`)
       hintIfNoCandidate(summary, query)
     } else if (isEmpty && options.json !== true) {
       const like = prefix === '' ? '' : ` with the prefix ${formatKey(begin, form)}`
@@ -172,27 +174,28 @@ async function printCount(client: ControlClient, query: FolderOptions, options: 
   if (options.json === true) await printJson({ count: summary.count, scanned: summary.scanned })
   else {
     await printLine(String(summary.count))
-    if ((query.where ?? query.whereJson) !== undefined) say(`read ${count(summary.scanned, 'key')}`)
+    if ((query.where ?? query.whereJson) !== undefined)
+      printToStderr(`read ${formatCount(summary.scanned, 'key')}`)
   }
   hintIfNoCandidate(summary, query)
 }
 
 function hintIfNoCandidate(summary: ListingSummary, { whereJson }: FolderOptions): void {
   const hint = noCandidateHint(summary, whereJson !== undefined)
-  if (hint !== undefined) say(hint)
+  if (hint !== undefined) printToStderr(hint)
 }
 
 /** The prefix of the keys in a Redis database. */
-function databaseOf(text = '0'): Uint8Array {
+function parseDatabasePrefix(text = '0'): Uint8Array {
   if (!/^\d+$/.test(text) || Number(text) >= DATABASE_COUNT) {
     const message = `--database: expected a number from 0 to ${DATABASE_COUNT - 1}, got ${JSON.stringify(text)}`
     throw new HearsayError('BAD_ARGUMENT', message)
   }
-  return bytesOfLatin1(prefixOf(Number(text)))
+  return bytesOfLatin1(databasePrefix(Number(text)))
 }
 
 /** A listed key in the JSON of the HTTP API. */
-function jsonOf(listed: ListedKey): string {
+function formatKeyAsJson(listed: ListedKey): string {
   const { key, value, fields, ...rest } = listed
   const all = [bytesField('key', key), JSON.stringify(rest).slice(1, -1)]
   if (value !== undefined) all.push(bytesField('value', value))
@@ -202,7 +205,7 @@ function jsonOf(listed: ListedKey): string {
   return `{${all.join(',')}}`
 }
 
-function textOf(listed: ListedKey, form: Form): string {
+function formatKeyAsText(listed: ListedKey, form: Form): string {
   const key = formatKey(listed.key, form)
   const columns =
     listed.fields?.map((one) => `${formatKey(one.field, form)}=${shorten(one.value, form)}`) ??

@@ -2,7 +2,7 @@
 import type { Command } from 'commander'
 
 import type { Written } from '../../api/daemon.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 import { rangeCommand, writeCommand } from '../key-command.ts'
 import { parseKey } from '../options/bytes.ts'
 import { parseIndex } from '../options/numbers.ts'
@@ -66,7 +66,8 @@ two machines empty and refill at the same time has the elements of both.`,
     examples: [`hearsay ${op} feed 'deploy started'`],
     operations: ({ key, args, form, piped }) =>
       args.map((value) => ({ op, key, value: piped(value) ?? parseKey(value, form, 'VALUE') })),
-    summary: (all, { shownKey }) => `${shownKey} has ${count(all.at(-1)!.size ?? 0, 'element')}`,
+    summary: (all, { shownKey }) =>
+      `${shownKey} has ${formatCount(all.at(-1)!.size ?? 0, 'element')}`,
   })
 }
 
@@ -88,5 +89,5 @@ is no job queue.`,
 }
 
 function removalSummary([written]: Written[]): string {
-  return `removed ${count(written!.count ?? 0, 'element')}`
+  return `removed ${formatCount(written!.count ?? 0, 'element')}`
 }

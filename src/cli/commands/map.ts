@@ -4,11 +4,18 @@ import { Command } from 'commander'
 import type { HeldMap } from '../../api/held-maps.ts'
 import { formatSize } from '../../config/units.ts'
 import { HearsayError } from '../../errors.ts'
-import { formatByteSize, count, number, span } from '../../text/quantities.ts'
+import { formatByteSize, formatCount, formatNumber, formatTimeSpan } from '../../text/quantities.ts'
 import { withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseSizeFlag } from '../options/numbers.ts'
-import { printJson, printLine, say, printIfTerminal, styleFor, table } from '../output/output.ts'
+import {
+  printJson,
+  printLine,
+  printToStderr,
+  printIfTerminal,
+  styleFor,
+  formatTable,
+} from '../output/output.ts'
 import { withMapPatterns, withMaps } from './with-roster.ts'
 
 export function mapCommand(): Command {
@@ -71,24 +78,25 @@ function singleMapCommand(
 async function list(options: GlobalOptions): Promise<void> {
   const maps = await withMaps(options, (client) => client.maps())
   if (options.json === true) return printJson(maps)
-  if (maps.length === 0) return say('this leaf holds no map; "hearsay fleet grant" gives it one')
-  const [head = '', ...rows] = table([
+  if (maps.length === 0)
+    return printToStderr('this leaf holds no map; "hearsay fleet grant" gives it one')
+  const [head = '', ...rows] = formatTable([
     ['NAME', 'ROLE', 'KEYS', 'USED', 'SIZE', 'STATE'],
     ...maps.map((map) => [
       map.name,
       map.role,
-      number(map.keys),
+      formatNumber(map.keys),
       formatByteSize(map.bytes),
       formatByteSize(map.bytesMax),
-      stateOf(map),
+      formatCompleteness(map),
     ]),
   ])
   for (const line of [styleFor(process.stdout)('dim', head), ...rows]) await printLine(line)
 }
 
-function stateOf({ completeness }: HeldMap): string {
+function formatCompleteness({ completeness }: HeldMap): string {
   if (completeness.state !== 'complete-as-of') return completeness.state
-  return `complete as of ${span(Date.now() - completeness.asOf)} ago`
+  return `complete as of ${formatTimeSpan(Date.now() - completeness.asOf)} ago`
 }
 
 async function create(name: string, options: GlobalOptions & { size?: string }): Promise<void> {
@@ -98,14 +106,15 @@ async function create(name: string, options: GlobalOptions & { size?: string }):
   if (options.json === true) return printJson(made)
   const { changed, bytesMax = 0, matched, resized = 0 } = made
   if (matched !== undefined) {
-    const rest = resized < matched ? `; ${number(matched - resized)} had at least that already` : ''
-    await printLine(`raised ${count(resized, 'map')} to ${formatSize(size.bytesMax!)}${rest}`)
+    const rest =
+      resized < matched ? `; ${formatNumber(matched - resized)} had at least that already` : ''
+    await printLine(`raised ${formatCount(resized, 'map')} to ${formatSize(size.bytesMax!)}${rest}`)
     return printIfTerminal('a leaf that joins later gets the size of its ticket')
   }
   await printLine(
     `the map ${name} ${changed ? 'now has' : 'exists already, with'} a size of ${formatSize(bytesMax)}`,
   )
-  if (bytesMax > (size.bytesMax ?? bytesMax)) say('the size of a map is never lowered')
+  if (bytesMax > (size.bytesMax ?? bytesMax)) printToStderr('the size of a map is never lowered')
 }
 
 async function drop(name: string, options: GlobalOptions & { force?: boolean }): Promise<void> {
@@ -131,8 +140,10 @@ async function runResync(name: string, options: GlobalOptions): Promise<void> {
   if (!done.changed)
     return printLine(`${name} has not diverged from its member; nothing was changed`)
   const { itemsDropped, itemsReceived, isComplete, file } = done
-  await printLine(`dropped ${count(itemsDropped, 'value')}, and received ${number(itemsReceived)}`)
-  if (file !== undefined) say(`what was dropped is in ${file}`)
+  await printLine(
+    `dropped ${formatCount(itemsDropped, 'value')}, and received ${formatNumber(itemsReceived)}`,
+  )
+  if (file !== undefined) printToStderr(`what was dropped is in ${file}`)
   if (!isComplete)
-    say(`more is on its way: "hearsay --map ${name} ready --timeout 10m" waits for it`)
+    printToStderr(`more is on its way: "hearsay --map ${name} ready --timeout 10m" waits for it`)
 }

@@ -6,10 +6,10 @@ import type { HungUp, NetworkKeyView } from '../../api/membership.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { isMissing } from '../output/member-lines.ts'
-import { print, printJson, printLine, say, printIfTerminal } from '../output/output.ts'
+import { print, printJson, printLine, printToStderr, printIfTerminal } from '../output/output.ts'
 import { fleetNames, namesOf } from '../options/peer-argument.ts'
 import type { NameOfPeer } from '../options/peer-argument.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 
 export function networkKeyCommand(): Command {
   const command = new Command('network-key')
@@ -84,7 +84,7 @@ function restrictOutputPermissions(): void {
   try {
     fchmodSync(process.stdout.fd, 0o600)
   } catch {
-    say('other users can read the file that you write to; run chmod 600 on it')
+    printToStderr('other users can read the file that you write to; run chmod 600 on it')
   }
 }
 
@@ -117,14 +117,14 @@ async function runKeyStatus(options: GlobalOptions): Promise<void> {
   else await printView(view, nameOf)
   const away = missing.flatMap(({ peer }) => (peer === undefined ? [] : [nameOf(peer)]))
   if (away.length > 0) {
-    say(
+    printToStderr(
       `not checked, because not connected: ${away.join(', ')}. Whoever misses all three steps needs the new key file before it can connect again`,
     )
   }
   const unknown = (view.others ?? []).filter(({ labels }) => labels === undefined)
   if (unknown.length > 0) {
     const names = unknown.map(({ peer }) => nameOf(peer)).join(', ')
-    say(
+    printToStderr(
       `not checked, because too old to report it through other daemons: ${names}. Run this command there`,
     )
   }
@@ -132,7 +132,7 @@ async function runKeyStatus(options: GlobalOptions): Promise<void> {
   if (behind.length === 0) return
   throw new HearsayError(
     'BAD_KEY_FILE',
-    `${count(behind.length, 'peer')} of ${reportingPeers(view).length} ${behind.length === 1 ? 'does' : 'do'} not have the same secrets as this daemon yet: ` +
+    `${formatCount(behind.length, 'peer')} of ${reportingPeers(view).length} ${behind.length === 1 ? 'does' : 'do'} not have the same secrets as this daemon yet: ` +
       'copy the key file there and reload it before you take the next step',
   )
 }
@@ -150,8 +150,8 @@ async function reload(options: GlobalOptions): Promise<void> {
   await printView(view, nameOf)
   if (view.hungUp.length > 0) {
     const { length } = view.hungUp
-    say(
-      `${count(length, 'connection')} ${length === 1 ? 'was' : 'were'} closed because the secret was removed; members reconnect automatically`,
+    printToStderr(
+      `${formatCount(length, 'connection')} ${length === 1 ? 'was' : 'were'} closed because the secret was removed; members reconnect automatically`,
     )
   }
 }

@@ -3,9 +3,9 @@ import { Command } from 'commander'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { createPeerNamer } from '../output/names.ts'
-import { printJson, printLine, say, styleFor, table } from '../output/output.ts'
+import { printJson, printLine, printToStderr, styleFor, formatTable } from '../output/output.ts'
 import { peerLines } from '../output/peer-lines.ts'
-import { span } from '../../text/quantities.ts'
+import { formatTimeSpan } from '../../text/quantities.ts'
 
 interface Options extends GlobalOptions {
   known?: true
@@ -31,7 +31,8 @@ async function runPeers(options: GlobalOptions): Promise<void> {
     const isOfAMap = daemonAddress(options).map !== undefined
     const connected = isOfAMap ? (await client.status()).peers : await client.peers()
     if (options.json === true) return printJson(connected)
-    if (connected.length === 0) say('no peer is connected; "hearsay members" says who is missing')
+    if (connected.length === 0)
+      printToStderr('no peer is connected; "hearsay members" says who is missing')
     const lines = peerLines(
       connected,
       createPeerNamer(connected),
@@ -47,14 +48,14 @@ async function listKnownPeers(options: GlobalOptions): Promise<void> {
     const book = await client.knownPeers()
     if (options.json === true) return printJson(book)
     if (book.length === 0)
-      return say('no daemon is known; "hearsay connect ADDRESS" connects to one')
+      return printToStderr('no daemon is known; "hearsay connect ADDRESS" connects to one')
     const rows = book
       .sort((a, b) => b.lastSeen - a.lastSeen)
       .map(({ peer, addresses, lastSeen, linked }) => [
         peer,
-        linked ? 'connected' : `seen ${span(Date.now() - lastSeen)} ago`,
+        linked ? 'connected' : `seen ${formatTimeSpan(Date.now() - lastSeen)} ago`,
         addresses.join(' '),
       ])
-    for (const line of table([['PEER', 'STATE', 'ADDRESSES'], ...rows])) await printLine(line)
+    for (const line of formatTable([['PEER', 'STATE', 'ADDRESSES'], ...rows])) await printLine(line)
   })
 }

@@ -12,7 +12,7 @@ import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { printJson, printIfTerminal, warnOfClock } from '../output/output.ts'
 import { withFlagInTokenError, parseToken } from '../options/tokens.ts'
-import { formatByteSize, count, span } from '../../text/quantities.ts'
+import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { readValue } from '../input-value.ts'
 
 interface Options extends GlobalOptions, FormOptions, WaitOptions {
@@ -63,7 +63,7 @@ async function put(key: string, value: string, options: Options): Promise<void> 
       `the value is the text ${value}; to write the content of the file, type - < ${value.slice(1)}`,
     )
   }
-  const valueBytes = await valueOf(value, form)
+  const valueBytes = await readValueArgument(value, form)
   const written = await withClient(
     options,
     (client) =>
@@ -82,13 +82,15 @@ async function put(key: string, value: string, options: Options): Promise<void> 
   const { durableOn = [] } = written
   const parts = [
     `wrote ${formatKey(keyBytes, form)}, ${formatByteSize(valueBytes.length)}`,
-    ...(ttl === undefined ? [] : [`it expires in ${span(ttl)}`]),
-    ...(durableOn.length === 0 ? [] : [`saved by ${count(durableOn.length, 'other daemon')}, too`]),
+    ...(ttl === undefined ? [] : [`it expires in ${formatTimeSpan(ttl)}`]),
+    ...(durableOn.length === 0
+      ? []
+      : [`saved by ${formatCount(durableOn.length, 'other daemon')}, too`]),
   ]
   printIfTerminal(parts.join('; '))
 }
 
 /** The bytes of the value argument; for "-", those of standard input. */
-async function valueOf(text: string, form: Form): Promise<Uint8Array> {
+async function readValueArgument(text: string, form: Form): Promise<Uint8Array> {
   return text === '-' ? readValue(form) : parseBytes(text, form, 'VALUE')
 }

@@ -16,7 +16,7 @@ import {
   formOf,
   parseBytes,
   parseKey,
-  printable,
+  sanitizeForTerminal,
   withFormOptions,
 } from '../options/bytes.ts'
 import type { FormOptions } from '../options/bytes.ts'
@@ -24,8 +24,8 @@ import { daemonAddress, withExamples } from '../command.ts'
 import { parseCount } from '../options/numbers.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
-import { say, warnOfClock } from '../output/output.ts'
-import { span } from '../../text/quantities.ts'
+import { printToStderr, warnOfClock } from '../output/output.ts'
+import { formatTimeSpan } from '../../text/quantities.ts'
 
 type Options = GlobalOptions &
   FormOptions & {
@@ -48,7 +48,7 @@ export function registerCommand(): Command {
     .option(
       '--ttl <duration>',
       'the key expires this long after the last renewal',
-      span(LEASE_TTL_MS.usual),
+      formatTimeSpan(LEASE_TTL_MS.usual),
     )
     .option('--check <url>', 'health check: http://…, https://… or tcp://HOST:PORT')
     .addOption(
@@ -94,22 +94,22 @@ async function register(self: Command): Promise<void> {
   const value = parseBytes(own[1]!, form, 'VALUE')
   const lease = new LeaseKeeper(new ControlClient(address), key, value, {
     ttlMs: parseDurationFlag('--ttl', options.ttl, { like: '15s or 2m', ...LEASE_TTL_MS }),
-    ...(await checkOf(options)),
-    onStatus: (status) => report(name, status),
+    ...(await healthCheckFromFlags(options)),
+    onStatus: (status) => printRegistration(name, status),
   })
   // A log reader that has gone must not end the renewals, or leave the command without its parent.
   process.stderr.removeAllListeners('error').on('error', () => undefined)
   const giveUp = (): void => {
-    say(`giving up on ${name}`)
+    printToStderr(`giving up on ${name}`)
     if (command.length === 0) exitWithChildStatus({ code: 1 })
   }
   const hooks = { onStart: () => void lease.start().catch(giveUp), cleanUp: () => lease.release() }
   const outcome = await (command.length === 0 ? runUntilStopped(hooks) : runChild(command, hooks))
-  if (!outcome.started) say(outcome.problem!)
+  if (!outcome.started) printToStderr(outcome.problem!)
   exitWithChildStatus(outcome)
 }
 
-async function checkOf({
+async function healthCheckFromFlags({
   check: url,
   checkCommand,
   checkCa,
@@ -145,8 +145,9 @@ async function readCertificates(file: string): Promise<Buffer> {
   return pem
 }
 
-function report(name: string, status: LeaseStatus): void {
-  if (!status.held) return say(`${name} is not registered: ${printable(status.error.message)}`)
-  say(`registered ${name}`)
+function printRegistration(name: string, status: LeaseStatus): void {
+  if (!status.held)
+    return printToStderr(`${name} is not registered: ${sanitizeForTerminal(status.error.message)}`)
+  printToStderr(`registered ${name}`)
   warnOfClock(status.clockDoubt)
 }

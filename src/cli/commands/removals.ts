@@ -5,9 +5,9 @@ import { formatKey, formOf, withFormOptions } from '../options/bytes.ts'
 import type { FormOptions } from '../options/bytes.ts'
 import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine, table } from '../output/output.ts'
+import { printJson, printLine, formatTable } from '../output/output.ts'
 import { fleetNames } from '../options/peer-argument.ts'
-import { count, span } from '../../text/quantities.ts'
+import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 
 /** How many keys a person sees; --json has more. */
 const KEYS_SHOWN = 20
@@ -22,7 +22,7 @@ export function removalsCommand(): Command {
     .addArgument(new Argument('[decision]', 'what to do with them').choices(['approve', 'refuse']))
     .action(async (decision: RemovalDecision | undefined, _options: unknown, self: Command) => {
       const options = self.optsWithGlobals<Options>()
-      await (decision === undefined ? show(options) : decideHeldRemovals(decision, options))
+      await (decision === undefined ? showRemovals(options) : decideHeldRemovals(decision, options))
     })
     .addHelpText(
       'after',
@@ -50,7 +50,7 @@ look again after a refusal.`,
   ])
 }
 
-async function show(options: Options): Promise<void> {
+async function showRemovals(options: Options): Promise<void> {
   await withClient(options, async (client) => {
     const removals = await client.removals()
     const nameOf = await fleetNames(client)
@@ -60,9 +60,14 @@ async function show(options: Options): Promise<void> {
     const now = Date.now()
     const rows = removals.keys
       .slice(0, KEYS_SHOWN)
-      .map(({ key, peer, since }) => [formatKey(key, form), span(now - since), nameOf(peer)])
-    await printLine(`The deletion of ${count(removals.held, 'key')} is held back:`)
-    for (const line of table([['KEY', 'FOR', 'SAID BY'], ...rows], '  ')) await printLine(line)
+      .map(({ key, peer, since }) => [
+        formatKey(key, form),
+        formatTimeSpan(now - since),
+        nameOf(peer),
+      ])
+    await printLine(`The deletion of ${formatCount(removals.held, 'key')} is held back:`)
+    for (const line of formatTable([['KEY', 'FOR', 'SAID BY'], ...rows], '  '))
+      await printLine(line)
     if (removals.held > rows.length) await printLine(`  and ${removals.held - rows.length} more`)
     await printLine(
       'If they were deleted: "hearsay removals approve". If not: "hearsay removals refuse".',
@@ -75,7 +80,7 @@ async function decideHeldRemovals(decision: RemovalDecision, options: Options): 
   if (options.json === true) return printJson({ keys })
   const done = decision === 'approve' ? 'being deleted' : 'being written again'
   if (keys === 0) return printLine('no deletions were held back')
-  await printLine(`${count(keys, 'key')} ${done}`)
+  await printLine(`${formatCount(keys, 'key')} ${done}`)
   if (decision === 'refuse')
     await printLine('look again in a minute: by then more may be held back')
 }

@@ -8,7 +8,7 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { parseDurationFlag } from '../options/durations.ts'
 import { memberNames } from '../output/member-lines.ts'
-import { printJson, printLine, say } from '../output/output.ts'
+import { printJson, printLine, printToStderr } from '../output/output.ts'
 import { findPeer, isPeerIdText } from '../options/peer-argument.ts'
 import { revoke } from './fleet.ts'
 
@@ -99,7 +99,8 @@ async function remove(peer: string | undefined, options: RemoveOptions): Promise
   await forgetOneOrAway(peer, { ...options, fleet: true })
   if (peer === undefined || options.json === true) return
   const { roster } = await withClient(options, (client) => client.status())
-  if (roster !== undefined) say('the roster is unchanged; to keep the machine out, add --revoke')
+  if (roster !== undefined)
+    printToStderr('the roster is unchanged; to keep the machine out, add --revoke')
 }
 
 function forgetOneOrAway(peer: string | undefined, options: Options): Promise<void> {
@@ -150,7 +151,7 @@ async function forgetAway(options: Options): Promise<void> {
     return [all, dead]
   })
   if (options.json === true) return printJson(gone.map(({ peer, name }) => ({ peer, name })))
-  if (gone.length === 0) say(`no daemon has been away for ${options.away}`)
+  if (gone.length === 0) printToStderr(`no daemon has been away for ${options.away}`)
   for (const member of gone) {
     await printLine(`forgot ${memberNames(members)(member)}`)
     warnIfInBootstrap(member)
@@ -163,7 +164,7 @@ async function silentMembers(client: ControlClient): Promise<Member[]> {
 
 function warnIfInBootstrap({ configuredAt = [] }: Member): void {
   for (const address of configuredAt) {
-    say(
+    printToStderr(
       `${address} is in the setting bootstrap, so hearsayd continues to connect to it. If the daemon will not return, remove the address there and restart hearsayd`,
     )
   }

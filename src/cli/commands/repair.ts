@@ -7,7 +7,7 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { printJson, printLine } from '../output/output.ts'
 import { fleetNames, resolvePeerArgument } from '../options/peer-argument.ts'
-import { formatByteSize, count, span } from '../../text/quantities.ts'
+import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 
 export function repairCommand(): Command {
   const command = new Command('repair')
@@ -37,7 +37,8 @@ async function repair(
   const nameOf = await fleetNames(client)
   if (options.json === true) await printJson(receipts)
   else
-    for (const receipt of receipts) await printLine(`${nameOf(receipt.peer)}: ${outcome(receipt)}`)
+    for (const receipt of receipts)
+      await printLine(`${nameOf(receipt.peer)}: ${describeOutcome(receipt)}`)
   if (receipts.length === 0) {
     throw new HearsayError('CONNECT_FAILED', 'no peer is connected, so there is nobody to ask')
   }
@@ -50,26 +51,26 @@ async function repair(
   }
 }
 
-function outcome(receipt: RepairReceipt): string {
+function describeOutcome(receipt: RepairReceipt): string {
   if (receipt.outcome === 'busy') return 'busy with others'
   if (receipt.outcome === 'failed') {
     return `failed: ${receipt.reason ?? 'no reason given'} (${statisticsText(receipt)})`
   }
   if (receipt.outcome === 'repaired') return `repaired ${statisticsText(receipt)}`
-  return `equal, nothing to do (${formatByteSize(receipt.messageBytes)}, ${span(receipt.durationMs)})`
+  return `equal, nothing to do (${formatByteSize(receipt.messageBytes)}, ${formatTimeSpan(receipt.durationMs)})`
 }
 
 function statisticsText(receipt: RepairReceipt): string {
   const parts = [
-    `${count(receipt.keysChanged, 'key')} changed`,
-    `${count(receipt.itemsReceived, 'item')} received`,
-    `${count(receipt.itemsRemoved, 'item')} removed`,
+    `${formatCount(receipt.keysChanged, 'key')} changed`,
+    `${formatCount(receipt.itemsReceived, 'item')} received`,
+    `${formatCount(receipt.itemsRemoved, 'item')} removed`,
     formatByteSize(receipt.messageBytes),
-    count(receipt.rounds, 'round'),
-    span(receipt.durationMs),
+    formatCount(receipt.rounds, 'round'),
+    formatTimeSpan(receipt.durationMs),
   ]
   if (receipt.keysByRangeStep > 0) {
-    parts.push(`${count(receipt.keysByRangeStep, 'key')} found by comparing fingerprints`)
+    parts.push(`${formatCount(receipt.keysByRangeStep, 'key')} found by comparing fingerprints`)
   }
   return parts.join(', ')
 }

@@ -3,7 +3,7 @@ import path from 'node:path'
 import { Command, Option } from 'commander'
 
 import { DEFAULT_MAP } from '../../api/maps.ts'
-import { surroundings } from '../../config/config.ts'
+import { processEnvironment } from '../../config/config.ts'
 import { chosenMap } from '../../config/find-daemon.ts'
 import type { ControlClient } from '../../control/client/client.ts'
 import { HearsayError } from '../../errors.ts'
@@ -14,9 +14,9 @@ import { formOf, parseKey, withFormOptions } from '../options/bytes.ts'
 import type { FormOptions } from '../options/bytes.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine, say, warnIfIncomplete } from '../output/output.ts'
+import { printJson, printLine, printToStderr, warnIfIncomplete } from '../output/output.ts'
 import { adaptAdviceToService, isServiceDirectory, UNIT } from '../output/service-advice.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 import { withInitialSyncOptions } from '../options/whole-map.ts'
 import type { WholeMapOptions } from '../options/whole-map.ts'
 import type { Forecast } from '../restore/forecast.ts'
@@ -98,7 +98,7 @@ async function reviveMaps(dir: string, text: string | true, options: Options): P
   const { revive } = await import('../restore/revive.ts')
   const prefix = parseKey(text === true ? '' : text, formOf(options), '--revive')
   const overwrite = options.overwrite === true
-  const target = chosenMap(surroundings(), options)
+  const target = chosenMap(processEnvironment(), options)
   if (options.from !== undefined && target === undefined)
     throw new HearsayError('BAD_ARGUMENT', '--from goes with --map, which names the map to write')
   const isOtherMap = options.from !== undefined && options.from !== target
@@ -107,21 +107,21 @@ async function reviveMaps(dir: string, text: string | true, options: Options): P
     options,
     (client, map) => revive(client, map, { ...options, prefix, overwrite, isOtherMap }),
     (done, label) =>
-      say(
-        `${label}${count(done.keys, 'key')} written again; ${count(done.present, 'key')} skipped because ${done.present === 1 ? 'it exists' : 'they exist'}; ` +
-          `${count(done.expired, 'expired value')} skipped`,
+      printToStderr(
+        `${label}${formatCount(done.keys, 'key')} written again; ${formatCount(done.present, 'key')} skipped because ${done.present === 1 ? 'it exists' : 'they exist'}; ` +
+          `${formatCount(done.expired, 'expired value')} skipped`,
       ),
   )
 }
 
 async function forecastMaps(dir: string, options: Options): Promise<void> {
-  const { forecast } = await import('../restore/forecast.ts')
+  const { forecastRestore } = await import('../restore/forecast.ts')
   return forEachBackedUpMap(
     dir,
     dryRunDaemon(options),
     async (client, map) => {
       warnIfIncomplete((await client.ready()).completeness)
-      return forecast(client, map)
+      return forecastRestore(client, map)
     },
     (found, label) => printLine(label + forecastText(found)),
   )
@@ -170,7 +170,7 @@ async function rejoinMaps(dir: string, options: Options): Promise<void> {
   const data = dataDirectory(options)
   const { chooseMaps, jsonOf, totalOf } = await import('../restore/manifests.ts')
   const { rejoin } = await import('../restore/rejoin.ts')
-  const chosen = await chooseMaps(dir, chosenMap(surroundings(), options))
+  const chosen = await chooseMaps(dir, chosenMap(processEnvironment(), options))
   const maps = await rejoin(chosen, data, options.withIdentity === true)
   if (options.json === true) return printJson({ data, manifest: jsonOf(maps) })
   const { clusterOf } = await import('../../daemon/engine/cluster.ts')
@@ -182,14 +182,14 @@ async function rejoinMaps(dir: string, options: Options): Promise<void> {
   const key = needsKey ? ` with the key file of its fleet (${setting}), which no backup has` : ''
   const start = systemd ? `Run "systemctl start ${UNIT}"` : 'Start hearsayd'
   const { items, asOf, inMaps } = totalOf(maps)
-  say(
-    `${data} now has the backup of ${asOf}, ${count(items, 'value')}${inMaps}. ${start}${key}: its peers ` +
+  printToStderr(
+    `${data} now has the backup of ${asOf}, ${formatCount(items, 'value')}${inMaps}. ${start}${key}: its peers ` +
       'send what was written since, and it deletes what they have deleted since',
   )
   if (maps.every(({ mapName }) => mapName === undefined)) return
   const advice =
     'a named map is served when the roster lists it. If this directory has none, start with --join and a new ticket, or, if all disks were lost, run "hearsay fleet init"'
-  say(adaptAdviceToService(advice, { systemd }))
+  printToStderr(adaptAdviceToService(advice, { systemd }))
 }
 
 /** A dry run asks a running daemon. `--data` may name the directory to restore into, on which none runs. */
@@ -219,16 +219,16 @@ function forecastText(found: Forecast): string {
   // `deleted` names a collection once, however many of its entries are gone.
   const gone = items - held - replaced - unknown
   return [
-    `of ${count(items, 'value')} in the backup`,
-    `  ${count(held, 'value')} ${held === 1 ? 'is' : 'are'} in the map now`,
-    `  ${count(replaced, 'value')} ${replaced === 1 ? 'was' : 'were'} replaced since: the newer value stays`,
-    `  ${count(gone, 'value')} ${gone === 1 ? 'was' : 'were'} deleted since: the fleet would delete ${gone === 1 ? 'it' : 'them'} again`,
-    `  ${count(unknown, 'value')} ${unknown === 1 ? 'is' : 'are'} new to this daemon: the fleet would get ${unknown === 1 ? 'it' : 'them'}`,
-    `and ${count(newer, 'value')} of the map ${newer === 1 ? 'is' : 'are'} not in the backup: ${newer === 1 ? 'it stays' : 'they stay'}`,
+    `of ${formatCount(items, 'value')} in the backup`,
+    `  ${formatCount(held, 'value')} ${held === 1 ? 'is' : 'are'} in the map now`,
+    `  ${formatCount(replaced, 'value')} ${replaced === 1 ? 'was' : 'were'} replaced since: the newer value stays`,
+    `  ${formatCount(gone, 'value')} ${gone === 1 ? 'was' : 'were'} deleted since: the fleet would delete ${gone === 1 ? 'it' : 'them'} again`,
+    `  ${formatCount(unknown, 'value')} ${unknown === 1 ? 'is' : 'are'} new to this daemon: the fleet would get ${unknown === 1 ? 'it' : 'them'}`,
+    `and ${formatCount(newer, 'value')} of the map ${newer === 1 ? 'is' : 'are'} not in the backup: ${newer === 1 ? 'it stays' : 'they stay'}`,
     ...(deleted.length === 0
       ? []
       : ['', 'deleted since (--revive writes them again; --overwrite if a part is left):']),
     ...deleted.slice(0, KEYS_SHOWN).map((key) => `  ${key}`),
-    ...(more > 0 ? [`  and ${count(more, 'more', 'more')}; --json lists all`] : []),
+    ...(more > 0 ? [`  and ${formatCount(more, 'more', 'more')}; --json lists all`] : []),
   ].join('\n')
 }

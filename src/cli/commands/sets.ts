@@ -1,5 +1,5 @@
 /** The commands for sets. */
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 import { withClient } from '../command.ts'
 import { EXIT } from '../exit.ts'
 import { countAdded, countChanged, readCommand, writeCommand } from '../key-command.ts'
@@ -42,7 +42,7 @@ the same time stays.`,
       })),
     notFound: ({ shownKey, args }) => `nothing to remove from ${shownKey}: ${args.join(', ')}`,
     summary: (all, { shownKey }) =>
-      `removed ${count(countChanged(all), 'member')} from ${shownKey}`,
+      `removed ${formatCount(countChanged(all), 'member')} from ${shownKey}`,
   }),
   readCommand({
     name: 'smembers',

@@ -1,7 +1,7 @@
 /** The commands for sorted sets. */
 import { formatScore } from '../../api/data-types.ts'
 import { HearsayError } from '../../errors.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 import { withClient } from '../command.ts'
 import {
   countAdded,
@@ -43,7 +43,7 @@ export const SORTED_SET_COMMANDS = [
         }),
       ),
     summary: (all, { shownKey }) =>
-      `wrote ${count(countChanged(all), 'score')} of ${shownKey}, ${countAdded(all)} new`,
+      `wrote ${formatCount(countChanged(all), 'score')} of ${shownKey}, ${countAdded(all)} new`,
   }),
   writeCommand({
     name: 'zincr',
@@ -76,7 +76,7 @@ the same time stays.`,
       })),
     notFound: ({ shownKey, args }) => `nothing to remove from ${shownKey}: ${args.join(', ')}`,
     summary: (all, { shownKey }) =>
-      `removed ${count(countChanged(all), 'member')} from ${shownKey}`,
+      `removed ${formatCount(countChanged(all), 'member')} from ${shownKey}`,
   }),
   readCommand({
     name: 'zscore',

@@ -8,9 +8,9 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { formatErrorLine } from '../exit.ts'
 import { parseDurationFlag } from '../options/durations.ts'
-import { printLine, say, styleFor } from '../output/output.ts'
+import { printLine, printToStderr, styleFor } from '../output/output.ts'
 import { notifyIfSlow } from '../output/slow-notice.ts'
-import { frame } from '../top/frame.ts'
+import { renderFrame } from '../top/frame.ts'
 import type { Sample } from '../top/frame.ts'
 import { Screen } from '../top/screen.ts'
 
@@ -62,18 +62,18 @@ async function runTop(options: Options): Promise<void> {
   await withClient(options, (client) => runLiveView(client, intervalMs), null)
 }
 
-async function sample(client: ControlClient): Promise<Sample> {
+async function sampleStatus(client: ControlClient): Promise<Sample> {
   return { status: await client.status(), at: Date.now() }
 }
 
 /** Prints one frame. It reads two statuses, because rates need two. */
 async function printOneFrame(client: ControlClient, intervalMs: number): Promise<void> {
-  const before = await sample(client)
+  const before = await sampleStatus(client)
   await pause(intervalMs)
-  const now = await sample(client)
+  const now = await sampleStatus(client)
   // A terminal that does not know its size reports 0.
   const columns = (process.stdout.isTTY && process.stdout.columns) || COLUMNS_ONCE
-  const lines = frame(now, before, {
+  const lines = renderFrame(now, before, {
     columns,
     rows: ROWS_ONCE,
     style: styleFor(process.stdout),
@@ -93,7 +93,7 @@ function unlessAborted<T>(answer: Promise<T>, signal: AbortSignal): Promise<T | 
 
 async function runLiveView(client: ControlClient, intervalMs: number): Promise<void> {
   // Before the screen is switched: if there is no daemon, the usual error is printed.
-  let now = await notifyIfSlow(sample(client), () => say(`waiting: ${NO_ANSWER}`))
+  let now = await notifyIfSlow(sampleStatus(client), () => printToStderr(`waiting: ${NO_ANSWER}`))
   let before: Sample | undefined
   let problem: string | undefined
   let awake = new AbortController()
@@ -101,7 +101,7 @@ async function runLiveView(client: ControlClient, intervalMs: number): Promise<v
   const draw = (): void => {
     const footer = problem ?? `every ${formatDuration(intervalMs)}; q quits, space updates now`
     const style = styleFor(process.stdout)
-    screen.draw(frame(now, before, { ...screen.size, style, footer }))
+    screen.draw(renderFrame(now, before, { ...screen.size, style, footer }))
   }
   const showNoAnswer = (): void => {
     problem = NO_ANSWER
@@ -123,7 +123,10 @@ async function runLiveView(client: ControlClient, intervalMs: number): Promise<v
       if (quit.signal.aborted) return
       awake = new AbortController()
       try {
-        const next = await unlessAborted(notifyIfSlow(sample(client), showNoAnswer), quit.signal)
+        const next = await unlessAborted(
+          notifyIfSlow(sampleStatus(client), showNoAnswer),
+          quit.signal,
+        )
         if (next === undefined) return
         before = now
         now = next

@@ -6,7 +6,7 @@ import { withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 import { clientsByMap } from '../options/all-maps.ts'
 import { printJson, printLine } from '../output/output.ts'
-import { formatByteSize, count, span } from '../../text/quantities.ts'
+import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 
 export function verifyCommand(): Command {
   const command = new Command('verify')
@@ -44,7 +44,7 @@ async function verify(options: GlobalOptions): Promise<void> {
       }
       if (failure !== undefined && checks.size === 0) throw failure
       const isOne = clients.size === 1
-      const check = isOne ? [...checks.values()][0]! : sumOf(checks)
+      const check = isOne ? [...checks.values()][0]! : combineChecks(checks)
       if (options.json === true)
         await printJson(isOne ? check : { ...check, maps: [...checks.keys()] })
       else
@@ -57,7 +57,7 @@ async function verify(options: GlobalOptions): Promise<void> {
 }
 
 /** It has the outcome of the worst check. */
-function sumOf(checks: Map<string, StoreCheck>): StoreCheck {
+function combineChecks(checks: Map<string, StoreCheck>): StoreCheck {
   const all = [...checks.values()]
   const sum = (field: 'records' | 'bytes' | 'durationMs'): number =>
     all.reduce((total, check) => total + check[field], 0)
@@ -72,7 +72,7 @@ function sumOf(checks: Map<string, StoreCheck>): StoreCheck {
 }
 
 function checkText({ records, bytes, durationMs, damage }: StoreCheck, inMaps: string): string {
-  const read = `${count(records, 'record')}${inMaps}, ${formatByteSize(bytes)}, read in ${span(durationMs)}`
+  const read = `${formatCount(records, 'record')}${inMaps}, ${formatByteSize(bytes)}, read in ${formatTimeSpan(durationMs)}`
   return damage.length === 0
     ? `OK: ${read}`
     : ['DAMAGED: ' + read, ...damage.map((what) => `  ${what}`)].join('\n')

@@ -16,7 +16,7 @@ import { formatKey, formOf, parseKey, PIPED_VALUES, withFormOptions } from '../o
 import type { Form, FormOptions } from '../options/bytes.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { print, printLine, say, styleFor, warnIfIncomplete } from '../output/output.ts'
+import { print, printLine, printToStderr, styleFor, warnIfIncomplete } from '../output/output.ts'
 import { valueText } from '../output/printed-value.ts'
 
 type Options = GlobalOptions &
@@ -142,7 +142,7 @@ async function watch(prefix: string, options: Options): Promise<void> {
         if (notice !== undefined && after === undefined) continue
         for (const piece of changeJsonPieces(change)) await print(piece)
         await print('\n')
-      } else if (notice === undefined) await printLine(textOf(change, form))
+      } else if (notice === undefined) await printLine(formatChange(change, form))
     }
   })
 }
@@ -166,19 +166,19 @@ class WatchReporter {
   note(notice: NonNullable<FollowEvent['notice']>): void {
     if (notice === 'waiting') {
       const lost = this.#isRemote ? 'has stopped or is unreachable' : 'has stopped'
-      say(`the daemon ${lost}; waiting ${this.#timeout} for it to return`)
+      printToStderr(`the daemon ${lost}; waiting ${this.#timeout} for it to return`)
       this.#next = 'the daemon is back, and the watch continues; no change is missing'
     } else if (notice === 'anew') {
-      say(`the daemon does not know where this watch was; printing ${this.#what}`)
+      printToStderr(`the daemon does not know where this watch was; printing ${this.#what}`)
       this.#next = `watching ${this.#what}`
     } else if (this.#next !== undefined) {
-      say(this.#next)
+      printToStderr(this.#next)
       this.#next = undefined
     }
   }
 }
 
-function textOf(change: FollowEvent, form: Form): string {
+function formatChange(change: FollowEvent, form: Form): string {
   const style = styleFor(process.stdout)
   const map = change.map === undefined ? '' : `${change.map}\t`
   if (change.order !== undefined) return `= ${map}${change.order}`

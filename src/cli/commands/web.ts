@@ -4,7 +4,7 @@ import { Command } from 'commander'
 import { HearsayError } from '../../errors.ts'
 import { daemonAddress, withClient, withExamples } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
-import { printJson, printLine, say } from '../output/output.ts'
+import { printJson, printLine, printToStderr } from '../output/output.ts'
 
 interface Options extends GlobalOptions {
   open?: boolean
@@ -60,6 +60,8 @@ async function runWeb(options: Options): Promise<void> {
 function openLink(link: string): void {
   const program = process.platform === 'darwin' ? 'open' : 'xdg-open'
   const child = spawn(program, [link], { stdio: 'ignore', detached: true })
-  child.on('error', () => say(`no browser was found (${program}): open the link yourself`))
+  child.on('error', () =>
+    printToStderr(`no browser was found (${program}): open the link yourself`),
+  )
   child.unref()
 }

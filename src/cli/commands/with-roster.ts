@@ -4,7 +4,7 @@ import { HearsayError } from '../../errors.ts'
 import { withClient } from '../command.ts'
 import type { GlobalOptions } from '../command.ts'
 
-function refusing(tooOld: RegExp, lacking: string) {
+function withFeatureCheck(tooOld: RegExp, lacking: string) {
   return <T>(
     options: GlobalOptions,
     task: (client: ControlClient) => Promise<T>,
@@ -20,7 +20,7 @@ function refusing(tooOld: RegExp, lacking: string) {
   }
 }
 
-export const withRoster = refusing(/^0\.[12]\./, 'roster')
-export const withKeptTickets = refusing(/^0\.[1-4]\./, '--keep-tickets')
-export const withMapPatterns = refusing(/^0\.[1-4]\./, 'patterns for resizing')
-export const withMaps = refusing(/^0\.[123]\./, 'leaves and named maps')
+export const withRoster = withFeatureCheck(/^0\.[12]\./, 'roster')
+export const withKeptTickets = withFeatureCheck(/^0\.[1-4]\./, '--keep-tickets')
+export const withMapPatterns = withFeatureCheck(/^0\.[1-4]\./, 'patterns for resizing')
+export const withMaps = withFeatureCheck(/^0\.[123]\./, 'leaves and named maps')

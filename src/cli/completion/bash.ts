@@ -88,11 +88,11 @@ function placeCases({ name, aliases, places, repeated, commands }: CommandWords)
   return first.flatMap((place, i) => {
     if (place === 'any') return []
     const patterns = [name, ...aliases].map((one) => `${one}:${i === repeated ? '*' : i}`)
-    return [`    ${patterns.join(' | ')}) ${fill(place)} ;;`]
+    return [`    ${patterns.join(' | ')}) ${completerFor(place)} ;;`]
   })
 }
 
-function fill(place: Exclude<Place, 'any'>): string {
+function completerFor(place: Exclude<Place, 'any'>): string {
   if (place === 'keys') return '_hearsay_keys'
   if (place === 'peers') return '_hearsay_peers'
   // Left to the shell, which completes file names itself.

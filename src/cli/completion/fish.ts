@@ -46,14 +46,14 @@ function commandLines({ options, places, commands }: CommandWords, name: string)
     ...options.map((option) => optionLine(option, inside)),
     ...sub,
     ...places.flatMap((place) => {
-      const words = fill(place)
+      const words = completerFor(place)
       return words === undefined ? [] : [`complete -c hearsay ${inside} ${words}`]
     }),
   ]
 }
 
 function optionLine({ flag, about, value }: OptionWords, inside: string): string {
-  const words = value === undefined ? '' : `-r ${fill(value) ?? '-f'}`
+  const words = value === undefined ? '' : `-r ${completerFor(value) ?? '-f'}`
   return [
     'complete -c hearsay',
     inside,
@@ -65,7 +65,7 @@ function optionLine({ flag, about, value }: OptionWords, inside: string): string
     .join(' ')
 }
 
-function fill(place: Place): string | undefined {
+function completerFor(place: Place): string | undefined {
   if (place === 'keys') return `-a '(__hearsay_keys)'`
   if (place === 'peers') return `-a '(__hearsay_peers)'`
   if (place === 'files') return '-F'

@@ -51,7 +51,7 @@ export function wordsOf(command: Command): CommandWords {
     aliases: command.aliases(),
     about: firstLine(command.description()),
     options: command.createHelp().visibleOptions(command).map(optionWords),
-    places: command.registeredArguments.map((argument) => placeOf(argument, root)),
+    places: command.registeredArguments.map((argument) => completionKindOf(argument, root)),
     repeated: command.registeredArguments.findIndex(({ variadic }) => variadic),
     commands: visible.map(wordsOf),
   }
@@ -69,7 +69,7 @@ function optionWords(option: Option): OptionWords {
   return { flag, about, value: option.argChoices ?? (isPath ? 'files' : 'any') }
 }
 
-function placeOf(argument: Argument, root: Command): Place {
+function completionKindOf(argument: Argument, root: Command): Place {
   if (argument.argChoices !== undefined) return argument.argChoices
   if (argument.name() === 'topic') {
     return [...new Set([...root.commands.map((command) => command.name()), ...Object.keys(TOPICS)])]

@@ -64,7 +64,9 @@ function commandCase(command: CommandWords, program: CommandWords): string {
     command.commands.length > 0 ? [command.commands.map(({ name }) => name)] : command.places
   const specs = [
     ...options.map(optionSpec),
-    ...places.map((place, i) => quote(`${i === command.repeated ? '*' : i + 1}: :${fill(place)}`)),
+    ...places.map((place, i) =>
+      quote(`${i === command.repeated ? '*' : i + 1}: :${completerFor(place)}`),
+    ),
   ]
   return `        ${[command.name, ...command.aliases].join(' | ')}) _arguments ${specs.join(' ')} && ret=0 ;;`
 }
@@ -75,10 +77,10 @@ function hasFlag({ options }: CommandWords, flag: string): boolean {
 
 function optionSpec({ flag, about, value }: OptionWords): string {
   const shown = about.replace(/[[\]:\\]/g, '\\$&')
-  return quote(`${flag}[${shown}]${value === undefined ? '' : `: :${fill(value)}`}`)
+  return quote(`${flag}[${shown}]${value === undefined ? '' : `: :${completerFor(value)}`}`)
 }
 
-function fill(place: Place): string {
+function completerFor(place: Place): string {
   if (place === 'keys') return '_hearsay_keys'
   if (place === 'peers') return '_hearsay_peers'
   if (place === 'files') return '_files'

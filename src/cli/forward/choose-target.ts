@@ -1,7 +1,7 @@
 /** The target that the command line of `hearsay forward` names. No message quotes its URL, which may have credentials. */
 import { HearsayError } from '../../errors.ts'
 import { parseDurationFlag } from '../options/durations.ts'
-import { say } from '../output/output.ts'
+import { printToStderr } from '../output/output.ts'
 import { commandTarget } from './command-target.ts'
 import type { Target } from './target.ts'
 
@@ -40,7 +40,7 @@ export async function chooseTarget(
 ): Promise<Target | undefined> {
   if (command.length > 0) {
     refuseOtherFlags('a command', options)
-    return commandTarget(command, timeoutOf('--command-timeout', options.commandTimeout))
+    return commandTarget(command, parseTimeoutFlag('--command-timeout', options.commandTimeout))
   }
   const text = options.to ?? (process.env['HEARSAY_FORWARD_TO'] || undefined)
   if (text === undefined) return undefined
@@ -56,9 +56,11 @@ export async function chooseTarget(
   refuseOtherFlags(kind, options)
   if (options.to !== undefined && (url.password !== '' || url.searchParams.has('password'))) {
     const place = kind === 'HTTP' ? '--to-header-file' : '~/.pgpass, PGPASSWORD'
-    say(`warning: other users can see the password in --to. Use ${place} or HEARSAY_FORWARD_TO`)
+    printToStderr(
+      `warning: other users can see the password in --to. Use ${place} or HEARSAY_FORWARD_TO`,
+    )
   }
-  const timeoutMs = timeoutOf('--to-timeout', options.toTimeout)
+  const timeoutMs = parseTimeoutFlag('--to-timeout', options.toTimeout)
   // Loaded on use, so that no other command pays for them.
   if (kind === 'PostgreSQL') {
     const { PostgresTarget } = await import('./postgres-target.ts')
@@ -77,6 +79,6 @@ function refuseOtherFlags(kind: Kind, options: TargetOptions): void {
   }
 }
 
-function timeoutOf(flag: string, text = '1m'): number {
+function parseTimeoutFlag(flag: string, text = '1m'): number {
   return parseDurationFlag(flag, text, { like: '30s or 5m', least: 1, most: 86_400_000 })
 }

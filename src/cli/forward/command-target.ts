@@ -1,13 +1,13 @@
 /** A command as the target. It reads NDJSON, and exit code 0 is its only acknowledgement. */
 import { runStep } from '../act/child.ts'
-import { printable } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../options/bytes.ts'
 import { ndjsonOf, TargetError } from './target.ts'
 import type { Target } from './target.ts'
 
 export function commandTarget(words: readonly string[], limitMs: number): Target {
   let hasStarted = false
   return {
-    name: printable(words[0]!),
+    name: sanitizeForTerminal(words[0]!),
     async send(values) {
       const { problem, started } = await runStep(words, { input: [ndjsonOf(values)], limitMs })
       hasStarted ||= started

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 
 import { hasCode } from '../../control/client/retries.ts'
 import { HearsayError } from '../../errors.ts'
-import { span } from '../../text/quantities.ts'
+import { formatTimeSpan } from '../../text/quantities.ts'
 import { formatErrorLine } from '../exit.ts'
 import { placeOf } from './outbox.ts'
 import type { Outbox, Pass } from './outbox.ts'
@@ -82,7 +82,7 @@ export class Forwarder {
         // An overflow is the normal end of a watch that has waited for the target.
         if (error.code === 'WATCH_OVERFLOW') await sleep(BACKOFF_MS.first)
         else if (once) throw error
-        else await this.#daemonBackoff.failed(formatErrorLine(error))
+        else await this.#daemonBackoff.waitAfterFailure(formatErrorLine(error))
       }
     }
   }
@@ -111,11 +111,11 @@ export class Forwarder {
       const idleUntil = isCaughtUp ? quarantine.nextPassAt : Infinity
       const batch = await pass.take(quarantine.hasParts ? 0 : idleUntil)
       if (batch !== undefined) {
-        this.#daemonBackoff.succeeded()
+        this.#daemonBackoff.onSuccess()
         this.#backlogSince ??= performance.now()
         const values = quarantine.admit(batch.values, performance.now())
         await this.#forward({ values, isRetry: false })
-        if (batch.isCaughtUp && !isCaughtUp) quarantine.caughtUp()
+        if (batch.isCaughtUp && !isCaughtUp) quarantine.onCaughtUp()
         ;({ isCaughtUp, isFull } = batch)
       }
       if (isCaughtUp && this.#options.once) return this.#bisect(Infinity)
@@ -137,10 +137,10 @@ export class Forwarder {
     const rejection = await this.#send(values)
     if (rejection === undefined) {
       this.#delivered += values.length
-      this.#quarantine.delivered({ values, isRetry })
+      this.#quarantine.onDelivered({ values, isRetry })
       return this.#acknowledge(values)
     }
-    const alone = this.#quarantine.rejected({ values, isRetry }, performance.now())
+    const alone = this.#quarantine.onRejected({ values, isRetry }, performance.now())
     if (alone !== undefined)
       this.#options.say(`${placeOf(alone)} was rejected, and stays there: ${rejection.message}`)
   }
@@ -148,24 +148,24 @@ export class Forwarder {
   /** Retries during an outage. Returns the error if the target rejects these values. */
   async #send(values: readonly Value[]): Promise<TargetError | undefined> {
     for (;;) {
-      const error = await this.#attempt(values)
+      const error = await this.#trySend(values)
       if (error === undefined || (values.length > 0 && (await this.#isRejection(error)))) {
-        this.#targetBackoff.succeeded()
+        this.#targetBackoff.onSuccess()
         return error
       }
       if (this.#options.once) throw error
-      await this.#targetBackoff.failed(error.message)
+      await this.#targetBackoff.waitAfterFailure(error.message)
     }
   }
 
   async #isRejection({ kind }: TargetError): Promise<boolean> {
     if (kind !== 'unknown') return kind === 'rejected'
     // A target that rejects the empty batch as such is working too.
-    const probe = await this.#attempt([])
+    const probe = await this.#trySend([])
     return probe === undefined || probe.kind === 'rejected'
   }
 
-  async #attempt(values: readonly Value[]): Promise<TargetError | undefined> {
+  async #trySend(values: readonly Value[]): Promise<TargetError | undefined> {
     try {
       await this.#target.send(values)
       return undefined
@@ -201,7 +201,7 @@ class Backoff {
     this.#options = options
   }
 
-  async failed(cause: string): Promise<void> {
+  async waitAfterFailure(cause: string): Promise<void> {
     const { signal } = this.#options
     signal?.throwIfAborted()
     const last = this.#failure
@@ -211,9 +211,9 @@ class Backoff {
     await sleep(delayMs, undefined, { signal })
   }
 
-  succeeded(): void {
+  onSuccess(): void {
     if (this.#failure === undefined) return
-    const outage = span(performance.now() - this.#failure.since)
+    const outage = formatTimeSpan(performance.now() - this.#failure.since)
     this.#options.say(`${this.#subject} works again after ${outage}`)
     this.#failure = undefined
   }

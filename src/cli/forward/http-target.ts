@@ -13,7 +13,7 @@ import { causeOf, openSocket } from '../../net/websocket/open-socket.ts'
 import { statusOf } from '../../net/websocket/proxy.ts'
 import { USER_AGENT } from '../../util/outbound.ts'
 import { isLoopbackHost } from '../../text/addresses.ts'
-import { printable } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../options/bytes.ts'
 import { ndjsonOf, TargetError } from './target.ts'
 import type { FailureKind, Target, Value } from './target.ts'
 
@@ -65,7 +65,7 @@ export class HttpTarget implements Target {
     const { signal, clear } = timeoutSignal(this.#options.timeoutMs)
     const response = await this.#post(Buffer.from(ndjsonOf(values)), signal)
       .catch((error: unknown) => {
-        throw new TargetError('unknown', printable(causeOf(error)))
+        throw new TargetError('unknown', sanitizeForTerminal(causeOf(error)))
       })
       .finally(clear)
     const { statusCode = 0 } = response

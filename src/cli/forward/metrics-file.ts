@@ -2,7 +2,7 @@
 import { renameSync, writeFileSync } from 'node:fs'
 
 import { HearsayError } from '../../errors.ts'
-import { say } from '../output/output.ts'
+import { printToStderr } from '../output/output.ts'
 import type { Progress } from './forwarder.ts'
 
 const INTERVAL_MS = 10_000
@@ -54,7 +54,7 @@ export function startMetricsFileWriter(
   const timer = setInterval(() => {
     const last = failure
     failure = write()
-    if (failure !== undefined && failure !== last) say(failure)
+    if (failure !== undefined && failure !== last) printToStderr(failure)
   }, INTERVAL_MS)
   return () => clearInterval(timer)
 }

@@ -6,8 +6,8 @@ import { parseIntoClientConfig } from 'pg-connection-string'
 import pgpass from 'pgpass'
 
 import { HearsayError } from '../../errors.ts'
-import { span } from '../../text/quantities.ts'
-import { printable } from '../options/bytes.ts'
+import { formatTimeSpan } from '../../text/quantities.ts'
+import { sanitizeForTerminal } from '../options/bytes.ts'
 import { TargetError } from './target.ts'
 import type { Target, Value } from './target.ts'
 
@@ -86,8 +86,10 @@ export class PostgresTarget implements Target {
       // The next session also creates the table again, if it was dropped.
       this.close()
       const cause = error instanceof AggregateError ? (error.errors[0] as Error) : (error as Error)
-      const message = hasTimedOut ? `no answer within ${span(this.#timeoutMs)}` : cause.message
-      throw new TargetError('outage', printable(message))
+      const message = hasTimedOut
+        ? `no answer within ${formatTimeSpan(this.#timeoutMs)}`
+        : cause.message
+      throw new TargetError('outage', sanitizeForTerminal(message))
     } finally {
       clearTimeout(timer)
     }
@@ -121,7 +123,7 @@ export class PostgresTarget implements Target {
       const sqlState = error instanceof DatabaseError ? (error.code ?? '') : ''
       if (!REJECTING_CLASSES.includes(sqlState.slice(0, 2))) throw error
       await client.query('rollback')
-      throw new TargetError('rejected', printable((error as Error).message))
+      throw new TargetError('rejected', sanitizeForTerminal((error as Error).message))
     }
   }
 

@@ -68,7 +68,7 @@ export class Quarantine {
   }
 
   /** Forgets the rejected values that this pass did not find, because somebody has deleted them. */
-  caughtUp(): void {
+  onCaughtUp(): void {
     for (const [id, { pass }] of this.#rejected) if (pass < this.#pass) this.#rejected.delete(id)
   }
 
@@ -110,13 +110,13 @@ export class Quarantine {
     return part
   }
 
-  delivered(part: Part): void {
+  onDelivered(part: Part): void {
     this.#rejectionsByLane.delete(laneOf(part))
     if (part.isRetry) for (const { id } of part.values) this.#rejected.delete(id)
   }
 
   /** Returns the value if it was rejected alone, and for the first time. */
-  rejected(part: Part, now: number): Value | undefined {
+  onRejected(part: Part, now: number): Value | undefined {
     const { values, isRetry } = part
     const lane = laneOf(part)
     const rejections = lane === SHARED ? 0 : (this.#rejectionsByLane.get(lane) ?? 0) + 1
@@ -124,7 +124,7 @@ export class Quarantine {
     if (lane !== SHARED && !isRetry) this.#suspectUntil.set(lane, now + SUSPECT_MS)
     if (values.length === 1) return this.#recordRejection(values[0]!, now)
     if (rejections > REJECTIONS_MAX || !this.#hasRoom(1)) this.defer(now)
-    else for (const half of halvesOf(values)) this.#push({ values: half, isRetry })
+    else for (const half of splitInHalves(values)) this.#push({ values: half, isRetry })
     return undefined
   }
 
@@ -163,7 +163,7 @@ function laneOf({ values, isRetry }: Part): string {
 }
 
 /** In random order: a new process remembers nothing, and would stop at the same bad values each time. */
-function halvesOf(values: Value[]): Value[][] {
+function splitInHalves(values: Value[]): Value[][] {
   const maps = [...byMap(values).values()]
   const groups = maps.length > 1 ? maps : values.map((value) => [value])
   const middle = groups.length >> 1

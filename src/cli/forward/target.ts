@@ -47,10 +47,10 @@ export function bytesOf({ key, value }: Value): number {
 }
 
 export function ndjsonOf(values: readonly Value[]): string {
-  return values.map(lineOf).join('')
+  return values.map(toNdjsonLine).join('')
 }
 
-function lineOf({ id, map, key, value, timeMs, writer }: Value): string {
+function toNdjsonLine({ id, map, key, value, timeMs, writer }: Value): string {
   const names = `"id":${JSON.stringify(id)},"map":${JSON.stringify(map)}`
   const stamp = `"time":"${new Date(timeMs).toISOString()}","writer":${JSON.stringify(writer)}`
   return `{${names},${bytesField('key', key)},${bytesField('value', value)},${stamp}}\n`

@@ -8,10 +8,10 @@ import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { VERSION } from '../../version.ts'
 import { checksFor } from './checks.ts'
 import { lockConflicts, refusedCommands } from './redis-findings.ts'
-import { printable } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../options/bytes.ts'
 import { missingOf } from '../output/names.ts'
 import { isWebSocket } from '../../text/addresses.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 
 export interface Finding {
   check: string
@@ -60,7 +60,7 @@ function bootstrapFinding(status: Status, { reach }: Probes): Finding {
   const failed = reach.filter(({ failure }) => failure !== undefined)
   const configured = status.bootstrap.length
   if (failed.length === 0) {
-    const all = `${count(configured, 'address', 'addresses')}, all connected or reachable`
+    const all = `${formatCount(configured, 'address', 'addresses')}, all connected or reachable`
     return { check, level: 'ok', text: configured === 0 ? 'no address is configured' : all }
   }
   const each = failed.map(({ address, failure }) => `${address}: ${failure}`).join('; ')
@@ -84,7 +84,7 @@ function siblingsFinding({ siblingsMax }: Status, { crowded }: Probes): Finding 
   const each = shown.map(({ key, siblings }) => `${key} (${siblings})`).join(', ')
   const more = crowded.length > shown.length ? `, and ${crowded.length - shown.length} more` : ''
   const text =
-    `${count(crowded.length, 'key')} near the limit of ${siblingsMax} concurrent values: ${each}${more}. ` +
+    `${formatCount(crowded.length, 'key')} near the limit of ${siblingsMax} concurrent values: ${each}${more}. ` +
     'At the limit, writes with old version tokens are refused (TOO_MANY_SIBLINGS). "hearsay get KEY --all" shows the values, ' +
     'and an ordinary "hearsay put KEY VALUE" replaces them all. Then find the program that writes with old tokens.'
   return { check, level: 'problem', text }
@@ -99,7 +99,7 @@ function clonesFinding({ counters }: Status): Finding {
     return { check, level: 'ok', text: 'no sign of a data directory that was copied or restored' }
   }
   const text =
-    `${count(conflicts, 'change')} arrived with two different contents under one dot: a data directory was copied, or replaced ` +
+    `${formatCount(conflicts, 'change')} arrived with two different contents under one dot: a data directory was copied, or replaced ` +
     'by an older copy. One content is kept everywhere; the other one is in conflicts.jsonl in the data directory. The log names ' +
     'the peers. Give each daemon its own data directory, and use "hearsay restore" for backups.'
   return { check, level: 'problem', text }
@@ -177,20 +177,20 @@ export function probeBootstrapAddresses(status: Status): Promise<Probes['reach']
 
 /** Why the daemon's own last dial failed. Only the daemon has the proxy and the CA that a WebSocket may need. */
 function lastFailure(status: Status, address: string): string | undefined {
-  const { peer } = placeOf(address)
+  const { peer } = parseHostAndPort(address)
   const member = missingOf(status).find(
     (one) =>
       (peer !== undefined && one.peer === peer) ||
       [...one.addresses, ...(one.configuredAt ?? [])].includes(address),
   )
-  return member?.reason && printable(member.reason).replace(/\.$/, '')
+  return member?.reason && sanitizeForTerminal(member.reason).replace(/\.$/, '')
 }
 
 /** Whether a connected peer is the one at a bootstrap address, as far as this can be known. */
 function isAt(peer: PeerStatus, address: string): boolean {
-  const bootstrap = placeOf(address)
+  const bootstrap = parseHostAndPort(address)
   if (bootstrap.peer !== undefined) return bootstrap.peer === peer.peer
-  const linked = placeOf(peer.address)
+  const linked = parseHostAndPort(peer.address)
   if (bootstrap.host !== linked.host) return false
   // A peer that dialled us used any port, so it may be any of several daemons on this machine.
   return (
@@ -204,7 +204,7 @@ interface Place {
   peer: string | undefined
 }
 
-function placeOf(address: string): Place {
+function parseHostAndPort(address: string): Place {
   const parts = multiaddr(address).getComponents()
   const valueOf = (wanted: string) => parts.find(({ name }) => name === wanted)?.value
   return { host: parts[0]?.value, port: valueOf('tcp'), peer: valueOf('p2p') }
@@ -233,7 +233,7 @@ const NO_ZONE =
 
 /** Why nothing listens at a multiaddr. Undefined if something does, or if TCP cannot tell. */
 function unreachableReason(address: string): Promise<string | undefined> {
-  const { host, port } = placeOf(address)
+  const { host, port } = parseHostAndPort(address)
   if (host === undefined || port === undefined) return Promise.resolve(undefined)
   if (LINK_LOCAL.test(host)) return Promise.resolve(NO_ZONE)
   return new Promise((resolve) => {

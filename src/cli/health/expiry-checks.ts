@@ -1,9 +1,9 @@
 /** Checks of the format, and of expired data that waits for absent members. */
 import type { Status } from '../../api/daemon.ts'
 import { leavesWithExpiredArrivals } from '../../api/map-health.ts'
-import { formatByteSize, count } from '../../text/quantities.ts'
+import { formatByteSize, formatCount } from '../../text/quantities.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
-import { printable } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../options/bytes.ts'
 import type { Check } from './check.ts'
 import { nameList } from '../output/names.ts'
 
@@ -26,7 +26,7 @@ export function describeGarbage({ garbage }: Status): string | undefined {
 
 export function describeTombstones({ tombstones }: Status): string | undefined {
   if (tombstones === undefined || tombstones.items === 0) return undefined
-  return `${count(tombstones.items, 'tombstone')} of counters, ${formatByteSize(tombstones.bytes)}`
+  return `${formatCount(tombstones.items, 'tombstone')} of counters, ${formatByteSize(tombstones.bytes)}`
 }
 
 export const format: Check = {
@@ -49,14 +49,17 @@ export const expired: Check = {
   },
   note({ counters: { extensionsLost = 0 } }) {
     if (extensionsLost === 0) return undefined
-    return `${count(extensionsLost, 'key')} whose TTL was extended had been deleted elsewhere. The log names them under EXTENSION_LOST.`
+    return `${formatCount(extensionsLost, 'key')} whose TTL was extended had been deleted elsewhere. The log names them under EXTENSION_LOST.`
   },
   fine: (status) => describeGarbage(status) ?? 'waits for no absent member',
 }
 
 function describeArrivals(arrivals: Status['expiredOnArrival'] = []): string {
   return formatFirstNames(
-    arrivals.map((one) => `${count(one.count, 'value')} of ${printable(one.name ?? one.writer)}`),
+    arrivals.map(
+      (one) =>
+        `${formatCount(one.count, 'value')} of ${sanitizeForTerminal(one.name ?? one.writer)}`,
+    ),
   )
 }
 

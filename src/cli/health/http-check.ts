@@ -1,11 +1,11 @@
 /** The check of the HTTP port: its token files, its certificate, and whom it has refused. */
 import type { HttpStatus } from '../../api/daemon.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 import { expiryCheck } from './certificate-check.ts'
 import type { Check } from './check.ts'
 
 export function describeHttpStatus({ url, tokens, clients }: HttpStatus): string {
-  return `${url}, ${count(tokens, 'token')}, ${count(clients, 'connection')}`
+  return `${url}, ${formatCount(tokens, 'token')}, ${formatCount(clients, 'connection')}`
 }
 
 export function httpCheck(http: HttpStatus): Check {
@@ -22,7 +22,7 @@ export function httpCheck(http: HttpStatus): Check {
     },
     note: (status, now) => expiry.note(status, now),
     fine: () =>
-      `${describeHttpStatus(http)}; since the start ${count(http.unauthorized, 'request')} without a valid token, ` +
-      `${count(http.rejectedConnections, 'connection')} closed at a limit and ${http.timeouts} for being slow`,
+      `${describeHttpStatus(http)}; since the start ${formatCount(http.unauthorized, 'request')} without a valid token, ` +
+      `${formatCount(http.rejectedConnections, 'connection')} closed at a limit and ${http.timeouts} for being slow`,
   }
 }

@@ -1,7 +1,7 @@
 /** Checks of replication lag: who is behind, by how much, and whether that is getting better. */
 import type { PeerStatus } from '../../api/daemon.ts'
 import { stuckPeers } from '../../api/map-health.ts'
-import { count, span } from '../../text/quantities.ts'
+import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { memberNames } from '../output/member-lines.ts'
 import { missingOf, createStatusPeerNamer } from '../output/names.ts'
 import { isLag } from '../output/peer-lines.ts'
@@ -21,7 +21,7 @@ export const lag: Check = {
     const each = stuck.map((peer) => {
       const { dotsBehind = 0, behindMs = 0, stuckMs = 0, lastReceipt } = peer
       const why = lastReceipt?.outcome === 'failed' ? ` (${lastReceipt.reason ?? 'failed'})` : ''
-      return `${count(dotsBehind, 'change')} of ${nameOf(peer)} missing for ${span(behindMs)}, none came for ${span(stuckMs)}${why}`
+      return `${formatCount(dotsBehind, 'change')} of ${nameOf(peer)} missing for ${formatTimeSpan(behindMs)}, none came for ${formatTimeSpan(stuckMs)}${why}`
     })
     return (
       `Repair is stuck: ${each.join('; ')}. Run "hearsay repair" and read its output. Read the logs of both ` +
@@ -34,21 +34,21 @@ export const lag: Check = {
       .slice(0, 1)
       .map(
         (peer) =>
-          `This daemon has been behind ${nameOf(peer)} for ${span(peer.behindMs ?? 0)}, and lacks ${count(peer.dotsBehind ?? 0, 'change')}.`,
+          `This daemon has been behind ${nameOf(peer)} for ${formatTimeSpan(peer.behindMs ?? 0)}, and lacks ${formatCount(peer.dotsBehind ?? 0, 'change')}.`,
       )
     const others = laggingPeers(status.peers, 'aheadMs')
     const there = others
       .slice(0, NAMED_MAX)
       .map(
         (peer) =>
-          `${nameOf(peer)} is ${span(peer.aheadMs ?? 0)} behind, and lacks ${count(peer.dotsAhead ?? 0, 'change')}.`,
+          `${nameOf(peer)} is ${formatTimeSpan(peer.aheadMs ?? 0)} behind, and lacks ${formatCount(peer.dotsAhead ?? 0, 'change')}.`,
       )
     if (others.length > NAMED_MAX) there.push('"hearsay members" shows the others.')
     return [...here, ...there].join(' ') || undefined
   },
   fine: ({ peers }) => {
     const dots = peers.reduce((most, peer) => Math.max(most, peer.dotsBehind ?? 0), 0)
-    if (dots > 0) return `${count(dots, 'change')} behind; they are being copied`
+    if (dots > 0) return `${formatCount(dots, 'change')} behind; they are being copied`
     return peers.length === 0 ? 'no peer is connected' : 'up to date with all peers'
   },
 }

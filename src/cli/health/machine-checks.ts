@@ -4,7 +4,7 @@ import type { EventLoop, Status } from '../../api/daemon.ts'
 import { CLOCK_TRUSTED_AFTER_MS } from '../../api/map-health.ts'
 import { isClockSkewed } from '../output/peer-lines.ts'
 import { adaptAdviceToService, overrideWarnings } from '../output/service-advice.ts'
-import { formatByteSize, count, span } from '../../text/quantities.ts'
+import { formatByteSize, formatCount, formatTimeSpan } from '../../text/quantities.ts'
 
 const MiB = 1024 * 1024
 
@@ -44,14 +44,14 @@ export const loop: Check = {
     const { stalls, stalledMs } = recent
     if (stalls < STALLS_RECENT_MIN || stalledMs < STALLED_RECENT_MS_MIN) return undefined
     return (
-      `The event loop often stalls: ${count(stalls, 'time')} in the last ten minutes, for ${span(stalledMs)} in ` +
-      `total, and for ${span(last.ms)} the last time. ${CAUSES[last.cause]}`
+      `The event loop often stalls: ${formatCount(stalls, 'time')} in the last ten minutes, for ${formatTimeSpan(stalledMs)} in ` +
+      `total, and for ${formatTimeSpan(last.ms)} the last time. ${CAUSES[last.cause]}`
     )
   },
   fine: ({ eventLoop: { stalls, stalledMs } }) =>
     stalls === 0
       ? 'has not stalled'
-      : `stalled ${count(stalls, 'time')} since the start, ${span(stalledMs)} in total`,
+      : `stalled ${formatCount(stalls, 'time')} since the start, ${formatTimeSpan(stalledMs)} in total`,
 }
 
 /** When a larger share of the heap is in use, garbage collection takes more and more time, until the daemon fails. */
@@ -81,7 +81,7 @@ export const heap: Check = {
     const leftOut = counters['itemsLeftOut'] ?? 0
     if (refused + leftOut === 0) return undefined
     return (
-      `Since its start the daemon has refused ${count(refused, 'write')} and left out ${count(leftOut, 'value')} of peers, ` +
+      `Since its start the daemon has refused ${formatCount(refused, 'write')} and left out ${formatCount(leftOut, 'value')} of peers, ` +
       `because its memory was nearly full. ${memoryAdvice(status, memory.boundBy)}`
     )
   },
@@ -130,7 +130,7 @@ function memoryAdvice(
   const orDelete =
     bytes < TOMBSTONES_DOMINANT_SHARE * mapBytes ? ', or delete keys other than counters' : ''
   return (
-    `${count(items, 'tombstone')} of deleted counters take ${formatByteSize(bytes)} of the map. Each stays for up to seven days, ` +
+    `${formatCount(items, 'tombstone')} of deleted counters take ${formatByteSize(bytes)} of the map. Each stays for up to seven days, ` +
     `and deleting a counter makes more: give such counters a TTL instead. ${ways[boundBy]}${orDelete}.`
   )
 }

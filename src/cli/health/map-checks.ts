@@ -4,12 +4,18 @@ import { MAP_RULES } from '../../api/map-health.ts'
 import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { MapProblemKind } from '../../api/problems.ts'
 import { describeLeafProblem } from '../../text/leaves.ts'
-import { count, instant, number, placeOf, span } from '../../text/quantities.ts'
+import {
+  formatCount,
+  formatInstant,
+  formatNumber,
+  placeOf,
+  formatTimeSpan,
+} from '../../text/quantities.ts'
 import { describeLeaves, namesOf } from '../../text/roster.ts'
-import { printable } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../options/bytes.ts'
 import { nameList } from '../output/names.ts'
 import type { Check } from './check.ts'
-import { sentence } from './member-checks.ts'
+import { withFullStop } from './member-checks.ts'
 
 /** Whether the status is of a leaf that does not hold the map `default`. It then says nothing of one map. */
 export function holdsNoMap({ map }: Status): boolean {
@@ -19,12 +25,12 @@ export function holdsNoMap({ map }: Status): boolean {
 export function describeCompleteness(completeness: Completeness, now: number): string {
   if (completeness.state === 'complete') return 'complete'
   if (completeness.state === 'syncing') return 'syncing: missing keys may arrive soon'
-  return `complete as of ${instant(completeness.asOf, now)}`
+  return `complete as of ${formatInstant(completeness.asOf, now)}`
 }
 
 export function describeLeafMember({ leaf }: Status): string {
   const member = leaf?.member
-  return member ? `${printable(member.name)} at ${placeOf(member.address)}` : 'none'
+  return member ? `${sanitizeForTerminal(member.name)} at ${placeOf(member.address)}` : 'none'
 }
 
 const IMPAIRMENTS = new Map([
@@ -39,7 +45,7 @@ export const link: Check = {
   problem({ leaf, roster }) {
     if (leaf?.member !== undefined) return undefined
     if (roster?.wasRemoved === true) return 'This leaf has no member, because it was removed.'
-    const why = sentence(printable(leaf?.failure ?? 'the first dial has not ended'))
+    const why = withFullStop(sanitizeForTerminal(leaf?.failure ?? 'the first dial has not ended'))
     return (
       `This leaf has no member: ${why} It serves what it has, and keeps dialling. ` +
       'Check the network, and that a member runs.'
@@ -50,7 +56,7 @@ export const link: Check = {
     const impairment = member?.impairment ?? (member?.isCutOff === true ? 'cut-off' : undefined)
     if (impairment === undefined) return undefined
     const why = IMPAIRMENTS.get(impairment) ?? 'is impaired'
-    return `Its member ${printable(member!.name)} ${why}. This leaf looks for another one.`
+    return `Its member ${sanitizeForTerminal(member!.name)} ${why}. This leaf looks for another one.`
   },
   fine: describeLeafMember,
 }
@@ -66,18 +72,18 @@ export const leafCompleteness: Check = {
     if (map?.divergence !== undefined) {
       const { since, changesAhead, itemsMissing } = map.divergence
       return (
-        `The map ${map.name} has differed from that of the member for ${span(now - since)}: ${count(changesAhead, 'change is', 'changes are')} only here, and at least ` +
-        `${count(itemsMissing, 'value is', 'values are')} missing. If the member is right, "hearsay map resync ${map.name}" saves what differs, and copies the member.`
+        `The map ${map.name} has differed from that of the member for ${formatTimeSpan(now - since)}: ${formatCount(changesAhead, 'change is', 'changes are')} only here, and at least ` +
+        `${formatCount(itemsMissing, 'value is', 'values are')} missing. If the member is right, "hearsay map resync ${map.name}" saves what differs, and copies the member.`
       )
     }
     if (completeness.state === 'complete') return undefined
     const until =
       leaf?.member === undefined
         ? 'It has no member.'
-        : `If this lasts, run "hearsay doctor" on its member ${printable(leaf.member.name)}.${map?.role === 'reader' ? ` ${resyncAdvice(map.name)}` : ''}`
+        : `If this lasts, run "hearsay doctor" on its member ${sanitizeForTerminal(leaf.member.name)}.${map?.role === 'reader' ? ` ${resyncAdvice(map.name)}` : ''}`
     return completeness.state === 'syncing'
       ? `Syncing: data is still being copied, so missing keys may arrive soon. ${until}`
-      : `Complete as of ${instant(completeness.asOf, now)}. Later writes may be missing here. ${until}`
+      : `Complete as of ${formatInstant(completeness.asOf, now)}. Later writes may be missing here. ${until}`
   },
   fine: () => 'complete, as its member confirms',
 }
@@ -93,7 +99,7 @@ export const leaves: Check = {
         `Readers of ${map?.name} have diverged: ${nameList(diverged)}. If this member has the right data: "hearsay map resync ${map?.name}".`,
       listed > connected &&
         connected >= connectedMax &&
-        `Further leaves are refused, because ${number(connected)} are connected: raise connections.leaves, or add a member.`,
+        `Further leaves are refused, because ${formatNumber(connected)} are connected: raise connections.leaves, or add a member.`,
       olderMembers.length > 0 &&
         `No leaves and no named maps are served by ${nameList(olderMembers)}: upgrade to 0.4.0 or later, without the setting upgrade.format.`,
     ]
@@ -106,13 +112,13 @@ export const leaves: Check = {
 export function leafChecks({ leaves: all }: Status): Check[] {
   return (all?.problems ?? []).map(({ kind, count: many, names }) => {
     const { what, advice } = describeLeafProblem(kind)
-    const who = `${count(many, 'leaf', 'leaves')}, ${listOf(names, many)}`
-    const text = `${who}: ${printable(what)}. ${advice} "hearsay leaves --problems" says more.`
-    return summaryCheck(`leaves ${printable(kind)}`, text, kind === 'silent')
+    const who = `${formatCount(many, 'leaf', 'leaves')}, ${formatNameList(names, many)}`
+    const text = `${who}: ${sanitizeForTerminal(what)}. ${advice} "hearsay leaves --problems" says more.`
+    return summaryCheck(`leaves ${sanitizeForTerminal(kind)}`, text, kind === 'silent')
   })
 }
 
-function listOf(names: readonly string[], total: number): string {
+function formatNameList(names: readonly string[], total: number): string {
   return namesOf(
     names.map((name) => ({ name })),
     total,
@@ -129,12 +135,12 @@ const openFiles: Check = {
     const { needed, limit } = maps!.openFiles!
     if (needed <= limit) return undefined
     return (
-      `The maps and leaves need about ${number(needed)} open files, and the limit is ${number(limit)}. ` +
+      `The maps and leaves need about ${formatNumber(needed)} open files, and the limit is ${formatNumber(limit)}. ` +
       'Raise it (LimitNOFILE under systemd, or ulimit -Hn), and restart the daemon.'
     )
   },
   fine: ({ maps }) =>
-    `about ${number(maps!.openFiles!.needed)} are needed, of ${number(maps!.openFiles!.limit)}`,
+    `about ${formatNumber(maps!.openFiles!.needed)} are needed, of ${formatNumber(maps!.openFiles!.limit)}`,
 }
 
 const ASK = '"hearsay --map NAME doctor" says what to do.'
@@ -171,9 +177,9 @@ const PROBLEMS: Record<MapProblemKind, [what: string, advice: string]> = {
 }
 
 function problemCheck({ kind, count: many, names, reason }: MapProblem): Check {
-  const [what, advice] = PROBLEMS[kind as MapProblemKind] ?? [printable(kind), ASK]
-  const why = reason === undefined ? '' : ` (${printable(reason)})`
-  const text = `${what}: ${count(many, 'map')}, ${listOf(names, many)}${why}. ${advice}`
+  const [what, advice] = PROBLEMS[kind as MapProblemKind] ?? [sanitizeForTerminal(kind), ASK]
+  const why = reason === undefined ? '' : ` (${sanitizeForTerminal(reason)})`
+  const text = `${what}: ${formatCount(many, 'map')}, ${formatNameList(names, many)}${why}. ${advice}`
   return summaryCheck(`maps ${kind}`, text, MAP_RULES[kind as MapProblemKind]?.isNote === true)
 }
 
@@ -184,7 +190,7 @@ const allMaps: Check = {
     if (maps!.held > 0 || maps!.problems.length > 0) return undefined
     return 'This leaf holds no map yet. On a member, "hearsay fleet grant" gives it one.'
   },
-  fine: ({ maps }) => `${number(maps!.held)} held`,
+  fine: ({ maps }) => `${formatNumber(maps!.held)} held`,
 }
 
 const OF_NO_OTHER_CHECK = new Set(['not-held', 'resynced'])

@@ -1,12 +1,12 @@
 /** Checks of the members: is a daemon missing, and do two daemons refuse each other? */
 import type { PeerStatus, Status } from '../../api/daemon.ts'
 import type { Member } from '../../api/membership.ts'
-import { printable } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../options/bytes.ts'
 import type { Check } from './check.ts'
 import { formatAbsence, memberNames } from '../output/member-lines.ts'
 import { missingOf } from '../output/names.ts'
 import { isWebSocket } from '../../text/addresses.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 
 /** Most restarts of a daemon or its machine take less time. */
 const AWAY_LONG_MS = 3 * 60_000
@@ -52,8 +52,8 @@ export const members: Check = {
     const texts = missing
       .filter(({ state }) => state === 'refused')
       .map((one) =>
-        sentence(
-          `${nameOf(one)} and this daemon do not accept each other: ${printable(one.reason ?? 'no reason given')}`,
+        withFullStop(
+          `${nameOf(one)} and this daemon do not accept each other: ${sanitizeForTerminal(one.reason ?? 'no reason given')}`,
         ),
       )
     const away = missing.filter(({ state }) => state === 'away')
@@ -82,7 +82,7 @@ export const members: Check = {
     // Any other missing daemon is a problem or a note of this check.
     const refused = membersWithOtherNetworkKey(status).length
     const missing = refused === 0 ? 'none is missing' : `${refused} with another network key`
-    return `${count(known, 'daemon')}, ${missing}; ${describeConnectedPeers(peers)}`
+    return `${formatCount(known, 'daemon')}, ${missing}; ${describeConnectedPeers(peers)}`
   },
 }
 
@@ -111,7 +111,7 @@ const versions: Check = {
 }
 
 /** Ends a text with a full stop, unless it has one. */
-export function sentence(text: string): string {
+export function withFullStop(text: string): string {
   return /[.?]$/.test(text) ? text : `${text}.`
 }
 
@@ -134,7 +134,9 @@ function describeAbsences(missing: readonly Member[], status: Status, now: numbe
     ...away
       .slice(0, NAMED_MAX)
       .filter(({ addresses, reason }) => reason !== undefined && addresses.some(isWebSocket))
-      .map((one) => sentence(`The last dial of ${nameOf(one)}: ${printable(one.reason ?? '')}`)),
+      .map((one) =>
+        withFullStop(`The last dial of ${nameOf(one)}: ${sanitizeForTerminal(one.reason ?? '')}`),
+      ),
     ...(unreached.length === 0
       ? []
       : [`No daemon has answered yet at ${formatNames(unreached, missingOf(status))}.`]),

@@ -1,6 +1,6 @@
 /** The check of the order of writes. */
 import type { Status } from '../../api/daemon.ts'
-import { count, span } from '../../text/quantities.ts'
+import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { nameList } from '../output/names.ts'
 import type { Check } from './check.ts'
 
@@ -14,10 +14,10 @@ export function describeWriteOrder({ order }: Status): string {
   const { state, members, isPartial, forMs, waitingWrites } = order
   if (state === 'off') return `off, while ${nameList(members)} must be upgraded`
   if (state === 'catching-up') {
-    return `catching up${isPartial ? ` with ${nameList(members)}` : ''}, for ${span(forMs)}`
+    return `catching up${isPartial ? ` with ${nameList(members)}` : ''}, for ${formatTimeSpan(forMs)}`
   }
   if (waitingWrites === 0) return 'kept'
-  return `kept; ${count(waitingWrites, 'write waits', 'writes wait')} for earlier ones`
+  return `kept; ${formatCount(waitingWrites, 'write waits', 'writes wait')} for earlier ones`
 }
 
 /** Nothing here is a problem: the daemon works as promised, and scripts rely on the exit code of `doctor`. */
@@ -30,7 +30,7 @@ export const order: Check = {
     }
     if (now?.state === 'catching-up' && now.forMs >= NOTED_AFTER_MS) {
       const whose = now.isPartial ? nameList(now.members) : 'other daemons'
-      return `For ${span(now.forMs)}, writes of ${whose} ${TORN}. This ends when this daemon has caught up with them.`
+      return `For ${formatTimeSpan(now.forMs)}, writes of ${whose} ${TORN}. This ends when this daemon has caught up with them.`
     }
     if (orderWrittenOff === 0) return undefined
     return 'Some writes were lost with their only disk, and later ones are shown without them. The log names them under ORDER_BROKEN.'

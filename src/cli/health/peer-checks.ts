@@ -2,12 +2,12 @@
 import type { Check } from './check.ts'
 import type { Formation, PeerStatus, Status } from '../../api/daemon.ts'
 import { differingPeers } from '../../api/map-health.ts'
-import { printable } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../options/bytes.ts'
 import { MTU_HINT } from './lag-checks.ts'
 import { membersWithOtherNetworkKey } from './member-checks.ts'
 import { createStatusPeerNamer } from '../output/names.ts'
 import { isSilent } from '../output/peer-lines.ts'
-import { count, instant, span } from '../../text/quantities.ts'
+import { formatCount, formatInstant, formatTimeSpan } from '../../text/quantities.ts'
 import { resyncAdvice } from './map-checks.ts'
 
 const NOBODY = 'no peer is connected'
@@ -17,7 +17,7 @@ export const removals: Check = {
   problem({ doubts: { removalsHeld } }) {
     if (removalsHeld === 0) return undefined
     return (
-      `Peers say that ${count(removalsHeld, 'key was', 'keys were')} deleted, but nothing proves it, so they are kept for now. Did you delete so ` +
+      `Peers say that ${formatCount(removalsHeld, 'key was', 'keys were')} deleted, but nothing proves it, so they are kept for now. Did you delete so ` +
       'many? "hearsay removals" shows them, and approves or refuses the deletion.'
     )
   },
@@ -29,7 +29,7 @@ export const doubts: Check = {
   problem({ doubts: { actorsDoubted } }) {
     if (actorsDoubted === 0) return undefined
     return (
-      `A peer reports far more changes of ${count(actorsDoubted, 'writer')} than all others. They are ignored until a second ` +
+      `A peer reports far more changes of ${formatCount(actorsDoubted, 'writer')} than all others. They are ignored until a second ` +
       'peer reports them, too. The log names them (RANGE_DOUBTED).'
     )
   },
@@ -51,7 +51,7 @@ function completenessProblem(status: Status, now: number): string | undefined {
         ? describeNoPeers(status)
         : 'This ends when a complete peer confirms the data again.'
     return (
-      `Complete as of ${instant(state.asOf, now)}, when a complete peer last confirmed it. Later writes from other ` +
+      `Complete as of ${formatInstant(state.asOf, now)}, when a complete peer last confirmed it. Later writes from other ` +
       `machines may be missing here. ${then}`
     )
   }
@@ -65,7 +65,7 @@ const NAMED_MAX = 5
 
 function describeAwaitedMembers({ expected, met, unanswered, existing }: Formation): string {
   const some = (texts: readonly string[]): string =>
-    texts.slice(0, NAMED_MAX).map(printable).join('; ') +
+    texts.slice(0, NAMED_MAX).map(sanitizeForTerminal).join('; ') +
     (texts.length > NAMED_MAX ? `; and ${texts.length - NAMED_MAX} more` : '')
   if (existing.length > 0) {
     return `this fleet exists already, and this daemon waits to copy the map from one of: ${some(existing)}. If none of them will return: "hearsay remove NAME".`
@@ -99,7 +99,7 @@ function describeInitialSync(status: Status): string {
 }
 
 function toGo(dots: number | undefined): string {
-  return dots === undefined || dots === 0 ? '' : `, ${count(dots, 'change')} left`
+  return dots === undefined || dots === 0 ? '' : `, ${formatCount(dots, 'change')} left`
 }
 
 export const silence: Check = {
@@ -109,7 +109,7 @@ export const silence: Check = {
     const silent = status.peers.filter((peer) => peer.role === undefined && isSilent(peer))
     if (silent.length === 0) return undefined
     return (
-      `No answer from ${namesOf(silent, status)}. Check that it is running, reachable and not overloaded. ` +
+      `No answer from ${formatPeerNames(silent, status)}. Check that it is running, reachable and not overloaded. ` +
       `It catches up when it answers again. ${MTU_HINT}`
     )
   },
@@ -122,7 +122,9 @@ export const difference: Check = {
     const nameOf = createStatusPeerNamer(status)
     const differing = differingPeers(status)
     if (differing.length === 0) return undefined
-    const each = differing.map((peer) => `${nameOf(peer)} for ${span(peer.differsMs ?? 0)}`)
+    const each = differing.map(
+      (peer) => `${nameOf(peer)} for ${formatTimeSpan(peer.differsMs ?? 0)}`,
+    )
     if (status.map?.role === 'reader')
       return `The data differs from that of ${each.join(', ')}. ${resyncAdvice(status.map.name)}`
     return (
@@ -138,7 +140,7 @@ export const lost: Check = {
   problem({ context: { dotsLost } }) {
     if (dotsLost === 0) return undefined
     return (
-      `No connected peer has ${count(dotsLost, 'change')} that are missing here. If a daemon is away, start it again: it may ` +
+      `No connected peer has ${formatCount(dotsLost, 'change')} that are missing here. If a daemon is away, start it again: it may ` +
       'have them. If its disk is lost, they are lost, too.'
     )
   },
@@ -157,13 +159,13 @@ export const gossip: Check = {
     )
     if (silent.length === 0) return undefined
     return (
-      `No gossip with ${namesOf(silent, status)}: changes arrive only by repair, some seconds later. Is gossip.enabled the ` +
+      `No gossip with ${formatPeerNames(silent, status)}: changes arrive only by repair, some seconds later. Is gossip.enabled the ` +
       'same on all daemons?'
     )
   },
   fine: ({ peers }) => (peers.length === 0 ? NOBODY : 'works with every peer'),
 }
 
-function namesOf(peers: readonly PeerStatus[], status: Status): string {
+function formatPeerNames(peers: readonly PeerStatus[], status: Status): string {
   return peers.map(createStatusPeerNamer(status)).join(', ')
 }

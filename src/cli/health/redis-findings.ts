@@ -1,6 +1,6 @@
 /** What `doctor` says about Redis clients. Never a problem: the daemon is healthy, and only its clients can tell whether it matters. */
 import type { RedisStatus } from '../../api/daemon.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 
 const COMMANDS_SHOWN_MAX = 8
 
@@ -11,11 +11,11 @@ export function refusedCommands({ refused }: RedisStatus): Result {
   const shown = refused.toSorted((a, b) => b.count - a.count).slice(0, COMMANDS_SHOWN_MAX)
   const each = [...new Set(shown.map(({ reason }) => reason))].map((reason) => {
     const commands = shown.filter((one) => one.reason === reason)
-    const names = commands.map((one) => `${one.command} (${count(one.count, 'time')})`)
+    const names = commands.map((one) => `${one.command} (${formatCount(one.count, 'time')})`)
     return `${names.join(', ')}: ${reason.replace(/\.$/, '')}.`
   })
   const more = refused.length - shown.length
-  const rest = more > 0 ? ` "hearsay metrics" has ${count(more, 'more command')}.` : ''
+  const rest = more > 0 ? ` "hearsay metrics" has ${formatCount(more, 'more command')}.` : ''
   const text = `Redis commands were refused since the start, and libraries may hide that. ${each.join(' ')}${rest}`
   return { level: 'note', text }
 }
@@ -26,7 +26,7 @@ export function lockConflicts({ nxConflicts }: RedisStatus): Result {
     ({ key, database }) => JSON.stringify(key) + (database === 0 ? '' : ` in database ${database}`),
   )
   const text =
-    `${count(nxConflicts.count, 'time')} since the start, SET NX succeeded here while another machine wrote a different value, ` +
+    `${formatCount(nxConflicts.count, 'time')} since the start, SET NX succeeded here while another machine wrote a different value, ` +
     `most recently to ${keys.join(', ')}. If such a key is a lock, it had two holders: each daemon decides alone, so hearsay ` +
     'cannot lock between machines. Take that lock from one daemon only, or from a system with consensus such as etcd. For a cache it is harmless.'
   return { level: 'note', text }

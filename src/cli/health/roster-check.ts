@@ -1,6 +1,6 @@
 /** The check of the roster: was this daemon removed, and can a removed machine still connect somewhere? Only for a status that has a roster. */
 import { namesOf, rosterFacts } from '../../text/roster.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 import type { Check } from './check.ts'
 
 /** As long as a member may be away before it is a problem. */
@@ -35,11 +35,11 @@ export const rosterCheck: Check = {
   },
   fine({ roster }) {
     const { removed, counts, isLeaf } = roster!
-    if (isLeaf === true) return `lists this leaf, and ${count(counts.members, 'member')}`
+    if (isLeaf === true) return `lists this leaf, and ${formatCount(counts.members, 'member')}`
     const gone =
       removed.length === 0
         ? ''
         : `; removed, and confirmed by all: ${namesOf(removed, counts.removed)}`
-    return count(counts.members, 'member') + gone
+    return formatCount(counts.members, 'member') + gone
   },
 }

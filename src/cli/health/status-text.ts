@@ -6,10 +6,10 @@ import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { evaluateChecks } from './checks.ts'
 import { formatWords, describeGarbage, describeTombstones } from './expiry-checks.ts'
 import { missingCount, createStatusPeerNamer } from '../output/names.ts'
-import { table } from '../output/output.ts'
+import { formatTable } from '../output/output.ts'
 import type { Style } from '../output/output.ts'
 import { peerLines } from '../output/peer-lines.ts'
-import { formatByteSize, count, number, span } from '../../text/quantities.ts'
+import { formatByteSize, formatCount, formatNumber, formatTimeSpan } from '../../text/quantities.ts'
 import { lag } from './lag-checks.ts'
 import { describeWriteOrder } from './order-check.ts'
 import { describeHttpStatus } from './http-check.ts'
@@ -17,18 +17,18 @@ import { describeCompleteness, holdsNoMap, describeLeafMember } from './map-chec
 import { describeLeaves } from '../../text/roster.ts'
 
 export function statusText(status: Status, now: number, style: Style): string {
-  const title = `${status.name}  hearsay ${status.version}, up ${span(status.upMs ?? now - status.startedAt)}`
+  const title = `${status.name}  hearsay ${status.version}, up ${formatTimeSpan(status.upMs ?? now - status.startedAt)}`
   const missing = status.leaf === undefined ? missingCount(status) : 0
   const lines = [
     style('bold', title),
     '',
     ...formatVerdict(status, now, style),
     '',
-    ...table(statusRows(status, now), '  '),
+    ...formatTable(statusRows(status, now), '  '),
     '',
     style(
       'bold',
-      `${count(status.peers.length, 'peer')} connected${missing === 0 ? '' : `, ${missing} missing: "hearsay members"`}`,
+      `${formatCount(status.peers.length, 'peer')} connected${missing === 0 ? '' : `, ${missing} missing: "hearsay members"`}`,
     ),
     ...peerLines(status.peers, createStatusPeerNamer(status), now, style).map(
       (line) => `  ${line}`,
@@ -68,8 +68,8 @@ function describeDifferingPeers(peers: readonly PeerStatus[], agreeing: number):
   const lacks =
     behind === 0
       ? 'up to date with all peers'
-      : `${count(behind, 'change')} behind; they are being copied`
-  const agreed = `${lacks}. ${agreeing} of ${count(peers.length, 'peer')} agreed when last compared`
+      : `${formatCount(behind, 'change')} behind; they are being copied`
+  const agreed = `${lacks}. ${agreeing} of ${formatCount(peers.length, 'peer')} agreed when last compared`
   const fresh = peers.filter((peer) => peer.lastDigest === undefined).length
   const others = peers.length - agreeing - fresh
   if (others === 0) return `${agreed}; ${fresh === 1 ? 'the other' : fresh} will be compared soon.`
@@ -110,7 +110,7 @@ function mapRows(status: Status, now: number): string[][] {
   const as = leaf
     ? `, as a ${map.role}`
     : readers > 0
-      ? `, ${count(readers, 'reader')} connected`
+      ? `, ${formatCount(readers, 'reader')} connected`
       : ''
   const each = (maps?.each ?? []).map(({ name, role, completeness, diverged }) => [
     '',
@@ -119,7 +119,7 @@ function mapRows(status: Status, now: number): string[][] {
   return [
     ...(leaf ? [['leaf of', describeLeafMember(status)]] : []),
     ...(leaves ? [['leaves', describeLeaves(leaves)]] : []),
-    ...(maps ? [['maps', `${number(maps.held)} held: "hearsay map list"`], ...each] : []),
+    ...(maps ? [['maps', `${formatNumber(maps.held)} held: "hearsay map list"`], ...each] : []),
     ...(holdsNoMap(status) ? [] : [['map', map.name + as]]),
   ]
 }
@@ -131,17 +131,17 @@ function daemonRows(status: Status, now: number): string[][] {
   const expired =
     status.itemsExpired === 0
       ? ''
-      : `, including ${count(status.itemsExpired, 'value')} that expired, to be deleted later${waits === undefined ? '' : `: ${waits}`}`
-  const gaps = context.gaps === 0 ? 'no gaps' : count(context.gaps, 'gap')
+      : `, including ${formatCount(status.itemsExpired, 'value')} that expired, to be deleted later${waits === undefined ? '' : `: ${waits}`}`
+  const gaps = context.gaps === 0 ? 'no gaps' : formatCount(context.gaps, 'gap')
   const more = context.catchingUp ? '; more are arriving' : ''
   const addresses = status.addresses.length === 0 ? ['none'] : status.addresses
   return [
     ['answers', describeCompleteness(status.completeness, now)],
     ['order', describeWriteOrder(status)],
-    ['keys', `${number(status.keys)}${expired}`],
+    ['keys', `${formatNumber(status.keys)}${expired}`],
     [
       'changes',
-      `${number(context.dots)} seen, of ${count(context.actors, 'writer')}, ${gaps}${more}`,
+      `${formatNumber(context.dots)} seen, of ${formatCount(context.actors, 'writer')}, ${gaps}${more}`,
     ],
     ['digest', `context ${digest.context}  fingerprint ${digest.fingerprint}`],
     ['clock', describeClock(status.clock)],

@@ -1,7 +1,12 @@
 /** Checks of the store and its disk. */
 import type { Check } from './check.ts'
 import { freeBytesNeeded } from '../../api/map-health.ts'
-import { formatByteSize, count, instant, span } from '../../text/quantities.ts'
+import {
+  formatByteSize,
+  formatCount,
+  formatInstant,
+  formatTimeSpan,
+} from '../../text/quantities.ts'
 
 export const store: Check = {
   name: 'store',
@@ -14,7 +19,7 @@ export const store: Check = {
     }
     if (commitMs < COMMIT_SLOW_MS) return undefined
     return (
-      `The disk of ${dataDir} has been writing for ${span(commitMs)}, and all writes wait for it. Check the disk ` +
+      `The disk of ${dataDir} has been writing for ${formatTimeSpan(commitMs)}, and all writes wait for it. Check the disk ` +
       '(dmesg, iostat -x 1): is it overloaded or broken?'
     )
   },
@@ -30,12 +35,12 @@ export const damage: Check = {
   problem({ store: { loss }, dataDir }, now) {
     if (loss === undefined) return undefined
     const items = loss.items ?? 0
-    const lost = items === 0 ? 'Records' : count(items, 'value')
+    const lost = items === 0 ? 'Records' : formatCount(items, 'value')
     const state = loss.madeUp
       ? 'All connected peers have sent what they have.'
       : 'Peers are sending back what they have; until then, missing keys are not deleted.'
     return (
-      `${lost} of the store were damaged when it was read, ${instant(loss.at, now)}. ${state} Changes made here that no ` +
+      `${lost} of the store were damaged when it was read, ${formatInstant(loss.at, now)}. ${state} Changes made here that no ` +
       `peer had received are lost. Check the disk. The damaged store is kept in ${dataDir}/store.damaged.`
     )
   },
@@ -47,7 +52,7 @@ export const storeCheck: Check = {
   name: 'store check',
   problem({ store: { check }, dataDir }, now) {
     if (check === undefined || check.damage.length === 0) return undefined
-    const found = `The store was damaged, ${instant(check.at, now)}`
+    const found = `The store was damaged, ${formatInstant(check.at, now)}`
     if (check.rewritten) {
       return (
         `${found}. The daemon has written it again from memory, and nothing is lost. The damaged store is kept in ${dataDir}/store.damaged. ` +
@@ -68,8 +73,8 @@ export const rollback: Check = {
   problem({ store: { rolledBack } }, now) {
     if (rolledBack === undefined) return undefined
     return (
-      `The store was an old copy: ${count(rolledBack.dots, 'change')} that this daemon had made came back from ` +
-      `peers, ${instant(rolledBack.at, now)}. If you restored a backup, nothing has to be done. If not, check the disk: ` +
+      `The store was an old copy: ${formatCount(rolledBack.dots, 'change')} that this daemon had made came back from ` +
+      `peers, ${formatInstant(rolledBack.at, now)}. If you restored a backup, nothing has to be done. If not, check the disk: ` +
       'changes that no peer had received are lost.'
     )
   },

@@ -10,7 +10,7 @@ import path from 'node:path'
 import { CommanderError } from 'commander'
 import type { Logger } from 'pino'
 
-import { defaultSocket, surroundings } from '../../config/config.ts'
+import { defaultSocket, processEnvironment } from '../../config/config.ts'
 import type { DaemonConfig } from '../../config/config.ts'
 import { readTicketFile } from '../../config/roster-settings.ts'
 import { environmentWarnings } from '../../config/variables.ts'
@@ -30,8 +30,8 @@ import { daemonCommand, settingsOf } from './daemon-flags.ts'
 import type { Flags } from './daemon-flags.ts'
 import { dropPrivileges } from './drop-privileges.ts'
 import { ServiceManager } from './service-manager.ts'
-import { welcome } from './welcome.ts'
-import { count } from '../../text/quantities.ts'
+import { welcomeText } from './welcome.ts'
+import { formatCount } from '../../text/quantities.ts'
 import { EXIT, exitCodeOf, formatErrorLine } from '../exit.ts'
 import { createLogger } from './log.ts'
 import { MAP_RULES } from '../../api/map-health.ts'
@@ -89,7 +89,7 @@ function withSocketOrigin(
   flags: { socket?: string },
 ): unknown {
   if (!(error instanceof HearsayError) || !error.code.startsWith('SOCKET_')) return error
-  const usual = defaultSocket(surroundings(), config.data)
+  const usual = defaultSocket(processEnvironment(), config.data)
   const { path: socket } = config.socket
   if (flags.socket !== undefined || socket === usual || !error.message.includes(socket))
     return error
@@ -101,9 +101,9 @@ function withSocketOrigin(
 }
 
 /** On a terminal, what to type next. For programs, one line with everything they need. */
-async function announce(config: DaemonConfig, daemon: Daemon, log: Logger): Promise<void> {
+async function announceStartup(config: DaemonConfig, daemon: Daemon, log: Logger): Promise<void> {
   const status = await daemon.status()
-  if (process.stdout.isTTY) process.stdout.write(welcome(config, status))
+  if (process.stdout.isTTY) process.stdout.write(welcomeText(config, status))
   const { peerId, addresses } = status
   const where = { peerId, addresses, data: config.data, socket: config.socket.path }
   log.info(process.stdout.isTTY ? {} : { version: VERSION, ...where }, 'hearsayd is ready')
@@ -115,26 +115,26 @@ async function serve(
   stopAsked: Promise<string | undefined>,
   manager: ServiceManager | undefined,
 ): Promise<void> {
-  await manager?.ready(() => daemon.ailment() ?? summaryOf(daemon))
+  await manager?.notifyReady(() => daemon.ailment() ?? formatStatusLine(daemon))
   const signal = await stopAsked
   if (signal !== undefined) log.info({ signal }, 'stopping; press Ctrl-C again to stop immediately')
-  await manager?.stopping()
+  await manager?.notifyStopping()
   await daemon.stop()
   log.info('stopped')
 }
 
-function summaryOf(daemon: Daemon): string {
+function formatStatusLine(daemon: Daemon): string {
   const peers = daemon.peers()
   const agreeing = peers.filter((peer) => peer.lastDigest?.agreed === true).length
   const maps = daemon.maps.names()
   const state = maps.includes(DEFAULT_MAP)
     ? daemon.completeness().state
-    : `leaf with ${count(maps.length, 'map')}`
+    : `leaf with ${formatCount(maps.length, 'map')}`
   const problems = daemon.maps
     .problems()
     .filter(({ kind }) => !MAP_RULES[kind as MapProblemKind].isNote)
-    .map(({ kind, count: many }) => `; ${kind}: ${count(many, 'map')}`)
-  return `${state}, ${count(peers.length, 'peer')}, ${agreeing} agreed when last compared${problems.join('')}`
+    .map(({ kind, count: many }) => `; ${kind}: ${formatCount(many, 'map')}`)
+  return `${state}, ${formatCount(peers.length, 'peer')}, ${agreeing} agreed when last compared${problems.join('')}`
 }
 
 /** Nobody waits for an answer to a signal, so an error in the file can only be logged. */
@@ -231,7 +231,7 @@ export async function runDaemon(onStarted?: () => void): Promise<number> {
     exitOnUncaughtErrors(log)
     const stopAsked = stopSignal()
     const enableReload = process.stdout.isTTY ? undefined : reloadOnHangup(log)
-    const manager = ServiceManager.of(process.env, log)
+    const manager = ServiceManager.fromEnvironment(process.env, log)
     let onLeft = (): void => undefined
     const left = new Promise<undefined>((resolve) => (onLeft = () => resolve(undefined)))
     const stopping = new AbortController()
@@ -251,7 +251,7 @@ export async function runDaemon(onStarted?: () => void): Promise<number> {
     }
     onStarted?.()
     enableReload?.(daemon)
-    await announce(config, daemon, log)
+    await announceStartup(config, daemon, log)
     await serve(daemon, log, Promise.race([stopAsked, left]), manager)
     return EXIT.done
   } catch (error) {

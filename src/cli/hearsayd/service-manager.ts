@@ -60,13 +60,13 @@ export class ServiceManager {
   }
 
   /** Undefined if no service manager waits for messages. Called before the program grows: see above. */
-  static of(env: NodeJS.ProcessEnv, log: Log): ServiceManager | undefined {
+  static fromEnvironment(env: NodeJS.ProcessEnv, log: Log): ServiceManager | undefined {
     if ((env['NOTIFY_SOCKET'] ?? '') === '') return undefined
     return new ServiceManager(env, log)
   }
 
   /** Reports that the daemon is ready, and from then on its state in one line. */
-  async ready(summary: () => string): Promise<void> {
+  async notifyReady(summary: () => string): Promise<void> {
     await this.#notify(summary(), 'READY=1')
     const every =
       this.#watchdogMs === undefined ? STATUS_INTERVAL_MS : this.#watchdogMs / PINGS_PER_DEADLINE
@@ -74,7 +74,7 @@ export class ServiceManager {
   }
 
   /** The last message. */
-  async stopping(): Promise<void> {
+  async notifyStopping(): Promise<void> {
     clearInterval(this.#timer)
     await this.#notify('stopping', 'STOPPING=1')
     this.#notifier.end()

@@ -2,10 +2,10 @@
 import path from 'node:path'
 
 import type { DaemonConfig } from '../../config/config.ts'
-import { surroundings } from '../../config/config.ts'
+import { processEnvironment } from '../../config/config.ts'
 import type { RosterSummary, Status } from '../../api/daemon.ts'
 import { isLoopback } from '../../net/address/addresses.ts'
-import { styleFor, table } from '../output/output.ts'
+import { styleFor, formatTable } from '../output/output.ts'
 import { isServiceDirectory, UNIT } from '../output/service-advice.ts'
 import { quote, invocationOf } from '../output/shell-words.ts'
 import { findSocket } from '../../config/find-socket.ts'
@@ -14,7 +14,7 @@ import { findSocket } from '../../config/find-socket.ts'
 const LISTEN_ON_ALL = '--listen /ip4/0.0.0.0/tcp/4001'
 
 /** @param typedArguments the arguments with which this daemon was started */
-export function welcome(
+export function welcomeText(
   config: DaemonConfig,
   status: Status,
   typedArguments: readonly string[] = process.argv.slice(2),
@@ -45,11 +45,11 @@ export function welcome(
     '',
     `${style('bold', `hearsayd ${status.version}`)} runs as ${style('bold', status.name)}`,
     '',
-    ...table(rows, '  '),
+    ...formatTable(rows, '  '),
     '',
     'In another terminal:',
     '',
-    ...table(next, '  '),
+    ...formatTable(next, '  '),
     '',
     ...(status.roster === undefined
       ? joinInstructions(config, status, typedArguments)
@@ -62,7 +62,7 @@ export function welcome(
 /** The command that reaches this daemon from a new terminal, where the variables of this one are not set. */
 function cliCommandFor(config: DaemonConfig): string {
   const { HEARSAY_SOCKET: _socket, HEARSAY_DATA: _data, ...env } = process.env
-  const found = findSocket({ ...surroundings(), env }, undefined).path === config.socket.path
+  const found = findSocket({ ...processEnvironment(), env }, undefined).path === config.socket.path
   const command = invocationOf('hearsay')
   return found ? command : `${command} --socket ${quote(config.socket.path)}`
 }

@@ -8,7 +8,7 @@ import { Option } from 'commander'
 import type { Command } from 'commander'
 
 import { HearsayError } from '../../errors.ts'
-import { escaped, isPrintable, quoted, unquoted } from '../../text/escapes.ts'
+import { escapeBytes, isPrintable, quoteBytes, unquote } from '../../text/escapes.ts'
 
 /** How keys and values are encoded on the command line and in the output. */
 export type Form = 'text' | 'hex' | 'base64'
@@ -31,18 +31,18 @@ export function formOf(options: FormOptions): Form {
 
 /** A key as it was typed, or as `formatKey` prints it. `what` is the name of the argument. Throws BAD_ARGUMENT. */
 export function parseKey(text: string, form: Form, what: string): Uint8Array {
-  return (form === 'text' ? unquoted(text) : undefined) ?? parseBytes(text, form, what)
+  return (form === 'text' ? unquote(text) : undefined) ?? parseBytes(text, form, what)
 }
 
 /** A value as it was typed. `what` is the name of the argument. Throws BAD_ARGUMENT. */
 export function parseBytes(text: string, form: Form, what: string): Uint8Array {
   const bytes = Buffer.from(text, form === 'text' ? 'utf8' : form)
-  const problem = problemOf(text, form, bytes)
+  const problem = findEncodingProblem(text, form, bytes)
   if (problem === undefined) return bytes
   throw new HearsayError('BAD_ARGUMENT', `${what} ${problem}`)
 }
 
-function problemOf(text: string, form: Form, bytes: Buffer): string | undefined {
+function findEncodingProblem(text: string, form: Form, bytes: Buffer): string | undefined {
   if (form === 'text') {
     // Node replaces bytes of an argument that are not UTF-8 before this program sees it, so they are lost already.
     const lost = text.includes('\uFFFD')
@@ -67,7 +67,7 @@ function sameBase64(text: string, bytes: Buffer): boolean {
 /** A key on one line. Different keys give different texts. */
 export function formatKey(key: Uint8Array, form: Form): string {
   const bytes = bufferOf(key)
-  return form === 'text' ? quoted(bytes) : bytes.toString(form)
+  return form === 'text' ? quoteBytes(bytes) : bytes.toString(form)
 }
 
 /** For the help of every command that prints values with `formatValue`. */
@@ -81,7 +81,7 @@ export const PIPED_VALUES = `In a pipe, a line feed in a value is printed as \\n
 export function formatValue(value: Uint8Array, form: Form): string {
   const bytes = bufferOf(value)
   if (form !== 'text') return bytes.toString(form)
-  return process.stdout.isTTY ? quoted(bytes) : escaped(bytes)
+  return process.stdout.isTTY ? quoteBytes(bytes) : escapeBytes(bytes)
 }
 
 function bufferOf(bytes: Uint8Array): Buffer {
@@ -89,8 +89,8 @@ function bufferOf(bytes: Uint8Array): Buffer {
 }
 
 /** Text from elsewhere, on one line and harmless to a terminal. */
-export function printable(text: string): string {
-  return escaped(Buffer.from(text, 'utf8'))
+export function sanitizeForTerminal(text: string): string {
+  return escapeBytes(Buffer.from(text, 'utf8'))
 }
 
 /** Whether `bytes` can be written to a terminal unchanged, as text of any number of lines. */

@@ -3,7 +3,7 @@ import { Option } from 'commander'
 
 import { parseDuration } from '../../config/units.ts'
 import { HearsayError } from '../../errors.ts'
-import { span } from '../../text/quantities.ts'
+import { formatTimeSpan } from '../../text/quantities.ts'
 
 interface Expected {
   /** Examples for the error message, such as `90s or 24h`. */
@@ -25,8 +25,8 @@ export function parseDurationFlag(flag: string, text: string, expected: Expected
   if (ms === undefined) {
     throw refuse(`${plain === undefined ? '' : `${plain.name}, or `}a duration such as ${like}`)
   }
-  if (ms < least) throw refuse(`a duration from ${span(least)}`)
-  if (ms > most) throw refuse(`a duration of at most ${span(most)}`)
+  if (ms < least) throw refuse(`a duration from ${formatTimeSpan(least)}`)
+  if (ms > most) throw refuse(`a duration of at most ${formatTimeSpan(most)}`)
   return ms
 }
 

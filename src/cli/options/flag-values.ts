@@ -7,7 +7,7 @@
  */
 import type { Command, Option } from 'commander'
 
-import { nearest } from '../../util/nearest.ts'
+import { findClosestName } from '../../util/nearest.ts'
 
 const DRY_RUN = '--dry-run'
 
@@ -37,7 +37,9 @@ export function rejectFlagsAsValues(root: Command, args: readonly string[]): voi
 
 /** Such as `--dry` or `--dryrun`: whoever types it expects that nothing is changed. */
 function isMistypedDryRun(word: string): boolean {
-  return word.startsWith('--') && (word === '--dry' || nearest(word, [DRY_RUN]) !== undefined)
+  return (
+    word.startsWith('--') && (word === '--dry' || findClosestName(word, [DRY_RUN]) !== undefined)
+  )
 }
 
 function flagsOf(command: Command): [string, Option][] {

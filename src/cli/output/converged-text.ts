@@ -6,9 +6,9 @@ import type {
   ConvergedPeer,
   ConvergedSide,
 } from '../../api/daemon.ts'
-import { printable } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../options/bytes.ts'
 import { namesOf } from '../../text/roster.ts'
-import { count, number, span } from '../../text/quantities.ts'
+import { formatCount, formatNumber, formatTimeSpan } from '../../text/quantities.ts'
 
 const REASONS: Record<NonNullable<Converged['reason']>, string> = {
   alone: 'no peer is connected, although some are configured or known',
@@ -40,7 +40,8 @@ type NameOf = (peer: string) => string
 /** Leaves are in no list of members, so an answer has their names. */
 function withNames(nameOf: NameOf, more: readonly { peer: string; name?: string }[]): NameOf {
   const names = new Map(more.map(({ peer, name }) => [peer, name]))
-  return (peer) => (nameOf(peer) === peer ? printable(names.get(peer) || peer) : nameOf(peer))
+  return (peer) =>
+    nameOf(peer) === peer ? sanitizeForTerminal(names.get(peer) || peer) : nameOf(peer)
 }
 
 function aloneLine({ asOf, absentWriters }: Converged | ConvergedFleet): string {
@@ -58,7 +59,7 @@ export function convergedLines(answer: Converged, memberName: NameOf): string[] 
   if (converged && peers.length === 0) {
     lines.push(aloneLine(answer))
   } else if (converged) {
-    const all = `this daemon and ${count(peers.length, 'connected peer')}`
+    const all = `this daemon and ${formatCount(peers.length, 'connected peer')}`
     lines.push(`yes: everything written before ${moment} is on ${all}`)
   } else {
     lines.push(`no, as of ${moment}`)
@@ -86,13 +87,14 @@ export function convergedLeavesLines(answer: ConvergedLeaves, nameOf: NameOf): s
     ...rest,
     listed === 0
       ? 'no leaf holds this map: to ask about the map of a device, add --map NAME'
-      : `confirmed by ${number(confirmed)} of ${count(listed, 'leaf', 'leaves')}`,
+      : `confirmed by ${formatNumber(confirmed)} of ${formatCount(listed, 'leaf', 'leaves')}`,
     ...laggards
       .slice(0, LAGGARDS_MAX)
       .map(
-        ({ name, why, ...lag }) => `  ${printable(name)}: ${lagText({ standing: why, ...lag })}`,
+        ({ name, why, ...lag }) =>
+          `  ${sanitizeForTerminal(name)}: ${lagText({ standing: why, ...lag })}`,
       ),
-    ...(more > 0 ? [`  and ${number(more)} more: see --json`] : []),
+    ...(more > 0 ? [`  and ${formatNumber(more)} more: see --json`] : []),
     ...(absent.length > 0
       ? [`  offline, or with a member that does not answer: ${namesOf(absent)}`]
       : []),
@@ -107,15 +109,17 @@ export function convergedFleetLines(answer: ConvergedFleet, memberName: NameOf):
   if (converged && answer.count === 1) {
     lines.push(aloneLine(answer))
   } else if (converged) {
-    const all = `all ${count(answer.count, 'daemon')} that can be reached`
+    const all = `all ${formatCount(answer.count, 'daemon')} that can be reached`
     lines.push(`yes: everything written before ${moment} is on ${all}`)
   } else {
-    lines.push(`no, as of ${moment}; ${count(answer.count, 'daemon')} answered`)
+    lines.push(`no, as of ${moment}; ${formatCount(answer.count, 'daemon')} answered`)
     if (reason !== undefined) lines.push(`  ${REASONS[reason]}`)
     for (const { peer, name, why, ...lag } of laggards) {
       // A daemon that is not known here gives its own name in the answer.
       const who =
-        nameOf(peer) === peer && name !== '' ? `${printable(name)} (${peer})` : nameOf(peer)
+        nameOf(peer) === peer && name !== ''
+          ? `${sanitizeForTerminal(name)} (${peer})`
+          : nameOf(peer)
       lines.push(`  ${who}: ${lagText({ standing: why, ...lag })}`)
     }
   }
@@ -141,7 +145,8 @@ function peerLines({ peer, here, there }: ConvergedPeer, nameOf: NameOf): string
 function lagText({ standing, lacking = 0, missingMs }: ConvergedSide): string {
   const why = STANDINGS[standing] ?? standing
   if (lacking === 0) return why
-  const age = missingMs === undefined ? '' : `, the first one missing for ${span(missingMs)}`
-  const lag = `${count(lacking, 'change')}${age}`
+  const age =
+    missingMs === undefined ? '' : `, the first one missing for ${formatTimeSpan(missingMs)}`
+  const lag = `${formatCount(lacking, 'change')}${age}`
   return standing === 'behind' ? lag : `${why}; ${lag}`
 }

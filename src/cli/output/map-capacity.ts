@@ -1,6 +1,6 @@
 /** How many small readings fit into a named map. A test fills a real map to check this estimate. */
 import { formatSize } from '../../config/units.ts'
-import { number, span } from '../../text/quantities.ts'
+import { formatNumber, formatTimeSpan } from '../../text/quantities.ts'
 
 /** At most what a map is charged for a string with a key of 20 bytes, a value of 8, and a fixed TTL. */
 const READING_BYTES = 304
@@ -12,7 +12,7 @@ export function capacityText(bytesMax: number): string {
   const unit = 10 ** (String(exact).length - 2)
   const readings = Math.floor(exact / unit) * unit
   return (
-    `an own map of ${formatSize(bytesMax)} holds about ${number(readings)} small readings: ` +
-    `${span(readings * MINUTE_MS)} at one a minute. For a longer outage or TTL, raise --size`
+    `an own map of ${formatSize(bytesMax)} holds about ${formatNumber(readings)} small readings: ` +
+    `${formatTimeSpan(readings * MINUTE_MS)} at one a minute. For a longer outage or TTL, raise --size`
   )
 }

@@ -1,11 +1,11 @@
 /** The members of the fleet as aligned lines: missing ones first, with the reason. */
 import type { Member } from '../../api/membership.ts'
-import { printable } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../options/bytes.ts'
 import { createPeerNamer } from './names.ts'
-import { table } from './output.ts'
+import { formatTable } from './output.ts'
 import type { Style } from './output.ts'
 import { lagTime } from './peer-lines.ts'
-import { count, number, placeOf, span } from '../../text/quantities.ts'
+import { formatCount, formatNumber, placeOf, formatTimeSpan } from '../../text/quantities.ts'
 
 export function memberLines(
   members: readonly Member[],
@@ -17,12 +17,12 @@ export function memberLines(
   const header = ['NAME', 'STATE', 'BEHIND', 'VERSION', 'ADDRESS']
   const rows = members.map((member) => [
     nameOf(member),
-    stateOf(member, nameOf, members, now),
-    behindOf(member, members),
-    versionOf(member),
+    formatMemberState(member, nameOf, members, now),
+    formatLag(member, members),
+    formatVersion(member),
     placeOf(member.addresses[0] ?? '?'),
   ])
-  const [first = '', ...lines] = table([header, ...rows])
+  const [first = '', ...lines] = formatTable([header, ...rows])
   const coloured = lines.map((line, i) => (isMissing(members[i]!) ? style('yellow', line) : line))
   return [
     style('dim', first),
@@ -34,16 +34,16 @@ export function memberLines(
 }
 
 /** This daemon is as far behind as the member that is furthest ahead of it. */
-function behindOf({ state, behind, behindMs }: Member, members: readonly Member[]): string {
-  if (state !== 'self') return behind === undefined ? '?' : number(behind) + lagTime(behindMs)
+function formatLag({ state, behind, behindMs }: Member, members: readonly Member[]): string {
+  if (state !== 'self') return behind === undefined ? '?' : formatNumber(behind) + lagTime(behindMs)
   const most = (field: 'ahead' | 'aheadMs'): number =>
     members.reduce((max, member) => Math.max(max, member[field] ?? 0), 0)
-  return number(most('ahead')) + lagTime(most('aheadMs'))
+  return formatNumber(most('ahead')) + lagTime(most('aheadMs'))
 }
 
 /** A connected daemon has said which version it is, unless it is the first one. */
-function versionOf({ release, state }: Member): string {
-  return printable(release ?? (state === 'linked' ? '0.1.0' : '?'))
+function formatVersion({ release, state }: Member): string {
+  return sanitizeForTerminal(release ?? (state === 'linked' ? '0.1.0' : '?'))
 }
 
 export type MemberName = (member: Member) => string
@@ -60,7 +60,7 @@ export function isMissing({ state }: Member): boolean {
 
 /** For how long it has been away, as text; empty if that is not known. */
 export function formatAbsence({ lastSeen }: Member, now: number): string {
-  return lastSeen === undefined ? '' : ` for ${span(now - lastSeen)}`
+  return lastSeen === undefined ? '' : ` for ${formatTimeSpan(now - lastSeen)}`
 }
 
 const STATES: Record<Member['state'], string> = {
@@ -73,7 +73,7 @@ const STATES: Record<Member['state'], string> = {
   replaced: 'replaced',
 }
 
-function stateOf(
+function formatMemberState(
   member: Member,
   nameOf: MemberName,
   members: readonly Member[],
@@ -89,7 +89,7 @@ function stateOf(
 function formatTotals(members: readonly Member[], silent: readonly Member[]): string[] {
   const present = members.filter(({ state }) => state !== 'replaced')
   const missing = present.filter(isMissing).length
-  const all = count(present.length, 'daemon')
+  const all = formatCount(present.length, 'daemon')
   if (silent.length === 0) return [`${all}, ${missing === 0 ? 'none is' : missing} missing`]
   return [
     missing === 0 ? all : `${all}, ${missing} missing`,
@@ -99,6 +99,8 @@ function formatTotals(members: readonly Member[], silent: readonly Member[]): st
 
 function formatReasons(members: readonly Member[], nameOf: MemberName): string[] {
   return members.flatMap((member) =>
-    member.reason === undefined ? [] : [`  ${nameOf(member)}: ${printable(member.reason)}`],
+    member.reason === undefined
+      ? []
+      : [`  ${nameOf(member)}: ${sanitizeForTerminal(member.reason)}`],
   )
 }

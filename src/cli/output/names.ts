@@ -4,7 +4,7 @@
  */
 import type { Member, Status } from '../../api/daemon.ts'
 import type { PeerId } from '../../api/membership.ts'
-import { printable } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../options/bytes.ts'
 
 /** A daemon as an answer describes it. Its name is absent or empty while it is unknown. */
 interface Named {
@@ -32,7 +32,9 @@ export function createPeerNamer(
     if (peer === undefined) return undefined
     const id = `…${peer.slice(-ID_CHARACTERS)}`
     if (name === '') return id
-    return (owners.get(name)?.size ?? 0) > 1 ? `${printable(name)} ${id}` : printable(name)
+    return (owners.get(name)?.size ?? 0) > 1
+      ? `${sanitizeForTerminal(name)} ${id}`
+      : sanitizeForTerminal(name)
   }
   return nameOf
 }
@@ -54,7 +56,9 @@ export function missingOf({ members }: Status): Member[] {
 
 /** The first few names, and how many more there are. */
 export function nameList(members: readonly Required<Named>[]): string {
-  const names = members.slice(0, LISTED_MAX).map(({ peer, name }) => printable(name || peer))
+  const names = members
+    .slice(0, LISTED_MAX)
+    .map(({ peer, name }) => sanitizeForTerminal(name || peer))
   const more = members.length - names.length
   return more === 0 ? names.join(', ') : `${names.join(', ')} and ${more} more`
 }

@@ -35,7 +35,7 @@ export async function writeOutputFile<T>(
   options: OutputOptions = {},
 ): Promise<T> {
   try {
-    const { target, regular } = await find(file)
+    const { target, regular } = await resolveOutputTarget(file)
     if (!regular && options.check !== undefined) {
       throw new HearsayError(
         'BAD_REQUEST',
@@ -49,7 +49,7 @@ export async function writeOutputFile<T>(
   }
 }
 
-async function find(file: string): Promise<{ target: string; regular: boolean }> {
+async function resolveOutputTarget(file: string): Promise<{ target: string; regular: boolean }> {
   try {
     const found = await stat(file)
     if (found.isDirectory()) throw new HearsayError('BAD_REQUEST', `${file}: is a directory`)
@@ -61,7 +61,7 @@ async function find(file: string): Promise<{ target: string; regular: boolean }>
     if (link === undefined) return { target: file, regular: true }
     // The link leads to a file that does not exist yet. The path is not normalised, because the directory may be a link,
     // too.
-    return find(path.isAbsolute(link) ? link : `${path.dirname(file)}/${link}`)
+    return resolveOutputTarget(path.isAbsolute(link) ? link : `${path.dirname(file)}/${link}`)
   }
 }
 

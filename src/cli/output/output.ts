@@ -41,13 +41,13 @@ export async function printJson(value: unknown): Promise<void> {
 }
 
 /** Writes a message for people to standard error. */
-export function say(text: string): void {
+export function printToStderr(text: string): void {
   process.stderr.write(`hearsay: ${text}\n`)
 }
 
 /** Writes a message only on a terminal: programs do not see it, nor does anybody who redirects the output. */
 export function printIfTerminal(text: string): void {
-  if (process.stdout.isTTY && process.stderr.isTTY) say(text)
+  if (process.stdout.isTTY && process.stderr.isTTY) printToStderr(text)
 }
 
 /** `head` and `less` close the pipe when they have enough. That ends the program and is not an error. */
@@ -72,9 +72,9 @@ export function styleFor(stream: NodeJS.WriteStream): Style {
 /** Warns if the answer may be incomplete: a missing key may still exist. */
 export function warnIfIncomplete(completeness: Completeness): void {
   if (completeness.state === 'syncing') {
-    say('this daemon is still syncing: missing keys may arrive soon')
+    printToStderr('this daemon is still syncing: missing keys may arrive soon')
   } else if (completeness.state === 'complete-as-of') {
-    say(
+    printToStderr(
       `complete as of ${new Date(completeness.asOf).toISOString()}: later writes from other machines may be missing`,
     )
   }
@@ -82,11 +82,11 @@ export function warnIfIncomplete(completeness: Completeness): void {
 
 /** Warns that the clock may be wrong, if a write has a `clockDoubt`. */
 export function warnOfClock(reason: string | undefined): void {
-  if (reason !== undefined) say(`warning: ${clockDoubtMessage(reason)}`)
+  if (reason !== undefined) printToStderr(`warning: ${clockDoubtMessage(reason)}`)
 }
 
 /** Columns aligned to their widest cell; the last one is not padded. Widths are measured before colours are added. */
-export function table(rows: string[][], indent = ''): string[] {
+export function formatTable(rows: string[][], indent = ''): string[] {
   const widths: number[] = []
   for (const row of rows) {
     row.forEach((cell, i) => (widths[i] = Math.max(widths[i] ?? 0, cell.length)))

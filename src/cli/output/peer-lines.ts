@@ -1,9 +1,9 @@
 /** Peers as aligned lines: the name, whether it agrees, which changes are missing here, and how good the connection is. */
 import type { PeerStatus } from '../../api/daemon.ts'
 import type { NameOf } from './names.ts'
-import { table } from './output.ts'
+import { formatTable } from './output.ts'
 import type { Style } from './output.ts'
-import { count, placeOf, span } from '../../text/quantities.ts'
+import { formatCount, placeOf, formatTimeSpan } from '../../text/quantities.ts'
 
 /** Clocks that differ by more than this are shown: half of the default of expiry.skew. */
 const CLOCK_OFFSET_SHOWN_MS = 30_000
@@ -20,7 +20,7 @@ export function isLag(ms: number | undefined): ms is number {
 
 /** The time after a number of changes; empty if it is not worth mentioning. */
 export function lagTime(ms: number | undefined): string {
-  return isLag(ms) ? ` (${span(ms)})` : ''
+  return isLag(ms) ? ` (${formatTimeSpan(ms)})` : ''
 }
 
 export function peerLines(
@@ -31,7 +31,7 @@ export function peerLines(
 ): string[] {
   if (peers.length === 0) return []
   const header = ['PEER', 'STATE', 'COMPARED', 'CLOCK', 'LINK', 'ADDRESS']
-  const [first = '', ...lines] = table([
+  const [first = '', ...lines] = formatTable([
     header,
     ...peers.map((peer) => [nameOf(peer), ...peerRow(peer, now)]),
   ])
@@ -47,9 +47,9 @@ export function peerLines(
 function peerRow(peer: PeerStatus, now: number): string[] {
   return [
     stateOf(peer),
-    peer.lastDigest === undefined ? 'not yet' : `${span(now - peer.lastDigest.at)} ago`,
+    peer.lastDigest === undefined ? 'not yet' : `${formatTimeSpan(now - peer.lastDigest.at)} ago`,
     clockOf(peer.clockOffsetMs),
-    linkOf(peer, now),
+    formatLink(peer, now),
     placeOf(peer.address),
   ]
 }
@@ -60,7 +60,7 @@ export function isSilent(peer: PeerStatus): boolean {
 }
 
 export function stateOf(peer: PeerStatus): string {
-  if (isSilent(peer)) return `no answer for ${span(peer.unansweredMs ?? 0)}`
+  if (isSilent(peer)) return `no answer for ${formatTimeSpan(peer.unansweredMs ?? 0)}`
   const lacks = describeLag(peer)
   if (peer.repairing) return ['repairing', ...lacks].join(', ')
   if (peer.lastDigest === undefined) return 'not compared'
@@ -72,8 +72,8 @@ export function stateOf(peer: PeerStatus): string {
 
 function describeLag({ dotsBehind = 0, behindMs, dotsAhead = 0, aheadMs }: PeerStatus): string[] {
   return [
-    ...(dotsBehind > 0 ? [`we lack ${count(dotsBehind, 'change')}${lagTime(behindMs)}`] : []),
-    ...(isLag(aheadMs) ? [`it lacks ${count(dotsAhead, 'change')}${lagTime(aheadMs)}`] : []),
+    ...(dotsBehind > 0 ? [`we lack ${formatCount(dotsBehind, 'change')}${lagTime(behindMs)}`] : []),
+    ...(isLag(aheadMs) ? [`it lacks ${formatCount(dotsAhead, 'change')}${lagTime(aheadMs)}`] : []),
   ]
 }
 
@@ -88,10 +88,10 @@ export function isClockSkewed(offsetMs: number | undefined): boolean {
 export function clockOf(offsetMs: number | undefined): string {
   if (offsetMs === undefined) return '?'
   if (!isClockSkewed(offsetMs)) return 'same'
-  return `${span(Math.abs(offsetMs))} ${offsetMs > 0 ? 'ahead' : 'behind'}`
+  return `${formatTimeSpan(Math.abs(offsetMs))} ${offsetMs > 0 ? 'ahead' : 'behind'}`
 }
 
-function linkOf(peer: PeerStatus, now: number): string {
-  const since = `${peer.direction === 'inbound' ? 'from it' : 'to it'}, ${span(peer.linkedMs ?? now - peer.connectedAt)}`
+function formatLink(peer: PeerStatus, now: number): string {
+  const since = `${peer.direction === 'inbound' ? 'from it' : 'to it'}, ${formatTimeSpan(peer.linkedMs ?? now - peer.connectedAt)}`
   return peer.gossip ? since : `${since}, no gossip`
 }

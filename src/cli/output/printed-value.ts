@@ -3,20 +3,22 @@ import { isCollection } from '../../api/data-types.ts'
 import type { SiblingView } from '../../api/daemon.ts'
 import { formatValue, isPlainText } from '../options/bytes.ts'
 import type { Form } from '../options/bytes.ts'
-import { print, printLine, say } from './output.ts'
+import { print, printLine, printToStderr } from './output.ts'
 import { collectionSummary } from '../../text/data-types.ts'
 
 export async function printValue(value: Uint8Array, form: Form): Promise<void> {
   if (form !== 'text') return printLine(formatValue(value, form))
   if (!process.stdout.isTTY) return print(value)
-  if (value.length === 0) return say('the value is empty')
+  if (value.length === 0) return printToStderr('the value is empty')
   if (isPlainText(value)) {
     await print(value)
     // So that the next prompt begins on a new line.
     if (value.at(-1) !== 10) await print('\n')
     return
   }
-  say('the value is not plain text, so it is shown escaped; a file or pipe gets its bytes')
+  printToStderr(
+    'the value is not plain text, so it is shown escaped; a file or pipe gets its bytes',
+  )
   await printLine(formatValue(value, form))
 }
 

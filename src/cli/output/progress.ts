@@ -2,7 +2,7 @@
 import { SingleBar } from 'cli-progress'
 
 import { whenInterrupted } from '../interrupt.ts'
-import { number } from '../../text/quantities.ts'
+import { formatNumber } from '../../text/quantities.ts'
 
 export class Progress {
   readonly #bar: SingleBar | undefined
@@ -26,8 +26,8 @@ export class Progress {
     this.#bar.start(measured ? total : 0, 0, { keys: '0' })
   }
 
-  at(done: number, keys: number): void {
-    this.#bar?.update(done, { keys: number(keys) })
+  update(done: number, keys: number): void {
+    this.#bar?.update(done, { keys: formatNumber(keys) })
   }
 
   stop(): void {

@@ -1,9 +1,9 @@
 /** The whole roster as text, for `hearsay fleet status`. */
 import type { RosterLeaf, RosterView } from '../../api/roster.ts'
 import { formatSize } from '../../config/units.ts'
-import { count, span } from '../../text/quantities.ts'
+import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import { grantText, memberState, namesOf, ticketState } from '../../text/roster.ts'
-import { styleFor, table } from './output.ts'
+import { styleFor, formatTable } from './output.ts'
 
 /** Rows of each kind, in a fleet with leaves or maps. Members are always all shown. */
 const ROWS_MAX = 10
@@ -14,13 +14,13 @@ export function rosterViewLines(view: RosterView, showsAll: boolean, now: number
   const leftOut: string[] = []
   const some = <T>(all: readonly T[], one: string, many?: string): T[] => {
     const rest = all.length - rowsMax
-    if (rest > 0) leftOut.push(count(rest, one, many))
+    if (rest > 0) leftOut.push(formatCount(rest, one, many))
     return all.slice(0, rowsMax)
   }
   const joinedLast = leaves.toSorted((a, b) => +a.joined - +b.joined)
   const owned = new Set(leaves.flatMap(({ name, ownMap }) => (ownMap ? [name] : [])))
   const ownedLast = maps.toSorted((a, b) => +owned.has(a.name) - +owned.has(b.name))
-  const peers = section(
+  const peers = formatSection(
     ['NAME', 'STATE', 'PEER ID'],
     [
       ...members.map((member) => [member.name, memberState(member), member.peer]),
@@ -36,18 +36,18 @@ export function rosterViewLines(view: RosterView, showsAll: boolean, now: number
       ]),
       ...some(removed, 'removal').map(({ name, peer, at, unconfirmed }) => [
         name,
-        `removed ${span(now - at)} ago${unconfirmed === 0 ? '' : `, not confirmed by ${unconfirmed}`}`,
+        `removed ${formatTimeSpan(now - at)} ago${unconfirmed === 0 ? '' : `, not confirmed by ${unconfirmed}`}`,
         peer,
       ]),
     ],
   )
   const sections = [
     ...peers,
-    ...section(
+    ...formatSection(
       ['MAP', 'SIZE'],
       some(ownedLast, 'map').map(({ name, bytesMax }) => [name, formatSize(bytesMax)]),
     ),
-    ...section(
+    ...formatSection(
       ['GRANT'],
       some(grants, 'grant').map((grant) => [grantText(grant)]),
     ),
@@ -61,14 +61,14 @@ export function rosterViewLines(view: RosterView, showsAll: boolean, now: number
   ]
 }
 
-function section(titles: string[], rows: string[][]): string[] {
+function formatSection(titles: string[], rows: string[][]): string[] {
   if (rows.length === 0) return []
-  const [head = '', ...lines] = table([titles, ...rows])
+  const [head = '', ...lines] = formatTable([titles, ...rows])
   return [styleFor(process.stdout)('dim', head), ...lines, '']
 }
 
 function leafState({ ownMap, joined, connected, lastSeen }: RosterLeaf, now: number): string {
-  const seen = lastSeen === undefined ? '' : `, seen ${span(now - lastSeen)} ago`
+  const seen = lastSeen === undefined ? '' : `, seen ${formatTimeSpan(now - lastSeen)} ago`
   const link = connected === true ? ', connected' : seen
   return `leaf${ownMap ? ' with its own map' : ''}${joined ? '' : ', has not joined'}${link}`
 }
@@ -77,10 +77,10 @@ function formatTotals({ members, leaves, maps = [], admin, isAdmin, isLeaf }: Ro
   const more =
     leaves === undefined
       ? ''
-      : `, ${count(leaves.length, 'leaf', 'leaves')}, ${count(maps.length, 'named map')}`
+      : `, ${formatCount(leaves.length, 'leaf', 'leaves')}, ${formatCount(maps.length, 'named map')}`
   const last =
     isLeaf === true
       ? 'this daemon is a leaf, and may not know the latest leaves and tickets'
       : `admin key ${admin} is ${isAdmin ? '' : 'not '}on this machine`
-  return `${count(members.length, 'member')}${more}; ${last}`
+  return `${formatCount(members.length, 'member')}${more}; ${last}`
 }

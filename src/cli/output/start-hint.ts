@@ -29,7 +29,7 @@ export function startHint(named: string, at: Surroundings, hearsayd: string): st
     return `Start it with: ${systemctl}${at.root ? ` (without systemd: ${hearsayd})` : ''}`
   }
   const dir = path.dirname(socket)
-  const own = settingsOf(at)
+  const own = localDaemonConfig(at)
   // If a socket is not in the directory of a map, only the settings here can tell to which map it belongs.
   const isApart = defaultSocket(at, own.data) !== own.socket.path
   const isOwn = own.socket.path === socket && !(isApart && own.data === defaultDataDir(at))
@@ -40,21 +40,21 @@ export function startHint(named: string, at: Surroundings, hearsayd: string): st
     return `Start one, with a new map in ${own.data}: ${hearsayd}`
   }
   if (hasMap(dir)) {
-    const isUsual = settingsOf(at, dir).socket.path === socket
+    const isUsual = localDaemonConfig(at, dir).socket.path === socket
     const rest = isUsual ? '' : ` --socket ${quote(socket)}`
     return `Start it with: ${hearsayd} --data ${quote(dir)}${rest}${key}`
   }
   if (defaultSocket(at, dir) !== socket) {
     return `Start it with: ${hearsayd} --data DIR --socket ${quote(socket)}, where DIR is the directory of its map`
   }
-  const near = [own.data, ...neighboursOf(dir)].filter(hasMap)
+  const near = [own.data, ...siblingDirectories(dir)].filter(hasMap)
   if (near.length === 0) return `Start one, with a new map: ${hearsayd} --data ${quote(dir)}`
   const sockets = new Set(near.map((data) => `--socket ${quote(defaultSocket(at, data))}`))
   return `There is no map in ${dir}. Did you mean ${[...sockets].join(' or ')}?`
 }
 
 /** The settings of a daemon that is started here. */
-function settingsOf(at: Surroundings, data?: string): DaemonConfig {
+function localDaemonConfig(at: Surroundings, data?: string): DaemonConfig {
   const flags = data === undefined ? [] : [{ path: ['data'], value: data, by: '--data' }]
   try {
     return resolveConfig({ at, flags })
@@ -69,7 +69,7 @@ function hasMap(dir: string): boolean {
   return existsSync(path.join(dir, 'format'))
 }
 
-function neighboursOf(dir: string): string[] {
+function siblingDirectories(dir: string): string[] {
   const parent = path.dirname(dir)
   try {
     const names = readdirSync(parent).slice(0, NEIGHBOURS_MAX)

@@ -11,7 +11,7 @@ import { isExpiryRecordName, keyOfCell } from '../../core/data-types/cells/cells
 import { isTombstone } from '../../core/data-types/counter/item-counts.ts'
 import { compareDots } from '../../core/map/item.ts'
 import type { Item } from '../../core/map/item.ts'
-import { contentOf } from '../../core/map/records/record-layout.ts'
+import { decodeRecordContent } from '../../core/map/records/record-layout.ts'
 import { HearsayError } from '../../errors.ts'
 import type { BackedUpMap, Backup } from '../../store/backup-dir.ts'
 import type { StoreRecord } from '../../store/store.ts'
@@ -31,7 +31,7 @@ export interface Forecast {
   newer: number
 }
 
-export function forecast(client: ControlClient, map: BackedUpMap): Promise<Forecast> {
+export function forecastRestore(client: ControlClient, map: BackedUpMap): Promise<Forecast> {
   return withBackup(map, async (backup) => {
     const { cluster } = await client.id()
     refuseOtherFleet(backup, cluster.id)
@@ -103,7 +103,7 @@ class Contents {
         this.#at = 0
         continue
       }
-      const content = contentOf(this.#slice[this.#at++]!)
+      const content = decodeRecordContent(this.#slice[this.#at++]!)
       if (typeof content === 'string') continue
       if (!('item' in content)) this.#context.set(content.actor, content.seen)
       // An expiry record is no value, nor is what a deleted counter leaves.

@@ -5,7 +5,7 @@ import { mapId } from '../../daemon/engine/cluster.ts'
 import { HearsayError } from '../../errors.ts'
 import { manifestOfMaps, mapsOfBackup } from '../../store/backup-dir.ts'
 import type { BackedUpMap } from '../../store/backup-dir.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
 
 export const nameOf = ({ mapName }: BackupManifest): string => mapName ?? DEFAULT_MAP
@@ -45,6 +45,6 @@ export function totalOf(maps: readonly BackupManifest[]) {
     dots: maps.reduce((sum, { dots }) => sum + dots, 0),
     /** The earliest moment. */
     asOf: new Date(at).toISOString(),
-    inMaps: maps.length > 1 ? ` in ${count(maps.length, 'map')}` : inOne,
+    inMaps: maps.length > 1 ? ` in ${formatCount(maps.length, 'map')}` : inOne,
   }
 }

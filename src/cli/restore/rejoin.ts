@@ -19,7 +19,7 @@ import type { StoreDirectory } from '../../store/store-directory.ts'
 import type { StoreBatch } from '../../store/store.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
 import { whenInterrupted } from '../interrupt.ts'
-import { say } from '../output/output.ts'
+import { printToStderr } from '../output/output.ts'
 import { nameOf } from './manifests.ts'
 import { withBackup } from './with-backup.ts'
 
@@ -39,11 +39,13 @@ export async function rejoin(
   const maps = withoutReaders(chosen)
   const identity = withIdentity ? await identityFor(maps[0]!.directory, data) : undefined
   // Opening gives the directory a private key, which would be in the way of the next attempt with another backup.
-  await forEachMap(maps, (map) => withBackup(map, check))
+  await forEachMap(maps, (map) => withBackup(map, verifyBackup))
   // A backup is private, so root must read it as root. Its files change their owner afterwards.
   const owner = foreignOwnerOf(data)
   const opened = await openDataDirectory(data, identity)
-  const removeHandler = whenInterrupted(() => say('interrupted; to restore, run the command again'))
+  const removeHandler = whenInterrupted(() =>
+    printToStderr('interrupted; to restore, run the command again'),
+  )
   try {
     const named = maps.filter(({ manifest }) => manifest.mapName !== undefined)
     if (named.length > 0) await writeMapsFormat(opened.path)
@@ -68,7 +70,7 @@ function withoutReaders(maps: readonly BackedUpMap[]): BackedUpMap[] {
   const names = formatFirstNames(read.map(({ manifest }) => nameOf(manifest)))
   const message = `not restored, because the leaf could only read them: ${names}. A reader copies its maps from a member. If no member has the values, use --revive`
   if (read.length === maps.length) throw new HearsayError('BAD_ARGUMENT', message)
-  if (read.length > 0) say(message)
+  if (read.length > 0) printToStderr(message)
   return maps.filter(({ manifest }) => manifest.role !== 'reader')
 }
 
@@ -84,7 +86,7 @@ async function forEachMap<T>(all: readonly T[], step: (one: T) => Promise<void>)
   if (errors.length > 0) throw errors[0]
 }
 
-async function check(backup: Backup): Promise<void> {
+async function verifyBackup(backup: Backup): Promise<void> {
   for await (const _checked of backup.records()) continue
 }
 

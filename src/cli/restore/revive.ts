@@ -11,7 +11,7 @@ import { readVisibleValues } from '../../core/data-types/read/shown.ts'
 import { DATABASES } from '../../core/data-types/cells/databases.ts'
 import { keysFrom } from '../../core/data-types/cells/user-keys.ts'
 import type { Item } from '../../core/map/item.ts'
-import { contentOf } from '../../core/map/records/record-layout.ts'
+import { decodeRecordContent } from '../../core/map/records/record-layout.ts'
 import { Replica } from '../../core/map/replica.ts'
 import { KindsView, Views } from '../../daemon/data/views.ts'
 import { clusterOf } from '../../daemon/engine/cluster.ts'
@@ -21,9 +21,9 @@ import { formatKey } from '../options/bytes.ts'
 import { Import } from '../../import/import-run.ts'
 import type { FileKey } from '../../import/file-key.ts'
 import { whenInterrupted } from '../interrupt.ts'
-import { say, warnOfClock } from '../output/output.ts'
+import { printToStderr, warnOfClock } from '../output/output.ts'
 import { Progress } from '../output/progress.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 import { createInitialSyncWaiter } from '../options/whole-map.ts'
 import type { WholeMapOptions } from '../options/whole-map.ts'
 import { compare } from './forecast.ts'
@@ -63,11 +63,11 @@ export function revive(
       }
     }
     const run = new Import(client, map.directory, { lines: false, onClockDoubt: warnOfClock })
-    const removeHandler = whenInterrupted(() => say(`interrupted; ${run.soFar}`))
+    const removeHandler = whenInterrupted(() => printToStderr(`interrupted; ${run.soFar}`))
     const progress = new Progress('reviving', undefined)
     try {
       const done = await run.run(toImportedKeys(replica, keys), (written) =>
-        progress.at(written, written),
+        progress.update(written, written),
       )
       return { keys: done, present: before - keys.size, expired }
     } finally {
@@ -85,7 +85,7 @@ async function refuseIfBehind(client: ControlClient, backup: Backup): Promise<vo
   if (unknown === 0) return
   throw new HearsayError(
     'NOT_HERE_YET',
-    `this daemon has not caught up with a peer, and has never seen ${count(unknown, 'value')} of the backup, which the fleet may still have: nothing was written. Try again when it has, or add --force`,
+    `this daemon has not caught up with a peer, and has never seen ${formatCount(unknown, 'value')} of the backup, which the fleet may still have: nothing was written. Try again when it has, or add --force`,
   )
 }
 
@@ -98,7 +98,7 @@ async function readMap(
   let expired = 0
   for await (const records of backup.records()) {
     for (const record of records) {
-      const content = contentOf(record)
+      const content = decodeRecordContent(record)
       if (typeof content === 'string' || !('item' in content)) continue
       const { item } = content
       if (!keyOfCell(item.key).startsWith(prefix)) continue
@@ -139,13 +139,13 @@ function* toImportedKeys(replica: Replica, keys: Iterable<string>): Generator<Fi
     const [first] = siblings
     if (first === undefined) continue
     const { kind } = shown[0]!
-    const parts = isCollection(kind) ? partsOf(replica, key, kind) : []
+    const parts = isCollection(kind) ? readCollectionElements(replica, key, kind) : []
     const operations = restoreOperations(key, { ...first, kind, parts, continued: false })
     yield { line: ++line, key: { key, siblings, ...(operations && { operations }) } }
   }
 }
 
-function partsOf(replica: Replica, key: Uint8Array, kind: Collection): Part[] {
+function readCollectionElements(replica: Replica, key: Uint8Array, kind: Collection): Part[] {
   const type = COLLECTIONS[kind]
   const pages = partPages(new KindsView(new Views(), () => replica), key, type)
   return [...pages].flat().flatMap((part) => elementRestoreWrites(type, part))

@@ -6,12 +6,12 @@
 import type { PeerStatus, Status } from '../../api/daemon.ts'
 import { evaluateChecks } from '../health/checks.ts'
 import { missingCount, createStatusPeerNamer } from '../output/names.ts'
-import { table } from '../output/output.ts'
+import { formatTable } from '../output/output.ts'
 import type { Style } from '../output/output.ts'
 import { isClockSkewed, clockOf, isSilent } from '../output/peer-lines.ts'
-import { formatByteSize, count, number, span } from '../../text/quantities.ts'
+import { formatByteSize, formatCount, formatNumber, formatTimeSpan } from '../../text/quantities.ts'
 import { holdsNoMap } from '../health/map-checks.ts'
-import { printable } from '../options/bytes.ts'
+import { sanitizeForTerminal } from '../options/bytes.ts'
 
 export interface Sample {
   status: Status
@@ -29,7 +29,11 @@ export interface FrameOptions {
 
 const PROBLEMS_MAX = 3
 
-export function frame(sample: Sample, before: Sample | undefined, options: FrameOptions): string[] {
+export function renderFrame(
+  sample: Sample,
+  before: Sample | undefined,
+  options: FrameOptions,
+): string[] {
   const { columns, rows, style, footer } = options
   const truncate = (line: string): string =>
     line.length > columns ? `${line.slice(0, columns - 1)}…` : line
@@ -47,7 +51,7 @@ export function frame(sample: Sample, before: Sample | undefined, options: Frame
   const body = [
     style('dim', truncate(header)),
     ...shown.map(({ line, well }) => (well ? truncate(line) : style('yellow', truncate(line)))),
-    ...(more > 0 ? [style('dim', truncate(`… and ${count(more, 'more peer')}`))] : []),
+    ...(more > 0 ? [style('dim', truncate(`… and ${formatCount(more, 'more peer')}`))] : []),
   ]
   const filled = [...head, ...body].slice(0, rows - 1)
   return [...filled, style('dim', truncate(footer))]
@@ -58,16 +62,16 @@ function renderTitle(status: Status, at: number): string {
   const state =
     completeness.state === 'complete-as-of' ? 'not complete as of now' : completeness.state
   const fleet = describeFleet(status)
-  return `${name}  hearsay ${version}  up ${span(upMs ?? at - startedAt)}  ${state}  ${fleet}  ${new Date(at).toISOString().slice(11, 19)}Z`
+  return `${name}  hearsay ${version}  up ${formatTimeSpan(upMs ?? at - startedAt)}  ${state}  ${fleet}  ${new Date(at).toISOString().slice(11, 19)}Z`
 }
 
 function describeFleet(status: Status): string {
   const { peers, leaf, leaves } = status
   if (leaf !== undefined)
-    return leaf.member ? `leaf of ${printable(leaf.member.name)}` : 'no member'
+    return leaf.member ? `leaf of ${sanitizeForTerminal(leaf.member.name)}` : 'no member'
   const missing = missingCount(status)
   return [
-    count(peers.length, 'peer'),
+    formatCount(peers.length, 'peer'),
     ...(missing === 0 ? [] : [`${missing} missing`]),
     ...(leaves?.listed ? [`${leaves.connected}/${leaves.listed} leaves`] : []),
   ].join(', ')
@@ -76,17 +80,19 @@ function describeFleet(status: Status): string {
 function renderSummary(sample: Sample, before: Sample | undefined): string[] {
   const { status } = sample
   const { context, store, memory, counters, transport, eventLoop } = status
-  const rate = rates(sample, before)
-  const gaps = context.gaps === 0 ? '' : `, ${count(context.gaps, 'gap')}`
+  const rate = computeRates(sample, before)
+  const gaps = context.gaps === 0 ? '' : `, ${formatCount(context.gaps, 'gap')}`
   const stalls =
-    eventLoop.stalls === 0 ? 'none' : `${number(eventLoop.stalls)}, ${span(eventLoop.stalledMs)}`
-  const sum = (name: string): string => number(counters[name] ?? 0)
-  return table([
+    eventLoop.stalls === 0
+      ? 'none'
+      : `${formatNumber(eventLoop.stalls)}, ${formatTimeSpan(eventLoop.stalledMs)}`
+  const sum = (name: string): string => formatNumber(counters[name] ?? 0)
+  return formatTable([
     [
       'map',
       holdsNoMap(status)
         ? 'default is not held here: choose one with --map'
-        : `${status.map ? `${status.map.name}: ` : ''}${count(status.keys, 'key')}, ${count(context.dots, 'change')} of ${count(context.actors, 'writer')}${gaps}`,
+        : `${status.map ? `${status.map.name}: ` : ''}${formatCount(status.keys, 'key')}, ${formatCount(context.dots, 'change')} of ${formatCount(context.actors, 'writer')}${gaps}`,
     ],
     [
       'host',
@@ -102,7 +108,7 @@ function renderSummary(sample: Sample, before: Sample | undefined): string[] {
     ],
     [
       'links',
-      `in ${rate((s) => s.transport.bytesReceived, 'bytes')}, out ${rate((s) => s.transport.bytesSent, 'bytes')}; dropped ${number(transport.messagesDropped)}, dials failed ${number(transport.dialsFailed)}`,
+      `in ${rate((s) => s.transport.bytesReceived, 'bytes')}, out ${rate((s) => s.transport.bytesSent, 'bytes')}; dropped ${formatNumber(transport.messagesDropped)}, dials failed ${formatNumber(transport.dialsFailed)}`,
     ],
     [
       'repair',
@@ -113,14 +119,14 @@ function renderSummary(sample: Sample, before: Sample | undefined): string[] {
 }
 
 /** Growth per second between two statuses; a dash while there is only one. */
-function rates(sample: Sample, before: Sample | undefined) {
+function computeRates(sample: Sample, before: Sample | undefined) {
   return (read: (status: Status) => number | undefined, unit?: 'bytes'): string => {
     const seconds = before === undefined ? 0 : (sample.at - before.at) / 1_000
     if (before === undefined || seconds <= 0) return '-'
     // The count is lower than before: the daemon was restarted.
     const grown = Math.max(0, (read(sample.status) ?? 0) - (read(before.status) ?? 0)) / seconds
     if (unit === 'bytes') return `${formatByteSize(Math.round(grown))}/s`
-    return `${grown < 10 ? grown.toFixed(1) : number(Math.round(grown))}/s`
+    return `${grown < 10 ? grown.toFixed(1) : formatNumber(Math.round(grown))}/s`
   }
 }
 
@@ -142,7 +148,7 @@ function peerTable(
     (a, b) => attentionScore(b) - attentionScore(a) || (nameOf(a) < nameOf(b) ? -1 : 1),
   )
   const header = ['PEER', 'STATE', 'LACK', 'FOR', 'COMPARED', 'CLOCK', 'GOSSIP', 'LAST REPAIR']
-  const [first = '', ...lines] = table([
+  const [first = '', ...lines] = formatTable([
     header,
     ...sorted.map((peer) => [nameOf(peer), ...peerRow(peer, now)]),
   ])
@@ -159,25 +165,25 @@ function attentionScore(peer: PeerStatus): number {
 function peerRow(peer: PeerStatus, now: number): string[] {
   const { lastDigest, dotsBehind, behindMs, lastReceipt } = peer
   return [
-    stateOf(peer),
-    dotsBehind === undefined ? '?' : number(dotsBehind),
-    behindMs === undefined ? '-' : span(behindMs),
-    lastDigest === undefined ? 'never' : `${span(now - lastDigest.at)} ago`,
+    formatPeerState(peer),
+    dotsBehind === undefined ? '?' : formatNumber(dotsBehind),
+    behindMs === undefined ? '-' : formatTimeSpan(behindMs),
+    lastDigest === undefined ? 'never' : `${formatTimeSpan(now - lastDigest.at)} ago`,
     clockOf(peer.clockOffsetMs),
     peer.gossip ? 'open' : 'none',
-    lastReceipt === undefined ? '-' : repairOf(lastReceipt),
+    lastReceipt === undefined ? '-' : formatRepairResult(lastReceipt),
   ]
 }
 
 /** One word, so that the columns fit. */
-function stateOf(peer: PeerStatus): string {
+function formatPeerState(peer: PeerStatus): string {
   if (isSilent(peer)) return 'silent'
   if (peer.repairing && (peer.dotsBehind ?? 0) > 0) return 'repairing'
   if (peer.lastDigest === undefined) return 'new'
   return peer.lastDigest.agreed ? 'agrees' : 'differs'
 }
 
-function repairOf({
+function formatRepairResult({
   outcome,
   reason,
   keysChanged,
@@ -185,5 +191,5 @@ function repairOf({
 }: NonNullable<PeerStatus['lastReceipt']>) {
   return outcome === 'failed'
     ? `failed: ${reason ?? '?'}`
-    : `${count(keysChanged, 'key')}, ${formatByteSize(messageBytes)}`
+    : `${formatCount(keysChanged, 'key')}, ${formatByteSize(messageBytes)}`
 }

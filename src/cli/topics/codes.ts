@@ -1,7 +1,7 @@
 /** `hearsay help codes`: what each code means and what to do. A code without an explanation does not compile. */
 import type { ErrorCode } from '../../errors.ts'
 import { ERROR_CODES } from '../../errors.ts'
-import { definitions } from './layout.ts'
+import { formatDefinitions } from './layout.ts'
 
 const MEANINGS: Record<ErrorCode, string> = {
   BAD_REQUEST:
@@ -186,7 +186,7 @@ const ALL = [
   ...Object.entries(LOGGED),
 ]
 
-export function codes(): string {
+export function errorCodesTopic(): string {
   return `
 ERROR CODES
 
@@ -195,16 +195,16 @@ meaning; messages may be reworded. Commands print "message (CODE)",
 with --json {"error":{"code","message"}}; the control socket answers
 {"code","message"} with a fitting HTTP status.
 
-${definitions(ERROR_CODES.map((code) => [code, MEANINGS[code]]))}
+${formatDefinitions(ERROR_CODES.map((code) => [code, MEANINGS[code]]))}
 
 ONLY IN THE LOG OF A DAEMON
 
-${definitions(Object.entries(LOGGED))}
+${formatDefinitions(Object.entries(LOGGED))}
 `
 }
 
 /** The explanation of a single code. */
 export function codeText(name: string): string | undefined {
   const found = ALL.find(([code]) => code === name.toUpperCase())
-  return found === undefined ? undefined : `${definitions([found])}\n`
+  return found === undefined ? undefined : `${formatDefinitions([found])}\n`
 }

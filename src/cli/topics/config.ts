@@ -5,7 +5,7 @@ import { PACKAGE_ROOT } from '../../version.ts'
 
 const CONFIG_DIR = path.join(PACKAGE_ROOT, 'config')
 
-export function config(): string {
+export function configTopic(): string {
   const settings = readFileSync(path.join(CONFIG_DIR, 'default.yaml'), 'utf8')
   return `
 SETTINGS OF HEARSAYD

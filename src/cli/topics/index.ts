@@ -3,10 +3,10 @@ import { readFileSync } from 'node:fs'
 import path from 'node:path'
 
 import { PACKAGE_ROOT } from '../../version.ts'
-import { codeText, codes } from './codes.ts'
-import { config } from './config.ts'
+import { codeText, errorCodesTopic } from './codes.ts'
+import { configTopic } from './config.ts'
 import { exitCodes } from './exit-codes.ts'
-import { metrics } from './metrics.ts'
+import { metricsTopic } from './metrics.ts'
 
 /** Where the build puts the topics that it makes from the manual. */
 export const HELP_DIR = path.join(PACKAGE_ROOT, 'dist/help')
@@ -208,7 +208,7 @@ export const TOPICS: Record<string, Topic> = {
   },
   config: {
     about: 'settings, profiles, all defaults',
-    source: config,
+    source: configTopic,
     seeAlso: ['security', 'clocks', 'repair'],
     words: ['configuration', 'settings', 'environment', 'defaults', 'profiles', 'yaml'],
   },
@@ -230,10 +230,15 @@ export const TOPICS: Record<string, Topic> = {
     seeAlso: ['consistency', 'leaves', 'maps'],
     words: ['terms', 'terminology'],
   },
-  metrics: { about: 'every metric', source: metrics, seeAlso: ['monitoring'], words: ['metric'] },
+  metrics: {
+    about: 'every metric',
+    source: metricsTopic,
+    seeAlso: ['monitoring'],
+    words: ['metric'],
+  },
   codes: {
     about: 'every error code, and what to do',
-    source: codes,
+    source: errorCodesTopic,
     seeAlso: ['exit-codes'],
     words: ['code', 'error', 'errors'],
   },

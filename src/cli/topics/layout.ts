@@ -4,17 +4,17 @@ export const COLUMNS = 80
 export const INDENT = '  '
 
 /** Each row is a term and the paragraphs that explain it. They stand indented below it. */
-export function definitions(rows: readonly (readonly string[])[]): string {
+export function formatDefinitions(rows: readonly (readonly string[])[]): string {
   return rows
     .flatMap(([term = '', ...paragraphs]) => [
-      wrapped(term, INDENT),
-      ...paragraphs.filter((text) => text !== '').map((text) => wrapped(text, INDENT.repeat(3))),
+      wrapText(term, INDENT),
+      ...paragraphs.filter((text) => text !== '').map((text) => wrapText(text, INDENT.repeat(3))),
     ])
     .join('\n')
 }
 
 /** Fills lines without splitting a word. The first line begins with `prefix`, and the others are indented as far. */
-export function wrapped(text: string, prefix = ''): string {
+export function wrapText(text: string, prefix = ''): string {
   const [first = '', ...words] = text.split(' ')
   const lines: string[] = []
   let line = `${prefix}${first}`

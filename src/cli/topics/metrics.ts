@@ -6,7 +6,7 @@ import { HTTP_METRICS } from '../../daemon/metrics/http-metrics.ts'
 import { MAP_METRICS } from '../../daemon/metrics/map-metrics.ts'
 import { GAUGES, PEER_GAUGES } from '../../daemon/metrics/metric-list.ts'
 import { REDIS_METRICS } from '../../daemon/metrics/redis-metrics.ts'
-import { definitions } from './layout.ts'
+import { formatDefinitions } from './layout.ts'
 
 function formatLabelledMetric({
   name,
@@ -20,7 +20,7 @@ function formatLabelledMetric({
   return [label === undefined ? name : `${name}{${label}="..."}`, help] as const
 }
 
-export function metrics(): string {
+export function metricsTopic(): string {
   const counters = COUNTERS.map(
     ({ name, help, from }) =>
       [
@@ -41,34 +41,34 @@ out, because node_exporter has the same names. config/alerts.yaml has alerts.
 
 GAUGES
 
-${definitions([...GAUGES, ...FLEET_GAUGES].map(({ name, help }) => [name, help]))}
+${formatDefinitions([...GAUGES, ...FLEET_GAUGES].map(({ name, help }) => [name, help]))}
 
 GAUGES OF EACH CONNECTED PEER
 
-${definitions(PEER_GAUGES.map(({ name, help }) => [`${name}{peer="12D3KooW..."}`, help]))}
+${formatDefinitions(PEER_GAUGES.map(({ name, help }) => [`${name}{peer="12D3KooW..."}`, help]))}
 
 GAUGES OF EACH DAEMON THAT IS MISSING
 
-${definitions(MEMBER_GAUGES.map(({ name, help }) => [`${name}{peer="12D3KooW...",name="..."}`, help]))}
+${formatDefinitions(MEMBER_GAUGES.map(({ name, help }) => [`${name}{peer="12D3KooW...",name="..."}`, help]))}
 
 COUNTERS
 
-${definitions(counters)}
+${formatDefinitions(counters)}
 
 LEAVES AND NAMED MAPS
 
-${definitions(MAP_METRICS.map(formatLabelledMetric))}
+${formatDefinitions(MAP_METRICS.map(formatLabelledMetric))}
 
 THE HTTP PORT
 
-${definitions(HTTP_METRICS.map(({ name, help }) => [name, help]))}
+${formatDefinitions(HTTP_METRICS.map(({ name, help }) => [name, help]))}
 
 TLS
 
-${definitions([formatLabelledMetric(CERTIFICATE_METRIC)])}
+${formatDefinitions([formatLabelledMetric(CERTIFICATE_METRIC)])}
 
 REDIS CLIENTS
 
-${definitions(REDIS_METRICS.map(formatLabelledMetric))}
+${formatDefinitions(REDIS_METRICS.map(formatLabelledMetric))}
 `
 }

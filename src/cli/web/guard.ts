@@ -33,7 +33,7 @@ export class Guard {
   }
 
   hasToken(request: Pick<IncomingMessage, 'headers'>): boolean {
-    const [given, own] = [Buffer.from(bearerOf(request)), Buffer.from(this.token)]
+    const [given, own] = [Buffer.from(bearerToken(request)), Buffer.from(this.token)]
     return given.length === own.length && timingSafeEqual(given, own)
   }
 
@@ -45,12 +45,12 @@ export class Guard {
   }
 
   /** Whether a request has the token of a link. A single one is used up. */
-  admits(request: Pick<IncomingMessage, 'headers'>): boolean {
-    return this.#single.delete(bearerOf(request)) || this.hasToken(request)
+  authenticate(request: Pick<IncomingMessage, 'headers'>): boolean {
+    return this.#single.delete(bearerToken(request)) || this.hasToken(request)
   }
 }
 
-function bearerOf({ headers }: Pick<IncomingMessage, 'headers'>): string {
+function bearerToken({ headers }: Pick<IncomingMessage, 'headers'>): string {
   return /^Bearer (\S+)$/i.exec(headers.authorization ?? '')?.[1] ?? ''
 }
 

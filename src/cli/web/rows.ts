@@ -12,7 +12,7 @@ import { stripDatabasePrefix } from '../../core/data-types/cells/databases.ts'
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { HearsayError } from '../../errors.ts'
 import { formatKey } from '../options/bytes.ts'
-import { escaped } from '../../text/escapes.ts'
+import { escapeBytes } from '../../text/escapes.ts'
 import type { Row, Rows } from '../../api/web-ui.ts'
 import { folderEnds } from '../../text/folders.ts'
 
@@ -46,7 +46,7 @@ export async function rowsOf(
       if (folder !== undefined && startsWith(listed.key, folder)) continue
       folder = folderOf(listed.key, prefix.length)
       rows.push(folder === undefined ? keyRow(listed, prefix) : folderRow(folder, prefix))
-      from = folder === undefined ? listed.key : lastOf(folder)
+      from = folder === undefined ? listed.key : lastKeyInFolder(folder)
     }
     if (count < limit) return { rows }
     step = folder === undefined ? step * 2 : STEP_MIN
@@ -120,7 +120,7 @@ function startsWith(key: Uint8Array, start: Uint8Array): boolean {
 }
 
 /** The greatest key that a folder can have. */
-function lastOf(folder: Uint8Array): Uint8Array {
+function lastKeyInFolder(folder: Uint8Array): Uint8Array {
   const last = new Uint8Array(KEY_BYTES_MAX).fill(0xff)
   last.set(folder)
   return last
@@ -148,7 +148,7 @@ function keyRow(listed: ListedKey, { length }: Uint8Array): Row {
 
 function previewOf(value: Buffer): string {
   const start = truncateAtUtf8Boundary(value, PREVIEW_BYTES)
-  return escaped(isUtf8(start) ? Buffer.from(start.toString().replaceAll(/\s+/g, ' ')) : start)
+  return escapeBytes(isUtf8(start) ? Buffer.from(start.toString().replaceAll(/\s+/g, ' ')) : start)
 }
 
 /** The beginning of a text, without a part of a character at its end. */

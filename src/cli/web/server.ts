@@ -21,7 +21,7 @@ import { CLIENT_TIMEOUT_MS, LINE_BYTES_MAX } from '../../control/format/limits.t
 import { percentEncode, queryBytes, queryOf } from '../../control/format/percent.ts'
 import { HearsayError } from '../../errors.ts'
 import { PACKAGE_ROOT } from '../../version.ts'
-import { examine } from '../commands/doctor.ts'
+import { collectFindings } from '../commands/doctor.ts'
 import type { Access, Rows, Session } from '../../api/web-ui.ts'
 import { MAP_HEADER } from '../../api/web-ui.ts'
 import { changesOf } from './changes.ts'
@@ -80,14 +80,14 @@ export async function startWeb(
   port: number,
   readOnly = false,
 ): Promise<Web> {
-  const inMap = connections(daemon)
+  const inMap = createConnectionFactory(daemon)
   const server = createServer()
   await listen(server, port)
   const { port: own } = server.address() as AddressInfo
   const guard = new Guard()
   server.on('request', (request, response) => {
     for (const [name, value] of Object.entries(HEADERS)) response.setHeader(name, value)
-    answer({ inMap, guard, readOnly }, request, response).catch((error: unknown) =>
+    handleRequest({ inMap, guard, readOnly }, request, response).catch((error: unknown) =>
       fail(response, error),
     )
   })
@@ -122,7 +122,7 @@ interface Connection {
 const CLIENTS_MAX = 16
 
 /** Throws BAD_ARGUMENT, and so does the result. */
-function connections(daemon: DaemonAddress): (map: string | undefined) => Connection {
+function createConnectionFactory(daemon: DaemonAddress): (map: string | undefined) => Connection {
   const connect = (address: DaemonAddress): Connection => {
     return { client: new ControlClient(address), endpoint: endpointOf(address) }
   }
@@ -147,24 +147,25 @@ interface Site {
   readOnly: boolean
 }
 
-async function answer(
+async function handleRequest(
   { inMap, guard, readOnly }: Site,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
   const foreign = guard.crossOriginReason(request)
-  if (foreign !== undefined) return refuse(response, foreign)
+  if (foreign !== undefined) return sendForbidden(response, foreign)
   const { method = '', url = '' } = request
-  if (!url.startsWith('/') || !URL.canParse(url, ORIGIN)) return refuse(response, 'no such address')
+  if (!url.startsWith('/') || !URL.canParse(url, ORIGIN))
+    return sendForbidden(response, 'no such address')
   const { pathname } = new URL(url, ORIGIN)
   const file = FILES[pathname]
   if (method === 'GET' && file !== undefined) return sendFile(response, file)
   const name = `${method} ${pathname}`
-  if (name === 'POST /session' && guard.admits(request)) {
+  if (name === 'POST /session' && guard.authenticate(request)) {
     return sendJson(response, { token: guard.token } satisfies Session)
   }
   if (!guard.hasToken(request)) {
-    return refuse(response, 'open the link that "hearsay web" has printed')
+    return sendForbidden(response, 'open the link that "hearsay web" has printed')
   }
   const map = request.headers[MAP_HEADER]
   const context = { ...inMap(typeof map === 'string' ? unescape(map) : undefined), readOnly }
@@ -176,7 +177,7 @@ async function answer(
   if (name === 'GET /maps') return sendJson(response, await mapNames(context))
   if (name === 'GET /key') return proxy(context, request, response, keyPath(url))
   if (name === 'GET /rows') return sendJson(response, await fetchRows(context, url, response))
-  if (name === 'GET /doctor') return sendJson(response, await examine(context.client))
+  if (name === 'GET /doctor') return sendJson(response, await collectFindings(context.client))
   if (name === 'GET /changes') return sendChanges(context, url, response)
   response.writeHead(404).end()
 }
@@ -192,7 +193,7 @@ async function mapNames({ client }: Context): Promise<string[]> {
   return (await client.maps()).map(({ name }) => name)
 }
 
-function refuse(response: ServerResponse, why: string): void {
+function sendForbidden(response: ServerResponse, why: string): void {
   response.writeHead(403, { 'content-type': 'text/plain; charset=utf-8' }).end(`${why}\n`)
 }
 
@@ -237,7 +238,7 @@ async function proxy(
 ): Promise<void> {
   const ended = new AbortController()
   response.once('close', () => ended.abort())
-  const body = request.method === 'POST' ? await bodyOf(request) : undefined
+  const body = request.method === 'POST' ? await readBody(request) : undefined
   const { status, message } = await sendAndAwaitHeaders(endpoint, {
     method: request.method as Call['method'],
     path: target,
@@ -250,7 +251,7 @@ async function proxy(
   await pipeline(message, response)
 }
 
-async function bodyOf(request: IncomingMessage): Promise<Buffer> {
+async function readBody(request: IncomingMessage): Promise<Buffer> {
   const body = await readAtMost(request, LINE_BYTES_MAX)
   if (body === undefined) throw new HearsayError('VALUE_TOO_LARGE', 'the value is too large')
   return body

@@ -69,7 +69,8 @@ export async function* boundedWrites<A extends WriteAnswer | BlockAnswer>(
         )
       } finally {
         // Also before an error, so that the caller knows how far the write came.
-        for (const answer of answers) yield { ...answer, line: (line += linesOf(answer)) }
+        for (const answer of answers)
+          yield { ...answer, line: (line += countAcknowledgedLines(answer)) }
       }
     }
   } finally {
@@ -77,12 +78,12 @@ export async function* boundedWrites<A extends WriteAnswer | BlockAnswer>(
   }
 }
 
-function linesOf(answer: WriteAnswer | BlockAnswer): number {
+function countAcknowledgedLines(answer: WriteAnswer | BlockAnswer): number {
   return 'writes' in answer ? answer.writes : 1
 }
 
 function unacknowledgedLines(block: Line[], answers: (WriteAnswer | BlockAnswer)[]): Line[] {
-  return block.slice(answers.reduce((sum, answer) => sum + linesOf(answer), 0))
+  return block.slice(answers.reduce((sum, answer) => sum + countAcknowledgedLines(answer), 0))
 }
 
 function mayRepeat(error: unknown, lines: Line[]): boolean {

@@ -68,7 +68,7 @@ export class KindsClient {
 
   /** Every field of a hash with the value that is shown, in byte order. */
   fields(key: Uint8Array): Promise<Stream<Field>> {
-    return this.#parts(key, 'fields', fieldOfJson)
+    return this.#streamParts(key, 'fields', fieldOfJson)
   }
 
   /** Every field with all its concurrent values, also where a value of another type is shown. */
@@ -78,7 +78,7 @@ export class KindsClient {
 
   /** Every member of a set, in byte order. */
   members(key: Uint8Array): Promise<Stream<Uint8Array>> {
-    return this.#parts(key, 'members', memberOfJson)
+    return this.#streamParts(key, 'members', memberOfJson)
   }
 
   /** Every member of a set, also where a value of another type is shown. */
@@ -103,7 +103,7 @@ export class KindsClient {
     return { found: true, completeness: found.completeness, score, rank: found.rank! }
   }
 
-  #parts<T>(key: Uint8Array, parts: PartsName, decode: (object: JsonObject) => T) {
+  #streamParts<T>(key: Uint8Array, parts: PartsName, decode: (object: JsonObject) => T) {
     return this.#keys.stream(key, { parts }, decode)
   }
 }

@@ -151,7 +151,7 @@ export function send(endpoint: Endpoint, call: Call, kept?: Agent): Sent {
   const answered = new Promise<Answer>((resolve, reject) => {
     // Stays until the request ends: a request body may fail after the answer has begun.
     sent.on('error', (error) => reject(connectionError(endpoint, error, sent)))
-    sent.once('response', (message) => resolve(answerOf(endpoint, message, call)))
+    sent.once('response', (message) => resolve(validateResponse(endpoint, message, call)))
   })
   return { sent, answered }
 }
@@ -178,7 +178,7 @@ function abortWhenSilent(endpoint: Endpoint, message: IncomingMessage, limitMs: 
 }
 
 /** Checks that a response comes from hearsay, and turns an error status into a `HearsayError`. */
-async function answerOf(
+async function validateResponse(
   endpoint: Endpoint,
   message: IncomingMessage,
   { accept = [], refusesSyncing = false }: Call,

@@ -1,7 +1,7 @@
 /** How a client sends a request to a daemon, and reads the answer. */
 import type { Agent } from 'node:http'
 import type { Completeness, DotView, SiblingView } from '../../api/daemon.ts'
-import { surroundings } from '../../config/config.ts'
+import { processEnvironment } from '../../config/config.ts'
 import { findDaemon } from '../../config/find-daemon.ts'
 import type { DaemonAddress, MapOptions, UrlOptions } from '../../config/find-daemon.ts'
 import { HearsayError } from '../../errors.ts'
@@ -51,7 +51,7 @@ export class Requests {
     this.address =
       socketPath !== undefined && url === undefined
         ? { socketPath, ...(map === undefined ? {} : { map }) }
-        : findDaemon(surroundings(), { ...options, socket: socketPath })
+        : findDaemon(processEnvironment(), { ...options, socket: socketPath })
     this.endpoint = endpointOf(this.address)
     this.#kept =
       shared.get(options) ??

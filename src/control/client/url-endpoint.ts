@@ -6,7 +6,7 @@ import type { TLSSocket } from 'node:tls'
 import type { AtUrl } from '../../config/find-daemon.ts'
 import { readTokens, describeTokenFileError } from '../../config/token-file.ts'
 import { HearsayError } from '../../errors.ts'
-import { trusting, USER_AGENT } from '../../util/outbound.ts'
+import { trustAnchorOptions, USER_AGENT } from '../../util/outbound.ts'
 import { END_MARKER_HEADER, SENT_PATH_HEADER } from '../format/headers.ts'
 import type { Endpoint, Outgoing } from './http.ts'
 import { isLoopbackHost } from '../../text/addresses.ts'
@@ -58,7 +58,7 @@ export class UrlEndpoint implements Endpoint {
         ...(path.includes('/keys/') && { [SENT_PATH_HEADER]: path.split('?', 1)[0] }),
         authorization: `Bearer ${this.#latestToken()}`,
       },
-      ...trusting(this.#ca),
+      ...trustAnchorOptions(this.#ca),
     }
     const sent = this.#protocol.request(this.#url, options)
     sent.setSocketKeepAlive(true, KEEP_ALIVE_MS)

@@ -67,7 +67,7 @@ export function parseImportedKey(object: JsonObject): ImportedKey & { missing: n
     const key = requiredBytes(object, 'key')
     const missing = Math.max(0, Number(object.siblingCount ?? 1) - 1)
     const siblings = [importedValue(object)]
-    return { key, siblings, missing, ...restorableOf(key, object, object) }
+    return { key, siblings, missing, ...parseRestorableState(key, object, object) }
   }
   refuseUnknownFields(object, ENTRY_FIELDS)
   const key = requiredBytes(object, 'key')
@@ -80,20 +80,20 @@ export function parseImportedKey(object: JsonObject): ImportedKey & { missing: n
     refuseUnknownFields(one, SIBLING_FIELDS)
     return importedValue(one)
   })
-  const restorable = restorableOf(key, objectOf(siblings[0], 'a sibling'), object)
+  const restorable = parseRestorableState(key, objectOf(siblings[0], 'a sibling'), object)
   return { key, siblings: values, missing: 0, ...restorable }
 }
 
 /** `shown`: the visible value of the key. `entry`: the object with its fields or members. */
-function restorableOf(
+function parseRestorableState(
   key: Uint8Array,
   shown: JsonObject,
   entry: JsonObject,
 ): Pick<ImportedKey, 'operations' | 'continued'> {
   const kind = shown.kind as SiblingView['kind']
   const continued = entry.continued === true
-  const value = valueOf(shown)
-  const parts = isCollection(kind) ? partsOf(entry, COLLECTIONS[kind]) : undefined
+  const value = parseValue(shown)
+  const parts = isCollection(kind) ? parseParts(entry, COLLECTIONS[kind]) : undefined
   const whole = { kind, value, ...requestedExpiryOf(shown), ...(parts && { parts }), continued }
   // Only an export has the contents of a collection.
   const operations = restoreOperations(key, whole) ?? (parts && [])
@@ -101,7 +101,7 @@ function restorableOf(
   return { operations, ...(continued ? { continued } : {}) }
 }
 
-function partsOf(object: JsonObject, type: CollectionType): Part[] {
+function parseParts(object: JsonObject, type: CollectionType): Part[] {
   const list = object[type.parts] ?? []
   if (!Array.isArray(list)) throw badRequest(`"${type.parts}" must be a list`)
   return list.map((one) => partOfJson(type, objectOf(one, `one of "${type.parts}"`)))
@@ -110,12 +110,12 @@ function partsOf(object: JsonObject, type: CollectionType): Part[] {
 const KNOWN_KINDS = new Set<unknown>(VALUE_KINDS.filter((kind) => kind !== 'unknown'))
 
 /** An export gives no value to a collection. */
-function valueOf(object: JsonObject): Uint8Array {
+function parseValue(object: JsonObject): Uint8Array {
   return isCollection(object.kind) ? new Uint8Array(0) : requiredBytes(object, 'value')
 }
 
 function importedValue(object: JsonObject): ImportedValue {
-  const value = valueOf(object)
+  const value = parseValue(object)
   const isKnown = object.kind === undefined || KNOWN_KINDS.has(object.kind)
   const unknown = isKnown ? {} : { unknownKind: true as const }
   return { value, ...requestedExpiryOf(object), ...fixedOf(object), ...unknown }

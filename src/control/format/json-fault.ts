@@ -20,22 +20,22 @@ export interface TextPlace {
 }
 
 export function notJson(text: string, cause: unknown, start?: TextPlace): HearsayError {
-  return new HearsayError('BAD_REQUEST', `not JSON: ${reasonOf(text, start)}`, { cause })
+  return new HearsayError('BAD_REQUEST', `not JSON: ${explainSyntaxError(text, start)}`, { cause })
 }
 
-function reasonOf(text: string, start: TextPlace = { line: 1, column: 1 }): string {
+function explainSyntaxError(text: string, start: TextPlace = { line: 1, column: 1 }): string {
   if (text.length > EXPLAINED_CHARACTERS_MAX) return 'it is incomplete or damaged'
-  const at = faultOf(text)
+  const at = findSyntaxErrorOffset(text)
   if (at === undefined) return 'it ends too early'
   const before = text.slice(0, at)
   const further = before.split('\n').length - 1
   const column = at - before.lastIndexOf('\n') + (further === 0 ? start.column - 1 : 0)
   const place =
     further === 0 ? `column ${column}` : `line ${start.line + further}, column ${column}`
-  return `${nameOf(text, at)} at ${place}`
+  return `${describeCharacter(text, at)} at ${place}`
 }
 
-function nameOf(text: string, at: number): string {
+function describeCharacter(text: string, at: number): string {
   const character = String.fromCodePoint(text.codePointAt(at) ?? 0)
   const number = `U+${(text.codePointAt(at) ?? 0).toString(16).toUpperCase().padStart(4, '0')}`
   if (/[\u201c-\u201f\u2018-\u201b\u00ab\u00bb]/.test(character)) {
@@ -52,7 +52,7 @@ function nameOf(text: string, at: number): string {
 }
 
 /** The index of the first wrong character; undefined if the text ends too early. */
-function faultOf(text: string): number | undefined {
+function findSyntaxErrorOffset(text: string): number | undefined {
   const open: string[] = []
   /** What may come next: a value, a name, or a separator. */
   let expected = 'value'

@@ -10,7 +10,7 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { HearsayError } from '../../errors.ts'
-import { nearest } from '../../util/nearest.ts'
+import { findClosestName } from '../../util/nearest.ts'
 import { notJson } from './json-fault.ts'
 import type { TextPlace } from './json-fault.ts'
 
@@ -135,7 +135,7 @@ export function refuseUnknownFields(object: JsonObject, known: Set<string>): voi
   for (const name in object) {
     if (known.has(name)) continue
     const span = /^(?:ttl|lease|expir)/i.test(name) && known.has('expiresAt')
-    const meant = nearest(name, known) ?? (span ? 'expiresAt' : undefined)
+    const meant = findClosestName(name, known) ?? (span ? 'expiresAt' : undefined)
     const proposal =
       meant === undefined
         ? `; known are ${[...known].join(', ')}`

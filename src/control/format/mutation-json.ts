@@ -11,7 +11,7 @@ import { argumentOf, OPERATIONS, parseScoreText, formatScore } from '../../api/d
 import type { ArgumentType, OperationName } from '../../api/data-types.ts'
 import type { Operation } from '../../api/daemon.ts'
 import { HearsayError } from '../../errors.ts'
-import { nearest } from '../../util/nearest.ts'
+import { findClosestName } from '../../util/nearest.ts'
 import {
   requestedExpiryOf,
   badRequest,
@@ -42,18 +42,21 @@ const CODECS: Record<ArgumentType, Codec> = {
     read: (object, name) => requiredBytes(object, name as BytesName),
     write: (name, bytes: Uint8Array) => bytesField(name as BytesName, bytes),
   },
-  integer: { read: bigintOf, write: (name, integer: bigint) => `"${name}":"${integer}"` },
-  decimal: { read: decimalOf, write: (name, text: string) => `"${name}":${JSON.stringify(text)}` },
+  integer: { read: parseBigintField, write: (name, integer: bigint) => `"${name}":"${integer}"` },
+  decimal: {
+    read: parseDecimalField,
+    write: (name, text: string) => `"${name}":${JSON.stringify(text)}`,
+  },
   score: {
-    read: scoreOf,
+    read: parseScoreField,
     write: (name, score: number) =>
       Number.isFinite(score)
         ? plainField(name, score)
         : `"${name}":"${Number.isNaN(score) ? score : formatScore(score)}"`,
   },
-  index: { read: indexOf, write: plainField },
+  index: { read: parseIndexField, write: plainField },
   moment: { read: (object) => requestedExpiryOf(object).expiresAt, write: plainField },
-  flag: { read: flagOf, write: plainField },
+  flag: { read: parseFlagField, write: plainField },
 }
 
 function plainField(name: string, value: number | boolean): string {
@@ -173,12 +176,12 @@ const OTHER_NAMES: Record<string, Op> = { set: 'put', del: 'delete', remove: 'de
 function unknownOpError(op: unknown): Error {
   const known = Object.keys(FIELDS)
   const text = typeof op === 'string' ? op.toLowerCase() : ''
-  const meant = Object.hasOwn(OTHER_NAMES, text) ? OTHER_NAMES[text] : nearest(text, known)
+  const meant = Object.hasOwn(OTHER_NAMES, text) ? OTHER_NAMES[text] : findClosestName(text, known)
   const proposal = meant === undefined ? '' : `; did you mean "${meant}"?`
   return badRequest(`"op" must be one of ${known.join(', ')}${proposal}`)
 }
 
-function bigintOf(object: JsonObject, name: string): bigint | undefined {
+function parseBigintField(object: JsonObject, name: string): bigint | undefined {
   const value = object[name]
   if (value === undefined) return undefined
   const isDigits = typeof value === 'string' && /^-?\d{1,19}$/.test(value)
@@ -186,13 +189,13 @@ function bigintOf(object: JsonObject, name: string): bigint | undefined {
   throw badRequest(`"${name}" must be an integer; one of more than 15 digits as text`)
 }
 
-function flagOf(object: JsonObject, name: string): true | undefined {
+function parseFlagField(object: JsonObject, name: string): true | undefined {
   const value = object[name]
   if (value === undefined || typeof value === 'boolean') return value || undefined
   throw badRequest(`"${name}" must be true or false`)
 }
 
-function decimalOf(object: JsonObject, name: string): string | undefined {
+function parseDecimalField(object: JsonObject, name: string): string | undefined {
   const value = object[name]
   if (value === undefined) return undefined
   const text = typeof value === 'number' || typeof value === 'string' ? String(value) : ''
@@ -200,7 +203,7 @@ function decimalOf(object: JsonObject, name: string): string | undefined {
   throw badRequest(`"${name}" must be a finite number; as text it keeps all its digits`)
 }
 
-function scoreOf(object: JsonObject, name: string): number | undefined {
+function parseScoreField(object: JsonObject, name: string): number | undefined {
   const value = object[name]
   if (value === undefined) return undefined
   const score = typeof value === 'string' ? parseScoreText(value) : value
@@ -208,7 +211,7 @@ function scoreOf(object: JsonObject, name: string): number | undefined {
   throw badRequest(`"${name}" must be a number, "inf" or "-inf"`)
 }
 
-function indexOf(object: JsonObject, name: string): number | undefined {
+function parseIndexField(object: JsonObject, name: string): number | undefined {
   const value = object[name]
   if (value === undefined || Number.isSafeInteger(value)) return value as number | undefined
   throw badRequest(`"${name}" must be an integer`)

@@ -36,7 +36,7 @@ export class Connection {
 export class Connections {
   readonly counts = { connections: 0, rejectedConnections: 0, timeouts: 0, requests: 0 }
   readonly #limits: PortLimits
-  /** By `endsOf`, which is the same for a TLS socket and the TCP socket below it. */
+  /** By `connectionKey`, which is the same for a TLS socket and the TCP socket below it. */
   readonly #all = new Map<string, Connection>()
   /** The anonymous connections of each address, the oldest first. */
   readonly #anonymous = new Map<string, Set<Connection>>()
@@ -60,8 +60,8 @@ export class Connections {
   }
 
   /** Undefined if the connection has been closed. */
-  of(socket: Socket): Connection | undefined {
-    return this.#all.get(endsOf(socket))
+  findBySocket(socket: Socket): Connection | undefined {
+    return this.#all.get(connectionKey(socket))
   }
 
   accept(socket: Socket): void {
@@ -69,7 +69,7 @@ export class Connections {
     this.counts.connections++
     const connection = new Connection(socket.setKeepAlive(true, KEEP_ALIVE_MS))
     const { address } = connection
-    const ends = endsOf(socket)
+    const ends = connectionKey(socket)
     this.#all.set(ends, connection)
     this.#ends.set(connection, ends)
     this.#anonymous.set(address, (this.#anonymous.get(address) ?? new Set()).add(connection))
@@ -79,7 +79,7 @@ export class Connections {
 
   /** Notes a request whose headers have arrived. */
   begin(request: IncomingMessage, response: ServerResponse): void {
-    const connection = this.of(request.socket)
+    const connection = this.findBySocket(request.socket)
     if (connection === undefined) return
     this.counts.requests++
     connection.socket = request.socket
@@ -165,6 +165,6 @@ export class Connections {
   }
 }
 
-function endsOf({ remoteAddress, remotePort, localAddress }: Socket): string {
+function connectionKey({ remoteAddress, remotePort, localAddress }: Socket): string {
   return `${remoteAddress} ${remotePort} ${localAddress}`
 }

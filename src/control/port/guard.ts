@@ -6,7 +6,7 @@ import { ThrottledLog } from '../../util/throttled-log.ts'
 import { httpError } from '../format/http-errors.ts'
 import { WRITE_ROUTE } from '../routes/write.ts'
 import { checkTokenAccess } from '../server/access.ts'
-import { overloaded } from '../server/context.ts'
+import { overloadedError } from '../server/context.ts'
 import { mapInPath } from '../server/map-choice.ts'
 import { onRequestEnd } from '../server/request-end.ts'
 import type { Connection, Connections } from './connections.ts'
@@ -44,7 +44,7 @@ export class Guard {
   /** An `onRequest` hook. It does not call `done` if it has answered. */
   admit(request: FastifyRequest, reply: FastifyReply, done: (error?: Error) => void): void {
     const { tokens, connections } = this.#parts
-    const connection = connections.of(request.raw.socket)
+    const connection = connections.findBySocket(request.raw.socket)
     if (connection === undefined) return void request.raw.socket.destroy()
     if (isPreflight(request.raw)) return this.#answerPreflight(request, reply)
     const token = BEARER.exec(request.headers.authorization ?? '')?.[1]
@@ -83,10 +83,10 @@ export class Guard {
   #reserve(request: FastifyRequest, reply: FastifyReply): HearsayError | undefined {
     const { connections, limits, watchesMax } = this.#parts
     if (connections.unsentBytes > limits.unsentBytesMax)
-      return overloaded('too many large responses are waiting for their readers')
+      return overloadedError('too many large responses are waiting for their readers')
     if (request.routeOptions.url !== '/v1/watch') return undefined
     if (this.#watches >= watchesMax)
-      return overloaded(`the TCP port has ${watchesMax} watchers, half of limits.watchersMax`)
+      return overloadedError(`the TCP port has ${watchesMax} watchers, half of limits.watchersMax`)
     this.#watches++
     onRequestEnd(reply, () => this.#watches--)
     return undefined

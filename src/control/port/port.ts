@@ -44,7 +44,7 @@ export async function startHttpPort(options: HttpPortOptions): Promise<HttpPort>
   const limits = { ...PORT_LIMITS, ...options.limits }
   limits.connectionsMax = capConnectionsByFileLimit(limits.connectionsMax)
   const certificate = certificateOf('http', http, log)
-  const tcp = tcpOf(http, certificate !== undefined)
+  const tcp = parseListenAddress(http, certificate !== undefined)
   const connections = new Connections(limits)
   // A request with a new token can cause the reload. Its connection stays, because by then it has that token.
   const tokens: Tokens = new Tokens(http.tokens ?? [], log, () =>
@@ -65,7 +65,7 @@ export async function startHttpPort(options: HttpPortOptions): Promise<HttpPort>
   let port = 0
   const server = await serveApi(api, async (listener) => {
     certificate?.serve(listener as unknown as TlsServer)
-    supervise(listener, connections, origins)
+    superviseConnections(listener, connections, origins)
     port = await listenOnPort(listener, tcp)
   })
   const checks = setInterval(() => {
@@ -93,7 +93,11 @@ export async function startHttpPort(options: HttpPortOptions): Promise<HttpPort>
   }
 }
 
-function supervise(server: Server, connections: Connections, origins: readonly string[]): void {
+function superviseConnections(
+  server: Server,
+  connections: Connections,
+  origins: readonly string[],
+): void {
   // Node's limit would refuse the newest connection, which may be the one with a token.
   server.maxConnections = Infinity
   server.on('connection', (socket) => connections.accept(socket))
@@ -108,7 +112,10 @@ function supervise(server: Server, connections: Connections, origins: readonly s
 }
 
 /** Throws BAD_CONFIG. */
-function tcpOf({ listen, tokens = [], behindTlsProxy }: Settings, hasTls: boolean): TcpAddress {
+function parseListenAddress(
+  { listen, tokens = [], behindTlsProxy }: Settings,
+  hasTls: boolean,
+): TcpAddress {
   if (listen === undefined) throw badConfig('http.tokens needs http.listen, such as 127.0.0.1:7480')
   const tcp = tcpAddressOf('http.listen', listen)
   if (tokens.length === 0) {

@@ -56,7 +56,7 @@ export class Tokens {
 
   /** Undefined for a wrong token. The files are checked before a token is refused, so a new one works at once. */
   grantOf(token: string, map?: string): Grant | undefined {
-    const hash = hashOf(token)
+    const hash = hashToken(token)
     const grant = this.#find(hash, map)
     if (grant !== undefined) return grant
     this.reload()
@@ -96,7 +96,7 @@ export class Tokens {
   }
 }
 
-function hashOf(token: string): Buffer {
+function hashToken(token: string): Buffer {
   return createHash('sha256').update(token).digest()
 }
 
@@ -107,7 +107,7 @@ function load({ file, access, map = DEFAULT_MAP }: TokenFile): Loaded {
     if (!stat.isFile()) throw new Error('it is not a regular file')
     if (!isPrivate(stat, processCredentials()))
       throw new Error(`others can read it; ${privacyAdvice(file, stat)}`)
-    const grants = readTokens(file).map((token) => ({ hash: hashOf(token), access, map }))
+    const grants = readTokens(file).map((token) => ({ hash: hashToken(token), access, map }))
     return { file, access, map, version, grants }
   } catch (error) {
     const fault = `http.tokens: ${describeTokenFileError(file, error)}`

@@ -8,10 +8,15 @@ import { badRequest, bytesOfBase64 } from '../format/json.ts'
 import { LINE_BYTES_MAX } from '../format/limits.ts'
 import { queryBytes } from '../format/percent.ts'
 import type { App } from '../schemas/openapi.ts'
-import { answer, binary, COMPLETENESS_HEADERS, named } from '../schemas/responses.ts'
+import {
+  jsonOrErrorResponse,
+  binary,
+  COMPLETENESS_HEADERS,
+  componentRef,
+} from '../schemas/responses.ts'
 import { Appends } from '../server/appends.ts'
 import type { Batch } from '../server/appends.ts'
-import { noMemory } from '../server/context.ts'
+import { outOfMemoryError } from '../server/context.ts'
 import type { ControlContext } from '../server/context.ts'
 import { bufferBodies, reserveBody } from '../server/request-body.ts'
 
@@ -62,31 +67,35 @@ export function appendRoute(app: App, context: ControlContext): void {
         consumes: [BYTES],
         sent: binary.describe(`at most ${APPEND_VALUES_MAX} lines; any bytes`),
         querystring: AppendQuery,
-        response: answer('stored, and on disk', named('Appended'), COMPLETENESS_HEADERS),
+        response: jsonOrErrorResponse(
+          'stored, and on disk',
+          componentRef('Appended'),
+          COMPLETENESS_HEADERS,
+        ),
       },
     },
     async (request, reply) => {
       const { query } = request
       const body = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
-      const values = valuesOf(body, query)
+      const values = parseBodyValues(body, query)
       const heap = VALUE_HEAP_BYTES * values.length
-      if (!context.reservation(reply).grow({ heap, external: 2 * body.length })) {
-        throw noMemory('a batch of this size', 'send several smaller ones')
+      if (!context.createReservation(reply).grow({ heap, external: 2 * body.length })) {
+        throw outOfMemoryError('a batch of this size', 'send several smaller ones')
       }
-      return Appends.of(context.daemon).append({
+      return Appends.forDaemon(context.daemon).append({
         map: context.mapOf(request),
         mapName: context.mapNameOf(request),
         prefix: queryBytes(request.originalUrl, 'prefix')!,
         values,
-        expiry: expiryOf(query),
+        expiry: expiryFromQuery(query),
         dropsOldest: query['drop-oldest'] === true,
-        producer: producerOf(query),
+        producer: producerFromQuery(query),
       })
     },
   )
 }
 
-function valuesOf(body: Buffer, { format }: AppendQuery): Uint8Array[] {
+function parseBodyValues(body: Buffer, { format }: AppendQuery): Uint8Array[] {
   if (format === 'value') return [body]
   const values: Uint8Array[] = []
   for (const line of rawLines(body)) {
@@ -101,11 +110,11 @@ function valuesOf(body: Buffer, { format }: AppendQuery): Uint8Array[] {
   return values
 }
 
-function expiryOf({ ttl, fixed = false }: AppendQuery): Batch['expiry'] {
+function expiryFromQuery({ ttl, fixed = false }: AppendQuery): Batch['expiry'] {
   return { fixed, ...(ttl !== undefined && { expiresAt: Date.now() + ttl }) }
 }
 
-function producerOf({ producer: id, sequence }: AppendQuery): Batch['producer'] {
+function producerFromQuery({ producer: id, sequence }: AppendQuery): Batch['producer'] {
   if (id !== undefined && sequence !== undefined) return { id, sequence }
   if (id === undefined && sequence === undefined) return undefined
   throw badRequest('producer and sequence work only together: give both')

@@ -9,9 +9,9 @@ import { lineCount, estimateParsedJsonBytes } from '../format/lines.ts'
 import { mutationsOfLines } from '../format/mutation-json.ts'
 import type { App } from '../schemas/openapi.ts'
 import { WaitQuery } from '../schemas/parameters.ts'
-import { COMPLETENESS_HEADERS, lines, named } from '../schemas/responses.ts'
+import { COMPLETENESS_HEADERS, ndjsonOrErrorResponse, componentRef } from '../schemas/responses.ts'
 import { awaitConfirmations } from '../server/confirm.ts'
-import { noMemory } from '../server/context.ts'
+import { outOfMemoryError } from '../server/context.ts'
 import type { ControlContext } from '../server/context.ts'
 import { bufferBodies, reserveBody } from '../server/request-body.ts'
 
@@ -20,7 +20,7 @@ const WRITE_HEAP_BYTES = 2_000
 
 export const BATCH_ROUTE = '/v1/batch'
 
-const sent = named('Mutation')
+const sent = componentRef('Mutation')
 
 export function batchRoute(app: App, context: ControlContext): void {
   bufferBodies(app, LINE_BYTES_MAX)
@@ -37,9 +37,9 @@ export function batchRoute(app: App, context: ControlContext): void {
         consumes: [NDJSON],
         sent,
         querystring: WaitQuery,
-        response: lines(
+        response: ndjsonOrErrorResponse(
           'one line for each write, in order',
-          named('WriteAnswer'),
+          componentRef('WriteAnswer'),
           COMPLETENESS_HEADERS,
         ),
       },
@@ -47,8 +47,8 @@ export function batchRoute(app: App, context: ControlContext): void {
     async (request, reply) => {
       const body = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
       const heap = WRITE_HEAP_BYTES * lineCount(body) + estimateParsedJsonBytes(body)
-      if (!context.reservation(reply).grow({ heap, external: 2 * body.length })) {
-        throw noMemory('a batch of this size', 'send several smaller ones')
+      if (!context.createReservation(reply).grow({ heap, external: 2 * body.length })) {
+        throw outOfMemoryError('a batch of this size', 'send several smaller ones')
       }
       const mutations = mutationsOfLines(body)
       const map = context.mapOf(request)

@@ -3,7 +3,7 @@ import * as z from 'zod'
 import { flag } from '../../api/fields.ts'
 import { CONVERGED_FLEET_TIMEOUT_MS, CONVERGED_TIMEOUT_MS, WAIT_MS_MAX } from '../../api/limits.ts'
 import type { App } from '../schemas/openapi.ts'
-import { answer, named } from '../schemas/responses.ts'
+import { jsonOrErrorResponse, componentRef } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 
 const querystring = z.strictObject({
@@ -23,7 +23,10 @@ export function convergedRoutes(app: App, context: ControlContext): void {
         summary:
           'Whether everything that was written before this question is on this daemon and every connected peer',
         querystring,
-        response: answer('yes, or no with the daemons that are behind', named('Converged')),
+        response: jsonOrErrorResponse(
+          'yes, or no with the daemons that are behind',
+          componentRef('Converged'),
+        ),
       },
     },
     (request) =>
@@ -41,9 +44,9 @@ export function convergedRoutes(app: App, context: ControlContext): void {
         querystring: querystring.extend({
           connected: flag.describe('absent leaves do not make the answer no').exactOptional(),
         }),
-        response: answer(
+        response: jsonOrErrorResponse(
           'yes, or no with the leaves that are behind or absent',
-          named('ConvergedLeaves'),
+          componentRef('ConvergedLeaves'),
         ),
       },
     },
@@ -60,7 +63,10 @@ export function convergedRoutes(app: App, context: ControlContext): void {
         summary:
           'Whether everything that was written before this question is on every daemon that can be reached, also through others',
         querystring,
-        response: answer('yes, or no with the daemons that are behind', named('ConvergedFleet')),
+        response: jsonOrErrorResponse(
+          'yes, or no with the daemons that are behind',
+          componentRef('ConvergedFleet'),
+        ),
       },
     },
     (request) =>

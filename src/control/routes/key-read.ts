@@ -41,8 +41,8 @@ import {
   COMPLETENESS_HEADERS,
   ERRORS,
   ETAG,
-  json,
-  named,
+  jsonResponse,
+  componentRef,
   orFailure,
 } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
@@ -114,13 +114,13 @@ export function keyReadRoute(app: App, context: ControlContext): void {
             headers: WINNER_HEADERS,
             content: {
               [header.BYTES]: { schema: binary },
-              'application/json': { schema: named('Entry') },
+              'application/json': { schema: componentRef('Entry') },
               [header.NDJSON]: { schema: orFailure('Part') },
             },
           },
-          404: json(
+          404: jsonResponse(
             'not found; while syncing, the key may still arrive',
-            named('ErrorBody'),
+            componentRef('ErrorBody'),
             COMPLETENESS_HEADERS,
           ),
           ...ERRORS,
@@ -136,8 +136,8 @@ export function keyReadRoute(app: App, context: ControlContext): void {
         throw new HearsayError('BAD_REQUEST', message)
       }
       const name = keyOf(request)
-      const scores = scoresOf(request.query)
-      const cursor = cursorOf(request.originalUrl)
+      const scores = parseScoreRange(request.query)
+      const cursor = parseScoreCursor(request.originalUrl)
       if (after !== undefined) {
         const awaited = await waits.arrival(name, after, { timeoutMs })
         void reply.header(header.AWAITED_HEADER, awaited)
@@ -191,7 +191,10 @@ export function keyReadRoute(app: App, context: ControlContext): void {
   )
 }
 
-function scoresOf(query: { from?: string; before?: string }): { from?: number; before?: number } {
+function parseScoreRange(query: { from?: string; before?: string }): {
+  from?: number
+  before?: number
+} {
   const scores: { from?: number; before?: number } = {}
   for (const name of ['from', 'before'] as const) {
     const given = query[name]
@@ -209,7 +212,7 @@ function scoresOf(query: { from?: string; before?: string }): { from?: number; b
 }
 
 /** A score has no colon, so the member needs no escapes. Throws BAD_REQUEST. */
-function cursorOf(url: string): ScoreCursor | undefined {
+function parseScoreCursor(url: string): ScoreCursor | undefined {
   const bytes = Buffer.from(queryBytes(url, 'cursor') ?? [])
   if (bytes.length === 0) return undefined
   const colon = bytes.indexOf(':')

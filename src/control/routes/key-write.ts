@@ -18,7 +18,13 @@ import { checkExpiry } from '../format/json.ts'
 import { EXPIRY_MS_MAX, VALUE_BYTES_MAX } from '../../api/limits.ts'
 import type { App } from '../schemas/openapi.ts'
 import { KeyPath, WaitQuery } from '../schemas/parameters.ts'
-import { answer, binary, COMPLETENESS_HEADERS, ETAG, named } from '../schemas/responses.ts'
+import {
+  jsonOrErrorResponse,
+  binary,
+  COMPLETENESS_HEADERS,
+  ETAG,
+  componentRef,
+} from '../schemas/responses.ts'
 import { awaitConfirmations } from '../server/confirm.ts'
 import type { ControlContext } from '../server/context.ts'
 import { KEY_ROUTE, keyOf } from '../server/key-path.ts'
@@ -40,7 +46,7 @@ const PutQuery = z.strictObject({
     .exactOptional(),
   ...WaitQuery.shape,
 })
-const WRITTEN = answer('written, and on disk', named('Written'), {
+const WRITTEN = jsonOrErrorResponse('written, and on disk', componentRef('Written'), {
   ...COMPLETENESS_HEADERS,
   ...ETAG,
 })
@@ -84,8 +90,8 @@ export function keyWriteRoutes(app: App, context: ControlContext): void {
     },
     async (request, reply) => {
       const options = {
-        ...tokenOf(request),
-        ...expiryOf(request.query),
+        ...ifMatchToken(request),
+        ...expiryFromQuery(request.query),
         ...(request.query.fixed === true && { fixed: true }),
       }
       const value = (request.body as Buffer | undefined) ?? Buffer.alloc(0)
@@ -109,20 +115,20 @@ export function keyWriteRoutes(app: App, context: ControlContext): void {
       },
     },
     async (request, reply) => {
-      const written = await context.mapOf(request).delete(keyOf(request), tokenOf(request))
+      const written = await context.mapOf(request).delete(keyOf(request), ifMatchToken(request))
       return sendWritten(context, request, reply, written)
     },
   )
 }
 
 /** The version token in If-Match. Throws BAD_TOKEN, or BAD_REQUEST for any other condition. */
-function tokenOf(request: FastifyRequest): { token?: string } {
+function ifMatchToken(request: FastifyRequest): { token?: string } {
   header.refuseConditions(request.headers)
   return header.tokenOfIfMatch(request.headers['if-match'])
 }
 
 /** The absolute expiry that `ttl` or `expires-at` gives. Throws BAD_REQUEST. */
-function expiryOf(query: z.infer<typeof PutQuery>): WriteOptions {
+function expiryFromQuery(query: z.infer<typeof PutQuery>): WriteOptions {
   const { ttl, 'expires-at': expiresAt } = query
   if (ttl === undefined) {
     return expiresAt === undefined ? {} : { expiresAt: checkExpiry(expiresAt, 'expires-at') }

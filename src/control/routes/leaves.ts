@@ -2,7 +2,7 @@
 import * as z from 'zod'
 import { flag } from '../../api/fields.ts'
 import type { App } from '../schemas/openapi.ts'
-import { answer, named } from '../schemas/responses.ts'
+import { jsonOrErrorResponse, componentRef } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 
 const querystring = z.strictObject({
@@ -23,7 +23,7 @@ export function leavesRoutes(app: App, { daemon }: ControlContext): void {
       schema: {
         summary: 'Every leaf of the fleet, with its member, clock offset, backlog and problems',
         querystring,
-        response: answer('leaves', named('LeafList')),
+        response: jsonOrErrorResponse('leaves', componentRef('LeafList')),
       },
     },
     ({ query: { silent, problems } }) =>

@@ -3,7 +3,7 @@ import * as z from 'zod'
 import { flag } from '../../api/fields.ts'
 import { ALLOWED_PEERS_MAX, PEER_ID_LENGTH_MAX, peerId, AllowEdit } from '../../api/requests.ts'
 import type { App } from '../schemas/openapi.ts'
-import { answer, named } from '../schemas/responses.ts'
+import { jsonOrErrorResponse, componentRef } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 import { reserveBody } from '../server/request-body.ts'
 import { leavesRoutes } from './leaves.ts'
@@ -28,7 +28,7 @@ function addressBookRoutes(app: App, context: ControlContext): void {
     {
       schema: {
         summary: 'Every known daemon of the fleet, missing ones first',
-        response: answer('members', named('Members')),
+        response: jsonOrErrorResponse('members', componentRef('Members')),
       },
     },
     (request) => {
@@ -44,7 +44,7 @@ function addressBookRoutes(app: App, context: ControlContext): void {
     {
       schema: {
         summary: 'The peers in the address book, connected or not',
-        response: answer('address book', named('AddressBook')),
+        response: jsonOrErrorResponse('address book', componentRef('AddressBook')),
       },
     },
     () => Promise.resolve({ peers: daemon.membership.known() }),
@@ -57,7 +57,7 @@ function addressBookRoutes(app: App, context: ControlContext): void {
         summary: 'Forgets a peer and its addresses, and disconnects it',
         params: z.object({ peer: peerId }),
         querystring: z.object({ fleet: flag.describe('every member forgets it').exactOptional() }),
-        response: answer('forgotten', named('Forgotten')),
+        response: jsonOrErrorResponse('forgotten', componentRef('Forgotten')),
       },
     },
     (request) => {
@@ -71,7 +71,7 @@ function addressBookRoutes(app: App, context: ControlContext): void {
     {
       schema: {
         summary: 'Drains, and tells the fleet that this daemon leaves. It stops after the answer',
-        response: answer('result of the drain', named('Drained')),
+        response: jsonOrErrorResponse('result of the drain', componentRef('Drained')),
       },
     },
     () => daemon.leave(),
@@ -85,7 +85,7 @@ function allowRoutes(app: App, context: ControlContext): void {
     {
       schema: {
         summary: 'The allow list of this daemon',
-        response: answer('allow list', named('AllowList')),
+        response: jsonOrErrorResponse('allow list', componentRef('AllowList')),
       },
     },
     () => Promise.resolve(daemon.membership.allowList()),
@@ -101,7 +101,7 @@ function allowRoutes(app: App, context: ControlContext): void {
         summary:
           'Adds peers to the allow list and removes others, atomically; disconnects peers that are not on it',
         body: AllowEdit,
-        response: answer('changed', named('AllowListChanged')),
+        response: jsonOrErrorResponse('changed', componentRef('AllowListChanged')),
       },
     },
     (request) => daemon.membership.changeAllowList(request.body),
@@ -112,7 +112,7 @@ function allowRoutes(app: App, context: ControlContext): void {
     {
       schema: {
         summary: 'Removes the allow list: every peer with a secret of the key may connect',
-        response: answer('changed', named('AllowListChanged')),
+        response: jsonOrErrorResponse('changed', componentRef('AllowListChanged')),
       },
     },
     () => daemon.membership.changeAllowList({ off: true }),
@@ -125,7 +125,7 @@ function networkKeyRoutes(app: App, { daemon }: ControlContext): void {
     {
       schema: {
         summary: 'Which secrets this daemon and its peers accept, by their public labels',
-        response: answer('network key', named('NetworkKey')),
+        response: jsonOrErrorResponse('network key', componentRef('NetworkKey')),
       },
     },
     () => Promise.resolve(daemon.membership.networkKey()),
@@ -136,7 +136,7 @@ function networkKeyRoutes(app: App, { daemon }: ControlContext): void {
     {
       schema: {
         summary: 'Reads the key file again and uses its secrets',
-        response: answer('reloaded', named('NetworkKeyReloaded')),
+        response: jsonOrErrorResponse('reloaded', componentRef('NetworkKeyReloaded')),
       },
     },
     () => Promise.resolve(daemon.membership.reloadNetworkKey()),

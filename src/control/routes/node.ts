@@ -1,12 +1,18 @@
 /** What a daemon reports about itself, and what it can do with its peers. */
 import type { FastifyRequest } from 'fastify'
 import * as z from 'zod'
-import { text, typed } from '../../api/fields.ts'
+import { text, withNarrowedType } from '../../api/fields.ts'
 import type { Status } from '../../api/status.ts'
 import { readAddress } from '../../net/address/address-text.ts'
 import { COMPLETENESS_HEADER, completenessHeader, mapHeaders } from '../format/headers.ts'
 import type { App } from '../schemas/openapi.ts'
-import { answer, COMPLETENESS_HEADERS, ERRORS, json, named } from '../schemas/responses.ts'
+import {
+  jsonOrErrorResponse,
+  COMPLETENESS_HEADERS,
+  ERRORS,
+  jsonResponse,
+  componentRef,
+} from '../schemas/responses.ts'
 import { statusOfMap } from '../server/confined-view.ts'
 import type { ControlContext } from '../server/context.ts'
 import { mapInPath } from '../server/map-choice.ts'
@@ -42,8 +48,10 @@ export function nodeRoutes(app: App, context: ControlContext): void {
         summary:
           'Whether the map may be used: 200 if complete or complete as of a time, 503 while syncing',
         response: {
-          ...answer('ready', named('Readiness')),
-          503: json('syncing (or an error)', (all) => z.union([all.Readiness, all.ErrorBody])),
+          ...jsonOrErrorResponse('ready', componentRef('Readiness')),
+          503: jsonResponse('syncing (or an error)', (all) =>
+            z.union([all.Readiness, all.ErrorBody]),
+          ),
         },
       },
     },
@@ -62,7 +70,7 @@ export function nodeRoutes(app: App, context: ControlContext): void {
     {
       schema: {
         summary: 'Identity, addresses, peers, keys, context, digest and completeness',
-        response: answer('status', named('Status')),
+        response: jsonOrErrorResponse('status', componentRef('Status')),
       },
     },
     async (request, reply) => {
@@ -77,7 +85,7 @@ export function nodeRoutes(app: App, context: ControlContext): void {
       schema: {
         summary:
           'Replication lag, writes and anti-entropy in the last hour, and since when the fleet has been settled',
-        response: answer('a sample every ten seconds', named('LastHour')),
+        response: jsonOrErrorResponse('a sample every ten seconds', componentRef('LastHour')),
       },
     },
     (request) => Promise.resolve(viewOf(request, context).lastHour()),
@@ -88,7 +96,7 @@ export function nodeRoutes(app: App, context: ControlContext): void {
     {
       schema: {
         summary: 'The peer id of this daemon, and its addresses',
-        response: answer('identity', named('Identity')),
+        response: jsonOrErrorResponse('identity', componentRef('Identity')),
       },
     },
     async () => {
@@ -128,7 +136,9 @@ function peerRoutes(app: App, context: ControlContext): void {
     {
       schema: {
         summary: 'The connected peers',
-        response: answer('peers', (all) => z.strictObject({ peers: z.array(all.Peer) })),
+        response: jsonOrErrorResponse('peers', (all) =>
+          z.strictObject({ peers: z.array(all.Peer) }),
+        ),
       },
     },
     (request) => Promise.resolve({ peers: viewOf(request, context).peers() }),
@@ -140,7 +150,7 @@ function peerRoutes(app: App, context: ControlContext): void {
       schema: {
         summary: 'Connects to a peer, and answers when the connection exists',
         body: z.strictObject({ address: peerText }),
-        response: answer('linked', () => z.strictObject({ peer: text })),
+        response: jsonOrErrorResponse('linked', () => z.strictObject({ peer: text })),
       },
     },
     (request) => daemon.connect(toMultiaddr(request.body.address)).then((peer) => ({ peer })),
@@ -151,10 +161,10 @@ function peerRoutes(app: App, context: ControlContext): void {
     {
       schema: {
         summary: 'Runs anti-entropy now, with one peer or with every connected one',
-        body: typed<{ peer?: string } | null>(
+        body: withNarrowedType<{ peer?: string } | null>(
           z.strictObject({ peer: peerText.exactOptional() }).meta({ type: ['object', 'null'] }),
         ),
-        response: answer(
+        response: jsonOrErrorResponse(
           'the result of each session',
           (all) => z.strictObject({ receipts: z.array(all.Receipt) }),
           COMPLETENESS_HEADERS,

@@ -8,7 +8,7 @@ import * as z from 'zod'
 import { RemovalDecision } from '../../api/requests.ts'
 import { bytesField } from '../format/json.ts'
 import type { App } from '../schemas/openapi.ts'
-import { answer, named } from '../schemas/responses.ts'
+import { jsonOrErrorResponse, componentRef } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 
 export function removalRoutes(app: App, context: ControlContext): void {
@@ -17,14 +17,14 @@ export function removalRoutes(app: App, context: ControlContext): void {
     {
       schema: {
         summary: 'Large removals that are held back because nothing proves them',
-        response: answer('what is held back', named('HeldRemovals')),
+        response: jsonOrErrorResponse('what is held back', componentRef('HeldRemovals')),
       },
     },
     (request) => {
       const { held, keys } = context.mapOf(request).removals()
       return Promise.resolve({
         held,
-        keys: keys.map(({ key, ...rest }) => ({ ...keyOf(key), ...rest })),
+        keys: keys.map(({ key, ...rest }) => ({ ...keyJson(key), ...rest })),
       })
     },
   )
@@ -36,7 +36,7 @@ export function removalRoutes(app: App, context: ControlContext): void {
         summary:
           'Decides about removals that are held back: approve removes the keys, refuse writes them again for the whole fleet',
         body: z.strictObject({ decision: RemovalDecision }),
-        response: answer('decided', named('RemovalsDecided')),
+        response: jsonOrErrorResponse('decided', componentRef('RemovalsDecided')),
       },
     },
     (request) =>
@@ -44,6 +44,6 @@ export function removalRoutes(app: App, context: ControlContext): void {
   )
 }
 
-function keyOf(key: Uint8Array): object {
+function keyJson(key: Uint8Array): object {
   return JSON.parse(`{${bytesField('key', key)}}`) as object
 }

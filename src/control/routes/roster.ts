@@ -5,7 +5,7 @@ import { GrantRequest, InviteRequest, MapRequest, RemoveRequest } from '../../ap
 import type { RosterAdmin } from '../../api/roster.ts'
 import { HearsayError } from '../../errors.ts'
 import type { App } from '../schemas/openapi.ts'
-import { answer, named } from '../schemas/responses.ts'
+import { jsonOrErrorResponse, componentRef } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 import { confinedTo } from '../server/map-choice.ts'
 import { OWN_MAP } from '../../api/maps.ts'
@@ -31,7 +31,7 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
     {
       schema: {
         summary: 'Who is a member, invited or removed, and who has not confirmed a removal',
-        response: answer('the roster', named('Roster')),
+        response: jsonOrErrorResponse('the roster', componentRef('Roster')),
       },
     },
     () => {
@@ -47,7 +47,7 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
       schema: {
         summary: 'Makes an admin key, and a roster of the known members',
         body: z.strictObject({ newKey: flag.exactOptional() }),
-        response: answer('made', named('RosterMade')),
+        response: jsonOrErrorResponse('made', componentRef('RosterMade')),
       },
     },
     (request) => admin().init(request.body),
@@ -60,7 +60,7 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
       schema: {
         summary: 'Makes a ticket with which a daemon can join',
         body: InviteRequest,
-        response: answer('the ticket', named('Invited')),
+        response: jsonOrErrorResponse('the ticket', componentRef('Invited')),
       },
     },
     (request) => admin().invite(request.body),
@@ -74,7 +74,7 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
         summary:
           'Removes a member or a leaf permanently, or revokes a ticket, and waits for the receipts',
         body: RemoveRequest,
-        response: answer('removed', named('MemberRemoved')),
+        response: jsonOrErrorResponse('removed', componentRef('MemberRemoved')),
       },
     },
     (request) => admin().remove(request.body),
@@ -87,7 +87,7 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
       schema: {
         summary: 'Lets leaves read or write a map, or undoes such a grant',
         body: GrantRequest,
-        response: answer('signed', named('Granted')),
+        response: jsonOrErrorResponse('signed', componentRef('Granted')),
       },
     },
     (request) => admin().grant(request.body),
@@ -100,7 +100,7 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
       schema: {
         summary: 'Creates a named map, or raises the size of one, or of all that a pattern matches',
         body: MapRequest,
-        response: answer('signed', named('MapChanged')),
+        response: jsonOrErrorResponse('signed', componentRef('MapChanged')),
       },
     },
     (request) => admin().createMap(request.body),
@@ -113,7 +113,7 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
       schema: {
         summary: 'Deletes a named map on every daemon. Its name is never used again',
         body: MapName,
-        response: answer('signed', named('MapChanged')),
+        response: jsonOrErrorResponse('signed', componentRef('MapChanged')),
       },
     },
     (request) => admin().dropMap(request.body.name),
@@ -126,7 +126,7 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
       schema: {
         summary: 'Makes each reader of a map drop, once, what its member lacks',
         body: MapName,
-        response: answer('signed', named('MapChanged')),
+        response: jsonOrErrorResponse('signed', componentRef('MapChanged')),
       },
     },
     (request) => admin().resyncMap(request.body.name),
@@ -137,7 +137,7 @@ export function rosterRoutes(app: App, { daemon }: ControlContext): void {
     {
       schema: {
         summary: 'The maps that this daemon holds',
-        response: answer('the maps', named('Maps')),
+        response: jsonOrErrorResponse('the maps', componentRef('Maps')),
       },
     },
     (request) => {

@@ -3,7 +3,12 @@ import type { DaemonMap } from '../../api/daemon.ts'
 import { failureLine } from '../format/http-errors.ts'
 import { snapshotLines } from '../format/snapshot-json.ts'
 import type { App } from '../schemas/openapi.ts'
-import { answer, lines, named, orFailure } from '../schemas/responses.ts'
+import {
+  jsonOrErrorResponse,
+  ndjsonOrErrorResponse,
+  componentRef,
+  orFailure,
+} from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 import { sendNdjson } from './streams.ts'
 
@@ -35,7 +40,7 @@ export function storeRoutes(app: App, context: ControlContext): void {
       schema: {
         summary:
           'Reads and checks the whole store. A damaged store is written again from memory. Answers when this is done',
-        response: answer('what was found', named('StoreCheck')),
+        response: jsonOrErrorResponse('what was found', componentRef('StoreCheck')),
       },
     },
     (request) => context.mapOf(request).verify(),
@@ -46,7 +51,7 @@ export function storeRoutes(app: App, context: ControlContext): void {
     {
       schema: {
         summary: 'On a reader: saves and drops what its member lacks, and fetches what it misses',
-        response: answer('what was done', named('Resynced')),
+        response: jsonOrErrorResponse('what was done', componentRef('Resynced')),
       },
     },
     (request) => context.mapOf(request).resync(),
@@ -58,7 +63,7 @@ export function storeRoutes(app: App, context: ControlContext): void {
       schema: {
         summary:
           'A consistent snapshot of the store, as a stream of records: "hearsay backup" saves it',
-        response: lines(
+        response: ndjsonOrErrorResponse(
           'one line for each record, and the manifest as the last line',
           orFailure('SnapshotLine'),
         ),

@@ -4,7 +4,7 @@ import type { FastifyReply } from 'fastify'
 import * as z from 'zod'
 import type { EntryView, KeyRange, MapReader } from '../../api/daemon.ts'
 import { count, flag, text, texts } from '../../api/fields.ts'
-import { DATABASE_COUNT, DATABASES, prefixOf } from '../../core/data-types/index.ts'
+import { DATABASE_COUNT, DATABASES, databasePrefix } from '../../core/data-types/index.ts'
 import { fromBinary } from '../../core/dots/bytes.ts'
 import { listedJson } from '../format/entry-json.ts'
 import { exportedLines, isLong } from '../format/export-lines.ts'
@@ -29,7 +29,13 @@ import {
 } from '../format/watch-framing.ts'
 import type { App } from '../schemas/openapi.ts'
 import { ViewId } from '../schemas/parameters.ts'
-import { answer, COMPLETENESS_HEADERS, lines, named, orFailure } from '../schemas/responses.ts'
+import {
+  jsonOrErrorResponse,
+  COMPLETENESS_HEADERS,
+  ndjsonOrErrorResponse,
+  componentRef,
+  orFailure,
+} from '../schemas/responses.ts'
 import { filterOf } from '../server/conditions.ts'
 import type { ControlContext } from '../server/context.ts'
 import { rejectIneffectiveParameters } from '../server/ignored-parameters.ts'
@@ -95,7 +101,7 @@ const PageQuery = ListQuery.extend({
 })
 
 /** A bound outside of the prefix is refused: it would select all or nothing, and was probably meant to follow the prefix. */
-function rangeOf(url: string): KeyRange & { prefix: Uint8Array } {
+function parseKeyRange(url: string): KeyRange & { prefix: Uint8Array } {
   const prefix = queryBytes(url, 'prefix') ?? new Uint8Array()
   const bound = (name: string): Uint8Array | undefined => {
     const key = queryBytes(url, name)
@@ -106,15 +112,15 @@ function rangeOf(url: string): KeyRange & { prefix: Uint8Array } {
   return { prefix, from: bound('from'), before: bound('before') }
 }
 
-function listingOf(
+function parseListingOptions(
   { kinds }: MapReader,
   url: string,
   query: z.infer<typeof ListQuery>,
 ): Omit<Pages, 'signal'> {
   const { limit, reverse, values = false, fields = false, count: countsOnly = false } = query
-  const start = fromBinary(prefixOf(query.database ?? 0))
+  const start = fromBinary(databasePrefix(query.database ?? 0))
   const inDatabase = (key: Uint8Array | undefined) => key && Buffer.concat([start, key])
-  const { prefix, from, before } = rangeOf(url)
+  const { prefix, from, before } = parseKeyRange(url)
   const delimiter = queryBytes(url, 'delimiter')
   if (delimiter?.length === 0) throw badRequest('delimiter is empty')
   const hasFields = (entry: EntryView): boolean => fields && entry.siblings[0]?.kind === 'hash'
@@ -145,7 +151,7 @@ async function* concatStreams(
   for (const body of bodies) yield* body
 }
 
-function linesOf({ name, map, pages }: Source): AsyncIterable<string> {
+function listingLinesOfMap({ name, map, pages }: Source): AsyncIterable<string> {
   const body = listingBody(map, pages)
   return name === undefined ? body : withMapField(name, body)
 }
@@ -160,7 +166,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
     const signal = context.streamSignal(reply)
     const sourceOf = (map: MapReader): Source => ({
       map,
-      pages: { ...listingOf(map, reply.request.originalUrl, query), signal },
+      pages: { ...parseListingOptions(map, reply.request.originalUrl, query), signal },
     })
     const pattern = context.patternOf(reply.request)
     const sources =
@@ -181,7 +187,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
       schema: {
         summary: 'Keys in byte order, one line each; not a snapshot without `view`',
         querystring: ListQuery,
-        response: lines(
+        response: ndjsonOrErrorResponse(
           'one line for each key',
           orFailure('ListedKey', 'ListedFolder', 'ListingSummary'),
           COMPLETENESS_HEADERS,
@@ -189,7 +195,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
       },
     },
     (request, reply) => {
-      sendNdjson(reply, concatStreams(sourcesOf(reply, request.query).map(linesOf)))
+      sendNdjson(reply, concatStreams(sourcesOf(reply, request.query).map(listingLinesOfMap)))
     },
   )
 
@@ -200,7 +206,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
       schema: {
         summary: 'A listing as one JSON document, with a cursor for the next page',
         querystring: PageQuery,
-        response: answer('one page', named('Page'), COMPLETENESS_HEADERS),
+        response: jsonOrErrorResponse('one page', componentRef('Page'), COMPLETENESS_HEADERS),
       },
     },
     ({ query }, reply) => {
@@ -221,7 +227,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
       schema: {
         summary: 'Every key with all its siblings and their expiry; not a snapshot',
         querystring: z.looseObject(RANGE),
-        response: lines('one line for each key', orFailure('ExportedKey'), {
+        response: ndjsonOrErrorResponse('one line for each key', orFailure('ExportedKey'), {
           ...COMPLETENESS_HEADERS,
           'Hearsay-Partial': z.enum(['true', 'false']).describe('whether a range was applied'),
         }),
@@ -229,7 +235,7 @@ export function streamRoutes(app: App, context: ControlContext): void {
     },
     (request, reply) => {
       const map = context.mapOf(request)
-      const range = rangeOf(request.originalUrl)
+      const range = parseKeyRange(request.originalUrl)
       const line = (entry: EntryView): Iterable<string> => exportedLines(map, entry)
       const pages = { signal: context.streamSignal(reply), line, isLong }
       void reply.header(PARTIAL_HEADER, String(isPartial(range)))
@@ -266,13 +272,18 @@ export function streamRoutes(app: App, context: ControlContext): void {
             .describe(`with Accept: ${EVENT_STREAM}, the id of the last event; it wins over after`)
             .exactOptional(),
         }),
-        response: lines('one line for each change', orFailure('Change'), COMPLETENESS_HEADERS, {
-          [EVENT_STREAM]: {
-            schema: text.describe(
-              'if Accept has only this type: the data of each event is a Change',
-            ),
+        response: ndjsonOrErrorResponse(
+          'one line for each change',
+          orFailure('Change'),
+          COMPLETENESS_HEADERS,
+          {
+            [EVENT_STREAM]: {
+              schema: text.describe(
+                'if Accept has only this type: the data of each event is a Change',
+              ),
+            },
           },
-        }),
+        ),
       },
     },
     (request, reply) => {

@@ -2,7 +2,7 @@
 import * as z from 'zod'
 import { text } from '../../api/fields.ts'
 import type { App } from '../schemas/openapi.ts'
-import { answer, COMPLETENESS_HEADERS, named } from '../schemas/responses.ts'
+import { jsonOrErrorResponse, COMPLETENESS_HEADERS, componentRef } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 
 export function viewRoutes(app: App, context: ControlContext): void {
@@ -11,9 +11,9 @@ export function viewRoutes(app: App, context: ControlContext): void {
     {
       schema: {
         summary: 'Opens a read view: reads of /v1/keys with `view` show the map as it is now',
-        response: answer(
+        response: jsonOrErrorResponse(
           'opened, for at most two minutes',
-          named('ReadView'),
+          componentRef('ReadView'),
           COMPLETENESS_HEADERS,
         ),
       },
@@ -30,7 +30,7 @@ export function viewRoutes(app: App, context: ControlContext): void {
       schema: {
         summary: 'Closes a read view',
         params: z.strictObject({ view: text }),
-        response: answer('closed', named('ReadView'), COMPLETENESS_HEADERS),
+        response: jsonOrErrorResponse('closed', componentRef('ReadView'), COMPLETENESS_HEADERS),
       },
     },
     (request) => {

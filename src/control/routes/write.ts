@@ -22,7 +22,7 @@ import { NDJSON, UNBUFFERED, VERSION_HEADER, mapHeaders } from '../format/header
 import { badRequest } from '../format/json.ts'
 import type { App } from '../schemas/openapi.ts'
 import { WaitQuery } from '../schemas/parameters.ts'
-import { COMPLETENESS_HEADERS, lines, named } from '../schemas/responses.ts'
+import { COMPLETENESS_HEADERS, ndjsonOrErrorResponse, componentRef } from '../schemas/responses.ts'
 import type { ControlContext } from '../server/context.ts'
 import { rejectIneffectiveParameters } from '../server/ignored-parameters.ts'
 import { WriteSession } from '../server/write-session.ts'
@@ -42,7 +42,7 @@ export function writeRoute(app: App, context: ControlContext): void {
       schema: {
         summary: 'Mutations line by line; each is answered in order, when it is on the disk',
         consumes: [NDJSON],
-        sent: named('Mutation'),
+        sent: componentRef('Mutation'),
         querystring: z.object({
           ...WaitQuery.shape,
           'any-siblings': flag
@@ -58,7 +58,7 @@ export function writeRoute(app: App, context: ControlContext): void {
         }),
         description:
           'Request lines are Mutation objects, answer lines WriteAnswer objects; with `blocks` also WrittenRun objects.',
-        response: lines(
+        response: ndjsonOrErrorResponse(
           'one line for each mutation, in order',
           (all) => z.union([all.WriteAnswer, all.WrittenRun]),
           COMPLETENESS_HEADERS,
@@ -90,8 +90,8 @@ export function writeRoute(app: App, context: ControlContext): void {
         inBlocks: blocks,
         waiting,
         isBounded,
-        memory: context.reservation(reply),
-        backlogMemory: context.reservation(reply),
+        memory: context.createReservation(reply),
+        backlogMemory: context.createReservation(reply),
         request: request.raw,
         response: reply.raw,
       }).start()

@@ -10,7 +10,7 @@ import type { Components } from './components.ts'
  */
 export type Deferred<S extends z.ZodType = z.ZodType> = (all: Components) => S
 
-export function named<N extends keyof Components>(name: N): Deferred<Components[N]> {
+export function componentRef<N extends keyof Components>(name: N): Deferred<Components[N]> {
   return (all) => all[name]
 }
 
@@ -29,23 +29,31 @@ export const ETAG = { ETag: text.describe('version token of the key') }
 
 export const binary = text.meta({ format: 'binary' })
 
-export function json<S extends Deferred>(description: string, schema: S, headers?: Headers) {
+export function jsonResponse<S extends Deferred>(
+  description: string,
+  schema: S,
+  headers?: Headers,
+) {
   return { description, ...(headers && { headers }), content: { 'application/json': { schema } } }
 }
 
 /** Every route can fail with the HTTP status of its error code. */
 export const ERRORS = {
-  '4xx': json('refused: {code, message}', named('ErrorBody')),
-  '5xx': json('failed: {code, message}', named('ErrorBody')),
+  '4xx': jsonResponse('refused: {code, message}', componentRef('ErrorBody')),
+  '5xx': jsonResponse('failed: {code, message}', componentRef('ErrorBody')),
 }
 
 /** A JSON answer, or an error. The compiler checks the handler's result against `schema`. */
-export function answer<S extends Deferred>(description: string, schema: S, headers?: Headers) {
-  return { 200: json(description, schema, headers), ...ERRORS }
+export function jsonOrErrorResponse<S extends Deferred>(
+  description: string,
+  schema: S,
+  headers?: Headers,
+) {
+  return { 200: jsonResponse(description, schema, headers), ...ERRORS }
 }
 
 /** An answer in newline-delimited JSON, or an error. `others`: its other media types. */
-export function lines(
+export function ndjsonOrErrorResponse(
   description: string,
   line: Deferred,
   headers?: Headers,

@@ -3,7 +3,7 @@ import type { FastifyRequest } from 'fastify'
 import type { TokenFile } from '../../config/config.ts'
 import { HearsayError } from '../../errors.ts'
 import { KEY_ROUTE, pathOf } from './key-path.ts'
-import { confine } from './map-choice.ts'
+import { restrictToMap } from './map-choice.ts'
 
 /**
  * For GET and HEAD, unless a method is named. `/v1/snapshot` is left out: it copies the daemon's own
@@ -54,7 +54,7 @@ const WRITES = new Set([
 /** The READ_ONLY error, unless the route of the request only reads. */
 export function readOnlyRefusal(request: FastifyRequest): HearsayError | undefined {
   if (isRead(request, READS) || isRead(request, ADMINISTRATION_READS)) return undefined
-  const message = `this socket is read-only, and does not accept ${nameOf(request)}: use the daemon's main socket`
+  const message = `this socket is read-only, and does not accept ${methodAndPath(request)}: use the daemon's main socket`
   return new HearsayError('READ_ONLY', message)
 }
 
@@ -63,8 +63,8 @@ export function checkMapSocketAccess(
   request: FastifyRequest,
   map: string,
 ): HearsayError | undefined {
-  if (isRead(request, READS) || isWrite(request)) return confine(request, map, 'socket')
-  const message = `${nameOf(request)} is administration, and this socket is only for the map ${map}: use the daemon's main socket`
+  if (isRead(request, READS) || isWrite(request)) return restrictToMap(request, map, 'socket')
+  const message = `${methodAndPath(request)} is administration, and this socket is only for the map ${map}: use the daemon's main socket`
   return new HearsayError('NEEDS_SOCKET', message)
 }
 
@@ -74,12 +74,12 @@ export function checkTokenAccess(
   { access, map }: Required<Omit<TokenFile, 'file'>>,
 ): HearsayError | undefined {
   if (isRead(request, READS) || (access === 'write' && isWrite(request)))
-    return confine(request, map, 'token')
+    return restrictToMap(request, map, 'token')
   if (!isWrite(request)) {
-    const message = `${nameOf(request)} is administration, which no token allows: it needs the unix socket, on the machine of the daemon`
+    const message = `${methodAndPath(request)} is administration, which no token allows: it needs the unix socket, on the machine of the daemon`
     return new HearsayError('NEEDS_SOCKET', message)
   }
-  const message = `this token is read-only, and does not allow ${nameOf(request)}: use one with write access`
+  const message = `this token is read-only, and does not allow ${methodAndPath(request)}: use one with write access`
   return new HearsayError('READ_ONLY', message)
 }
 
@@ -92,6 +92,6 @@ function isRead({ method, routeOptions }: FastifyRequest, routes: Set<string>): 
   return routes.has(method === 'GET' || method === 'HEAD' ? url : `${method} ${url}`)
 }
 
-function nameOf({ method, originalUrl }: FastifyRequest): string {
+function methodAndPath({ method, originalUrl }: FastifyRequest): string {
   return `${method} ${pathOf(originalUrl).split('?', 1)[0]}`
 }

@@ -51,11 +51,18 @@ export function staleReceipts(map: DaemonMap, now: number): EntryView[] {
   const countMax = Math.min(bySize, RECEIPTS_MAX)
   return map
     .scan({ prefix: Buffer.from(RECEIPT_PREFIX), limit: 2 * RECEIPTS_MAX })
-    .sort((a, b) => timeOf(b).ms - timeOf(a).ms || timeOf(b).tick - timeOf(a).tick)
+    .sort(
+      (a, b) =>
+        receiptTimestamp(b).ms - receiptTimestamp(a).ms ||
+        receiptTimestamp(b).tick - receiptTimestamp(a).tick,
+    )
     .filter((entry, newer) => {
       // The new receipt is the first.
       const rank = newer + 2
-      return rank > RECEIPTS_MIN && (rank > countMax || timeOf(entry).ms < now - RECEIPT_KEPT_MS)
+      return (
+        rank > RECEIPTS_MIN &&
+        (rank > countMax || receiptTimestamp(entry).ms < now - RECEIPT_KEPT_MS)
+      )
     })
     .filter((entry) => receiptsIn(entry).length === entry.siblings.length)
 }
@@ -68,7 +75,7 @@ export function checkPrefix(prefix: Uint8Array): void {
   throw badRequest(`the prefix ${fault}: use one such as out/`)
 }
 
-function timeOf({ siblings }: EntryView): { ms: number; tick: number } {
+function receiptTimestamp({ siblings }: EntryView): { ms: number; tick: number } {
   return siblings[0]!.time
 }
 

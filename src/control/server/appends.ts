@@ -48,7 +48,7 @@ export class Appends {
   }
 
   /** All sockets and ports of a daemon share one. */
-  static of(daemon: Daemon): Appends {
+  static forDaemon(daemon: Daemon): Appends {
     if (!byDaemon.has(daemon)) byDaemon.set(daemon, new Appends(daemon))
     return byDaemon.get(daemon)!
   }
@@ -84,7 +84,7 @@ export class Appends {
     ].reduce((a, b) => (a > b ? a : b))
     const end = first + BigInt(values.length)
     this.#reserved.set(lane, end)
-    const write = writeOf(batch, generateKeySuffixes(first, values.length), stale)
+    const write = buildAppendWrite(batch, generateKeySuffixes(first, values.length), stale)
     try {
       return await write([])
     } catch (error) {
@@ -120,7 +120,7 @@ function checkSizes({ map, values }: Batch): void {
   throw new HearsayError('VALUE_TOO_LARGE', message)
 }
 
-function writeOf(batch: Batch, suffixes: string[], stale: EntryView[]): Write {
+function buildAppendWrite(batch: Batch, suffixes: string[], stale: EntryView[]): Write {
   const { map, prefix, values, expiry, producer } = batch
   const puts = values.map((value, at): Operation => {
     const key = Buffer.concat([prefix, Buffer.from(suffixes[at]!)])
@@ -142,7 +142,7 @@ function writeOf(batch: Batch, suffixes: string[], stale: EntryView[]): Write {
 
 /** A batch that does not fit anyway drops nothing. */
 async function writeDropping({ map, prefix, values }: Batch, write: Write): Promise<Appended> {
-  const batchBytes = values.reduce((bytes, value) => bytes + bytesOf(prefix, value), 0)
+  const batchBytes = values.reduce((bytes, value) => bytes + estimateEntryBytes(prefix, value), 0)
   for (let slack = 0; ; slack = Math.max(2 * slack, SLACK_BYTES)) {
     const wanted = batchBytes + slack - map.room().free
     const oldest: EntryView[] = []
@@ -150,7 +150,7 @@ async function writeDropping({ map, prefix, values }: Batch, write: Write): Prom
     for (const entry of appendedEntriesOldestFirst(map, prefix)) {
       if (freed >= wanted) break
       oldest.push(entry)
-      freed += bytesOf(prefix, entry.siblings[0]!.value)
+      freed += estimateEntryBytes(prefix, entry.siblings[0]!.value)
     }
     try {
       return await write(oldest)
@@ -171,7 +171,7 @@ function* appendedEntriesOldestFirst(map: DaemonMap, prefix: Uint8Array): Genera
   }
 }
 
-function bytesOf(prefix: Uint8Array, value: Uint8Array): number {
+function estimateEntryBytes(prefix: Uint8Array, value: Uint8Array): number {
   return KEY_OVERHEAD_BYTES + prefix.length + value.length
 }
 

@@ -5,7 +5,7 @@
 import type { FastifyRequest } from 'fastify'
 import type { ZodType } from 'zod'
 import { HearsayError } from '../../errors.ts'
-import { nearest } from '../../util/nearest.ts'
+import { findClosestName } from '../../util/nearest.ts'
 import { queryBytes } from '../format/percent.ts'
 import { jsonSchema } from '../schemas/openapi.ts'
 
@@ -39,10 +39,12 @@ export function badParameter(error: unknown, request: FastifyRequest): HearsayEr
   if (fault === undefined) return undefined
   const schema: Schema = jsonSchema(request.routeOptions.schema?.[part] as ZodType)
   const known = schema.properties ?? {}
-  return new HearsayError('BAD_REQUEST', messageOf(fault, known, part, request), { cause: error })
+  return new HearsayError('BAD_REQUEST', validationMessage(fault, known, part, request), {
+    cause: error,
+  })
 }
 
-function messageOf(
+function validationMessage(
   { keyword, instancePath, params, message }: Fault,
   known: Record<string, Schema>,
   part: Part,
@@ -51,7 +53,7 @@ function messageOf(
   const kind = part === 'body' ? 'field' : 'parameter'
   if (keyword === 'additionalProperties') {
     const name = String(params['additionalProperty'])
-    const meant = nearest(name, Object.keys(known))
+    const meant = findClosestName(name, Object.keys(known))
     const names = Object.keys(known).join(', ')
     const rest = meant === undefined ? `known are ${names}` : `did you mean ${meant}?`
     return `unknown ${kind} ${name}; ${names === '' ? 'none is allowed here' : rest}`

@@ -9,7 +9,7 @@ import type { EntryView, Kinds } from '../../api/daemon.ts'
 import { parseDecimalBytes, parseDecimal } from '../../core/data-types/index.ts'
 import { fromBinary, toBinary } from '../../core/dots/bytes.ts'
 import { HearsayError } from '../../errors.ts'
-import { quoted } from '../../text/escapes.ts'
+import { quoteBytes } from '../../text/escapes.ts'
 import {
   nodeCount,
   parseExactJson,
@@ -95,7 +95,7 @@ function jsonFilter(conditions: JsonCondition[]): Filter {
     const text = winner?.kind === 'register' ? UTF8.decode(winner.value) : ''
     if (!/^\s*[[{]/.test(text)) return undefined
     if (text.length > JSON_NODES_MAX && nodeCount(text) > JSON_NODES_MAX) {
-      const message = `where-json: ${quoted(Buffer.from(key))} has more than ${JSON_NODES_MAX} JSON nodes; split it, or choose a range without it`
+      const message = `where-json: ${quoteBytes(Buffer.from(key))} has more than ${JSON_NODES_MAX} JSON nodes; split it, or choose a range without it`
       throw new HearsayError('VALUE_TOO_LARGE', message)
     }
     const document = parseExactJson(text)
@@ -131,10 +131,10 @@ function parseJsonCondition(bytes: Uint8Array): JsonCondition {
   }
   const isQuoted = typeof json === 'string'
   if (!isQuoted && /^"|^'.*'$/s.test(operand)) throw refused('a text in double quotes, or in none')
-  const instant = isQuoted ? undefined : instantOf(operand)
+  const instant = isQuoted ? undefined : parseRfc3339Seconds(operand)
   if (instant !== undefined) return { path, accepts: timeComparison(operator, operand, instant) }
   if (!isEquality)
-    return { path, accepts: comparison(operator, isQuoted ? json : operand, isQuoted) }
+    return { path, accepts: createComparison(operator, isQuoted ? json : operand, isQuoted) }
   if (isQuoted) return { path, accepts: (value) => value.type === 'string' && value.text === json }
   const number = parseDecimal(operand)
   const accepts = (value: Scalar): boolean =>
@@ -147,7 +147,7 @@ function parseJsonCondition(bytes: Uint8Array): JsonCondition {
 const TIMESTAMP = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(\.\d{1,18})?(Z|[+-]\d\d:\d\d)$/
 
 /** The seconds since 1970 of an RFC 3339 timestamp, exactly. */
-function instantOf(text: string): Big | undefined {
+function parseRfc3339Seconds(text: string): Big | undefined {
   const [, seconds, fraction = '', zone] = TIMESTAMP.exec(text) ?? []
   const ms = seconds === undefined ? NaN : Date.parse(seconds + zone!)
   return Number.isNaN(ms) ? undefined : new Big(ms / 1000).plus(`0${fraction}`)
@@ -159,11 +159,17 @@ function timeComparison(operator: string, bound: string, instant: Big): JsonCond
   const boundBytes = Buffer.from(bound)
   return ({ type, text }) =>
     type === 'string' &&
-    signs.includes(instantOf(text)?.cmp(instant) ?? Buffer.compare(Buffer.from(text), boundBytes))
+    signs.includes(
+      parseRfc3339Seconds(text)?.cmp(instant) ?? Buffer.compare(Buffer.from(text), boundBytes),
+    )
 }
 
 /** A number is not compared with a text, or "n/a" would be greater than every price. A year is, with a date. */
-function comparison(operator: string, bound: string, isQuoted: boolean): JsonCondition['accepts'] {
+function createComparison(
+  operator: string,
+  bound: string,
+  isQuoted: boolean,
+): JsonCondition['accepts'] {
   const signs = SIGNS[operator]!
   const boundNumber = isQuoted ? undefined : parseDecimal(bound)
   const boundBytes = Buffer.from(bound)

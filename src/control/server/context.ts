@@ -93,7 +93,7 @@ export class ControlContext {
   }
 
   /** Memory of one request, until its response is over. */
-  reservation(reply: FastifyReply): Reservation {
+  createReservation(reply: FastifyReply): Reservation {
     const reservation = new Reservation(this.#memory)
     onRequestEnd(reply, () => reservation.release())
     return reservation
@@ -111,18 +111,18 @@ export class ControlContext {
   }
 
   endStreams(): void {
-    for (const controller of this.#streams) controller.abort(stopping())
+    for (const controller of this.#streams) controller.abort(stoppingError())
   }
 }
 
-export function stopping(): HearsayError {
+export function stoppingError(): HearsayError {
   return new HearsayError('STOPPING', 'the daemon is stopping; ask again when it is up')
 }
 
-export function noMemory(what: string, advice: string): HearsayError {
+export function outOfMemoryError(what: string, advice: string): HearsayError {
   return new HearsayError('MEMORY_FULL', outOfMemoryMessage(what, advice))
 }
 
-export function overloaded(what: string): HearsayError {
+export function overloadedError(what: string): HearsayError {
   return new HearsayError('OVERLOADED', `${what}; ask again in a moment`)
 }

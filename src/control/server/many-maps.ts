@@ -98,14 +98,14 @@ export class PatternWatch implements AsyncIterable<WatchEvent> {
       while (!this.#ended.signal.aborted) {
         const step = this.#steps.shift()
         if (step === undefined) await new Promise<void>((wake) => (this.#wake = wake))
-        else yield* this.#take(step)
+        else yield* this.#processStep(step)
       }
     } finally {
       this.#ended.abort()
     }
   }
 
-  *#take(step: Step): Generator<WatchEvent> {
+  *#processStep(step: Step): Generator<WatchEvent> {
     const { source } = step
     if ('error' in step) {
       // The map was dropped, or this leaf has lost it.

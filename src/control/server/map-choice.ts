@@ -20,7 +20,7 @@ export function mapInPath(request: FastifyRequest): string | undefined {
 }
 
 /** Lets a request use only this map. Returns NO_SUCH_MAP if it names another, whether or not that exists. */
-export function confine(
+export function restrictToMap(
   request: FastifyRequest,
   map: string,
   by: 'token' | 'socket',
@@ -41,7 +41,7 @@ export type MapOpening = (map?: string) => Promise<void> | undefined
 
 /**
  * The sockets open before the named maps. This hook holds a request until the maps of its answer
- * are open, so that no client misses a map, or gets a partial list. It must run after `confine`.
+ * are open, so that no client misses a map, or gets a partial list. It must run after `restrictToMap`.
  */
 export function awaitMaps(opening: MapOpening, socketMap: string): onRequestHookHandler {
   return (request, _reply, proceed) => {

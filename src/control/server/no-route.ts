@@ -8,7 +8,7 @@ import { errorBody } from '../format/http-errors.ts'
 import { pathOf } from './key-path.ts'
 import { HEADER_BYTES_MAX } from '../format/limits.ts'
 
-function methodsOf(methodsByRoute: Map<string, string[]>, path: string): string[] | undefined {
+function allowedMethods(methodsByRoute: Map<string, string[]>, path: string): string[] | undefined {
   const exact = methodsByRoute.get(path)
   if (exact !== undefined) return exact
   const parts = path.split('/')
@@ -28,7 +28,7 @@ export function notFound(
   reply: FastifyReply,
 ): void {
   const [path = ''] = request.url.split('?', 1)
-  const methods = methodsOf(methodsByRoute, path)
+  const methods = allowedMethods(methodsByRoute, path)
   const [asked = ''] = pathOf(request.originalUrl).split('?', 1)
   if (methods === undefined) {
     // As Consul and others have it.

@@ -1,6 +1,6 @@
 /** Limits on request bodies: the memory that they take, and how long they may stall. */
 import type { FastifyReply, FastifyRequest } from 'fastify'
-import { overloaded, type ControlContext } from './context.ts'
+import { overloadedError, type ControlContext } from './context.ts'
 import { onRequestEnd } from './request-end.ts'
 import { HearsayError } from '../../errors.ts'
 import { errorBody } from '../format/http-errors.ts'
@@ -18,7 +18,7 @@ export function reserveBody(
   const bytes = chunked ? bytesMax : Number(announced ?? 0)
   // The web framework refuses it because of its length, before any of it is read.
   if (bytes > bytesMax) return undefined
-  if (!input.reserve(bytes)) return overloaded('too many large values are arriving at once')
+  if (!input.reserve(bytes)) return overloadedError('too many large values are arriving at once')
   onRequestEnd(reply, () => input.reserve(-bytes))
   return undefined
 }

@@ -17,7 +17,7 @@ import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { RequestMemory } from '../../core/map/request-memory.ts'
 import { HearsayError } from '../../errors.ts'
 import type { Log } from '../../log.ts'
-import { ControlContext, overloaded, stopping } from './context.ts'
+import { ControlContext, overloadedError, stoppingError } from './context.ts'
 import { badParameter } from './bad-parameter.ts'
 import { BYTES, VERSION_HEADER, mapHeaders } from '../format/headers.ts'
 import { onRequestEnd } from './request-end.ts'
@@ -272,8 +272,9 @@ function createAdmissionHook(app: FastifyInstance, context: ControlContext): Hoo
       inFlight -= 1
       if (context.closing) setImmediate(() => app.server.closeIdleConnections())
     })
-    if (context.closing) done(stopping())
-    else if (inFlight > REQUESTS_MAX) done(overloaded(`${REQUESTS_MAX} requests are in flight`))
+    if (context.closing) done(stoppingError())
+    else if (inFlight > REQUESTS_MAX)
+      done(overloadedError(`${REQUESTS_MAX} requests are in flight`))
     else done()
   }
 }

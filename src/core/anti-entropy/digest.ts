@@ -17,7 +17,7 @@ import type { ActorId } from '../dots/bytes.ts'
 import { ACTOR_BYTES } from '../dots/dot.ts'
 import { lanesToBytes } from '../map/item.ts'
 import { addItem } from '../map/records/record-layout.ts'
-import { boundAt, boundOf, compareBounds } from '../map/replica.ts'
+import { boundAt, itemToBound, compareBounds } from '../map/replica.ts'
 import type { Bound, Replica } from '../map/replica.ts'
 import type { Digest as WireDigest } from '../wire/messages.ts'
 import type { Sum } from '../map/range-index.ts'
@@ -88,9 +88,9 @@ export function makeDigest(
   clock: number,
 ): Digest {
   const scope = computeDigestScope(scopeClock)
-  const settled = sumOf(replica, undefined, scope.settledEnd)
-  const persistent = sumOf(replica, undefined, scope.persistentEnd)
-  const expiring = sumOf(replica, scope.expiringStart, undefined)
+  const settled = rangeHashSum(replica, undefined, scope.settledEnd)
+  const persistent = rangeHashSum(replica, undefined, scope.persistentEnd)
+  const expiring = rangeHashSum(replica, scope.expiringStart, undefined)
   const lanes = persistent.lanes.map((value, index) => (value + expiring.lanes[index]!) | 0)
   return {
     contextHash: toBinary(replica.context.hash()),
@@ -112,11 +112,11 @@ export function makeDigest(
  * The hash sum of a range, excluding the items that a reader retains only locally
  * (L7 defer-early-removals).
  */
-function sumOf(replica: Replica, lower: Bound | undefined, upper: Bound | undefined): Sum {
+function rangeHashSum(replica: Replica, lower: Bound | undefined, upper: Bound | undefined): Sum {
   const all = replica.sum(lower, upper)
   const sum = { count: all.count, lanes: [...all.lanes] as [...Sum['lanes']] }
   for (const item of replica.kept) {
-    const bound = boundOf(item)
+    const bound = itemToBound(item)
     if (lower !== undefined && compareBounds(bound, lower) < 0) continue
     if (upper !== undefined && compareBounds(bound, upper) >= 0) continue
     addItem(sum.lanes, item, -1)

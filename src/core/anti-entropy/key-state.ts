@@ -22,7 +22,7 @@ import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { decodeDots } from '../dots/codec.ts'
 import type { ActorTable } from '../dots/codec.ts'
-import { decodeItem, NAME_BYTES_MAX, lane, setLane } from '../map/item.ts'
+import { decodeItem, NAME_BYTES_MAX, readHashLane, writeHashLane } from '../map/item.ts'
 import type { Dot, Hash, Item } from '../map/item.ts'
 import type { Arena } from '../wire/arena.ts'
 import type { KeyState as WireKeyState } from '../wire/messages.ts'
@@ -73,22 +73,22 @@ export function encodeKeyState(parts: KeyStateParts, table: ActorTable): WireKey
     items: items.map((item) => item.envelope as Uint8Array<ArrayBuffer>),
   }
   if (items.length === 0) wire.key = fromBinary(parts.key)
-  else wire.checks = checksOf(items, table.arena)
-  if (held.length > 0) wire.held = table.dots(held)
-  if (removed.length > 0) wire.removed = table.dots(removed)
+  else wire.checks = packItemChecksums(items, table.arena)
+  if (held.length > 0) wire.held = table.encodeDots(held)
+  if (removed.length > 0) wire.removed = table.encodeDots(removed)
   if (logged.length > 0) {
-    wire.mutations = table.dots(logged.map(({ mutation }) => mutation))
-    wire.proved = table.dots(logged.map(({ removed }) => removed))
+    wire.mutations = table.encodeDots(logged.map(({ mutation }) => mutation))
+    wire.proved = table.encodeDots(logged.map(({ removed }) => removed))
   }
-  if (hearsay.length > 0) wire.hearsay = table.dots(hearsay)
+  if (hearsay.length > 0) wire.hearsay = table.encodeDots(hearsay)
   return wire
 }
 
-export function checksOf(items: readonly Item[], arena: Arena): Uint8Array<ArrayBuffer> {
-  const checks = arena.take(CHECK_BYTES * items.length)
+export function packItemChecksums(items: readonly Item[], arena: Arena): Uint8Array<ArrayBuffer> {
+  const checks = arena.allocate(CHECK_BYTES * items.length)
   let at = 0
   for (const item of items) {
-    setLane(checks, at, item.lane0)
+    writeHashLane(checks, at, item.lane0)
     at += CHECK_BYTES
   }
   return checks
@@ -119,7 +119,7 @@ export function decodeKeyState(
 ): KeyState | undefined {
   const held = decodeDots(wire.held, actors)
   const removed = decodeDots(wire.removed, actors)
-  const logged = decodeLogged(wire, actors)
+  const logged = decodeLoggedRemovals(wire, actors)
   const hearsay = decodeDots(wire.hearsay, actors)
   if (held === undefined || removed === undefined) return undefined
   if (logged === undefined || hearsay === undefined) return undefined
@@ -148,11 +148,14 @@ export function decodeItemWithChecksum(
   hash: Hash,
 ): Item | undefined {
   const item = decodeItem(bytes, hash)
-  const isWhole = checks === undefined || item?.lane0 === lane(checks, CHECK_BYTES * index)
+  const isWhole = checks === undefined || item?.lane0 === readHashLane(checks, CHECK_BYTES * index)
   return isWhole ? item : undefined
 }
 
-function decodeLogged(wire: WireKeyState, actors: readonly ActorId[]): LoggedRemoval[] | undefined {
+function decodeLoggedRemovals(
+  wire: WireKeyState,
+  actors: readonly ActorId[],
+): LoggedRemoval[] | undefined {
   const mutations = decodeDots(wire.mutations, actors)
   const proved = decodeDots(wire.proved, actors)
   if (mutations === undefined || proved?.length !== mutations.length) return undefined

@@ -26,7 +26,7 @@ import type { Proofs } from '../peers/proofs.ts'
 import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
-import { barrier } from '../work.ts'
+import { syncBarrier } from '../work.ts'
 import type { Work } from '../work.ts'
 
 /** The limit of concurrent operator requests. They are cheap, because they share sessions. */
@@ -136,13 +136,13 @@ export class Converge {
     query.spreading = true
     this.#afterSyncedCommit((committed) => {
       query.storeFailed = !committed
-      for (const [index, row] of query.rows.entries()) this.#askPeer(query, index, row)
+      for (const [index, row] of query.rows.entries()) this.#queryPeer(query, index, row)
       this.#endIfAnswered(query)
     })
   }
 
   /** A peer is asked even if gathering failed, to learn which peers are behind. */
-  #askPeer(query: Query, index: number, row: Row): void {
+  #queryPeer(query: Query, index: number, row: Row): void {
     if (row.there !== undefined || this.#host.peers.get(row.peer.id) !== row.peer) return
     if (row.peer.hello === undefined) return
     const standing = this.#host.standingOfReader()
@@ -153,14 +153,15 @@ export class Converge {
     }
     const left = Math.max(query.by - this.#host.now().mono, 0)
     const withinMs = Math.ceil(left * ANSWER_PART)
-    this.#host.send(row.peer, 'convergeAsk', { id: wireId(query.id, index), withinMs })
+    this.#host.send(row.peer, 'convergeAsk', { id: wireRequestId(query.id, index), withinMs })
   }
 
   onAnswer(peer: Peer, wire: LinkBodies['convergeAnswer']): void {
     for (const query of this.#queries.values()) {
       for (const [index, row] of query.rows.entries()) {
-        if (row.peer !== peer || wireId(query.id, index) !== wire.id || !query.spreading) continue
-        row.there ??= sideOf(wire)
+        if (row.peer !== peer || wireRequestId(query.id, index) !== wire.id || !query.spreading)
+          continue
+        row.there ??= decodeSyncStatus(wire)
         return this.#endIfAnswered(query)
       }
     }
@@ -232,13 +233,13 @@ export class Converge {
       standing: why,
       missingMs = 0,
       ...rest
-    } = this.#describeSide(peer, this.#overrideStanding(standing))
+    } = this.#describeSide(peer, this.#overrideSyncState(standing))
     const proven = why === 'has-all'
     this.#host.send(peer, 'convergeAnswer', { id, proven, why, missingMs, ...rest })
   }
 
   /** Overrides the result of a proof if this replica has diverged or lost records. */
-  #overrideStanding(standing: SyncState): SyncState {
+  #overrideSyncState(standing: SyncState): SyncState {
     const readerStanding = this.#host.standingOfReader()
     if (readerStanding === 'diverged') return readerStanding
     if (standing !== 'has-all') return standing
@@ -273,16 +274,16 @@ export class Converge {
 
   /** Calls `done` when the replica's current state is durable. */
   #afterSyncedCommit(done: (committed: boolean) => void): void {
-    this.#host.submit(barrier(done))
+    this.#host.submit(syncBarrier(done))
   }
 }
 
 /** A 32-bit request id for the wire, distinct for each peer of a query. */
-function wireId(query: number, index: number): number {
+function wireRequestId(query: number, index: number): number {
   return (query * 65_537 + index) >>> 0
 }
 
-export function sideOf(wire: LinkBodies['convergeAnswer']): Side {
+export function decodeSyncStatus(wire: LinkBodies['convergeAnswer']): Side {
   const standing = wire.proven ? 'has-all' : wire.why
   const known = STANDINGS.has(standing) && (wire.proven || standing !== 'has-all')
   const reported = wire.lacking

@@ -21,7 +21,7 @@
 import type { DrainResult, Side } from '../answers.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { LinkBodies } from '../wire/link.ts'
-import { sideOf } from './converge.ts'
+import { decodeSyncStatus } from './converge.ts'
 import type { ConvergeHost } from './converge.ts'
 
 /** The retry delay for a peer that has not confirmed. */
@@ -131,7 +131,7 @@ export class Drain {
   onAnswer(peer: Peer, wire: LinkBodies['convergeAnswer']): void {
     const ask = this.#run?.asks.get(peer)
     if (ask?.id !== wire.id) return
-    ask.answer = sideOf(wire)
+    ask.answer = decodeSyncStatus(wire)
     if (!wire.proven) ask.retryAt = this.#host.now().mono + RETRY_MS
     this.advance()
   }
@@ -139,7 +139,8 @@ export class Drain {
   deadline(): number {
     const run = this.#run
     if (run === undefined) return Infinity
-    const asks = run.stored === undefined ? this.#receivers().map((peer) => run.asks.get(peer)) : []
+    const asks =
+      run.stored === undefined ? this.#drainTargets().map((peer) => run.asks.get(peer)) : []
     return Math.min(run.by, run.silentAt, ...asks.map((ask) => ask?.retryAt ?? Infinity))
   }
 
@@ -158,8 +159,8 @@ export class Drain {
     const isNeeded = peers.some(({ stopping }) => stopping === 'draining')
     if (peers.length === 0 || mono >= run.by || (isDone && !isNeeded)) return this.#end(run)
     if (isDone) return
-    for (const peer of this.#receivers()) {
-      if (mono >= (run.asks.get(peer)?.retryAt ?? mono)) this.#ask(run, peer)
+    for (const peer of this.#drainTargets()) {
+      if (mono >= (run.asks.get(peer)?.retryAt ?? mono)) this.#requestConfirmation(run, peer)
     }
   }
 
@@ -168,7 +169,7 @@ export class Drain {
   }
 
   /** The peers to drain to: the running ones, or all if none is running. */
-  #receivers(): Peer[] {
+  #drainTargets(): Peer[] {
     const running = this.#runningPeers()
     const peers = running.length > 0 ? running : [...this.#host.peers.values()]
     return peers.filter(({ hello }) => hello !== undefined)
@@ -188,7 +189,9 @@ export class Drain {
     const hasAll = (peer: Peer): boolean => {
       const answer = run.asks.get(peer)?.answer
       if (answer !== undefined && (isCopy || answer.standing === 'has-all')) return true
-      return !run.leaves && run.silentAt === Infinity && (isCopy || agreedDots(peer) === dots)
+      return (
+        !run.leaves && run.silentAt === Infinity && (isCopy || dotCountAtLastMatch(peer) === dots)
+      )
     }
     const running = this.#runningPeers()
     const holders = running.filter(hasAll)
@@ -208,7 +211,7 @@ export class Drain {
     return { outcome: 'exchanged', peers: peers.map(({ id }) => id), dots }
   }
 
-  #ask(run: Run, peer: Peer): void {
+  #requestConfirmation(run: Run, peer: Peer): void {
     const id = this.#nextId--
     const { dots } = this.#host.replica.context
     run.asks.set(peer, { id, dots, retryAt: Infinity, answer: run.asks.get(peer)?.answer })
@@ -223,7 +226,7 @@ export class Drain {
   }
 
   #noteShared(peer: Peer): void {
-    if (!peer.leaves) this.#sharedDots = Math.max(this.#sharedDots, agreedDots(peer))
+    if (!peer.leaves) this.#sharedDots = Math.max(this.#sharedDots, dotCountAtLastMatch(peer))
   }
 
   #end(run: Run): void {
@@ -247,6 +250,6 @@ export class Drain {
 }
 
 /** The dot count at the last comparison if the digests were equal, otherwise 0. */
-function agreedDots({ lastDigest, dots }: Peer): number {
+function dotCountAtLastMatch({ lastDigest, dots }: Peer): number {
   return lastDigest?.agreed === true ? (dots?.seen ?? 0) : 0
 }

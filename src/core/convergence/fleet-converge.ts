@@ -25,7 +25,7 @@ import type { ConvergeHost } from './converge.ts'
 import { Echo, ECHO_ID_BYTES, ECHOES_MAX } from './echo.ts'
 import type { Peer } from '../peers/peer.ts'
 import type { LinkBodies } from '../wire/link.ts'
-import { barrier } from '../work.ts'
+import { syncBarrier } from '../work.ts'
 
 const LISTED_MEMBERS_MAX = 1024
 const LAGGARDS_MAX = 128
@@ -86,7 +86,7 @@ export class FleetConvergenceCheck {
     const id = toBinary(this.#host.randomBytes(ECHO_ID_BYTES))
     const client = { id: clientId, asOf: wall, startedAt: mono }
     const within = Math.min(Math.max(withinMs, 0), WITHIN_MS_MAX)
-    const question = this.#create(
+    const question = this.#createQuery(
       { id, parent: undefined, client },
       within * GATHER_FRACTION,
       within,
@@ -102,13 +102,13 @@ export class FleetConvergenceCheck {
   onAsk(peer: Peer, wire: LinkBodies['tourAsk']): boolean {
     if (wire.tour.length !== ECHO_ID_BYTES) return false
     const id = toBinary(wire.tour)
-    if (this.#questions.has(id)) this.#report(peer, id, STEP.already)
+    if (this.#questions.has(id)) this.#reportToParent(peer, id, STEP.already)
     // At the limit the request is dropped. The parent counts a missing report as a failure.
     else if (this.#makeRoom()) {
       const withinMs = Math.min(wire.withinMs, WITHIN_MS_MAX)
       const gatherMs = Math.min(wire.gatherMs, withinMs)
       this.#startGatherPhase(
-        this.#create({ id, parent: peer, client: undefined }, gatherMs, withinMs),
+        this.#createQuery({ id, parent: peer, client: undefined }, gatherMs, withinMs),
       )
     }
     return true
@@ -184,7 +184,7 @@ export class FleetConvergenceCheck {
     return answered !== undefined && this.#questions.delete(answered.id)
   }
 
-  #create(
+  #createQuery(
     origin: Pick<Question, 'id' | 'parent' | 'client'>,
     gatherMs: number,
     withinMs: number,
@@ -217,7 +217,7 @@ export class FleetConvergenceCheck {
       finish: () =>
         this.#afterSyncedCommit(question, () => {
           if (parent === undefined) this.#startSpreadPhase(question)
-          else this.#report(parent, id, STEP.gathered)
+          else this.#reportToParent(parent, id, STEP.gathered)
         }),
     })
     question.gather.start([...question.linked].filter((peer) => peer !== parent))
@@ -241,7 +241,7 @@ export class FleetConvergenceCheck {
     if (hasNewLink) this.#addLaggard(question, { ...self, why: 'linked-meanwhile' })
     if (this.#host.hasLoss()) this.#addLaggard(question, { ...self, why: 'loss' })
     const { id, parent, client, count, members, laggards } = question
-    if (parent !== undefined) return this.#report(parent, id, STEP.done, question)
+    if (parent !== undefined) return this.#reportToParent(parent, id, STEP.done, question)
     this.#questions.delete(id)
     if (client === undefined) return
     const result: FleetConvergence = {
@@ -269,10 +269,10 @@ export class FleetConvergenceCheck {
       if (!committed) this.#addLaggard(question, { ...this.#host.self, why: 'store-failed' })
       if (this.#questions.get(question.id) === question) next()
     }
-    this.#host.submit(barrier(done))
+    this.#host.submit(syncBarrier(done))
   }
 
-  #report(parent: Peer, id: string, step: number, result?: Question): void {
+  #reportToParent(parent: Peer, id: string, step: number, result?: Question): void {
     if (this.#host.peers.get(parent.id) !== parent) return
     const laggards = result?.laggards.map(({ missingMs = 0, ...rest }) => ({ missingMs, ...rest }))
     this.#host.send(parent, 'tourReport', {

@@ -49,7 +49,7 @@ export class Freshness {
   ask(id: number, staleMs: number, withinMs: number): void {
     const { mono } = this.#host.now()
     const stale = this.#stalePeers(staleMs, mono)
-    if (stale.length === 0 || this.#waiting >= WAITS_MAX) return this.#answer(id, mono)
+    if (stale.length === 0 || this.#waiting >= WAITS_MAX) return this.#respond(id, mono)
     const question: Question = { open: stale.length }
     this.#waiting++
     const by = mono + withinMs
@@ -57,7 +57,7 @@ export class Freshness {
       this.#host.proofs.want(peer, by, () => {
         if (--question.open > 0) return
         this.#waiting--
-        this.#answer(id, mono)
+        this.#respond(id, mono)
       })
     }
   }
@@ -68,7 +68,7 @@ export class Freshness {
     )
   }
 
-  #answer(id: number, askedAt: number): void {
+  #respond(id: number, askedAt: number): void {
     const peers = [...this.#host.peers.values()].map(({ id: peer, provenAt }): PeerFreshness => {
       return provenAt === undefined ? { peer } : { peer, ageMs: Math.max(0, askedAt - provenAt) }
     })

@@ -27,7 +27,7 @@ import type { Now } from '../now.ts'
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import { ActorTable, decodeActors, decodeDots } from '../dots/codec.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
-import { barrier } from '../work.ts'
+import { syncBarrier } from '../work.ts'
 import type { Work } from '../work.ts'
 
 /**
@@ -122,7 +122,7 @@ export class WriteConfirmations {
     if (wanted <= 0 || !this.#makeRoom() || exceedsDotLimit(target)) return this.#finish(one)
     this.#confirmations.set(id, one)
     if (wanted > this.#host.peers.size) this.#startRelay(one)
-    else this.#askAll(one)
+    else this.#requestFromAllPeers(one)
   }
 
   /**
@@ -141,7 +141,7 @@ export class WriteConfirmations {
     one.relay = toBinary(this.#host.randomBytes(RELAY_BYTES))
     one.relayAt = Infinity
     this.#rememberRelay(one.relay)
-    this.#askAll(one)
+    this.#requestFromAllPeers(one)
   }
 
   /** Records a relay id. Returns false for a duplicate. */
@@ -152,8 +152,8 @@ export class WriteConfirmations {
     return true
   }
 
-  #askAll(one: Confirmation): void {
-    for (const peer of this.#host.peers.values()) this.#ask(one, peer)
+  #requestFromAllPeers(one: Confirmation): void {
+    for (const peer of this.#host.peers.values()) this.#requestFromPeer(one, peer)
   }
 
   await(id: number, target: Target, withinMs: number): void {
@@ -164,7 +164,7 @@ export class WriteConfirmations {
     }
     if (this.#hasArrived(target)) return done(true)
     if (waits >= WAITS_MAX) return done(false)
-    this.#wait(target, withinMs, undefined, done)
+    this.#addWaiter(target, withinMs, undefined, done)
   }
 
   #finish({ id, on, parent }: Confirmation): void {
@@ -172,12 +172,12 @@ export class WriteConfirmations {
     if (parent === undefined) this.#host.emit({ type: 'confirmed', id, peers: [...on] })
   }
 
-  #ask({ id, target, by, relay, wanted, parent }: Confirmation, peer: Peer): void {
+  #requestFromPeer({ id, target, by, relay, wanted, parent }: Confirmation, peer: Peer): void {
     if (peer.hello === undefined || (parent !== undefined && !needsRelay(peer, parent.peer))) return
     const table = new ActorTable()
     const withinMs = Math.ceil(Math.max(by - this.#host.now().mono, 0))
-    const dots = table.dots(target.dots)
-    const gone = table.dots(target.gone)
+    const dots = table.encodeDots(target.dots)
+    const gone = table.encodeDots(target.gone)
     const { actors } = table
     const onward = relay === undefined ? {} : { relay: fromBinary(relay), wanted }
     this.#host.send(peer, 'coverAsk', { id: id >>> 0, withinMs, actors, dots, gone, ...onward })
@@ -185,7 +185,8 @@ export class WriteConfirmations {
 
   /** Sends the pending requests to a peer whose hello has just arrived. */
   linked(peer: Peer): void {
-    for (const one of this.#confirmations.values()) if (!one.on.has(peer.id)) this.#ask(one, peer)
+    for (const one of this.#confirmations.values())
+      if (!one.on.has(peer.id)) this.#requestFromPeer(one, peer)
   }
 
   onAnswer(peer: Peer, { id, peer: who = peer.id }: LinkBodies['coverAnswer']): void {
@@ -213,20 +214,21 @@ export class WriteConfirmations {
     const by = this.#deadlineAfter(wire.withinMs)
     const answer = (covered: boolean): void => {
       if (!covered) return
-      this.#answerWhenDurable(peer, wire.id)
-      this.#relay(peer, wire, target, by)
+      this.#respondWhenDurable(peer, wire.id)
+      this.#relayRequest(peer, wire, target, by)
     }
     if (this.#hasArrived(target)) answer(true)
-    else this.#wait(target, wire.withinMs, peer, answer)
+    else this.#addWaiter(target, wire.withinMs, peer, answer)
     return true
   }
 
   /** The memory used by a peer's pending and relayed requests (N4 map-isolation). */
   #pendingBytes(peer: Peer): number {
     let bytes = 0
-    for (const wait of this.#waits) if (wait.peer === peer) bytes += bytesOf(wait.target)
+    for (const wait of this.#waits)
+      if (wait.peer === peer) bytes += estimateRequestBytes(wait.target)
     for (const { parent, target } of this.#confirmations.values()) {
-      if (parent?.peer === peer) bytes += bytesOf(target)
+      if (parent?.peer === peer) bytes += estimateRequestBytes(target)
     }
     return bytes
   }
@@ -235,7 +237,7 @@ export class WriteConfirmations {
    * Forwards a request. The write must be here already, because the next peers pull it from this
    * daemon.
    */
-  #relay(from: Peer, wire: LinkBodies['coverAsk'], target: Target, by: number): void {
+  #relayRequest(from: Peer, wire: LinkBodies['coverAsk'], target: Target, by: number): void {
     if (wire.relay?.length !== RELAY_BYTES) return
     const relay = toBinary(wire.relay)
     const hasOthers = [...this.#host.peers.values()].some((peer) => needsRelay(peer, from))
@@ -245,27 +247,27 @@ export class WriteConfirmations {
     const { wanted = 1 } = wire
     const one = { id, target, wanted, by, on: new Set<string>(), relay, relayAt: Infinity, parent }
     this.#confirmations.set(id, one)
-    this.#askAll(one)
+    this.#requestFromAllPeers(one)
   }
 
-  #answerWhenDurable(peer: Peer, id: number): void {
+  #respondWhenDurable(peer: Peer, id: number): void {
     const done = (committed: boolean): void => {
       if (!committed || this.#host.peers.get(peer.id) !== peer) return
       this.#host.send(peer, 'coverAnswer', { id })
     }
-    this.#host.submit(barrier(done))
+    this.#host.submit(syncBarrier(done))
   }
 
   // Waiting.
 
-  #wait(target: Target, withinMs: number, peer: Peer | undefined, done: Wait['done']): void {
+  #addWaiter(target: Target, withinMs: number, peer: Peer | undefined, done: Wait['done']): void {
     const fetchAt = this.#host.now().mono + FETCH_AFTER_MS
     this.#waits.push({ target, by: this.#deadlineAfter(withinMs), fetchAt, fetches: 0, peer, done })
   }
 
   /** Ends the waits that a commit has satisfied. */
   committed(): void {
-    if (this.#waits.length > 0) this.#settle((wait) => this.#hasArrived(wait.target), true)
+    if (this.#waits.length > 0) this.#resolveWaiters((wait) => this.#hasArrived(wait.target), true)
   }
 
   linkLost(peer: Peer): void {
@@ -275,8 +277,8 @@ export class WriteConfirmations {
 
   tick(): void {
     const { mono } = this.#host.now()
-    this.#settle((wait) => wait.by <= mono, false)
-    for (const wait of this.#waits) if (wait.fetchAt <= mono) this.#fetch(wait, mono)
+    this.#resolveWaiters((wait) => wait.by <= mono, false)
+    for (const wait of this.#waits) if (wait.fetchAt <= mono) this.#pullAwaitedWrite(wait, mono)
     for (const one of this.#confirmations.values()) {
       if (one.by <= mono) this.#finish(one)
       else if (one.relayAt <= mono) this.#startRelay(one)
@@ -291,7 +293,7 @@ export class WriteConfirmations {
     return deadline
   }
 
-  #settle(isOver: (wait: Wait) => boolean, covered: boolean): void {
+  #resolveWaiters(isOver: (wait: Wait) => boolean, covered: boolean): void {
     const over: Wait[] = []
     const open: Wait[] = []
     for (const wait of this.#waits) (isOver(wait) ? over : open).push(wait)
@@ -300,7 +302,7 @@ export class WriteConfirmations {
   }
 
   /** Pulls the write from the requesting peer, or for a client from any peer that may have it. */
-  #fetch(wait: Wait, mono: number): void {
+  #pullAwaitedWrite(wait: Wait, mono: number): void {
     wait.fetchAt = mono + Math.min(FETCH_AFTER_MS * 2 ** ++wait.fetches, FETCH_RETRY_MAX_MS)
     for (const peer of wait.peer === undefined ? this.#host.peers.values() : [wait.peer]) {
       if (peer.proofs.length > 0 || peer.proving.length > 0) continue
@@ -332,7 +334,7 @@ function needsRelay(peer: Peer, from: Peer): boolean {
   return peer !== from && peer.hello !== undefined && !from.neighbours.has(peer.hello.nonce)
 }
 
-function bytesOf({ dots, gone }: Target): number {
+function estimateRequestBytes({ dots, gone }: Target): number {
   return QUESTION_BYTES + DOT_BYTES * (dots.length + gone.length)
 }
 

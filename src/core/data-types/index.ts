@@ -9,9 +9,9 @@ export {
   DATABASES,
   databaseOf,
   belongsToDatabase,
-  prefixOf,
+  databasePrefix,
 } from './cells/databases.ts'
-export { CommittedView, viewOf } from './cells/map-view.ts'
+export { CommittedView, createCommittedView } from './cells/map-view.ts'
 export type { MapView } from './cells/map-view.ts'
 export { compareRanked } from './cells/orders.ts'
 export type { Ranked, Ranks } from './cells/orders.ts'
@@ -19,25 +19,25 @@ export { keysFrom, keysIn, mergeSortedNames, sizeOfKey, snapshotOfSet } from './
 export type { KeyInterval } from './cells/user-keys.ts'
 export { parseDecimal } from './counter/decimals.ts'
 export { isTombstone } from './counter/item-counts.ts'
-export { isInGenerations, isOver, keyTtlOf, keyTtlState } from './cells/ttl-cell.ts'
+export { isInGenerations, isKeyTtlExpired, keyTtlOf, keyTtlState } from './cells/ttl-cell.ts'
 export { countKeys } from './read/key-count.ts'
 export { updateKeyIndexes } from './read/key-ends.ts'
 export { SnapshotView } from './read/past-view.ts'
-export { normalizeRankRange, ranksOf } from './read/ordered.ts'
+export { normalizeRankRange, getRankIndex } from './read/ordered.ts'
 export {
-  bytesOf,
+  cellValueBytes,
   parseDecimalBytes,
   entriesInOrder,
   entriesOf,
-  expiryOf,
+  keyExpiryTime,
   hasFixedTtl,
   parseRedisInteger,
   isVisible,
-  kindOf,
+  visibleKeyType,
   readCellOf,
 } from './read/reading.ts'
 export type { CellValue, KeyKind } from './read/reading.ts'
-export { encodeScore, scoreOf } from './read/scores.ts'
+export { encodeScore, mergeScores } from './read/scores.ts'
 export { readVisibleValues, readVisibleCellValues } from './read/shown.ts'
 export type { VisibleValue } from './read/shown.ts'
 export { MODULES } from './types/all.ts'
@@ -52,9 +52,9 @@ export { Operations } from './write/operations.ts'
 export type { LocalOperation, LocalResult } from './write/operations.ts'
 export { clearCell } from './write/format2.ts'
 export { removePart, removeKey, removeElementsByRank, setExpiry } from './write/key-writes.ts'
-export { replacing } from './write/replacement.ts'
+export { makeReplaceCommand } from './write/replacement.ts'
 export type { NewCollection } from './write/replacement.ts'
-export { transferring } from './write/transfer.ts'
+export { makeTransferCommand } from './write/transfer.ts'
 export { NoRequestMemory } from './write/budget.ts'
 export { RefusedWrite } from './write/refusals.ts'
 export { runStep, STEP_MUTATIONS_MAX, UNFINISHED, Yield } from './write/step-limit.ts'

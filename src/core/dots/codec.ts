@@ -23,7 +23,7 @@ export class ActorTable {
   readonly arena = new Arena()
   readonly #indexes = new Map<ActorId, number>()
 
-  index(actor: ActorId): number {
+  indexOfActor(actor: ActorId): number {
     let index = this.#indexes.get(actor)
     if (index === undefined) {
       index = this.actors.length
@@ -33,11 +33,11 @@ export class ActorTable {
     return index
   }
 
-  dots(dots: readonly Dot[]): Bytes {
+  encodeDots(dots: readonly Dot[]): Bytes {
     const numbers = new Array<number>(2 * dots.length)
     let at = 0
     for (const dot of dots) {
-      numbers[at++] = this.index(dot.actor)
+      numbers[at++] = this.indexOfActor(dot.actor)
       numbers[at++] = dot.counter
     }
     return packNumbers(numbers, this.arena)
@@ -76,7 +76,7 @@ export interface DotRange extends Range {
  * Groups unordered ranges into intervals by actor. Sorts once, because adding ranges one by one
  * would copy a long interval list each time.
  */
-export function gather(ranges: Iterable<DotRange>): Map<ActorId, Intervals> {
+export function groupRangesByActor(ranges: Iterable<DotRange>): Map<ActorId, Intervals> {
   const byActor = new Map<ActorId, DotRange[]>()
   for (const range of ranges) {
     const list = byActor.get(range.actor)
@@ -86,12 +86,14 @@ export function gather(ranges: Iterable<DotRange>): Map<ActorId, Intervals> {
   return new Map(Array.from(byActor, ([actor, list]) => [actor, fromRanges(list)]))
 }
 
-export function rangeOf({ actor, counter }: Dot): DotRange {
+export function dotToRange({ actor, counter }: Dot): DotRange {
   return { actor, from: counter, to: counter }
 }
 
 export function encodeRanges(ranges: readonly DotRange[], table: ActorTable): Bytes {
-  return packNumbers(ranges.flatMap(({ actor, from, to }) => [table.index(actor), from, to - from]))
+  return packNumbers(
+    ranges.flatMap(({ actor, from, to }) => [table.indexOfActor(actor), from, to - from]),
+  )
 }
 
 export function decodeRanges(

@@ -184,7 +184,8 @@ export class Context extends ContextView {
     this.#setOpen(actor, after)
     if (!this.#dirty.has(actor)) this.#dirty.set(actor, before)
     if (this.#dirty.size > DIRTY_MAX) this.#updateHashes()
-    if (this.#packable > Math.max(PACKABLE_MAX, this.packed.size * PACKABLE_PART)) this.#pack()
+    if (this.#packable > Math.max(PACKABLE_MAX, this.packed.size * PACKABLE_PART))
+      this.#packClosedActors()
   }
 
   /** Removes all dots of some actors. Rebuilds the context, because `packed` is immutable. */
@@ -205,14 +206,14 @@ export class Context extends ContextView {
   /** 16 bytes. Equal sets of dots have equal hashes. */
   hash(): Uint8Array<ArrayBuffer> {
     this.#updateHashes()
-    return bytesOf(this.#total)
+    return lanesToBigEndian(this.#total)
   }
 
   /** 8 bytes for each bucket: the first two lanes of its sum. */
   bucketHashes(): Uint8Array<ArrayBuffer> {
     this.#updateHashes()
     const lanes = this.#sums.filter((_, i) => i % LANES < BUCKET_HASH_BYTES / 4)
-    return bytesOf(lanes)
+    return lanesToBigEndian(lanes)
   }
 
   /**
@@ -248,7 +249,7 @@ export class Context extends ContextView {
     bucket.set(actor, after)
   }
 
-  #pack(): void {
+  #packClosedActors(): void {
     const closed: [ActorId, number][] = []
     for (const bucket of this.open) {
       if (bucket === undefined) continue
@@ -294,7 +295,7 @@ function isPackable(set: Intervals): boolean {
 }
 
 /** Serializes lanes in big-endian order, the order in which they are read from hashes. */
-function bytesOf(lanes: Int32Array): Uint8Array<ArrayBuffer> {
+function lanesToBigEndian(lanes: Int32Array): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(lanes.length * 4)
   const view = new DataView(bytes.buffer)
   lanes.forEach((lane, i) => view.setInt32(i * 4, lane))
@@ -304,6 +305,6 @@ function bytesOf(lanes: Int32Array): Uint8Array<ArrayBuffer> {
 /** A subset of a causal context as sent to peers: intervals by actor. */
 export type ContextPart = ReadonlyMap<ActorId, Intervals>
 
-export function intervalsIn(part: ContextPart, actor: ActorId): Intervals {
+export function intervalsOfActor(part: ContextPart, actor: ActorId): Intervals {
   return part.get(actor) ?? intervals.EMPTY
 }

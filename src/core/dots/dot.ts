@@ -15,11 +15,11 @@ export function isCounter(counter: number): boolean {
 }
 
 /** Copies an item's dot, so that keeping the dot does not retain the item. */
-export function dotOf({ actor, counter }: Dot): Dot {
+export function copyDot({ actor, counter }: Dot): Dot {
   return { actor, counter }
 }
 
 /** The hash of the peer id of the daemon that ran this actor. */
-export function peerOf(actor: ActorId): string {
+export function peerHashOfActor(actor: ActorId): string {
   return actor.slice(-PEER_BYTES)
 }

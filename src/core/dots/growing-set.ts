@@ -38,7 +38,7 @@ export class MutableIntervalSet {
   }
 
   /** The members of `set` that this set lacks. */
-  missingOf(set: Intervals): Intervals {
+  findMissing(set: Intervals): Intervals {
     return intervals.subtract(intervals.subtract(set, this.#merged), this.#recent)
   }
 
@@ -78,7 +78,7 @@ export class MutableDotSet implements Iterable<[ActorId, Intervals]> {
 
   /** The given counters of an actor that this set lacks. */
   missingOf(actor: ActorId, counters: Intervals): Intervals {
-    return this.#sets.get(actor)?.missingOf(counters) ?? counters
+    return this.#sets.get(actor)?.findMissing(counters) ?? counters
   }
 
   *[Symbol.iterator](): Generator<[ActorId, Intervals], undefined> {

@@ -75,7 +75,7 @@ export class PackedHeads {
 
   /** 0 if the actor is not in the table. */
   headOf(actor: ActorId): number {
-    const position = this.#search(actor)
+    const position = this.#binarySearch(actor)
     return position < 0 ? 0 : this.#heads[position]!
   }
 
@@ -84,7 +84,7 @@ export class PackedHeads {
    * actor.
    */
   with(updates: readonly (readonly [ActorId, number])[]): PackedHeads {
-    const positions = updates.map(([actor]) => this.#search(actor))
+    const positions = updates.map(([actor]) => this.#binarySearch(actor))
     const size = this.size + positions.filter((position) => position < 0).length
     const ids = new Uint32Array(size * WORDS)
     const heads = new Float64Array(size)
@@ -99,7 +99,7 @@ export class PackedHeads {
     updates.forEach(([actor, head], i) => {
       const position = positions[i]!
       copyUpTo(position < 0 ? ~position : position)
-      for (let w = 0; w < WORDS; w++) ids[written * WORDS + w] = wordOf(actor, w)
+      for (let w = 0; w < WORDS; w++) ids[written * WORDS + w] = actorIdWord(actor, w)
       heads[written++] = head
       if (position >= 0) read++
     })
@@ -110,12 +110,12 @@ export class PackedHeads {
   /**
    * Binary search. Returns the actor's position, or the bitwise complement of its insertion point.
    */
-  #search(actor: ActorId): number {
+  #binarySearch(actor: ActorId): number {
     const ids = this.#ids
-    const a = wordOf(actor, 0)
-    const b = wordOf(actor, 1)
-    const c = wordOf(actor, 2)
-    const d = wordOf(actor, 3)
+    const a = actorIdWord(actor, 0)
+    const b = actorIdWord(actor, 1)
+    const c = actorIdWord(actor, 2)
+    const d = actorIdWord(actor, 3)
     let low = this.#starts[a >>> 24]!
     let high = this.#starts[(a >>> 24) + 1]!
     while (low < high) {
@@ -131,7 +131,7 @@ export class PackedHeads {
 }
 
 /** Big-endian words, so that they have the same order as the bytes. */
-function wordOf(actor: ActorId, word: number): number {
+function actorIdWord(actor: ActorId, word: number): number {
   const at = word * 4
   return (
     ((actor.charCodeAt(at) << 24) |

@@ -20,7 +20,7 @@ import type { MapView } from '../data-types/cells/map-view.ts'
  * The deadline of a generation. `written` returns the fallback: the deadline stored in values that
  * may not be committed yet.
  */
-function deadlineOf(view: MapView, key: string, id: string, written: () => number): number {
+function generationDeadline(view: MapView, key: string, id: string, written: () => number): number {
   const past = view.pastDeadlines?.(key)
   if (past !== undefined) return past.get(id) ?? written()
   if (
@@ -36,14 +36,14 @@ function deadlineOf(view: MapView, key: string, id: string, written: () => numbe
 /** When an item of the key expires, in wall-clock milliseconds. */
 export function deadlineOfItem(view: MapView, key: string, item: Item): number {
   if (item.generation !== undefined) {
-    return deadlineOf(view, key, generationOf(item), () => item.deadline())
+    return generationDeadline(view, key, generationOf(item), () => item.deadline())
   }
   const until = keyTtlOf(view, key)?.until
   if (item.expiry !== 0) return (until ?? item.expiry) || NEVER
   if (view.format === 1 || !view.hasKinds) return until || NEVER
   return Math.min(
     until || NEVER,
-    deadlineOf(view, key, generationOf(item), () => NEVER),
+    generationDeadline(view, key, generationOf(item), () => NEVER),
   )
 }
 
@@ -51,7 +51,11 @@ export function deadlineOfItem(view: MapView, key: string, item: Item): number {
  * Returns a filter for the items that the key's TTL has not expired. It ignores an item's own
  * `expiry`.
  */
-export function unexpired(view: MapView, key: string, wallMs: number): (item: Item) => boolean {
+export function createUnexpiredFilter(
+  view: MapView,
+  key: string,
+  wallMs: number,
+): (item: Item) => boolean {
   const old = keyTtlState(view, key, wallMs)
   const mayHaveRecords = view.format > 1 && view.hasKinds
   let lastId: string | undefined
@@ -62,7 +66,8 @@ export function unexpired(view: MapView, key: string, wallMs: number): (item: It
       if (!mayHaveRecords || !followsGeneration(item)) return true
     }
     const id = generationOf(item)
-    if (id !== lastId) lastIsLive = deadlineOf(view, key, id, () => item.deadline()) > wallMs
+    if (id !== lastId)
+      lastIsLive = generationDeadline(view, key, id, () => item.deadline()) > wallMs
     lastId = id
     return lastIsLive
   }
@@ -80,7 +85,7 @@ export function unexpiredCellItems(
   if (items.length === 0 || (!view.hasKinds && items.every(isPlain))) {
     return items
   }
-  return items.filter(unexpired(view, key, wallMs))
+  return items.filter(createUnexpiredFilter(view, key, wallMs))
 }
 
 function isPlain({ generation }: Item): boolean {
@@ -107,6 +112,7 @@ export function cellGenerations(view: MapView, key: string): CellGeneration[] {
     for (const [id, change] of changes ?? []) add(id, change, change.deadline)
   }
   const found = [...all.values()].filter(({ counts }) => !counts.isEmpty)
-  for (const one of found) one.deadline = deadlineOf(view, key, one.id, () => one.deadline || NEVER)
+  for (const one of found)
+    one.deadline = generationDeadline(view, key, one.id, () => one.deadline || NEVER)
   return found
 }

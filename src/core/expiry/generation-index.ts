@@ -7,7 +7,7 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { NEVER, sizeOf } from '../map/item.ts'
+import { NEVER, estimateItemBytes } from '../map/item.ts'
 import type { Item } from '../map/item.ts'
 import { compareText } from '../dots/bytes.ts'
 import { RangeIndex } from '../map/range-index.ts'
@@ -169,7 +169,7 @@ export class GenerationIndex {
 
   /** The highest timestamp among a generation's items, in milliseconds. */
   writtenAt(generation: Generation): number {
-    const items = [...this.#stringsOf(generation), ...this.#recordsOf(generation)]
+    const items = [...this.#stringItemsOf(generation), ...this.#expiryRecordsOf(generation)]
     return items.reduce((latest, { ms }) => Math.max(latest, ms), generation.cells?.writtenAt ?? 0)
   }
 
@@ -231,7 +231,7 @@ export class GenerationIndex {
     internGenerationId(generation, item)
     cells.writtenAt = Math.max(cells.writtenAt, item.ms)
     cells.items += by
-    cells.bytes += by * sizeOf(item)
+    cells.bytes += by * estimateItemBytes(item)
     const deadline = item.deadline()
     if (deadline > cells.latest && by > 0) Object.assign(cells, { latest: deadline, atLatest: 1 })
     else if (deadline === cells.latest) cells.atLatest += by
@@ -281,22 +281,22 @@ export class GenerationIndex {
     this.#table.cellsChanged(generation)
   }
 
-  #stringsOf(generation: Generation): Item[] {
+  #stringItemsOf(generation: Generation): Item[] {
     return this.#held.findSiblings(generation.key).filter((item) => generation.has(item))
   }
 
-  #recordsOf(generation: Generation): readonly Item[] {
+  #expiryRecordsOf(generation: Generation): readonly Item[] {
     return generation.records === 0 ? [] : this.#held.findSiblings(generation.name)
   }
 
   #recompute(generation: Generation): void {
     const { cells } = generation
-    const strings = this.#stringsOf(generation)
-    const records = this.#recordsOf(generation)
+    const strings = this.#stringItemsOf(generation)
+    const records = this.#expiryRecordsOf(generation)
     generation.changedAt = this.version
     generation.values = strings.length + (cells?.items ?? 0)
     generation.bytes = ENTRY_BYTES + (cells === undefined ? 0 : CELLS_BYTES + cells.bytes)
-    for (const item of [...strings, ...records]) generation.bytes += sizeOf(item)
+    for (const item of [...strings, ...records]) generation.bytes += estimateItemBytes(item)
     if (records.length > 0) generation.deadline = latestDeadline(records)
     else if (generation.values === 0) generation.deadline = NEVER
     else

@@ -30,9 +30,10 @@ export const GENERATION_ZERO = '\0'.repeat(GENERATION_BYTES)
 
 export function generationOf(item: Item): string {
   const { generation } = item
-  if (generation !== undefined) return generation === OWN_GENERATION ? idOf(item) : generation
+  if (generation !== undefined)
+    return generation === OWN_GENERATION ? generationIdOfDot(item) : generation
   const isOwn = item.expiry === 0 && item.kind === KIND_REGISTER && !isNonStringItem(item)
-  return isOwn ? idOf(item) : GENERATION_ZERO
+  return isOwn ? generationIdOfDot(item) : GENERATION_ZERO
 }
 
 /**
@@ -44,7 +45,7 @@ export function followsGeneration({ generation, expiry }: Item): boolean {
 }
 
 /** The id of a generation: the actor, then the counter in 8 bytes, big-endian. */
-function idOf({ actor, counter }: Dot): string {
+function generationIdOfDot({ actor, counter }: Dot): string {
   const codes = []
   for (let i = 0; i < ACTOR_BYTES; i++) codes.push(actor.charCodeAt(i))
   for (const half of [Math.floor(counter / 2 ** 32), counter]) {

@@ -9,7 +9,7 @@ import type { Replica } from '../map/replica.ts'
 import type { Now } from '../now.ts'
 import { isCell, parseCell } from '../data-types/cells/cells.ts'
 import { keyTtlOf } from '../data-types/cells/ttl-cell.ts'
-import { viewOf } from '../data-types/cells/map-view.ts'
+import { createCommittedView } from '../data-types/cells/map-view.ts'
 
 /** The number of expired keys that are reported in one batch. */
 const KEYS_PER_STEP = 10_000
@@ -87,10 +87,15 @@ export class KeyDeadlines {
   between(notified: number, until: number): { keys: Set<string>; until: number } {
     const keys = new Set<string>()
     const from = Math.min(notified, until)
-    const reached = gather(this.#expiringAfter(from), keys, notified, until)
+    const reached = collectExpiredKeys(this.#expiringAfter(from), keys, notified, until)
     return {
       keys,
-      until: gather(this.#replica.generations.endingAfter(from), keys, notified, reached),
+      until: collectExpiredKeys(
+        this.#replica.generations.endingAfter(from),
+        keys,
+        notified,
+        reached,
+      ),
     }
   }
 
@@ -104,7 +109,7 @@ export class KeyDeadlines {
       this.#ends.delete(key)
       this.#inOrder.delete(before)
     }
-    const until = keyTtlOf(viewOf(this.#replica), key)?.until ?? 0
+    const until = keyTtlOf(createCommittedView(this.#replica), key)?.until ?? 0
     if (until === 0) return
     const end = { key, deadline: until }
     this.#ends.set(key, end)
@@ -115,7 +120,12 @@ export class KeyDeadlines {
 /**
  * Adds the keys with a deadline between two times. Returns the time up to which none was left out.
  */
-function gather(ends: Iterable<End>, keys: Set<string>, notified: number, until: number): number {
+function collectExpiredKeys(
+  ends: Iterable<End>,
+  keys: Set<string>,
+  notified: number,
+  until: number,
+): number {
   let last = notified
   let count = 0
   for (const { key, deadline } of ends) {

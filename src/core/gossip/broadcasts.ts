@@ -53,7 +53,7 @@ export class Broadcasts {
   /** Queues the deltas of a committed local write. A peer that connects later gets them by pull. */
   add(deltas: readonly Delta[]): void {
     if (!this.#host.mayPublish()) return
-    this.recent.add(dotsOf(deltas), this.#host.now().mono)
+    this.recent.add(ownAndSupersededDots(deltas), this.#host.now().mono)
     this.#outbox.add(deltas)
   }
 
@@ -90,7 +90,7 @@ export class Broadcasts {
         if (!committed) return
         this.#host.count('deltasReceived', deltas.length)
         const inline = deltas.filter((delta) => delta.announcedBytes === 0)
-        this.recent.add(dotsOf(inline), this.#host.now().mono)
+        this.recent.add(ownAndSupersededDots(inline), this.#host.now().mono)
       },
     })
   }
@@ -100,7 +100,7 @@ export class Broadcasts {
  * The dots of the deltas, and the dots that they supersede. Pulls must omit both together, because
  * no replica may see a removal before its replacement (R5 atomic-replacement).
  */
-function dotsOf(deltas: readonly Delta[]): Dot[] {
+function ownAndSupersededDots(deltas: readonly Delta[]): Dot[] {
   // The deltas' own dots come first: they are consecutive, and so form one interval.
   const dots = deltas.map(({ dot }) => dot)
   for (const { supersedes } of deltas) for (const gone of supersedes) dots.push(gone)

@@ -68,12 +68,12 @@ function toWire(delta: Delta, inlineBytesMax: number, table: ActorTable): WireDe
   const wire: WireDelta = { announcedBytes: 0, earlier: counter - first, later: last - counter }
   if (inline !== undefined) wire.item = inline.envelope as Uint8Array<ArrayBuffer>
   else {
-    wire.dot = table.dots([delta.dot])
+    wire.dot = table.encodeDots([delta.dot])
     wire.announcedBytes = delta.item?.envelopeBytes ?? delta.announcedBytes
   }
-  if (delta.supersedes.length > 0) wire.supersedes = table.dots(delta.supersedes)
+  if (delta.supersedes.length > 0) wire.supersedes = table.encodeDots(delta.supersedes)
   if (delta.isCollected === true) wire.isCollected = true
-  if (delta.follows !== undefined) wire.follows = table.dots([delta.follows])
+  if (delta.follows !== undefined) wire.follows = table.encodeDots([delta.follows])
   return wire
 }
 

@@ -6,7 +6,7 @@
 import type { ActorId } from '../dots/bytes.ts'
 import type { Intervals } from '../dots/intervals.ts'
 import type { Dot } from '../map/item.ts'
-import { gather } from '../dots/codec.ts'
+import { groupRangesByActor } from '../dots/codec.ts'
 import type { DotRange } from '../dots/codec.ts'
 
 /**
@@ -40,7 +40,7 @@ export class RecentDots {
 
   at(mono: number): Map<ActorId, Intervals> {
     this.#prune(mono)
-    return gather(this.#runs)
+    return groupRangesByActor(this.#runs)
   }
 
   #prune(mono: number): void {

@@ -8,14 +8,14 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
-import { intervalsIn } from '../dots/context.ts'
+import { intervalsOfActor } from '../dots/context.ts'
 import { MutableDotSet } from '../dots/growing-set.ts'
 import * as intervals from '../dots/intervals.ts'
 import { invariant } from '../invariant.ts'
 import { CellChanges, findRenewedCells } from '../data-types/hooks/cell-changes.ts'
 import { isPlainString } from '../data-types/hooks/item-rules.ts'
 import type { Intervals } from '../dots/intervals.ts'
-import { requiresFormat2, sizeOf, compareWinnerFirst } from './item.ts'
+import { requiresFormat2, estimateItemBytes, compareWinnerFirst } from './item.ts'
 import type { Dot, Format, Item } from './item.ts'
 import type { Removal } from './removal-log.ts'
 import type { Replica } from './replica.ts'
@@ -23,7 +23,7 @@ import { addLast, sortInWriteOrder } from './write-order.ts'
 import type { CellMutation } from './write-order.ts'
 import { TentativeChange } from './tentative-log.ts'
 import { WatermarkChange } from '../order/watermark-change.ts'
-import { gather, rangeOf } from '../dots/codec.ts'
+import { groupRangesByActor, dotToRange } from '../dots/codec.ts'
 
 export class Change {
   readonly replica: Replica
@@ -180,9 +180,9 @@ export class Change {
     // Keep the dots of held items: held implies seen, and a conflicting item may have revived a
     // dead dot (R14 dot-conflict).
     const items = [...this.replica.heldOf(this.#forgotten), ...this.added]
-    const held = gather(items.filter((item) => !this.removed.has(item)).map(rangeOf))
+    const held = groupRangesByActor(items.filter((item) => !this.removed.has(item)).map(dotToRange))
     for (const [actor, dots] of this.#forgotten) {
-      const dead = intervals.subtract(dots, intervalsIn(held, actor))
+      const dead = intervals.subtract(dots, intervalsOfActor(held, actor))
       after.set(actor, intervals.subtract(after.get(actor) ?? context.get(actor), dead))
     }
     return after
@@ -194,7 +194,7 @@ export class Change {
    */
   forget(actor: ActorId, dots: Intervals): void {
     this.#forgotten ??= new Map()
-    this.#forgotten.set(actor, intervals.union(intervalsIn(this.#forgotten, actor), dots))
+    this.#forgotten.set(actor, intervals.union(intervalsOfActor(this.#forgotten, actor), dots))
     this.#touched = true
     this.watermarks.markUnverified()
   }
@@ -217,7 +217,7 @@ export class Change {
    */
   #heldDots(): Map<ActorId, Intervals> {
     const stay = [...this.replica.fromDot('', 0)].filter((item) => !this.removed.has(item))
-    const held = gather([...stay, ...this.added].map(rangeOf))
+    const held = groupRangesByActor([...stay, ...this.added].map(dotToRange))
     for (const [actor] of this.replica.context)
       if (!held.has(actor)) held.set(actor, intervals.EMPTY)
     return held
@@ -248,7 +248,7 @@ export class Change {
   #insert(item: Item): void {
     this.added.add(item)
     this.#hasFormat2 ||= requiresFormat2(item)
-    this.#growth += sizeOf(item)
+    this.#growth += estimateItemBytes(item)
     this.cells.add(item)
     const byKey = this.#addedByKey.get(item.key)
     if (byKey === undefined) this.#addedByKey.set(item.key, [item])
@@ -261,7 +261,7 @@ export class Change {
   /** Removes a held item. Its dot stays in the context, which is what marks it as removed. */
   remove(item: Item): void {
     if (this.removed.has(item)) return
-    this.#growth -= sizeOf(item)
+    this.#growth -= estimateItemBytes(item)
     this.cells.remove(item)
     if (!this.added.delete(item)) {
       this.removed.add(item)
@@ -279,7 +279,7 @@ export class Change {
       'L7 defer-early-removals',
       'an item is restored that was not removed',
     )
-    this.#growth += sizeOf(item)
+    this.#growth += estimateItemBytes(item)
     this.cells.add(item)
     this.#dropped.delete(item)
   }

@@ -9,7 +9,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { dotToMapKey, hashPrefix, sizeOf } from './item.ts'
+import { dotToMapKey, hashPrefix, estimateItemBytes } from './item.ts'
 import type { Dot, Item } from './item.ts'
 
 const ITEMS_MAX = 4096
@@ -31,7 +31,7 @@ export class Dropped {
     this.delete(item)
     item.detach()
     this.#byDot.set(dotToMapKey(item), item)
-    this.#bytes += sizeOf(item)
+    this.#bytes += estimateItemBytes(item)
     const bytesMax = Math.min(BYTES_MAX, this.#bytesMax())
     for (const oldest of this.#byDot.values()) {
       if (this.#byDot.size <= ITEMS_MAX && this.#bytes <= bytesMax) return
@@ -44,7 +44,7 @@ export class Dropped {
     const item = this.#byDot.get(text)
     if (item === undefined) return
     this.#byDot.delete(text)
-    this.#bytes -= sizeOf(item)
+    this.#bytes -= estimateItemBytes(item)
   }
 
   /** The dropped item with this dot, if its hash differs from `prefix`. */

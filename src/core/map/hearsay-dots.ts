@@ -42,7 +42,7 @@ export class HearsayDots implements Iterable<[ActorId, Intervals]> {
   get(actor: ActorId): Intervals {
     const set = this.#byActor.get(actor)
     if (set !== undefined) return set
-    const bit = bitOf(actor)
+    const bit = actorFilterBit(actor)
     const isOld =
       this.#evicted !== undefined && (this.#evicted[bit >>> 5]! & (1 << (bit & 31))) !== 0
     return isOld ? ALL_COUNTERS : intervals.EMPTY
@@ -59,7 +59,7 @@ export class HearsayDots implements Iterable<[ActorId, Intervals]> {
     this.#byActor.set(actor, set)
     const oldest = evictOldest(this.#byActor, ACTORS_MAX)
     if (oldest === undefined) return
-    const bit = bitOf(oldest)
+    const bit = actorFilterBit(oldest)
     this.#evicted ??= new Uint32Array(BITS / 32)
     this.#evicted[bit >>> 5]! |= 1 << (bit & 31)
   }
@@ -70,7 +70,7 @@ export class HearsayDots implements Iterable<[ActorId, Intervals]> {
   }
 }
 
-function bitOf(actor: ActorId): number {
+function actorFilterBit(actor: ActorId): number {
   const [a, b, c] = [0, 1, 2].map((at) => actor.charCodeAt(at)) as [number, number, number]
   return (a << 12) | (b << 4) | (c >>> 4)
 }

@@ -35,7 +35,7 @@ export function sortedByKey<T extends Keyed>(items: readonly T[]): readonly T[] 
       common = commonPrefixLength(first, keyAt(at), depth, common)
     }
     for (let at = from; at < to; at++) {
-      numbers[at] = digitOf(keyAt(at), common) * POSITIONS + unpackPosition(numbers[at]!)
+      numbers[at] = radixDigit(keyAt(at), common) * POSITIONS + unpackPosition(numbers[at]!)
     }
     numbers.subarray(from, to).sort()
     for (let start = from, end = from; start < to; start = end) {
@@ -56,7 +56,7 @@ function commonPrefixLength(a: string, b: string, min: number, max: number): num
   return length
 }
 
-function digitOf(key: string, from: number): number {
+function radixDigit(key: string, from: number): number {
   let digit = 0
   for (let at = from; at < from + DIGIT_CHARACTERS; at++) {
     digit = digit * CHARACTER_VALUES + (at < key.length ? key.charCodeAt(at) + 1 : 0)

@@ -19,7 +19,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { isExemptFromMemoryLimit } from '../data-types/hooks/item-rules.ts'
-import { sizeOf } from './item.ts'
+import { estimateItemBytes } from './item.ts'
 import type { Item } from './item.ts'
 import type { WriteRejection } from './refusal.ts'
 import { RequestMemory } from './request-memory.ts'
@@ -161,11 +161,14 @@ export class MemoryBound {
     replaced: () => readonly Item[],
     replaceable = replaced,
   ): boolean {
-    if (this.#fits(change, sizeOf(item), replaced) || isExemptFromMemoryLimit(item, replaced))
+    if (
+      this.#fits(change, estimateItemBytes(item), replaced) ||
+      isExemptFromMemoryLimit(item, replaced)
+    )
       return true
-    const growth = netGrowth(sizeOf(item), replaceable)
+    const growth = netGrowth(estimateItemBytes(item), replaceable)
     const needsRoom = growth > 0 && !isExemptFromMemoryLimit(item, replaceable)
-    this.#skip(item, needsRoom ? growth : -Infinity, false)
+    this.#recordSkipped(item, needsRoom ? growth : -Infinity, false)
     return false
   }
 
@@ -175,20 +178,21 @@ export class MemoryBound {
    */
   exceedsHardLimit(change: Sized, item: Item, siblings: number): boolean {
     const ceiling = 2 * Math.max(this.#bounds.peers, BUFFER_BYTES_MIN)
-    if (change.bytes + sizeOf(item) <= ceiling && siblings < CONFINED_SIBLINGS_MAX) return false
-    this.#skip(item, this.#bounds.peers - change.bytes + sizeOf(item), true)
+    if (change.bytes + estimateItemBytes(item) <= ceiling && siblings < CONFINED_SIBLINGS_MAX)
+      return false
+    this.#recordSkipped(item, this.#bounds.peers - change.bytes + estimateItemBytes(item), true)
     return true
   }
 
-  #skip(item: Item, roomNeeded: number, isAnyKind: boolean): void {
+  #recordSkipped(item: Item, roomNeeded: number, isAnyKind: boolean): void {
     this.itemsLeftOut++
-    this.skipped.add(item, { bytes: sizeOf(item), roomNeeded, isAnyKind }, this.capacity)
+    this.skipped.add(item, { bytes: estimateItemBytes(item), roomNeeded, isAnyKind }, this.capacity)
     this.#boundWhenFull = this.#bounds.peers
   }
 
   /** Whether all of these items fit together. Unlike `admits`, it records nothing as skipped. */
   fitsAll(change: Sized, items: readonly Item[], replaced: () => readonly Item[]): boolean {
-    const size = items.reduce((bytes, item) => bytes + sizeOf(item), 0)
+    const size = items.reduce((bytes, item) => bytes + estimateItemBytes(item), 0)
     return this.#fits(change, size, replaced)
   }
 
@@ -223,5 +227,5 @@ export class MemoryBound {
 }
 
 function netGrowth(size: number, replaced: () => readonly Item[]): number {
-  return replaced().reduce((bytes, own) => bytes - sizeOf(own), size)
+  return replaced().reduce((bytes, own) => bytes - estimateItemBytes(own), size)
 }

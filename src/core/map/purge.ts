@@ -7,7 +7,7 @@
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
-import { boundAt, boundOf, compareBounds } from './replica.ts'
+import { boundAt, itemToBound, compareBounds } from './replica.ts'
 import type { Bound, Replica } from './replica.ts'
 import type { Item } from './item.ts'
 import type { Now } from '../now.ts'
@@ -86,7 +86,7 @@ export class Purge {
     return Math.min(now.mono + expiresIn, this.#nextPurgeAt)
   }
 
-  /** The expiry cursor of watchers: see `expirySince`. */
+  /** The expiry cursor of watchers: see `advanceExpiryCursor`. */
   get notifiedBefore(): Bound {
     return this.#notifiedBefore
   }
@@ -102,7 +102,7 @@ export class Purge {
     // Skip the scan within the same millisecond: this method runs on every event.
     if (!this.#replica.expires) this.#notifiedBefore = until
     else if (compareBounds(this.#notifiedBefore, until) !== 0) {
-      const { keys, before } = expirySince(this.#replica, this.#notifiedBefore, until)
+      const { keys, before } = advanceExpiryCursor(this.#replica, this.#notifiedBefore, until)
       this.#notifiedBefore = before
       if (keys.size > 0) host.changed(keys)
     }
@@ -116,7 +116,7 @@ export class Purge {
     this.#purgeFrom = FIRST
     const last = purgeable.at(-1)
     if (last === undefined) return
-    const next = { ...boundOf(last), counter: last.counter + 1 }
+    const next = { ...itemToBound(last), counter: last.counter + 1 }
     const isDue = ({ expiry, isFixed }: Item): boolean => expiry + this.#retentionMs(isFixed) < wall
     const due = purgeable.filter((item) => isDue(item) && !host.keeps(item))
     const isTentative = host.isTentative()
@@ -173,7 +173,7 @@ export class Purge {
  * cursor moves backwards, latest expiry first, and the keys are those whose items are visible
  * again.
  */
-export function expirySince(
+export function advanceExpiryCursor(
   replica: Replica,
   notified: Bound,
   until: Bound,
@@ -184,11 +184,11 @@ export function expirySince(
     const first = replica.rank(until)
     const from = Math.max(first, end - EXPIRIES_PER_STEP)
     for (let rank = from; rank < end; rank++) keys.add(replica.atRank(rank)!.key)
-    return { keys, before: from > first ? boundOf(replica.atRank(from)!) : until }
+    return { keys, before: from > first ? itemToBound(replica.atRank(from)!) : until }
   }
   for (const item of replica.fromBound(notified)) {
     if (item.expiry > until.ms) break
-    const bound = boundOf(item)
+    const bound = itemToBound(item)
     if (compareBounds(bound, until) >= 0) break
     keys.add(item.key)
     // Resume at the next item, not the next millisecond: any number of items can share an expiry.

@@ -134,14 +134,14 @@ export class RangeIndex<T> implements Iterable<T> {
       ([start, end]) => new Node(items.slice(start, end), undefined, end - start),
     )
     level.forEach((leaf, i) => (leaf.next = level[i + 1]))
-    for (const leaf of level) index.#recount(leaf)
+    for (const leaf of level) index.#recomputeAggregate(leaf)
     while (level.length > 1) {
       const below = level
       level = splitEvenly(below.length).map(([start, end]) => {
         const children = below.slice(start, end)
         return new Node(children.map(leastItem), children, end - start)
       })
-      for (const node of level) index.#recount(node)
+      for (const node of level) index.#recomputeAggregate(node)
     }
     index.root = level[0]!
     return index
@@ -167,7 +167,7 @@ export class RangeIndex<T> implements Iterable<T> {
     if (!this.#insert(this.root, item, meet)) return false
     if (this.root.length === NODE_SLOTS) {
       const root = new Node([leastItem(this.root)], [this.root], 1)
-      this.#recount(root)
+      this.#recomputeAggregate(root)
       this.root = root
       this.#split(root, 0)
     }
@@ -195,7 +195,7 @@ export class RangeIndex<T> implements Iterable<T> {
   get(probe: T): T | undefined {
     let node = this.root
     for (;;) {
-      const at = this.#search(node, probe)
+      const at = this.#binarySearch(node, probe)
       if (node.children === undefined) return at < 0 ? undefined : node.slots[at]
       node = node.children[at < 0 ? Math.max(~at - 1, 0) : at]!
     }
@@ -298,7 +298,7 @@ export class RangeIndex<T> implements Iterable<T> {
   }
 
   /** Recomputes the aggregate of a node from its slots. */
-  #recount(node: Node<T>): void {
+  #recomputeAggregate(node: Node<T>): void {
     const totals = new Totals()
     for (let i = 0; i < node.length; i++) this.#addSlot(totals, node, i)
     node.count = totals.count
@@ -312,7 +312,7 @@ export class RangeIndex<T> implements Iterable<T> {
     const { slots, length } = node
     const isLast =
       this.#isMostlyAppended && length > 0 && this.#compare(slots[length - 1]!, item) < 0
-    const found = isLast ? ~length : this.#search(node, item)
+    const found = isLast ? ~length : this.#binarySearch(node, item)
     if (node.children === undefined) {
       if (found >= 0) return false
       if (meet !== undefined) visitNeighbours(node, ~found, meet)
@@ -330,7 +330,7 @@ export class RangeIndex<T> implements Iterable<T> {
 
   #replace(node: Node<T>, old: T, item: T): boolean {
     if (node.children === undefined) {
-      const found = this.#find(node, old)
+      const found = this.#findSlot(node, old)
       if (found < 0) return false
       node.slots[found] = item
     } else {
@@ -347,7 +347,7 @@ export class RangeIndex<T> implements Iterable<T> {
   #delete(node: Node<T>, probe: T): T | undefined {
     let removed: T | undefined
     if (node.children === undefined) {
-      const found = this.#find(node, probe)
+      const found = this.#findSlot(node, probe)
       if (found < 0) return undefined
       removed = node.slots[found]
       node.slots = removeEntry(node.slots, node.length--, found)
@@ -367,14 +367,14 @@ export class RangeIndex<T> implements Iterable<T> {
    * The slot of a leaf that equals `probe`; negative if none does. It tries identity first, because
    * a binary search dereferences items and causes cache misses.
    */
-  #find(leaf: Node<T>, probe: T): number {
+  #findSlot(leaf: Node<T>, probe: T): number {
     const same = leaf.slots.indexOf(probe)
-    return same < 0 ? this.#search(leaf, probe) : same
+    return same < 0 ? this.#binarySearch(leaf, probe) : same
   }
 
   /** The index of the child whose subtree covers `item`. */
   #childFor(node: Node<T>, item: T): number {
-    const found = this.#search(node, item)
+    const found = this.#binarySearch(node, item)
     return found < 0 ? Math.max(~found - 1, 0) : found
   }
 
@@ -382,7 +382,7 @@ export class RangeIndex<T> implements Iterable<T> {
    * Binary search: the index of the slot that equals `item`, or the complement of its insertion
    * point.
    */
-  #search(node: Node<T>, item: T): number {
+  #binarySearch(node: Node<T>, item: T): number {
     const { slots } = node
     let low = 0
     let high = node.length
@@ -412,7 +412,7 @@ export class RangeIndex<T> implements Iterable<T> {
       right.next = left.next
       left.next = right
     }
-    this.#recount(right)
+    this.#recomputeAggregate(right)
     subtractTotals(left, right)
     parent.slots = insertEntry(parent.slots, parent.length, at + 1, leastItem(right))
     parent.children = insertEntry(parent.children!, parent.length, at + 1, right)
@@ -452,7 +452,7 @@ export class RangeIndex<T> implements Iterable<T> {
     node.slots = slots
     node.children = children
     node.length = slots.length
-    this.#recount(node)
+    this.#recomputeAggregate(node)
   }
 }
 

@@ -43,7 +43,7 @@ export class RecentItems {
   }
 
   /** Invalidates the entry of a key whose items have changed. */
-  forget(key: string): void {
+  invalidate(key: string): void {
     const slot = this.#slotOf(key)
     if (this.#slots[slot]?.key === key) this.#slots[slot] = undefined
   }

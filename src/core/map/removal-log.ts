@@ -52,7 +52,7 @@ export class RemovalLog {
     else ofActor.splice(at, 0, removal)
     this.#arrivals.push(removal.actor)
     if (this.#byRemoved !== undefined) indexRemoval(this.#byRemoved, removal)
-    this.#bytes += sizeOf(removal)
+    this.#bytes += estimateRemovalBytes(removal)
     const bytesMax = Math.max(0, this.#bytesMax())
     while (this.#arrivals.length > REMOVALS_MAX || this.#bytes > bytesMax) {
       this.#evict(Math.ceil(this.#arrivals.length * EVICTED_SHARE))
@@ -73,7 +73,7 @@ export class RemovalLog {
     }
     for (const [actor, oldest] of counts) {
       const ofActor = this.#byActor.get(actor)!
-      for (const removal of ofActor.splice(0, oldest)) this.#bytes -= sizeOf(removal)
+      for (const removal of ofActor.splice(0, oldest)) this.#bytes -= estimateRemovalBytes(removal)
       if (ofActor.length === 0) this.#byActor.delete(actor)
     }
     this.#byRemoved = undefined
@@ -127,6 +127,6 @@ function countWhile(sorted: readonly Removal[], isBefore: (one: Removal) => bool
   return low
 }
 
-function sizeOf({ key }: Removal): number {
+function estimateRemovalBytes({ key }: Removal): number {
   return REMOVAL_BYTES + key.length
 }

@@ -19,13 +19,19 @@
 import { compareText } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { ChangeLog } from './change-log/change-log.ts'
-import { gather } from '../dots/codec.ts'
+import { groupRangesByActor } from '../dots/codec.ts'
 import type { DotRange } from '../dots/codec.ts'
 import { Context } from '../dots/context.ts'
 import { Dropped } from './dropped.ts'
 import { HearsayDots } from './hearsay-dots.ts'
 import { ReplicaIndexes } from '../data-types/hooks/replica-indexes.ts'
-import { compareDots, compareStamps, requiresFormat2, sizeOf, compareWinnerFirst } from './item.ts'
+import {
+  compareDots,
+  compareStamps,
+  requiresFormat2,
+  estimateItemBytes,
+  compareWinnerFirst,
+} from './item.ts'
 import type { Dot, Format, Hash, Item } from './item.ts'
 import { sortedByKey } from './key-sort.ts'
 import { LOAD_STEP_ITEMS, MemoryBound } from './memory-bound.ts'
@@ -55,7 +61,7 @@ export interface Bound {
   counter: number
 }
 
-export function boundOf(item: Item): Bound {
+export function itemToBound(item: Item): Bound {
   return item.expiry === 0
     ? { space: 0, ms: item.ms, tick: item.tick, actor: item.actor, counter: item.counter }
     : { space: 1, ms: item.expiry, tick: 0, actor: item.actor, counter: item.counter }
@@ -298,7 +304,7 @@ export class Replica {
     }
     for (const [actor, set] of dots)
       for (const { from, to } of rangesOf(set)) bisect(actor, from, to)
-    return gather(held)
+    return groupRangesByActor(held)
   }
 
   /** Held items in reconciliation order (see `Bound`), starting at `bound`. */
@@ -337,11 +343,11 @@ export class Replica {
       this.#addToIndexes(item, item.key === last)
       last = item.key
       if (++count % LOAD_STEP_ITEMS > 0) continue
-      this.#indexes.settle()
+      this.#indexes.recomputeDirty()
       checkMemory?.()
     }
     this.settle()
-    this.#indexes.loaded()
+    this.#indexes.onLoaded()
   }
 
   #buildIndexes(items: Item[]): void {
@@ -358,14 +364,14 @@ export class Replica {
     let hasSiblings = false
     this.#byKey.insert(item, ({ key }) => (hasSiblings ||= key === item.key))
     this.#addToIndexes(item, hasSiblings)
-    if (hasSiblings) this.#recent.forget(item.key)
+    if (hasSiblings) this.#recent.invalidate(item.key)
     this.#byDot.insert(item)
     this.#byOrder.insert(item)
   }
 
   /** Only for `Change`. */
   remove(item: Item): void {
-    this.#recent.forget(item.key)
+    this.#recent.invalidate(item.key)
     this.#byKey.delete(item)
     this.#byDot.delete(item)
     this.#byOrder.delete(item)
@@ -392,13 +398,13 @@ export class Replica {
 
   /** Only for `Change`, after its last step. */
   settle(): void {
-    this.#indexes.settle()
+    this.#indexes.recomputeDirty()
     this.slabs.compact()
     if (this.hasFormat2) this.format = 2
   }
 
   #updateCounts(item: Item, by: 1 | -1): void {
-    this.#bytes += by * sizeOf(item)
+    this.#bytes += by * estimateItemBytes(item)
     if (requiresFormat2(item)) this.#itemsOfFormat2 += by
     if (item.expiry !== 0) this.#expiringItems += by
     if (item.isFixed) this.#fixedItems += by

@@ -7,13 +7,13 @@
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
-import { decodeContext, encodeContext, gather, rangeOf } from '../dots/codec.ts'
-import { intervalsIn } from '../dots/context.ts'
+import { decodeContext, encodeContext, groupRangesByActor, dotToRange } from '../dots/codec.ts'
+import { intervalsOfActor } from '../dots/context.ts'
 import type { ContextPart } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
 import { subtract, union } from '../dots/intervals.ts'
 import { TentativeRecord } from '../wire/messages.ts'
-import { sideRecord, decodeSideRecord } from './change-log/change-log.ts'
+import { makeSideRecord, decodeSideRecord } from './change-log/change-log.ts'
 import type { RawBatch, RawRecord } from './records/raw-batch.ts'
 
 /** The first slot of this log's side records, outside the ring buffer of the change log. */
@@ -55,7 +55,7 @@ export class TentativeLog {
     const rest = new Map(dots)
     for (const entry of this.entries.values()) {
       for (const [actor, set] of entry.isRevoked ? decodeTentativeDots(entry) : [])
-        rest.set(actor, subtract(intervalsIn(rest, actor), set))
+        rest.set(actor, subtract(intervalsOfActor(rest, actor), set))
     }
     return rest
   }
@@ -73,7 +73,7 @@ export class TentativeLog {
   }
 
   records(): RawRecord[] {
-    return Array.from(this.entries, ([slot, entry]) => recordOf(slot, entry))
+    return Array.from(this.entries, ([slot, entry]) => encodeEntryRecord(slot, entry))
   }
 }
 
@@ -98,9 +98,9 @@ export class TentativeChange {
     const slot = removed.length === 0 ? undefined : this.#openSlot()
     if (slot === undefined) return
     const before = this.entries.get(slot)
-    const dots = gather(removed.map(rangeOf))
+    const dots = groupRangesByActor(removed.map(dotToRange))
     for (const [actor, set] of before === undefined ? [] : decodeTentativeDots(before))
-      dots.set(actor, union(set, intervalsIn(dots, actor)))
+      dots.set(actor, union(set, intervalsOfActor(dots, actor)))
     const latest = Math.max(Math.floor(expiredBy), before?.expiredBy ?? 0)
     this.entries.set(slot, { isRevoked: false, expiredBy: latest, dots: encodeContext(dots) })
   }
@@ -109,7 +109,8 @@ export class TentativeChange {
     const { entries } = this
     for (let slot = FIRST_SLOT; slot < FIRST_SLOT + this.#log.entriesMax; slot++) {
       const entry = entries.get(slot)
-      if (entry === undefined || (!entry.isRevoked && bytesOf(entry) < ENTRY_BYTES)) return slot
+      if (entry === undefined || (!entry.isRevoked && estimateEntryBytes(entry) < ENTRY_BYTES))
+        return slot
     }
     return undefined
   }
@@ -118,9 +119,9 @@ export class TentativeChange {
     if (this.#after === undefined) return
     const before = this.#log.entries
     for (const [slot, entry] of this.#after)
-      if (entry !== before.get(slot)) puts.push(recordOf(slot, entry))
+      if (entry !== before.get(slot)) puts.push(encodeEntryRecord(slot, entry))
     for (const [slot, entry] of before)
-      if (!this.#after.has(slot)) deletes.push(recordOf(slot, entry).key)
+      if (!this.#after.has(slot)) deletes.push(encodeEntryRecord(slot, entry).key)
   }
 
   /** Call it only when the batch is in the store. */
@@ -131,10 +132,10 @@ export class TentativeChange {
   }
 }
 
-function bytesOf({ dots }: TentativeEntry): number {
+function estimateEntryBytes({ dots }: TentativeEntry): number {
   return dots.reduce((bytes, { actor, intervals }) => bytes + actor.length + intervals.length, 0)
 }
 
-function recordOf(slot: number, entry: TentativeEntry): RawRecord {
-  return sideRecord(slot, TentativeRecord.encode(entry))
+function encodeEntryRecord(slot: number, entry: TentativeEntry): RawRecord {
+  return makeSideRecord(slot, TentativeRecord.encode(entry))
 }

@@ -159,7 +159,7 @@ export class MemberGossip {
     if (this.#list.isUnsettled) this.#dueAt = Math.min(this.#dueAt, now.mono + this.#delayMs)
     if (now.mono < this.#dueAt) return
     this.#dueAt = Infinity
-    this.#settle(now)
+    this.#updateReachability(now)
     this.#collectChanges()
     for (const [peer, { unsent }] of this.#exchanges) {
       const entries = [...unsent].flatMap((member) => this.#list.get(member) ?? [])
@@ -168,7 +168,7 @@ export class MemberGossip {
     }
   }
 
-  #settle(now: Now): void {
+  #updateReachability(now: Now): void {
     const synced = [...this.#exchanges].flatMap(([{ id }, { isSynced }]) => (isSynced ? [id] : []))
     const legacy = new Map<string, About>()
     for (const { id, hello, hasMemberList } of this.#host.peers.values()) {

@@ -210,7 +210,7 @@ export class HoldBack {
     let hasMoved = false
     for (let next = applied + 1; ;) {
       const write = queue.writes.get(next)
-      const deltas = write !== undefined && hasAllDeltas(write) ? deltasOf(write) : undefined
+      const deltas = write !== undefined && hasAllDeltas(write) ? deltasInOrder(write) : undefined
       if (write === undefined || deltas === undefined || !isNextInOrder(change, write.span, deltas))
         break
       this.#apply(change, write.span, deltas, true)
@@ -232,7 +232,7 @@ export class HoldBack {
     for (const { counter } of messages.values()) watermarks.expose({ actor, counter })
     const writes = [...hidden.keys()]
     hidden.clear()
-    for (const write of writes) this.#apply(change, write.span, deltasOf(write), false)
+    for (const write of writes) this.#apply(change, write.span, deltasInOrder(write), false)
     return writes.length > 0
   }
 
@@ -382,7 +382,7 @@ function hasAllDeltas({ span, deltas }: HeldWrite): boolean {
   return deltas.size === span.last - span.first + 1
 }
 
-function deltasOf({ span, deltas }: HeldWrite): Delta[] {
+function deltasInOrder({ span, deltas }: HeldWrite): Delta[] {
   return Array.from({ length: deltas.size }, (_, at) => deltas.get(span.first + at)!)
 }
 

@@ -6,7 +6,7 @@
  */
 import { toBinary, toHex } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
-import { peerOf } from '../dots/dot.ts'
+import { peerHashOfActor } from '../dots/dot.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Change } from '../map/change.ts'
 import type { Replica } from '../map/replica.ts'
@@ -180,7 +180,7 @@ export class OrderKeeper {
     const expected = this.#host.options.members?.expected() ?? []
     return expected.some(
       ({ record: { peer } }) =>
-        !this.#host.peers.has(peer) && this.#peerHashOf(peer) === peerOf(actor),
+        !this.#host.peers.has(peer) && this.#peerHashOf(peer) === peerHashOfActor(actor),
     )
   }
 
@@ -213,7 +213,7 @@ export class OrderKeeper {
     const { verdict: state, outOfOrder } = this.#host.replica.watermarks
     const forMs = Math.round(mono - (this.#lostAt ?? mono))
     if (state === 'off') return { state, members: [...this.#olderMembers], isPartial: false, forMs }
-    const writers = new Set<string | undefined>(outOfOrder.map(peerOf))
+    const writers = new Set<string | undefined>(outOfOrder.map(peerHashOfActor))
     const known = writers.size === 0 ? [] : [...this.#namesByPeer()]
     const members = known
       .filter(([peer]) => writers.has(this.#peerHashOf(peer)))

@@ -11,7 +11,7 @@
  * Rules: docs/internals/order.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
-import { decodeContext, encodeContext, gather } from '../dots/codec.ts'
+import { decodeContext, encodeContext, groupRangesByActor } from '../dots/codec.ts'
 import type { DotRange } from '../dots/codec.ts'
 import type { ContextPart } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
@@ -66,7 +66,7 @@ export function supersededBy(
     if (found.length > INTERVALS_MAX) return undefined
   }
   if (missing.size > 0) return undefined
-  const superseded = gather(found)
+  const superseded = groupRangesByActor(found)
   return areAllRemoved(replica, superseded) ? superseded : undefined
 }
 

@@ -9,7 +9,7 @@
  * Rules: docs/internals/order.md#the-rules
  */
 import type { ActorId } from '../dots/bytes.ts'
-import { gather, rangeOf } from '../dots/codec.ts'
+import { groupRangesByActor, dotToRange } from '../dots/codec.ts'
 import type { DotRange } from '../dots/codec.ts'
 import type { Dot } from '../dots/dot.ts'
 import * as intervals from '../dots/intervals.ts'
@@ -103,9 +103,9 @@ export class WatermarkChange {
   applyWrite({ first, last }: WriteSpan, deltas: readonly Mutation[]): void {
     const { actor } = deltas[0]!.dot
     for (const { supersedes } of deltas) {
-      for (const gone of supersedes) this.#superseded.push(rangeOf(gone))
+      for (const gone of supersedes) this.#superseded.push(dotToRange(gone))
     }
-    this.#log(actor, first, last)
+    this.#recordLoggedRange(actor, first, last)
     this.advance(actor, last)
   }
 
@@ -121,7 +121,7 @@ export class WatermarkChange {
       for (const range of intervals.rangesOf(dots)) this.#superseded.push({ actor, ...range })
     }
     for (const [actor, counter] of applied) {
-      this.#log(actor, this.of(actor).applied + 1, counter)
+      this.#recordLoggedRange(actor, this.of(actor).applied + 1, counter)
       this.advance(actor, counter)
     }
   }
@@ -168,7 +168,7 @@ export class WatermarkChange {
     this.#commit.forceCommit()
   }
 
-  #log(actor: ActorId, from: number, to: number): void {
+  #recordLoggedRange(actor: ActorId, from: number, to: number): void {
     const before = this.#logged.get(actor)
     this.#logged.set(actor, [before?.[1] === from - 1 ? before[0]! : from, to])
   }
@@ -182,13 +182,13 @@ export class WatermarkChange {
   }
 
   get logEntry(): Uint8Array {
-    return encodeLogEntry(this.#logged, gather(this.#superseded))
+    return encodeLogEntry(this.#logged, groupRangesByActor(this.#superseded))
   }
 
   /** The state after the commit. */
   get after(): OrderState {
     if (this.#after !== undefined) return this.#after
-    const marks = this.#isVerified ? this.#marksAfter() : undefined
+    const marks = this.#isVerified ? this.#watermarksAfterCommit() : undefined
     const isVerified = marks !== undefined
     const isDamaged = this.#before.state.isDamaged && !isVerified
     return (this.#after = {
@@ -208,7 +208,7 @@ export class WatermarkChange {
   }
 
   /** The marks after the commit; undefined if they are too many. */
-  #marksAfter(): Marks | undefined {
+  #watermarksAfterCommit(): Marks | undefined {
     let marks: Map<ActorId, Mark> | undefined
     for (const actor of this.touched()) {
       const mark = this.of(actor)

@@ -18,7 +18,7 @@
 import { fromBinary, toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import type { ContextView } from '../dots/context.ts'
-import { ACTOR_BYTES, peerOf } from '../dots/dot.ts'
+import { ACTOR_BYTES, peerHashOfActor } from '../dots/dot.ts'
 import type { Dot } from '../dots/dot.ts'
 import * as intervals from '../dots/intervals.ts'
 import { OrderRecord } from '../wire/messages.ts'
@@ -93,7 +93,7 @@ export class Watermarks {
   }
 
   of(actor: ActorId): Mark {
-    return markOf(this.#state.marks, actor, intervals.head(this.#context.get(actor)))
+    return watermarkOrDefault(this.#state.marks, actor, intervals.head(this.#context.get(actor)))
   }
 
   /**
@@ -102,9 +102,12 @@ export class Watermarks {
    */
   covers({ actor, counter }: Dot): boolean {
     const { isVerified, lastRun = '' } = this.#state
-    if (!isVerified && !this.isOff && peerOf(actor) !== peerOf(lastRun)) return false
+    if (!isVerified && !this.isOff && peerHashOfActor(actor) !== peerHashOfActor(lastRun))
+      return false
     if (this.of(actor).applied < counter || !this.#context.covers(actor, counter)) return false
-    return this.#outOfOrder.every((run) => run === actor || peerOf(run) !== peerOf(actor))
+    return this.#outOfOrder.every(
+      (run) => run === actor || peerHashOfActor(run) !== peerHashOfActor(actor),
+    )
   }
 
   /** The last dot of this daemon; undefined if it has never written. */
@@ -130,7 +133,7 @@ export class Watermarks {
     } catch {
       return
     }
-    const stored = decodeMarks(record.marks)
+    const stored = decodeWatermarks(record.marks)
     if (stored === undefined) return
     // The record is not rewritten when only the context's head rises, so `exposed` may be stale.
     for (const [actor, mark] of stored) {
@@ -167,7 +170,7 @@ export function isInOrder({ applied, exposed }: Mark): boolean {
 }
 
 /** The watermarks of an actor whose highest counter in the causal context is `head`. */
-export function markOf(marks: Marks, actor: ActorId, head: number): Mark {
+export function watermarkOrDefault(marks: Marks, actor: ActorId, head: number): Mark {
   return marks.get(actor) ?? { applied: head, exposed: head }
 }
 
@@ -185,15 +188,15 @@ export function presumedWatermarks(context: ContextView): Marks {
 
 export function encodeOrderState({ marks, lastRun, ...flags }: OrderState): Uint8Array {
   const run = lastRun === undefined ? {} : { lastRun: fromBinary(lastRun) }
-  return OrderRecord.encode({ marks: encodeMarks(marks), ...flags, ...run })
+  return OrderRecord.encode({ marks: encodeWatermarks(marks), ...flags, ...run })
 }
 
-export function encodeMarks(marks: Marks): WireMark[] {
+export function encodeWatermarks(marks: Marks): WireMark[] {
   return Array.from(marks, ([actor, mark]) => ({ actor: fromBinary(actor), ...mark }))
 }
 
 /** Returns undefined if a mark is malformed. */
-export function decodeMarks(wire: readonly WireMark[]): Map<ActorId, Mark> | undefined {
+export function decodeWatermarks(wire: readonly WireMark[]): Map<ActorId, Mark> | undefined {
   const marks = new Map<ActorId, Mark>()
   for (const { actor, applied, exposed } of wire) {
     if (actor.length !== ACTOR_BYTES || ![applied, exposed].every(isCount)) return undefined

@@ -29,7 +29,7 @@ export class CatchUp {
     this.#beganAt = beganAt
   }
 
-  left(peer: Peer, context: Context): void {
+  onPeerLeft(peer: Peer, context: Context): void {
     if (!peer.hasMore(context)) return
     // Keep one entry per leaf: it can reconnect at will, and each report takes memory
     // (N4 map-isolation).

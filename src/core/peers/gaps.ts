@@ -6,14 +6,14 @@
  */
 import { backoff } from '../backoff.ts'
 import type { ActorId } from '../dots/bytes.ts'
-import { intervalsIn } from '../dots/context.ts'
+import { intervalsOfActor } from '../dots/context.ts'
 import type { Context, ContextPart } from '../dots/context.ts'
 import * as intervals from '../dots/intervals.ts'
 import type { Intervals } from '../dots/intervals.ts'
 
 const RETRY_MAX_MS = 60_000
 
-export function gapsOf(context: Context): ContextPart {
+export function findContextGaps(context: Context): ContextPart {
   const gaps = new Map<ActorId, Intervals>()
   for (const [actor, seen] of context.gapCount === 0 ? [] : context) {
     if (seen.length > 2 || seen[0] !== 1) gaps.set(actor, intervals.gaps(seen))
@@ -36,12 +36,12 @@ export function countLostDots(
 ): number {
   if (reports.length === 0 || !reports.every((report) => report !== undefined)) return 0
   let count = 0
-  for (const [actor, all] of gapsOf(context)) {
+  for (const [actor, all] of findContextGaps(context)) {
     const lost = reports.reduce(
       (dots, { gaps, offered }) =>
         intervals.subtract(
-          intervals.intersect(dots, intervalsIn(gaps, actor)),
-          intervalsIn(offered, actor),
+          intervals.intersect(dots, intervalsOfActor(gaps, actor)),
+          intervalsOfActor(offered, actor),
         ),
       all,
     )
@@ -64,22 +64,22 @@ export class GapTracker {
   }
 
   /** Whether a peer should be asked now. */
-  due(mono: number): boolean {
-    this.#check(mono)
+  isRequestDue(mono: number): boolean {
+    this.#refreshGaps(mono)
     return mono >= this.#askAt
   }
 
   deadline(mono: number): number {
-    this.#check(mono)
+    this.#refreshGaps(mono)
     return this.#askAt
   }
 
-  asked(mono: number): void {
+  recordRequest(mono: number): void {
     this.#tries++
     this.#askAt = mono + backoff(this.#delay, this.#tries, RETRY_MAX_MS)
   }
 
-  #check(mono: number): void {
+  #refreshGaps(mono: number): void {
     const count = this.#context.gapCount
     if (count === this.#count) return
     if (count > this.#count) {

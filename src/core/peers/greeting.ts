@@ -163,10 +163,10 @@ export class Greeting {
     if (hello.nonce.length !== NONCE_BYTES) return 'malformed'
     if ((hello.identity?.length ?? IDENTITY_BYTES) !== IDENTITY_BYTES) return 'malformed'
     if (!this.#nonces.admit(peer.id, hello.nonce, hello.release !== undefined)) {
-      return duplicateIdentity(peer.id)
+      return duplicateIdentityRejection(peer.id)
     }
     if (this.#isSameMap(peer, hello)) return this.#checkConnectionLimit(peer, hello)
-    const message = `${nameOf(name)} and ${nameOf(hello.name)} have different maps, and no network key that tells them apart. Give one of the two daemons another port. To join them, start one of them with an empty data directory and --bootstrap`
+    const message = `${displayName(name)} and ${displayName(hello.name)} have different maps, and no network key that tells them apart. Give one of the two daemons another port. To join them, start one of them with an empty data directory and --bootstrap`
     return { code: 'OTHER_MAP', message }
   }
 
@@ -176,7 +176,7 @@ export class Greeting {
     const own = { ...this.#host.offer(), name: this.#options.name }
     const [older, newer] = own.versionMax < theirs.versionMin ? [own, theirs] : [theirs, own]
     if (older.versionMax >= newer.versionMin) return undefined
-    const message = `${nameOf(newer.name)} has switched to format ${newer.versionMin}, and ${nameOf(older.name)} offers only format ${older.versionMax}. Upgrade hearsay there, or remove its setting upgrade.format. It then joins with its data`
+    const message = `${displayName(newer.name)} has switched to format ${newer.versionMin}, and ${displayName(older.name)} offers only format ${older.versionMax}. Upgrade hearsay there, or remove its setting upgrade.format. It then joins with its data`
     return { code: 'UNKNOWN_VERSION', message }
   }
 
@@ -188,7 +188,7 @@ export class Greeting {
     const { name, peersMax = Infinity } = this.#options
     if (peer.dialled || peer.hello !== undefined || this.#host.greeted() < peersMax)
       return undefined
-    const message = `${nameOf(name)} has no room for ${nameOf(hello.name)}: it is at its limit of ${peersMax} connections. Raise connections.max on ${nameOf(name)}, or add a hub`
+    const message = `${displayName(name)} has no room for ${displayName(hello.name)}: it is at its limit of ${peersMax} connections. Raise connections.max on ${displayName(name)}, or add a hub`
     return { code: 'BUSY', message }
   }
 
@@ -200,11 +200,11 @@ export class Greeting {
 }
 
 /** The rejection for the younger of two processes with the same peer id. */
-export function duplicateIdentity(peer: string): HandshakeRejection {
+export function duplicateIdentityRejection(peer: string): HandshakeRejection {
   const message = `two processes run with the peer id ${peer}, on copies of one data directory. This is the one that was started later: give it a data directory of its own`
   return { code: 'DUPLICATE_IDENTITY', message }
 }
 
-function nameOf(name: string): string {
+function displayName(name: string): string {
   return name === '' ? 'a daemon without a name' : name.slice(0, 256)
 }

@@ -10,7 +10,7 @@
 import { toBinary } from '../dots/bytes.ts'
 import type { ActorId } from '../dots/bytes.ts'
 import { INTERVAL_BYTES, OPEN_ACTOR_BYTES } from '../dots/context.ts'
-import { keysOf } from '../anti-entropy/pull/lone-items.ts'
+import { countChunkKeys } from '../anti-entropy/pull/lone-items.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Delta } from '../map/delta.ts'
 import { ENVELOPE_BYTES_MAX } from '../map/item.ts'
@@ -131,7 +131,7 @@ export class LeafGuard {
   /** The worst-case growth of the causal context from a message. Each item may add a new actor. */
   #estimateGrowth({ type, body }: LinkMessage): number {
     if (type !== 'chunk' && type !== 'resolved') return 0
-    let items = type === 'chunk' ? keysOf(body) - body.keys.length : 0
+    let items = type === 'chunk' ? countChunkKeys(body) - body.keys.length : 0
     for (const key of body.keys) items += key.items.length
     const ranges = type === 'chunk' ? body.ranges.length / RANGE_BYTES_MIN : 0
     // A dot whose item the leaf holds but does not send splits its range in two.
@@ -159,6 +159,6 @@ export class LeafGuard {
 }
 
 function countKeys({ type, body }: LinkMessage): number {
-  if (type === 'chunk') return keysOf(body)
+  if (type === 'chunk') return countChunkKeys(body)
   return type === 'resolved' ? body.keys.length : 0
 }

@@ -10,7 +10,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { PullStep } from '../anti-entropy/pull/pull-step.ts'
-import { overlap, YOUNG_MS } from '../anti-entropy/pull/transfer.ts'
+import { haveCommonDots, YOUNG_MS } from '../anti-entropy/pull/transfer.ts'
 import type { Transfer } from '../anti-entropy/pull/transfer.ts'
 import type { Peer } from './peer.ts'
 
@@ -48,7 +48,9 @@ export function decidePullStart(
 export function mayContinue(peer: Peer, peers: Iterable<Peer>, mono: number): boolean {
   const pull = peer.session?.pull
   if (pull === undefined) return false
-  const same = otherPulls(peer, peers).filter((other) => overlap(pull.missing, other.missing))
+  const same = otherPulls(peer, peers).filter((other) =>
+    haveCommonDots(pull.missing, other.missing),
+  )
   if (same.length === 0) return true
   pull.overtakes = true
   const isFast = mono - pull.since < FAST_ROUND_TRIP_MS
@@ -66,7 +68,9 @@ export function isSentToNeighbour(peer: Peer, peers: Iterable<Peer>, transfer: T
     const isEarlier =
       earlier.since < transfer.since || (earlier.since === transfer.since && earlier.isInFlight)
     return (
-      isEarlier && peer.neighbours.has(other.hello.nonce) && overlap(earlier.dots, transfer.dots)
+      isEarlier &&
+      peer.neighbours.has(other.hello.nonce) &&
+      haveCommonDots(earlier.dots, transfer.dots)
     )
   })
 }

@@ -5,7 +5,7 @@
  */
 import { backoff } from '../backoff.ts'
 import type { ProofOutcome } from '../answers.ts'
-import type { Answerer } from '../anti-entropy/answerer.ts'
+import type { Responder } from '../anti-entropy/responder.ts'
 import type { Comparison, Digest } from '../anti-entropy/digest.ts'
 import type { RepairResult } from '../anti-entropy/receipt.ts'
 import type { Plan } from '../anti-entropy/session-host.ts'
@@ -73,7 +73,7 @@ export interface PeerTimes {
 
 export class Peer {
   readonly id: string
-  readonly answerer: Answerer
+  readonly answerer: Responder
   /** Whether this side opened the connection. */
   dialled = false
   /**
@@ -196,7 +196,7 @@ export class Peer {
   #behind = Infinity
   #rangesAt = -Infinity
 
-  constructor(id: string, answerer: Answerer, times: PeerTimes) {
+  constructor(id: string, answerer: Responder, times: PeerTimes) {
     this.id = id
     this.answerer = answerer
     this.nextDigestAt = times.nextDigestAt

@@ -39,9 +39,9 @@ export class Proofs {
     const proofs = peer.proving.splice(0)
     if (proofs.length === 0) return
     const settled = receipt.outcome === 'equal' || receipt.outcome === 'repaired'
-    if (this.#host.peers.get(peer.id) !== peer) settle(proofs, 'link-lost')
+    if (this.#host.peers.get(peer.id) !== peer) resolveProofs(proofs, 'link-lost')
     else if (!settled) peer.proofs.unshift(...proofs)
-    else settle(proofs, this.#proofOutcome(peer, session))
+    else resolveProofs(proofs, this.#proofOutcome(peer, session))
   }
 
   #proofOutcome(peer: Peer, session: RepairSession | undefined): ProofOutcome {
@@ -51,8 +51,8 @@ export class Proofs {
   }
 
   linkLost(peer: Peer): void {
-    settle(peer.proofs.splice(0), 'link-lost')
-    settle(peer.proving.splice(0), 'link-lost')
+    resolveProofs(peer.proofs.splice(0), 'link-lost')
+    resolveProofs(peer.proving.splice(0), 'link-lost')
   }
 
   tick(): void {
@@ -62,7 +62,7 @@ export class Proofs {
       if (overdue.length === 0) continue
       peer.proofs = peer.proofs.filter((proof) => proof.by > mono)
       peer.proving = peer.proving.filter((proof) => proof.by > mono)
-      settle(overdue, 'late')
+      resolveProofs(overdue, 'late')
     }
   }
 
@@ -76,6 +76,6 @@ export class Proofs {
   }
 }
 
-function settle(proofs: readonly ProofRequest[], outcome: ProofOutcome): void {
+function resolveProofs(proofs: readonly ProofRequest[], outcome: ProofOutcome): void {
   for (const proof of proofs) proof.done(outcome)
 }

@@ -60,9 +60,9 @@ export class Schedule {
   /** Picks a peer from which to pull the gaps, if a request is due. */
   pickPeerForGap(): Peer | undefined {
     const { mono } = this.#now()
-    if (!this.#gaps.due(mono)) return undefined
+    if (!this.#gaps.isRequestDue(mono)) return undefined
     const peer = this.#randomIdlePeer()
-    this.#gaps.asked(mono)
+    this.#gaps.recordRequest(mono)
     // This replica already has a later change of the same actor, so the missing one is older, and
     // must not be left to gossip.
     if (peer !== undefined) peer.includeRecent = true

@@ -30,7 +30,7 @@ import type { EngineOptions } from '../settings.ts'
 import type { Trust } from '../trust/trust.ts'
 import type { LinkBodies, LinkType } from '../wire/link.ts'
 import type { Work } from '../work.ts'
-import { gapsOf } from './gaps.ts'
+import { findContextGaps } from './gaps.ts'
 import { mayContinue, decidePullStart } from './parallel-pulls.ts'
 import type { Peer } from './peer.ts'
 import type { Proofs } from './proofs.ts'
@@ -216,10 +216,10 @@ export class Sessions {
     const writer = actor === undefined || head === 0 ? undefined : { actor, head }
     const isDiverged = this.#host.reader?.divergence.isDiverged === true
     const isLeafLink = peer?.isLeaf !== false || this.#host.policy.isWritingLeaf
-    return { writer, complete, isDiverged, age: isLeafLink ? this.#age() : undefined }
+    return { writer, complete, isDiverged, age: isLeafLink ? this.#replicaStaleness() : undefined }
   }
 
-  #age(): Digest['age'] {
+  #replicaStaleness(): Digest['age'] {
     const { asOf, isAlone } = this.#host.completeness
     const { state } = this.#parts.completeness()
     if (state === 'syncing' || (state === 'complete' && isAlone)) return undefined
@@ -233,7 +233,7 @@ export class Sessions {
     const { replica, completeness, trust, options, reader } = this.#host
     const { peers, order, send } = this.#parts
     const began = this.#host.now()
-    const gaps = gapsOf(replica.context)
+    const gaps = findContextGaps(replica.context)
     return {
       replica,
       sizes: options.sizes,
@@ -383,7 +383,7 @@ export class Sessions {
     const wasInterrupted = session?.pull !== undefined && !peer.postponed
     if (session?.receivedChanges === true || wasInterrupted) schedule.resumePostponedPull()
     proofs.finished(peer, session, receipt)
-    if (peer.waiting.length === 0) return this.#proveNext(peer, receipt)
+    if (peer.waiting.length === 0) return this.#restartForPendingProofs(peer, receipt)
     // A `repair` command arrived during an automatic session. It gets a session of its own, if the
     // link is still up.
     if (session?.isManual !== true && peers.get(peer.id) === peer)
@@ -391,14 +391,14 @@ export class Sessions {
     for (const id of peer.waiting.splice(0)) {
       this.#host.emit({ type: 'repaired', id, peer: peer.id, receipt })
     }
-    this.#proveNext(peer, receipt)
+    this.#restartForPendingProofs(peer, receipt)
   }
 
   /**
    * Starts another session if proofs were requested during the last one: a proof needs a session
    * that began after the request. A session that got no response is retried later.
    */
-  #proveNext(peer: Peer, receipt: RepairResult): void {
+  #restartForPendingProofs(peer: Peer, receipt: RepairResult): void {
     const answered = receipt.outcome === 'equal' || receipt.outcome === 'repaired'
     const linked = this.#parts.peers.get(peer.id) === peer
     if (answered && linked && peer.proofs.length > 0 && peer.session === undefined) {

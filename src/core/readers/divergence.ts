@@ -9,8 +9,8 @@
  * Rules: docs/internals/maps.md#readers
  */
 import type { Comparison, Digest } from '../anti-entropy/digest.ts'
-import { gather, rangeOf } from '../dots/codec.ts'
-import { intervalsIn } from '../dots/context.ts'
+import { groupRangesByActor, dotToRange } from '../dots/codec.ts'
+import { intervalsOfActor } from '../dots/context.ts'
 import type { ContextPart } from '../dots/context.ts'
 import type { Dot } from '../dots/dot.ts'
 import * as intervals from '../dots/intervals.ts'
@@ -125,7 +125,12 @@ export class Divergence {
   }
 
   searched(unmatched: readonly Dot[], isWhole: boolean): void {
-    this.unmatched.note(gather(unmatched.map(rangeOf)), this.#host.now(), this.#mayLag, isWhole)
+    this.unmatched.note(
+      groupRangesByActor(unmatched.map(dotToRange)),
+      this.#host.now(),
+      this.#mayLag,
+      isWhole,
+    )
     this.#logIfDiverged()
   }
 
@@ -151,7 +156,7 @@ export class Divergence {
 function intersect(a: ContextPart, b: ContextPart): ContextPart {
   const both = Array.from(
     a,
-    ([actor, dots]) => [actor, intervals.intersect(dots, intervalsIn(b, actor))] as const,
+    ([actor, dots]) => [actor, intervals.intersect(dots, intervalsOfActor(b, actor))] as const,
   )
   return new Map(both.filter(([, dots]) => dots.length > 0))
 }

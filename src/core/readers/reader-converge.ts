@@ -5,7 +5,12 @@
  * Rules: docs/internals/maps.md#readers
  */
 import type { ReaderSyncState } from '../answers.ts'
-import { ANSWER_PART, QUERIES_MAX, sideOf, WITHIN_MS_MAX } from '../convergence/converge.ts'
+import {
+  ANSWER_PART,
+  QUERIES_MAX,
+  decodeSyncStatus,
+  WITHIN_MS_MAX,
+} from '../convergence/converge.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Now } from '../now.ts'
 import type { ReaderState } from '../status.ts'
@@ -48,12 +53,13 @@ export class ReaderConvergenceCheck {
 
   onAnswer(peer: string, wire: LinkBodies['convergeAnswer']): void {
     for (const query of this.#queries) {
-      if (query.id >>> 0 === wire.id) this.#settle(query, peer, sideOf(wire))
+      if (query.id >>> 0 === wire.id) this.#recordReaderResult(query, peer, decodeSyncStatus(wire))
     }
   }
 
   linkLost(peer: string): void {
-    for (const query of this.#queries) this.#settle(query, peer, { standing: 'link-lost' })
+    for (const query of this.#queries)
+      this.#recordReaderResult(query, peer, { standing: 'link-lost' })
   }
 
   tick(): void {
@@ -67,7 +73,11 @@ export class ReaderConvergenceCheck {
     return deadline
   }
 
-  #settle(query: Query, peer: string, side: Omit<ReaderSyncState, 'peer' | 'name'>): void {
+  #recordReaderResult(
+    query: Query,
+    peer: string,
+    side: Omit<ReaderSyncState, 'peer' | 'name'>,
+  ): void {
     const row = query.open.get(peer)
     if (row === undefined) return
     Object.assign(row, side)

@@ -9,8 +9,8 @@
  *
  * Rules: docs/internals/maps.md#readers
  */
-import { Answerer } from '../anti-entropy/answerer.ts'
-import type { AnswererHost } from '../anti-entropy/answerer.ts'
+import { Responder } from '../anti-entropy/responder.ts'
+import type { ResponderHost } from '../anti-entropy/responder.ts'
 import { decodeDigest, encodeDigest } from '../anti-entropy/digest.ts'
 import type { Digest } from '../anti-entropy/digest.ts'
 import { sameBytes } from '../dots/bytes.ts'
@@ -60,7 +60,7 @@ export interface ReaderLinksHost {
   /** Builds this replica's digest as of the initiator's clock. */
   digest(clock: number): Digest
   /** The dependencies that all responders of this replica have in common. */
-  answering: Omit<AnswererHost, 'send' | 'mayPull' | 'isSentToNeighbour' | 'violation'>
+  answering: Omit<ResponderHost, 'send' | 'mayPull' | 'isSentToNeighbour' | 'violation'>
   /** Whether the format is provisional, so that no data may be sent. */
   isProvisional(): boolean
   send<T extends LinkType>(peer: { id: string }, type: T, body: LinkBodies[T]): number
@@ -71,7 +71,7 @@ export interface ReaderLinksHost {
 /** Times are monotonic, except `compared.at`. */
 interface Reader {
   readonly id: string
-  readonly answerer: Answerer
+  readonly answerer: Responder
   hello: Hello | undefined
   helloBy: number
   /** The end of the pause after its latest request. */
@@ -116,7 +116,7 @@ export class ReaderLinks {
   }
 
   /** The responders that may have a chunk to send. */
-  *answerers(): Generator<Answerer> {
+  *answerers(): Generator<Responder> {
     for (const { answerer } of this.#inSession) yield answerer
   }
 
@@ -127,7 +127,7 @@ export class ReaderLinks {
     const { mono } = this.#host.now()
     const reader: Reader = {
       id,
-      answerer: new Answerer({
+      answerer: new Responder({
         ...this.#host.answering,
         isReader: true,
         send: (type, body) => this.#send(reader, type, body),
@@ -190,7 +190,7 @@ export class ReaderLinks {
     this.converge.tick()
     // Serve one request per tick, so that readers cannot starve clients and peers.
     for (const [reader, { message, bytes }] of this.#waiting) {
-      if (mono >= reader.mayAskAt) return this.#answer(reader, message, bytes)
+      if (mono >= reader.mayAskAt) return this.#handleRequest(reader, message, bytes)
     }
   }
 
@@ -224,7 +224,7 @@ export class ReaderLinks {
     }
     // Ignore all other message types: they are only for peers.
     if (PAUSE_MS[type] === undefined) return
-    if (this.#host.now().mono >= reader.mayAskAt) this.#answer(reader, message, bytes.length)
+    if (this.#host.now().mono >= reader.mayAskAt) this.#handleRequest(reader, message, bytes.length)
     else this.#waiting.set(reader, { message, bytes: bytes.length })
   }
 
@@ -235,7 +235,7 @@ export class ReaderLinks {
     this.#awaitingHello.delete(reader)
   }
 
-  #answer(reader: Reader, message: LinkMessage, bytes: number): void {
+  #handleRequest(reader: Reader, message: LinkMessage, bytes: number): void {
     this.#waiting.delete(reader)
     if (this.#host.isProvisional()) {
       return this.#disconnect(reader, 'the format of this map is not final yet', SWEEP_MS)

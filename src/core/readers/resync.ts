@@ -59,7 +59,7 @@ export class Resync {
     this.#run = run
     this.#runProof(run, (member) => {
       if (member === undefined) this.#end(run, 'no-member')
-      else if (member.complete) this.#plan(run)
+      else if (member.complete) this.#planKeysToDrop(run)
       else this.#end(run, 'member-incomplete')
     })
   }
@@ -88,7 +88,7 @@ export class Resync {
     )
   }
 
-  #plan(run: Run): void {
+  #planKeysToDrop(run: Run): void {
     const { replica, divergence } = this.#host
     const [ahead, unmatched] = [divergence.ahead.latest, divergence.unmatched.latest]
     if (ahead.size + unmatched.size + replica.watermarks.outOfOrder.length === 0) {

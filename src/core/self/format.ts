@@ -84,7 +84,7 @@ export class FormatSwitch {
       replica.context.dots === 0 ? 0 : SETTLE_INTERVALS * options.settings.repair.interval
     this.#settledAt = host.now().mono + waitMs
     this.#advertiseFormat()
-    replica.whyFormat1 = () => this.#whyFormat1()
+    replica.whyFormat1 = () => this.#reasonForFormat1()
   }
 
   get #active(): Format {
@@ -107,7 +107,7 @@ export class FormatSwitch {
   }
 
   state(): FormatState {
-    const heldBy = this.#active === 2 ? [] : this.#heldBy()
+    const heldBy = this.#active === 2 ? [] : this.#membersBlockingUpgrade()
     return {
       active: this.#active,
       offered: this.#offered,
@@ -117,7 +117,8 @@ export class FormatSwitch {
 
   /** The format fields of a hello. */
   offer(): FormatOffer {
-    const isNew = this.#offered === 2 && !this.#host.isComplete() && this.#heldBy().length === 0
+    const isNew =
+      this.#offered === 2 && !this.#host.isComplete() && this.#membersBlockingUpgrade().length === 0
     return {
       versionMin: this.#isShared ? this.#active : 1,
       versionMax: this.#offered,
@@ -153,7 +154,7 @@ export class FormatSwitch {
       this.#revertToFormat1()
     if (this.#active === 2 || this.#offered === 1 || !this.#host.isComplete()) return
     const { members } = this.#host.options
-    if (members === undefined || this.#heldBy().length > 0) return
+    if (members === undefined || this.#membersBlockingUpgrade().length > 0) return
     const peers = [...this.#host.peers()]
     if (peers.length === 0) {
       if (!members.hasOthers && !this.#hasMetFormat1) this.#switchProvisionally()
@@ -168,7 +169,7 @@ export class FormatSwitch {
     this.#switchToFormat2('a peer has switched')
   }
 
-  #heldBy(): MemberEntry[] {
+  #membersBlockingUpgrade(): MemberEntry[] {
     const { members } = this.#host.options
     if (members === undefined) return []
     if (this.#held.revision !== members.revision) {
@@ -178,9 +179,9 @@ export class FormatSwitch {
     return this.#held.by
   }
 
-  #whyFormat1(): string {
+  #reasonForFormat1(): string {
     if (this.#offered === 1) return 'this daemon has the setting upgrade.format: 1'
-    const names = this.#heldBy().map(({ record }) => record.name || record.peer)
+    const names = this.#membersBlockingUpgrade().map(({ record }) => record.name || record.peer)
     if (names.length === 0)
       return 'this daemon has not met all of its fleet yet: try again when it is ready'
     return `these members are too old for it, or have upgrade.format: 1: ${names.join(', ')}`

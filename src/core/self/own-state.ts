@@ -5,7 +5,7 @@
 import type { Change } from '../map/change.ts'
 import type { RawBatch } from '../map/records/raw-batch.ts'
 import type { Meta } from '../map/records/record-layout.ts'
-import { encodeBatch, encodeIdentity, stateAfter } from '../map/records/records.ts'
+import { encodeBatch, encodeIdentity, stateIdAfterBatch } from '../map/records/records.ts'
 import type { Replica } from '../map/replica.ts'
 import type { CoreEffect } from '../events.ts'
 import type { Now } from '../now.ts'
@@ -63,7 +63,7 @@ export class OwnState {
     if (change.format === 2) this.#meta.format2 = this.#host.format2()
     else delete this.#meta.format2
     const batch = encodeBatch(change, this.#meta, options.hash)
-    replica.changes.write(batch, change, stateAfter(batch))
+    replica.changes.write(batch, change, stateIdAfterBatch(batch))
     this.#addIdentity(batch)
     return batch
   }

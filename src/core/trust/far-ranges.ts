@@ -63,7 +63,7 @@ export class ImplausibleRanges {
   }
 
   /** Counts the actors for which a peer has reported a far range that is not accepted yet. */
-  doubted(context: Context): number {
+  countSuspectActors(context: Context): number {
     let actors = 0
     for (const [actor, { to }] of this.#claims) if (!context.covers(actor, to)) actors++
     return actors
@@ -74,7 +74,7 @@ export class ImplausibleRanges {
    * @param seen this replica's highest counter of the actor, including the items that came with the
    * range
    */
-  judge(range: DotRange, seen: number, peer: string, mono: number): RangeVerdict {
+  evaluateRange(range: DotRange, seen: number, peer: string, mono: number): RangeVerdict {
     const { actor, to } = range
     const known = Math.max(seen, this.#heads.get(actor) ?? 0)
     if (to <= known + FAR_DOTS) return { range, overdue: false }

@@ -124,7 +124,7 @@ export class RemovalGuard {
   }
 
   /** Up to `most` keys with held-back items, oldest first. */
-  heldBack(most = Infinity): HeldBackKey[] {
+  heldBackKeys(most = Infinity): HeldBackKey[] {
     const keys: HeldBackKey[] = []
     for (const [key, items] of this.#byKey) {
       if (keys.length >= most) break
@@ -145,13 +145,13 @@ export class RemovalGuard {
   }
 
   /** Stops tracking items that were removed, for whatever reason. */
-  removed(items: Iterable<Item>): void {
+  onItemsRemoved(items: Iterable<Item>): void {
     if (this.#heldBack.size === 0) return
     for (const item of items) this.#drop(item)
   }
 
   /** Withdraws the claims of a peer that now holds the same items as this replica. */
-  withdraw(peer: string): void {
+  withdrawClaims(peer: string): void {
     for (const [item, claim] of this.#heldBack) if (claim.peer === peer) this.#drop(item)
   }
 
@@ -198,9 +198,9 @@ export class RemovalGuard {
     return keys
   }
 
-  judge(claim: RemovalClaim, mono: number): Verdict {
+  evaluateClaim(claim: RemovalClaim, mono: number): Verdict {
     const { items } = claim
-    const verdicts = items.map((item) => this.#judgeItem(claim, item, mono))
+    const verdicts = items.map((item) => this.#evaluateItem(claim, item, mono))
     const isHeldBack = verdicts.includes('hold')
     if (isHeldBack && mono >= this.#approvedUntil && !this.#tryCountRemoval(mono)) return 'hold'
     for (const item of items) this.#drop(item)
@@ -209,7 +209,7 @@ export class RemovalGuard {
     return verdicts.includes('overdue') ? 'overdue' : 'confirmed'
   }
 
-  #judgeItem(claim: RemovalClaim, item: Item, mono: number): Verdict {
+  #evaluateItem(claim: RemovalClaim, item: Item, mono: number): Verdict {
     const { peer } = claim
     const known = this.#heldBack.get(item)
     const voucher = claim.vouched(item) ? peer : undefined
@@ -239,7 +239,7 @@ export class RemovalGuard {
   }
 
   #takeAll(): HeldBackKey[] {
-    const keys = this.heldBack()
+    const keys = this.heldBackKeys()
     this.#heldBack.clear()
     this.#byKey.clear()
     return keys

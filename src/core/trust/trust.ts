@@ -74,17 +74,17 @@ export class Trust {
   doubts(): Doubts {
     return {
       removals: this.#guard.keys,
-      actors: this.#farRanges.doubted(this.#host.replica.context),
+      actors: this.#farRanges.countSuspectActors(this.#host.replica.context),
     }
   }
 
   /** Up to `most` keys whose removal is held back, oldest first. */
   heldBack(most: number): HeldBackKey[] {
-    return this.#guard.heldBack(most)
+    return this.#guard.heldBackKeys(most)
   }
 
   committed({ removed }: Change): void {
-    this.#guard.removed(removed)
+    this.#guard.onItemsRemoved(removed)
     if (!this.#countsFirstSync || this.#host.replica.watermarks.outOfOrder.length > 0) return
     this.#countsFirstSync = false
     this.#guard.forgetUnexplainedMutations()
@@ -92,7 +92,7 @@ export class Trust {
 
   /** Called when a peer holds the same items as this replica. */
   agreed(peer: string): void {
-    this.#guard.withdraw(peer)
+    this.#guard.withdrawClaims(peer)
   }
 
   /** Records a trustworthy dot: one that arrived with its contents, or from its own writer. */
@@ -102,8 +102,8 @@ export class Trust {
 
   forPeer(peer: string): PeerReportChecks {
     return {
-      judgeUnprovenRemovals: (items, vouched) => this.#judgeRemoval({ peer, items, vouched }),
-      believed: (range, seen) => this.#judgeRange(peer, range, seen),
+      judgeUnprovenRemovals: (items, vouched) => this.#evaluateRemoval({ peer, items, vouched }),
+      believed: (range, seen) => this.#evaluateRange(peer, range, seen),
       dotConflict: (kept, lost) => this.#reportDotConflict(peer, kept, lost),
       countUnexplainedMutations: (mutations) => this.countUnexplainedMutations(mutations),
       keysToAsk: () => this.#guard.toAsk(peer),
@@ -111,9 +111,9 @@ export class Trust {
     }
   }
 
-  #judgeRemoval(claim: RemovalClaim): 'hold' | 'heard' | 'confirmed' {
+  #evaluateRemoval(claim: RemovalClaim): 'hold' | 'heard' | 'confirmed' {
     const { peer } = claim
-    const verdict = this.#guard.judge(claim, this.#host.now().mono)
+    const verdict = this.#guard.evaluateClaim(claim, this.#host.now().mono)
     if (verdict === 'confirmed') return 'confirmed'
     if (verdict === 'fits') {
       this.#count('removalsUnproven', 1)
@@ -147,8 +147,8 @@ export class Trust {
     this.#guard.countUnexplainedMutations(mutations, this.#host.now().mono)
   }
 
-  #judgeRange(peer: string, range: DotRange, seen: number): DotRange | undefined {
-    const belief = this.#farRanges.judge(range, seen, peer, this.#host.now().mono)
+  #evaluateRange(peer: string, range: DotRange, seen: number): DotRange | undefined {
+    const belief = this.#farRanges.evaluateRange(range, seen, peer, this.#host.now().mono)
     const actor = toHex(range.actor)
     if (belief.overdue) {
       this.#count('rangesOverdue', 1)

@@ -10,7 +10,7 @@ export class Arena {
   #used = 0
 
   /** Allocates `length` zeroed bytes. */
-  take(length: number): Uint8Array<ArrayBuffer> {
+  allocate(length: number): Uint8Array<ArrayBuffer> {
     if (this.#used + length > this.#buffer.byteLength) {
       this.#buffer = new ArrayBuffer(Math.max(length, BUFFER_BYTES))
       this.#used = 0

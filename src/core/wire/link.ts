@@ -150,10 +150,10 @@ export function decodeLink(bytes: Uint8Array): LinkMessage | 'unknown' | 'malfor
   }
 }
 
-type AskerMessage = Extract<LinkMessage, { body: { session: number } }>
+type InitiatorMessage = Extract<LinkMessage, { body: { session: number } }>
 
 /** The message types that a responder sends in anti-entropy. */
-const FOR_ASKER: ReadonlySet<LinkType> = new Set<LinkType>([
+const FOR_INITIATOR: ReadonlySet<LinkType> = new Set<LinkType>([
   'digestAnswer',
   'pullBuckets',
   'pullOpen',
@@ -164,7 +164,7 @@ const FOR_ASKER: ReadonlySet<LinkType> = new Set<LinkType>([
 ])
 
 /** Whether a message is addressed to the initiator of its session. */
-export function isForInitiator(message: LinkMessage): message is AskerMessage {
+export function isForInitiator(message: LinkMessage): message is InitiatorMessage {
   if (message.type === 'sessionEnd') return !message.body.fromAsker
-  return FOR_ASKER.has(message.type)
+  return FOR_INITIATOR.has(message.type)
 }

@@ -8,7 +8,7 @@ export function packNumbers(numbers: ArrayLike<number>, arena?: Arena): Uint8Arr
   // response.
   let length = 0
   for (let i = 0; i < numbers.length; i++) length += encodingLength(numbers[i]!)
-  const bytes = arena === undefined ? new Uint8Array(length) : arena.take(length)
+  const bytes = arena === undefined ? new Uint8Array(length) : arena.allocate(length)
   let at = 0
   for (let i = 0; i < numbers.length; i++) {
     encodeUint8Array(numbers[i]!, bytes, at)

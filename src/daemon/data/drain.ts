@@ -47,15 +47,18 @@ export async function drain({ maps, timeoutMs, leaves, log }: DrainHost): Promis
   clearTimeout(slow)
   const shared = results.filter(({ map }) => map.hasFleet)
   if (shared.length === 0) return results[0]!.result
-  const result = worstOf(shared, maps.length > 1)
-  report(result, leaves, log)
+  const result = combineDrainResults(shared, maps.length > 1)
+  logDrainResult(result, leaves, log)
   return result.outcome === 'no-peer' ? { ...result, hasFleet: true } : result
 }
 
 const SEVERITY = { stored: 0, exchanged: 1, 'no-peer': 2, timeout: 3 }
 
 /** A daemon is drained only if all of its maps are. */
-function worstOf(all: { map: DrainedMap; result: DrainResult }[], namesMaps: boolean): Drained {
+function combineDrainResults(
+  all: { map: DrainedMap; result: DrainResult }[],
+  namesMaps: boolean,
+): Drained {
   const severity = ({ result }: (typeof all)[number]): number => SEVERITY[result.outcome]
   const { result } = all.reduce((worst, one) => (severity(one) > severity(worst) ? one : worst))
   const failed = all.filter((one) => severity(one) > SEVERITY.exchanged)
@@ -67,7 +70,11 @@ function worstOf(all: { map: DrainedMap; result: DrainResult }[], namesMaps: boo
   }
 }
 
-function report({ outcome, peers, unconfirmed, maps }: Drained, leaves: boolean, log: Log): void {
+function logDrainResult(
+  { outcome, peers, unconfirmed, maps }: Drained,
+  leaves: boolean,
+  log: Log,
+): void {
   if (outcome === 'stored') return log.info({ peers }, 'drained: a running peer has all changes')
   if (outcome === 'exchanged') {
     return log.info({ peers }, 'drained: all peers are stopping too, and have all changes')

@@ -25,7 +25,7 @@ export class FleetFreshness {
    * An echo that began at most `staleMs` before `asked`; an earlier one only if `suffices`. Undefined if the echoes of other
    * readers take all the time.
    */
-  async since(
+  async getRecentEcho(
     asked: Now,
     { staleMs, timeoutMs }: { staleMs: number; timeoutMs: number },
     suffices: (result: FleetConvergence) => boolean,

@@ -90,7 +90,7 @@ export class ReadViews {
     let bytes = 0
     const smallestFirst = [...this.#pasts].sort(([, a], [, b]) => a.past.bytes - b.past.bytes)
     for (const [id, { past }] of smallestFirst) {
-      past.preserve(change)
+      past.copyBeforeWrite(change)
       if (bytes + past.bytes > bytesMax) this.#close(id)
       else bytes += past.bytes
     }

@@ -106,13 +106,13 @@ function encodeVarint(number: number): string {
 function decodeParts(format: number, payload: Uint8Array): TokenParts | undefined {
   const reader = new PayloadReader(payload)
   if (format === FORMAT) {
-    const observed = reader.rest()
+    const observed = reader.readRemainingDots()
     return observed && { observed, made: [], gone: [] }
   }
-  const made = format === FORMAT_OF_DELETE ? reader.dots(1) : undefined
-  const count = made && reader.number()
-  const gone = count === undefined || count > DOTS_MAX ? undefined : reader.dots(count)
-  const observed = gone && reader.rest()
+  const made = format === FORMAT_OF_DELETE ? reader.readDots(1) : undefined
+  const count = made && reader.readVarint()
+  const gone = count === undefined || count > DOTS_MAX ? undefined : reader.readDots(count)
+  const observed = gone && reader.readRemainingDots()
   return made && gone && observed && { observed, made, gone }
 }
 
@@ -124,7 +124,7 @@ class PayloadReader {
     this.#bytes = bytes
   }
 
-  number(): number | undefined {
+  readVarint(): number | undefined {
     const start = this.#at
     let end = start
     while (this.#bytes[end]! >= 0x80 && end - start < COUNTER_BYTES_MAX) end++
@@ -134,11 +134,11 @@ class PayloadReader {
     return number
   }
 
-  dots(count: number): Dot[] | undefined {
+  readDots(count: number): Dot[] | undefined {
     const dots: Dot[] = []
     for (let i = 0; i < count; i++) {
       const actor = toBinary(this.#bytes.subarray(this.#at, (this.#at += ACTOR_BYTES)))
-      const counter = this.number()
+      const counter = this.readVarint()
       if (actor.length < ACTOR_BYTES || counter === undefined || !isCounter(counter))
         return undefined
       dots.push({ actor, counter })
@@ -146,10 +146,10 @@ class PayloadReader {
     return dots
   }
 
-  rest(): Dot[] | undefined {
+  readRemainingDots(): Dot[] | undefined {
     const dots: Dot[] = []
     while (this.#at < this.#bytes.length) {
-      const dot = this.dots(1)
+      const dot = this.readDots(1)
       if (dot === undefined || dots.length >= DOTS_MAX) return undefined
       dots.push(...dot)
     }

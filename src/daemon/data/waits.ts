@@ -57,7 +57,7 @@ export class Waits {
   }
 
   /** Remembers the dots of a commit, so that `confirm` can wait for all of them. */
-  remember(written: Written, target: Target): void {
+  rememberCommitDots(written: Written, target: Target): void {
     // Nearly all have no more than their tokens name, and each entry costs the garbage collector as much as a write.
     if (target.dots.length > 1 || target.gone.length > DOTS_MAX) this.#changes.set(written, target)
   }
@@ -105,7 +105,7 @@ export class Waits {
   ): Promise<PeerId[]> {
     if (written.dot === undefined) return []
     const parts = splitTarget(
-      this.#changes.get(written) ?? targetOf(key, written.dot, written.token),
+      this.#changes.get(written) ?? dotsOfWrite(key, written.dot, written.token),
     )
     const until = performance.now() + timeoutMs
     for (let wanted = peers; ; wanted++) {
@@ -169,7 +169,7 @@ export class Waits {
     const near = new Set(peers.map(({ peer }) => peer))
     const far = others.map(({ peer }) => peer).filter((peer) => !near.has(peer))
     if (far.length === 0) return { ageMs: Math.ceil(ageMs) }
-    const echo = await this.#fleet.since(
+    const echo = await this.#fleet.getRecentEcho(
       asked,
       options,
       (one) => unprovenMembers(far, one).length === 0,
@@ -218,7 +218,7 @@ function unprovenMembers(members: readonly PeerId[], result: FleetConvergence): 
 }
 
 /** The dots that a write added and removed, as its token names them. */
-function targetOf(key: Uint8Array, { actor, counter }: DotView, token: string): Target {
+function dotsOfWrite(key: Uint8Array, { actor, counter }: DotView, token: string): Target {
   const { gone } = readToken(toBinary(key), token)
   return { dots: [{ actor: toBinary(Buffer.from(actor, 'hex')), counter }], gone }
 }

@@ -53,7 +53,7 @@ export class Round {
   }
 
   /** Reads the values now, within half of the free memory: a stalled reader leaves some to others. */
-  hold(read: (key: string) => EntryView | undefined): void {
+  bufferValues(read: (key: string) => EntryView | undefined): void {
     let room = (this.#memory.bytesMax() - this.#memory.bytes) / 2
     // The first key is sent at once, and the last ones wait longest.
     for (const slot of this.#slots.slice(0, -1)) {

@@ -89,7 +89,7 @@ class Block {
       dots: [],
     }
     this.#unfinished = undefined
-    const refusal = write.refusal(this.#limits)
+    const refusal = write.validate(this.#limits)
     if (refusal !== undefined) return refusal
     const mark = txn.mutations.length
     try {

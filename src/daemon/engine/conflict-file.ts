@@ -33,8 +33,8 @@ export class ConflictFile {
       time: new Date().toISOString(),
       peer,
       dot: { actor: toHex(lost.actor), counter: lost.counter },
-      lost: contentOf(lost),
-      kept: contentOf(kept),
+      lost: itemContentJson(lost),
+      kept: itemContentJson(kept),
     }
     this.#tail = this.#tail
       .then(() => this.#append(`${JSON.stringify(line)}\n`))
@@ -60,7 +60,7 @@ export class ConflictFile {
 }
 
 /** As text if it is text, and always as bytes. */
-function contentOf(item: Item): Record<string, unknown> {
+function itemContentJson(item: Item): Record<string, unknown> {
   const key = Buffer.from(fromBinary(item.key))
   const value = Buffer.from(item.value())
   return {

@@ -93,7 +93,7 @@ async function load(data: StoreDirectory, options: EngineOptions, log: Log): Pro
     'the store is damaged. Everything intact is now in a new store, and peers send back the rest. The old one is in store.damaged',
   )
   const meta = { ...loaded.meta, lossAt: loss.at }
-  await rewrite(data, { replica, meta }, options)
+  await rewriteStore(data, { replica, meta }, options)
   return { engine: new Engine(options, replica, meta, now), loss }
 }
 
@@ -112,7 +112,7 @@ function initialMapIdentity({ keyless, hasPeers, random }: EngineOptions): strin
 }
 
 /** Writes a new store with this map; the old one is kept in `store.damaged`. */
-export async function rewrite(
+export async function rewriteStore(
   data: StoreDirectory,
   { replica, meta }: { replica: Replica; meta: Meta },
   { map, hash }: EngineOptions,

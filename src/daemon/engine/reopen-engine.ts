@@ -22,7 +22,7 @@ import type { EngineOptions } from '../../core/settings.ts'
 import type { Log } from '../../log.ts'
 import type { StoreDirectory } from '../../store/store-directory.ts'
 import { readSystemClocks } from '../now.ts'
-import { wrongClusterError, rewrite, REWRITTEN } from './load-engine.ts'
+import { wrongClusterError, rewriteStore, REWRITTEN } from './load-engine.ts'
 import type { FailedCommit } from './store-writer.ts'
 
 const OUTDATED = 'commits that were acknowledged are missing'
@@ -61,7 +61,7 @@ export async function reopenEngine(
   } else if (isIntact && loader.hasSumsOf(replica)) meta = loader.meta
   else {
     log.error({ code: 'STORE_DAMAGED', damage: damage.length > 0 ? damage : [OUTDATED] }, REWRITTEN)
-    await rewrite(data, memory, options)
+    await rewriteStore(data, memory, options)
   }
   await data.store.releaseMemory()
   // As at a start: a switch of the format counts only if `meta` has it.

@@ -45,7 +45,7 @@ export class Requests {
     this.#host = host
   }
 
-  command<T>(
+  submitCommand<T>(
     run: Command<T>,
     { bytes = 0, isWhole = false, stream, keys }: CommandOptions,
   ): Promise<CommandResult<T>> {
@@ -72,7 +72,7 @@ export class Requests {
     })
   }
 
-  ask<Q extends Question>(question: Q): Promise<Answer<Q['type']>> {
+  submitQuery<Q extends Question>(question: Q): Promise<Answer<Q['type']>> {
     const id = this.#nextQuestion++
     const asked: Question = question
     return new Promise((resolve, reject) => {
@@ -108,7 +108,7 @@ export class Requests {
     await new Promise<void>((resolve) => (this.#allWritten = resolve))
   }
 
-  settleQuestion(reply: Answer): void {
+  settleQuery(reply: Answer): void {
     this.#questions.get(reply.id)?.take(reply)
     this.#questions.delete(reply.id)
   }
@@ -117,7 +117,7 @@ export class Requests {
   end(error: HearsayError): void {
     this.#end = error
     this.#endOfWrites = error
-    this.failQuestions(error)
+    this.failQueries(error)
     for (const waiting of this.#writes) waiting?.fail(error)
     this.#writes.fill(undefined)
   }
@@ -126,7 +126,7 @@ export class Requests {
    * Another core takes over, which was not asked these. Writes stay: the old core has answered all that it had, and the new one
    * gets the others.
    */
-  failQuestions(error: HearsayError): void {
+  failQueries(error: HearsayError): void {
     for (const waiting of this.#questions.values()) waiting.fail(error)
     this.#questions.clear()
   }

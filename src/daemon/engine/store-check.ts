@@ -80,7 +80,9 @@ export class StoreChecker {
 
   /** Checks now, as fast as the disk can read. If this is called again during the check, both calls get the same answer. */
   verify(): Promise<StoreCheck> {
-    this.#verifying ??= this.#check(() => undefined).finally(() => (this.#verifying = undefined))
+    this.#verifying ??= this.#checkStore(() => undefined).finally(
+      () => (this.#verifying = undefined),
+    )
     return this.#verifying
   }
 
@@ -100,7 +102,9 @@ export class StoreChecker {
       pause = intervalMs
       try {
         const sizeBytes = await this.#host.store().sizeBytes()
-        const check = await this.#check(pacer(scrubRate(sizeBytes, intervalMs), this.#stop.signal))
+        const check = await this.#checkStore(
+          createPacer(scrubRate(sizeBytes, intervalMs), this.#stop.signal),
+        )
         if (check.failure !== undefined) pause = Math.min(intervalMs, FAILED_RETRY_MS)
       } catch (error) {
         if (!this.#stop.signal.aborted) log.error({ err: error }, 'the store could not be checked')
@@ -119,7 +123,7 @@ export class StoreChecker {
     }
   }
 
-  async #check(pace: Pace): Promise<StoreCheck> {
+  async #checkStore(pace: Pace): Promise<StoreCheck> {
     for (let attempt = 1; ; attempt++) {
       const store = this.#host.store()
       const since = performance.now()
@@ -134,7 +138,7 @@ export class StoreChecker {
         this.#stop.signal.throwIfAborted()
         if (attempt === ATTEMPTS_MAX) {
           const isOfDisk = !(error instanceof HearsayError) && codeOf(error) !== undefined
-          throw isOfDisk ? unreadable(error) : error
+          throw isOfDisk ? unreadableStoreError(error) : error
         }
         // After a failed commit the store was closed during the check. It is open again a moment later.
         await this.#sleep(RETRY_MS)
@@ -210,7 +214,7 @@ function scrubRate(sizeBytes: number, intervalMs: number): number {
 }
 
 /** Pauses that keep the reading at this speed. */
-export function pacer(bytesPerSecond: number, signal: AbortSignal): Pace {
+export function createPacer(bytesPerSecond: number, signal: AbortSignal): Pace {
   const since = performance.now()
   return (bytes) => {
     const ahead = (1000 * bytes) / bytesPerSecond - (performance.now() - since)
@@ -218,7 +222,7 @@ export function pacer(bytesPerSecond: number, signal: AbortSignal): Pace {
   }
 }
 
-function unreadable(cause: unknown): HearsayError {
+function unreadableStoreError(cause: unknown): HearsayError {
   const message = `the store cannot be read: ${(cause as Error).message}. Check the disk`
   return new HearsayError('STORE_FAILED', message, { cause })
 }

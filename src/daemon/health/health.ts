@@ -35,12 +35,12 @@ export class Health {
   samplePeerTimes(peers: PeerStatus[]): PeerStatus[] {
     const mono = performance.now()
     this.#peers.observe(peers, this.#sources.dots(), mono)
-    return peers.map((peer) => ({ ...peer, ...this.#peers.times(peer, mono) }))
+    return peers.map((peer) => ({ ...peer, ...this.#peers.timesOfPeer(peer, mono) }))
   }
 
   /** The times of a peer, by the last sample of `samplePeerTimes`. */
   timesOf(peer: string): PeerTimes {
-    return this.#peers.times({ peer }, performance.now())
+    return this.#peers.timesOfPeer({ peer }, performance.now())
   }
 
   /** Time since the map last changed, by the samples of `samplePeerTimes`. */

@@ -45,7 +45,7 @@ export class HourSampler {
       this.#settled = settled
       this.#since = Math.floor(wall)
     }
-    this.#most = mostOf(this.#most, facts)
+    this.#most = updateMaxima(this.#most, facts)
     const { totals } = facts
     const before = this.#totals
     if (before !== undefined) {
@@ -71,7 +71,7 @@ export class HourSampler {
 
 const NOTHING = { lackedHere: 0, lackedElsewhere: 0, missing: 0 }
 
-function mostOf(before: typeof NOTHING, { peers, members }: Facts): typeof NOTHING {
+function updateMaxima(before: typeof NOTHING, { peers, members }: Facts): typeof NOTHING {
   const present = members.filter(({ state }) => state !== 'replaced')
   return {
     lackedHere: Math.max(before.lackedHere, ...peers.map(({ dotsBehind = 0 }) => dotsBehind)),

@@ -62,7 +62,7 @@ export class PeerMonitor {
     for (const peer of peers) this.#update(peer, mono)
   }
 
-  times({ peer }: Pick<PeerStatus, 'peer'>, mono: number): PeerTimes {
+  timesOfPeer({ peer }: Pick<PeerStatus, 'peer'>, mono: number): PeerTimes {
     const history = this.#histories.get(peer)
     if (history === undefined) return {}
     const { since, behindSince, progressAt, differsSince } = history

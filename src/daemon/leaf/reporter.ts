@@ -5,7 +5,7 @@ import { REPORTED_MAP_PROBLEMS } from '../../api/problems.ts'
 import { formatByteSize } from '../../text/quantities.ts'
 import { VERSION } from '../../version.ts'
 import { everySecond } from '../every-second.ts'
-import { clip, encode } from '../leaves/messages.ts'
+import { truncateText, encode } from '../leaves/messages.ts'
 import { readSystemClocks } from '../now.ts'
 
 const DISK_EVERY_MS = 10_000
@@ -36,7 +36,7 @@ export class Reporter {
   report(): Uint8Array {
     const { wall, mono } = readSystemClocks()
     const problems = this.#collectProblems()
-    this.#sent = { kinds: kindsOf(problems), clockBase: wall - mono }
+    this.#sent = { kinds: joinProblemKinds(problems), clockBase: wall - mono }
     return encode({ release: VERSION, clock: Math.round(wall), problems })
   }
 
@@ -45,7 +45,7 @@ export class Reporter {
     if (mono >= this.#diskDueAt) void this.#readDisk()
     const sent = this.#sent
     const hasStepped = Math.abs(wall - mono - sent.clockBase) >= CLOCK_STEP_MS
-    if (!hasStepped && kindsOf(this.#collectProblems()) === sent.kinds) return
+    if (!hasStepped && joinProblemKinds(this.#collectProblems()) === sent.kinds) return
     if (!this.#host.send()) this.#sent = sent
   }
 
@@ -60,13 +60,16 @@ export class Reporter {
       .problems()
       .filter(({ kind }) => REPORTED_MAP_PROBLEMS.some((reported) => reported === kind))
       .map(({ kind, names, reason }) => {
-        return { kind, detail: clip(`map ${names.join(', ')}${reason ? `: ${reason}` : ''}`) }
+        return {
+          kind,
+          detail: truncateText(`map ${names.join(', ')}${reason ? `: ${reason}` : ''}`),
+        }
       })
     if (this.#freeBytes >= freeBytesNeeded(0)) return ofMaps
     return [...ofMaps, { kind: 'disk-low', detail: `${formatByteSize(this.#freeBytes)} free` }]
   }
 }
 
-function kindsOf(problems: readonly LeafProblem[]): string {
+function joinProblemKinds(problems: readonly LeafProblem[]): string {
   return problems.map(({ kind }) => kind).join()
 }

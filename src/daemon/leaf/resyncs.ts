@@ -51,7 +51,7 @@ export class Resyncs {
       await map.resync()
       const done = note
       // The map may have been opened in another role meanwhile.
-      await this.#maps.exclusive(async () => {
+      await this.#maps.runExclusively(async () => {
         if (!this.#isStopped && this.#maps.all().includes(map)) await writeMapNote(map.path, done)
       })
     }

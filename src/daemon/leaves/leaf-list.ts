@@ -6,7 +6,7 @@ import type { RosterLeaf } from '../../api/roster.ts'
 import type { MapRoom } from '../../api/status.ts'
 import type { PeerId } from '../../net/transport.ts'
 import { formatClockOffset } from '../../text/leaves.ts'
-import { count, span } from '../../text/quantities.ts'
+import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import type { LeafRecord } from './messages.ts'
 
 /** A leaf may be offline, so only a long silence is worth a mention. */
@@ -32,9 +32,9 @@ export function listLeaves(sources: LeafSources, filter: LeafFilter = {}): LeafL
   const { silentMs, problems: hasProblem = false } = filter
   const members = new Map(sources.members.map((member) => [member.peer, member]))
   const all = sources.listed.map((listed) => {
-    const leaf = leafOf(listed, members, sources)
+    const leaf = buildLeafStatus(listed, members, sources)
     if (!leaf.connected && leaf.silentMs >= (silentMs ?? SILENT_MS))
-      leaf.problems.push({ kind: 'silent', detail: span(leaf.silentMs) })
+      leaf.problems.push({ kind: 'silent', detail: formatTimeSpan(leaf.silentMs) })
     return leaf
   })
   const isWanted = ({ problems }: Leaf): boolean =>
@@ -66,7 +66,7 @@ function isHeard({ state, release = '' }: Member, { members }: LeafSources): boo
   return state === 'linked' || (state === 'known' && members.some((one) => one.state === 'linked'))
 }
 
-function leafOf(
+function buildLeafStatus(
   { peer, name, ownMap }: RosterLeaf,
   members: ReadonlyMap<PeerId | undefined, Member>,
   sources: LeafSources,
@@ -75,7 +75,7 @@ function leafOf(
   const record = sources.recordOf(peer)
   const room = ownMap ? sources.roomOf(name) : undefined
   const own = room && { ownMap: { bytes: room.mapBytes, bytesMax: room.mapBytesMax } }
-  const problems = problemsOf(name, record, room, sources)
+  const problems = findLeafProblems(name, record, room, sources)
   if (record?.member === undefined) {
     const silentMs = Math.max(0, now - (record?.seenAt ?? now))
     return { peer, name, connected: false, silentMs, ...own, problems }
@@ -104,7 +104,7 @@ function leafOf(
   }
 }
 
-function problemsOf(
+function findLeafProblems(
   name: string,
   record: LeafRecord | undefined,
   room: MapRoom | undefined,
@@ -113,9 +113,12 @@ function problemsOf(
   const { clone, clockOffsetMs = 0, arrivedExpired, problems: reported = [] } = record ?? {}
   const problems: LeafProblem[] = []
   if (clone !== undefined && now - clone.at < CLONE_SHOWN_MS)
-    problems.push({ kind: 'cloned', detail: `at ${clone.address}, ${span(now - clone.at)} ago` })
+    problems.push({
+      kind: 'cloned',
+      detail: `at ${clone.address}, ${formatTimeSpan(now - clone.at)} ago`,
+    })
   if (Math.abs(clockOffsetMs) > skewMs) {
-    const lost = arrivedExpired ? `; ${count(arrivedExpired, 'value')} arrived expired` : ''
+    const lost = arrivedExpired ? `; ${formatCount(arrivedExpired, 'value')} arrived expired` : ''
     problems.push({ kind: 'clock-skew', detail: formatClockOffset(clockOffsetMs) + lost })
   }
   // Silence is this member's verdict, and comes last.

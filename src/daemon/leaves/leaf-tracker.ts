@@ -11,7 +11,7 @@ import type { PeerId } from '../../net/transport.ts'
 import type { HostedMaps } from '../maps/hosted-maps.ts'
 import type { LeafRecords } from './leaf-records.ts'
 import { MemberLinks } from './member-links.ts'
-import { clip, decode, LeafReport } from './messages.ts'
+import { truncateText, decode, LeafReport } from './messages.ts'
 import type { LeafRecord, MemberMessage } from './messages.ts'
 import { RemoteConvergence } from './remote-convergence.ts'
 import { replicationOfLeaves } from './replication.ts'
@@ -82,7 +82,7 @@ export class LeafTracker implements LeafObserver {
     return this.#local.has(leaf)
   }
 
-  leafConnected(link: LeafLink): ReportSession {
+  onLeafConnected(link: LeafLink): ReportSession {
     const { peer } = link.neighbour
     const leaf: LocalLeaf = { link }
     this.#local.set(peer, leaf)
@@ -106,7 +106,7 @@ export class LeafTracker implements LeafObserver {
     }
   }
 
-  leafDuplicated(peer: PeerId, address: string): void {
+  onDuplicateLeaf(peer: PeerId, address: string): void {
     const held = this.records.get(peer)
     const at = Date.now()
     if (held === undefined || Math.abs(at - (held.clone?.at ?? 0)) < CLONE_REPEAT_MS) return
@@ -115,12 +115,12 @@ export class LeafTracker implements LeafObserver {
       { code: 'DUPLICATE_IDENTITY', leaf: name, peer, address },
       'two processes run from copies of the data directory of a leaf: the younger one, at this address, is told to stop',
     )
-    const clone = { address: clip(address), at }
+    const clone = { address: truncateText(address), at }
     this.records.merge({ ...held, ...this.#nextVersion(held), clone })
   }
 
-  memberConnected(member: PeerId, send: (bytes: Uint8Array) => boolean): ReportSession {
-    return this.#links.connected(member, send)
+  onMemberConnected(member: PeerId, send: (bytes: Uint8Array) => boolean): ReportSession {
+    return this.#links.onConnected(member, send)
   }
 
   #receive(from: PeerId, message: MemberMessage): void {
@@ -158,7 +158,7 @@ export class LeafTracker implements LeafObserver {
   async #expelDuplicate(peer: PeerId, run: string): Promise<void> {
     const link = this.#local.get(peer)?.link
     if (link?.run?.id !== run || !(await link.ping())) return
-    this.leafDuplicated(peer, link.neighbour.address)
+    this.onDuplicateLeaf(peer, link.neighbour.address)
     await link.expel()
   }
 
@@ -196,7 +196,11 @@ export class LeafTracker implements LeafObserver {
     const isClaimed =
       held?.isConnected === true && held.member !== self && this.#host.isReachable(held.member!)
     if (isClaimed && !isNewLink) return
-    const facts = { isConnected: true, address: clip(address), ...factsOf(leaf, held) }
+    const facts = {
+      isConnected: true,
+      address: truncateText(address),
+      ...leafRecordFields(leaf, held),
+    }
     if (held?.member === self && JSON.stringify({ ...held, ...facts }) === JSON.stringify(held))
       return
     this.records.merge({ ...held, peer, ...facts, ...this.#nextVersion(held), seenAt: Date.now() })
@@ -217,18 +221,18 @@ export class LeafTracker implements LeafObserver {
 }
 
 /** What is not known of this link yet stays as the previous one left it. */
-function factsOf({ link, report, replication }: LocalLeaf, held: LeafRecord | undefined) {
+function leafRecordFields({ link, report, replication }: LocalLeaf, held: LeafRecord | undefined) {
   const reported = report && { offsetMs: report.clock - report.receivedAt, at: report.receivedAt }
   const measured = replication?.clock
   const clock = (measured?.at ?? 0) > (reported?.at ?? 0) ? measured : reported
   const isStill = Math.abs((clock?.offsetMs ?? 0) - (held?.clockOffsetMs ?? Infinity)) < JITTER_MS
   const diverged = replication?.diverged.length
-    ? [{ kind: 'diverged', detail: clip(`map ${replication.diverged.join(', ')}`) }]
+    ? [{ kind: 'diverged', detail: truncateText(`map ${replication.diverged.join(', ')}`) }]
     : []
   const release = report?.release ?? replication?.release ?? held?.release
   return {
     run: link.run,
-    release: release && clip(release),
+    release: release && truncateText(release),
     clockOffsetMs: clock === undefined || isStill ? held?.clockOffsetMs : clock.offsetMs,
     backlog: replication?.backlog ?? held?.backlog,
     arrivedExpired: replication ? replication.arrivedExpired || undefined : held?.arrivedExpired,

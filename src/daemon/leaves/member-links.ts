@@ -23,7 +23,7 @@ export class MemberLinks {
     this.#receive = receive
   }
 
-  connected(member: PeerId, send: MemberLink['send']): ReportSession {
+  onConnected(member: PeerId, send: MemberLink['send']): ReportSession {
     const link: MemberLink = { send, sentUpTo: undefined, isResponsive: false }
     this.#links.set(member, link)
     return {
@@ -39,7 +39,7 @@ export class MemberLinks {
   }
 
   /** The linked members that answer requests. */
-  responsive(): PeerId[] {
+  responsiveMembers(): PeerId[] {
     return [...this.#links].flatMap(([member, { isResponsive }]) => (isResponsive ? [member] : []))
   }
 

@@ -61,7 +61,7 @@ export const MemberMessage = z.discriminatedUnion('type', [
 ])
 export type MemberMessage = z.infer<typeof MemberMessage>
 
-export function clip(long: string): string {
+export function truncateText(long: string): string {
   return long.length <= TEXT_MAX ? long : `${long.slice(0, TEXT_MAX - 1)}…`
 }
 

@@ -34,7 +34,7 @@ export class RemoteConvergence {
   }
 
   /** The leaves of other members that have answered in time, each with what it has. */
-  ask(map: string, withinMs: number): Promise<LeafStanding[]> {
+  queryMembers(map: string, withinMs: number): Promise<LeafStanding[]> {
     const asked = [this.#host.self]
     return this.#forwardToMembers({ type: 'convergeAsk', id: randomUUID(), map, withinMs, asked })
   }
@@ -73,7 +73,9 @@ export class RemoteConvergence {
   }
 
   async #forwardToMembers(request: Request): Promise<LeafStanding[]> {
-    const members = this.#host.links.responsive().filter((one) => !request.asked.includes(one))
+    const members = this.#host.links
+      .responsiveMembers()
+      .filter((one) => !request.asked.includes(one))
     const next = { ...request, asked: [...request.asked, ...members] }
     return (await Promise.all(members.map((member) => this.#request(member, next)))).flat()
   }

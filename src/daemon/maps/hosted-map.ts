@@ -141,7 +141,7 @@ export class HostedMap implements DaemonMap {
         },
         onEngineReplaced: () => {
           this.reopenedAt = performance.now()
-          this.#watchers.reread()
+          this.#watchers.onMapReloaded()
           this.views.closeAll()
         },
         saveDropped: (items) => this.#saveDropped(items),

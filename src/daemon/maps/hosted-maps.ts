@@ -91,7 +91,7 @@ export class HostedMaps {
   }
 
   /** The named maps that are being opened, or could not be. */
-  unopened(): string[] {
+  unopenedNames(): string[] {
     const wanted = [...this.#source.wanted().keys()]
     return wanted.filter((name) => name !== DEFAULT_MAP && !this.#named.has(name))
   }
@@ -104,7 +104,7 @@ export class HostedMaps {
   opening(asked = ALL_MAPS): Promise<void> | undefined {
     const name = this.#nameOf(asked)
     if (!this.#isOpening(name)) return undefined
-    return this.#isFrozen ? Promise.reject(stopping()) : this.#waits.for(name)
+    return this.#isFrozen ? Promise.reject(stopping()) : this.#waits.waitFor(name)
   }
 
   #isOpening(name: string): boolean {
@@ -126,14 +126,14 @@ export class HostedMaps {
 
   /** Resolves when the daemon holds what the source gives now. */
   update(): Promise<void> {
-    return (this.#nextUpdate ??= this.exclusive(() => {
+    return (this.#nextUpdate ??= this.runExclusively(() => {
       this.#nextUpdate = undefined
       return this.#reconcileMaps()
     }))
   }
 
   /** Runs a task while no map is opened or closed. */
-  exclusive<T>(task: () => Promise<T>): Promise<T> {
+  runExclusively<T>(task: () => Promise<T>): Promise<T> {
     const result = this.#steps.then(task)
     this.#steps = result.catch(() => undefined)
     return result
@@ -143,7 +143,7 @@ export class HostedMaps {
   async freeze(): Promise<void> {
     this.#isFrozen = true
     clearTimeout(this.#retry)
-    for (const name of this.#waits.names()) this.#waits.end(name, stopping())
+    for (const name of this.#waits.awaitedNames()) this.#waits.end(name, stopping())
     await this.#steps
   }
 
@@ -156,8 +156,8 @@ export class HostedMaps {
    * Makes this member's copy of a map complete, on disk. Its record is signed afterwards
    * (N1 map-creation).
    */
-  found(name: string): Promise<void> {
-    return this.exclusive(async () => {
+  bootstrapMap(name: string): Promise<void> {
+    return this.runExclusively(async () => {
       if (this.#isFrozen) throw stopping()
       const running = this.#named.get(name)
       const map = running ?? this.#createHostedMap(await this.#source.open(name, 'member'))
@@ -189,7 +189,7 @@ export class HostedMaps {
       this.#open(name, role),
     )
     this.#hasStarted ||= !this.#isFrozen
-    for (const name of this.#waits.names()) if (!this.#isOpening(name)) this.#waits.end(name)
+    for (const name of this.#waits.awaitedNames()) if (!this.#isOpening(name)) this.#waits.end(name)
     await this.#source.sweep().catch((err: unknown) => {
       this.#log.warn({ err }, 'the store of a dropped map could not be deleted')
     })
@@ -200,7 +200,7 @@ export class HostedMaps {
   *#awaitedFirst<T>(missing: Map<string, T>): Generator<[string, T]> {
     while (missing.size > 0) {
       const [first] = missing.keys()
-      const name = this.#waits.names().find((awaited) => missing.has(awaited)) ?? first!
+      const name = this.#waits.awaitedNames().find((awaited) => missing.has(awaited)) ?? first!
       const wanted = missing.get(name)!
       missing.delete(name)
       yield [name, wanted]
@@ -250,7 +250,7 @@ export class HostedMaps {
       fatal: ({ code, message }) => parts.log.error({ code }, message),
       crashed: (err) => {
         parts.log.error({ err }, 'the engine of this map has failed; it is opened again')
-        void this.exclusive(() => this.#closeCrashed(map, err))
+        void this.runExclusively(() => this.#closeCrashed(map, err))
       },
     })
     return map

@@ -12,12 +12,12 @@ export class OpeningWaits {
   readonly #waits = new Map<string, Wait>()
 
   /** The names that requests wait for, the longest wait first. */
-  names(): string[] {
+  awaitedNames(): string[] {
     return [...this.#waits.keys()]
   }
 
   /** All requests for one name share a promise. */
-  for(name: string): Promise<void> {
+  waitFor(name: string): Promise<void> {
     const known = this.#waits.get(name)
     if (known !== undefined) return known.promise
     let end!: Wait['end']

@@ -115,7 +115,7 @@ export class RosterMaps implements MapSource {
     const log = this.#parts.log.child({ map: name })
     const map = mapId(cluster.id, name)
     const bytesMax = (): number => this.sizeOf(name)
-    const takeShare = () => this.#budget.share(bytesMax)
+    const takeShare = () => this.#budget.createShare(bytesMax)
     const data = await openMapDirectory(mapPath(this.#parts.data, map), takeShare)
     const transport = network.transportOf(name)
     try {

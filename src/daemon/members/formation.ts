@@ -29,16 +29,16 @@ export function formationOf(
     expected,
     met: reachable.filter(({ record }) => record.isNew && !record.isGone).length,
     unanswered: unanswered.slice(0, NAMED_MAX),
-    existing: existingOf(entries).slice(0, NAMED_MAX),
+    existing: existingMembers(entries).slice(0, NAMED_MAX),
   }
 }
 
 /** Whether nothing is known of an existing fleet. */
 export function isFounding(entries: readonly MemberEntry[]): boolean {
-  return existingOf(entries).length === 0
+  return existingMembers(entries).length === 0
 }
 
-function existingOf(entries: readonly MemberEntry[]): string[] {
+function existingMembers(entries: readonly MemberEntry[]): string[] {
   return entries
     .filter((entry) => !entry.record.isNew && !isHidden(entry))
     .filter(({ record, isReachable }) => isReachable || record.replacedBy === undefined)

@@ -5,7 +5,7 @@ import type { PeerId } from '../../net/transport.ts'
 import type { CoreDriver } from '../engine/core-driver.ts'
 
 /** Resolves when a linked peer was greeted. Throws CONNECT_FAILED with the reason why the two refuse each other. */
-export async function greet(
+export async function awaitHandshake(
   driver: Pick<CoreDriver, 'ask'>,
   transport: Pick<FleetTransport, 'failures'>,
   peer: PeerId,

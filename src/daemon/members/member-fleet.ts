@@ -29,8 +29,8 @@ import type { MapSource } from '../maps/hosted-maps.ts'
 import type { RosterMaps } from '../maps/roster-maps.ts'
 import type { FleetAdmin } from './fleet-admin.ts'
 import { awaitFormation, formationOf } from './formation.ts'
-import { greet } from './greet.ts'
-import { search } from './search.ts'
+import { awaitHandshake } from './greet.ts'
+import { awaitBootstrapDials } from './search.ts'
 import { networkTuning } from '../network-tuning.ts'
 
 type FollowedMaps = MapSource & Pick<RosterMaps, 'follow' | 'recheckHolders' | 'unlisted'>
@@ -74,7 +74,7 @@ export class MemberFleet implements Fleet {
     await this.membership.roster?.start({
       transport: this.#transport,
       members: { all: () => this.membership.members() },
-      createMap: (name) => maps.found(name),
+      createMap: (name) => maps.bootstrapMap(name),
       restoredMaps: () => this.maps.unlisted(),
       leavesSeen: () => this.#leavesSeen(),
       applied: () => maps.update(),
@@ -132,7 +132,7 @@ export class MemberFleet implements Fleet {
   }
 
   askLeavesElsewhere(map: string, withinMs: number): Promise<LeafStanding[]> {
-    return this.#tracker.convergence.ask(map, withinMs)
+    return this.#tracker.convergence.queryMembers(map, withinMs)
   }
 
   /** Why a leaf should prefer another member. */
@@ -178,7 +178,7 @@ export class MemberFleet implements Fleet {
     const searched = (): void => this.#default.driver.handle({ type: 'searched' })
     this.#endSearch =
       bootstrapExpect === undefined
-        ? search(this.#transport, bootstrap, searched)
+        ? awaitBootstrapDials(this.#transport, bootstrap, searched)
         : awaitFormation(() => this.#formation(), searched)
   }
 
@@ -186,7 +186,7 @@ export class MemberFleet implements Fleet {
     const { driver } = this.#default
     driver.handle({ type: 'joining' })
     const peer = await this.#transport.connect(readAddress(address))
-    await greet(driver, this.#transport, peer)
+    await awaitHandshake(driver, this.#transport, peer)
     return peer
   }
 

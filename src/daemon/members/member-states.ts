@@ -59,13 +59,13 @@ export function membersOf(sources: MemberSources): Member[] {
   const members: Member[] = [
     { peer: self, ...nameAndReleaseOf(entries.get(self)), addresses, state: 'self', behind: 0 },
     ...shown.map((peer) =>
-      memberOf(peer, sources, {
+      buildMemberStatus(peer, sources, {
         entry: entries.get(peer),
         failure: failures.get(peer),
         hasBlindSpot,
       }),
     ),
-    ...neverConnectedAddresses(sources, new Set([...shown, ...goneOf(sources)])),
+    ...neverConnectedAddresses(sources, new Set([...shown, ...departedPeers(sources)])),
   ]
   return withReplaced(members, entries).sort(
     (a, b) => +isMissing(b) - +isMissing(a) || nameOf(a).localeCompare(nameOf(b)),
@@ -78,7 +78,7 @@ export function isHidden({ record, isReachable, isForgotten, isOverdue }: Member
   return !isReachable && (isForgotten || (record.isGone && !showsReplaced))
 }
 
-function goneOf({ entries }: MemberSources): PeerId[] {
+function departedPeers({ entries }: MemberSources): PeerId[] {
   return entries.flatMap(({ record }) => (record.isGone ? [record.peer] : []))
 }
 
@@ -126,7 +126,7 @@ interface Evidence {
   hasBlindSpot: boolean
 }
 
-function memberOf(peer: PeerId, sources: MemberSources, evidence: Evidence): Member {
+function buildMemberStatus(peer: PeerId, sources: MemberSources, evidence: Evidence): Member {
   const { notes, linked, book, dots } = sources
   const { entry } = evidence
   const link = linked.get(peer)
@@ -150,11 +150,11 @@ function memberOf(peer: PeerId, sources: MemberSources, evidence: Evidence): Mem
     ...member,
     ...(lastSeen === undefined ? {} : { lastSeen }),
     ...(theirDots === undefined ? {} : { behind: Math.max(0, dots - theirDots) }),
-    ...absenceOf(evidence, sources.lost.has(peer), sources.now.mono),
+    ...classifyAbsence(evidence, sources.lost.has(peer), sources.now.mono),
   }
 }
 
-function absenceOf(
+function classifyAbsence(
   { entry, failure, hasBlindSpot }: Evidence,
   isLost: boolean,
   mono: number,

@@ -192,7 +192,7 @@ export class Members implements MemberView {
     this.#updateNotes(host, linked)
     this.#retireRemoved(host)
     this.#reportIfLast(host)
-    this.#purge(transport, linked)
+    this.#purgeAddresses(transport, linked)
     // After the purge: a member that was forgotten only here makes no survivor when its record expires.
     this.#hadOthers = this.#hasOthers
     const members = membersOf({
@@ -273,7 +273,7 @@ export class Members implements MemberView {
   }
 
   /** Drops the addresses of members that are gone or have been silent for too long, so that nobody dials them. */
-  #purge(transport: FleetTransport, linked: ReadonlyMap<PeerId, LinkedMember>): void {
+  #purgeAddresses(transport: FleetTransport, linked: ReadonlyMap<PeerId, LinkedMember>): void {
     const old = this.list.expire(readSystemClocks())
     for (const peer of this.#notes.keys()) {
       if (this.list.get(peer) === undefined && !linked.has(peer)) this.#notes.delete(peer)

@@ -54,7 +54,7 @@ export class MemoryBudget {
   }
 
   /** Keeps the bounds of a map up to date, until `stop`. */
-  share(map: BudgetedMap): MemoryShare {
+  createShare(map: BudgetedMap): MemoryShare {
     this.#maps.add(map)
     const monitor = (this.#monitor ??= this.#startMonitor())
     if (this.#maps.size > 1 && map.replica().bytes < SMALL_MAP_BYTES) this.#setBounds(map)

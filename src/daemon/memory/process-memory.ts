@@ -12,11 +12,11 @@ export type Collection = 'full' | 'young'
 export const processMemory = {
   heapLimit: oldGenerationLimit,
   heapUsed,
-  youngUsed,
-  youngSize,
-  external,
+  youngUsed: youngGenerationUsed,
+  youngSize: youngGenerationSize,
+  external: externalMemoryUsed,
   machineMemory,
-  collect,
+  collect: collectGarbage,
   onCollections,
 }
 
@@ -28,7 +28,7 @@ function heapUsed(): number {
 }
 
 /** What is in use in the young generation, with garbage. */
-function youngUsed(): number {
+function youngGenerationUsed(): number {
   return usedBytesInSpaces((space) => space.startsWith('new'))
 }
 
@@ -41,12 +41,12 @@ function usedBytesInSpaces(includesSpace: (space: string) => boolean): number {
 }
 
 /** What the young generation takes, in use or not. */
-function youngSize(): number {
+function youngGenerationSize(): number {
   return getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')!.space_size
 }
 
 /** Memory outside of the heap that objects on it refer to. */
-function external(): number {
+function externalMemoryUsed(): number {
   return getHeapStatistics().external_memory - uncountedBytes()
 }
 
@@ -57,7 +57,7 @@ function machineMemory(): number {
 
 let collector: ((options?: { type: 'minor' }) => void) | undefined
 
-function collect(collection: Collection = 'full'): void {
+function collectGarbage(collection: Collection = 'full'): void {
   if (collector === undefined) {
     // V8 offers the function only to contexts that are created after this call.
     setFlagsFromString('--expose-gc')
@@ -72,7 +72,7 @@ interface CollectionEntry extends PerformanceEntry {
 }
 
 /**
- * Reports garbage collections soon after they ended, except the young ones that `collect` forced:
+ * Reports garbage collections soon after they ended, except the young ones that `collectGarbage` forced:
  * those are no sign of load. Returns a function that ends the reports.
  */
 function onCollections(report: (collections: Collection[]) => void): () => void {

@@ -118,7 +118,7 @@ export class Metrics {
         const counter = this.#createCounter(name, help)
         return (status) => {
           counter.reset()
-          counter.inc(countOf(status, from))
+          counter.inc(readCounter(status, from))
         }
       }
       const { label, values } = from
@@ -126,7 +126,7 @@ export class Metrics {
       return (status) => {
         counter.reset()
         for (const [value, source] of Object.entries(values)) {
-          counter.inc({ [label]: value }, countOf(status, source))
+          counter.inc({ [label]: value }, readCounter(status, source))
         }
       }
     })
@@ -154,12 +154,12 @@ export class Metrics {
         counter = this.#createCounter(`hearsay_${snakeCase(name)}_total`, `${name} since start.`)
         this.#undescribed.set(source, counter)
       }
-      counter.inc(countOf(status, source))
+      counter.inc(readCounter(status, source))
     }
   }
 }
 
-function countOf(status: Status, source: CounterSource): number {
+function readCounter(status: Status, source: CounterSource): number {
   const [group, ...name] = source.split('.')
   const counts = { ...(group === 'counters' ? status.counters : status.transport) }
   return (counts as Record<string, number>)[name.join('.')] ?? 0

@@ -121,7 +121,7 @@ async function readProtocol(
         // Redis can write the time between its commands.
         const isNote = words[0]?.[0] === HASH
         if (!isNote) take({ line, words })
-        line += isNote ? 1 : linesOf(words)
+        line += isNote ? 1 : countRespLines(words)
       }
     }
   } catch (error) {
@@ -132,7 +132,7 @@ async function readProtocol(
 }
 
 /** The lines that a command takes in RESP: it has a length before itself and before each word. */
-function linesOf(words: readonly Uint8Array[]): number {
+function countRespLines(words: readonly Uint8Array[]): number {
   let lines = 1 + 2 * words.length
   for (const word of words) {
     for (let at = word.indexOf(LF); at !== -1; at = word.indexOf(LF, at + 1)) lines++

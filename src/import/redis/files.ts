@@ -97,7 +97,7 @@ export async function readAppendOnlyDirectory(
 ): Promise<FileKeys> {
   // All are opened first: a running server appends to the last one, and deletes them after a rewrite.
   const files: RedisFile[] = []
-  for (const name of filesOf(manifest)) {
+  for (const name of aofFilesInOrder(manifest)) {
     try {
       files.push({ ...open(path.join(path.dirname(manifest), name)), name })
     } catch (error) {
@@ -109,7 +109,7 @@ export async function readAppendOnlyDirectory(
 }
 
 /** The base file, then the incremental ones. Files of the type `h` are history. */
-function filesOf(manifest: string): string[] {
+function aofFilesInOrder(manifest: string): string[] {
   const own = path.basename(manifest)
   if (statSync(manifest).size > MANIFEST_BYTES_MAX) {
     throw badFile(`${own} is larger than ${MANIFEST_BYTES_MAX} bytes, so it is no manifest`)

@@ -3,7 +3,7 @@ import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from '../../api/limits.ts'
 import { partOf } from '../../control/format/parts.ts'
 import { restoreOperations } from '../../control/format/restore-operations.ts'
 import { isCell } from '../../core/data-types/cells/cells.ts'
-import { DATABASE_COUNT, prefixOf } from '../../core/data-types/cells/databases.ts'
+import { DATABASE_COUNT, databasePrefix } from '../../core/data-types/cells/databases.ts'
 import { COLLECTIONS } from '../../api/data-types.ts'
 import type { Collection, CollectionType } from '../../api/data-types.ts'
 import { lengthForKeyLimit } from '../../core/map/key-length.ts'
@@ -18,7 +18,7 @@ export interface Skipped {
   why: string
 }
 
-export function skipped(one: string, why = ''): Skipped {
+export function skippedValue(one: string, why = ''): Skipped {
   return { type: 'skipped', one, why }
 }
 
@@ -26,13 +26,13 @@ const LONG_NAME = ` with a name of more than ${KEY_BYTES_MAX} bytes`
 const LONG_ENTRY = `${LONG_NAME}, counting the key`
 const LARGE_VALUE = ` with a value of more than ${VALUE_BYTES_MAX} bytes`
 
-export const STREAM = skipped('stream')
-export const ARRAY = skipped('array')
-export const HYPERLOGLOG = skipped('HyperLogLog')
-export const MODULE_VALUE = skipped('module value')
-export const TOO_LARGE = skipped('key', LARGE_VALUE)
+export const STREAM = skippedValue('stream')
+export const ARRAY = skippedValue('array')
+export const HYPERLOGLOG = skippedValue('HyperLogLog')
+export const MODULE_VALUE = skippedValue('module value')
+export const TOO_LARGE = skippedValue('key', LARGE_VALUE)
 /** Imported without their TTLs, its fields would never expire. */
-export const FIELD_TTL = skipped('hash key', ' with a TTL on a field')
+export const FIELD_TTL = skippedValue('hash key', ' with a TTL on a field')
 
 /** A member of a set has no value, and an element of a list has an empty name. The value in a sorted set is the score as text. */
 export interface Entry {
@@ -90,7 +90,7 @@ export class Converter {
     const { database, name, expiresAt } = redisKey
     const value = this.#reasonToSkip(redisKey) ?? redisKey.value
     if (value.type === 'skipped') return this.#leftOut.add(value.one, value.why)
-    const key = bytesOfLatin1(prefixOf(database) + name)
+    const key = bytesOfLatin1(databasePrefix(database) + name)
     const expiry = expiresAt === undefined ? {} : { expiresAt: Math.min(expiresAt, EXPIRES_AT_MAX) }
     if (value.type === 'string') {
       return yield { line, key: { key, siblings: [{ value: value.bytes, ...expiry }] } }
@@ -111,21 +111,23 @@ export class Converter {
   }
 
   #fullName({ database, name }: RedisKey): string {
-    return prefixOf(database) + this.#prefix + name
+    return databasePrefix(database) + this.#prefix + name
   }
 
   #reasonToSkip(key: RedisKey): Skipped | undefined {
     const { database, name, value } = key
     if (value.type === 'skipped') return value
     if (this.#isFormat1 && value.type !== 'string' && COLLECTIONS[value.type].format > 1) {
-      return skipped(COLLECTIONS[value.type].label, ', because the fleet still has format 1')
+      return skippedValue(COLLECTIONS[value.type].label, ', because the fleet still has format 1')
     }
     if (database >= DATABASE_COUNT) {
-      return skipped('key', ` in a database above ${DATABASE_COUNT - 1}`)
+      return skippedValue('key', ` in a database above ${DATABASE_COUNT - 1}`)
     }
-    if (name === '') return skipped('key', ' without a name')
-    if (database === 0 && isCell(name)) return skipped('key', ' beginning with the bytes 00 ff')
-    if (lengthForKeyLimit(this.#fullName(key)) > KEY_BYTES_MAX) return skipped('key', LONG_NAME)
+    if (name === '') return skippedValue('key', ' without a name')
+    if (database === 0 && isCell(name))
+      return skippedValue('key', ' beginning with the bytes 00 ff')
+    if (lengthForKeyLimit(this.#fullName(key)) > KEY_BYTES_MAX)
+      return skippedValue('key', LONG_NAME)
     return value.type === 'string' && value.bytes.length > VALUE_BYTES_MAX ? TOO_LARGE : undefined
   }
 

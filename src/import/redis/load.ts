@@ -74,7 +74,7 @@ export async function loadFiles(
   const { size, commandsFrom } =
     snapshot === undefined
       ? { size: 0, commandsFrom: 0 }
-      : await withErrorLocation(snapshot, 0, () => check(snapshot, leftOut, options))
+      : await withErrorLocation(snapshot, 0, () => verifySnapshot(snapshot, leftOut, options))
   const logs = files.map((file, at) => ({ file, from: at === 0 ? commandsFrom : 0 }))
   const named = new Set<string>()
   const replay = new Replay()
@@ -82,7 +82,7 @@ export async function loadFiles(
     await readLogs(logs, (step) => {
       for (const key of keysOf(step)) named.add(latin1Of(key))
     })
-    if (named.size > 0) await restore(snapshot, named, replay)
+    if (named.size > 0) await restoreSnapshot(snapshot, named, replay)
   }
   countUnfinished(await readLogs(logs, createStepRunner(replay, leftOut)), leftOut)
 
@@ -102,13 +102,13 @@ export async function loadFiles(
   return { form, keys: keys(), positions: size + replay.size }
 }
 
-/** Reads a snapshot that has passed `check`, so the checksum is skipped. */
+/** Reads a snapshot that has passed `verifySnapshot`, so the checksum is skipped. */
 function keysOfSnapshot(file: OpenFile): Generator<RedisKey> {
   return new RdbParser(file, { checksum: false }).keys()
 }
 
 /** Reads a whole snapshot. Returns its number of keys, and where the commands after it begin. */
-async function check(file: OpenFile, leftOut: LeftOut, { onChecked }: ReadOptions) {
+async function verifySnapshot(file: OpenFile, leftOut: LeftOut, { onChecked }: ReadOptions) {
   const parser = new RdbParser(file, { checksum: true })
   let size = 0
   for (const _ of parser.keys()) {
@@ -126,7 +126,11 @@ async function check(file: OpenFile, leftOut: LeftOut, { onChecked }: ReadOption
   return { size, commandsFrom: file.size }
 }
 
-async function restore(file: OpenFile, named: ReadonlySet<string>, replay: Replay): Promise<void> {
+async function restoreSnapshot(
+  file: OpenFile,
+  named: ReadonlySet<string>,
+  replay: Replay,
+): Promise<void> {
   let position = 0
   for (const key of keysOfSnapshot(file)) {
     if (named.has(key.name)) replay.restore(key)
@@ -152,7 +156,7 @@ async function readLogs(
   for (const [at, { file, from }] of logs.entries()) {
     run({ is: 'select', database: 0 }, 0)
     await withErrorLocation(file, from, async () => {
-      unfinished = await readCommands(withMemoryCheck(chunksOf(file, from)), IN_PROTOCOL, run)
+      unfinished = await readCommands(withMemoryCheck(readChunks(file, from)), IN_PROTOCOL, run)
       if (unfinished === undefined || at === logs.length - 1) return
       const reason = `the file ends inside this ${unfinished.what}, but more files follow`
       throw new BadLine(unfinished.line, reason)
@@ -207,7 +211,7 @@ function bytesAt({ fd, size }: OpenFile, from: number, count: number): Buffer {
 }
 
 /** Reads a file in chunks. A stream of Node would close the file when its reader stops early. */
-async function* chunksOf({ fd, size }: OpenFile, from: number): Chunks {
+async function* readChunks({ fd, size }: OpenFile, from: number): Chunks {
   for (let at = from; at < size;) {
     const chunk = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, size - at))
     const { bytesRead } = await promisify(read)(fd, chunk, 0, chunk.length, at)

@@ -5,8 +5,8 @@
  * have renewed it. Where a key did expire, Redis has written a DEL.
  */
 import { VALUE_BYTES_MAX } from '../../api/limits.ts'
-import { attempt } from '../../core/data-types/write/attempt.ts'
-import { bytesOf, kindOf } from '../../core/data-types/read/reading.ts'
+import { runCommandStep } from '../../core/data-types/write/attempt.ts'
+import { cellValueBytes, visibleKeyType } from '../../core/data-types/read/reading.ts'
 import { COLLECTIONS, isCollection } from '../../api/data-types.ts'
 import type { Collection } from '../../api/data-types.ts'
 import { MODULES } from '../../core/data-types/types/all.ts'
@@ -52,7 +52,7 @@ export class MemoryMap {
         limits: { valueBytes: VALUE_BYTES_MAX, siblings: 1 },
         isWhole: false,
       }
-      const result = attempt(host, write)
+      const result = runCommandStep(host, write)
       if ('refusal' in result) return result.refusal
       change.apply()
       if (result.isDone) return undefined
@@ -64,11 +64,11 @@ export class MemoryMap {
   }
 
   has(key: string): boolean {
-    return kindOf(this.#view, key, 0) !== undefined
+    return visibleKeyType(this.#view, key, 0) !== undefined
   }
 
   isCollection(key: string): boolean {
-    return isCollection(kindOf(this.#view, key, 0))
+    return isCollection(visibleKeyType(this.#view, key, 0))
   }
 
   /** 0 if the member is not there. */
@@ -77,7 +77,7 @@ export class MemoryMap {
   }
 
   get(key: string): Pick<RedisKey, 'value' | 'expiresAt'> | undefined {
-    const type = kindOf(this.#view, key, 0)
+    const type = visibleKeyType(this.#view, key, 0)
     if (type === undefined) return undefined
     const expiresAt = expiryAt(this.#view, key) || undefined
     if (type === 'string' || type === 'counter') {
@@ -90,7 +90,7 @@ export class MemoryMap {
     const type = COLLECTIONS[kind]
     for (const { field, value: cell } of entriesAt(this.#view, key, type.tag)) {
       const name = bytesOfLatin1(type.name === undefined ? '' : field)
-      const value = MODULES[kind].merged?.(cell) ?? bytesOf(cell)
+      const value = MODULES[kind].merged?.(cell) ?? cellValueBytes(cell)
       yield type.value === undefined ? { name } : { name, value }
     }
   }

@@ -45,19 +45,19 @@ class Cursor {
     if (!isValid) throw new Malformed(`${this.#what} is invalid`)
   }
 
-  take(count: number): Buffer {
+  readBytes(count: number): Buffer {
     this.check(this.at + count <= this.#bytes.length)
     return this.#bytes.subarray(this.at, (this.at += count))
   }
 
-  byte(): number {
+  readByte(): number {
     this.check(this.at < this.#bytes.length)
     return this.#bytes[this.at++]!
   }
 
   /** A signed little-endian integer. */
-  integer(width: number): Buffer {
-    const bytes = this.take(width)
+  readInteger(width: number): Buffer {
+    const bytes = this.readBytes(width)
     return numberToBuffer(width === 8 ? bytes.readBigInt64LE() : bytes.readIntLE(0, width))
   }
 }
@@ -72,9 +72,9 @@ const UNCOUNTED = 0xffff
 
 export function decodeListpack(bytes: Buffer): Buffer[] {
   const cursor = new Cursor(bytes, 'a listpack')
-  const header = cursor.take(6)
+  const header = cursor.readBytes(6)
   const elements: Buffer[] = []
-  for (let first = cursor.byte(); first !== END; first = cursor.byte()) {
+  for (let first = cursor.readByte(); first !== END; first = cursor.readByte()) {
     const start = cursor.at - 1
     elements.push(listpackElement(cursor, first))
     skipBackLength(cursor, cursor.at - start)
@@ -88,14 +88,14 @@ const LISTPACK_WIDTHS: Readonly<Record<number, number>> = { 0xf1: 2, 0xf2: 3, 0x
 
 function listpackElement(cursor: Cursor, first: number): Buffer {
   if (first < 0x80) return numberToBuffer(first)
-  if (first < 0xc0) return cursor.take(first & 0x3f)
+  if (first < 0xc0) return cursor.readBytes(first & 0x3f)
   // A signed integer of 13 bits.
-  if (first < 0xe0) return numberToBuffer((((first << 8) | cursor.byte()) << 19) >> 19)
-  if (first < 0xf0) return cursor.take(((first & 0x0f) << 8) | cursor.byte())
-  if (first === 0xf0) return cursor.take(cursor.take(4).readUInt32LE())
+  if (first < 0xe0) return numberToBuffer((((first << 8) | cursor.readByte()) << 19) >> 19)
+  if (first < 0xf0) return cursor.readBytes(((first & 0x0f) << 8) | cursor.readByte())
+  if (first === 0xf0) return cursor.readBytes(cursor.readBytes(4).readUInt32LE())
   const width = LISTPACK_WIDTHS[first]
   cursor.check(width !== undefined)
-  return cursor.integer(width!)
+  return cursor.readInteger(width!)
 }
 
 /**
@@ -104,18 +104,18 @@ function listpackElement(cursor: Cursor, first: number): Buffer {
  */
 function skipBackLength(cursor: Cursor, length: number): void {
   const bytes = Math.ceil((32 - Math.clz32(length)) / 7)
-  const isPadded = cursor.byte() === 0 && length === 2 ** (7 * bytes) - 1
-  cursor.take(isPadded ? bytes : bytes - 1)
+  const isPadded = cursor.readByte() === 0 && length === 2 ** (7 * bytes) - 1
+  cursor.readBytes(isPadded ? bytes : bytes - 1)
 }
 
 export function decodeZiplist(bytes: Buffer): Buffer[] {
   const cursor = new Cursor(bytes, 'a ziplist')
-  const header = cursor.take(10)
+  const header = cursor.readBytes(10)
   const elements: Buffer[] = []
   // Each element begins with the length of the one before it, in one byte or in five.
-  for (let before = cursor.byte(); before !== END; before = cursor.byte()) {
-    if (before === 0xfe) cursor.take(4)
-    elements.push(ziplistElement(cursor, cursor.byte()))
+  for (let before = cursor.readByte(); before !== END; before = cursor.readByte()) {
+    if (before === 0xfe) cursor.readBytes(4)
+    elements.push(ziplistElement(cursor, cursor.readByte()))
   }
   cursor.check(header.readUInt32LE(0) === bytes.length && cursor.at === bytes.length)
   cursor.check([UNCOUNTED, elements.length].includes(header.readUInt16LE(8)))
@@ -131,19 +131,19 @@ const ZIPLIST_WIDTHS: Readonly<Record<number, number>> = {
 }
 
 function ziplistElement(cursor: Cursor, first: number): Buffer {
-  if (first < 0x40) return cursor.take(first)
-  if (first < 0x80) return cursor.take(((first & 0x3f) << 8) | cursor.byte())
-  if (first === 0x80) return cursor.take(cursor.take(4).readUInt32BE())
+  if (first < 0x40) return cursor.readBytes(first)
+  if (first < 0x80) return cursor.readBytes(((first & 0x3f) << 8) | cursor.readByte())
+  if (first === 0x80) return cursor.readBytes(cursor.readBytes(4).readUInt32BE())
   if (first >= 0xf1 && first <= 0xfd) return numberToBuffer(first - 0xf1)
   const width = ZIPLIST_WIDTHS[first]
   cursor.check(width !== undefined)
-  return cursor.integer(width!)
+  return cursor.readInteger(width!)
 }
 
 export function decodeIntset(bytes: Buffer): Buffer[] {
   const cursor = new Cursor(bytes, 'an intset')
-  const header = cursor.take(8)
+  const header = cursor.readBytes(8)
   const [width, length] = [header.readUInt32LE(0), header.readUInt32LE(4)]
   cursor.check([2, 4, 8].includes(width) && 8 + width * length === bytes.length)
-  return Array.from({ length }, () => cursor.integer(width))
+  return Array.from({ length }, () => cursor.readInteger(width))
 }

@@ -44,39 +44,40 @@ export class RdbReader {
     return badFile(`the snapshot is damaged at byte ${at}: ${reason}`)
   }
 
-  byte(): number {
-    if (this.#at >= this.#block.length) this.#fill(1)
+  readByte(): number {
+    if (this.#at >= this.#block.length) this.#fillBuffer(1)
     return this.#block[this.#at++]!
   }
 
   /** The result stays valid: a block is never reused. */
-  bytes(count: number): Buffer {
-    if (this.#at + count > this.#block.length) this.#fill(count)
+  readBytes(count: number): Buffer {
+    if (this.#at + count > this.#block.length) this.#fillBuffer(count)
     return this.#block.subarray(this.#at, (this.#at += count))
   }
 
   skip(count: number): void {
     this.#requireBytes(count)
-    for (let left = count; left > 0; left -= BLOCK_BYTES) this.bytes(Math.min(left, BLOCK_BYTES))
+    for (let left = count; left > 0; left -= BLOCK_BYTES)
+      this.readBytes(Math.min(left, BLOCK_BYTES))
   }
 
   /** Reads a length. It is not exact above 2^53. Only identifiers that import skips are so large. */
-  length(first = this.byte()): number {
+  readLength(first = this.readByte()): number {
     if (first < 0x40) return first
-    if (first < 0x80) return ((first & 0x3f) << 8) | this.byte()
-    if (first === 0x80) return this.bytes(4).readUInt32BE()
-    if (first === 0x81) return Number(this.bytes(8).readBigUInt64BE())
+    if (first < 0x80) return ((first & 0x3f) << 8) | this.readByte()
+    if (first === 0x80) return this.readBytes(4).readUInt32BE()
+    if (first === 0x81) return Number(this.readBytes(8).readBigUInt64BE())
     throw this.damaged('a length is invalid', this.position - 1)
   }
 
   /** The number of elements that follow. Each takes at least one byte. */
-  count(): number {
-    const count = this.length()
+  readCount(): number {
+    const count = this.readLength()
     this.#requireBytes(count)
     return count
   }
 
-  string(): Buffer {
+  readString(): Buffer {
     return (
       this.#readStringUpTo(VALUE_BYTES_MAX) ?? (oversized ??= Buffer.alloc(VALUE_BYTES_MAX + 1))
     )
@@ -87,7 +88,7 @@ export class RdbReader {
   }
 
   /** Reads a string that holds many elements. */
-  packed(decode: (bytes: Buffer) => Buffer[]): Buffer[] {
+  readPacked(decode: (bytes: Buffer) => Buffer[]): Buffer[] {
     const at = this.position
     const bytes = this.#readStringUpTo(PACKED_BYTES_MAX)
     if (bytes === undefined) {
@@ -99,9 +100,9 @@ export class RdbReader {
   /** Reads the checksum that ends the snapshot. Zero means that the server had `rdbchecksum no`. */
   verify(): void {
     const at = this.position
-    this.#fill(8)
+    this.#fillBuffer(8)
     const computed = this.#crc?.value
-    const stored = this.bytes(8).readBigUInt64LE()
+    const stored = this.readBytes(8).readBigUInt64LE()
     if (computed === undefined || stored === 0n || stored === computed) return
     throw badFile(`the snapshot is damaged before byte ${at}: its checksum does not match`)
   }
@@ -109,18 +110,18 @@ export class RdbReader {
   /** Skips a string of more than `bytesMax` bytes, and returns undefined. */
   #readStringUpTo(bytesMax: number): Buffer | undefined {
     const at = this.position
-    const first = this.byte()
-    if (first === 0xc0) return numberToBuffer(this.bytes(1).readInt8())
-    if (first === 0xc1) return numberToBuffer(this.bytes(2).readInt16LE())
-    if (first === 0xc2) return numberToBuffer(this.bytes(4).readInt32LE())
+    const first = this.readByte()
+    if (first === 0xc0) return numberToBuffer(this.readBytes(1).readInt8())
+    if (first === 0xc1) return numberToBuffer(this.readBytes(2).readInt16LE())
+    if (first === 0xc2) return numberToBuffer(this.readBytes(4).readInt32LE())
     const isCompressed = first === 0xc3
-    const stored = this.length(isCompressed ? this.byte() : first)
-    const length = isCompressed ? this.length() : stored
+    const stored = this.readLength(isCompressed ? this.readByte() : first)
+    const length = isCompressed ? this.readLength() : stored
     if (length > bytesMax || stored > bytesMax) {
       this.skip(stored)
       return undefined
     }
-    const bytes = this.bytes(stored)
+    const bytes = this.readBytes(stored)
     return isCompressed ? this.#decodeOrThrow(at, () => unpackLzf(bytes, length)) : bytes
   }
 
@@ -143,7 +144,7 @@ export class RdbReader {
   }
 
   /** Begins a block of at least `count` bytes. The checksum covers all bytes before it. */
-  #fill(count: number): void {
+  #fillBuffer(count: number): void {
     this.#requireBytes(count)
     const { fd, size } = this.#file
     const start = this.position

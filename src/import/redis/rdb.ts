@@ -54,18 +54,18 @@ export class RdbParser {
   /** Throws BAD_IMPORT_LINE, naming the byte. */
   *keys(): Generator<RedisKey> {
     const reader = this.#reader
-    const header = reader.bytes(RDB_HEADER_BYTES).toString('latin1')
+    const header = reader.readBytes(RDB_HEADER_BYTES).toString('latin1')
     const [, redis, valkey] = HEADER.exec(header) ?? []
     let database = 0
     let expiresAt: number | undefined
-    for (let type = reader.byte(); type !== OPCODE.end; type = reader.byte()) {
-      if (type === OPCODE.selectDatabase) database = reader.length()
-      else if (type === OPCODE.expiryInMs) expiresAt = Number(reader.bytes(8).readBigInt64LE())
-      else if (type === OPCODE.expiryInSeconds) expiresAt = 1000 * reader.bytes(4).readInt32LE()
+    for (let type = reader.readByte(); type !== OPCODE.end; type = reader.readByte()) {
+      if (type === OPCODE.selectDatabase) database = reader.readLength()
+      else if (type === OPCODE.expiryInMs) expiresAt = Number(reader.readBytes(8).readBigInt64LE())
+      else if (type === OPCODE.expiryInSeconds) expiresAt = 1000 * reader.readBytes(4).readInt32LE()
       else if (!this.#readMetadataRecord(type, valkey !== undefined)) {
         const read = SHARED_TYPES[type] ?? (valkey === undefined ? REDIS_TYPES : VALKEY_TYPES)[type]
         if (read === undefined) throw unknownTypeError(type, header, reader.position - 1)
-        const name = reader.string().toString('latin1')
+        const name = reader.readString().toString('latin1')
         const value = read(reader)
         yield { database, name, expiresAt, value }
         // The next key begins after the entries, whether the caller took them or not.
@@ -80,12 +80,12 @@ export class RdbParser {
   #readMetadataRecord(opcode: number, isValkey: boolean): boolean {
     const reader = this.#reader
     if (opcode === OPCODE.aux) {
-      const [name, value] = [reader.string(), reader.string()].map(String)
+      const [name, value] = [reader.readString(), reader.readString()].map(String)
       if (name === 'aof-preamble' || name === 'aof-base') this.isPreamble = value === '1'
     } else if (opcode === OPCODE.resizeDatabase) skipLengths(reader, 2)
     else if (opcode === OPCODE.slotInfo) skipLengths(reader, 3)
-    else if (opcode === OPCODE.idleTime) reader.length()
-    else if (opcode === OPCODE.frequency) reader.byte()
+    else if (opcode === OPCODE.idleTime) reader.readLength()
+    else if (opcode === OPCODE.frequency) reader.readByte()
     else if (opcode === OPCODE.moduleAux) skipModuleValue(reader)
     else if (opcode === OPCODE.function) {
       reader.skipString()
@@ -126,27 +126,29 @@ type ReadValue = (reader: RdbReader) => RedisValue
 type Types = Readonly<Record<number, ReadValue>>
 
 const SHARED_TYPES: Types = {
-  0: (reader) => stringValue(reader.string()),
-  1: (reader) => list(reader, () => [reader.string()]),
+  0: (reader) => stringValue(reader.readString()),
+  1: (reader) => list(reader, () => [reader.readString()]),
   2: (reader) => ({ type: 'set', entries: readPlainEntries(reader, 'set') }),
   3: (reader) => ({ type: 'zset', entries: readScoredEntries(reader, readTextScore) }),
   4: (reader) => ({ type: 'hash', entries: readPlainEntries(reader, 'hash') }),
   5: (reader) => ({ type: 'zset', entries: readScoredEntries(reader, readBinaryScore) }),
   7: createSkipper(MODULE_VALUE, skipModuleValue),
-  10: (reader) => ({ type: 'list', entries: reader.packed(decodeZiplist).map(elementEntry) }),
-  11: (reader) => packedSet(reader.packed(decodeIntset)),
-  12: (reader) => packedScores(reader, reader.packed(decodeZiplist)),
-  13: (reader) => packedHash(reader, reader.packed(decodeZiplist), 2),
-  14: (reader) => list(reader, () => reader.packed(decodeZiplist)),
+  10: (reader) => ({ type: 'list', entries: reader.readPacked(decodeZiplist).map(elementEntry) }),
+  11: (reader) => packedSet(reader.readPacked(decodeIntset)),
+  12: (reader) => packedScores(reader, reader.readPacked(decodeZiplist)),
+  13: (reader) => packedHash(reader, reader.readPacked(decodeZiplist), 2),
+  14: (reader) => list(reader, () => reader.readPacked(decodeZiplist)),
   15: createSkipper(STREAM, (reader) => skipStream(reader, 1)),
-  16: (reader) => packedHash(reader, reader.packed(decodeListpack), 2),
-  17: (reader) => packedScores(reader, reader.packed(decodeListpack)),
+  16: (reader) => packedHash(reader, reader.readPacked(decodeListpack), 2),
+  17: (reader) => packedScores(reader, reader.readPacked(decodeListpack)),
   18: (reader) =>
     list(reader, () =>
-      reader.length() === PLAIN_NODE ? [reader.string()] : reader.packed(decodeListpack),
+      reader.readLength() === PLAIN_NODE
+        ? [reader.readString()]
+        : reader.readPacked(decodeListpack),
     ),
   19: createSkipper(STREAM, (reader) => skipStream(reader, 2)),
-  20: (reader) => packedSet(reader.packed(decodeListpack)),
+  20: (reader) => packedSet(reader.readPacked(decodeListpack)),
   21: createSkipper(STREAM, (reader) => skipStream(reader, 3)),
 }
 
@@ -155,7 +157,7 @@ const REDIS_TYPES: Types = {
   24: createSkipper(FIELD_TTL, (reader) => {
     reader.skip(8)
     skipEach(reader, () => {
-      reader.length()
+      reader.readLength()
       reader.skipString()
       reader.skipString()
     })
@@ -163,7 +165,7 @@ const REDIS_TYPES: Types = {
   // A hash keeps this encoding when its last field TTL is gone. Each field has a third element, its expiry or 0.
   25: (reader) => {
     reader.skip(8)
-    const elements = reader.packed(decodeListpack)
+    const elements = reader.readPacked(decodeListpack)
     const hasTtl = elements.some((element, at) => at % 3 === 2 && String(element) !== '0')
     return hasTtl ? FIELD_TTL : packedHash(reader, elements, 3)
   },
@@ -182,9 +184,9 @@ const VALKEY_TYPES: Types = {
 }
 
 function* readPlainEntries(reader: RdbReader, type: 'hash' | 'set'): Generator<Entry> {
-  for (let left = reader.count(); left > 0; left--) {
-    const name = reader.string()
-    yield type === 'set' ? { name } : { name, value: reader.string() }
+  for (let left = reader.readCount(); left > 0; left--) {
+    const name = reader.readString()
+    yield type === 'set' ? { name } : { name, value: reader.readString() }
   }
 }
 
@@ -208,7 +210,7 @@ const PLAIN_NODE = 1
 /** A count, then so many nodes with elements. */
 function list(reader: RdbReader, node: () => Buffer[]): RedisValue {
   function* entries(): Generator<Entry> {
-    for (let left = reader.count(); left > 0; left--) yield* node().map(elementEntry)
+    for (let left = reader.readCount(); left > 0; left--) yield* node().map(elementEntry)
   }
   return { type: 'list', entries: entries() }
 }
@@ -217,8 +219,8 @@ function* readScoredEntries(
   reader: RdbReader,
   score: (reader: RdbReader) => string,
 ): Generator<Entry> {
-  for (let left = reader.count(); left > 0; left--) {
-    yield toScoredEntry(reader, reader.string(), score(reader))
+  for (let left = reader.readCount(); left > 0; left--) {
+    yield toScoredEntry(reader, reader.readString(), score(reader))
   }
 }
 
@@ -236,14 +238,14 @@ function toScoredEntry(reader: RdbReader, name: Buffer, score: string): Entry {
 }
 
 function readBinaryScore(reader: RdbReader): string {
-  const score = reader.bytes(8).readDoubleLE()
+  const score = reader.readBytes(8).readDoubleLE()
   return Number.isNaN(score) ? 'nan' : formatScore(score)
 }
 
 /** The lengths from 253 on stand for NaN and the infinities. */
 function readTextScore(reader: RdbReader): string {
-  const length = reader.byte()
-  return ['nan', 'inf', '-inf'][length - 253] ?? String(reader.bytes(length))
+  const length = reader.readByte()
+  return ['nan', 'inf', '-inf'][length - 253] ?? String(reader.readBytes(length))
 }
 
 function createSkipper(value: Skipped, skip: (reader: RdbReader) => void): ReadValue {
@@ -255,11 +257,11 @@ function createSkipper(value: Skipped, skip: (reader: RdbReader) => void): ReadV
 
 /** A count, then so many elements. */
 function skipEach(reader: RdbReader, skipOne: () => void): void {
-  for (let left = reader.count(); left > 0; left--) skipOne()
+  for (let left = reader.readCount(); left > 0; left--) skipOne()
 }
 
 function skipLengths(reader: RdbReader, count: number): void {
-  for (let left = count; left > 0; left--) reader.length()
+  for (let left = count; left > 0; left--) reader.readLength()
 }
 
 /** A count, then for each element a string and something else. */
@@ -283,7 +285,7 @@ function skipStream(reader: RdbReader, version: number): void {
     skipLengths(reader, version >= 2 ? 3 : 2)
     skipEach(reader, () => {
       reader.skip(STREAM_ID_BYTES + TIME_BYTES)
-      reader.length()
+      reader.readLength()
     })
     skipPairs(reader, () => {
       reader.skip(version >= 3 ? 2 * TIME_BYTES : TIME_BYTES)
@@ -300,25 +302,25 @@ function skipStream(reader: RdbReader, version: number): void {
 
 /** An optional insert position, then for each element its index, a tag, and a number (tags 1 and 2) or a string. */
 function skipArray(reader: RdbReader): void {
-  const count = reader.count()
-  if (reader.length() !== 0) reader.length()
+  const count = reader.readCount()
+  if (reader.readLength() !== 0) reader.readLength()
   for (let left = count; left > 0; left--) {
-    reader.length()
-    const tag = reader.length()
+    reader.readLength()
+    const tag = reader.readLength()
     if (tag === 1 || tag === 2) reader.skip(8)
     else reader.skipString()
   }
 }
 
 function skipModuleValue(reader: RdbReader): void {
-  reader.length()
+  reader.readLength()
   skipModuleFields(reader)
 }
 
 /** Each field has a tag: two kinds of integer, float, double, string. The tag 0 ends them. */
 function skipModuleFields(reader: RdbReader): void {
-  for (let tag = reader.length(); tag !== 0; tag = reader.length()) {
-    if (tag <= 2) reader.length()
+  for (let tag = reader.readLength(); tag !== 0; tag = reader.readLength()) {
+    if (tag <= 2) reader.readLength()
     else if (tag <= 4) reader.skip(tag === 3 ? 4 : 8)
     else if (tag === 5) reader.skipString()
     else throw reader.damaged('the data of a module is invalid')

@@ -13,10 +13,10 @@ import type { ReadCommand, WriteCommand } from '../../redis/commands/command.ts'
 import { failureOf } from '../../redis/connection/failures.ts'
 import { Failure } from '../../redis/resp/reply.ts'
 import { COMMANDS } from '../../redis/commands/table.ts'
-import { skipped, TOO_LARGE } from './keys.ts'
+import { skippedValue, TOO_LARGE } from './keys.ts'
 import type { Entry, RedisKey, Skipped } from './keys.ts'
 import { MemoryMap } from './memory-map.ts'
-import { call, keyPositions } from './steps.ts'
+import { makeCall, keyPositions } from './steps.ts'
 import type { Call, Condition, Step } from './steps.ts'
 
 interface Slot {
@@ -60,11 +60,11 @@ export class Replay {
     this.#selected = database
     const key = bytesOfLatin1(name)
     if (value.type === 'skipped') return this.#skip(this.#getOrCreateSlot(key), value)
-    if (value.type === 'string') this.#write(call('set', key, value.bytes))
+    if (value.type === 'string') this.#write(makeCall('set', key, value.bytes))
     else {
       const words: Uint8Array[] = []
       const { add, name: nameField } = COLLECTIONS[value.type]
-      const flush = (): void => this.#write(call(add, key, ...words.splice(0)))
+      const flush = (): void => this.#write(makeCall(add, key, ...words.splice(0)))
       for (const entry of value.entries) {
         const both = [...(nameField ? [entry.name] : []), ...(entry.value ? [entry.value] : [])]
         words.push(...(add === 'zadd' ? both.reverse() : both))
@@ -73,7 +73,7 @@ export class Replay {
       if (words.length > 0) flush()
     }
     if (expiresAt === undefined) return
-    this.#write(call('pexpireat', key, String(Math.min(expiresAt, Number.MAX_SAFE_INTEGER))))
+    this.#write(makeCall('pexpireat', key, String(Math.min(expiresAt, Number.MAX_SAFE_INTEGER))))
   }
 
   /** Throws a `Failure` where Redis would answer with an error. */
@@ -176,7 +176,7 @@ export class Replay {
   }
 
   #delete(slot: Slot): void {
-    if (this.#map.has(slot.alias)) this.#run(call('del', slot.alias))
+    if (this.#map.has(slot.alias)) this.#run(makeCall('del', slot.alias))
     slot.skipped = undefined
     slot.expiresAt = undefined
   }
@@ -218,7 +218,7 @@ export class Replay {
       if (slot.expiresAt === undefined || (!isStore && this.#map.isCollection(slot.alias))) continue
       // The collection is gone.
       if (hasOption(one, /^KEEPTTL$/i))
-        this.#run(call('pexpireat', slot.alias, String(slot.expiresAt)))
+        this.#run(makeCall('pexpireat', slot.alias, String(slot.expiresAt)))
       slot.expiresAt = undefined
     }
     if (one.name !== 'del' && one.name !== 'unlink') return
@@ -240,14 +240,20 @@ export class Replay {
     const [key, member] = [words[1]!, words.at(-1)!]
     const sum = this.#map.score(latin1Of(key), latin1Of(member)) + by
     if (Number.isNaN(sum)) return one
-    return call('zadd', key, ...options.filter((word) => word !== 'INCR'), formatScore(sum), member)
+    return makeCall(
+      'zadd',
+      key,
+      ...options.filter((word) => word !== 'INCR'),
+      formatScore(sum),
+      member,
+    )
   }
 
   /** Runs the command on a string that has the TTL of the collection. */
   #changeTtl({ name, words }: Call, slot: Slot): void {
     const ttl = slot.expiresAt === undefined ? [] : ['PXAT', String(slot.expiresAt)]
-    this.#run(call('set', STAND_IN, '', ...ttl))
-    this.#run(call(name, STAND_IN, ...words.slice(2)))
+    this.#run(makeCall('set', STAND_IN, '', ...ttl))
+    this.#run(makeCall(name, STAND_IN, ...words.slice(2)))
     const result = this.#map.get(STAND_IN)
     if (result === undefined) this.#delete(slot)
     else slot.expiresAt = result.expiresAt
@@ -267,7 +273,7 @@ export class Replay {
     this.#delete(to)
     to.line = this.#line
     to.skipped =
-      from.skipped ?? this.#run(call(keepsSource ? 'copy' : 'rename', from.alias, to.alias))
+      from.skipped ?? this.#run(makeCall(keepsSource ? 'copy' : 'rename', from.alias, to.alias))
     to.expiresAt = from.expiresAt
     if (!keepsSource) this.#delete(from)
   }
@@ -319,7 +325,10 @@ function firstSkipped(slots: readonly Slot[]): Skipped | undefined {
   return slots.find((slot) => slot.skipped !== undefined)?.skipped
 }
 
-const LONG_MEMBER = skipped('sorted set', ` with a member of more than ${NAME_BYTES_MAX} bytes`)
+const LONG_MEMBER = skippedValue(
+  'sorted set',
+  ` with a member of more than ${NAME_BYTES_MAX} bytes`,
+)
 
 /** The reason to skip a member of a sorted set that is too long. It gets no alias, because its name decides its rank. */
 function checkLongMember({ name, words }: Call): Skipped | undefined {

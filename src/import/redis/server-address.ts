@@ -5,7 +5,7 @@ import type { ConnectionOptions } from 'node:tls'
 
 import { reasonOf } from '../../config/yaml-file.ts'
 import { HearsayError } from '../../errors.ts'
-import { trusting } from '../../util/outbound.ts'
+import { trustAnchorOptions } from '../../util/outbound.ts'
 
 /** The flags of the command. */
 export interface ServerFlags {
@@ -49,7 +49,7 @@ export function serverAddress(source: string, flags: ServerFlags): ServerAddress
   if ((tlsCert === undefined) !== (tlsKey === undefined)) {
     throw badArgumentError('give --tls-cert and --tls-key together')
   }
-  if (tlsCa !== undefined) Object.assign(address.tls, trusting(read(tlsCa, '--tls-ca')))
+  if (tlsCa !== undefined) Object.assign(address.tls, trustAnchorOptions(read(tlsCa, '--tls-ca')))
   if (tlsCert !== undefined) address.tls.cert = read(tlsCert, '--tls-cert')
   if (tlsKey !== undefined) address.tls.key = read(tlsKey, '--tls-key')
   return address

@@ -84,7 +84,7 @@ class Server {
     await this.#client.connect().catch((error: unknown) => {
       throw this.#explainError(error)
     })
-    const info = String(await this.#ask('INFO'))
+    const info = String(await this.#sendCommand('INFO'))
     if (/^loading:1/m.test(info))
       throw requestError('the server is still loading its data: try again')
     if (!/^# Keyspace/m.test(info))
@@ -109,7 +109,7 @@ class Server {
 
   async *keys(database: number): AsyncGenerator<RedisKey> {
     // Proxies have only database 0, and refuse SELECT. INFO lists it first.
-    if (database !== 0) await this.#ask('SELECT', database)
+    if (database !== 0) await this.#sendCommand('SELECT', database)
     for await (const names of this.#scan(SCAN_KEYS, 'SCAN')) {
       for (const key of await Promise.all(names.map((name) => this.#readKey(database, name)))) {
         if (key !== undefined) yield key
@@ -121,20 +121,20 @@ class Server {
   async #readKey(database: number, name: Buffer): Promise<RedisKey | undefined> {
     const value = await this.#readValue(name)
     if (value === undefined) return undefined
-    const time = Number(await this.#ask(this.#hasExpireTime ? 'PEXPIRETIME' : 'PTTL', name))
+    const time = Number(await this.#sendCommand(this.#hasExpireTime ? 'PEXPIRETIME' : 'PTTL', name))
     if (time === -2) return undefined
     const expiresAt = time === -1 ? undefined : time + (this.#hasExpireTime ? 0 : Date.now())
     return { database, name: name.toString('latin1'), expiresAt, value }
   }
 
   async #readValue(key: Buffer): Promise<RedisValue | undefined> {
-    const type = String(await this.#ask('TYPE', key))
+    const type = String(await this.#sendCommand('TYPE', key))
     if (type === 'none') return undefined
     if (type === 'list') return this.#list(key)
     if (type === 'hash' || type === 'set' || type === 'zset') return this.#readCollection(key, type)
     if (type !== 'string') return OTHER_TYPES.get(type) ?? MODULE_VALUE
-    if (Number(await this.#ask('STRLEN', key)) > VALUE_BYTES_MAX) return TOO_LARGE
-    const bytes = (await this.#ask('GET', key)) as Buffer | null
+    if (Number(await this.#sendCommand('STRLEN', key)) > VALUE_BYTES_MAX) return TOO_LARGE
+    const bytes = (await this.#sendCommand('GET', key)) as Buffer | null
     return bytes === null ? undefined : stringValue(bytes)
   }
 
@@ -143,7 +143,7 @@ class Server {
     const entries: Entry[] = []
     for await (const words of this.#scan(SCAN_ENTRIES, SCANS[type], key)) {
       const names = type === 'set' ? words : words.filter((_, at) => at % 2 === 0)
-      if (type === 'hash' && (await this.#haveTtl(key, names))) return FIELD_TTL
+      if (type === 'hash' && (await this.#checkTtls(key, names))) return FIELD_TTL
       for (const [at, name] of names.entries()) {
         entries.push(type === 'set' ? { name } : { name, value: words[2 * at + 1]! })
       }
@@ -153,20 +153,20 @@ class Server {
 
   /** Reads a list in one command: between two, a push would shift the indexes. */
   async #list(key: Buffer): Promise<RedisValue> {
-    const elements = (await this.#ask('LRANGE', key, 0, -1)) as Buffer[]
+    const elements = (await this.#sendCommand('LRANGE', key, 0, -1)) as Buffer[]
     return { type: 'list', entries: elements.map(elementEntry) }
   }
 
-  async #haveTtl(key: Buffer, fields: readonly Buffer[]): Promise<boolean> {
+  async #checkTtls(key: Buffer, fields: readonly Buffer[]): Promise<boolean> {
     if (!this.#hasFieldTtl || fields.length === 0) return false
-    const times = await this.#ask('HPEXPIRETIME', key, 'FIELDS', fields.length, ...fields)
+    const times = await this.#sendCommand('HPEXPIRETIME', key, 'FIELDS', fields.length, ...fields)
     return (times as number[]).some((time) => time !== -1)
   }
 
   async *#scan(count: number, command: string, ...key: Buffer[]): AsyncGenerator<Buffer[]> {
     let cursor = '0'
     do {
-      const reply = await this.#ask(command, ...key, cursor, 'COUNT', count)
+      const reply = await this.#sendCommand(command, ...key, cursor, 'COUNT', count)
       const [next, words] = reply as [Buffer, Buffer[]]
       cursor = String(next)
       yield words
@@ -181,7 +181,7 @@ class Server {
     )
   }
 
-  async #ask(command: string, ...args: (Buffer | string | number)[]): Promise<unknown> {
+  async #sendCommand(command: string, ...args: (Buffer | string | number)[]): Promise<unknown> {
     try {
       return await this.#client.callBuffer(command, args)
     } catch (error) {

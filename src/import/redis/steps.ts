@@ -9,7 +9,7 @@ import { Failure } from '../../redis/resp/reply.ts'
 import type { Reply } from '../../redis/resp/reply.ts'
 import { COMMANDS, commandOf } from '../../redis/commands/table.ts'
 import { ARRAY, FIELD_TTL, HYPERLOGLOG, MODULE_VALUE } from './keys.ts'
-import { skipped, STREAM } from './keys.ts'
+import { skippedValue, STREAM } from './keys.ts'
 import type { Skipped } from './keys.ts'
 
 /** A command of the daemon, with its name in lower case. */
@@ -40,7 +40,7 @@ export type Step =
 
 const NOTHING: Step = { is: 'nothing' }
 
-export function call(name: string, ...words: (Uint8Array | string)[]): Call {
+export function makeCall(name: string, ...words: (Uint8Array | string)[]): Call {
   const bytes = (word: Uint8Array | string) =>
     typeof word === 'string' ? bytesOfLatin1(word) : word
   return { name, words: [name, ...words].map(bytes) }
@@ -87,7 +87,7 @@ export function stepOf(words: readonly Uint8Array[], now: number): Step | undefi
   }
   // Commands of modules have a dot in their names. They write only values of their own types.
   if (/^\w+\.\w+$/.test(name) && !Object.hasOwn(COMMANDS, name)) {
-    return skip(MODULE_VALUE, words.slice(1, 2))
+    return skipStep(MODULE_VALUE, words.slice(1, 2))
   }
   const found = commandOf(words)
   if (found instanceof Failure) return undefined
@@ -114,12 +114,12 @@ function isHarmless(name: string, args: Arguments): boolean {
   return name === 'cluster' ? HARMLESS_CLUSTER.test(args.upperCase(1)) : HARMLESS.has(name)
 }
 
-function skip(value: Skipped, keys: readonly Uint8Array[]): Step {
+function skipStep(value: Skipped, keys: readonly Uint8Array[]): Step {
   return { is: 'skip', keys, value }
 }
 
 function skippedAsWrittenBy(args: Arguments): Skipped {
-  return skipped('key', ` written by ${args.upperCase(0)}`)
+  return skippedValue('key', ` written by ${args.upperCase(0)}`)
 }
 
 const MS_PER_UNIT: Readonly<Record<string, bigint>> = {
@@ -142,8 +142,8 @@ function withAbsoluteTtl(original: Call, now: number): Call {
   if (Object.hasOwn(MS_PER_UNIT, name)) {
     const at = moment(2, name)
     if (at === undefined) return original
-    if (name.endsWith('expire')) return call('pexpireat', words[1]!, at, ...words.slice(3))
-    return call('set', words[1]!, words[3]!, 'PXAT', at)
+    if (name.endsWith('expire')) return makeCall('pexpireat', words[1]!, at, ...words.slice(3))
+    return makeCall('set', words[1]!, words[3]!, 'PXAT', at)
   }
   if (name !== 'set' && name !== 'getex') return original
   const changed = [...words]
@@ -170,13 +170,17 @@ function withValueCondition(
 ) {
   const key = args.bytes(1)
   if (value === undefined) throw new Failure(SYNTAX)
-  if (option !== 'IFEQ' && option !== 'IFNE') return skip(skippedAsWrittenBy(args), [key])
+  if (option !== 'IFEQ' && option !== 'IFNE') return skipStep(skippedAsWrittenBy(args), [key])
   const holds = (reply: Reply): boolean =>
     (reply instanceof Uint8Array && Buffer.compare(reply, value) === 0) === (option === 'IFEQ')
-  return { is: 'write', calls: [write], condition: { ...call('get', key), holds } } satisfies Step
+  return {
+    is: 'write',
+    calls: [write],
+    condition: { ...makeCall('get', key), holds },
+  } satisfies Step
 }
 
-function set(args: Arguments, now: number): Step {
+function setStep(args: Arguments, now: number): Step {
   const at = optionAt(args, 3, ['IFEQ', 'IFNE', 'IFDEQ', 'IFDNE'])
   const words = at === -1 ? args.all : args.all.toSpliced(at, 2)
   const write = withAbsoluteTtl({ name: 'set', words }, now)
@@ -185,7 +189,7 @@ function set(args: Arguments, now: number): Step {
 }
 
 /** MSETEX count key value ... [NX | XX] [TTL] */
-function msetex(args: Arguments, now: number): Step {
+function msetexStep(args: Arguments, now: number): Step {
   const count = args.integer(1)
   const end = 2 + 2 * count
   if (count < 1 || end > args.length) throw new Failure(SYNTAX)
@@ -193,7 +197,7 @@ function msetex(args: Arguments, now: number): Step {
   const ttl = args.all.filter((_, at) => at >= end && at !== conditionAt)
   const keys = args.all.filter((_, at) => at >= 2 && at < end && at % 2 === 0)
   const calls = keys.map((key, index) =>
-    withAbsoluteTtl(call('set', key, args.bytes(3 + 2 * index), ...ttl), now),
+    withAbsoluteTtl(makeCall('set', key, args.bytes(3 + 2 * index), ...ttl), now),
   )
   if (conditionAt === -1) return { is: 'write', calls }
   const needed = args.upperCase(conditionAt) === 'NX' ? 0 : count
@@ -202,7 +206,7 @@ function msetex(args: Arguments, now: number): Step {
 }
 
 /** HSETEX key [options] FIELDS count field value ... Without a TTL it is an HSET: Redis 8 logs HINCRBYFLOAT this way. */
-function hsetex(args: Arguments): Step {
+function hsetexStep(args: Arguments): Step {
   const key = args.bytes(1)
   const fieldsAt = optionAt(args, 2, ['FIELDS'])
   if (fieldsAt === -1) throw new Failure(SYNTAX)
@@ -211,11 +215,11 @@ function hsetex(args: Arguments): Step {
   const options = [...args.all.slice(2, fieldsAt), ...args.all.slice(end)]
     .map((option) => latin1Of(option).toUpperCase())
     .filter((option) => option !== 'KEEPTTL')
-  if (options.some((option) => /^[EP]X(?:AT)?$/.test(option))) return skip(FIELD_TTL, [key])
+  if (options.some((option) => /^[EP]X(?:AT)?$/.test(option))) return skipStep(FIELD_TTL, [key])
   const calls = [{ name: 'hset', words: [args.bytes(0), key, ...pairs] }]
   const option = options.join(' ')
   if (option === '') return { is: 'write', calls }
-  if (option !== 'FNX' && option !== 'FXX') return skip(skippedAsWrittenBy(args), [key])
+  if (option !== 'FNX' && option !== 'FXX') return skipStep(skippedAsWrittenBy(args), [key])
   const words = [args.bytes(0), key, ...pairs.filter((_, at) => at % 2 === 0)]
   const holds = (values: Reply): boolean =>
     (values as Reply[]).every((value) => (value === null) === (option === 'FNX'))
@@ -232,7 +236,7 @@ function transferStep(args: Arguments, replaces: boolean): Step & { is: 'transfe
   return { is: 'transfer', keys: [args.bytes(1), args.bytes(2)], replaces, keepsSource: false }
 }
 
-function copy(args: Arguments): Step {
+function copyStep(args: Arguments): Step {
   let target = {}
   const { replaces } = copyOptions(args, (at) => {
     target = { database: databaseAt(args, at) }
@@ -244,7 +248,7 @@ function copy(args: Arguments): Step {
 /** The keys that follow STORE. */
 function storeOptionStep(args: Arguments): Step {
   const isTarget = (at: number) => at > 2 && /^STORE(?:DIST)?$/.test(args.upperCase(at - 1))
-  return skip(
+  return skipStep(
     skippedAsWrittenBy(args),
     args.all.filter((_, at) => isTarget(at)),
   )
@@ -252,14 +256,15 @@ function storeOptionStep(args: Arguments): Step {
 
 /** The keys that follow their number, which is at this position. */
 function countedKeysStep(at: number): Rule['step'] {
-  return (args) => skip(skippedAsWrittenBy(args), args.all.slice(at + 1, at + 1 + args.integer(at)))
+  return (args) =>
+    skipStep(skippedAsWrittenBy(args), args.all.slice(at + 1, at + 1 + args.integer(at)))
 }
 
 /** The script is not run, so the keys that it declares are unknown afterwards. */
 function scriptStep(args: Arguments): Step {
   const declares = /^(?:EVAL|FCALL)/.test(args.upperCase(0)) && args.length > 2
   const keys = declares ? args.all.slice(3, 3 + args.integer(2)) : []
-  return { is: 'skip', keys, value: skipped('key', ' written by a script'), isScript: true }
+  return { is: 'skip', keys, value: skippedValue('key', ' written by a script'), isScript: true }
 }
 
 interface Rule {
@@ -274,7 +279,7 @@ function defineRules(names: string, wordsMin: number, step: Rule['step']): [stri
 /** The key at this position is left out. Without `value`, it is counted by the name of the command. */
 function defineSkipRules(names: string, value?: Skipped, at = 1): [string, Rule][] {
   return defineRules(names, at + 1, (args) =>
-    skip(value ?? skippedAsWrittenBy(args), [args.bytes(at)]),
+    skipStep(value ?? skippedAsWrittenBy(args), [args.bytes(at)]),
   )
 }
 
@@ -294,25 +299,25 @@ const RULES = new Map<string, Rule>([
   ...defineRules('flushall', 1, () => ({ is: 'flushall' })),
   ...defineRules('rename', 3, (args) => transferStep(args, true)),
   ...defineRules('renamenx', 3, (args) => transferStep(args, false)),
-  ...defineRules('copy', 3, copy),
+  ...defineRules('copy', 3, copyStep),
   ...defineRules('move', 3, (args) => ({
     ...transferStep(args, false),
     keys: [args.bytes(1), args.bytes(1)],
     database: databaseAt(args, 2),
   })),
 
-  ...defineRules('set', 3, set),
-  ...defineRules('msetex', 4, msetex),
-  ...defineRules('hsetex', 6, hsetex),
+  ...defineRules('set', 3, setStep),
+  ...defineRules('msetex', 4, msetexStep),
+  ...defineRules('hsetex', 6, hsetexStep),
   ...defineRules('hgetdel', 5, (args) => ({
     is: 'write',
     calls: [{ name: 'hdel', words: args.all.toSpliced(2, 2) }],
   })),
   ...defineRules('delifeq', 3, (args) =>
-    withValueCondition(args, 'IFEQ', args.all[2], call('del', args.bytes(1))),
+    withValueCondition(args, 'IFEQ', args.all[2], makeCall('del', args.bytes(1))),
   ),
   ...defineRules('delex', 2, (args) => {
-    const del = call('del', args.bytes(1))
+    const del = makeCall('del', args.bytes(1))
     if (args.length === 2) return { is: 'write', calls: [del] }
     return withValueCondition(args, args.upperCase(2), args.all[3], del)
   }),
@@ -322,11 +327,11 @@ const RULES = new Map<string, Rule>([
   ...defineSkipRules('hexpire hexpireat hpexpire hpexpireat hgetex', FIELD_TTL),
   ...defineSkipRules('lset linsert geoadd geosearchstore zunionstore zinterstore zdiffstore'),
   ...defineRules('lmove blmove rpoplpush brpoplpush', 3, (args) =>
-    skip(skippedAsWrittenBy(args), args.all.slice(1, 3)),
+    skipStep(skippedAsWrittenBy(args), args.all.slice(1, 3)),
   ),
   // Redis logs these as plain pops.
   ...defineRules('blpop brpop bzpopmin bzpopmax', 3, (args) =>
-    skip(skippedAsWrittenBy(args), args.all.slice(1, -1)),
+    skipStep(skippedAsWrittenBy(args), args.all.slice(1, -1)),
   ),
   ...defineRules('lmpop zmpop', 4, countedKeysStep(1)),
   ...defineRules('blmpop bzmpop', 5, countedKeysStep(2)),

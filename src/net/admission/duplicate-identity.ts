@@ -9,7 +9,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Connection, Stream } from '@libp2p/interface'
-import { duplicateIdentity } from '../../core/peers/greeting.ts'
+import { duplicateIdentityRejection } from '../../core/peers/greeting.ts'
 import { encodeLink } from '../../core/wire/link.ts'
 import { endpointOf } from '../address/addresses.ts'
 import { ping } from '../failure-detection/keep-alive.ts'
@@ -59,11 +59,11 @@ export class DuplicateIdentity {
     this.#processes.onHandshakeDone(peer, address, nonce)
   }
 
-  opened(connection: Connection): void {
+  onConnectionOpened(connection: Connection): void {
     const peer = connection.remotePeer.toString()
-    this.#processes.opened(connection)
+    this.#processes.onConnectionOpened(connection)
     if (this.#othersOf(peer, connection).length === 0) this.#host.take(peer, connection)
-    else void this.#choose(peer, connection)
+    else void this.#resolveDuplicate(peer, connection)
   }
 
   isQuarantined(connection: Connection): boolean {
@@ -71,7 +71,7 @@ export class DuplicateIdentity {
   }
 
   /** Keeps a stream until its connection is taken or dismissed. False if the connection is not quarantined. */
-  holds(stream: Stream, connection: Connection): boolean {
+  holdStreamIfUndecided(stream: Stream, connection: Connection): boolean {
     const hold = this.#quarantined.get(connection)
     hold?.(stream)
     return hold !== undefined
@@ -79,11 +79,11 @@ export class DuplicateIdentity {
 
   /** Open connections of other processes with this peer id. */
   #othersOf(peer: PeerId, connection: Connection): Connection[] {
-    return this.#processes.others(connection, this.#host.open(peer))
+    return this.#processes.connectionsToOtherProcesses(connection, this.#host.open(peer))
   }
 
   /** The linked process and a new one have the same peer id: a restarted peer, or a copy. */
-  async #choose(peer: PeerId, connection: Connection): Promise<void> {
+  async #resolveDuplicate(peer: PeerId, connection: Connection): Promise<void> {
     let hold!: (stream: Stream) => void
     const stream = new Promise<Stream>((resolve) => (hold = resolve))
     for (;;) {
@@ -115,7 +115,7 @@ export class DuplicateIdentity {
     const link: Link = this.#host.linkOn(connection, {
       up: () => {
         link.send('control', duplicateRejectionMessage(peer))
-        link.leave(reason, LEAVE_MS, end)
+        link.closeGracefully(reason, LEAVE_MS, end)
       },
       message: () => undefined,
       down: () => {
@@ -141,7 +141,7 @@ class Processes {
     if (this.#handshakes.size > HANDSHAKES_MAX) this.#handshakes.delete(oldest.value ?? '')
   }
 
-  opened(connection: Connection): void {
+  onConnectionOpened(connection: Connection): void {
     const name = handshakeKey(connection.remotePeer.toString(), String(connection.remoteAddr))
     const nonce = this.#handshakes.get(name)
     this.#handshakes.delete(name)
@@ -149,7 +149,7 @@ class Processes {
   }
 
   /** Of the given connections, those that lead to another process than this one. */
-  others(connection: Connection, all: readonly Connection[]): Connection[] {
+  connectionsToOtherProcesses(connection: Connection, all: readonly Connection[]): Connection[] {
     const nonce = this.#nonces.get(connection)
     if (nonce === undefined) return []
     return all.filter((one) => (this.#nonces.get(one) ?? nonce) !== nonce)
@@ -175,5 +175,5 @@ function answersPing(connections: readonly Connection[]): Promise<boolean> {
 
 /** The message that makes the later process exit, in every release. */
 function duplicateRejectionMessage(peer: PeerId): Uint8Array {
-  return encodeLink('refused', { ...duplicateIdentity(peer), retryMs: RETRY_MS })
+  return encodeLink('refused', { ...duplicateIdentityRejection(peer), retryMs: RETRY_MS })
 }

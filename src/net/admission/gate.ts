@@ -59,7 +59,7 @@ export class FleetGate {
   }
 
   /** Whether a connection that has just opened may stay: secrets and lists may have changed during the handshake. */
-  admits({ encryption, remotePeer }: Connection): boolean {
+  admitsConnection({ encryption, remotePeer }: Connection): boolean {
     return this.#admission.accepts(encryption) && this.allows(remotePeer.toString())
   }
 

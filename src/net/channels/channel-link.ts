@@ -10,7 +10,7 @@
  */
 import type { MessageStream } from '@libp2p/interface'
 import type { MapRole } from '../../api/maps.ts'
-import { violation } from '../link/frames.ts'
+import { protocolViolationError } from '../link/frames.ts'
 import { Link, MEMBER_LIMITS } from '../link/link.ts'
 import type { LinkLimits, LinkTuning } from '../link/link.ts'
 import { MESSAGE_BYTES_MAX } from '../transport.ts'
@@ -211,7 +211,7 @@ export class ChannelLink {
     if (message === undefined) return
     const { leads, roster, status, report, run } = this.#options
     const unexpected = (): never => {
-      throw violation(`a message of the kind "${message.kind}"`)
+      throw protocolViolationError(`a message of the kind "${message.kind}"`)
     }
     if (message.kind === 'offer') return leads ? unexpected() : this.#onOffer(message)
     if (message.kind === 'roster') return (roster ?? unexpected)(message.bytes)
@@ -223,19 +223,20 @@ export class ChannelLink {
     if (message.kind === 'close') return this.#remove(channel, 'the peer closed the channel')
     if (channel.connectedAt === undefined) {
       if (message.kind === 'accept' && leads) return this.#open(channel)
-      throw violation('a message on a channel that is not open')
+      throw protocolViolationError('a message on a channel that is not open')
     }
     if (message.kind === 'gossip' || message.kind === 'pubsub')
       return this.#host.gossip(channel, message)
-    if (message.kind !== 'message') throw violation('a second acceptance')
+    if (message.kind !== 'message') throw protocolViolationError('a second acceptance')
     if (this.isPeerLeaf && bytes.byteLength > this.#messageBytesMax(channel)) {
-      throw violation('a message that is larger than its map')
+      throw protocolViolationError('a message that is larger than its map')
     }
     this.#host.message(channel, message.bytes)
   }
 
   #onOffer({ channel: id, map, role }: { channel: number; map: string; role: MapRole }): void {
-    if (this.#byId.has(id) || this.#byId.size >= CHANNELS_MAX) throw violation('too many offers')
+    if (this.#byId.has(id) || this.#byId.size >= CHANNELS_MAX)
+      throw protocolViolationError('too many offers')
     // Channels take turns, so the end of the last one may still be on its way.
     const last = this.#byMap.get(map)
     if (last !== undefined) this.#remove(last, 'the peer closed the channel')

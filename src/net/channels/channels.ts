@@ -3,7 +3,7 @@ import { DEFAULT_MAP } from '../../api/maps.ts'
 import type { MapRole } from '../../api/maps.ts'
 import { toBinary } from '../../core/dots/bytes.ts'
 import type { Log } from '../../log.ts'
-import { guard } from '../guard.ts'
+import { callCatchingErrors } from '../guard.ts'
 import { SeenCache } from '../libp2p/patches/seen-cache.ts'
 import type { Grants } from '../map-network.ts'
 import { MESSAGE_BYTES_MAX } from '../transport.ts'
@@ -53,7 +53,7 @@ export class Channels implements ChannelHost {
       // A copy needs a second way to get here.
       isCopy: (id) => this.#memberLinks > 1 && this.#seen.put(toBinary(id), undefined),
       mayWrite: (author, map) => options.mayWrite(author, map),
-      guard: (name, call) => guard(log, name, call),
+      guard: (name, call) => callCatchingErrors(log, name, call),
     }
   }
 

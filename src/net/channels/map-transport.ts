@@ -93,11 +93,11 @@ export class MapTransport implements Transport {
     }
     this.#counters.gossipPublished++
     this.#counters.gossipBytesPublished += bytes.byteLength
-    this.spread(this.self, bytes, kind)
+    this.broadcast(this.self, bytes, kind)
   }
 
   /** Sends a payload on every channel that carries its kind. */
-  spread(author: PeerId, bytes: Uint8Array, kind: Payload['kind'] = 'gossip'): void {
+  broadcast(author: PeerId, bytes: Uint8Array, kind: Payload['kind'] = 'gossip'): void {
     if (this.#channels.size === 0 || bytes.byteLength > GOSSIP_BYTES_MAX) return
     this.#forwardPayload({ kind, id: this.#newId(), author, bytes }, this.self, 'forward')
   }
@@ -145,7 +145,7 @@ export class MapTransport implements Transport {
     const { peer, address } = channel.link.neighbour
     this.#channels.set(peer, channel)
     const role = channel.link.isPeerLeaf ? channel.role : undefined
-    this.#call('linkUp', (handlers) => handlers.linkUp(peer, address, role))
+    this.#callHandler('linkUp', (handlers) => handlers.linkUp(peer, address, role))
   }
 
   onDown(channel: Channel, reason: string, silentMs: number): void {
@@ -156,20 +156,20 @@ export class MapTransport implements Transport {
     this.#channels.delete(peer)
     // A channel may end during a call of `send` or `disconnect`. Handlers must not be called from there.
     queueMicrotask(() =>
-      this.#call('linkDown', (handlers) => handlers.linkDown(peer, reason, silentMs)),
+      this.#callHandler('linkDown', (handlers) => handlers.linkDown(peer, reason, silentMs)),
     )
   }
 
   onMessage({ link }: Channel, bytes: Uint8Array): void {
     this.#counters.messagesReceived++
     this.#counters.bytesReceived += bytes.byteLength
-    this.#call('message', (handlers) => handlers.message(link.peer, bytes))
+    this.#callHandler('message', (handlers) => handlers.message(link.peer, bytes))
   }
 
   notify(channel: Channel, event: 'progress' | 'gossipSkipped'): void {
     const { peer } = channel.link
     if (this.#channels.get(peer) !== channel) return
-    this.#call(event, (handlers) => handlers[event]?.(peer))
+    this.#callHandler(event, (handlers) => handlers[event]?.(peer))
   }
 
   onGossip(channel: Channel, received: Payload): void {
@@ -190,7 +190,7 @@ export class MapTransport implements Transport {
       counters.gossipTurnedAway++
       return
     }
-    const verdict = this.#call(kind, (handlers) => handlers[kind]?.(author, bytes, from))
+    const verdict = this.#callHandler(kind, (handlers) => handlers[kind]?.(author, bytes, from))
     if (verdict === 'reject') {
       counters.gossipRejected++
       if (isPeerLeaf) this.disconnect(from, 'it sent malformed gossip', REJECTED_PAUSE_MS)
@@ -229,7 +229,7 @@ export class MapTransport implements Transport {
     if (this.#paused.delete(peer)) this.#network.linkTo(peer)?.openIfWanted(this.#map)
   }
 
-  #call<T>(name: string, call: (handlers: TransportHandlers) => T): T | undefined {
+  #callHandler<T>(name: string, call: (handlers: TransportHandlers) => T): T | undefined {
     const handlers = this.#running?.handlers
     return handlers && this.#network.guard(name, () => call(handlers))
   }

@@ -60,14 +60,14 @@ export class MemberStreams {
     for (const peer of this.#linked.keys()) this.#open(peer)
   }
 
-  streamOpened(stream: Stream, connection: Connection): void {
+  onStreamOpened(stream: Stream, connection: Connection): void {
     const peer = connection.remotePeer.toString()
     const linked = this.#linked.get(peer)
     if (linked?.connection !== connection || this.#isLeaderFor(peer)) {
       return stream.abort(new Error('not the stream that was waited for'))
     }
     linked.link?.end('the peer opened another stream')
-    this.#use(peer, linked, stream)
+    this.#attachStream(peer, linked, stream)
   }
 
   close(): void {
@@ -89,7 +89,7 @@ export class MemberStreams {
       .newStream(CHANNELS_PROTOCOL, { signal })
       .finally(clear)
       .then((stream) => {
-        if (this.#linked.get(peer) === linked) this.#use(peer, linked, stream)
+        if (this.#linked.get(peer) === linked) this.#attachStream(peer, linked, stream)
         else stream.abort(new Error('the link is down'))
       })
       .catch((error: Error) => {
@@ -106,10 +106,10 @@ export class MemberStreams {
     }, delayMs)
   }
 
-  #use(peer: PeerId, linked: Linked, stream: Stream): void {
+  #attachStream(peer: PeerId, linked: Linked, stream: Stream): void {
     const { channels, options, tuning, counters, log } = this.#host
     const { remoteAddr, direction } = linked.connection
-    const reports = options.leaves?.observer?.memberConnected(peer, (bytes) =>
+    const reports = options.leaves?.observer?.onMemberConnected(peer, (bytes) =>
       link.sendReport(bytes),
     )
     const link: ChannelLink = new ChannelLink(channels, {

@@ -21,7 +21,7 @@
  */
 import * as varint from 'uint8-varint'
 import type { MapRole } from '../../api/maps.ts'
-import { violation } from '../link/frames.ts'
+import { protocolViolationError } from '../link/frames.ts'
 import { GOSSIP_BYTES_MAX } from '../transport.ts'
 import type { PeerId } from '../transport.ts'
 
@@ -86,10 +86,10 @@ const NAME_BYTES_MAX = 256
 
 export function encodeChannelMessage(message: ChannelMessage): Uint8Array {
   const kind = Uint8Array.of(KINDS.indexOf(message.kind))
-  return Buffer.concat([kind, varint.encode(message.channel), ...restOf(message)])
+  return Buffer.concat([kind, varint.encode(message.channel), ...encodeMessageBody(message)])
 }
 
-function restOf(message: ChannelMessage): Uint8Array[] {
+function encodeMessageBody(message: ChannelMessage): Uint8Array[] {
   switch (message.kind) {
     case 'offer':
       return [Uint8Array.of(ROLES.indexOf(message.role)), Buffer.from(message.map)]
@@ -132,13 +132,14 @@ export function channelOf(bytes: Uint8Array): number | undefined {
 export function decodeChannelMessage(bytes: Uint8Array): ChannelMessage | undefined {
   const channel = channelOf(bytes)
   if (channel === undefined || !Number.isSafeInteger(channel) || channel < 0) {
-    throw violation('a message without a channel')
+    throw protocolViolationError('a message without a channel')
   }
   const kind = KINDS[bytes[0]!]
   const rest = bytes.subarray(1 + varint.encodingLength(channel))
   switch (kind) {
     case 'offer': {
-      if (rest.length < 2 || rest.length > 1 + NAME_BYTES_MAX) throw violation('a malformed offer')
+      if (rest.length < 2 || rest.length > 1 + NAME_BYTES_MAX)
+        throw protocolViolationError('a malformed offer')
       const role = ROLES[rest[0]!]
       return role && { kind, channel, role, map: Buffer.from(rest.subarray(1)).toString() }
     }
@@ -170,7 +171,7 @@ function decodeRun(rest: Uint8Array): Run {
   try {
     return { id: rest.subarray(0, RUN_ID_BYTES), upMs: varint.decode(rest, RUN_ID_BYTES) }
   } catch {
-    throw violation('a malformed run')
+    throw protocolViolationError('a malformed run')
   }
 }
 
@@ -178,7 +179,7 @@ function decodePayload(rest: Uint8Array): Omit<Payload, 'kind'> {
   const authorAt = PAYLOAD_ID_BYTES + 1
   const bytesAt = authorAt + (rest[PAYLOAD_ID_BYTES] ?? 0)
   if (rest.length < bytesAt || rest.length > bytesAt + GOSSIP_BYTES_MAX) {
-    throw violation('malformed gossip')
+    throw protocolViolationError('malformed gossip')
   }
   return {
     id: rest.subarray(0, PAYLOAD_ID_BYTES),

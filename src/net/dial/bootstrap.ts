@@ -118,11 +118,11 @@ export class Bootstrap {
     })
   }
 
-  reached(address: string, peer: PeerId): void {
+  recordSuccess(address: string, peer: PeerId): void {
     if (this.addresses().includes(address)) this.#results.set(address, { peer })
   }
 
-  failed(address: string, error: unknown): void {
+  recordFailure(address: string, error: unknown): void {
     if (this.addresses().includes(address))
       this.#results.set(address, { failure: timestampedFailure(error) })
   }

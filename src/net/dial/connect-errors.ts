@@ -84,7 +84,7 @@ const CAUSES: [RegExp, string, FailureKind?][] = [
 const ELSEWHERE = /expected remote identity|dial self/
 
 /** CONNECT_FAILED for a dial to `address` that ended with `error`. */
-export function connectFailed(address: string, error: unknown): HearsayError {
+export function connectFailedError(address: string, error: unknown): HearsayError {
   const { reason } = failureOf(error)
   return new HearsayError('CONNECT_FAILED', `cannot connect to ${address}: ${reason}`, {
     cause: error,
@@ -137,7 +137,7 @@ const LISTEN_CAUSES: [RegExp, string][] = [
 ]
 
 /** LISTEN_FAILED, with the addresses that could not be used. */
-export function listenFailed(listen: readonly string[], error: unknown): HearsayError {
+export function listenFailedError(listen: readonly string[], error: unknown): HearsayError {
   const text = error instanceof Error ? error.message : String(error)
   const failed = listen.filter((address) => text.includes(`${address}: `))
   const isZoneless = /EINVAL/.test(text) && (failed.length > 0 ? failed : listen).some(isLinkLocal)

@@ -40,7 +40,7 @@ export class DialFailures {
   }
 
   /** No address of this peer led to a link. If an operator tried it by hand only, nothing is missing. */
-  failed(addresses: readonly string[], error: unknown): void {
+  recordFailure(addresses: readonly string[], error: unknown): void {
     const [address] = addresses
     if (address === undefined) return
     this.#markTried(addresses)
@@ -71,17 +71,17 @@ export class DialFailures {
   }
 
   /** A link was ended because one side refuses the other. */
-  refused(peer: PeerId, reason: string): void {
+  recordRefusal(peer: PeerId, reason: string): void {
     this.#record(peer, { peer, kind: 'refused', reason })
   }
 
   /** The link was pruned, or will be. Both daemons are healthy. */
-  pruned(peer: PeerId): void {
+  recordPruned(peer: PeerId): void {
     this.#record(peer, { peer, kind: 'pruned', reason: 'there are enough links' })
   }
 
   /** One of these addresses led to a link. */
-  reached(addresses: readonly string[], peer: PeerId): void {
+  recordSuccess(addresses: readonly string[], peer: PeerId): void {
     this.#markTried(addresses)
     this.#tried.add(peer)
     this.#failures.delete(peer)

@@ -15,7 +15,7 @@ import type { AddressBook } from '../address/address-book.ts'
 import { endpointOf, parseAddress } from '../address/addresses.ts'
 import { failureOf, unexpectedPeers } from './connect-errors.ts'
 import type { Log } from '../../log.ts'
-import { shuffled, toDial } from '../discovery/neighbourhood.ts'
+import { shuffled, selectPeersToDial } from '../discovery/neighbourhood.ts'
 import type { RosterPort } from '../roster-port.ts'
 import type { PeerId } from '../transport.ts'
 
@@ -158,13 +158,13 @@ export class Dialler {
   }
 
   /** The book has new addresses of these peers. They are tried soon, even if the old ones have failed for long. */
-  learned(peers: Iterable<PeerId>): void {
+  onAddressesLearned(peers: Iterable<PeerId>): void {
     for (const peer of peers) this.#retrySoon(peer)
     this.#tick()
   }
 
   /** A peer was announced on the network. */
-  discovered(peer: PeerId, addresses: string[]): void {
+  onPeerDiscovered(peer: PeerId, addresses: string[]): void {
     this.#discover(peer, addresses)
     this.#tick()
   }
@@ -295,7 +295,10 @@ export class Dialler {
     const likely = unlinked.filter((peer) => this.#isLikely(peer))
     const unlikely = unlinked.filter((peer) => !this.#isLikely(peer))
     // A neighbour that is being dialled is still a neighbour. Without it, the next one would be dialled in its place.
-    const { ring, others } = toDial({ self, linked: busy, likely, unlikely }, Math.random)
+    const { ring, others } = selectPeersToDial(
+      { self, linked: busy, likely, unlikely },
+      Math.random,
+    )
     for (const peer of ring) yield this.#targetFromAddressBook(peer)
     for (const peer of others) {
       if (isFull()) return

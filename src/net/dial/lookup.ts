@@ -40,7 +40,7 @@ class LookupProcess {
 
   /** If the child cannot be started, or is killed, this process does the lookup. */
   readonly resolve: Resolve = async (name) => {
-    const answer = await this.#ask(name).catch(() => undefined)
+    const answer = await this.#requestLookup(name).catch(() => undefined)
     if (answer === undefined) return inProcess(name)
     if (answer.error === null) return answer.found
     throw Object.assign(new Error(answer.error.message), answer.error)
@@ -58,7 +58,7 @@ class LookupProcess {
     )
   }
 
-  #ask(name: string): Promise<Answer | undefined> {
+  #requestLookup(name: string): Promise<Answer | undefined> {
     return new Promise((resolve) => {
       if (this.#isEnded) return
       const child = (this.#child ??= this.#start())

@@ -59,7 +59,7 @@ export class LegacyPeers {
   }
 
   /** The fields of the next message. */
-  losses(neighbours: readonly PeerId[]): { lost: PeerId[]; lostElsewhere: PeerId[] } {
+  lostPeerFields(neighbours: readonly PeerId[]): { lost: PeerId[]; lostElsewhere: PeerId[] } {
     for (const peer of this.#lostAt.keys()) {
       if (!this.#host.isInBook(peer)) this.#lostAt.delete(peer)
     }

@@ -29,7 +29,7 @@ export interface Discovery {
 const NO_MULTICAST =
   'daemons on the local network are not found: this machine cannot send multicast; retrying'
 
-export function discovery(
+export function createMdnsDiscovery(
   node: Node,
   service: string,
   intervalMs: number,

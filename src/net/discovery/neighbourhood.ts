@@ -39,7 +39,7 @@ const POSITIONS_KEPT_MAX = 4096
 
 const positions = new Map<PeerId, number>()
 
-function positionOf(peer: PeerId): number {
+function ringPosition(peer: PeerId): number {
   let position = positions.get(peer)
   if (position === undefined) {
     const hash = createHash('sha256').update('hearsay ring\0').update(peer).digest()
@@ -52,10 +52,10 @@ function positionOf(peer: PeerId): number {
 
 /** The peers next to `self` on the circle, on both sides. */
 export function ringNeighbours(self: PeerId, peers: Iterable<PeerId>): Set<PeerId> {
-  const from = positionOf(self)
+  const from = ringPosition(self)
   const around = [...new Set(peers)]
     .filter((peer) => peer !== self)
-    .map((peer) => ({ peer, distance: (positionOf(peer) - from + CIRCLE) % CIRCLE }))
+    .map((peer) => ({ peer, distance: (ringPosition(peer) - from + CIRCLE) % CIRCLE }))
     .sort((a, b) => a.distance - b.distance)
     .map(({ peer }) => peer)
   return new Set([
@@ -75,7 +75,7 @@ export interface Candidates {
 }
 
 /** The peers to dial, the most urgent first. Those on the ring are always dialled, the others only while links are missing. */
-export function toDial(
+export function selectPeersToDial(
   candidates: Candidates,
   random: () => number,
 ): { ring: PeerId[]; others: PeerId[] } {
@@ -104,7 +104,7 @@ export interface LinkBounds {
 }
 
 /** Which links to prune now. None, unless there are more than `max`. */
-export function surplus(
+export function selectLinksToPrune(
   self: PeerId,
   links: readonly LinkView[],
   bounds: LinkBounds,

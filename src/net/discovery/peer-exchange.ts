@@ -133,14 +133,14 @@ export class PeerExchange {
     this.#sent.set(peer, sent)
     const isDelta = this.#reports.get(peer)?.isDelta === true
     const isNews = (one: ExchangeMessage['peers'][number]): boolean =>
-      one.addresses.length > 0 && sent.addresses.get(one.peer) !== textOf(one)
+      one.addresses.length > 0 && sent.addresses.get(one.peer) !== joinSortedAddresses(one)
     const all = this.#peersFor(peer, neighbours, connection)
     const peers = (isDelta ? all.filter(isNews) : all).slice(0, PEERS_MAX)
     const fields = {
       links: neighbours.length,
       accepts: this.#deps.accepts(),
       ...(leaving ? { leaving } : {}),
-      ...this.legacy.losses(neighbours),
+      ...this.legacy.lostPeerFields(neighbours),
       ...(this.#deps.members === undefined ? {} : { memberList: true }),
     }
     const fieldsText = JSON.stringify(fields)
@@ -148,7 +148,7 @@ export class PeerExchange {
     await write(connection, { ...fields, peers })
     const linked = new Set(neighbours)
     for (const other of sent.addresses.keys()) if (!linked.has(other)) sent.addresses.delete(other)
-    for (const one of peers) sent.addresses.set(one.peer, textOf(one))
+    for (const one of peers) sent.addresses.set(one.peer, joinSortedAddresses(one))
     sent.fields = fieldsText
   }
 
@@ -204,7 +204,7 @@ export class PeerExchange {
   }
 }
 
-function textOf({ addresses }: ExchangeMessage['peers'][number]): string {
+function joinSortedAddresses({ addresses }: ExchangeMessage['peers'][number]): string {
   return addresses.toSorted().join()
 }
 

@@ -73,7 +73,7 @@ export class FailureDetector {
     this.#probe = probe
   }
 
-  acknowledged(position: number): void {
+  onAck(position: number): void {
     const probe = this.#probe
     if (probe === undefined || position < probe.position) return
     this.stop()

@@ -37,7 +37,7 @@ export class KeepAlive {
     this.#silenceMs = silenceMs
     this.#timer = setInterval(() => {
       checkLinks(silenceMs / CHECKS_PER_SILENCE)
-      this.#check()
+      this.#checkConnections()
     }, silenceMs / CHECKS_PER_SILENCE)
   }
 
@@ -45,7 +45,7 @@ export class KeepAlive {
     clearInterval(this.#timer)
   }
 
-  #check(): void {
+  #checkConnections(): void {
     const now = performance.now()
     for (const connection of this.#silent(this.#silenceMs)) {
       const isDue = now >= (this.#notBefore.get(connection) ?? 0)

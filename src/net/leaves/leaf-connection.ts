@@ -4,7 +4,7 @@ import { ChannelLink } from '../channels/channel-link.ts'
 import type { Channels } from '../channels/channels.ts'
 import type { Impairment } from '../channels/messages.ts'
 import { awakeTimeout } from '../deadlines.ts'
-import { violation } from '../link/frames.ts'
+import { protocolViolationError } from '../link/frames.ts'
 import type { LeafRosterPort, RosterSession } from '../roster-port.ts'
 import { zeroCounters } from '../transport.ts'
 import type { Neighbour, PeerId } from '../transport.ts'
@@ -50,11 +50,13 @@ export class LeafConnection implements LeafLink {
       tuning: host.tuning,
       counters: LINK_COUNTERS,
       roster: (bytes) => {
-        if (this.#roster === undefined) throw violation('a roster message that was not asked for')
+        if (this.#roster === undefined)
+          throw protocolViolationError('a roster message that was not asked for')
         this.#roster.receive(bytes)
       },
       report: (bytes) => {
-        if (bytes.byteLength > REPORT_BYTES_MAX) throw violation('a report that is too large')
+        if (bytes.byteLength > REPORT_BYTES_MAX)
+          throw protocolViolationError('a report that is too large')
         if (this.#reports === undefined) this.#earlyReport = bytes
         else this.#reports.receive(bytes)
       },
@@ -80,12 +82,12 @@ export class LeafConnection implements LeafLink {
   adopt(impairment: Impairment | undefined): void {
     const { channels, roster, observer } = this.#host
     const { link } = this
-    this.#roster = roster.lead(link.peer, {
+    this.#roster = roster.openSessionWithLeaf(link.peer, {
       stream: this.#stream,
       send: (bytes) => link.sendRoster(bytes),
       end: (reason) => link.end(reason),
     })
-    this.#reports = observer?.leafConnected(this)
+    this.#reports = observer?.onLeafConnected(this)
     if (this.#earlyReport !== undefined) this.#reports?.receive(this.#earlyReport)
     this.#earlyReport = undefined
     this.#impairment = impairment

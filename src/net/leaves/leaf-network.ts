@@ -249,7 +249,7 @@ class Leaf implements LeafNetwork {
         found.link.end('it is no better')
       } catch (error) {
         this.#counters.dialsFailed++
-        failures.add(`${String(parseAddress(addresses[0]!).endpoint)}: ${reasonOf(error)}`)
+        failures.add(`${String(parseAddress(addresses[0]!).endpoint)}: ${describeDialError(error)}`)
       }
     }
     if (this.#current !== undefined || this.#closing.signal.aborted) return
@@ -368,7 +368,7 @@ class Leaf implements LeafNetwork {
 const REFUSED =
   'it closed the connection. It may have as many leaves as its connections.leaves allows, or an allow list without this leaf.'
 
-function reasonOf(error: unknown): string {
+function describeDialError(error: unknown): string {
   if (error instanceof DialError) return error.message
   const { kind, reason } = failureOf(error)
   return kind === 'network-key'

@@ -53,7 +53,7 @@ export class Leaves {
     this.#connectionHost = { channels, tuning, roster, observer, down }
   }
 
-  encrypter(components: NoiseComponents): ConnectionEncrypter {
+  createEncrypter(components: NoiseComponents): ConnectionEncrypter {
     const encrypter = leafEncrypter(this.#options.fingerprintKey, components)
     return {
       protocol: encrypter.protocol,
@@ -160,7 +160,7 @@ export class Leaves {
     const isSameProcess = held !== undefined && held.id === offered?.id
     if (isSameProcess || !incumbent.link.isUp || !newcomer.link.isUp) return
     const copy = held && offered && offered.startedAt < held.startedAt ? incumbent : newcomer
-    this.#options.observer?.leafDuplicated(copy.link.peer, copy.neighbour.address)
+    this.#options.observer?.onDuplicateLeaf(copy.link.peer, copy.neighbour.address)
     await copy.expel()
   }
 }

@@ -19,9 +19,9 @@ export interface ReportSession {
 }
 
 export interface LeafObserver {
-  leafConnected(link: LeafLink): ReportSession
+  onLeafConnected(link: LeafLink): ReportSession
   /** A second process with the identity of this leaf was turned away. */
-  leafDuplicated(leaf: PeerId, address: string): void
+  onDuplicateLeaf(leaf: PeerId, address: string): void
   /** `send` returns false if the link has no room now. */
-  memberConnected(member: PeerId, send: (bytes: Uint8Array) => boolean): ReportSession
+  onMemberConnected(member: PeerId, send: (bytes: Uint8Array) => boolean): ReportSession
 }

@@ -16,7 +16,7 @@ import { withHandOver } from './hand-over.ts'
 import { identifyPeers } from './identify.ts'
 import { onLastPorts } from './patches/last-ports.ts'
 import type { LastPorts } from './patches/last-ports.ts'
-import { muxer } from './patches/muxer.ts'
+import { createMuxer } from './patches/muxer.ts'
 import { advertisedAddresses, rawTransport } from './raw-transport.ts'
 import type { RawTransport } from './raw-transport.ts'
 
@@ -55,7 +55,7 @@ export interface Gate {
 }
 
 /** libp2p asks the gater when the handshake has proved which peer it is, before a muxer or a stream exists. */
-function gaterOf(gate: Gate): ConnectionGater {
+function createConnectionGater(gate: Gate): ConnectionGater {
   const denies = (peer: { toString(): string }): boolean => {
     const allowed = gate.allows(peer.toString())
     if (!allowed) gate.onRefused(peer.toString())
@@ -121,8 +121,8 @@ export async function createNode(options: {
       ports === undefined ? make : onLastPorts(make, ports),
     ),
     connectionEncrypters: options.encrypters,
-    ...(options.gate === undefined ? {} : { connectionGater: gaterOf(options.gate) }),
-    streamMuxers: [muxer()],
+    ...(options.gate === undefined ? {} : { connectionGater: createConnectionGater(options.gate) }),
+    streamMuxers: [createMuxer()],
     connectionManager: {
       maxConnections: tuning.connectionsMax,
       maxIncomingPendingConnections: PENDING_CONNECTIONS_MAX,

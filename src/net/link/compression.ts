@@ -58,7 +58,7 @@ export class Compressor {
   }
 
   /** The piece that begins at `offset`. It has about `pieceBytes` on the wire. */
-  piece(flow: number, message: Uint8Array, offset: number, pieceBytes: number): Piece {
+  compressPiece(flow: number, message: Uint8Array, offset: number, pieceBytes: number): Piece {
     const plain = plainPiece(message, offset, pieceBytes)
     if (message.byteLength < MESSAGE_BYTES_MIN) return plain
     const history = this.#historyOf(flow)

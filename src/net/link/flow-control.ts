@@ -45,7 +45,7 @@ export class FlowControl {
   }
 
   /** Whether the window is open, and the size of the next piece of a large message. */
-  allowance(now: number): { isOpen: boolean; pieceBytes: number } {
+  sendAllowance(now: number): { isOpen: boolean; pieceBytes: number } {
     if (now - this.#windowUsedAt > IDLE_MS) this.#window = WINDOW_BYTES_FIRST
     return {
       isOpen: this.#sent - this.#acked < this.#window,
@@ -53,14 +53,14 @@ export class FlowControl {
     }
   }
 
-  sending(bytes: number, now: number): void {
+  recordSent(bytes: number, now: number): void {
     this.#sent += bytes
     if (this.#marks.length < MARKS_MAX) this.#marks.push({ end: this.#sent, at: now })
     else this.#marks.at(-1)!.end = this.#sent
   }
 
   /** The peer has received everything up to `position`. False if that was never sent. */
-  acknowledged(position: number, now: number): boolean {
+  onAck(position: number, now: number): boolean {
     if (position > this.#sent) return false
     if (position <= this.#acked) return true
     const at = this.#marks.findIndex(({ end }) => end >= position)
@@ -90,7 +90,7 @@ export class FlowControl {
   }
 
   /** The position for an acknowledgement that is sent now. */
-  acknowledge(): number {
+  takeAckPosition(): number {
     return (this.#ackedToPeer = this.#received)
   }
 }

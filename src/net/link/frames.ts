@@ -98,7 +98,7 @@ export function decodeAck(frame: Uint8ArrayList): Ack | undefined {
     const features = featuresAt < frame.byteLength ? frame.get(featuresAt) : 0
     return { position, pingAfterMs, inflates: (features & INFLATES_FEATURE) !== 0 }
   } catch {
-    throw violation('a malformed acknowledgement')
+    throw protocolViolationError('a malformed acknowledgement')
   }
 }
 
@@ -137,30 +137,33 @@ export class FrameAssembler {
   }
 
   /** The first piece of each unfinished message. */
-  beginnings(): Uint8Array[] {
+  firstPendingFragments(): Uint8Array[] {
     return Object.values(this.#unfinished).flatMap(({ pieces }) => pieces.slice(0, 1))
   }
 
   /** Takes one frame, and returns the message that it completes. The message shares no memory with the frame. */
   push(frame: Bytes): Message | undefined {
-    if (frame.byteLength < HEADER_BYTES) throw violation('an empty frame')
+    if (frame.byteLength < HEADER_BYTES) throw protocolViolationError('an empty frame')
     const bytes = frame.subarray()
     const header = bytes[0] ?? 0
-    if ((header & ~this.#knownBits) !== 0) throw violation(`unknown frame header ${header}`)
+    if ((header & ~this.#knownBits) !== 0)
+      throw protocolViolationError(`unknown frame header ${header}`)
     const lane: Lane = (header & BULK_BIT) === 0 ? 'control' : 'bulk'
     const unfinished = this.#unfinished[lane]
     const body = bytes.subarray(HEADER_BYTES)
     const piece = (header & DEFLATED_BIT) === 0 ? body : this.#inflate(body, unfinished.pieces)
     if ((header & LAST_BIT) === 0) {
       if (piece.byteLength < this.#pieceBytesMin || piece.byteLength > PIECE_BYTES) {
-        throw violation(`a piece of ${piece.byteLength} bytes that is not its message's last`)
+        throw protocolViolationError(
+          `a piece of ${piece.byteLength} bytes that is not its message's last`,
+        )
       }
     } else if (piece.byteLength === 0 && unfinished.size > 0) {
-      throw violation('an empty last piece')
+      throw protocolViolationError('an empty last piece')
     }
     const { messageBytesMax } = this.#limits
     if (unfinished.size + piece.byteLength > messageBytesMax) {
-      throw violation(`a message of more than ${messageBytesMax} bytes`)
+      throw protocolViolationError(`a message of more than ${messageBytesMax} bytes`)
     }
     // A small piece that waits must not keep a large packet in memory.
     const isCopied = (header & LAST_BIT) === 0 && piece.buffer.byteLength > 4 * piece.byteLength
@@ -171,9 +174,9 @@ export class FrameAssembler {
 
   #inflate(deflated: Uint8Array, earlier: readonly Uint8Array[]): Uint8Array {
     const piece = inflatePiece(deflated, earlier, PIECE_BYTES)
-    if (piece === 'malformed') throw violation('a piece that cannot be inflated')
+    if (piece === 'malformed') throw protocolViolationError('a piece that cannot be inflated')
     if (piece === 'too-large')
-      throw violation(`a piece that inflates to more than ${PIECE_BYTES} bytes`)
+      throw protocolViolationError(`a piece that inflates to more than ${PIECE_BYTES} bytes`)
     this.inflatedBytes += piece.byteLength
     return piece
   }
@@ -191,6 +194,6 @@ export class FrameAssembler {
   }
 }
 
-export function violation(what: string): HearsayError {
+export function protocolViolationError(what: string): HearsayError {
   return new HearsayError('PROTOCOL_VIOLATION', `the peer sent ${what}`)
 }

@@ -66,7 +66,7 @@ export class GossipWindow {
   }
 
   /** True if the caller sends the payload now. Otherwise it is sent later, or dropped. */
-  admits(payload: GossipPayload): boolean {
+  admitOrQueue(payload: GossipPayload): boolean {
     const now = performance.now()
     if (this.#behind !== undefined && !payload.isMessage) {
       this.#behind.offered += payload.bytes
@@ -86,7 +86,7 @@ export class GossipWindow {
   }
 
   /** The peer has received all frames of the link up to `position`. */
-  acknowledged(position: number): void {
+  onAck(position: number): void {
     const now = performance.now()
     while (this.#pings[0] !== undefined && this.#pings[0].position <= position) {
       const { sent } = this.#pings.shift()!

@@ -27,7 +27,7 @@ import {
   PIECE_BYTES,
   PIECE_BYTES_MIN,
   splitFrames,
-  violation as badFrame,
+  protocolViolationError as badFrame,
 } from './frames.ts'
 import type { Ack } from './frames.ts'
 import { timeoutSignal, awakeTimeout } from '../deadlines.ts'
@@ -205,7 +205,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
 
   /** Opens our stream. */
   open(this: Link): void {
-    this.#openOutbound().catch((error: unknown) => this.end(reasonOf(error)))
+    this.#openOutbound().catch((error: unknown) => this.end(describeStreamError(error)))
   }
 
   async #openOutbound(this: Link): Promise<void> {
@@ -242,7 +242,9 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     stream.addEventListener('close', (event) => {
       // If the stream was closed without an error, data may still be unread. The reader of the stream reports the end.
       if (stream === this.#inbound && event.error === undefined) return
-      this.end(event.error === undefined ? 'the peer closed the link' : reasonOf(event.error))
+      this.end(
+        event.error === undefined ? 'the peer closed the link' : describeStreamError(event.error),
+      )
     })
   }
 
@@ -263,7 +265,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#connectedAt = Date.now()
     this.#events.up()
     this.#receive(received).catch((error: unknown) => {
-      this.end(reasonOf(error), this.#isViolation(error))
+      this.end(describeStreamError(error), this.#isViolation(error))
     })
   }
 
@@ -271,7 +273,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     const { pingAfterMs } = this.#tuning
     const flow = new FlowControl()
     const detector = new FailureDetector(pingAfterMs, {
-      ping: () => this.#acknowledge(flow, pingAfterMs),
+      ping: () => this.#sendAck(flow, pingAfterMs),
       suspect: (isSuspect) => this.#events.suspect?.(isSuspect),
       dead: () => {
         this.#isDead = true
@@ -280,7 +282,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     })
     const gossip = new GossipWindow(
       {
-        ping: () => this.#acknowledge(flow, pingAfterMs),
+        ping: () => this.#sendAck(flow, pingAfterMs),
         isIdle: () => this.#queue.messages === 0,
         isQueued: () => this.#carriesGossip && this.#queue.controlBytes > QUEUED_GOSSIP_BYTES_MAX,
         dropped: (payloads) =>
@@ -292,7 +294,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#acks = { flow, detector, gossip }
     this.#frameAt = this.#receivedAt = performance.now()
     // Tells the peer how often to ping, and measures the idle round-trip time.
-    this.#acknowledge(flow, pingAfterMs, this.#offersCompression)
+    this.#sendAck(flow, pingAfterMs, this.#offersCompression)
   }
 
   async #receive(source: ReturnType<typeof read>): Promise<void> {
@@ -335,17 +337,17 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   #trackAcks(frame: Uint8ArrayList, ack: Ack | undefined, { flow, detector, gossip }: Acks): void {
-    if (flow.received(frame.byteLength) || (ack?.pingAfterMs ?? 0) > 0) this.#acknowledge(flow, 0)
+    if (flow.received(frame.byteLength) || (ack?.pingAfterMs ?? 0) > 0) this.#sendAck(flow, 0)
     if (ack === undefined) return
     if (ack.inflates === true && this.#offersCompression)
       this.#compressor ??= new Compressor(PIECE_BYTES)
     const hasAdvanced = ack.position > flow.acked
-    if (!flow.acknowledged(ack.position, this.#frameAt)) {
+    if (!flow.onAck(ack.position, this.#frameAt)) {
       throw badFrame('an acknowledgement of more than was sent')
     }
     detector.setPeerPingInterval(ack.pingAfterMs)
-    detector.acknowledged(ack.position)
-    gossip.acknowledged(ack.position)
+    detector.onAck(ack.position)
+    gossip.onAck(ack.position)
     for (const ping of this.#pings) if (ping.position <= ack.position) ping.settle(true)
     if (!hasAdvanced || this.#queue.messages === 0) return
     this.#reportProgress()
@@ -353,11 +355,11 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   /** Sends an acknowledgement, which is also a ping unless `pingAfterMs` is 0. Returns the position after it. */
-  #acknowledge(flow: FlowControl, pingAfterMs: number, inflates = false): number {
+  #sendAck(flow: FlowControl, pingAfterMs: number, inflates = false): number {
     const stream = this.#outbound
     if (stream?.writeStatus !== 'writable') return flow.sent
-    const { bytes, size } = encodeAck({ position: flow.acknowledge(), pingAfterMs, inflates })
-    flow.sending(size, performance.now())
+    const { bytes, size } = encodeAck({ position: flow.takeAckPosition(), pingAfterMs, inflates })
+    flow.recordSent(size, performance.now())
     stream.send(bytes)
     if (stream.writeBufferLength > this.#limits.unreadBytesMax) this.end('the peer reads nothing')
     return flow.sent
@@ -371,7 +373,10 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
 
   /** The first piece of each message that has arrived in part, and the flows of the messages that are not sent yet. */
   inFlight(): { arriving: Uint8Array[]; leaving: number[] } {
-    return { arriving: this.#assembler?.beginnings() ?? [], leaving: this.#queue.flows() }
+    return {
+      arriving: this.#assembler?.firstPendingFragments() ?? [],
+      leaving: this.#queue.flows(),
+    }
   }
 
   /** Notes that something has arrived from the peer, on any stream. */
@@ -402,13 +407,13 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
       const cancel = awakeTimeout(withinMs, () => settle(false))
       const ping = { position: Infinity, settle }
       this.#pings.add(ping)
-      ping.position = this.#acknowledge(flow, this.#tuning.pingAfterMs)
+      ping.position = this.#sendAck(flow, this.#tuning.pingAfterMs)
     })
   }
 
   /** Whether a gossip payload may be sent now. If not, `GossipWindow` sends it later or drops it. A link without acknowledgements admits all. */
   admitsGossip(payload: GossipPayload): boolean {
-    return this.#state !== 'up' || this.#acks?.gossip.admits(payload) !== false
+    return this.#state !== 'up' || this.#acks?.gossip.admitOrQueue(payload) !== false
   }
 
   /** Queues a message. False if there is no room or the link is not up. */
@@ -423,7 +428,8 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   #startWriting(): void {
-    if (!this.#writing) this.#write().catch((error: unknown) => this.end(reasonOf(error)))
+    if (!this.#writing)
+      this.#write().catch((error: unknown) => this.end(describeStreamError(error)))
   }
 
   async #write(): Promise<void> {
@@ -435,10 +441,10 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
     this.#writing = true
     while (this.#state !== 'down') {
       const now = performance.now()
-      const allowance = this.#isLeaving() ? undefined : flow?.allowance(now)
+      const allowance = this.#isLeaving() ? undefined : flow?.sendAllowance(now)
       const chunk = this.#queue.take(allowance, this.#compressor)
       if (chunk === undefined) break
-      flow?.sending(chunk.frameBytes, now)
+      flow?.recordSent(chunk.frameBytes, now)
       await send(stream, chunk.bytes, stallMs)
       this.#counters.messagesSent += chunk.messages
       this.#counters.bytesSent += chunk.payloadBytes
@@ -454,7 +460,7 @@ export class Link<Carrier extends Connection | MessageStream = Connection> {
   }
 
   /** Ends a link that still has messages to send when the peer has read it, or after `withinMs`. Then calls `left`. */
-  leave(reason: string, withinMs: number, left: () => void): void {
+  closeGracefully(reason: string, withinMs: number, left: () => void): void {
     this.#state = 'leaving'
     this.#left = left
     this.#cancelWait = awakeTimeout(withinMs, () => this.end(reason))
@@ -501,7 +507,7 @@ const BAD_PREFIX_ERRORS = new Set([
   'InvalidDataLengthLengthError',
 ])
 
-function reasonOf(error: unknown): string {
+function describeStreamError(error: unknown): string {
   if (!(error instanceof Error)) return 'the stream closed'
   switch (error.name) {
     case 'StreamResetError':

@@ -47,7 +47,7 @@ export interface LinksEvents {
   gossipSkipped?(peer: PeerId): void
   suspect?(peer: PeerId, isSuspect: boolean): void
   /** One of several connections to a peer was closed. */
-  connectionsChanged(peer: PeerId): void
+  onConnectionsChanged(peer: PeerId): void
 }
 
 interface PeerState {
@@ -97,7 +97,7 @@ export class Links {
     this.#duplicates = new DuplicateIdentity({
       open: (peer) => this.#openConnections(peer),
       take: (peer, connection) => this.#useConnection(peer, connection),
-      streamOpened: (stream, connection) => this.streamOpened(stream, connection),
+      streamOpened: (stream, connection) => this.onStreamOpened(stream, connection),
       send: (peer, bytes) => this.send(peer, 'control', bytes),
       leave: (peer, connections, reason) => this.#closeGracefully(peer, connections, reason),
       isClosed: () => this.#closed,
@@ -122,7 +122,7 @@ export class Links {
   }
 
   /** Of the given connections, those on which nothing has arrived for this long, and that no link watches by itself. */
-  silent(connections: readonly Connection[], forMs: number): Connection[] {
+  silentConnections(connections: readonly Connection[], forMs: number): Connection[] {
     const since = performance.now() - forMs
     return connections.filter((connection) => {
       const link = this.#peers.get(connection.remotePeer.toString())?.link
@@ -182,10 +182,10 @@ export class Links {
     this.#duplicates.onHandshakeDone(peer, address, nonce)
   }
 
-  connectionOpened(connection: Connection): void {
+  onConnectionOpened(connection: Connection): void {
     if (this.#closed) return
     this.#openedAt.set(connection, performance.now())
-    this.#duplicates.opened(connection)
+    this.#duplicates.onConnectionOpened(connection)
   }
 
   #useConnection(peer: PeerId, connection: Connection): void {
@@ -202,20 +202,20 @@ export class Links {
     }
   }
 
-  connectionClosed(connection: Connection): void {
+  onConnectionClosed(connection: Connection): void {
     const peer = connection.remotePeer.toString()
     const state = this.#peers.get(peer)
     if (state === undefined || this.#closed) return
     if (state.link?.connection === connection) state.link.end('the connection closed')
     if (this.#openConnections(peer).length > 0) {
-      this.#events.connectionsChanged(peer)
+      this.#events.onConnectionsChanged(peer)
       return
     }
     this.#forget(peer, state, 'the connection closed')
   }
 
-  streamOpened(stream: Stream, connection: Connection): void {
-    if (this.#duplicates.holds(stream, connection)) return undefined
+  onStreamOpened(stream: Stream, connection: Connection): void {
+    if (this.#duplicates.holdStreamIfUndecided(stream, connection)) return undefined
     if (this.#closed || !this.#isOpen(connection)) {
       return stream.abort(new Error('the connection is closing'))
     }
@@ -259,7 +259,7 @@ export class Links {
     // at once, so all are chosen first.
     const ending = connection.streams.filter(({ protocol }) => !KEPT_PROTOCOLS.has(protocol))
     for (const stream of ending) stream.abort(error)
-    link.leave(reason, LEAVE_MS, () => connection.abort(error))
+    link.closeGracefully(reason, LEAVE_MS, () => connection.abort(error))
     for (const other of connections) if (other !== connection) other.abort(error)
   }
 

@@ -112,7 +112,7 @@ export class SendQueue {
     if (message === undefined) return
     const { bytes, end, isDeflated } =
       lane === 'bulk' && compressor !== undefined
-        ? compressor.piece(flows.firstFlow, message, flows.offset, pieceBytes)
+        ? compressor.compressPiece(flows.firstFlow, message, flows.offset, pieceBytes)
         : plainPiece(message, flows.offset, pieceBytes)
     const last = end === message.byteLength
     chunk.bytes.append(encodeFrame(lane, last, bytes, isDeflated))

@@ -2,7 +2,7 @@
 import type { DialFailures } from '../dial/dial-failures.ts'
 import type { Dialler } from '../dial/dialler.ts'
 import type { Links } from './links.ts'
-import { surplus } from '../discovery/neighbourhood.ts'
+import { selectLinksToPrune } from '../discovery/neighbourhood.ts'
 import type { PeerExchange } from '../discovery/peer-exchange.ts'
 import type { ExchangeSchedule } from '../discovery/exchange-schedule.ts'
 import type { PeerId } from '../transport.ts'
@@ -31,11 +31,11 @@ export function pruneSurplus(
     links: exchange.linksOf(peer),
   }))
   const bounds = { wanted, max, graceMs }
-  const pruned = surplus(self, views, bounds, performance.now(), Math.random)
+  const pruned = selectLinksToPrune(self, views, bounds, performance.now(), Math.random)
   for (const peer of pruned) {
     dialler.pause(peer, PRUNE_BACKOFF_MS)
     void exchangeSchedule.sendTo(peer, true).then(() => {
-      dialFailures.pruned(peer)
+      dialFailures.recordPruned(peer)
       links.hangUp(peer, 'there are enough links')
     })
   }

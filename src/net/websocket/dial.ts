@@ -10,7 +10,7 @@ import { parseAddress } from '../address/addresses.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import { WebSocketError } from '../dial/connect-errors.ts'
 import { WEBSOCKET_OPTIONS, WebSocketConnection } from './connection.ts'
-import { openSocket, step } from './open-socket.ts'
+import { openSocket, withConnectError } from './open-socket.ts'
 import { RATE_LIMITED, statusOf, TOO_MANY_REQUESTS } from './proxy.ts'
 import type { DialSettings } from './settings.ts'
 
@@ -45,7 +45,10 @@ async function open(
 ): Promise<{ webSocket: WebSocket; socket: Socket }> {
   const socket = await openSocket(url, { ...settings, caSetting: 'websocket.tlsCaFile' }, signal)
   try {
-    return { socket, webSocket: await step('no WebSocket opened', upgrade(socket, url, signal)) }
+    return {
+      socket,
+      webSocket: await withConnectError('no WebSocket opened', upgrade(socket, url, signal)),
+    }
   } catch (error) {
     socket.destroy()
     throw error
@@ -60,7 +63,7 @@ async function upgrade(socket: Socket, url: URL, signal: AbortSignal): Promise<W
   })
   webSocket.on('error', () => undefined)
   webSocket.on('unexpected-response', (_request, response) => {
-    webSocket.emit('error', new WebSocketError(refusalOf(response)))
+    webSocket.emit('error', new WebSocketError(describeUpgradeFailure(response)))
   })
   await once(webSocket, 'open', { signal })
   return webSocket
@@ -76,7 +79,7 @@ const ADVICE: Record<number, string> = {
   [TOO_MANY_REQUESTS]: RATE_LIMITED,
 }
 
-function refusalOf(response: IncomingMessage): string {
+function describeUpgradeFailure(response: IncomingMessage): string {
   const { statusCode = 0 } = response
   const advice =
     ADVICE[statusCode] ??

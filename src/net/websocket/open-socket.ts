@@ -3,13 +3,13 @@ import { once } from 'node:events'
 import { connect, isIP } from 'node:net'
 import type { Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
-import { trusting } from '../../util/outbound.ts'
+import { trustAnchorOptions } from '../../util/outbound.ts'
 import { codeOf } from '../../store/durable-files.ts'
 import { timeoutSignal } from '../deadlines.ts'
 import { WebSocketError } from '../dial/connect-errors.ts'
 import { happyEyeballs, hostsOf } from '../dial/happy-eyeballs.ts'
 import { resolveName } from '../dial/lookup.ts'
-import { authorityOf, hostOf, isSecure, portOf, proxyFor, tunnel } from './proxy.ts'
+import { authorityOf, hostOf, isSecure, portOf, proxyFor, openTunnel } from './proxy.ts'
 
 export interface SocketSettings {
   /** How long a host may take to answer at all. */
@@ -45,7 +45,7 @@ class Opening {
       const plain = await (proxy === undefined
         ? this.#connect(url)
         : this.#connectThroughProxy(proxy, url))
-      return await step('TLS failed', this.#startTls(plain, url), this.#tlsAdvice)
+      return await withConnectError('TLS failed', this.#startTls(plain, url), this.#tlsAdvice)
     } catch (error) {
       for (const socket of this.#sockets.toReversed()) socket.destroy()
       throw error
@@ -79,13 +79,13 @@ class Opening {
 
   async #connectThroughProxy(proxy: URL, url: URL): Promise<Socket> {
     const name = `the proxy ${authorityOf(proxy)}`
-    const plain = await step(`${name} cannot be reached`, this.#connect(proxy))
-    const socket = await step(
+    const plain = await withConnectError(`${name} cannot be reached`, this.#connect(proxy))
+    const socket = await withConnectError(
       `TLS with ${name} failed`,
       this.#startTls(plain, proxy),
       this.#tlsAdvice,
     )
-    await step(`${name} opened no tunnel`, tunnel(socket, proxy, url, this.#signal))
+    await withConnectError(`${name} opened no tunnel`, openTunnel(socket, proxy, url, this.#signal))
     return socket
   }
 
@@ -93,7 +93,7 @@ class Opening {
   async #startTls(socket: Socket, url: URL): Promise<Socket> {
     if (!isSecure(url)) return socket
     const host = hostOf(url)
-    const trust = trusting(this.#settings.readCa?.())
+    const trust = trustAnchorOptions(this.#settings.readCa?.())
     // SNI has names only.
     const secure = this.#trackSocket(
       connectTls({ socket, host, servername: isIP(host) ? '' : host, ...trust }),
@@ -103,7 +103,7 @@ class Opening {
   }
 }
 
-export async function step<T>(
+export async function withConnectError<T>(
   failure: string,
   work: Promise<T>,
   advice: (code: string) => string = () => '',

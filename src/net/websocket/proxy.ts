@@ -55,7 +55,7 @@ export function statusOf({ statusCode = 0 }: IncomingMessage): string {
 }
 
 /** Asks the proxy at the other end of `socket` to connect it to the target. The proxy resolves the name. */
-export async function tunnel(
+export async function openTunnel(
   socket: Socket,
   proxy: URL,
   target: URL,
@@ -77,11 +77,11 @@ export async function tunnel(
   const { statusCode = 0 } = response
   if (statusCode >= 200 && statusCode < 300) return
   throw new WebSocketError(
-    `the proxy ${authorityOf(proxy)} answered ${statusOf(response)} for ${path}. ${adviceOf(response)}`,
+    `the proxy ${authorityOf(proxy)} answered ${statusOf(response)} for ${path}. ${adviceForProxyStatus(response)}`,
   )
 }
 
-function adviceOf({ statusCode = 0, headers }: IncomingMessage): string {
+function adviceForProxyStatus({ statusCode = 0, headers }: IncomingMessage): string {
   if (statusCode === TOO_MANY_REQUESTS) return RATE_LIMITED
   if (statusCode >= 500) return 'It cannot reach that host.'
   if (statusCode !== 401 && statusCode !== PROXY_AUTHENTICATION_REQUIRED)

@@ -6,7 +6,7 @@ import type { Caller, Commands, Shared } from './command.ts'
 import { compileGlob } from '../resp/glob.ts'
 import { EVICTION_POLICY } from './info.ts'
 import { Refusal } from '../monitoring/refusals.ts'
-import { Failure, OK, aggregate } from '../resp/reply.ts'
+import { Failure, OK, aggregateReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 
 const SLOW_ENTRIES_MAX = 10_000
@@ -60,7 +60,7 @@ const CHANGEABLE = Object.keys(SETTINGS).filter((name) => 'set' in SETTINGS[name
 function configGet({ shared }: Caller, args: Arguments): Reply {
   const patterns = args.texts(2).map((pattern) => compileGlob(pattern.toLowerCase()))
   const names = Object.keys(SETTINGS).filter((name) => patterns.some((matches) => matches(name)))
-  return aggregate(
+  return aggregateReply(
     'map',
     names.flatMap((name) => [name, String(SETTINGS[name]!.get(shared))]),
   )
@@ -109,10 +109,10 @@ function latencyHistogram({ shared }: Caller, args: Arguments): Reply {
     if (calls > 0)
       items.push(
         name,
-        aggregate('map', ['calls', calls, 'histogram_usec', aggregate('map', steps)]),
+        aggregateReply('map', ['calls', calls, 'histogram_usec', aggregateReply('map', steps)]),
       )
   }
-  return aggregate('map', items)
+  return aggregateReply('map', items)
 }
 
 /** SLOWLOG and LATENCY count the commands that were sent before them. */

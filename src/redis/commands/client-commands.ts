@@ -3,7 +3,7 @@ import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
 import { connectionCommand } from './command.ts'
 import type { Caller, Commands } from './command.ts'
-import { Failure, OK, aggregate } from '../resp/reply.ts'
+import { Failure, OK, aggregateReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 
 type Filter = (client: Caller) => boolean
@@ -29,7 +29,7 @@ function setInfo(client: Caller, args: Arguments): Reply {
   return OK
 }
 
-function lineOf(client: Caller): string {
+function formatClientInfo(client: Caller): string {
   const { id, address, name, since, database, queued, lastCommand, protocol, subscribedTo } = client
   const fields = {
     id,
@@ -68,7 +68,7 @@ function list({ shared }: Caller, args: Arguments): Reply {
     const ids = args.texts(3).map((_, at) => args.integer(3 + at, 'ERR Invalid client ID'))
     clients = ids.flatMap((id) => shared.clients.get(id) ?? [])
   } else if (args.length !== 2) throw new Failure(SYNTAX)
-  return aggregate('text', [clients.map(lineOf).join('')])
+  return aggregateReply('text', [clients.map(formatClientInfo).join('')])
 }
 
 function filterAt(args: Arguments, at: number): Filter {
@@ -109,7 +109,7 @@ function killClients(caller: Caller, args: Arguments): Reply {
   return killed.length === 0 ? new Failure('ERR No such client') : OK
 }
 
-function reply(client: Caller, args: Arguments): Reply {
+function setReplyMode(client: Caller, args: Arguments): Reply {
   const mode = args.upperCase(2)
   if (mode !== 'ON' && mode !== 'OFF' && mode !== 'SKIP') throw new Failure(SYNTAX)
   client.setReplies(mode)
@@ -124,9 +124,11 @@ export const CLIENT_COMMANDS: Commands = {
     return OK
   }),
   'client|setinfo': connectionCommand(4, setInfo),
-  'client|info': connectionCommand(2, (client) => aggregate('text', [lineOf(client)])),
+  'client|info': connectionCommand(2, (client) =>
+    aggregateReply('text', [formatClientInfo(client)]),
+  ),
   'client|list': connectionCommand(-2, list),
   'client|kill': connectionCommand(-3, killClients),
   // In a transaction it would leave a hole in the reply to EXEC.
-  'client|reply': connectionCommand(3, reply, { isRefusedInMulti: true }),
+  'client|reply': connectionCommand(3, setReplyMode, { isRefusedInMulti: true }),
 }

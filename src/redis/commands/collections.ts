@@ -23,7 +23,7 @@ export function collectionSizeAt(view: ReadView, key: string, tag: PartTag): num
 }
 
 /** HDEL and SREM. */
-export function removing(tag: PartTag, event: string): WriteCommand {
+export function removeElementsCommand(tag: PartTag, event: string): WriteCommand {
   return write(-3, (args, notify) => {
     const key = args.keyToWrite(1)
     const fields = args.texts(2)
@@ -89,7 +89,7 @@ export function scanEntries(
 }
 
 /** HRANDFIELD and SRANDMEMBER: one entry; some different ones; or, with a negative count, some that may repeat. */
-export function choosing(
+export function randomElementCommand(
   tag: PartTag,
   show: (chosen: Entry[], args: Arguments) => Reply,
   countsMax: number,

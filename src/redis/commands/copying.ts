@@ -1,5 +1,5 @@
 /** The commands that replace a whole key: RENAME, COPY, SUNIONSTORE and similar ones. */
-import { replacing, transferring } from '../../core/data-types/index.ts'
+import { makeReplaceCommand, makeTransferCommand } from '../../core/data-types/index.ts'
 import type { Command, NewCollection } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
@@ -12,13 +12,13 @@ import type { Reply } from '../resp/reply.ts'
 import { keyExists } from '../db/values.ts'
 
 /** Replaces a key by the result of a STORE command, and replies with its size. */
-export function storing<T>(
+export function storeResultWrite<T>(
   key: string,
   result: NewCollection<T>,
   event: string,
   notify: Notify,
 ): Write {
-  const replace = replacing(key, result)
+  const replace = makeReplaceCommand(key, result)
   return (txn) => {
     const { size, existed } = replace(txn)
     notify(size > 0 ? event : existed ? 'del' : undefined, key)
@@ -34,7 +34,7 @@ function renameWrite(args: Arguments, notify: Notify, isRenamed: Reply, needsNew
       if (!keyExists(txn, from)) throw new Failure('ERR no such key')
       if (needsNew && keyExists(txn, to)) return 0
       if (from === to) return isRenamed
-      transfer = transferring({ from, to, isMove: true })
+      transfer = makeTransferCommand({ from, to, isMove: true })
     }
     transfer(txn)
     notify('rename_from', from)
@@ -68,7 +68,7 @@ function copyWrite(args: Arguments, notify: Notify): Write {
   return (txn) => {
     if (transfer === undefined) {
       if (!keyExists(txn, from) || (!replaces && keyExists(txn, to))) return 0
-      transfer = transferring({ from, to, isMove: false })
+      transfer = makeTransferCommand({ from, to, isMove: false })
     }
     transfer(txn)
     notify('copy_to', to)

@@ -63,7 +63,7 @@ function invalidExpireTimeError(command: string): Failure {
 
 const CONDITIONS = new Set(['NX', 'XX', 'GT', 'LT'])
 
-function conditionsOf(args: Arguments): Set<string> {
+function parseExpireConditions(args: Arguments): Set<string> {
   const conditions = new Set<string>()
   for (let at = 3; at < args.length; at++) {
     const word = args.upperCase(at)
@@ -95,7 +95,7 @@ export function readExpire(
   unit: Unit,
 ): (before: number, wall: number) => number | undefined {
   // In the order in which Redis checks the arguments.
-  const conditions = conditionsOf(args)
+  const conditions = parseExpireConditions(args)
   const number = args.bigint(2)
   if (number > INT64_MAX / unit.ms || number < -INT64_MAX / unit.ms)
     throw invalidExpireTimeError(name)

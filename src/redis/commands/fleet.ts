@@ -7,7 +7,7 @@ import type { Arguments } from './arguments.ts'
 import { read, connectionCommand } from './command.ts'
 import type { Caller, Commands } from './command.ts'
 import type { ReadView } from '../db/read-view.ts'
-import { Failure, aggregate } from '../resp/reply.ts'
+import { Failure, aggregateReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { existsWithType, stringAt } from '../db/values.ts'
 
@@ -23,7 +23,7 @@ async function statusReply({ shared }: Caller): Promise<Reply> {
     missing: members?.missing ?? 0,
     behind,
   }
-  return aggregate('map', Object.entries(fields).flat())
+  return aggregateReply('map', Object.entries(fields).flat())
 }
 
 /** HEARSAY.CONVERGED. Without a timeout it asks once. */

@@ -1,6 +1,6 @@
 /** Hashes. */
 import {
-  bytesOf,
+  cellValueBytes,
   cellName,
   increment,
   readCellOf,
@@ -10,13 +10,18 @@ import {
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX, wrongArity } from './arguments.ts'
-import { choosing, removing, scanEntries, collectionSizeAt } from './collections.ts'
+import {
+  randomElementCommand,
+  removeElementsCommand,
+  scanEntries,
+  collectionSizeAt,
+} from './collections.ts'
 import type { Entry } from './collections.ts'
 import { read, scanCommand, write } from './command.ts'
 import type { Commands, Write } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
-import { Failure, OK, aggregate } from '../resp/reply.ts'
+import { Failure, OK, aggregateReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { existsWithType } from '../db/values.ts'
 import { entriesAt, namesAt } from '../db/results.ts'
@@ -24,7 +29,7 @@ import { entriesAt, namesAt } from '../db/results.ts'
 function fieldAt(view: ReadView, key: string, field: string): Uint8Array | null {
   if (!existsWithType(view, key, 'hash')) return null
   const value = readCellOf(view, key, cellName(key, 'f', field), view.wall)
-  return value === undefined ? null : bytesOf(value)
+  return value === undefined ? null : cellValueBytes(value)
 }
 
 function setFields(args: Arguments, notify: Notify, name: string, reply?: Reply): Write {
@@ -50,7 +55,7 @@ function incrementField(txn: WriteTransaction, key: string, by: bigint, field: s
   }
 }
 
-const pair = ({ field, value }: Entry): Reply[] => [field, bytesOf(value)]
+const pair = ({ field, value }: Entry): Reply[] => [field, cellValueBytes(value)]
 
 export const HASHES: Commands = {
   hset: write(-4, (args, notify) => setFields(args, notify, 'hset')),
@@ -72,7 +77,7 @@ export const HASHES: Commands = {
       return sum
     }
   }),
-  hdel: removing('f', 'hdel'),
+  hdel: removeElementsCommand('f', 'hdel'),
   hget: read(3, (view, args) => fieldAt(view, args.key(1), args.text(2))),
   hmget: read(-3, (view, args) => {
     const key = args.key(1)
@@ -82,22 +87,22 @@ export const HASHES: Commands = {
   hstrlen: read(3, (view, args) => fieldAt(view, args.key(1), args.text(2))?.length ?? 0),
   hlen: read(2, (view, args) => collectionSizeAt(view, args.key(1), 'f')),
   hgetall: read(2, (view, args) =>
-    aggregate('map', Array.from(entriesAt(view, args.key(1), 'f'), pair).flat()),
+    aggregateReply('map', Array.from(entriesAt(view, args.key(1), 'f'), pair).flat()),
   ),
   hkeys: read(2, (view, args) => namesAt(view, args.key(1), 'f')),
   hvals: read(2, (view, args) =>
-    Array.from(entriesAt(view, args.key(1), 'f'), ({ value }) => bytesOf(value)),
+    Array.from(entriesAt(view, args.key(1), 'f'), ({ value }) => cellValueBytes(value)),
   ),
   // oxlint-disable-next-line require-yield -- one page is one step
   hscan: scanCommand(-3, function* (view, args, cursors) {
     return scanEntries(view, args, cursors, 'f', pair)
   }),
-  hrandfield: choosing(
+  hrandfield: randomElementCommand(
     'f',
     (chosen, args) => {
       if (args.length === 3) return chosen.map(({ field }) => field)
       if (args.upperCase(3) !== 'WITHVALUES') throw new Failure(SYNTAX)
-      return aggregate('pairs', chosen.flatMap(pair))
+      return aggregateReply('pairs', chosen.flatMap(pair))
     },
     4,
   ),

@@ -4,7 +4,7 @@ import type { OrderState } from '../../api/daemon.ts'
 import { DATABASE_COUNT } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import type { Caller, Shared } from './command.ts'
-import { aggregate } from '../resp/reply.ts'
+import { aggregateReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 
 /** The version that libraries see. Replies and errors are those of this version. */
@@ -121,11 +121,11 @@ export function info(
     .filter(
       ([name]) => (isPlain && name !== 'Commandstats') || isAll || names.has(name.toLowerCase()),
     )
-    .map(([name, section]) => textOf(name, section(shared, order)))
-  return aggregate('text', [sections.join('\r\n')])
+    .map(([name, section]) => formatInfoSection(name, section(shared, order)))
+  return aggregateReply('text', [sections.join('\r\n')])
 }
 
-function textOf(name: string, fields: Fields): string {
+function formatInfoSection(name: string, fields: Fields): string {
   const lines = Object.entries(fields).map(([field, value]) => `${field}:${value}\r\n`)
   return `# ${name}\r\n${lines.join('')}`
 }

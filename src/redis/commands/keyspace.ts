@@ -1,15 +1,15 @@
 /** Keys of any data type. Rules: docs/internals/expiry.md#the-rules */
 import { COLLECTIONS, isCollection, PART_TAGS } from '../../api/data-types.ts'
 import {
-  bytesOf,
+  cellValueBytes,
   cellName,
   DATABASE_COUNT,
   parseRedisInteger,
-  kindOf,
+  visibleKeyType,
   removeKey,
 } from '../../core/data-types/index.ts'
 import type { KeyKind, WriteTransaction } from '../../core/data-types/index.ts'
-import { sizeOf } from '../../core/map/item.ts'
+import { estimateItemBytes } from '../../core/map/item.ts'
 import type { Replica } from '../../core/map/replica.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
@@ -32,7 +32,7 @@ import type { Cursors } from '../db/cursors.ts'
 const SAMPLES_MAX = 100
 
 function typeAt(view: ReadView, key: string): string {
-  const kind = kindOf(view, key, view.wall)
+  const kind = visibleKeyType(view, key, view.wall)
   return kind === 'counter' ? 'string' : (kind ?? 'none')
 }
 
@@ -54,7 +54,7 @@ function deleteKeysWrite(args: Arguments, notify: Notify): Write {
   }
 }
 
-function countThere(view: ReadView, args: Arguments): number {
+function countExistingKeys(view: ReadView, args: Arguments): number {
   return args.keys().filter((key) => keyExists(view, key)).length
 }
 
@@ -143,10 +143,10 @@ function flush(args: Arguments, notify: Notify, databases = [args.database]): Wr
 const ENCODINGS = { unordered: 'hashtable', score: 'skiplist', name: 'quicklist' }
 
 function encodingAt(view: ReadView, key: string): string | null {
-  const kind: KeyKind | undefined = kindOf(view, key, view.wall)
+  const kind: KeyKind | undefined = visibleKeyType(view, key, view.wall)
   if (kind === undefined) return null
   if (isCollection(kind)) return ENCODINGS[COLLECTIONS[kind].order ?? 'unordered']
-  const bytes = bytesOf(stringAt(view, key)!)
+  const bytes = cellValueBytes(stringAt(view, key)!)
   if (parseRedisInteger(bytes) !== undefined) return 'int'
   return bytes.length <= 44 ? 'embstr' : 'raw'
 }
@@ -155,7 +155,7 @@ function encodingAt(view: ReadView, key: string): string | null {
 function memoryAt(view: ReadView, key: string): number | null {
   if (!keyExists(view, key)) return null
   const bytesIn = (name: string): number =>
-    view.siblings(name).reduce((sum, item) => sum + sizeOf(item), 0)
+    view.siblings(name).reduce((sum, item) => sum + estimateItemBytes(item), 0)
   let bytes = bytesIn(key) + bytesIn(cellName(key, 't'))
   for (const tag of PART_TAGS) {
     const sample: number[] = []
@@ -169,8 +169,8 @@ function memoryAt(view: ReadView, key: string): number | null {
 export const KEYSPACE: Commands = {
   del: write(-2, deleteKeysWrite, ALL_KEYS),
   unlink: write(-2, deleteKeysWrite, ALL_KEYS),
-  exists: read(-2, countThere, ALL_KEYS),
-  touch: read(-2, countThere, ALL_KEYS),
+  exists: read(-2, countExistingKeys, ALL_KEYS),
+  touch: read(-2, countExistingKeys, ALL_KEYS),
   type: read(2, (view, args) => new Status(typeAt(view, args.key(1)))),
   randomkey: read(1, randomKey, [0, 0, 0]),
   keys: scanCommand(2, keys),

@@ -9,7 +9,7 @@ import type { Reply } from '../resp/reply.ts'
 import type { ChannelKind, SubscriptionKind } from '../pubsub/subscriptions.ts'
 
 /** Shard channels are counted apart from the others. */
-function countOf({ subscribedTo }: Caller, kind: SubscriptionKind): number {
+function subscriptionCount({ subscribedTo }: Caller, kind: SubscriptionKind): number {
   return kind === 'shards'
     ? subscribedTo.shards.size
     : subscribedTo.channels.size + subscribedTo.patterns.size
@@ -23,7 +23,7 @@ function subscribeCommand(word: string, kind: SubscriptionKind): ConnectionComma
       client.subscribedTo[kind].add(name)
       if (kind === 'patterns') subscriptions.addPattern(name, client)
       else subscriptions.addChannel(name, client, kind)
-      client.push([word, name, countOf(client, kind)])
+      client.push([word, name, subscriptionCount(client, kind)])
     }
     return undefined
   })
@@ -34,9 +34,9 @@ function unsubscribeCommand(word: string, kind: SubscriptionKind): ConnectionCom
     const names = args.length > 1 ? args.texts(1) : [...client.subscribedTo[kind]]
     for (const name of names) {
       client.unsubscribe(kind, name)
-      client.push([word, name, countOf(client, kind)])
+      client.push([word, name, subscriptionCount(client, kind)])
     }
-    if (names.length === 0) client.push([word, null, countOf(client, kind)])
+    if (names.length === 0) client.push([word, null, subscriptionCount(client, kind)])
     return undefined
   })
 }

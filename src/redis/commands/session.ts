@@ -6,7 +6,7 @@ import { ALL_KEYS, IN_SCRIPT, connectionCommand } from './command.ts'
 import type { Caller, Command, Commands } from './command.ts'
 import { info, REDIS_VERSION } from './info.ts'
 import { Refusal } from '../monitoring/refusals.ts'
-import { Failure, OK, aggregate, Status } from '../resp/reply.ts'
+import { Failure, OK, aggregateReply, Status } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 
 const PONG = new Status('PONG')
@@ -53,7 +53,7 @@ function hello(client: Caller, args: Arguments): Reply {
   client.protocol = protocol
   const fields = { server: 'redis', version: REDIS_VERSION, proto: protocol, id: client.id }
   const rest = { mode: 'standalone', role: 'master', modules: [] }
-  return aggregate('map', Object.entries({ ...fields, ...rest }).flat())
+  return aggregateReply('map', Object.entries({ ...fields, ...rest }).flat())
 }
 
 function select(client: Caller, args: Arguments): Reply {
@@ -84,7 +84,7 @@ function flagsOf(command: Command): string[] {
   return command.keyCountAt === undefined ? [access] : [access, 'movablekeys']
 }
 
-function describe(name: string, command: Command): Reply {
+function describeCommand(name: string, command: Command): Reply {
   const statuses = flagsOf(command).map((flag) => new Status(flag))
   return [name, command.arity, statuses, ...command.keys, [], [], [], []]
 }
@@ -93,7 +93,7 @@ function commandInfo(client: Caller, names: readonly string[]): Reply {
   const { commands } = client.shared
   return names.map((name) => {
     const command = Object.hasOwn(commands, name.toLowerCase()) && commands[name.toLowerCase()]
-    return !command ? aggregate('none', []) : describe(name.toLowerCase(), command)
+    return !command ? aggregateReply('none', []) : describeCommand(name.toLowerCase(), command)
   })
 }
 
@@ -135,7 +135,7 @@ export const SESSION: Commands = {
   'command|info': connectionCommand(-2, (client, args) =>
     commandInfo(client, args.length === 2 ? namesOf(client) : args.texts(2)),
   ),
-  'command|docs': connectionCommand(-2, () => aggregate('map', [])),
+  'command|docs': connectionCommand(-2, () => aggregateReply('map', [])),
   // Clients for clusters ask, and give up when they read this.
   cluster: connectionCommand(
     -2,

@@ -9,13 +9,18 @@ import {
 import type { NewCollection } from '../../core/data-types/index.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
-import { choosing, removing, scanEntries, collectionSizeAt } from './collections.ts'
+import {
+  randomElementCommand,
+  removeElementsCommand,
+  scanEntries,
+  collectionSizeAt,
+} from './collections.ts'
 import { ALL_KEYS, NO_KEYS, read, scanCommand, withKeyCount, write } from './command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from './command.ts'
-import { storing as storingResult } from './copying.ts'
+import { storeResultWrite as storingResult } from './copying.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView } from '../db/read-view.ts'
-import { Failure, aggregate } from '../resp/reply.ts'
+import { Failure, aggregateReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import { existsWithType, keyExists } from '../db/values.ts'
 import { collectMembers, namesAt, randomEntries, snapshotOfMembers } from '../db/results.ts'
@@ -51,12 +56,12 @@ function setsAt(view: ReadView, keys: readonly string[]): Members[] {
 function combineCommand(combine: Combine): ReadCommand {
   return read(
     -2,
-    (view, args) => aggregate('set', [...combine(view, setsAt(view, args.keys()))]),
+    (view, args) => aggregateReply('set', [...combine(view, setsAt(view, args.keys()))]),
     ALL_KEYS,
   )
 }
 
-function storing(combine: Combine, event: string): WriteCommand {
+function combineAndStoreCommand(combine: Combine, event: string): WriteCommand {
   return write(
     -3,
     (args, notify) => {
@@ -140,7 +145,7 @@ function spop(args: Arguments, notify: Notify): Write {
     for (const member of chosen) removePart(txn, key, 'm', member)
     if (chosen.length > 0) notify('spop', key)
     if (chosen.length > 0 && !keyExists(txn, key)) notify('del', key)
-    const reply: Reply = count === undefined ? (chosen[0] ?? null) : aggregate('set', chosen)
+    const reply: Reply = count === undefined ? (chosen[0] ?? null) : aggregateReply('set', chosen)
     return reply
   }
 }
@@ -157,9 +162,9 @@ export const SETS: Commands = {
       return added
     }
   }),
-  srem: removing('m', 'srem'),
+  srem: removeElementsCommand('m', 'srem'),
   spop: write(-2, spop),
-  smembers: read(2, (view, args) => aggregate('set', namesAt(view, args.key(1), 'm'))),
+  smembers: read(2, (view, args) => aggregateReply('set', namesAt(view, args.key(1), 'm'))),
   sismember: read(3, (view, args) => {
     const key = args.key(1)
     return existsWithType(view, key, 'set') ? hasMember(view, key, args.text(2)) : 0
@@ -174,13 +179,13 @@ export const SETS: Commands = {
   sscan: scanCommand(-3, function* (view, args, cursors) {
     return scanEntries(view, args, cursors, 'm', ({ field }) => [field])
   }),
-  srandmember: choosing('m', (chosen) => chosen.map(({ field }) => field), 3),
+  srandmember: randomElementCommand('m', (chosen) => chosen.map(({ field }) => field), 3),
   smove: write(4, smove, [1, 2, 1]),
   sinter: combineCommand(intersection),
   sdiff: combineCommand(difference),
   sunion: combineCommand(union),
-  sinterstore: storing(intersection, 'sinterstore'),
-  sdiffstore: storing(difference, 'sdiffstore'),
-  sunionstore: storing(union, 'sunionstore'),
+  sinterstore: combineAndStoreCommand(intersection, 'sinterstore'),
+  sdiffstore: combineAndStoreCommand(difference, 'sdiffstore'),
+  sunionstore: combineAndStoreCommand(union, 'sunionstore'),
   sintercard: withKeyCount(1, read(-3, countCommon, NO_KEYS)),
 }

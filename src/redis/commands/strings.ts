@@ -96,7 +96,7 @@ function incrCommand(by: (args: Arguments) => bigint, arity: number): WriteComma
 }
 
 /** GETRANGE: both ends are included, and negative ones count from the end. */
-function rangeOf(value: Uint8Array, from: number, to: number): Uint8Array {
+function sliceInclusive(value: Uint8Array, from: number, to: number): Uint8Array {
   const { length } = value
   if (from < 0 && to < 0 && from > to) return value.subarray(0, 0)
   const first = from < 0 ? Math.max(0, length + from) : from
@@ -106,7 +106,7 @@ function rangeOf(value: Uint8Array, from: number, to: number): Uint8Array {
 
 function getrange(view: ReadView, args: Arguments): Uint8Array {
   const [from, to] = [args.integer(2), args.integer(3)]
-  return rangeOf(bytesAt(view, args.key(1)) ?? NOTHING, from, to)
+  return sliceInclusive(bytesAt(view, args.key(1)) ?? NOTHING, from, to)
 }
 
 function parseDecrement(args: Arguments): bigint {
@@ -146,7 +146,7 @@ export function parseOffsetArgument(args: Arguments, at: number): number {
 }
 
 /** SETRANGE: zero bytes fill the gap behind a value that is too short. */
-export function overwritten(old: Uint8Array, from: number, part: Uint8Array): Uint8Array {
+export function overwriteRange(old: Uint8Array, from: number, part: Uint8Array): Uint8Array {
   if (part.length === 0) return old
   if (from + part.length > VALUE_BYTES_MAX) throw new Refusal(TOO_LONG)
   const value = new Uint8Array(Math.max(old.length, from + part.length))
@@ -179,7 +179,7 @@ function editCommand(
 
 function setrange(args: Arguments, notify: Notify): Write {
   const [key, from, part] = [args.keyToWrite(1), parseOffsetArgument(args, 2), args.bytes(3)]
-  return editCommand(key, (old) => overwritten(old, from, part), 'setrange', notify)
+  return editCommand(key, (old) => overwriteRange(old, from, part), 'setrange', notify)
 }
 
 function getex(args: Arguments, notify: Notify): Write {

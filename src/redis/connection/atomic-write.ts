@@ -37,7 +37,7 @@ export class AtomicWrite {
   constructor(client: Client, txn: WriteTransaction, notify: Notify) {
     this.client = client
     this.txn = txn
-    this.budget = client.shared.scripts.budget()
+    this.budget = client.shared.scripts.createTimeBudget()
     this.#view = transactionView(txn)
     this.#order = txn.order
     this.#notify = notify
@@ -52,7 +52,7 @@ export class AtomicWrite {
         return runAllSteps(command.run(this.#view, args, this.client.shared.cursors))
       this.txn.checkWritable()
       const write = command.prepare(args, this.#notify)
-      return this.#createdKeys.observe(command, args, write)(this.txn)
+      return this.#createdKeys.trackCreatedKeys(command, args, write)(this.txn)
     })
   }
 
@@ -65,11 +65,11 @@ export class AtomicWrite {
   }
 
   /** Counts the commands and announces new keys, when the write is on the disk. */
-  done(): void {
+  onCommitted(): void {
     const { stats } = this.client.shared
     stats.commands += this.commands.length
     for (const name of this.commands) stats.byCommand.of(name).calls++
-    this.#createdKeys.done()
+    this.#createdKeys.emitCreated()
     stats.lookups.add(this.#lookups)
   }
 }

@@ -4,7 +4,7 @@ import type { Client } from './client.ts'
 import { keysOf } from '../commands/keys.ts'
 import type { ScriptCommand } from '../commands/command.ts'
 import { reserveReply } from '../resp/footprints.ts'
-import { Failure, aggregate, multiReply } from '../resp/reply.ts'
+import { Failure, aggregateReply, multiReply } from '../resp/reply.ts'
 import type { Reply } from '../resp/reply.ts'
 import type { WriteTransaction } from '../../core/data-types/index.ts'
 import { evaluate } from '../scripts/evaluation.ts'
@@ -27,7 +27,7 @@ export function exec(client: Client): Reply | Promise<Reply> {
   const effects: (() => unknown)[][] = []
   const run = (txn: WriteTransaction): Reply => {
     write = new AtomicWrite(client, txn, events.notify)
-    if (isTouched(txn)) return aggregate('none', [])
+    if (isTouched(txn)) return aggregateReply('none', [])
     return queue.map((one, at) => {
       const reply = reserveReply(txn, runInWrite(write, one))
       effects[at] = write.afterCommit.splice(0)
@@ -36,10 +36,10 @@ export function exec(client: Client): Reply | Promise<Reply> {
   }
   const keys = (): string[] =>
     queue.flatMap(({ command, args }) => keysOf(command, new Arguments(args, database)))
-  return client.writes.atomic(run, bytes, keys).then((value) => {
+  return client.writes.runAtomically(run, bytes, keys).then((value) => {
     transaction.release()
     const isDone = !(value instanceof Failure)
-    if (isDone) write.done()
+    if (isDone) write.onCommitted()
     else client.database = database
     const answer = Array.isArray(value)
       ? runAfterCommit(write, queue, value as Reply[], effects)
@@ -63,8 +63,10 @@ export async function runScript(
     reply = orFailure(() => reserveReply(txn, evaluate(write, command, args)))
     return null
   }
-  const refusal = await client.writes.atomic(run, args.byteLength, () => keysOf(command, args))
-  if (refusal === null) write!.done()
+  const refusal = await client.writes.runAtomically(run, args.byteLength, () =>
+    keysOf(command, args),
+  )
+  if (refusal === null) write!.onCommitted()
   events.end(refusal === null)
   if (refusal !== null) return refusal
   for (const effect of write!.afterCommit) effect()

@@ -156,7 +156,7 @@ export class Execution {
   /** Replies with an error to a command that does not begin. This also fails its transaction. */
   #refuse(refusal: Failure, found: Found | Failure): void {
     const { client } = this
-    const name = nameOf(found)
+    const name = commandName(found)
     if (name === 'exec') {
       client.discard()
       const why = refusal.message.replace(/^ERR /, '')
@@ -263,7 +263,7 @@ export class Execution {
   #recordLatency(): number | undefined {
     if (this.#call === undefined) return undefined
     const now = performance.now()
-    this.#serverState.stats.byCommand.ended(this.#call, this.client, now)
+    this.#serverState.stats.byCommand.onCommandEnded(this.#call, this.client, now)
     this.#call = undefined
     return now
   }
@@ -280,7 +280,7 @@ export class Execution {
     return (reply) => {
       memory.release(footprint)
       this.#heldBytes -= footprint.heap
-      this.#serverState.stats.byCommand.ended(call, this.client, performance.now())
+      this.#serverState.stats.byCommand.onCommandEnded(call, this.client, performance.now())
       answer(reply)
     }
   }
@@ -332,7 +332,7 @@ function outOfMemoryError(what: 'command' | 'transaction'): Refusal {
   )
 }
 
-function nameOf(found: Found | Failure): string {
+function commandName(found: Found | Failure): string {
   if (found instanceof UnknownCommand) return found.command
   return found instanceof Failure ? '' : found.name
 }

@@ -37,7 +37,7 @@ export class PendingWrite implements Pending {
     this.#events = this.#shared.events.begin()
     this.#createdKeys = new CreatedKeys(this.#shared)
     const write = this.#command.prepare(this.#args, this.#events.notify)
-    this.run = this.#createdKeys.observe(this.#command, this.#args, write)
+    this.run = this.#createdKeys.trackCreatedKeys(this.#command, this.#args, write)
   }
 
   /** Sets where the reply goes. That is known only after the constructor has accepted the arguments. */
@@ -61,7 +61,7 @@ export class PendingWrite implements Pending {
 
   answer(reply: Reply): void {
     const isDone = !(reply instanceof Failure)
-    if (isDone) this.#createdKeys.done()
+    if (isDone) this.#createdKeys.emitCreated()
     this.#events.end(isDone)
     this.#answer(reply)
   }

@@ -51,7 +51,7 @@ export class Writes {
   }
 
   /** Runs EXEC or a script in one commit, after the commands so far. */
-  async atomic(run: Command<Reply>, bytes: number, keys: () => string[]): Promise<Reply> {
+  async runAtomically(run: Command<Reply>, bytes: number, keys: () => string[]): Promise<Reply> {
     this.submitBatch()
     let reply: Reply = null
     const refusal = await this.#submit((txn) => (reply = run(txn)), { bytes, isWhole: true, keys })

@@ -4,7 +4,7 @@ import {
   entriesOf,
   keysFrom,
   mergeSortedNames,
-  ranksOf,
+  getRankIndex,
   sizeOfKey,
 } from '../../core/data-types/index.ts'
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
@@ -15,7 +15,7 @@ import type { Replica } from '../../core/map/replica.ts'
 import { outOfMemoryMessage } from '../../core/map/request-memory.ts'
 import type { Footprint, RequestMemory } from '../../core/map/request-memory.ts'
 import { Refusal } from '../monitoring/refusals.ts'
-import { belongsToDatabase, prefixOf } from './databases.ts'
+import { belongsToDatabase, databasePrefix } from './databases.ts'
 import { growthOf, UncommittedKeys } from './uncommitted.ts'
 
 /** The map at one moment: what is committed, or an uncommitted write. */
@@ -50,7 +50,7 @@ export class CommittedReadView extends CommittedView implements IndexedView {
   }
 
   keysFrom(database: number, from?: string): Iterable<string> {
-    return keysOf(this.committed, database, from)
+    return keysInDatabase(this.committed, database, from)
   }
 
   keysAdded(): Iterable<string> {
@@ -114,7 +114,10 @@ function createTransactionView(txn: WriteTransaction): IndexedView {
     logs: (key, tag) => txn.logs(key, tag),
     countChanges: (key) => txn.countChanges(key),
     keysFrom: (database, from = '') =>
-      mergeSortedNames(keysOf(committed, database, from), uncommitted(database).addedFrom(from)),
+      mergeSortedNames(
+        keysInDatabase(committed, database, from),
+        uncommitted(database).addedFrom(from),
+      ),
     keysAdded: (database) => uncommitted(database).addedFrom(''),
     keyCount: (database) =>
       committed.keyCounts.visible(database, wall) + uncommitted(database).growth,
@@ -124,7 +127,7 @@ function createTransactionView(txn: WriteTransaction): IndexedView {
 /** How many parts a collection has. Inside a write, it reads only the cells that differ from the committed ones. */
 export function sizeIn(view: ReadView, key: string, tag: PartTag): number {
   const { committed, wall } = view
-  if (isOrdered(tag)) return ranksOf(view, key, tag, wall).size
+  if (isOrdered(tag)) return getRankIndex(view, key, tag, wall).size
   if (!changesTtl(view, key)) {
     return sizeOfKey(committed, key, tag, wall) + growthOf(view, key, tag, wall)
   }
@@ -144,8 +147,12 @@ function changesTtl(view: ReadView, key: string): boolean {
     )
 }
 
-function* keysOf(replica: Replica, database: number, from = ''): Generator<string, undefined> {
-  const prefix = prefixOf(database)
+function* keysInDatabase(
+  replica: Replica,
+  database: number,
+  from = '',
+): Generator<string, undefined> {
+  const prefix = databasePrefix(database)
   for (const key of keysFrom(replica, from > prefix ? from : prefix)) {
     if (!key.startsWith(prefix)) break
     if (belongsToDatabase(database, key)) yield key

@@ -9,7 +9,7 @@ import type { Ranked, Ranks } from '../../core/data-types/index.ts'
 import { BY_TAG } from '../../api/data-types.ts'
 import type { PartTag } from '../../api/data-types.ts'
 import { Failure } from '../resp/reply.ts'
-import { prefixOf, userKey } from './databases.ts'
+import { databasePrefix, userKey } from './databases.ts'
 import { sizeIn } from './read-view.ts'
 import type { IndexedView, ReadView } from './read-view.ts'
 import {
@@ -68,7 +68,7 @@ export function pageOfKeys(
   { start, after, count }: { start: string; after: string | undefined; count: number },
   isWanted: (name: string, key: string) => boolean,
 ): Page<string> {
-  const prefix = prefixOf(database) + start
+  const prefix = databasePrefix(database) + start
   const next = after === undefined ? prefix : `${after}\0`
   const found: string[] = []
   let seen = 0

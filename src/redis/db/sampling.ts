@@ -5,7 +5,7 @@
 import type { PartTag } from '../../api/data-types.ts'
 import { cellPrefix, keyOfCell, readCellOf } from '../../core/data-types/index.ts'
 import type { CellValue } from '../../core/data-types/index.ts'
-import { belongsToDatabase, prefixOf } from './databases.ts'
+import { belongsToDatabase, databasePrefix } from './databases.ts'
 import type { ReadView } from './read-view.ts'
 import { keyExists } from './values.ts'
 
@@ -84,7 +84,7 @@ function sampleCellName(
 /** A visible, committed key of a database. Among collections, a larger one is more likely. Undefined if none was drawn. */
 export function sampleKey(view: ReadView, database: number): string | undefined {
   const { committed } = view
-  const prefix = prefixOf(database)
+  const prefix = databasePrefix(database)
   const cells = committed.ranksWith(cellPrefix(prefix).slice(0, -1))
   const all = committed.ranksWith(prefix)
   // In database 0, the cells and the other databases stand in the middle of the strings.

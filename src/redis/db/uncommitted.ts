@@ -2,7 +2,12 @@
  * How a write in the making differs from the committed map: in its keys, and in the sizes of its collections. Each change is read
  * once, so a transaction that counts after each of its writes takes linear time.
  */
-import { kindOf, keyOfCell, readCellOf, viewOf } from '../../core/data-types/index.ts'
+import {
+  visibleKeyType,
+  keyOfCell,
+  readCellOf,
+  createCommittedView,
+} from '../../core/data-types/index.ts'
 import type { MapView, WriteTransaction } from '../../core/data-types/index.ts'
 import type { PartTag } from '../../api/data-types.ts'
 import { RangeIndex } from '../../core/map/range-index.ts'
@@ -56,11 +61,11 @@ export class UncommittedKeys {
       this.#mark === undefined
         ? txn.namesChanged()
         : txn.mutations.slice(this.#mark).map(({ name }) => name)
-    const before = viewOf(txn.committed)
+    const before = createCommittedView(txn.committed)
     for (const key of new Set(Array.from(names, keyOfCell))) {
       if (!belongsToDatabase(this.#database, key)) continue
-      const wasThere = kindOf(before, key, txn.wall) !== undefined
-      this.#differences.set(key, kindOf(txn, key, txn.wall) !== undefined, wasThere)
+      const wasThere = visibleKeyType(before, key, txn.wall) !== undefined
+      this.#differences.set(key, visibleKeyType(txn, key, txn.wall) !== undefined, wasThere)
       if (wasThere || this.#isAdded.has(key)) continue
       this.#isAdded.add(key)
       this.#added.insert({ key })
@@ -85,7 +90,7 @@ export function growthOf(view: MapView, key: string, tag: PartTag, wall: number)
   const all = PARTS.get(view) ?? new Map<string, Parts>()
   const parts = all.get(tag + key) ?? { differences: new Differences(), read: new Map() }
   PARTS.set(view, all.set(tag + key, parts))
-  const before = viewOf(view.committed)
+  const before = createCommittedView(view.committed)
   for (const log of logs) {
     for (const name of log.slice(parts.read.get(log))) {
       const shows = (one: MapView): boolean => readCellOf(one, key, name, wall) !== undefined

@@ -1,5 +1,10 @@
 /** Strings and expiry times in the form of Redis. */
-import { bytesOf, expiryOf, kindOf, readCellOf } from '../../core/data-types/index.ts'
+import {
+  cellValueBytes,
+  keyExpiryTime,
+  visibleKeyType,
+  readCellOf,
+} from '../../core/data-types/index.ts'
 import type { CellValue, KeyKind, WriteTransaction } from '../../core/data-types/index.ts'
 import type { ReadView } from './read-view.ts'
 import { Failure } from '../resp/reply.ts'
@@ -9,7 +14,7 @@ export const WRONG_TYPE = 'WRONGTYPE Operation against a key holding the wrong k
 /** The string of a key; undefined if the key does not exist. Throws WRONGTYPE for a collection. */
 export function stringAt(view: ReadView, key: string): CellValue | undefined {
   const value = readCellOf(view, key, key, view.wall)
-  if (value === undefined && view.hasKinds && kindOf(view, key, view.wall) !== undefined) {
+  if (value === undefined && view.hasKinds && visibleKeyType(view, key, view.wall) !== undefined) {
     throw new Failure(WRONG_TYPE)
   }
   return value
@@ -17,12 +22,12 @@ export function stringAt(view: ReadView, key: string): CellValue | undefined {
 
 export function bytesAt(view: ReadView, key: string): Uint8Array | null {
   const value = stringAt(view, key)
-  return value === undefined ? null : bytesOf(value)
+  return value === undefined ? null : cellValueBytes(value)
 }
 
 /** Whether the key exists. Throws WRONGTYPE if it has another type. */
 export function existsWithType(view: ReadView, key: string, kind: KeyKind): boolean {
-  const found = kindOf(view, key, view.wall)
+  const found = visibleKeyType(view, key, view.wall)
   if (found === undefined) return false
   if (found !== kind) throw new Failure(WRONG_TYPE)
   return true
@@ -30,9 +35,9 @@ export function existsWithType(view: ReadView, key: string, kind: KeyKind): bool
 
 /** When a key expires, wall-clock milliseconds. 0 for never, and for a key that has expired: what is written next is a new key. */
 export function expiryAt(view: ReadView, key: string): number {
-  return expiryOf(view, key, view.wall)
+  return keyExpiryTime(view, key, view.wall)
 }
 
 export function keyExists(txn: WriteTransaction | ReadView, key: string): boolean {
-  return kindOf(txn, key, txn.wall) !== undefined
+  return visibleKeyType(txn, key, txn.wall) !== undefined
 }

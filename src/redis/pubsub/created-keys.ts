@@ -16,7 +16,7 @@ export class CreatedKeys {
   }
 
   /** Wraps a write so that it records the keys that it creates. It returns the write itself if nobody needs them. */
-  observe(command: WriteCommand, args: Arguments, write: Write): Write {
+  trackCreatedKeys(command: WriteCommand, args: Arguments, write: Write): Write {
     const needsAbsence = isWriteIfAbsent(command, args)
     if (needsAbsence) this.#host.warnIfSyncing(args.upperCase(0))
     const claims = needsAbsence && isSetIfAbsent(command, args)
@@ -35,7 +35,7 @@ export class CreatedKeys {
   }
 
   /** Announces the created keys, when the writes are on the disk. */
-  done(): void {
+  emitCreated(): void {
     for (const { key, claimed } of this.#created) {
       this.#host.accessEvents.emit('new', key)
       if (claimed !== undefined) this.#host.claims.add(key, claimed)

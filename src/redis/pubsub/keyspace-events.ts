@@ -7,7 +7,7 @@
 import { BY_TAG } from '../../api/data-types.ts'
 import {
   cellName,
-  isOver,
+  isKeyTtlExpired,
   isTombstone,
   isVisible,
   keyTtlOf,
@@ -172,7 +172,7 @@ function causeOfExpiry(
   const expired = all.filter(({ deadline }) => deadline <= view.wall)
   const [latest] = expired.sort((a, b) => b.deadline - a.deadline)
   if (latest !== undefined) return latest
-  if (isOver(view, key, view.wall)) return keyTtlOf(view, key)!.item
+  if (isKeyTtlExpired(view, key, view.wall)) return keyTtlOf(view, key)!.item
   // A string of format 1 has its own TTL.
   const strings = cell === undefined ? values.filter((item) => !isVisible(item, view.wall)) : []
   return strings.sort((a, b) => b.expiry - a.expiry)[0]

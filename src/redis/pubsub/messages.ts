@@ -105,11 +105,11 @@ export class FleetMessages {
 
   /** Announces the subscriptions here, which a new peer may not know yet. */
   peerConnected(): void {
-    this.subscriptionsChanged(GOSSIP_SETTLE_MS)
+    this.onSubscriptionsChanged(GOSSIP_SETTLE_MS)
   }
 
   /** The subscriptions here have changed, or a new peer may need them. */
-  subscriptionsChanged(waitMs = ANNOUNCE_DELAY_MS): void {
+  onSubscriptionsChanged(waitMs = ANNOUNCE_DELAY_MS): void {
     const at = performance.now() + waitMs
     if (this.#host.send === undefined || at >= this.#announceAt) return
     clearTimeout(this.#timer)
@@ -119,12 +119,12 @@ export class FleetMessages {
 
   #announceSubscriptions(): void {
     this.#announceAt = Infinity
-    const audience = audienceOf(this.#host)
+    const audience = localSubscriptionSummary(this.#host)
     const isEmpty = isNobody(audience)
     if (isEmpty && !this.#isRemembered) return
     this.#isRemembered = !isEmpty
     this.#host.send?.(Post.encode({ said: [], audience }))
-    if (!isEmpty) this.subscriptionsChanged(ANNOUNCE_INTERVAL_MS)
+    if (!isEmpty) this.onSubscriptionsChanged(ANNOUNCE_INTERVAL_MS)
   }
 
   /** A pub/sub payload of another daemon. False if it is malformed. */
@@ -167,12 +167,15 @@ export class FleetMessages {
 
   #recordAudience(author: string, audience: Audience): void {
     const patterns: Listeners['patterns'] = new Map()
-    for (const [pattern, count] of countsOf(audience.patterns)) {
+    for (const [pattern, count] of subscriberCounts(audience.patterns)) {
       patterns.set(pattern, { matches: compileGlob(pattern), count })
     }
     this.#daemons.delete(author)
     if (isNobody(audience)) return
-    const [channels, shards] = [countsOf(audience.channels), countsOf(audience.shards)]
+    const [channels, shards] = [
+      subscriberCounts(audience.channels),
+      subscriberCounts(audience.shards),
+    ]
     this.#daemons.set(author, { channels, patterns, shards, at: performance.now() })
     for (const oldest of this.#daemons.keys()) {
       if (this.#daemons.size <= DAEMONS_MAX) break
@@ -235,7 +238,7 @@ function isNobody({ channels, patterns, shards }: Audience): boolean {
   return channels.length + patterns.length + shards.length === 0
 }
 
-function audienceOf(host: FleetMessagesHost): Audience {
+function localSubscriptionSummary(host: FleetMessagesHost): Audience {
   let room = PAYLOAD_BYTES_MAX
   const listed = (counts: Counts): Audience['channels'] => {
     const all: Audience['channels'] = []
@@ -253,6 +256,6 @@ function audienceOf(host: FleetMessagesHost): Audience {
   }
 }
 
-function countsOf(listeners: Audience['channels']): Counts {
+function subscriberCounts(listeners: Audience['channels']): Counts {
   return new Map(listeners.map(({ name, count }) => [toBinary(name), count]))
 }

@@ -41,8 +41,8 @@ export class PostQueue {
   add(author: string, post: WaitingPost): void {
     const waiting = this.#byAuthor.get(author)
     if (waiting === undefined && this.#isDue(post)) return post.deliver()
-    if (this.#bytes + sizeOf(post) > BYTES_MAX) return post.drop()
-    this.#bytes += sizeOf(post)
+    if (this.#bytes + estimatePostBytes(post) > BYTES_MAX) return post.drop()
+    this.#bytes += estimatePostBytes(post)
     if (waiting === undefined) void this.#drain(author, [post])
     else waiting.push(post)
   }
@@ -58,7 +58,7 @@ export class PostQueue {
       // The question fails if the daemon stops, or its store has failed.
       if (isAlive && !this.#isDue(post))
         isAlive = await this.#order.follow(author, post.dot!).catch(() => false)
-      this.#bytes -= sizeOf(post)
+      this.#bytes -= estimatePostBytes(post)
       if (isAlive) post.deliver()
       else post.drop()
     }
@@ -66,6 +66,6 @@ export class PostQueue {
   }
 }
 
-function sizeOf({ bytes }: WaitingPost): number {
+function estimatePostBytes({ bytes }: WaitingPost): number {
   return bytes + OVERHEAD_BYTES
 }

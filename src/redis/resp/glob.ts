@@ -7,7 +7,7 @@ type Part = '*' | '?' | ((character: string) => boolean)
 
 /** The time is proportional to the length of the text times that of the pattern, whatever they are. */
 export function compileGlob(pattern: string): (text: string) => boolean {
-  const parts = partsOf(pattern)
+  const parts = parseGlob(pattern)
   return (text) => matches(parts, text)
 }
 
@@ -39,14 +39,14 @@ function matches(parts: readonly Part[], text: string): boolean {
   return part === parts.length
 }
 
-function partsOf(pattern: string): Part[] {
+function parseGlob(pattern: string): Part[] {
   const parts: Part[] = []
   let at = 0
   while (at < pattern.length) {
     const character = pattern[at]!
     if (character === '*' || character === '?') parts.push(character)
     else if (character === '[') {
-      const { part, end } = classOf(pattern, at + 1)
+      const { part, end } = parseCharacterClass(pattern, at + 1)
       parts.push(part)
       at = end
     } else {
@@ -60,7 +60,7 @@ function partsOf(pattern: string): Part[] {
 }
 
 /** Like Redis: a class without its end reaches to the end of the pattern. */
-function classOf(pattern: string, from: number): { part: Part; end: number } {
+function parseCharacterClass(pattern: string, from: number): { part: Part; end: number } {
   let at = from
   const isNot = pattern[at] === '^'
   if (isNot) at++

@@ -8,7 +8,7 @@ const BLANKS = /[ \t-\r\0]*/y
 /** The words of a line. Undefined if a quote does not end, or if text follows it directly. */
 export function splitInline(line: string): string[] | undefined {
   const words: string[] = []
-  let at = skip(line, 0)
+  let at = skipBlanks(line, 0)
   while (at < line.length) {
     let word = ''
     for (;;) {
@@ -18,17 +18,17 @@ export function splitInline(line: string): string[] | undefined {
       const [all, double, single, plain = ''] = match
       at += all.length
       word += plain + unescape(double) + (single?.replaceAll("\\'", "'") ?? '')
-      const isEnd = skip(line, at) > at || at === line.length
+      const isEnd = skipBlanks(line, at) > at || at === line.length
       if (isEnd) break
       if (plain === '') return undefined
     }
     words.push(word)
-    at = skip(line, at)
+    at = skipBlanks(line, at)
   }
   return words
 }
 
-function skip(line: string, at: number): number {
+function skipBlanks(line: string, at: number): number {
   BLANKS.lastIndex = at
   return at + (BLANKS.exec(line)?.[0].length ?? 0)
 }

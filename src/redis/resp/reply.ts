@@ -48,7 +48,10 @@ export interface AggregateReply {
   readonly items: readonly Reply[]
 }
 
-export function aggregate(shape: AggregateReply['shape'], items: readonly Reply[]): AggregateReply {
+export function aggregateReply(
+  shape: AggregateReply['shape'],
+  items: readonly Reply[],
+): AggregateReply {
   return { shape, items }
 }
 

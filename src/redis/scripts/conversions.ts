@@ -1,6 +1,6 @@
 /** Replies of commands for Lua, and values of Lua as replies, by the rules of Redis. */
 import { latin1Of } from '../../util/latin1.ts'
-import { Failure, Scalar, aggregate, Status } from '../resp/reply.ts'
+import { Failure, Scalar, aggregateReply, Status } from '../resp/reply.ts'
 import type { Protocol, Reply } from '../resp/reply.ts'
 import {
   encodeDouble,
@@ -52,7 +52,7 @@ export function replyOf(tokens: Tokens): Reply {
     if (sign === '=') return new Scalar(sign, String(content))
     if (sign === '*' || sign === '%' || sign === '~') {
       const items = Array.from({ length: Number(content) }, next)
-      return sign === '*' ? items : aggregate(sign === '%' ? 'map' : 'set', items)
+      return sign === '*' ? items : aggregateReply(sign === '%' ? 'map' : 'set', items)
     }
     const line = String(content)
       .split('\0', 1)[0]!

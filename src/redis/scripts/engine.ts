@@ -9,7 +9,7 @@ import { readFileSync } from 'node:fs'
 import { excludeFromMemoryLimit } from '../../util/uncounted-memory.ts'
 import { decodeTokens, decodeWords, encodeWords } from './abi.ts'
 import type { Tokens } from './abi.ts'
-import { metered } from './metering.ts'
+import { injectMetering } from './metering.ts'
 import { PRELUDE } from './prelude.ts'
 
 /** The types of Node lack it. */
@@ -70,7 +70,7 @@ let compiled: object | undefined
 
 function compile(): object {
   const file = new URL('redis_lua.wasm', import.meta.resolve('lua-redis-wasm'))
-  return new WebAssembly.Module(metered(readFileSync(file), TICK_IMPORT))
+  return new WebAssembly.Module(injectMetering(readFileSync(file), TICK_IMPORT))
 }
 
 export class Engine {

@@ -64,31 +64,32 @@ interface Probes {
 }
 
 /** `tick` is the index of an imported function that takes one i32, and returns nothing. It is called with 0. */
-export function metered(wasm: Uint8Array, tick: number): Uint8Array {
+export function injectMetering(wasm: Uint8Array, tick: number): Uint8Array {
   const reader = new Reader(wasm)
-  const parts = [reader.take(HEADER_BYTES)]
+  const parts = [reader.readBytes(HEADER_BYTES)]
   let probes: Probes | undefined
   while (!reader.isAtEnd) {
     const id = reader.byte()
-    const section = new Reader(reader.take(reader.integer()))
+    const section = new Reader(reader.readBytes(reader.readLeb128()))
     let content: Uint8Array[]
     if (id === GLOBAL_SECTION) {
-      const count = section.integer()
-      probes = probesOf(count, count + 1, tick)
+      const count = section.readLeb128()
+      probes = buildMeteringProbes(count, count + 1, tick)
       const added = Uint8Array.of(...MUTABLE_I32, ...MUTABLE_I32)
-      content = [encodeLeb128(count + 2), section.rest(), added]
+      content = [encodeLeb128(count + 2), section.remainingBytes(), added]
     } else if (id === CODE_SECTION) {
-      const count = section.integer()
-      const next = (): Uint8Array => meteredFunction(section.take(section.integer()), probes!)
+      const count = section.readLeb128()
+      const next = (): Uint8Array =>
+        meteredFunction(section.readBytes(section.readLeb128()), probes!)
       content = [encodeLeb128(count), ...Array.from({ length: count }, next)]
-    } else content = [section.rest()]
+    } else content = [section.remainingBytes()]
     parts.push(Uint8Array.of(id), withLengthPrefix(content))
   }
   return Buffer.concat(parts)
 }
 
 /** `left` and `length` are the indexes of two new globals: the iterations until the next tick, and a temporary. */
-function probesOf(left: number, length: number, tick: number): Probes {
+function buildMeteringProbes(left: number, length: number, tick: number): Probes {
   const get = (index: number): number[] => [GLOBAL_GET, ...encodeLeb128(index)]
   const set = (index: number): number[] => [GLOBAL_SET, ...encodeLeb128(index)]
   const constant = (value: number): number[] => [I32_CONST, ...encodeLeb128(value)]
@@ -112,16 +113,17 @@ function meteredFunction(body: Uint8Array, { inLoop, beforeCopy }: Probes): Uint
     copied = at
   }
   // Each group of locals has a count and a type.
-  reader.skipIntegers(2 * reader.integer())
+  reader.skipIntegers(2 * reader.readLeb128())
   while (!reader.isAtEnd) {
     const { at } = reader
     const opcode = reader.byte()
     const integers = INTEGERS_AFTER[opcode]
     if (integers !== undefined) reader.skipIntegers(integers)
-    else if (opcode === BR_TABLE) reader.skipIntegers(reader.integer() + 1)
-    else if (opcode === F32_CONST || opcode === F64_CONST) reader.take(opcode === F32_CONST ? 4 : 8)
+    else if (opcode === BR_TABLE) reader.skipIntegers(reader.readLeb128() + 1)
+    else if (opcode === F32_CONST || opcode === F64_CONST)
+      reader.readBytes(opcode === F32_CONST ? 4 : 8)
     else {
-      const second = opcode === PREFIX ? reader.integer() : Infinity
+      const second = opcode === PREFIX ? reader.readLeb128() : Infinity
       if (second === MEMORY_COPY || second === MEMORY_FILL) {
         reader.skipIntegers(second === MEMORY_COPY ? 2 : 1)
         insert(at, beforeCopy)
@@ -164,20 +166,20 @@ class Reader {
   }
 
   /** An unsigned LEB128. */
-  integer(): number {
+  readLeb128(): number {
     const byte = this.byte()
-    return byte >= 0x80 ? byte - 0x80 + 0x80 * this.integer() : byte
+    return byte >= 0x80 ? byte - 0x80 + 0x80 * this.readLeb128() : byte
   }
 
   skipIntegers(count: number): void {
-    for (let left = count; left > 0; left--) this.integer()
+    for (let left = count; left > 0; left--) this.readLeb128()
   }
 
-  take(length: number): Uint8Array {
+  readBytes(length: number): Uint8Array {
     return this.#bytes.subarray(this.at, (this.at += length))
   }
 
-  rest(): Uint8Array {
+  remainingBytes(): Uint8Array {
     return this.#bytes.subarray(this.at)
   }
 }

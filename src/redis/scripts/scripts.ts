@@ -37,7 +37,7 @@ class Cache {
   readonly scripts = new Map<string, Script>()
   #bytes = 0
 
-  use(sha: string): Script | undefined {
+  getAndTouch(sha: string): Script | undefined {
     const script = this.scripts.get(sha)
     if (script !== undefined) this.add(script)
     return script
@@ -72,12 +72,12 @@ export class Scripts {
     return this.#caches.load.scripts.size + this.#caches.eval.scripts.size
   }
 
-  budget(): TimeBudget {
+  createTimeBudget(): TimeBudget {
     return { ms: this.budgetMs, usedMs: 0 }
   }
 
   find(sha: string): Script | undefined {
-    return this.#caches.load.use(sha) ?? this.#caches.eval.use(sha)
+    return this.#caches.load.getAndTouch(sha) ?? this.#caches.eval.getAndTouch(sha)
   }
 
   /** Throws a `Failure` if it does not compile. */
@@ -122,7 +122,7 @@ export class Scripts {
     const script = { sha, ...withoutShebang(latin1Of(bytes)) }
     const job = { source: script.source, keys: [], args: [], runs: false, bytesMax: 0 }
     try {
-      const [outcome, problem] = this.#lua.run(job, this.budget(), NO_HOST)
+      const [outcome, problem] = this.#lua.run(job, this.createTimeBudget(), NO_HOST)
       if (outcome === '_') return script
       throw new Failure(`ERR Error compiling script (new function): ${problem}`)
     } catch (error) {

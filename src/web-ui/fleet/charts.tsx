@@ -1,7 +1,7 @@
 /** The last hour as lines. */
 import uPlot from 'uplot'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { number } from '../../text/quantities.ts'
+import { formatNumber } from '../../text/quantities.ts'
 import type { LastHour, HourSample } from '../../api/daemon.ts'
 import type { Refused } from '../server.ts'
 import { moment } from '../time.tsx'
@@ -126,7 +126,7 @@ function shown(value: number | null | undefined): string {
   if (value === undefined || value === null) return '–'
   return value > 0 && value < 10 && !Number.isInteger(value)
     ? value.toFixed(1)
-    : number(Math.round(value))
+    : formatNumber(Math.round(value))
 }
 
 const SHORT = new Intl.NumberFormat('en-US', { notation: 'compact' })

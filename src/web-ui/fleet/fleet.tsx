@@ -1,5 +1,5 @@
 /** The fleet at a glance: has it converged, who is missing or behind, the last hour, and what to do. */
-import { formatByteSize, number } from '../../text/quantities.ts'
+import { formatByteSize, formatNumber } from '../../text/quantities.ts'
 import type { ConvergedFleet, LastHour, Member, Status } from '../../api/daemon.ts'
 import { Charts } from './charts.tsx'
 import { Findings } from './findings.tsx'
@@ -81,7 +81,7 @@ function Figures({ status, hour }: { status: Status; hour: LastHour | undefined 
   const seconds = (hour?.intervalMs ?? 1_000) / 1_000
   const rate = last === undefined ? '–' : perSecond(last.changes / seconds)
   const figures = [
-    ['Keys', number(status.keys)],
+    ['Keys', formatNumber(status.keys)],
     ['Changes / s', rate],
     ['On disk', formatByteSize(status.store.sizeBytes)],
   ]
@@ -98,5 +98,5 @@ function Figures({ status, hour }: { status: Status; hour: LastHour | undefined 
 }
 
 function perSecond(rate: number): string {
-  return rate > 0 && rate < 10 ? rate.toFixed(1) : number(Math.round(rate))
+  return rate > 0 && rate < 10 ? rate.toFixed(1) : formatNumber(Math.round(rate))
 }

@@ -2,7 +2,7 @@
 import { useMemo, useState } from 'preact/hooks'
 import type { Leaf, LeafList } from '../../api/daemon.ts'
 import { leafCells, leafProblemText, describeLeafProblem } from '../../text/leaves.ts'
-import { number } from '../../text/quantities.ts'
+import { formatNumber } from '../../text/quantities.ts'
 import { formatFirstNames } from '../../text/some-of.ts'
 import { usePolled } from '../hooks.ts'
 import { askJson } from '../server.ts'
@@ -40,8 +40,8 @@ export function LeavesView() {
       <h3>
         Leaves{' '}
         <span class="count">
-          {number(list.listed)} · {number(list.connected)} connected · {number(troubled)} with
-          problems
+          {formatNumber(list.listed)} · {formatNumber(list.connected)} connected ·{' '}
+          {formatNumber(troubled)} with problems
         </span>
       </h3>
       <input

@@ -1,5 +1,5 @@
 /** The state of a member, as text. */
-import { count, span } from '../../text/quantities.ts'
+import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import type { Member, PeerStatus, Status } from '../../api/daemon.ts'
 
 export type Level = 'good' | 'busy' | 'bad' | 'quiet'
@@ -23,7 +23,7 @@ export function memberState(
 ): MemberState {
   const { state, lastSeen } = member
   const reason = member.reason === undefined ? {} : { reason: member.reason }
-  const since = lastSeen === undefined ? '' : ` for ${span(now - lastSeen)}`
+  const since = lastSeen === undefined ? '' : ` for ${formatTimeSpan(now - lastSeen)}`
   switch (state) {
     case 'self':
       return ownState(status)
@@ -64,15 +64,19 @@ function linkedState(
   if (peer === undefined) return { ...linked, details: 'not compared yet' }
   const { unansweredMs = 0, dotsBehind = 0, behindMs, lastDigest } = peer
   if (unansweredMs >= SILENT_MS) {
-    return { level: 'bad', state: 'Unresponsive', details: `no response for ${span(unansweredMs)}` }
+    return {
+      level: 'bad',
+      state: 'Unresponsive',
+      details: `no response for ${formatTimeSpan(unansweredMs)}`,
+    }
   }
   if (keepsUp) return { level: 'good', state: 'Connected', details: 'up to date' }
   if (lastDigest === undefined) return { ...linked, details: 'not compared yet' }
   const details = [
-    ...(behind > 0 ? [`${count(behind, 'change')} behind`] : []),
+    ...(behind > 0 ? [`${formatCount(behind, 'change')} behind`] : []),
     ...(dotsBehind > 0
       ? [
-          `${count(dotsBehind, 'change')} ahead${behindMs === undefined ? '' : `, for ${span(behindMs)}`}`,
+          `${formatCount(dotsBehind, 'change')} ahead${behindMs === undefined ? '' : `, for ${formatTimeSpan(behindMs)}`}`,
         ]
       : []),
   ]

@@ -1,5 +1,5 @@
 /** Each daemon of the fleet: its state and its replication lag. */
-import { number } from '../../text/quantities.ts'
+import { formatNumber } from '../../text/quantities.ts'
 import type { Member, PeerStatus, Status } from '../../api/daemon.ts'
 import { memberState } from './member-state.ts'
 import type { NameOf } from '../names.ts'
@@ -21,9 +21,9 @@ export function Members({ members, ...context }: Context & { members: readonly M
   const missing = present.filter(isMissing).length
   const behind = present.filter((one) => !isMissing(one) && behindOf(one, keepsUp) > 0).length
   const counts = [
-    number(present.length),
-    ...(missing === 0 ? [] : [`${number(missing)} missing`]),
-    ...(behind === 0 ? [] : [`${number(behind)} behind`]),
+    formatNumber(present.length),
+    ...(missing === 0 ? [] : [`${formatNumber(missing)} missing`]),
+    ...(behind === 0 ? [] : [`${formatNumber(behind)} behind`]),
   ]
   return (
     <section class="panel">
@@ -91,7 +91,7 @@ function Row({
         {reason !== undefined && <small>{reason}</small>}
       </td>
       <td class="number">
-        {behind === undefined ? '–' : number(behindOf(member, context.keepsUp))}
+        {behind === undefined ? '–' : formatNumber(behindOf(member, context.keepsUp))}
       </td>
       <td class="wide mono">{addresses[0]?.replace(/\/p2p\/.*/, '') ?? '–'}</td>
       <td class="wide">{release ?? '–'}</td>

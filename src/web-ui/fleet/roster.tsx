@@ -1,6 +1,6 @@
 /** Who is invited or removed, and who has not confirmed a removal. */
 import { memberState, ticketState } from '../../text/roster.ts'
-import { count, number, span } from '../../text/quantities.ts'
+import { formatCount, formatNumber, formatTimeSpan } from '../../text/quantities.ts'
 import type { RosterSummary } from '../../api/roster.ts'
 import type { Level } from './member-state.ts'
 import { Sign } from '../signs.tsx'
@@ -30,7 +30,7 @@ function rowsOf({ pending, invited, removed }: RosterSummary, now: number): Row[
       name,
       level: unconfirmed > 0 ? 'busy' : 'quiet',
       state: 'Removed',
-      detail: `${span(now - at)} ago, ${unconfirmed > 0 ? `not confirmed by ${count(unconfirmed, 'member')}` : 'confirmed by all'}`,
+      detail: `${formatTimeSpan(now - at)} ago, ${unconfirmed > 0 ? `not confirmed by ${formatCount(unconfirmed, 'member')}` : 'confirmed by all'}`,
     })),
   ]
 }
@@ -43,7 +43,8 @@ export function Roster({ roster, now }: { roster: RosterSummary; now: number }) 
       <h3>
         Roster{' '}
         <span class="count">
-          {count(members, 'member')} · {number(invited)} invited · {number(removed)} removed
+          {formatCount(members, 'member')} · {formatNumber(invited)} invited ·{' '}
+          {formatNumber(removed)} removed
         </span>
       </h3>
       {rows.length > 0 && (

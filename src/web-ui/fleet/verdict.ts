@@ -1,5 +1,5 @@
 /** Has the fleet converged? What one daemon knows of it, in a sentence. */
-import { count, span } from '../../text/quantities.ts'
+import { formatCount, formatTimeSpan } from '../../text/quantities.ts'
 import type { ConvergedFleet, LastHour, Member, Status } from '../../api/daemon.ts'
 
 export interface Verdict {
@@ -23,7 +23,7 @@ export function verdictOf(
   if (status.leaf !== undefined) return leafVerdict(status)
   const present = members.filter(({ state }) => state !== 'replaced')
   const missing = present.filter(isMissing)
-  const all = count(present.length, 'daemon')
+  const all = formatCount(present.length, 'daemon')
   if (status.completeness.state === 'syncing') {
     const detail = `${status.name} is still copying the map. Missing keys may arrive soon.`
     return { level: 'busy', title: 'Syncing', detail }
@@ -53,8 +53,8 @@ export function verdictOf(
     return { level: 'good', title: 'Converged', detail: `All ${all} have the same data.` }
   }
   const late = fleet.laggards.map(({ lacking = 0, missingMs, ...who }) => {
-    const lag = lacking === 0 ? '' : ` lacks ${count(lacking, 'change')}`
-    const age = missingMs === undefined || lag === '' ? '' : `, for ${span(missingMs)}`
+    const lag = lacking === 0 ? '' : ` lacks ${formatCount(lacking, 'change')}`
+    const age = missingMs === undefined || lag === '' ? '' : `, for ${formatTimeSpan(missingMs)}`
     return `${nameOf({ ...who, addresses: [] })}${lag}${age}`
   })
   const detail =

@@ -1,6 +1,6 @@
 /** The TTL of a key, and the form that changes it. */
 import { useState } from 'preact/hooks'
-import { span } from '../../text/quantities.ts'
+import { formatTimeSpan } from '../../text/quantities.ts'
 import { parseDuration } from '../../config/units.ts'
 import { Failure, useAction } from '../action.tsx'
 import { write } from '../server.ts'
@@ -34,7 +34,9 @@ export function Expiry({ name, at, isFixed, now, reload }: Props) {
     })
   }
   const when =
-    at === undefined ? 'never' : `in ${span(Math.max(0, at - now))}, at ${moment(at, now)}`
+    at === undefined
+      ? 'never'
+      : `in ${formatTimeSpan(Math.max(0, at - now))}, at ${moment(at, now)}`
   if (isFixed) return <span>{when}, fixed</span>
   return (
     <form class="expiry" onSubmit={set}>

@@ -3,7 +3,7 @@ import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { collectionSummary, counterText } from '../../text/data-types.ts'
 import { isCollection } from '../../api/data-types.ts'
 import type { KeyRow, Row } from '../../api/web-ui.ts'
-import { formatByteSize, count, number } from '../../text/quantities.ts'
+import { formatByteSize, formatCount, formatNumber } from '../../text/quantities.ts'
 import { RowPages } from './row-pages.ts'
 import { changes, rows, textOf } from '../server.ts'
 
@@ -169,7 +169,7 @@ function RowText({ row }: { row: Row }) {
         <span class="name folder">{row.name}</span>
         {row.keys !== undefined && (
           <span class="value">
-            {row.hasMore ? `${number(row.keys)}+ keys` : count(row.keys, 'key')}
+            {row.hasMore ? `${formatNumber(row.keys)}+ keys` : formatCount(row.keys, 'key')}
           </span>
         )}
         <span class="more" aria-hidden="true">

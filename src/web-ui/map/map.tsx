@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Row } from '../../api/web-ui.ts'
 import { folderEnds } from '../../text/folders.ts'
-import { number } from '../../text/quantities.ts'
+import { formatNumber } from '../../text/quantities.ts'
 import type { Member, Status } from '../../api/daemon.ts'
 import { DATABASE_NUMBERS, databaseOf, prefixOfDatabase, withoutDatabase } from './databases.ts'
 import { Entry } from './entry.tsx'
@@ -155,7 +155,7 @@ function Crumbs({ prefix, keys }: { prefix: string; keys: number | undefined }) 
   return (
     <nav class="crumbs" aria-label="Folders">
       <a href={`#map/${root}`}>
-        All keys{keys === undefined || root !== '' ? '' : ` (${number(keys)})`}
+        All keys{keys === undefined || root !== '' ? '' : ` (${formatNumber(keys)})`}
       </a>
       {parts.map((part, i) => (
         <a key={i} href={`#map/${root}${parts.slice(0, i + 1).join('')}`}>

@@ -8,7 +8,7 @@ import {
   labelOf,
 } from '../../api/data-types.ts'
 import type { Column } from '../../api/data-types.ts'
-import { capitalised } from '../../text/data-types.ts'
+import { capitalise } from '../../text/data-types.ts'
 import { Failure, useAction } from '../action.tsx'
 import { useFocus } from '../hooks.ts'
 import { databaseOf, prefixOfDatabase } from './databases.ts'
@@ -70,7 +70,7 @@ export function NewKey({ prefix, close, made }: Props) {
                 checked={kind === one}
                 onChange={() => setKind(one)}
               />
-              {capitalised(labelOf(one))}
+              {capitalise(labelOf(one))}
             </label>
           ))}
         </fieldset>

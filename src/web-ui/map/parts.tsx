@@ -2,8 +2,8 @@
 import { useEffect, useState } from 'preact/hooks'
 import { columnsOf } from '../../api/data-types.ts'
 import type { CollectionType, Column } from '../../api/data-types.ts'
-import { capitalised } from '../../text/data-types.ts'
-import { number } from '../../text/quantities.ts'
+import { capitalise } from '../../text/data-types.ts'
+import { formatNumber } from '../../text/quantities.ts'
 import { Failure, useAction } from '../action.tsx'
 import { shownValue } from './sibling.ts'
 import type { Sibling, Values } from './sibling.ts'
@@ -101,7 +101,7 @@ export function Parts({ name, type, entry, nameOf, reload }: Props) {
           <tr>
             {columns.map((column) => (
               <th key={column} scope="col">
-                {capitalised(column)}
+                {capitalise(column)}
               </th>
             ))}
             <th scope="col">
@@ -151,7 +151,7 @@ export function Parts({ name, type, entry, nameOf, reload }: Props) {
       )}
       {hasMore && (
         <p class="hint">
-          {number(parts.length)} of {number(size)} are shown.{' '}
+          {formatNumber(parts.length)} of {formatNumber(size)} are shown.{' '}
           <button type="button" onClick={() => setLimit(limit + STEP)}>
             Show more
           </button>

@@ -2,7 +2,7 @@
 import { collectionSummary } from '../../text/data-types.ts'
 import { isCollection } from '../../api/data-types.ts'
 import type { ValueKind } from '../../api/data-types.ts'
-import { count } from '../../text/quantities.ts'
+import { formatCount } from '../../text/quantities.ts'
 import { bytesOfBase64 } from '../server.ts'
 
 export interface Sibling {
@@ -31,5 +31,5 @@ export function shownValue(sibling: Sibling): string {
   const bytes = bytesOfBase64(valueBase64)
   const hex = Array.from(bytes.subarray(0, HEX_BYTES), (byte) => byte.toString(16).padStart(2, '0'))
   const more = bytes.length > HEX_BYTES ? ' …' : ''
-  return `${count(bytes.length, 'byte')} of binary data:\n${hex.join(' ')}${more}`
+  return `${formatCount(bytes.length, 'byte')} of binary data:\n${hex.join(' ')}${more}`
 }

@@ -1,6 +1,6 @@
 /** A string: shown as it is, and changed in place. */
 import { useMemo, useState } from 'preact/hooks'
-import { number } from '../../text/quantities.ts'
+import { formatNumber } from '../../text/quantities.ts'
 import { ValueEditor } from './value-editor.tsx'
 import { formattedJson } from './json.ts'
 import { shownValue } from './sibling.ts'
@@ -39,7 +39,8 @@ export function TextValue({ name, sibling, token, reload }: Props) {
       <pre tabIndex={0}>{isRaw ? raw : (formatted ?? raw)}</pre>
       {isLong && (
         <p class="hint">
-          These are the first {number(CHARACTERS_MAX)} of {number(shown.length)} characters.
+          These are the first {formatNumber(CHARACTERS_MAX)} of {formatNumber(shown.length)}{' '}
+          characters.
         </p>
       )}
       {value !== undefined && !isLong && (

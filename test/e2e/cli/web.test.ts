@@ -11,7 +11,7 @@ import { createInterface } from 'node:readline'
 import { chromium } from 'playwright-core'
 import type { Browser, Page } from 'playwright-core'
 
-import { prefixOf } from '../../../src/core/data-types/index.ts'
+import { databasePrefix } from '../../../src/core/data-types/index.ts'
 import { Stage } from '../../tools/demo/stage.ts'
 import { linked, PROJECT_ROOT, until, WAIT_MS } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
@@ -244,7 +244,7 @@ describe('hearsay web', function () {
 
     it('edits a field in place in another database, and keeps a concurrent value as a sibling', async () => {
       const { client } = stage.daemons[0]!
-      const key = Buffer.from(`${prefixOf(10)}cart`, 'latin1')
+      const key = Buffer.from(`${databasePrefix(10)}cart`, 'latin1')
       const hset = (value: string) =>
         client.batch([{ op: 'hset', key, field: bytes('f'), value: bytes(value) }])
       const edit = async (value: string): Promise<void> => {

@@ -109,18 +109,18 @@ describe('under a service manager', function () {
     let manager: ServiceManager | undefined
 
     const managerWith = (env: Record<string, string>) =>
-      (manager = ServiceManager.of({ PATH: process.env['PATH'], ...env }, log))
+      (manager = ServiceManager.fromEnvironment({ PATH: process.env['PATH'], ...env }, log))
 
     afterEach(async () => {
-      await manager?.stopping()
+      await manager?.notifyStopping()
     })
 
     it('is undefined without NOTIFY_SOCKET, and ignores the watchdog of another process', async () => {
-      assert.equal(ServiceManager.of({}, log), undefined)
+      assert.equal(ServiceManager.fromEnvironment({}, log), undefined)
       const env = { NOTIFY_SOCKET: notifySocket.path, WATCHDOG_USEC: '30000', WATCHDOG_PID: '1' }
       managerWith(env)
-      await manager?.ready(() => 'well')
-      await manager?.stopping()
+      await manager?.notifyReady(() => 'well')
+      await manager?.notifyStopping()
       assert.deepEqual([notifySocket.count('READY=1'), notifySocket.count('STOPPING=1')], [1, 1])
       assert.equal(notifySocket.count('WATCHDOG=1'), 0)
     })
@@ -129,8 +129,8 @@ describe('under a service manager', function () {
       lines.length = 0
       const env = { NOTIFY_SOCKET: path.join(dir, 'nobody'), WATCHDOG_USEC: '300000' }
       managerWith(env)
-      await manager?.ready(() => 'well')
-      await manager?.stopping()
+      await manager?.notifyReady(() => 'well')
+      await manager?.notifyStopping()
       assert.equal(lines.length, 1)
       assert.match(JSON.stringify(lines), /NOTIFY_FAILED/)
     })

@@ -8,7 +8,7 @@
  * - no blindness: nobody covers dots far beyond what their actor made (R15)
  * - and what `removals.ts` checks
  */
-import { intervalsIn } from '../../../src/core/dots/context.ts'
+import { intervalsOfActor } from '../../../src/core/dots/context.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { Intervals } from '../../../src/core/dots/intervals.ts'
 import { dotToMapKey } from '../../../src/core/map/item.ts'
@@ -102,7 +102,7 @@ export class Commits {
     const shrunk = intervals.subtract(before, set)
     // Only the revoked removal of items with a TTL takes dots back (E19).
     const tentative = [...node.live.replica.tentative.entries.values()].map((entry) =>
-      intervalsIn(decodeTentativeDots(entry), actor),
+      intervalsOfActor(decodeTentativeDots(entry), actor),
     )
     const lost = tentative.reduce((rest, dots) => intervals.subtract(rest, dots), shrunk)
     check(lost.length === 0, 'growth', () => `the context of ${node.id} shrank`)

@@ -9,7 +9,7 @@
  * its status says.
  */
 import type { ActorId } from '../../../src/core/dots/bytes.ts'
-import { peerOf } from '../../../src/core/dots/dot.ts'
+import { peerHashOfActor } from '../../../src/core/dots/dot.ts'
 import type { Dot } from '../../../src/core/dots/dot.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
@@ -154,7 +154,7 @@ export class OrderOracle implements Observer {
       .filter(({ id }) => members.some(({ peer }) => peer === id))
       .map((one) => this.#fleet.peerHashOf(one))
     for (const actor of pending.grown) {
-      if (excused.includes(peerOf(actor))) continue
+      if (excused.includes(peerHashOfActor(actor))) continue
       this.#checkPrefix(node, actor, pending)
       pending.grown.delete(actor)
     }

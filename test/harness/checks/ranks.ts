@@ -1,15 +1,15 @@
 /** The ranks of a sorted set or a list say what its cells say. */
 import type { MapView } from '../../../src/core/data-types/cells/map-view.ts'
-import { ranksOf } from '../../../src/core/data-types/read/ordered.ts'
+import { getRankIndex } from '../../../src/core/data-types/read/ordered.ts'
 import { entriesOf } from '../../../src/core/data-types/read/reading.ts'
-import { scoreOf } from '../../../src/core/data-types/read/scores.ts'
+import { mergeScores } from '../../../src/core/data-types/read/scores.ts'
 import { check } from './check-failure.ts'
 
 export function checkRanks(view: MapView, key: string, tag: 'score' | 'list', wall: number): void {
   const expected = Array.from(entriesOf(view, key, tag, wall), ({ field, value }) => {
-    return { field, score: tag === 'score' ? scoreOf(value) : 0 }
+    return { field, score: tag === 'score' ? mergeScores(value) : 0 }
   }).sort((a, b) => a.score - b.score || (a.field < b.field ? -1 : 1))
-  const ranks = ranksOf(view, key, tag, wall)
+  const ranks = getRankIndex(view, key, tag, wall)
   const found = ranks.slice(0, Infinity)
   const isRight =
     found.length === expected.length &&

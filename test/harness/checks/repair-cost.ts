@@ -3,9 +3,9 @@
  *
  * Every item is sent to each replica that lacks it, and little more than once: an interrupted session sends again what was
  * not committed. In addition each link needs some bytes in each repair interval: digests, and contexts if these differ. So
- * a repair that sends what the asker already has, or searches where nothing differs, exceeds the limit.
+ * a repair that sends what the initiator already has, or searches where nothing differs, exceeds the limit.
  *
- * The answer to the range step sends the items of a key even if the asker has seen them removed, or has another content of
+ * The answer to the range step sends the items of a key even if the initiator has seen them removed, or has another content of
  * their dots. This may happen once in each direction of each link, as much as one answer may have. While removals are held
  * back (R13), the peers differ, and each range step asks the same again.
  *

@@ -4,7 +4,7 @@ import type { Operation, ScanOptions } from '../../../src/api/daemon.ts'
 import { COLLECTIONS } from '../../../src/api/data-types.ts'
 import { Requests } from '../../../src/control/client/requests.ts'
 import { queryOf } from '../../../src/control/format/percent.ts'
-import { DATABASES, prefixOf } from '../../../src/core/data-types/index.ts'
+import { DATABASES, databasePrefix } from '../../../src/core/data-types/index.ts'
 import { fromBinary as bytes, toBinary } from '../../../src/core/dots/bytes.ts'
 import { Replica } from '../../../src/core/map/replica.ts'
 import { collect } from '../../harness/control.ts'
@@ -141,7 +141,7 @@ function randomQueries(served: ServedMap): void {
     for (let n = 0; n < 400; n++) {
       const database = random.pick(DATABASE_NUMBERS)
       const name = word(random, 1, 4)
-      const whole = prefixOf(database) + name
+      const whole = databasePrefix(database) + name
       if (used.has(whole) || (!hasKeysWithCellPrefix && name.startsWith('\0\xff'))) continue
       used.add(whole)
       const key = bytes(whole)
@@ -252,7 +252,7 @@ describeEachMap('queries', (served) => {
       })
     }
     const [field, value] = [bytes('f'), bytes('v')]
-    await served.map.put(bytes(`${prefixOf(1)}key`), value)
+    await served.map.put(bytes(`${databasePrefix(1)}key`), value)
     const costs = async (first: number, end: number): Promise<number[]> => {
       const names = Array.from({ length: end - first }, (_, n) => 10_000 + first + n)
       await served.map.write(

@@ -1,7 +1,7 @@
 /** The chunks of listings, exports and watches: what is in them, and how much is made at once. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { stopping } from '../../../src/control/server/context.ts'
+import { stoppingError } from '../../../src/control/server/context.ts'
 import { exportedLines, isLong } from '../../../src/control/format/export-lines.ts'
 import { CHUNK_BYTES, SCAN_KEYS_MAX } from '../../../src/control/format/limits.ts'
 import { COLLECTIONS } from '../../../src/api/data-types.ts'
@@ -30,7 +30,7 @@ const names = (count: number): string[] => Array.from({ length: count }, (_, n) 
 /** It aborts only if the code under test lets the event loop turn. */
 function stopsInNextTurn(): AbortSignal {
   const stop = new AbortController()
-  setImmediate(() => stop.abort(stopping()))
+  setImmediate(() => stop.abort(stoppingError()))
   return stop.signal
 }
 
@@ -214,7 +214,7 @@ describeOneMap('control: the lines of a watch', (served) => {
     assert.deepEqual([await sentIn(0), await sentIn(999), await sentIn(1)], ['\n', '', '\n'])
     await map.delete(utf8('k'))
     assert.match(await sentIn(0), /^\{"key":"k","siblings":\[\],"cursor":"[\w-]+"\}\n$/)
-    stop.abort(stopping())
+    stop.abort(stoppingError())
     assert.equal(await sentIn(0), STOPPED)
     await reading
     assert.equal(time.timers(), 0, 'a timer is left')

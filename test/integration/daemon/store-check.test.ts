@@ -11,7 +11,7 @@ import { CoreDriver } from '../../../src/daemon/engine/core-driver.ts'
 import { loadEngine } from '../../../src/daemon/engine/load-engine.ts'
 import { createDaemon } from '../../../src/daemon.ts'
 import { clusterOf, peerHash } from '../../../src/daemon/engine/cluster.ts'
-import { pacer, StoreChecker } from '../../../src/daemon/engine/store-check.ts'
+import { createPacer, StoreChecker } from '../../../src/daemon/engine/store-check.ts'
 import type { Transport } from '../../../src/net/transport.ts'
 import { openDataDirectory } from '../../../src/store/data-dir.ts'
 import type { DataDirectory } from '../../../src/store/data-dir.ts'
@@ -243,7 +243,7 @@ describe('the check of a running store', () => {
 
   it('rate-limits a scrub with an abortable pause', async () => {
     const end = new AbortController()
-    const pause = pacer(1000, end.signal)(900)
+    const pause = createPacer(1000, end.signal)(900)
     assert.ok(pause !== undefined, 'no pause after 900 bytes, at 1,000 bytes a second')
     end.abort()
     await assert.rejects(pause, { name: 'AbortError' })

@@ -8,7 +8,7 @@ import { existsSync, statSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import type { IncomingMessage } from 'node:http'
 import { text } from 'node:stream/consumers'
-import { examine } from '../../../src/cli/commands/doctor.ts'
+import { collectFindings } from '../../../src/cli/commands/doctor.ts'
 import { startWeb } from '../../../src/cli/web/server.ts'
 import { connect } from '../../../src/client/index.ts'
 import { resolveConfig } from '../../../src/config/resolve.ts'
@@ -134,7 +134,7 @@ describe('read-only sockets', function () {
     assert.deepEqual([await map.get('k'), await map.smembers('s')], ['v', ['1']])
     await assert.rejects(map.put('k', 'x'.repeat(8_000_000)), { code: 'READ_ONLY' })
     const checksOf = async (name: string) =>
-      (await examine(new ControlClient({ socketPath: at(name) }))).map(({ check }) => check)
+      (await collectFindings(new ControlClient({ socketPath: at(name) }))).map(({ check }) => check)
     assert.deepEqual(await checksOf('read'), await checksOf('full'))
   })
 

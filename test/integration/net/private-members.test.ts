@@ -9,7 +9,7 @@ import { generateKeyPair } from '@libp2p/crypto/keys'
 import { pino } from 'pino'
 import { createDaemon, defaultConfig } from '../../../src/index.ts'
 import { Gossip } from '../../../src/net/gossip/gossip.ts'
-import { discovery } from '../../../src/net/discovery/mdns.ts'
+import { createMdnsDiscovery } from '../../../src/net/discovery/mdns.ts'
 import { createNode } from '../../../src/net/libp2p/node.ts'
 import type { Node } from '../../../src/net/libp2p/node.ts'
 import { zeroCounters } from '../../../src/net/transport.ts'
@@ -77,7 +77,7 @@ describe('private members of libp2p', () => {
 
   it('are named in the error if mDNS lacks them', async () => {
     const node = { getMultiaddrs: () => [], logger: { forComponent: () => QUIET } } as unknown
-    const search = discovery(node as Node, 'fleet', 1_000, () => {}, notingLog([]))
+    const search = createMdnsDiscovery(node as Node, 'fleet', 1_000, () => {}, notingLog([]))
     await replacing(
       mdns()(node as MulticastDNSComponents),
       'start',

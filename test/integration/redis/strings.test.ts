@@ -1,6 +1,6 @@
 /** The commands for strings and counters. */
 import assert from 'node:assert/strict'
-import { overwritten } from '../../../src/redis/commands/strings.ts'
+import { overwriteRange } from '../../../src/redis/commands/strings.ts'
 import { describeAsInRedis, NO_INTEGER, WRONG_TYPE } from '../../harness/redis-dialogues.ts'
 
 describeAsInRedis('strings', {
@@ -103,7 +103,7 @@ describeAsInRedis('strings', {
 describe('SETRANGE', () => {
   it('produces a value of at most 16 MiB', () => {
     const [most, byte] = [16 * 1024 * 1024, Uint8Array.of(1)]
-    assert.equal(overwritten(byte, most - 1, byte).length, most)
-    assert.throws(() => overwritten(byte, most, byte), /exceeds maximum allowed size/)
+    assert.equal(overwriteRange(byte, most - 1, byte).length, most)
+    assert.throws(() => overwriteRange(byte, most, byte), /exceeds maximum allowed size/)
   })
 })

@@ -2,7 +2,12 @@
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { pino } from 'pino'
-import { formatNetworkKey, hex, newNetworkKey, readKeyFile } from '../../../src/config/key-file.ts'
+import {
+  formatNetworkKey,
+  toHex,
+  newNetworkKey,
+  readKeyFile,
+} from '../../../src/config/key-file.ts'
 import { assertStoreFits } from '../../../src/daemon/engine/adoption.ts'
 import { defaultConfig } from '../../../src/index.ts'
 import type { Daemon, DaemonConfig, RosterView } from '../../../src/index.ts'
@@ -71,9 +76,9 @@ describe('a fleet with leaves and maps', function () {
     const join = await ticket('pump --leaf --own-map --size 2MiB')
     const { config, leafKey, roster } = await open('pump', { join, listen })
     assert.deepEqual([config.name, config.networkKey, config.listen], ['pump', undefined, []])
-    assert.equal(hex(leafKey!.fingerprintKey), hex(key.fingerprintKey))
+    assert.equal(toHex(leafKey!.fingerprintKey), toHex(key.fingerprintKey))
     assert.ok(
-      !(read('pump', 'leaf.key') + read('pump', 'roster.json')).includes(hex(key.secrets[0])),
+      !(read('pump', 'leaf.key') + read('pump', 'roster.json')).includes(toHex(key.secrets[0])),
     )
     assert.ok(!existsSync(daemons.path('pump', 'network.key')))
     assert.throws(() => readKeyFile(daemons.path('pump', 'leaf.key')), { code: 'BAD_KEY_FILE' })

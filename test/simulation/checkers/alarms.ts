@@ -1,7 +1,7 @@
 /** No node raises an alarm of loss or damage without a cause. `workloads/commands.ts` judges EXTENSION_LOST. */
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
 import { toHex } from '../../../src/core/dots/bytes.ts'
-import { peerOf } from '../../../src/core/dots/dot.ts'
+import { peerHashOfActor } from '../../../src/core/dots/dot.ts'
 import * as intervals from '../../../src/core/dots/intervals.ts'
 import type { CoreEffect, CoreEvent } from '../../../src/core/events.ts'
 import { check } from '../../harness/checks/check-failure.ts'
@@ -40,7 +40,7 @@ export class AlarmChecker implements Observer {
       .map((peer) => this.#fleet.peerHashOf(peer))
     let most = 0
     for (const [actor, seen] of live.replica.context) {
-      if (!linked.includes(peerOf(actor))) most += intervals.count(intervals.gaps(seen))
+      if (!linked.includes(peerHashOfActor(actor))) most += intervals.count(intervals.gaps(seen))
     }
     check(
       live.links.dotsLost() <= most,

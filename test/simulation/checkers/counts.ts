@@ -4,20 +4,20 @@ import { keyOfCell } from '../../../src/core/data-types/cells/cells.ts'
 import {
   countKeys,
   entriesOf,
-  kindOf,
+  visibleKeyType,
   sizeOfKey,
-  viewOf,
+  createCommittedView,
 } from '../../../src/core/data-types/index.ts'
 import type { Replica } from '../../../src/core/map/replica.ts'
 import { CheckFailure } from '../../harness/checks/check-failure.ts'
 
 /** `keys`: all that were ever written. */
 export function checkCounts(replica: Replica, keys: Iterable<string>, wall: number): void {
-  const view = viewOf(replica)
+  const view = createCommittedView(replica)
   const same = (what: string, counted: number, found: number): void => {
     if (counted !== found) throw new CheckFailure('counts', `${what}: ${counted}, not ${found}`)
   }
-  const visible = [...keys].filter((key) => kindOf(view, key, wall) !== undefined)
+  const visible = [...keys].filter((key) => visibleKeyType(view, key, wall) !== undefined)
   same('DBSIZE', replica.keyCounts.visible(0, wall), visible.length)
   for (const from of ['', ...visible.slice(0, 2)]) {
     const { length } = visible.filter((key) => key >= from)

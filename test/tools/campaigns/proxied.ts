@@ -8,7 +8,7 @@ import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { examine } from '../../../src/cli/commands/doctor.ts'
+import { collectFindings } from '../../../src/cli/commands/doctor.ts'
 import { certify } from '../../harness/certificates.ts'
 import { bytes, converged, until } from '../../harness/daemons.ts'
 import type { ProcessCluster, TestDaemon } from '../../harness/daemons.ts'
@@ -92,7 +92,7 @@ class Site {
 
 async function diagnosed(daemon: TestDaemon, cause: RegExp): Promise<void> {
   const finding = await until(`doctor to say ${cause}`, async () =>
-    (await examine(daemon.client)).find(({ text }) => cause.test(text)),
+    (await collectFindings(daemon.client)).find(({ text }) => cause.test(text)),
   )
   await until(`the log to say ${cause}`, () => cause.test(daemon.log))
   console.log(`doctor: ${finding.text}`)

@@ -1,5 +1,5 @@
 /** Act 6: keys are deleted while a daemon that has them is down. */
-import { count } from '../../../src/text/quantities.ts'
+import { formatCount } from '../../../src/text/quantities.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { contents } from '../../harness/daemons.ts'
 import { claim, differs } from './claims.ts'
@@ -15,11 +15,11 @@ const PREFIX = 'audio/'
 export async function deleteWhileAway(stage: Stage): Promise<void> {
   const [a, b, c] = stage.daemons as [TestDaemon, TestDaemon, TestDaemon]
   const keys = mediaTypes().flatMap(([key]) => (key.startsWith(PREFIX) ? [key] : []))
-  screen.section(`6  Deleting ${count(keys.length, 'key')} while b is down`)
+  screen.section(`6  Deleting ${formatCount(keys.length, 'key')} while b is down`)
   const had = await present(b)
   const { code } = await screen.during('stopping b', b.stop())
   claim(
-    `b stopped cleanly, with ${count(had, 'key')} under ${PREFIX} on its disk`,
+    `b stopped cleanly, with ${formatCount(had, 'key')} under ${PREFIX} on its disk`,
     differs([code, had], [0, keys.length], 'exit code and keys'),
   )
   const deleted = await screen.during('deleting on a', writeAll(a, keys.map(del)))

@@ -1,5 +1,5 @@
 /** Act 5: the daemon that takes a load is killed in the middle of it. */
-import { count, span } from '../../../src/text/quantities.ts'
+import { formatCount, formatTimeSpan } from '../../../src/text/quantities.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { contents } from '../../harness/daemons.ts'
 import { claim, differs } from './claims.ts'
@@ -16,24 +16,24 @@ const UNDER_WAY = 64
 export async function killAndRepair(stage: Stage): Promise<void> {
   const [, b, c] = stage.daemons as [TestDaemon, TestDaemon, TestDaemon]
   const records = mediaTypes('copy/')
-  screen.section(`5  Killing c in the middle of a load of ${count(records.length, 'key')}`)
+  screen.section(`5  Killing c in the middle of a load of ${formatCount(records.length, 'key')}`)
   const done = await loadUntilKilled(c, records)
   const rest = records.slice(done)
   const taken = await screen.during('going on at b', writeAll(b, rest.map(put)))
   claim(
-    `b took the other ${count(rest.length, 'write')} at once, while c was dead`,
+    `b took the other ${formatCount(rest.length, 'write')} at once, while c was dead`,
     differs(taken, rest.length, 'acknowledged by b'),
   )
   const start = performance.now()
   await screen.during('restarting c', c.start())
   screen.note(
-    `c runs again, process ${c.pid}, ${span(performance.now() - start)} after it was started`,
+    `c runs again, process ${c.pid}, ${formatTimeSpan(performance.now() - start)} after it was started`,
   )
   const took = await stage.agreed('waiting for agreement')
   for (const [key, value] of records) stage.expect(key, value)
   claim(`all three agree ${took} later`, await stage.wrongContents())
   claim(
-    `every one of the ${count(done, 'write')} that c acknowledged before it was killed is on all three`,
+    `every one of the ${formatCount(done, 'write')} that c acknowledged before it was killed is on all three`,
     await missing(stage, records.slice(0, done)),
   )
   await claimRepaired(c, 'repairItemsReceived', rest.length)

@@ -1,5 +1,5 @@
 /** Act 2: a data set is loaded on one daemon and arrives on the others. */
-import { count, span } from '../../../src/text/quantities.ts'
+import { formatCount, formatTimeSpan } from '../../../src/text/quantities.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { watchArrivals } from './arrivals.ts'
 import { claim, differs } from './claims.ts'
@@ -11,7 +11,7 @@ import { writeAll } from './write.ts'
 export async function load(stage: Stage): Promise<void> {
   const [a, b, c] = stage.daemons as [TestDaemon, TestDaemon, TestDaemon]
   const records = mediaTypes()
-  const total = count(records.length, 'key')
+  const total = formatCount(records.length, 'key')
   screen.section(`2  Loading ${total} on a: the media types of mime-db`)
   const arrivals = await Promise.all([b, c].map((one) => watchArrivals(one, records.length)))
   let done = 0
@@ -24,7 +24,7 @@ export async function load(stage: Stage): Promise<void> {
   const loaded = performance.now() - start
   for (const [key, value] of records) stage.expect(key, value)
   claim(
-    `a acknowledged ${total} in ${span(loaded)}, each after it was on its disk`,
+    `a acknowledged ${total} in ${formatTimeSpan(loaded)}, each after it was on its disk`,
     differs(done, records.length, 'acknowledged'),
   )
   for (const { daemon, keys, last } of arrivals) {
@@ -40,5 +40,5 @@ export async function load(stage: Stage): Promise<void> {
 
 /** A watcher may see the last key before the writer gets its answer. */
 function lag(ms: number): string {
-  return ms < 1 ? 'by the time the last was acknowledged' : `${span(ms)} later`
+  return ms < 1 ? 'by the time the last was acknowledged' : `${formatTimeSpan(ms)} later`
 }

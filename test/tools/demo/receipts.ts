@@ -1,5 +1,5 @@
 /** What repair has done for a daemon since its start, as it reports itself. */
-import { formatByteSize, count, span } from '../../../src/text/quantities.ts'
+import { formatByteSize, formatCount, formatTimeSpan } from '../../../src/text/quantities.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { until } from '../../harness/daemons.ts'
 import { claim } from './claims.ts'
@@ -22,16 +22,16 @@ export async function claimRepaired(
     if (lastReceipt?.outcome !== 'repaired') continue
     const { keysChanged, messageBytes, rounds, durationMs } = lastReceipt
     const parts = [
-      count(keysChanged, 'key'),
+      formatCount(keysChanged, 'key'),
       formatByteSize(messageBytes),
-      count(rounds, 'round'),
-      span(durationMs),
+      formatCount(rounds, 'round'),
+      formatTimeSpan(durationMs),
     ]
     screen.note(`the receipt of ${name}'s repair from ${from}: ${parts.join(', ')}`)
   }
   const done = counters[what] ?? 0
   claim(
-    `it was repair that did it: ${count(done, 'item')} ${what === 'repairItemsRemoved' ? 'removed' : 'received'}`,
+    `it was repair that did it: ${formatCount(done, 'item')} ${what === 'repairItemsRemoved' ? 'removed' : 'received'}`,
     done >= atLeast ? undefined : `${what} is ${done}, and at least ${atLeast} were missed`,
   )
 }

@@ -8,7 +8,7 @@ import { execFile } from 'node:child_process'
 import path from 'node:path'
 import { promisify } from 'node:util'
 
-import { span } from '../../../src/text/quantities.ts'
+import { formatTimeSpan } from '../../../src/text/quantities.ts'
 import { contents, converged, ProcessCluster, PROJECT_ROOT } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { differs } from './claims.ts'
@@ -70,7 +70,7 @@ export class Stage {
   async agreed(what: string): Promise<string> {
     const start = performance.now()
     await screen.during(what, converged(this.daemons))
-    return span(performance.now() - start)
+    return formatTimeSpan(performance.now() - start)
   }
 
   /** What is not as expected, on whichever of the daemons; undefined when all is. */
@@ -131,7 +131,7 @@ function valuesOf(values: Iterable<string>): string {
 }
 
 /** Long enough for what gossip lost to have come by repair. */
-export const TWO_PERIODS = `two repair periods (${span(2 * REPAIR_INTERVAL_MS)})`
+export const TWO_PERIODS = `two repair periods (${formatTimeSpan(2 * REPAIR_INTERVAL_MS)})`
 
 export async function twoPeriods(what: string): Promise<void> {
   const passed = new Promise((resolve) => setTimeout(resolve, 2 * REPAIR_INTERVAL_MS))

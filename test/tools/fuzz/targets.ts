@@ -5,10 +5,10 @@ import { applyKeyState } from '../../../src/core/anti-entropy/apply-key-state.ts
 import { decodeKeyState } from '../../../src/core/anti-entropy/key-state.ts'
 import type { RemovalChecks } from '../../../src/core/anti-entropy/apply-key-state.ts'
 import { decodeSingleItemKeys } from '../../../src/core/anti-entropy/pull/lone-items.ts'
-import { Answerer } from '../../../src/core/anti-entropy/answerer.ts'
+import { Responder } from '../../../src/core/anti-entropy/responder.ts'
 import { compareDigests, decodeDigest, makeDigest } from '../../../src/core/anti-entropy/digest.ts'
 import { PullInitiator } from '../../../src/core/anti-entropy/pull/pull-ask.ts'
-import { nextClaims } from '../../../src/core/anti-entropy/ranges/ranges.ts'
+import { processRangeResponse } from '../../../src/core/anti-entropy/ranges/ranges.ts'
 import { decodeRangeClaims } from '../../../src/core/anti-entropy/ranges/range-codec.ts'
 import { Loader } from '../../../src/core/map/records/loader.ts'
 import { SIZES } from '../../../src/core/anti-entropy/sizes.ts'
@@ -145,7 +145,7 @@ const FRESH = { fresh: true, isPaused: false }
 class LinkUse {
   readonly #replica = sampleReplica()
   #violations = 0
-  readonly #answerer = new Answerer({
+  readonly #answerer = new Responder({
     replica: this.#replica,
     peerHash: '',
     sizes: SIZES,
@@ -185,7 +185,7 @@ class LinkUse {
         const claims = decodeRangeClaims(message.body)
         if (claims === undefined) return false
         const found = { keys: new Set<string>(), dots: [], partial: false }
-        nextClaims(this.#replica, claims, found, () => true, SIZES, 1)
+        processRangeResponse(this.#replica, claims, found, () => true, SIZES, 1)
         return true
       }
       case 'pullRequest':

@@ -9,7 +9,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'a put does not say what it had seen',
     world,
     file: 'data-types/format1/writing.js',
-    find: `    const minus = mergeCounts(shown.map(countsOf)).plus;
+    find: `    const minus = mergeCounts(shown.map(decodeItemCounts)).plus;
     const counts = { plus: NO_SHARDS, minus };
     const hasTtl`,
     replace: `    const minus = new Map();
@@ -31,8 +31,8 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'increments count only where they are later than the latest put',
     world,
     file: 'data-types/read/reading.js',
-    find: `const counts = mergeCounts(visible.map(countsOf));`,
-    replace: `const counts = mergeCounts(visible.filter(({ ms }) => ms >= (register?.ms ?? 0)).map(countsOf));`,
+    find: `const counts = mergeCounts(visible.map(decodeItemCounts));`,
+    replace: `const counts = mergeCounts(visible.filter(({ ms }) => ms >= (register?.ms ?? 0)).map(decodeItemCounts));`,
   },
   {
     name: 'K3',
@@ -120,9 +120,9 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'to add a member that is there writes nothing',
     world,
     file: 'data-types/format1/writing.js',
-    find: `    txn.mutate(name, itemsOf(txn, name), { expiry });`,
+    find: `    txn.mutate(name, currentCellItems(txn, name), { expiry });`,
     replace: `    if (isNew)
-        txn.mutate(name, itemsOf(txn, name), { expiry });`,
+        txn.mutate(name, currentCellItems(txn, name), { expiry });`,
   },
   {
     name: 'K9',
@@ -217,7 +217,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'the index keeps the members of a generation that has expired',
     world: 'expiry',
     file: 'data-types/read/ordered.js',
-    find: `differ(order.alive, alive) ||`,
+    find: `hasLivenessChanged(order.alive, alive) ||`,
     replace: ``,
   },
   {
@@ -260,7 +260,7 @@ export const KIND_MUTATIONS: readonly Mutation[] = [
     what: 'the elements of concurrent pushes interleave',
     world: 'expiry',
     file: 'data-types/types/list.js',
-    find: `start + uint64(counter)`,
-    replace: `start.slice(0, 8) + uint64(end === 'right' ? BigInt(at) : UINT64_MAX - BigInt(at)) + txn.actor + uint64(counter)`,
+    find: `start + encodeUint64(counter)`,
+    replace: `start.slice(0, 8) + encodeUint64(end === 'right' ? BigInt(at) : UINT64_MAX - BigInt(at)) + txn.actor + encodeUint64(counter)`,
   },
 ]

@@ -43,7 +43,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     file: 'data-types/write/format2.js',
     find: `        progress.hasRecords = true;`,
     replace: `        progress.hasRecords = true;
-        for (const item of txn.siblings(key)) if (item.generation !== undefined && !item.hasCounts && unexpired(txn, key, txn.wall)(item))
+        for (const item of txn.siblings(key)) if (item.generation !== undefined && !item.hasCounts && createUnexpiredFilter(txn, key, txn.wall)(item))
             txn.mutate(key, [item], { value: item.value(), after: item, lifetime: { generation: item.generation, deadline } });`,
   },
   {
@@ -75,16 +75,16 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'each value expires when its writer thought',
     world,
     file: 'expiry/expiring.js',
-    find: `lastIsLive = deadlineOf(view, key, id, () => item.deadline()) > wallMs;`,
-    replace: `lastIsLive = Math.min(item.deadline(), deadlineOf(view, key, id, () => item.deadline())) > wallMs;`,
+    find: `lastIsLive = generationDeadline(view, key, id, () => item.deadline()) > wallMs;`,
+    replace: `lastIsLive = Math.min(item.deadline(), generationDeadline(view, key, id, () => item.deadline())) > wallMs;`,
   },
   {
     name: 'E4',
     what: 'DEL leaves a key alone that has expired',
     world,
     file: 'data-types/write/format2.js',
-    find: `    const wasThere = kindOf(txn, key, txn.wall) !== undefined;`,
-    replace: `    const wasThere = kindOf(txn, key, txn.wall) !== undefined;
+    find: `    const wasThere = visibleKeyType(txn, key, txn.wall) !== undefined;`,
+    replace: `    const wasThere = visibleKeyType(txn, key, txn.wall) !== undefined;
     if (!wasThere) return false;`,
   },
   {
@@ -177,8 +177,8 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'only the participants of one round confirm',
     world,
     file: 'expiry/gc/collector.js',
-    find: `this.#confirmations.among(ids)`,
-    replace: `this.#confirmations.among(new Set([...ids].filter((id) => isHere.has(id))))`,
+    find: `this.#confirmations.retainMembers(ids)`,
+    replace: `this.#confirmations.retainMembers(new Set([...ids].filter((id) => isHere.has(id))))`,
   },
   {
     name: 'E6 version',
@@ -300,7 +300,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'a full daemon evicts the keys of others',
     world,
     file: 'expiry/gc/eviction.js',
-    find: `creator === undefined || peerOf(generationCreatorDot(id).actor) === creator`,
+    find: `creator === undefined || peerHashOfActor(generationCreatorDot(id).actor) === creator`,
     replace: `true`,
   },
   {
@@ -348,7 +348,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'a daemon switches without waiting for absent members',
     world,
     file: 'self/format.js',
-    find: `members === undefined || this.#heldBy().length > 0`,
+    find: `members === undefined || this.#membersBlockingUpgrade().length > 0`,
     replace: `members === undefined`,
   },
   {
@@ -356,7 +356,7 @@ export const EXPIRY_MUTATIONS: readonly Mutation[] = [
     what: 'plain strings share one generation',
     world,
     file: 'expiry/generation.js',
-    find: `return isOwn ? idOf(item) : GENERATION_ZERO;`,
+    find: `return isOwn ? generationIdOfDot(item) : GENERATION_ZERO;`,
     replace: `return GENERATION_ZERO;`,
   },
   {

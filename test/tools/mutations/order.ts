@@ -43,13 +43,13 @@ const MUTATIONS: readonly Mutation[] = [
     what: 'the chunks of an atomic pull are planned when they are sent',
     file: 'anti-entropy/pull/pull-answer.js',
     find: `while (this.#todo.length > 0)
-            this.#planned.push(this.#plan());`,
+            this.#planned.push(this.#planChunk());`,
     replace: ``,
   },
   {
     name: 'O4 recent',
     what: 'an atomic pull leaves recent dots to gossip',
-    file: 'anti-entropy/answerer.js',
+    file: 'anti-entropy/responder.js',
     find: `this.#removed, whole, NOTHING,`,
     replace: `this.#removed, whole, this.#host.recent(),`,
   },

@@ -51,7 +51,7 @@ const MUTATIONS: readonly Mutation[] = [
     name: 'L10 leaf',
     what: 'a member does not tell its leaves that it is stale',
     file: 'peers/sessions.js',
-    find: `isLeafLink ? this.#age() : undefined`,
+    find: `isLeafLink ? this.#replicaStaleness() : undefined`,
     replace: `undefined`,
   },
   {

@@ -66,7 +66,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'R4',
-    what: 'a dot that the answerer does not hold is removed, whether or not it has seen it',
+    what: 'a dot that the responder does not hold is removed, whether or not it has seen it',
     file: 'anti-entropy/ranges/resolve.js',
     find: `                this.#wanted++;
                 continue;`,
@@ -80,8 +80,8 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     ],
   },
   {
-    name: 'R4 asker',
-    what: 'what the list lacks is removed, whether or not the answerer has seen it',
+    name: 'R4 initiator',
+    what: 'what the list lacks is removed, whether or not the responder has seen it',
     file: 'anti-entropy/pull/pull-step.js',
     find: `(dot) => pull.covers(dot)`,
     replace: `() => true`,
@@ -94,12 +94,12 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     find: `if (applied.missing.length > 0 || state.key === '')`,
     replace: `if (state.key === '')`,
   },
-  // Few seeds notice this; `test/unit/core/anti-entropy/answerer.test.ts` does.
+  // Few seeds notice this; `test/unit/core/anti-entropy/responder.test.ts` does.
   {
     name: 'R5 pull',
     features: ['hot key', 'loss'],
     what: 'a pull says that a dot is dead whose successor came after it began',
-    file: 'anti-entropy/answerer.js',
+    file: 'anti-entropy/responder.js',
     find: `this.#removed?.add(change.removed, `,
     replace: `this.#removed?.add([], `,
   },
@@ -208,7 +208,7 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     what: 'the context of a damaged store is kept',
     file: 'map/records/loader.js',
     find: `        const replica = new Replica(this.#hash);
-        for (const [actor, seen] of gather(this.#items.map(rangeOf)))
+        for (const [actor, seen] of groupRangesByActor(this.#items.map(dotToRange)))
             replica.context.add(actor, seen);`,
     replace: `        const replica = this.#replica;`,
   },
@@ -407,16 +407,16 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R19',
 
     what: 'a full replica is sent its skipped items again',
-    file: 'anti-entropy/answerer.js',
+    file: 'anti-entropy/responder.js',
     find: `decodeContext(wire.skipped)`,
     replace: `new Map()`,
     also: [{ file: 'peers/standstill.js', find: `mono < this.#searchAt`, replace: `false` }],
   },
   {
     name: 'repair resends',
-    what: 'a pull brings all that the answerer has of an actor, whatever the asker has said',
+    what: 'a pull brings all that the responder has of an actor, whatever the initiator has said',
     file: 'anti-entropy/pull/pull-answer.js',
-    find: `const due = intervals.subtract(missing, intervalsIn(recent, actor));`,
+    find: `const due = intervals.subtract(missing, intervalsOfActor(recent, actor));`,
     replace: `const due = mine;`,
   },
   {

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import * as fc from 'fast-check'
 
 import { formatKey, parseKey } from '../../../src/cli/options/bytes.ts'
-import { escaped, quoted, unquoted } from '../../../src/text/escapes.ts'
+import { escapeBytes, quoteBytes, unquote } from '../../../src/text/escapes.ts'
 
 const BACKSLASH_N = 'job\\n'
 
@@ -35,7 +35,7 @@ describe('bytes shown as text', () => {
   it('contain no newline or control character', () => {
     fc.assert(
       fc.property(someBytes, (bytes) => {
-        for (const shown of [escaped(Buffer.from(bytes)), quoted(Buffer.from(bytes))]) {
+        for (const shown of [escapeBytes(Buffer.from(bytes)), quoteBytes(Buffer.from(bytes))]) {
           assert.doesNotMatch(shown, /[\p{Cc}\u2028\u2029\u202A-\u202E]/u)
         }
       }),
@@ -44,17 +44,17 @@ describe('bytes shown as text', () => {
   })
 
   it('are quoted unambiguously', () => {
-    assert.equal(quoted(Buffer.from('job\n')), "$'job\\n'")
-    assert.equal(quoted(Buffer.from(BACKSLASH_N)), BACKSLASH_N)
-    assert.equal(quoted(Buffer.from("$'job\\n'")), "$'$\\'job\\\\n\\''")
-    assert.equal(quoted(Buffer.from([0xff, 0x27])), "$'\\xff\\''")
+    assert.equal(quoteBytes(Buffer.from('job\n')), "$'job\\n'")
+    assert.equal(quoteBytes(Buffer.from(BACKSLASH_N)), BACKSLASH_N)
+    assert.equal(quoteBytes(Buffer.from("$'job\\n'")), "$'$\\'job\\\\n\\''")
+    assert.equal(quoteBytes(Buffer.from([0xff, 0x27])), "$'\\xff\\''")
   })
 
   it('have escapes only where they are needed', () => {
     const text = Buffer.from("À'\\\t\x1b\u202e")
-    assert.equal(escaped(text), String.raw`À'\\t\x1b\xe2\x80\xae`)
-    assert.equal(quoted(text), String.raw`$'À\'\\\t\x1b\xe2\x80\xae'`)
-    assert.equal(escaped(Buffer.from("a'\x00\x80\xff", 'latin1')), String.raw`a'\x00\x80\xff`)
+    assert.equal(escapeBytes(text), String.raw`À'\\t\x1b\xe2\x80\xae`)
+    assert.equal(quoteBytes(text), String.raw`$'À\'\\\t\x1b\xe2\x80\xae'`)
+    assert.equal(escapeBytes(Buffer.from("a'\x00\x80\xff", 'latin1')), String.raw`a'\x00\x80\xff`)
   })
 
   it('are printed verbatim if they are plain text, even with backslashes and quotes', () => {
@@ -69,9 +69,9 @@ describe('bytes shown as text', () => {
       "$'open",
       'ключ 🗝',
     ]) {
-      assert.equal(quoted(Buffer.from(text)), text)
-      assert.equal(escaped(Buffer.from(text)), text)
-      assert.equal(unquoted(text), undefined)
+      assert.equal(quoteBytes(Buffer.from(text)), text)
+      assert.equal(escapeBytes(Buffer.from(text)), text)
+      assert.equal(unquote(text), undefined)
     }
   })
 

@@ -5,7 +5,7 @@ import {
   endQuietlyWhenNobodyReads,
   LineWriter,
   styleFor,
-  table,
+  formatTable,
 } from '../../../src/cli/output/output.ts'
 import { replacements } from '../../harness/replacements.ts'
 import type { ReplaceTyped } from '../../harness/replacements.ts'
@@ -79,6 +79,10 @@ describe('output', () => {
       ['wider', 'b', ''],
       ['c', 'd', 'last'],
     ]
-    assert.deepEqual(table(rows, '> '), ['> a      long  x', '> wider  b', '> c      d     last'])
+    assert.deepEqual(formatTable(rows, '> '), [
+      '> a      long  x',
+      '> wider  b',
+      '> c      d     last',
+    ])
   })
 })

@@ -29,7 +29,7 @@ function drawn(total: number | undefined, use: (progress: Progress) => void, isT
 }
 
 function stopAtFive(progress: Progress): void {
-  progress.at(5, 1234)
+  progress.update(5, 1234)
   progress.stop()
 }
 
@@ -43,7 +43,10 @@ describe('a progress bar', () => {
   })
 
   it('stays at 100 %, because the last keys are written after the file is read', () => {
-    assert.ok(!drawn(5, (progress) => progress.at(5, 1)).includes(SHOW_CURSOR), 'it has stopped')
+    assert.ok(
+      !drawn(5, (progress) => progress.update(5, 1)).includes(SHOW_CURSOR),
+      'it has stopped',
+    )
   })
 
   for (const [when, end] of Object.entries({ 'at the end': stopAtFive, 'at a signal': hangUp })) {

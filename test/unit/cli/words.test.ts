@@ -2,12 +2,14 @@
  * Human-readable quantities at the boundaries of their units, and suggestions for misspelt names.
  */
 import assert from 'node:assert/strict'
-import { formatByteSize, instant, span } from '../../../src/text/quantities.ts'
-import { nearest } from '../../../src/util/nearest.ts'
+import { formatByteSize, formatInstant, formatTimeSpan } from '../../../src/text/quantities.ts'
+import { findClosestName } from '../../../src/util/nearest.ts'
 
 describe('human-readable formatting', () => {
   it('a duration switches to the next unit exactly at its boundary', () => {
-    const edges = [1000, 60_000, 3_600_000, 86_400_000].map((ms) => `${span(ms - 1)}, ${span(ms)}`)
+    const edges = [1000, 60_000, 3_600_000, 86_400_000].map(
+      (ms) => `${formatTimeSpan(ms - 1)}, ${formatTimeSpan(ms)}`,
+    )
     assert.deepEqual(edges, ['999ms, 1s', '59s, 1m', '59m 59s, 1h', '23h 59m, 1d'])
   })
 
@@ -23,7 +25,7 @@ describe('human-readable formatting', () => {
   })
 
   it('a timestamp is shown with its age', () => {
-    assert.equal(instant(1000, 3000), '1970-01-01T00:00:01.000Z (2s ago)')
+    assert.equal(formatInstant(1000, 3000), '1970-01-01T00:00:01.000Z (2s ago)')
   })
 })
 
@@ -36,6 +38,6 @@ describe('the suggestion for a misspelt name', () => {
     ['is the first of equally similar ones', 'xet', ['get', 'set'], 'get'],
   ]
   for (const [what, typed, known, meant] of cases) {
-    it(what, () => assert.equal(nearest(typed, known), meant))
+    it(what, () => assert.equal(findClosestName(typed, known), meant))
   }
 })

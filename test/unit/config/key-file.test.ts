@@ -6,7 +6,12 @@ import path from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import * as fc from 'fast-check'
 
-import { formatNetworkKey, hex, newNetworkKey, readKeyFile } from '../../../src/config/key-file.ts'
+import {
+  formatNetworkKey,
+  toHex,
+  newNetworkKey,
+  readKeyFile,
+} from '../../../src/config/key-file.ts'
 import { HearsayError } from '../../../src/errors.ts'
 
 describe('key file', () => {
@@ -56,8 +61,8 @@ describe('key file', () => {
     const key = newNetworkKey()
     write(formatNetworkKey(key))
     assert.deepEqual(
-      Object.values(readKeyFile(file)).flat().map(hex),
-      Object.values(key).flat().map(hex),
+      Object.values(readKeyFile(file)).flat().map(toHex),
+      Object.values(key).flat().map(toHex),
     )
     assert.equal(key.clusterId.length, 16)
     assert.equal(key.fingerprintKey.length, 32)
@@ -78,7 +83,7 @@ describe('key file', () => {
     const key = { ...newNetworkKey() }
     key.secrets = [randomBytes(32), randomBytes(32), randomBytes(32)]
     write(formatNetworkKey(key))
-    assert.deepEqual(readKeyFile(file).secrets.map(hex), key.secrets.map(hex))
+    assert.deepEqual(readKeyFile(file).secrets.map(toHex), key.secrets.map(toHex))
   })
 
   it('reads an all-digit secret as a string', () => {
@@ -91,9 +96,9 @@ describe('key file', () => {
       ].join('\n'),
     )
     const key = readKeyFile(file)
-    assert.equal(hex(key.clusterId), '1e'.repeat(16))
-    assert.equal(hex(key.fingerprintKey), '0'.repeat(64))
-    assert.equal(hex(key.secrets[0]), `${'1'.repeat(30)}e${'1'.repeat(33)}`)
+    assert.equal(toHex(key.clusterId), '1e'.repeat(16))
+    assert.equal(toHex(key.fingerprintKey), '0'.repeat(64))
+    assert.equal(toHex(key.secrets[0]), `${'1'.repeat(30)}e${'1'.repeat(33)}`)
   })
 
   describe('rejects, with file and line,', () => {

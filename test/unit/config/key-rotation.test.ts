@@ -15,14 +15,19 @@ import {
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 
-import { formatNetworkKey, hex, newNetworkKey, readKeyFile } from '../../../src/config/key-file.ts'
+import {
+  formatNetworkKey,
+  toHex,
+  newNetworkKey,
+  readKeyFile,
+} from '../../../src/config/key-file.ts'
 import { rotateKeyFile } from '../../../src/config/key-rotation.ts'
 import { labelOf } from '../../../src/net/admission/admission.ts'
 
 describe('rotation of a key file', () => {
   let dir: string
   let file: string
-  const secrets = (): string[] => readKeyFile(file).secrets.map(hex)
+  const secrets = (): string[] => readKeyFile(file).secrets.map(toHex)
 
   beforeEach(() => {
     dir = mkdtempSync(path.join(tmpdir(), 'hearsay-rotation-'))

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 
 import { resolveConfig } from '../../../src/config/resolve.ts'
-import { show } from '../../../src/config/schema.ts'
+import { formatFoundValue } from '../../../src/config/schema.ts'
 
 const at = { env: {}, root: false, home: '/home/ann', hostname: 'a', platform: 'linux' }
 
@@ -75,7 +75,7 @@ describe('the setting', () => {
 describe('a config error message', () => {
   it('truncates a value to 60 characters', () => {
     const most = 'x'.repeat(60)
-    assert.deepEqual([most, `${most}x`].map(show), [most, `${most}…`])
+    assert.deepEqual([most, `${most}x`].map(formatFoundValue), [most, `${most}…`])
   })
 
   it('counts further problems', () => {

@@ -5,9 +5,14 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import * as fc from 'fast-check'
 
-import { formatNetworkKey, hex, newNetworkKey, readKeyFile } from '../../../src/config/key-file.ts'
+import {
+  formatNetworkKey,
+  toHex,
+  newNetworkKey,
+  readKeyFile,
+} from '../../../src/config/key-file.ts'
 import { resolveConfig } from '../../../src/config/resolve.ts'
-import { masked } from '../../../src/config/secrets.ts'
+import { maskSecrets } from '../../../src/config/secrets.ts'
 import { environmentWarnings } from '../../../src/config/variables.ts'
 
 /** The test looks for pieces of this length. */
@@ -19,7 +24,7 @@ describe('secrets are not shown', () => {
   after(() => rmSync(dir, { recursive: true }))
 
   const key = newNetworkKey()
-  const secret = hex(key.secrets[0])
+  const secret = toHex(key.secrets[0])
   const at = { root: false, home: '/home/ann', hostname: 'edge-7', platform: 'linux' }
 
   function check(task: () => unknown): string {
@@ -50,7 +55,7 @@ describe('secrets are not shown', () => {
   })
 
   it('if they occur several times in one message', () => {
-    assert.equal(masked(`neither ${secret} nor ${secret}`), 'neither … nor …')
+    assert.equal(maskSecrets(`neither ${secret} nor ${secret}`), 'neither … nor …')
   })
 
   it('from an arbitrary file that is read as a key file or config file', () => {

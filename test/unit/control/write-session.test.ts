@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { PassThrough, Writable } from 'node:stream'
 import { RequestMemory, Reservation } from '../../../src/core/map/request-memory.ts'
-import { InputBudget, stopping } from '../../../src/control/server/context.ts'
+import { InputBudget, stoppingError } from '../../../src/control/server/context.ts'
 import {
   CHUNK_BYTES,
   INPUT_BYTES_RESERVED_MAX,
@@ -264,7 +264,7 @@ describe('control: a write session', () => {
   it('completes the writes in progress when the daemon stops, and starts no others', async () => {
     const session = new Session()
     await session.send(`${DELETE.padEnd(WRITE_BYTES_IN_FLIGHT_MAX)}\n${LINE}`)
-    session.stop.abort(stopping())
+    session.stop.abort(stoppingError())
     await session.send(LINE)
     assert.equal(session.request.readableLength, 0, 'the caller cannot finish sending')
     await session.commit()
@@ -273,7 +273,7 @@ describe('control: a write session', () => {
   })
 
   it('ends at once if the daemon is already stopping', () => {
-    const session = new Session({ signal: AbortSignal.abort(stopping()) })
+    const session = new Session({ signal: AbortSignal.abort(stoppingError()) })
     assert.deepEqual(session.answers, ['STOPPING', 'end'])
   })
 

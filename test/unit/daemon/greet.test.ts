@@ -1,6 +1,6 @@
 /** The error that an operator sees when a new connection closes before the handshake. */
 import assert from 'node:assert/strict'
-import { greet } from '../../../src/daemon/members/greet.ts'
+import { awaitHandshake } from '../../../src/daemon/members/greet.ts'
 import type { Failure } from '../../../src/net/dial/dial-failures.ts'
 import { Drivers } from '../../harness/driver.ts'
 
@@ -19,7 +19,7 @@ describe('a failed handshake', () => {
       c: 'the connection was closed at once; see the logs of both daemons',
     }
     for (const [peer, reason] of Object.entries(reasons)) {
-      await assert.rejects(greet(driver, { failures }, peer), {
+      await assert.rejects(awaitHandshake(driver, { failures }, peer), {
         code: 'CONNECT_FAILED',
         message: `connected to ${peer}, but disconnected again: ${reason}`,
       })

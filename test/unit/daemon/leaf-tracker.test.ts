@@ -44,11 +44,11 @@ describe('the tracker of leaves', () => {
       to().receive(bytes)
       return true
     }
-    const atOne: ReportSession = one.memberConnected(
+    const atOne: ReportSession = one.onMemberConnected(
       otherId,
       deliver(() => atOther),
     )
-    const atOther: ReportSession = other.memberConnected(
+    const atOther: ReportSession = other.onMemberConnected(
       oneId,
       deliver(() => atOne),
     )
@@ -58,7 +58,7 @@ describe('the tracker of leaves', () => {
   function connect(tracker: LeafTracker, id: string, upMs: number) {
     const process = { isAlive: true, isExpelled: false, close: () => session.close() }
     const neighbour = { ...PUMP, address: id, connectedAt: Date.now(), gossip: true }
-    const session = tracker.leafConnected({
+    const session = tracker.onLeafConnected({
       neighbour: { ...neighbour, direction: 'inbound' },
       run: { id, startedAt: Date.now() - upMs },
       ping: () => Promise.resolve(process.isAlive),
@@ -142,7 +142,7 @@ describe('the tracker of leaves', () => {
   it('keeps a clone on record if the clone dials a member that has not heard of it yet', async () => {
     connect(a, 'original', MINUTE_MS)
     await pass(3)
-    a.leafDuplicated('p', 'copy')
+    a.onDuplicateLeaf('p', 'copy')
     connect(b, 'copy', 0).close()
     await pass(5)
     assert.deepEqual(views(), ['a true', 'a true', 'a true'])

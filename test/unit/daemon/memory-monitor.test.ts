@@ -57,7 +57,7 @@ describe('the memory monitor', () => {
 
   function start(limit?: number): void {
     budget = new MemoryBudget(limit, memory)
-    watch = budget.share({ replica: () => map })
+    watch = budget.createShare({ replica: () => map })
   }
 
   const boundOf = (from: keyof MemoryBounds, of = map): number =>
@@ -100,7 +100,7 @@ describe('the memory monitor', () => {
     start()
     let size = 1_000
     const named = { bytes: 0, memory: new MemoryBound() }
-    const share = budget.share({ replica: () => named, bytesMax: () => size })
+    const share = budget.createShare({ replica: () => named, bytesMax: () => size })
     assert.deepEqual([share.room().mapBytesMax, share.room().boundBy], [1_000, 'size'])
     assert.ok(boundOf('peers', named) > 1_000, 'concurrent writes would never converge')
     size = 1_000_000
@@ -122,7 +122,7 @@ describe('the memory monitor', () => {
         visits++
         return named
       }
-      return budget.share({ replica, bytesMax: () => 100 })
+      return budget.createShare({ replica, bytesMax: () => 100 })
     })
     assert.ok(visits < 10_000, `${visits} visits`)
     assert.equal(shares.at(-1)!.room().mapBytesMax, 100)

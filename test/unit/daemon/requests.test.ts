@@ -37,7 +37,7 @@ describe('requests to the core', () => {
       answer(requests, id, run(undefined as never))
     }
     for (let count = 0; count < 1_000; count++) {
-      values.push(requests.command(() => count, {}).then(({ value }) => value))
+      values.push(requests.submitCommand(() => count, {}).then(({ value }) => value))
       numbers.add(asked.at(-1)!.id)
       waitingMost = Math.max(waitingMost, asked.length)
       while (asked.length > 0 && random.chance(0.5)) answerOne()
@@ -52,7 +52,7 @@ describe('requests to the core', () => {
 
   it('match responses to queries by id, and reject pending queries on failure or shutdown', async () => {
     const { requests, questions } = world()
-    const ask = (withinMs: number) => requests.ask({ type: 'fresh', staleMs: 7, withinMs })
+    const ask = (withinMs: number) => requests.submitQuery({ type: 'fresh', staleMs: 7, withinMs })
     const [first, second, late] = [ask(1), ask(2), ask(3)]
     const ids = questions.map((event) => ('id' in event ? event.id : assert.fail(event.type)))
     assert.deepEqual(
@@ -64,12 +64,12 @@ describe('requests to the core', () => {
       id: ids[number]!,
       peers: [{ peer: 'b', ageMs }],
     })
-    requests.settleQuestion(answerOf(1, 20))
-    requests.settleQuestion(answerOf(0, 10))
+    requests.settleQuery(answerOf(1, 20))
+    requests.settleQuery(answerOf(0, 10))
     assert.deepEqual([await first, await second], [answerOf(0, 10), answerOf(1, 20)])
-    requests.failQuestions(new HearsayError('STORE_FAILED', 'read again'))
+    requests.failQueries(new HearsayError('STORE_FAILED', 'read again'))
     await assert.rejects(late, { code: 'STORE_FAILED' })
-    requests.settleQuestion(answerOf(2, 30))
+    requests.settleQuery(answerOf(2, 30))
     requests.end(new HearsayError('STOPPING', 'stopped'))
     await assert.rejects(ask(4), { code: 'STOPPING' })
     assert.equal(questions.length, 3)
@@ -77,15 +77,15 @@ describe('requests to the core', () => {
 
   it('are rejected on shutdown, and a late response is ignored', async () => {
     const { requests, asked } = world()
-    const before = requests.command(() => 'before', {})
-    const question = requests.ask({ type: 'converged', withinMs: 1 })
+    const before = requests.submitCommand(() => 'before', {})
+    const question = requests.submitQuery({ type: 'converged', withinMs: 1 })
     requests.end(new HearsayError('STOPPING', 'stopped'))
     answer(requests, asked[0]!.id, 'before')
     for (const request of [before, question]) {
       await assert.rejects(request, { code: 'STOPPING' })
     }
     await assert.rejects(
-      requests.command(() => 'after', {}),
+      requests.submitCommand(() => 'after', {}),
       { code: 'STOPPING' },
     )
   })
@@ -93,7 +93,7 @@ describe('requests to the core', () => {
   it("propagate a command's Yield or RefusedWrite to the core", () => {
     for (const signal of [new Yield(), new RefusedWrite('WRONG_KIND', 'refused')]) {
       const { requests, asked } = world()
-      void requests.command(() => {
+      void requests.submitCommand(() => {
         throw signal
       }, {})
       assert.throws(

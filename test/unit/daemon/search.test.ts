@@ -1,6 +1,6 @@
 /** At startup a daemon waits until it has tried each known address. */
 import assert from 'node:assert/strict'
-import { search } from '../../../src/daemon/members/search.ts'
+import { awaitBootstrapDials } from '../../../src/daemon/members/search.ts'
 import { useStoppedTime } from '../../harness/stopped-time.ts'
 
 describe('the search for other daemons at the start', () => {
@@ -15,7 +15,9 @@ describe('the search for other daemons at the start', () => {
     }
     const began = Date.now()
     const doneAfter: number[] = []
-    const end = search(transport, [CONFIGURED], () => doneAfter.push(Date.now() - began))
+    const end = awaitBootstrapDials(transport, [CONFIGURED], () =>
+      doneAfter.push(Date.now() - began),
+    )
     return { tried, doneAfter, end }
   }
 

@@ -202,7 +202,7 @@ describe('a write that other daemons confirm', () => {
       const isFirst = question.target.dots[0]?.counter === 1
       return { peers: (isFirst ? ['b', 'c'] : ['c', 'b']).slice(0, question.peers) }
     })
-    waits.remember(written, { dots, gone: [] })
+    waits.rememberCommitDots(written, { dots, gone: [] })
     assert.deepEqual((await waits.confirm(KEY, written, options)).sort(), ['b', 'c'])
     const limits = asked.map((question) => 'withinMs' in question && question.withinMs)
     assert.deepEqual(limits, [1_000, 1_000, 800, 800], 'later questions get the rest of the time')
@@ -229,7 +229,7 @@ describe('a write that other daemons confirm', () => {
       token: encodeToken('k', [], { made: dot(300), gone }),
       superseded: 257,
     }
-    waits.remember(written, { dots: [dot(300)], gone })
+    waits.rememberCommitDots(written, { dots: [dot(300)], gone })
     await waits.confirm(KEY, written, options)
     assert.deepEqual(
       targetsOf(asked).flatMap((target) => target.gone),

@@ -32,7 +32,7 @@ class Watched {
     fleet.observers.push({
       started: (started) => {
         if (started !== node) return
-        if (this.isReread) return this.watchers.reread()
+        if (this.isReread) return this.watchers.onMapReloaded()
         this.watchers = new Watchers(
           { watchKeys, watchersMax: 10 },
           {

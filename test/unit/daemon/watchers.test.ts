@@ -178,7 +178,7 @@ describe('watchers', () => {
     assert.equal(await next(), 'a/1 3')
     assert.ok(hasWorked)
     // It keeps its place.
-    map.watchers.reread()
+    map.watchers.onMapReloaded()
     assert.deepEqual([await next(), await next()], ['a/2 4', 'caught-up 4'])
   })
 
@@ -245,11 +245,11 @@ describe('watchers', () => {
     const later = next()
     // The store had more than what was told.
     map.commits.push(['b'])
-    map.watchers.reread()
+    map.watchers.onMapReloaded()
     assert.equal(await later, 'b 2')
     map.commits.push(['lost'])
     map.logFrom = 3
-    map.watchers.reread()
+    map.watchers.onMapReloaded()
     await assert.rejects(next(), { code: 'WATCH_OVERFLOW' }, 'nobody knows what it has missed')
   })
 

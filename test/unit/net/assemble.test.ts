@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { generateKeyPair } from '@libp2p/crypto/keys'
 import { decode, encode } from 'it-length-prefixed'
-import { assemble } from '../../../src/net/assemble.ts'
+import { assembleTransport } from '../../../src/net/assemble.ts'
 import { DialFailures } from '../../../src/net/dial/dial-failures.ts'
 import { dialLink } from '../../../src/net/dial/dial-link.ts'
 import type { Libp2pTransportOptions } from '../../../src/net/fleet-transport.ts'
@@ -104,7 +104,7 @@ describe('the components of a transport', () => {
       dial: (addresses) => new Promise(() => dialled.push(...addresses)),
       guard: (_name, call) => call(),
     }
-    running = await assemble(host, {
+    running = await assembleTransport(host, {
       linkUp: (peer, address) => events.push(`up ${peer} ${address}`),
       linkDown: (peer, reason) => events.push(`down ${peer} ${reason}`),
       message: (peer, bytes) => events.push(`message ${peer} ${bytes.join()}`),
@@ -131,7 +131,7 @@ describe('the components of a transport', () => {
 
   async function peerOpens(line: MemoryConnection): Promise<Ends> {
     const ends = await line.peerOpens(LINK_PROTOCOL)
-    running.links.streamOpened(ends.near, line.connection)
+    running.links.onStreamOpened(ends.near, line.connection)
     await turns()
     return ends
   }
@@ -156,7 +156,7 @@ describe('the components of a transport', () => {
 
   it('report a new link to the handlers and the log, and remember its peer', async () => {
     await start()
-    host.dialFailures.refused(B, 'earlier')
+    host.dialFailures.recordRefusal(B, 'earlier')
     const line = connect(B)
     const { far } = await peerOpens(line)
     far.send(encodeFrame('control', true, Uint8Array.of(7)))

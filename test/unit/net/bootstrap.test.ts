@@ -43,7 +43,7 @@ describe('a bootstrap host name', () => {
 
   it('is re-resolved forever with backoff, and soon after one of its daemons was lost', async () => {
     const { bootstrap, world } = await begin([NAME], ['10.0.0.1'])
-    bootstrap.reached(at('10.0.0.1'), 'a')
+    bootstrap.recordSuccess(at('10.0.0.1'), 'a')
     await time.pass(600_000)
     assert.ok(world.lookups < 20, `${world.lookups} lookups`)
     world.hosts = ['10.0.0.1', '10.0.0.2']
@@ -68,7 +68,7 @@ describe('a bootstrap host name', () => {
 
   it('keeps its addresses while DNS fails, and counts as unanswered meanwhile', async () => {
     const { bootstrap, world } = await begin([NAME], ['10.0.0.1'])
-    bootstrap.reached(at('10.0.0.1'), 'a')
+    bootstrap.recordSuccess(at('10.0.0.1'), 'a')
     world.hosts = []
     await time.pass(1_000)
     assert.deepEqual(
@@ -83,11 +83,11 @@ describe('a bootstrap host name', () => {
   it('counts as failed only if no other daemon responds at any of its addresses', async () => {
     const { bootstrap } = await begin([NAME], ['10.0.0.1', '10.0.0.2', '10.0.0.9'])
     const failed = (): unknown[] => bootstrap.failedNames().map(({ address }) => address)
-    bootstrap.failed(at('10.0.0.1'), REFUSED)
+    bootstrap.recordFailure(at('10.0.0.1'), REFUSED)
     assert.deepEqual(failed(), [])
-    bootstrap.failed(at('10.0.0.2'), REFUSED)
+    bootstrap.recordFailure(at('10.0.0.2'), REFUSED)
     assert.deepEqual(failed(), [NAME])
-    bootstrap.reached(at('10.0.0.2'), 'b')
+    bootstrap.recordSuccess(at('10.0.0.2'), 'b')
     assert.deepEqual(failed(), [])
     assert.deepEqual((await begin([NAME], ['10.0.0.9'])).bootstrap.failedNames(), [])
   })

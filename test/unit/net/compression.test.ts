@@ -106,7 +106,7 @@ describe('compression on a link', () => {
     const compressor = new Compressor(PIECE_BYTES)
     const [text, random] = [documents(32 * KiB), randomBytes(32 * KiB)]
     const isDeflated = (flow: number, message: Buffer): boolean =>
-      compressor.piece(flow, message, 0, PIECE_BYTES).isDeflated
+      compressor.compressPiece(flow, message, 0, PIECE_BYTES).isDeflated
     for (let i = 0; i < 200; i++) assert.ok(!isDeflated(1, random))
     assert.ok(compressor.processedBytes <= 20 * random.length)
     assert.ok(isDeflated(2, text))

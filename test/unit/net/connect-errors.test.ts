@@ -1,6 +1,6 @@
 /** What a failed attempt to connect or to listen means: programs and alerts go by its kind, people by its words. */
 import assert from 'node:assert/strict'
-import { failureOf, listenFailed } from '../../../src/net/dial/connect-errors.ts'
+import { failureOf, listenFailedError } from '../../../src/net/dial/connect-errors.ts'
 
 const refused = Object.assign(new Error('connect ECONNREFUSED 10.0.0.5:4001'))
 const elsewhere = new Error('The remote peer does not match expected remote identity')
@@ -69,7 +69,7 @@ describe('a failed attempt to listen', () => {
     ['EFOO', /EFOO/],
   ] as const) {
     it(`names the address and the cause of ${code}`, () => {
-      const { code: found, message } = listenFailed(
+      const { code: found, message } = listenFailedError(
         [good, bad],
         new Error(`${bad}: listen ${code}`),
       )
@@ -81,13 +81,13 @@ describe('a failed attempt to listen', () => {
 
   it('blames a missing IPv6 zone only for a link-local address', () => {
     const causeOf = (address: string): string =>
-      listenFailed([address], new Error(`${address}: listen EINVAL`)).message
+      listenFailedError([address], new Error(`${address}: listen EINVAL`)).message
     assert.match(causeOf('/ip6/fe80::5/tcp/4001'), /needs a zone/)
     assert.doesNotMatch(causeOf(bad), /zone/)
   })
 
   it('names all addresses if the error names none', () => {
-    const { message } = listenFailed([good, bad], new Error('a riddle'))
+    const { message } = listenFailedError([good, bad], new Error('a riddle'))
     assert.equal(message, `cannot listen on ${good}, ${bad}: a riddle`)
   })
 })

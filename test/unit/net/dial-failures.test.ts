@@ -11,7 +11,7 @@ const refusal = new Error('connect ECONNREFUSED')
 describe('dial records', () => {
   it('keep a bounded number of the most recent failures', () => {
     const dialFailures = new DialFailures([], () => true)
-    for (let count = 0; count < 5000; count++) dialFailures.refused(`p${count}`, 'no')
+    for (let count = 0; count < 5000; count++) dialFailures.recordRefusal(`p${count}`, 'no')
     const peers = dialFailures.failures().map(({ peer }) => peer)
     assert.ok(peers.length < 5000, 'all of them are kept')
     assert.ok(peers.includes('p4999') && !peers.includes('p0'))
@@ -20,7 +20,7 @@ describe('dial records', () => {
   it('omit an address that was only dialled manually', () => {
     const dialFailures = new DialFailures([ADDRESS], () => false)
     const other = '/ip4/10.0.0.6/tcp/4001'
-    for (const address of [ADDRESS, other]) dialFailures.failed([address], refusal)
+    for (const address of [ADDRESS, other]) dialFailures.recordFailure([address], refusal)
     assert.deepEqual(
       dialFailures.failures().map(({ address, kind }) => [address, kind]),
       [[ADDRESS, 'unreachable']],
@@ -32,23 +32,23 @@ describe('dial records', () => {
   it('remember which peer responded at an address, until it is forgotten', async () => {
     const peer = String(peerIdFromPrivateKey(await generateKeyPair('Ed25519')))
     const dialFailures = new DialFailures([ADDRESS], () => false)
-    dialFailures.failed([ADDRESS], refusal)
-    dialFailures.reached([ADDRESS], peer)
+    dialFailures.recordFailure([ADDRESS], refusal)
+    dialFailures.recordSuccess([ADDRESS], peer)
     assert.deepEqual(dialFailures.failures(), [])
     assert.ok(dialFailures.wasTried(`${ADDRESS}/p2p/${peer}`))
-    dialFailures.failed([ADDRESS], refusal)
+    dialFailures.recordFailure([ADDRESS], refusal)
     assert.ok(dialFailures.hasFailure(peer))
     dialFailures.forget(peer)
     assert.deepEqual(dialFailures.failures(), [])
-    dialFailures.failed([ADDRESS], refusal)
+    dialFailures.recordFailure([ADDRESS], refusal)
     const [failure] = dialFailures.failures()
     assert.deepEqual([failure?.address, failure?.peer], [ADDRESS, undefined])
   })
 
   it('keep 2048 failures, and count a repeated one as new', () => {
     const dialFailures = new DialFailures([], () => true)
-    for (let count = 0; count < 2048; count++) dialFailures.refused(`p${count}`, 'no')
-    for (const peer of ['p0', 'new']) dialFailures.pruned(peer)
+    for (let count = 0; count < 2048; count++) dialFailures.recordRefusal(`p${count}`, 'no')
+    for (const peer of ['p0', 'new']) dialFailures.recordPruned(peer)
     assert.deepEqual(
       ['p0', 'p1', 'p2', 'new'].filter((peer) => dialFailures.hasFailure(peer)),
       ['p0', 'p2', 'new'],
@@ -58,31 +58,32 @@ describe('dial records', () => {
   it('record the failure of a known peer at any address, and none of an unknown peer', () => {
     const [known, outsider] = [peerId(1), peerId(2)]
     const dialFailures = new DialFailures([], (peer) => peer === known)
-    for (const peer of [known, outsider]) dialFailures.failed([`${ADDRESS}/p2p/${peer}`], refusal)
+    for (const peer of [known, outsider])
+      dialFailures.recordFailure([`${ADDRESS}/p2p/${peer}`], refusal)
     assert.deepEqual(
       dialFailures.failures().map(({ peer }) => peer),
       [known],
     )
     assert.ok(dialFailures.wasTried(`/ip4/10.0.0.6/tcp/1/p2p/${known}`))
-    dialFailures.reached([], known)
+    dialFailures.recordSuccess([], known)
     assert.deepEqual(dialFailures.failures(), [])
   })
 
   it('keep the state of an address when another peer is forgotten', () => {
     const dialFailures = new DialFailures([ADDRESS], () => false)
-    dialFailures.reached([ADDRESS], 'stays')
+    dialFailures.recordSuccess([ADDRESS], 'stays')
     dialFailures.forget('goes')
     assert.ok(dialFailures.wasTried(ADDRESS))
-    dialFailures.failed([ADDRESS], refusal)
+    dialFailures.recordFailure([ADDRESS], refusal)
     assert.ok(dialFailures.hasFailure('stays'))
   })
 
   it('remember no more than 2048 attempts', () => {
     const dialFailures = new DialFailures([], () => false)
-    dialFailures.failed([ADDRESS], refusal)
-    for (let count = 1; count < 2048; count++) dialFailures.reached([], `p${count}`)
+    dialFailures.recordFailure([ADDRESS], refusal)
+    for (let count = 1; count < 2048; count++) dialFailures.recordSuccess([], `p${count}`)
     assert.ok(dialFailures.wasTried(ADDRESS))
-    dialFailures.reached([], 'one more')
+    dialFailures.recordSuccess([], 'one more')
     assert.ok(!dialFailures.wasTried(ADDRESS))
   })
 })

@@ -152,7 +152,7 @@ describe('the dial loop', () => {
     for (const bootstrap of [at(1), `${at(1)}/p2p/${P}`]) {
       it(`tries the other addresses of its peer, too, when ${bootstrap} has failed`, async () => {
         book.markSeen(P, [at(1)], [at(2)])
-        start([bootstrap]).discovered(P, [at(3)])
+        start([bootstrap]).onPeerDiscovered(P, [at(3)])
         const tried = (await dialsWithin(300)).map(({ addresses }) => addresses)
         assert.deepEqual(tried, [
           [bootstrap],
@@ -270,7 +270,7 @@ describe('the dial loop', () => {
       know(P)
       const dialler = start()
       await dialsWithin(2_400)
-      dialler.learned([P])
+      dialler.onAddressesLearned([P])
       assert.deepEqual(await timesWithin(1_200), [300, 600, 1_200])
     })
 
@@ -279,7 +279,7 @@ describe('the dial loop', () => {
       const dialler = start()
       await dialsWithin(2_400)
       linked.add(P)
-      dialler.learned([P])
+      dialler.onAddressesLearned([P])
       linked.delete(P)
       dialler.linkDown(P, false)
       assert.deepEqual(await timesWithin(2_400), [2_400])
@@ -291,7 +291,7 @@ describe('the dial loop', () => {
       await dialsWithin(2_400)
       book.forget(P)
       assert.deepEqual(await timesWithin(5_000), [])
-      dialler.discovered(P, [at(1)])
+      dialler.onPeerDiscovered(P, [at(1)])
       assert.deepEqual(await timesWithin(600), [300, 600])
     })
 
@@ -302,7 +302,7 @@ describe('the dial loop', () => {
       await dialsWithin(300)
       book.forget(P)
       await time.pass(MINUTE_MS)
-      dialler.discovered(P, [at(1)])
+      dialler.onPeerDiscovered(P, [at(1)])
       assert.deepEqual(await timesWithin(5_000), [])
     })
 
@@ -359,14 +359,14 @@ describe('the dial loop', () => {
   describe('with peers discovered by mDNS', () => {
     it('tries the announced addresses before those in the address book', async () => {
       book.markSeen(P, [at(1), at(2)])
-      start().discovered(P, [at(2), at(3)])
+      start().onPeerDiscovered(P, [at(2), at(3)])
       const addresses = [2, 3, 1].map((port) => `${at(port)}/p2p/${P}`)
       assert.deepEqual(await dialsWithin(300), [{ ms: 300, peer: P, addresses }])
     })
 
     it('forgets one after ten minutes', async () => {
       const tuning = { dialBackoffMinMs: 160_000, dialBackoffMaxMs: 160_000 }
-      start([], tuning).discovered(P, [at(1)])
+      start([], tuning).onPeerDiscovered(P, [at(1)])
       assert.deepEqual(
         await timesWithin(20 * MINUTE_MS),
         [2, 4, 6, 8].map((minutes) => minutes * MINUTE_MS),
@@ -375,7 +375,7 @@ describe('the dial loop', () => {
 
     it('remembers the first 64', async () => {
       const dialler = start()
-      for (const peer of peers(66)) dialler.discovered(peer, [at(1)])
+      for (const peer of peers(66)) dialler.onPeerDiscovered(peer, [at(1)])
       assert.deepEqual(await peersWithin(300), peers(64).sort())
     })
   })

@@ -89,7 +89,10 @@ describe('dial loop', () => {
   it('backs off from an unresponsive discovered peer, however often it is announced', async () => {
     alive = () => false
     const dialler = start()
-    const announcing = setInterval(() => dialler.discovered('stranger', ['/ip4/10.0.0.9/tcp/1']), 1)
+    const announcing = setInterval(
+      () => dialler.onPeerDiscovered('stranger', ['/ip4/10.0.0.9/tcp/1']),
+      1,
+    )
     try {
       await until('seven dials', () => times('stranger').length >= 7)
     } finally {
@@ -124,12 +127,12 @@ describe('dial loop', () => {
   it('does not dial a discovered peer that is no longer announced', async () => {
     alive = () => false
     const dialler = start()
-    dialler.discovered('gone', ['/ip4/10.0.0.9/tcp/1'])
+    dialler.onPeerDiscovered('gone', ['/ip4/10.0.0.9/tcp/1'])
     await until('a dial', () => times('gone').length > 0)
     const now = performance.now.bind(performance)
     try {
       performance.now = () => now() + 3_600_000
-      dialler.discovered('here', ['/ip4/10.0.0.8/tcp/1'])
+      dialler.onPeerDiscovered('here', ['/ip4/10.0.0.8/tcp/1'])
       const before = times('gone').length
       await until('dials of another', () => times('here').length >= 5)
       assert.ok(times('gone').length <= before + 1, 'it is dialled after an hour')
@@ -141,9 +144,9 @@ describe('dial loop', () => {
   it('remembers a bounded number of discovered but never connected peers, besides the members', async () => {
     alive = (peer) => peer === 'member'
     const dialler = start()
-    for (const peer of peers(1000)) dialler.discovered(peer, ['/ip4/10.0.0.9/tcp/1'])
+    for (const peer of peers(1000)) dialler.onPeerDiscovered(peer, ['/ip4/10.0.0.9/tcp/1'])
     know('member')
-    dialler.learned(['member'])
+    dialler.onAddressesLearned(['member'])
     await until('the member', () => linked.has('member'))
     await until('some strangers', () => dials.size > 10)
     assert.ok(dials.size <= 65, `${dials.size} peers were dialled`)
@@ -162,7 +165,7 @@ describe('dial loop', () => {
     const before = linked.size
     const next = peers(5000, 100).find((peer) => ringNeighbours(SELF, [...all, peer]).has(peer))!
     know(next)
-    dialler.learned([next])
+    dialler.onAddressesLearned([next])
     await until('the one next to it', () => linked.has(next))
     assert.equal(linked.size, before + 1)
     // A lost connection is replaced.
@@ -197,7 +200,7 @@ describe('dial loop', () => {
     // The next attempt would be in half a second at the earliest.
     alive = () => true
     assert.ok(book.addReported('moved', ['/ip4/10.0.0.77/tcp/7']))
-    dialler.learned(['moved'])
+    dialler.onAddressesLearned(['moved'])
     await until('the link', () => linked.has('moved'))
     assert.equal(times('moved').length, before + 1)
   })
@@ -250,7 +253,7 @@ describe('dial loop', () => {
     book.forget('gone')
     const before = times('gone').length
     know('other')
-    dialler.learned(['other'])
+    dialler.onAddressesLearned(['other'])
     await until('dials of another', () => times('other').length >= 5)
     assert.ok(times('gone').length <= before + 1)
   })

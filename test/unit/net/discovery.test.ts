@@ -1,6 +1,6 @@
 /** The search of the local network: what is sent on which network, and which answers are used. */
 import assert from 'node:assert/strict'
-import { discovery } from '../../../src/net/discovery/mdns.ts'
+import { createMdnsDiscovery } from '../../../src/net/discovery/mdns.ts'
 import type { Discovery } from '../../../src/net/discovery/mdns.ts'
 import { Multicast } from '../../../src/net/discovery/multicast.ts'
 import type { Node } from '../../../src/net/libp2p/node.ts'
@@ -88,7 +88,13 @@ describe('discovery', () => {
       getMultiaddrs: () => [],
       logger: { forComponent: () => QUIET },
     } as unknown as Node
-    search = discovery(node, 'fleet', INTERVAL_MS, (...one) => found.push(one), notingLog(log))
+    search = createMdnsDiscovery(
+      node,
+      'fleet',
+      INTERVAL_MS,
+      (...one) => found.push(one),
+      notingLog(log),
+    )
   })
 
   it('queries for its fleet at once and in each interval, until it stops', async () => {

@@ -16,7 +16,7 @@ class Line {
     ping: () => {
       const position = ++this.pings
       const answerMs = Math.max(this.#freeAt - performance.now(), 0) + this.#roundTripMs
-      setTimeout(() => this.window.acknowledged(position), answerMs)
+      setTimeout(() => this.window.onAck(position), answerMs)
       return position
     },
     isIdle: () => true,
@@ -34,7 +34,7 @@ class Line {
       this.#freeAt = Math.max(this.#freeAt, performance.now()) + bytes / this.#bytesPerMs
       this.arrived.set(name, this.#freeAt)
     }
-    if (this.window.admits({ bytes, isMessage, send })) send()
+    if (this.window.admitOrQueue({ bytes, isMessage, send })) send()
   }
 }
 

@@ -244,7 +244,7 @@ export class LeafFleet {
     this.#networks.push(network)
     machine.roster.onChange = () => {
       network.recheckGrants()
-      roster.spread()
+      roster.broadcastUpdates()
     }
     this.#ends.push(() => {
       roster.stop()

@@ -178,7 +178,7 @@ describe('a link', () => {
 
     it('reports down at once on a graceful close, and completes it when the peer has read everything', async () => {
       link.send('control', Buffer.from('why'))
-      link.leave('enough', 1_000, () => events.push('left'))
+      link.closeGracefully('enough', 1_000, () => events.push('left'))
       assert.ok(!link.hasJustQueued)
       theirs.far.send(frame('late'))
       await turns()
@@ -196,7 +196,7 @@ describe('a link', () => {
     it('completes a graceful close after the timeout if the peer does not read', async () => {
       ours.far.pause()
       link.send('control', LARGE)
-      link.leave('enough', 1_000, () => events.push('left'))
+      link.closeGracefully('enough', 1_000, () => events.push('left'))
       await time.pass(1_000)
       assert.deepEqual(events, ['down: enough', 'left'])
     })

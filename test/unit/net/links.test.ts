@@ -62,7 +62,7 @@ describe('links', () => {
         const up = follow(net.links.whenUp('b'))
         const { near } = await new MemoryConnection().peerOpens()
         await line.close()
-        net.links.streamOpened(near, line.connection)
+        net.links.onStreamOpened(near, line.connection)
         assert.deepEqual([await up(), near.status], ['the connection closed', 'aborted'])
         assert.equal(await stateOf(net.links.whenUp('b')), 'the connection closed')
         assert.deepEqual(net.events, [])
@@ -72,7 +72,7 @@ describe('links', () => {
       it('end with their connection, even if its streams have not noticed yet', async () => {
         const { line } = await net.link()
         line.status = 'closed'
-        net.links.connectionClosed(line.connection)
+        net.links.onConnectionClosed(line.connection)
         assert.deepEqual(net.events, ['down: the connection closed'])
       })
 
@@ -240,7 +240,9 @@ describe('links', () => {
       theirs.far.send(encodeFrame('control', true, WHY))
       await time.pass(500)
       const silent = (forMs: number): unknown[] =>
-        net.links.silent([line.connection, other.connection], forMs).map((one) => one.remoteAddr)
+        net.links
+          .silentConnections([line.connection, other.connection], forMs)
+          .map((one) => one.remoteAddr)
       assert.deepEqual(silent(500), [other.remoteAddr])
       assert.deepEqual(silent(499), [line.remoteAddr, other.remoteAddr])
     })

@@ -36,7 +36,7 @@ export class MemoryLinks {
         down: (_peer, reason, stable) =>
           this.events.push(`down${stable ? ', was stable' : ''}: ${reason}`),
         message: (peer, bytes) => this.events.push(`${peer} says ${String(Buffer.from(bytes))}`),
-        connectionsChanged: () => this.events.push('connections changed'),
+        onConnectionsChanged: () => this.events.push('connections changed'),
       },
       log: notingLog(this.log),
     })
@@ -45,16 +45,16 @@ export class MemoryLinks {
   /** `nonce` is that of the process at the other end. The nth connection comes from port n. */
   connect(nonce?: string, line = new MemoryConnection()): MemoryConnection {
     line.remoteAddr = `/ip4/10.0.0.2/tcp/${this.#lines.push(line)}`
-    line.addEventListener('close', () => this.links.connectionClosed(line.connection))
+    line.addEventListener('close', () => this.links.onConnectionClosed(line.connection))
     if (nonce !== undefined) this.links.onHandshakeDone('b', line.remoteAddr, nonce)
-    this.links.connectionOpened(line.connection)
+    this.links.onConnectionOpened(line.connection)
     return line
   }
 
   /** The peer opens its stream of the link. */
   async peerOpens(line: MemoryConnection): Promise<Ends> {
     const ends = await line.peerOpens(LINK_PROTOCOL)
-    this.links.streamOpened(ends.near, line.connection)
+    this.links.onStreamOpened(ends.near, line.connection)
     await turns()
     return ends
   }

@@ -1,6 +1,6 @@
 /** The packets that the muxer sends, and those that it saves. */
 import assert from 'node:assert/strict'
-import { muxer } from '../../../src/net/libp2p/patches/muxer.ts'
+import { createMuxer } from '../../../src/net/libp2p/patches/muxer.ts'
 import { useTimeAndChance } from './time-and-chance.ts'
 import { MINUTE_MS } from '../../harness/stopped-time.ts'
 import { turns } from '../../harness/turns.ts'
@@ -8,7 +8,7 @@ import { MemoryConnection } from './memory-connection.ts'
 
 describe('the muxer', () => {
   const time = useTimeAndChance()
-  const connect = (): MemoryConnection => new MemoryConnection('b', muxer()())
+  const connect = (): MemoryConnection => new MemoryConnection('b', createMuxer()())
 
   it('sends one window update for each 32 KiB received, and never blocks the sender', async () => {
     const line = connect()

@@ -8,8 +8,8 @@ import { createHash } from 'node:crypto'
 import {
   ringNeighbours,
   shuffled,
-  surplus,
-  toDial,
+  selectLinksToPrune,
+  selectPeersToDial,
 } from '../../../src/net/discovery/neighbourhood.ts'
 import { TUNING_DEFAULTS } from '../../../src/net/tuning.ts'
 import { Seeded } from '../../harness/seeded.ts'
@@ -86,7 +86,7 @@ class Model {
     const reachable = (peer: string): boolean => this.alive.has(peer) && !this.partition(name, peer)
     const unlinked = [...this.known.get(name)!].filter((peer) => !this.links.get(name)!.has(peer))
     const linked = new Set(this.linksOf(name))
-    const { ring, others } = toDial(
+    const { ring, others } = selectPeersToDial(
       {
         self: name,
         linked,
@@ -116,7 +116,8 @@ class Model {
       links: this.links.get(peer)!.size,
     }))
     const bounds = { wanted: WANTED, max: MAX, graceMs: SPARED_MS }
-    for (const peer of surplus(name, views, bounds, this.now, this.random)) this.unlink(name, peer)
+    for (const peer of selectLinksToPrune(name, views, bounds, this.now, this.random))
+      this.unlink(name, peer)
   }
 
   rounds(count: number): void {
@@ -242,7 +243,7 @@ describe('the overlay network', () => {
     const views = (count: number, changes = {}) =>
       Array.from({ length: count }, (_, i) => view(i, changes))
     const given = (links: ReturnType<typeof views>) =>
-      surplus('self', links, bounds, now, seeded(1))
+      selectLinksToPrune('self', links, bounds, now, seeded(1))
 
     it('happens only above the maximum, two at a time, and never on the ring', () => {
       assert.deepEqual(given(views(MAX)), [])
@@ -252,7 +253,7 @@ describe('the overlay network', () => {
         views(MAX + 5).map(({ peer }) => peer),
       )
       for (let seed = 0; seed < 50; seed++) {
-        const dropped = surplus('self', views(MAX + 5), bounds, now, seeded(seed))
+        const dropped = selectLinksToPrune('self', views(MAX + 5), bounds, now, seeded(seed))
         assert.equal(dropped.length, 2)
         assert.ok(dropped.every((peer) => !ring.has(peer)))
       }

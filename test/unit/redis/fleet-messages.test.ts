@@ -122,11 +122,11 @@ describe('Pub/Sub messages between daemons', () => {
     const before = { channels: [{ name: Buffer.from('news'), count: 2 }], patterns: [], shards: [] }
     other.receive('a', Post.encode({ said: [], audience: before }))
     assert.equal(other.receiverCount('news'), 2)
-    messages.subscriptionsChanged(0)
+    messages.onSubscriptionsChanged(0)
     await until('it is told', () => sent.length === 1)
     other.receive('a', sent[0]!)
     assert.equal(other.receiverCount('news'), 0)
-    messages.subscriptionsChanged(0)
+    messages.onSubscriptionsChanged(0)
     await new Promise((resolve) => setTimeout(resolve, 10))
     assert.equal(sent.length, 1)
     messages.stop()
@@ -188,7 +188,7 @@ describe('the Pub/Sub payloads of one daemon', () => {
   it('stay within the gossip size limit with 8,000 short channel names', () => {
     const names = Array.from({ length: 8000 }, (_, at) => `channel${at}`)
     const { messages, sent } = daemon(new Map(names.map((name) => [name, 1])))
-    messages.subscriptionsChanged()
+    messages.onSubscriptionsChanged()
     clock.tick(20)
     assert.match(sent.splice(0).join(), /^20 ms: listeners \[channel0 channel1 /)
     for (const name of names) messages.publish(name, '')
@@ -212,13 +212,13 @@ describe('the Pub/Sub payloads of one daemon', () => {
   it('announce subscribers soon after a change, and every 5 seconds while there are any', () => {
     const channels = new Map([['a', 1]])
     const { messages, sent } = daemon(channels)
-    messages.subscriptionsChanged(1000)
-    messages.subscriptionsChanged()
+    messages.onSubscriptionsChanged(1000)
+    messages.onSubscriptionsChanged()
     clock.tick(10)
-    messages.subscriptionsChanged()
+    messages.onSubscriptionsChanged()
     clock.tick(5990)
     channels.clear()
-    messages.subscriptionsChanged()
+    messages.onSubscriptionsChanged()
     clock.tick(20)
     assert.equal(clock.countTimers(), 0, 'timers without a listener')
     messages.stop()
@@ -232,10 +232,10 @@ describe('the Pub/Sub payloads of one daemon', () => {
   it('announce new subscribers after a period without any', () => {
     const names = new Map<string, number>()
     const { messages, sent } = daemon(names, names)
-    messages.subscriptionsChanged()
+    messages.onSubscriptionsChanged()
     clock.tick(100)
     names.set('a', 1)
-    messages.subscriptionsChanged()
+    messages.onSubscriptionsChanged()
     clock.tick(5020)
     assert.deepEqual(sent, [
       '20 ms: listeners []',
@@ -246,10 +246,10 @@ describe('the Pub/Sub payloads of one daemon', () => {
 
   it('flush pending messages on stop, and announce an empty subscriber list', () => {
     const { messages, sent } = daemon(new Map([['a', 1]]))
-    messages.subscriptionsChanged(1000)
+    messages.onSubscriptionsChanged(1000)
     messages.publish('b', 'bye')
     messages.stop()
-    messages.subscriptionsChanged()
+    messages.onSubscriptionsChanged()
     clock.tick(10_000)
     assert.deepEqual(sent, ['0 ms: messages [b]', '0 ms: listeners []'])
   })

@@ -3,14 +3,14 @@ import assert from 'node:assert/strict'
 import { toBinary } from '../../../src/core/dots/bytes.ts'
 import { COLLECTIONS, isCollection } from '../../../src/api/data-types.ts'
 import {
-  bytesOf,
+  cellValueBytes,
   entriesOf,
-  kindOf,
+  visibleKeyType,
   readCellOf,
   runStep,
   readVisibleValues,
   UNFINISHED,
-  viewOf,
+  createCommittedView,
 } from '../../../src/core/data-types/index.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 import { Arguments } from '../../../src/redis/commands/arguments.ts'
@@ -80,16 +80,16 @@ for (const [format, cases] of [
     const redis = MemoryRedis.forEachTest(format)
 
     function partsOf(keys: readonly string[]): Parts {
-      const view = viewOf(redis.driver.map)
+      const view = createCommittedView(redis.driver.map)
       const parts: Parts = new Map()
       const add = (name: string, value: string): unknown =>
         parts.set(name, [...(parts.get(name) ?? []), value])
       for (const key of keys) {
         const string = readCellOf(view, key, key, Date.now())
-        if (string !== undefined) add('', toBinary(bytesOf(string)))
+        if (string !== undefined) add('', toBinary(cellValueBytes(string)))
         for (const { kind, tag } of Object.values(COLLECTIONS)) {
           for (const { field, value } of entriesOf(view, key, tag, Date.now())) {
-            const text = toBinary(bytesOf(value))
+            const text = toBinary(cellValueBytes(value))
             add(kind === 'list' ? text : field, `${kind} ${text}`)
           }
         }
@@ -132,7 +132,9 @@ for (const [format, cases] of [
       makeTight()
       await check(command)
       assert.deepEqual(partsOf(['a']), partsOf(['expected']))
-      assert.ok(isCollection(kindOf(viewOf(redis.driver.map), 'a', Date.now())))
+      assert.ok(
+        isCollection(visibleKeyType(createCommittedView(redis.driver.map), 'a', Date.now())),
+      )
       assert.equal(await client.say(`${command[0]}CARD a; TTL a`), `${size}; :-1`)
     }
 

@@ -1,7 +1,7 @@
 /** Replies are sent in the order of their commands. */
 import assert from 'node:assert/strict'
 import { ReplyQueue } from '../../../src/redis/connection/reply-queue.ts'
-import { Output, aggregate } from '../../../src/redis/resp/reply.ts'
+import { Output, aggregateReply } from '../../../src/redis/resp/reply.ts'
 
 describe('the reply queue', () => {
   it('sends a reply as soon as all earlier ones are ready', () => {
@@ -25,7 +25,7 @@ describe('the reply queue', () => {
   it('accounts for the memory of a message only while it is queued', () => {
     const answers = new ReplyQueue(new Output(), () => undefined)
     const answer = answers.reserveSlot(3)
-    answers.addMessage(aggregate('push', ['x'.repeat(1000)]), 3)
+    answers.addMessage(aggregateReply('push', ['x'.repeat(1000)]), 3)
     assert.ok(answers.messageBytes > 1000, `${answers.messageBytes} bytes are counted`)
     answer(null)
     assert.equal(answers.messageBytes, 0, 'bytes that are still counted')

@@ -1,6 +1,6 @@
 /** The encoding of each reply type in RESP2 and RESP3. */
 import assert from 'node:assert/strict'
-import { Failure, OK, Output, aggregate, multiReply } from '../../../src/redis/resp/reply.ts'
+import { Failure, OK, Output, aggregateReply, multiReply } from '../../../src/redis/resp/reply.ts'
 import type { Protocol, Reply } from '../../../src/redis/resp/reply.ts'
 import { Seeded } from '../../harness/seeded.ts'
 
@@ -13,16 +13,16 @@ function written(reply: Reply, protocol: Protocol): string {
 describe('replies', () => {
   const cases: [Reply, string, string][] = [
     [null, '$-1\r\n', '_\r\n'],
-    [aggregate('none', []), '*-1\r\n', '_\r\n'],
-    [aggregate('map', ['a', 1]), '*2\r\n$1\r\na\r\n:1\r\n', '%1\r\n$1\r\na\r\n:1\r\n'],
-    [aggregate('set', ['a']), '*1\r\n$1\r\na\r\n', '~1\r\n$1\r\na\r\n'],
+    [aggregateReply('none', []), '*-1\r\n', '_\r\n'],
+    [aggregateReply('map', ['a', 1]), '*2\r\n$1\r\na\r\n:1\r\n', '%1\r\n$1\r\na\r\n:1\r\n'],
+    [aggregateReply('set', ['a']), '*1\r\n$1\r\na\r\n', '~1\r\n$1\r\na\r\n'],
     [
-      aggregate('pairs', ['a', 'b']),
+      aggregateReply('pairs', ['a', 'b']),
       '*2\r\n$1\r\na\r\n$1\r\nb\r\n',
       '*1\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n',
     ],
-    [aggregate('push', ['a']), '*1\r\n$1\r\na\r\n', '>1\r\n$1\r\na\r\n'],
-    [aggregate('text', ['ab']), '$2\r\nab\r\n', '=6\r\ntxt:ab\r\n'],
+    [aggregateReply('push', ['a']), '*1\r\n$1\r\na\r\n', '>1\r\n$1\r\na\r\n'],
+    [aggregateReply('text', ['ab']), '$2\r\nab\r\n', '=6\r\ntxt:ab\r\n'],
     [OK, '+OK\r\n', '+OK\r\n'],
     [new Failure('ERR a\r\nb'), '-ERR a  b\r\n', '-ERR a  b\r\n'],
     [multiReply(3, [null, 1]), '_\r\n:1\r\n', '_\r\n:1\r\n'],

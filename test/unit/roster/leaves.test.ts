@@ -1,8 +1,14 @@
 /** The rules of leaves, grants and maps that need no daemon. */
 import assert from 'node:assert/strict'
 import type { GrantRequest } from '../../../src/api/requests.ts'
-import { decodeMessage, exchange } from '../../../src/roster/exchange.ts'
-import { outcomeOf, toCreate, toDrop, toGrant, toResync } from '../../../src/roster/map-changes.ts'
+import { decodeMessage, exchangeRoster } from '../../../src/roster/exchange.ts'
+import {
+  outcomeOf,
+  planCreateMap,
+  planDropMap,
+  planGrant,
+  planResyncMap,
+} from '../../../src/roster/map-changes.ts'
 import type { Statement } from '../../../src/roster/records.ts'
 import { Roster } from '../../../src/roster/roster.ts'
 import { sign } from '../../../src/roster/signed.ts'
@@ -19,8 +25,8 @@ async function append({ roster, admin }: Machine, statements: Iterable<Statement
   for (const one of statements) await roster.append(admin, one)
 }
 const create = (on: Machine, name: string, bytesMax?: number) =>
-  append(on, toCreate(on.roster, { name, ...(bytesMax !== undefined && { bytesMax }) }))
-const grant = (on: Machine, request: GrantRequest) => append(on, toGrant(on.roster, request))
+  append(on, planCreateMap(on.roster, { name, ...(bytesMax !== undefined && { bytesMax }) }))
+const grant = (on: Machine, request: GrantRequest) => append(on, planGrant(on.roster, request))
 const accessOf = (on: Machine, leaf: Machine) =>
   Object.fromEntries(on.roster.maps.accessOf(leaf.peer))
 const allOf = ({ roster }: Machine) => roster.recordsMissingFrom([]).map(({ signed }) => signed)
@@ -110,7 +116,7 @@ describe('leaves, grants and maps in the roster', function () {
   it('lets no leaf write the default map, even with a signed grant', async () => {
     const shop = await first.add('shop', LEAF)
     const request = { pattern: '*', map: 'default', access: 'write' } as const
-    assert.throws(() => toGrant(first.roster, request), /only members write/)
+    assert.throws(() => planGrant(first.roster, request), /only members write/)
     await append(first, [{ type: 'grant', ...request }])
     await append(first, [{ type: 'leaf', peer: shop.peer, name: 'default', ownMapBytes: 1 }])
     assert.deepEqual(accessOf(first, shop), {})
@@ -131,13 +137,13 @@ describe('leaves, grants and maps in the roster', function () {
   it('N1: the name of a dropped map is never reused', async () => {
     const second = await first.add('second')
     const pump = await first.add('pump', OWN)
-    await append(first, toDrop(first.roster, 'pump'))
+    await append(first, planDropMap(first.roster, 'pump'))
     await create(second, 'pump')
     await meet(first, second)
     assert.deepEqual([second.roster.maps.has('pump'), accessOf(second, pump)], [false, {}])
-    assert.throws(() => toCreate(first.roster, { name: 'pump' }), /never used again/)
+    assert.throws(() => planCreateMap(first.roster, { name: 'pump' }), /never used again/)
     await assert.rejects(first.ticket('pump', OWN), /never used again/)
-    assert.throws(() => toResync(first.roster, 'pump'), { code: 'NO_SUCH_MAP' })
+    assert.throws(() => planResyncMap(first.roster, 'pump'), { code: 'NO_SUCH_MAP' })
   })
 
   it('N1: a replacement device gets the existing own map, which is not recreated', async () => {
@@ -171,7 +177,7 @@ describe('leaves, grants and maps in the roster', function () {
     const sending = (records: Signed[]) => {
       const message = { admin: first.roster.label, digests, you: 'member', records }
       const receive = () => Promise.resolve(Buffer.from(JSON.stringify(message)))
-      return exchange(first.roster, shop.peer, { send: () => void rounds++, receive })
+      return exchangeRoster(first.roster, shop.peer, { send: () => void rounds++, receive })
     }
     await assert.rejects(sending(allOf(first)), /too many roster messages/)
     assert.ok(rounds < 5)

@@ -4,12 +4,12 @@ import type { PrivateKey } from '@libp2p/interface'
 import { peerIdFromPrivateKey } from '@libp2p/peer-id'
 import type { InviteRequest } from '../../../src/api/requests.ts'
 import type { Channel } from '../../../src/roster/channel.ts'
-import { exchange } from '../../../src/roster/exchange.ts'
+import { exchangeRoster } from '../../../src/roster/exchange.ts'
 import type { RosterState } from '../../../src/roster/files.ts'
 import { Roster } from '../../../src/roster/roster.ts'
 import { sign } from '../../../src/roster/signed.ts'
 import type { Signed } from '../../../src/roster/signed.ts'
-import { issue, redeem } from '../../../src/roster/tickets.ts'
+import { issueTicket, redeemTicket } from '../../../src/roster/tickets.ts'
 
 export class Machine {
   readonly peer: string
@@ -47,8 +47,9 @@ export class Machine {
   }
 
   async ticket(name: string, more: Omit<InviteRequest, 'name'> = {}): Promise<string> {
-    return (await issue(this.state, { peer: this.peer, key: this.admin }, { name, ...more }, 0))
-      .ticket
+    return (
+      await issueTicket(this.state, { peer: this.peer, key: this.admin }, { name, ...more }, 0)
+    ).ticket
   }
 
   async redeem(ticket: string, other: Machine, now = 0): Promise<Machine> {
@@ -56,7 +57,7 @@ export class Machine {
       adminKey: () => Promise.resolve(this.admin),
       createMap: (name: string) => Promise.resolve(void this.created.push(name)),
     }
-    await redeem(this.roster, host, { ticket, peer: other.peer }, now)
+    await redeemTicket(this.roster, host, { ticket, peer: other.peer }, now)
     await meet(this, other)
     return other
   }
@@ -117,8 +118,8 @@ export async function meet(a: Machine, b: Machine, breaksAfter = Infinity): Prom
   Object.assign(ofA, { other: ofB, breaksAfter })
   Object.assign(ofB, { other: ofA, breaksAfter })
   const sides = [
-    exchange(a.roster, b.peer, ofA, 0, a.proof),
-    exchange(b.roster, a.peer, ofB, 0, b.proof),
+    exchangeRoster(a.roster, b.peer, ofA, 0, a.proof),
+    exchangeRoster(b.roster, a.peer, ofB, 0, b.proof),
   ]
   await (breaksAfter === Infinity ? Promise.all(sides) : Promise.allSettled(sides))
   return [ofA.sent, ofB.sent]

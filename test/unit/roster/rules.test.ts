@@ -1,7 +1,7 @@
 /** The rules of the roster that need no daemon. F7 and F8 are in `test/integration/roster/roster.slow.test.ts`. */
 import assert from 'node:assert/strict'
 import { HearsayError } from '../../../src/errors.ts'
-import { decodeMessage, exchange } from '../../../src/roster/exchange.ts'
+import { decodeMessage, exchangeRoster } from '../../../src/roster/exchange.ts'
 import { MESSAGE_BYTES_MAX } from '../../../src/roster/limits.ts'
 import { sign } from '../../../src/roster/signed.ts'
 import { formatTicket, parseTicket } from '../../../src/roster/ticket.ts'
@@ -80,7 +80,10 @@ describe('the roster', function () {
       send: () => assert.ok(rounds++ < 10_000, 'the exchange does not end'),
       receive: () => Promise.resolve(Buffer.from(JSON.stringify(message))),
     }
-    await assert.rejects(exchange(first.roster, 'anybody', channel), /too many roster messages/)
+    await assert.rejects(
+      exchangeRoster(first.roster, 'anybody', channel),
+      /too many roster messages/,
+    )
   })
 
   it('F4: a mutated message adds only records that the admin key has signed', async () => {
@@ -97,7 +100,7 @@ describe('the roster', function () {
         send: () => undefined,
         receive: () => Promise.resolve(inputs.shift() ?? sent[0]!),
       }
-      await exchange(away.roster, newer.peer, channel).catch((error: unknown) =>
+      await exchangeRoster(away.roster, newer.peer, channel).catch((error: unknown) =>
         assert.ok(error instanceof HearsayError),
       )
     }
@@ -197,8 +200,8 @@ describe('the roster', function () {
     const [ofOutsider, ofB] = [new MemoryChannel(), new MemoryChannel()]
     Object.assign(ofOutsider, { other: ofB, breaksAfter: 2 })
     ofB.other = ofOutsider
-    void exchange(outsider.roster, b.peer, ofOutsider, 0, x.proof).catch(() => undefined)
-    await assert.rejects(exchange(b.roster, outsider.peer, ofB, 0, b.proof), /another peer/)
+    void exchangeRoster(outsider.roster, b.peer, ofOutsider, 0, x.proof).catch(() => undefined)
+    await assert.rejects(exchangeRoster(b.roster, outsider.peer, ofB, 0, b.proof), /another peer/)
     await first.remove(x)
     await meet(first, b)
     await meet(x, b)

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import type { HearsayError } from '../../../src/errors.ts'
-import { commitFailed, openFailed } from '../../../src/store/level-errors.ts'
+import { commitFailedError, openFailedError } from '../../../src/store/level-errors.ts'
 
 const AT = '/var/lib/hearsay/store'
 
@@ -35,7 +35,7 @@ describe('an error of LevelDB', () => {
   for (const [text, code, advice, levelCode] of OPENING) {
     it(`on open becomes ${code} with advice: ${text}`, () => {
       const thrown = failure(text, levelCode)
-      const error = openFailed(AT, thrown)
+      const error = openFailedError(AT, thrown)
       assert.equal(error.cause, thrown)
       assert.equal(error.code, code)
       assert.match(error.message, advice)
@@ -44,10 +44,10 @@ describe('an error of LevelDB', () => {
   }
 
   it('on commit reports a full disk, or else the underlying cause', () => {
-    const full = commitFailed(AT, failure('000007.log: No space left on device'))
+    const full = commitFailedError(AT, failure('000007.log: No space left on device'))
     assert.equal(full.code, 'STORE_FAILED')
     assert.match(full.message, /No space left on device; the disk is full: free some space/)
-    const broken = commitFailed(AT, failure('000007.log: Input/output error'))
+    const broken = commitFailedError(AT, failure('000007.log: Input/output error'))
     assert.match(broken.message, /Input\/output error; check the disk and the kernel log/)
     assert.ok(broken.message.includes(AT), broken.message)
   })

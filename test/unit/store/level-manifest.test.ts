@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { crc32c } from '@node-rs/crc32'
 import { ClassicLevel } from 'classic-level'
-import { masked } from '../../../src/store/level-format.ts'
+import { maskCrc } from '../../../src/store/level-format.ts'
 import { parseManifestTables } from '../../../src/store/level-manifest.ts'
 
 const KiB = 1024
@@ -98,7 +98,7 @@ describe('a manifest as doc/log_format.md of LevelDB describes it', () => {
 
   function record(part: number, bytes: number[]): Buffer {
     const all = Buffer.from([0, 0, 0, 0, 0, 0, part, ...bytes])
-    all.writeUInt32LE(masked(crc32c(all.subarray(6))))
+    all.writeUInt32LE(maskCrc(crc32c(all.subarray(6))))
     all.writeUInt16LE(bytes.length, 4)
     return all
   }

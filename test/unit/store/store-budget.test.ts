@@ -56,7 +56,7 @@ describe('the resource budget of the stores of named maps', () => {
     for (const name of names)
       await open(
         name,
-        budget.share(() => 64 * MiB),
+        budget.createShare(() => 64 * MiB),
       )
     await Promise.all(
       stores.map(async (store) => {
@@ -75,7 +75,7 @@ describe('the resource budget of the stores of named maps', () => {
     let size = MiB
     const store = await open(
       'a',
-      new StoreBudget(Infinity).share(() => size),
+      new StoreBudget(Infinity).createShare(() => size),
     )
     await put(store, 0, 128 * KiB)
     await until('the memtable is flushed', () => logBytes('a') === 0)
@@ -87,7 +87,7 @@ describe('the resource budget of the stores of named maps', () => {
 
   it('stalls commits above the limit until a flush has ended, even a failed one', async () => {
     const budget = new StoreBudget(8 * MiB)
-    const [full, other] = [budget.share(() => 64 * MiB), budget.share(() => 64 * MiB)]
+    const [full, other] = [budget.createShare(() => 64 * MiB), budget.createShare(() => 64 * MiB)]
     const disk = new EventEmitter()
     let writes = 0
     const write = (): Promise<void> => Promise.resolve(void writes++)
@@ -104,7 +104,7 @@ describe('the resource budget of the stores of named maps', () => {
     const unshared = await open('default')
     const named = await open(
       'named',
-      new StoreBudget(Infinity).share(() => MiB),
+      new StoreBudget(Infinity).createShare(() => MiB),
     )
     const disk = new EventEmitter()
     const synced = once(disk, 'synced')
@@ -122,7 +122,7 @@ describe('the resource budget of the stores of named maps', () => {
   it('counts the wait of a commit behind other maps as a stall only while their I/O stands still', async () => {
     const store = await open(
       'named',
-      new StoreBudget(Infinity).share(() => MiB),
+      new StoreBudget(Infinity).createShare(() => MiB),
     )
     const data = { store, inFormat: <T>(_: number, write: () => Promise<T>) => write() }
     const done = new EventEmitter()
@@ -155,7 +155,7 @@ describe('the resource budget of the stores of named maps', () => {
 
   it('rejects a store that would exhaust the file descriptors, until another is closed', async () => {
     const budget = new StoreBudget(Infinity, FILES_RESERVED + FILES_PER_STORE)
-    const share = (): StoreShare => budget.share(() => MiB)
+    const share = (): StoreShare => budget.createShare(() => MiB)
     await assert.rejects(openLevelStore('/proc/nowhere', share()), { code: 'DATA_DIR_UNUSABLE' })
     const store = await open('a', share())
     assert.throws(share, { code: 'STORE_FAILED', message: /open files/ })

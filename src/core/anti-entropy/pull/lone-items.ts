@@ -14,7 +14,7 @@ import type { Chunk } from '../../wire/messages.ts'
 import { packNumbers, unpackNumbers } from '../../wire/numbers.ts'
 import {
   CHECK_BYTES,
-  checksOf,
+  packItemChecksums,
   decodeItemWithChecksum,
   NONE,
   rejectedKeyState,
@@ -27,13 +27,13 @@ type LoneItems = Pick<Chunk, 'items' | 'lengths' | 'held' | 'checks'>
 export function encodeSingleItemKeys(items: readonly Item[], table: ActorTable): LoneItems {
   return {
     ...joinEnvelopes(items.map((item) => item.envelope)),
-    held: table.dots(items),
-    checks: checksOf(items, table.arena),
+    held: table.encodeDots(items),
+    checks: packItemChecksums(items, table.arena),
   }
 }
 
 /** How many keys a chunk has. */
-export function keysOf({ keys, checks }: Chunk): number {
+export function countChunkKeys({ keys, checks }: Chunk): number {
   return keys.length + checks.length / CHECK_BYTES
 }
 

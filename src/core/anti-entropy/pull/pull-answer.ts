@@ -26,10 +26,10 @@ import type { Intervals } from '../../dots/intervals.ts'
 import { compareDots, Item } from '../../map/item.ts'
 import type { Dot } from '../../map/item.ts'
 import type { Removal } from '../../map/removal-log.ts'
-import { intervalsIn } from '../../dots/context.ts'
+import { intervalsOfActor } from '../../dots/context.ts'
 import type { ContextPart } from '../../dots/context.ts'
 import type { Replica } from '../../map/replica.ts'
-import { ActorTable, encodeContext, encodeRanges, gather } from '../../dots/codec.ts'
+import { ActorTable, encodeContext, encodeRanges, groupRangesByActor } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
 import type { Chunk, KeyState as WireKeyState, PullOpen } from '../../wire/messages.ts'
 import { encodeKeyState, estimateKeyStateBytes, estimateSingleItemBytes } from '../key-state.ts'
@@ -82,7 +82,7 @@ export class PullResponder {
     this.#omitted = replica.heldDotsOf(scope.skipped ?? new Map())
     const ctx0 = replica.context.snapshot()
     for (const [actor, mine] of actorsInScope(ctx0, scope.buckets)) {
-      const theirs = intervalsIn(scope.theirs, actor)
+      const theirs = intervalsOfActor(scope.theirs, actor)
       if (intervals.equals(mine, theirs)) continue
       this.#differing.set(actor, mine)
     }
@@ -96,27 +96,28 @@ export class PullResponder {
   #rangesToSend(recent: ContextPart): DotRange[] {
     const ranges: DotRange[] = []
     for (const [actor, mine] of this.#differing) {
-      const unseen = intervals.subtract(mine, intervalsIn(this.#scope.theirs, actor))
-      const missing = intervals.subtract(unseen, intervalsIn(this.#omitted, actor))
-      const due = intervals.subtract(missing, intervalsIn(recent, actor))
+      const unseen = intervals.subtract(mine, intervalsOfActor(this.#scope.theirs, actor))
+      const missing = intervals.subtract(unseen, intervalsOfActor(this.#omitted, actor))
+      const due = intervals.subtract(missing, intervalsOfActor(recent, actor))
       for (const range of intervals.rangesOf(due)) ranges.push({ actor, ...range })
     }
     return ranges.reverse()
   }
 
-  opening(): PullOpen {
+  buildPullOpen(): PullOpen {
     return { session: this.session, context: encodeContext(this.#differing) }
   }
 
   /** The dots that this pull sends. Valid only before the first chunk. */
   get dots(): ContextPart {
-    return gather(this.#todo)
+    return groupRangesByActor(this.#todo)
   }
 
   /** Whether the pull omits skipped items, so that the initiator will not cover `ctx0`. */
   get isPartial(): boolean {
     return [...this.#omitted].some(
-      ([actor, set]) => intervals.subtract(set, intervalsIn(this.#scope.theirs, actor)).length > 0,
+      ([actor, set]) =>
+        intervals.subtract(set, intervalsOfActor(this.#scope.theirs, actor)).length > 0,
     )
   }
 
@@ -128,7 +129,7 @@ export class PullResponder {
   /** Plans all chunks at once if the pull is small enough to be atomic. Returns whether it is. */
   makeAtomic(): boolean {
     if (!this.#isSmall()) return false
-    while (this.#todo.length > 0) this.#planned.push(this.#plan())
+    while (this.#todo.length > 0) this.#planned.push(this.#planChunk())
     this.#planned.reverse()
     return true
   }
@@ -159,15 +160,15 @@ export class PullResponder {
     const planned = this.#planned.pop()
     if (planned !== undefined) return planned.build(this.session)
     const { chunkBytes } = this.#sizes
-    const chunk = this.#plan(isLarge ? LARGE_CHUNK_FACTOR * chunkBytes : chunkBytes).build(
+    const chunk = this.#planChunk(isLarge ? LARGE_CHUNK_FACTOR * chunkBytes : chunkBytes).build(
       this.session,
     )
     return { ...chunk, ...this.#removed.takeExposedWatermarks(this.#replica.watermarks) }
   }
 
-  #plan(chunkBytes = this.#sizes.chunkBytes): ChunkBuilder {
+  #planChunk(chunkBytes = this.#sizes.chunkBytes): ChunkBuilder {
     const sizes = { ...this.#sizes, chunkBytes }
-    const chunk = new ChunkBuilder(this.#replica, (item) => this.#lacks(item), sizes)
+    const chunk = new ChunkBuilder(this.#replica, (item) => this.#isMissingAtInitiator(item), sizes)
     while (this.#todo.length > 0 && !chunk.full) {
       const range = this.#nextRange()
       const rest = range && chunk.addRange(range)
@@ -185,7 +186,7 @@ export class PullResponder {
    */
   #nextRange(): DotRange | undefined {
     const { actor, from, to } = this.#todo.pop()!
-    const [first, ...later] = intervals.rangesOf(this.#removed.missingOf(actor, from, to))
+    const [first, ...later] = intervals.rangesOf(this.#removed.dotsNotRemoved(actor, from, to))
     for (const range of later.reverse()) this.#todo.push({ actor, ...range })
     return first && { actor, ...first }
   }
@@ -194,11 +195,11 @@ export class PullResponder {
    * Whether the initiator's context lacks this item. False for actors out of scope, whose context
    * it did not send.
    */
-  #lacks(item: Item): boolean {
+  #isMissingAtInitiator(item: Item): boolean {
     const { theirs, buckets } = this.#scope
     if (buckets !== undefined && !buckets.has(item.actor.charCodeAt(0))) return false
-    if (intervals.covers(intervalsIn(this.#omitted, item.actor), item.counter)) return false
-    return !intervals.covers(intervalsIn(theirs, item.actor), item.counter)
+    if (intervals.covers(intervalsOfActor(this.#omitted, item.actor), item.counter)) return false
+    return !intervals.covers(intervalsOfActor(theirs, item.actor), item.counter)
   }
 }
 

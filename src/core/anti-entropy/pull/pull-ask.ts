@@ -21,7 +21,7 @@ import type { DotRange } from '../../dots/codec.ts'
 import type { PullBuckets, PullOpen, PullRequest } from '../../wire/messages.ts'
 import { packNumbers, unpackNumbers } from '../../wire/numbers.ts'
 import type { RepairSizes } from '../sizes.ts'
-import { encodeMarks, markOf } from '../../order/watermarks.ts'
+import { encodeWatermarks, watermarkOrDefault } from '../../order/watermarks.ts'
 import type { Marks, OrderState } from '../../order/watermarks.ts'
 import type { Replica } from '../../map/replica.ts'
 import type { Change } from '../../map/change.ts'
@@ -92,7 +92,7 @@ export class PullInitiator {
 
   /** The initiator's `applied` watermark, as the responder derives it from the request. */
   appliedWatermarkOf(actor: ActorId): number {
-    return markOf(this.marks, actor, intervals.head(this.#reported.get(actor))).applied
+    return watermarkOrDefault(this.marks, actor, intervals.head(this.#reported.get(actor))).applied
   }
 
   /** Builds the first request: with the whole context, or with its bucket hashes if it is large. */
@@ -111,7 +111,9 @@ export class PullInitiator {
 
   #buildOrderRequest(): Pick<PullRequest, 'order'> {
     if (this.#order === undefined) return {}
-    return { order: { marks: encodeMarks(this.#order.marks), isVerified: this.#order.isVerified } }
+    return {
+      order: { marks: encodeWatermarks(this.#order.marks), isVerified: this.#order.isVerified },
+    }
   }
 
   /**

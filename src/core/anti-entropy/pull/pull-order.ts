@@ -9,9 +9,9 @@
  */
 import type { ActorId } from '../../dots/bytes.ts'
 import { decodeContext, encodeContext } from '../../dots/codec.ts'
-import { intervalsIn } from '../../dots/context.ts'
+import { intervalsOfActor } from '../../dots/context.ts'
 import type { ContextPart } from '../../dots/context.ts'
-import { peerOf } from '../../dots/dot.ts'
+import { peerHashOfActor } from '../../dots/dot.ts'
 import * as intervals from '../../dots/intervals.ts'
 import type { Range } from '../../dots/intervals.ts'
 import type { Change } from '../../map/change.ts'
@@ -19,10 +19,10 @@ import type { Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
 import { supersededBy } from '../../order/superseded-log.ts'
 import {
-  decodeMarks,
-  encodeMarks,
+  decodeWatermarks,
+  encodeWatermarks,
   isInOrder,
-  markOf,
+  watermarkOrDefault,
   NO_MARKS,
   presumedWatermarks,
 } from '../../order/watermarks.ts'
@@ -45,28 +45,36 @@ export interface InitiatorState {
 export function buildOrderResponse(
   replica: Replica,
   peerHash: string,
-  asker: InitiatorState,
+  initiator: InitiatorState,
   { differing, isPartial }: { differing: Iterable<ActorId>; isPartial: boolean },
 ): Omit<OrderAnswer, 'isAtomic'> {
   const { state } = replica.watermarks
-  const actors = new Set([...differing, ...asker.marks.keys(), ...state.marks.keys()])
+  const actors = new Set([...differing, ...initiator.marks.keys(), ...state.marks.keys()])
   const { isVerified } = state
-  if (!asker.isVerified) return { marks: encodeMarks(state.marks), isVerified }
-  const marks = isVerified ? state.marks : unverifiedMarks(replica, peerHash, actors)
+  if (!initiator.isVerified) return { marks: encodeWatermarks(state.marks), isVerified }
+  const marks = isVerified ? state.marks : unverifiedWatermarks(replica, peerHash, actors)
   const missing = new Map<ActorId, Range>()
   for (const actor of actors) {
-    const theirs = markOf(asker.marks, actor, intervals.head(intervalsIn(asker.context, actor)))
-    const { applied } = markOf(marks, actor, intervals.head(replica.context.get(actor)))
+    const theirs = watermarkOrDefault(
+      initiator.marks,
+      actor,
+      intervals.head(intervalsOfActor(initiator.context, actor)),
+    )
+    const { applied } = watermarkOrDefault(marks, actor, intervals.head(replica.context.get(actor)))
     if (applied > theirs.applied) missing.set(actor, { from: theirs.applied + 1, to: applied })
   }
   // Omit the superseded dots from a partial pull: the initiator could not apply them
   // (O6 exact-watermarks).
   const dots = isPartial ? undefined : supersededBy(replica, missing)
   const superseded = dots && { superseded: { dots: encodeContext(dots), by: [] } }
-  return { marks: encodeMarks(marks), isVerified, ...superseded }
+  return { marks: encodeWatermarks(marks), isVerified, ...superseded }
 }
 
-function unverifiedMarks(replica: Replica, peerHash: string, actors: Iterable<ActorId>): Marks {
+function unverifiedWatermarks(
+  replica: Replica,
+  peerHash: string,
+  actors: Iterable<ActorId>,
+): Marks {
   const marks = new Map<ActorId, Mark>()
   const gaps = new Map(Array.from(actors, (one) => [one, intervals.gaps(replica.context.get(one))]))
   // A replica at its memory limit may never refetch revoked dots (E19 tentative-removal). Their
@@ -92,7 +100,7 @@ function isOwnRun(
 ): boolean {
   const { isDamaged, lastRun } = watermarks.state
   if (isDamaged) return actor === lastRun
-  return peerOf(actor) === peerHash && gaps.length === 0
+  return peerHashOfActor(actor) === peerHash && gaps.length === 0
 }
 
 function hasGapUpTo(change: Change, actor: ActorId, counter: number): boolean {
@@ -123,7 +131,7 @@ export class PullOrder {
     this.#marks = parts.marks
     this.#superseded = parts.superseded
     for (const actor of [...pull.differing, ...pull.marks.keys(), ...parts.marks.keys()]) {
-      const mark = this.#markOf(actor)
+      const mark = this.#watermarkOf(actor)
       this.theirs.set(actor, mark)
       this.#exposed.set(actor, mark.exposed)
     }
@@ -131,14 +139,14 @@ export class PullOrder {
 
   /** Returns undefined if the answer is malformed. */
   static of(pull: PullInitiator, view: PeerView, wire: OrderAnswer): PullOrder | undefined {
-    const marks = decodeMarks(wire.marks)
+    const marks = decodeWatermarks(wire.marks)
     const superseded = wire.superseded && decodeContext(wire.superseded.dots)
     if (marks === undefined || (wire.superseded !== undefined && !superseded)) return undefined
     return new PullOrder(pull, view, wire, { marks, superseded })
   }
 
-  #markOf(actor: ActorId): Mark {
-    return markOf(this.#marks, actor, this.#pull.headOf(actor))
+  #watermarkOf(actor: ActorId): Mark {
+    return watermarkOrDefault(this.#marks, actor, this.#pull.headOf(actor))
   }
 
   /** Whether the responder has applied all its writes in order. */
@@ -148,7 +156,7 @@ export class PullOrder {
 
   /** Records the `exposed` watermarks of a later message. Returns false if it has none. */
   recordExposedWatermarks(exposure: Exposure | undefined): boolean {
-    const marks = exposure && decodeMarks(exposure.marks)
+    const marks = exposure && decodeWatermarks(exposure.marks)
     for (const [actor, { exposed }] of marks ?? NO_MARKS) this.#exposed.set(actor, exposed)
     return marks !== undefined
   }
@@ -184,7 +192,7 @@ export class PullOrder {
   findSupersededItems(change: Change, itemsMax: number): Item[] {
     const superseded = this.#superseded ?? new Map()
     const items = [...change.added].filter(({ actor, counter }) =>
-      intervals.covers(intervalsIn(superseded, actor), counter),
+      intervals.covers(intervalsOfActor(superseded, actor), counter),
     )
     for (const item of change.replica.heldOf(superseded)) {
       if (items.length >= itemsMax) break
@@ -234,7 +242,7 @@ export class PullOrder {
     const marks = new Map(this.#marks)
     for (const [actor, seen] of replica.context) {
       const head = change.head(actor)
-      const applied = isOwnRun(replica, peerHash, actor) ? head : this.#markOf(actor).applied
+      const applied = isOwnRun(replica, peerHash, actor) ? head : this.#watermarkOf(actor).applied
       if (applied !== intervals.head(seen) || marks.has(actor)) {
         marks.set(actor, { applied, exposed: head })
       }

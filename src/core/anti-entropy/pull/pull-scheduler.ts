@@ -14,7 +14,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { Now } from '../../now.ts'
-import type { Answerer } from '../answerer.ts'
+import type { Responder } from '../responder.ts'
 import type { TokenBucket } from './token-bucket.ts'
 
 /**
@@ -40,8 +40,8 @@ const IDLE_AFTER_MS = 2_000
 export class PullScheduler {
   readonly #budget: TokenBucket
   readonly #sessionsMax: number
-  readonly #answerers: () => Iterable<Answerer>
-  readonly #readers: () => Iterable<Answerer>
+  readonly #responders: () => Iterable<Responder>
+  readonly #readers: () => Iterable<Responder>
   #served = 0
   /** The pause after the latest chunk, if clients are active. */
   #pauseMs = 0
@@ -56,20 +56,20 @@ export class PullScheduler {
   constructor(
     budget: TokenBucket,
     sessionsMax: number,
-    answerers: () => Iterable<Answerer>,
-    readers: () => Iterable<Answerer> = () => [],
+    responders: () => Iterable<Responder>,
+    readers: () => Iterable<Responder> = () => [],
   ) {
     this.#readers = readers
     this.#budget = budget
     this.#sessionsMax = sessionsMax
-    this.#answerers = answerers
+    this.#responders = responders
   }
 
   /** Whether another pull may begin. */
   mayBegin(mono: number): boolean {
-    const answerers = [...this.#answerers()]
-    const pulls = answerers.filter(({ pulling }) => pulling).length
-    const slots = answerers.filter(({ holdsSlot }) => holdsSlot).length
+    const responders = [...this.#responders()]
+    const pulls = responders.filter(({ pulling }) => pulling).length
+    const slots = responders.filter(({ holdsSlot }) => holdsSlot).length
     return slots < this.#sessionsMax && (pulls < OVERDRAWN_PULLS_MAX || this.#budget.has(mono))
   }
 
@@ -100,16 +100,16 @@ export class PullScheduler {
     if (mono >= this.deadline()) this.serve(mono)
   }
 
-  #nextReadyResponder(): Answerer | undefined {
-    return nextOf(this.#answerers()) ?? nextOf(this.#readers())
+  #nextReadyResponder(): Responder | undefined {
+    return pickLongestWaiting(this.#responders()) ?? pickLongestWaiting(this.#readers())
   }
 }
 
-function nextOf(answerers: Iterable<Answerer>): Answerer | undefined {
-  let next: Answerer | undefined
-  for (const answerer of answerers) {
-    if (answerer.isReadyToSend && (next === undefined || answerer.lastTurn < next.lastTurn))
-      next = answerer
+function pickLongestWaiting(responders: Iterable<Responder>): Responder | undefined {
+  let next: Responder | undefined
+  for (const responder of responders) {
+    if (responder.isReadyToSend && (next === undefined || responder.lastTurn < next.lastTurn))
+      next = responder
   }
   return next
 }

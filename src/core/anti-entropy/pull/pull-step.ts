@@ -10,7 +10,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import type { ActorId } from '../../dots/bytes.ts'
-import { decodeActors, decodeRanges, gather, rangeOf } from '../../dots/codec.ts'
+import { decodeActors, decodeRanges, groupRangesByActor, dotToRange } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
 import * as intervals from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
@@ -162,7 +162,7 @@ export class PullStep {
     staged.progressAt = host.mono()
     const isWithin = staged.progressAt - staged.since <= host.stagingMs && !host.staging.isFull
     if (isWithin || staged.chunks.length === 0) return
-    for (const chunk of this.#unstage()) {
+    for (const chunk of this.#takeStagedChunks()) {
       this.#channel.commit(chunk.bytes, (change) => this.#applyChunk(change, pull, chunk))
     }
   }
@@ -170,11 +170,11 @@ export class PullStep {
   /** Frees the staged chunks after the session has ended. Returns how long staging lasted. */
   dropStaged(): number {
     const { progressAt = 0, since = 0 } = this.#staged ?? {}
-    this.#unstage()
+    this.#takeStagedChunks()
     return progressAt - since
   }
 
-  #unstage(): ReceivedChunk[] {
+  #takeStagedChunks(): ReceivedChunk[] {
     const { chunks = [], bytes = 0 } = this.#staged ?? {}
     this.#channel.host.staging.bytes -= bytes
     this.#staged = undefined
@@ -219,10 +219,10 @@ export class PullStep {
       hasExpired: (item) => this.#view.hasExpired(item),
     })
     const left = states.flatMap((state) => this.#progress.applyKey(change, state, judge))
-    const missing = gather(left.map(rangeOf))
+    const missing = groupRangesByActor(left.map(dotToRange))
     const logged = states.flatMap((state) => state.logged)
     // The dots removed by deletes in the peer's removal log.
-    const removed = gather(logged.map(({ removed }) => rangeOf(removed)))
+    const removed = groupRangesByActor(logged.map(({ removed }) => dotToRange(removed)))
     let unexplained = 0
     for (const range of ranges) {
       const { actor } = range
@@ -251,7 +251,7 @@ export class PullStep {
   /**
    * Commits the staged chunks, the removal of superseded items, and the new watermarks atomically.
    */
-  #commitEnd(pull: PullInitiator, order: PullOrder, chunks: readonly ReceivedChunk[]): void {
+  #commitPullResult(pull: PullInitiator, order: PullOrder, chunks: readonly ReceivedChunk[]): void {
     const { items: itemsMax } = this.#channel.host.sizes.atomic ?? ATOMIC
     let hasMore = false
     const run = (change: Change): void => {
@@ -273,11 +273,11 @@ export class PullStep {
         this.#channel.host.countUnexplainedMutations(-this.#unexplained)
     }
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes, 0)
-    this.#channel.commit(bytes, run, () => hasMore && this.#commitEnd(pull, order, []))
+    this.#channel.commit(bytes, run, () => hasMore && this.#commitPullResult(pull, order, []))
   }
 
   #onEnd(pull: PullInitiator, complete: boolean): void {
-    if (this.order !== undefined) this.#commitEnd(pull, this.order, this.#unstage())
+    if (this.order !== undefined) this.#commitPullResult(pull, this.order, this.#takeStagedChunks())
     this.#channel.whenCommitted(() => {
       this.#pull = undefined
       this.#view.notePull(pull)

@@ -15,7 +15,7 @@ import type { ActorId } from '../../dots/bytes.ts'
 import { MutableDotSet } from '../../dots/growing-set.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import type { Dot } from '../../map/item.ts'
-import { encodeMarks } from '../../order/watermarks.ts'
+import { encodeWatermarks } from '../../order/watermarks.ts'
 import type { Watermarks } from '../../order/watermarks.ts'
 import type { Exposure } from '../../wire/messages.ts'
 
@@ -46,11 +46,11 @@ export class RemovedSince {
     if (!this.isOrdered) return {}
     const marks = new Map(Array.from(this.#advanced, (actor) => [actor, watermarks.of(actor)]))
     this.#advanced.clear()
-    return { exposure: { marks: encodeMarks(marks) } }
+    return { exposure: { marks: encodeWatermarks(marks) } }
   }
 
   /** The dots `from`..`to` that were not removed. */
-  missingOf(actor: ActorId, from: number, to: number): Intervals {
+  dotsNotRemoved(actor: ActorId, from: number, to: number): Intervals {
     return this.#dots.missingOf(actor, [from, to])
   }
 }

@@ -5,7 +5,7 @@
  * doubles every round trip, up to `repair.windowBytes`. On a slow link it stays at a few chunks, so
  * that little is wasted if the pull is aborted.
  */
-import { intervalsIn } from '../../dots/context.ts'
+import { intervalsOfActor } from '../../dots/context.ts'
 import type { ContextPart } from '../../dots/context.ts'
 import * as intervals from '../../dots/intervals.ts'
 import { RecentBytes } from '../../recent-bytes.ts'
@@ -22,8 +22,10 @@ export function isSlow(bytes: number, ms: number): boolean {
   return ms >= YOUNG_MS && bytes < SLOW_BYTES_PER_MS * ms
 }
 
-export function overlap(a: ContextPart, b: ContextPart): boolean {
-  return [...a].some(([actor, dots]) => intervals.intersect(dots, intervalsIn(b, actor)).length > 0)
+export function haveCommonDots(a: ContextPart, b: ContextPart): boolean {
+  return [...a].some(
+    ([actor, dots]) => intervals.intersect(dots, intervalsOfActor(b, actor)).length > 0,
+  )
 }
 
 /** A link is fast once the window has grown to this size, which has room for four large chunks. */

@@ -24,7 +24,7 @@ export function encodeRangeClaims(
       const fingerprint = fromBinary(one.fingerprint)
       return { ...bounds, fingerprint, count: one.count, listed: false, dots: none, hashes: none }
     }
-    const dots = table.dots(one.entries.map((entry) => entry.dot))
+    const dots = table.encodeDots(one.entries.map((entry) => entry.dot))
     const hashes = fromBinary(one.entries.map((entry) => entry.hash).join(''))
     return { ...bounds, fingerprint: none, count: 0, listed: true, dots, hashes }
   })

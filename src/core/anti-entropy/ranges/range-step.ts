@@ -9,7 +9,7 @@ import type { Ranges } from '../../wire/messages.ts'
 import type { SessionChannel } from '../session-channel.ts'
 import { computeDigestScope } from '../digest.ts'
 import type { PeerView } from '../peer-view.ts'
-import { firstClaims, nextClaims, RANGES_MAX } from './ranges.ts'
+import { initialRangeFingerprints, processRangeResponse, RANGES_MAX } from './ranges.ts'
 import { decodeRangeClaims, encodeRangeClaims } from './range-codec.ts'
 import type { Range, RangeClaim } from './ranges.ts'
 import type { SessionProgress } from '../session-progress.ts'
@@ -84,10 +84,10 @@ export class RangeStep {
       ranges.push({ lower: scope.expiringStart, upper: boundAt(2, 0) })
       ranges.push({ lower: scope.settledEnd, upper: scope.persistentEnd })
     }
-    this.#ask(firstClaims(host.replica, ranges))
+    this.#sendRangeRequest(initialRangeFingerprints(host.replica, ranges))
   }
 
-  #ask(claims: readonly RangeClaim[]): void {
+  #sendRangeRequest(claims: readonly RangeClaim[]): void {
     this.#rounds++
     this.#channel.ask('rangesAsk', encodeRangeClaims(claims, this.#channel.id, this.#scope.clock))
   }
@@ -104,10 +104,17 @@ export class RangeStep {
     const mayBeRemoved = (dot: Dot): boolean =>
       this.#scope.isAll || this.#view.hasSeen(dot) !== false
     const step = id + this.#steps * STEPS_APART
-    const next = nextClaims(host.replica, answer, candidates, mayBeRemoved, host.sizes, step)
+    const next = processRangeResponse(
+      host.replica,
+      answer,
+      candidates,
+      mayBeRemoved,
+      host.sizes,
+      step,
+    )
     const isTruncated = answer.length >= RANGES_MAX || next.length >= RANGES_MAX
     if (isTruncated || candidates.partial) this.#isTruncated = true
-    if (next.length > 0 && this.#rounds < ROUNDS_MAX) return this.#ask(next)
+    if (next.length > 0 && this.#rounds < ROUNDS_MAX) return this.#sendRangeRequest(next)
     if (next.length > 0) this.#isTruncated = true
     candidates.dots = this.#progress.withoutSkipped(candidates.dots)
     receipt.keysByRangeStep += candidates.keys.size + candidates.dots.length

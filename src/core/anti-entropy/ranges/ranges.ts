@@ -16,7 +16,7 @@
 import { toBinary } from '../../dots/bytes.ts'
 import { dotToMapKey, hashPrefix, lanesToBytes } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
-import { boundAt, boundOf, compareBounds } from '../../map/replica.ts'
+import { boundAt, itemToBound, compareBounds } from '../../map/replica.ts'
 import type { Bound, Replica } from '../../map/replica.ts'
 import type { RepairSizes } from '../sizes.ts'
 
@@ -73,12 +73,12 @@ export function splitRange(replica: Replica, range: Range, parts: number): Range
 
 /** The shortest bound between `item` and its predecessor: just the timestamp, if that suffices. */
 function shortestBound(replica: Replica, item: Item, lowestRank: number): Bound {
-  const full = boundOf(item)
+  const full = itemToBound(item)
   const bare = boundAt(full.space, full.ms)
   return replica.rank(bare) === replica.rank(full) && replica.rank(bare) >= lowestRank ? bare : full
 }
 
-export function claim(replica: Replica, range: Range): RangeClaim {
+export function fingerprintRange(replica: Replica, range: Range): RangeClaim {
   const { count, lanes } = replica.sum(range.lower, range.upper)
   const fingerprint = toBinary(lanesToBytes(lanes).subarray(0, FINGERPRINT_BYTES))
   return { ...range, listed: false, fingerprint, count }
@@ -96,16 +96,20 @@ export function respondToRanges(
   const answer: RangeClaim[] = []
   for (const theirs of claims) {
     if (answer.length >= RANGES_MAX) break
-    const mine = claim(replica, theirs)
+    const mine = fingerprintRange(replica, theirs)
     if (mine.listed) continue
     if (theirs.listed) {
       if (mine.count <= LIST_HARD_MAX) answer.push(listItems(replica, theirs))
-      else answer.push(...splitRange(replica, theirs, BRANCHES).map((r) => claim(replica, r)))
+      else
+        answer.push(
+          ...splitRange(replica, theirs, BRANCHES).map((r) => fingerprintRange(replica, r)),
+        )
       continue
     }
     if (mine.fingerprint === theirs.fingerprint && mine.count === theirs.count) continue
     if (mine.count <= sizes.listed) answer.push(listItems(replica, theirs))
-    else answer.push(...splitRange(replica, theirs, BRANCHES).map((r) => claim(replica, r)))
+    else
+      answer.push(...splitRange(replica, theirs, BRANCHES).map((r) => fingerprintRange(replica, r)))
   }
   return answer
 }
@@ -119,7 +123,7 @@ export function respondToRanges(
  * number of the range step. `step` also rotates a response whose follow-up ranges may not all fit.
  * Otherwise ranges that only the responder can repair could starve the others.
  */
-export function nextClaims(
+export function processRangeResponse(
   replica: Replica,
   answer: readonly RangeClaim[],
   found: Candidates,
@@ -139,36 +143,36 @@ export function nextClaims(
       compareLists(replica, theirs, part, found, mayBeRemoved)
       continue
     }
-    const mine = claim(replica, theirs)
+    const mine = fingerprintRange(replica, theirs)
     if (mine.listed || next.length >= RANGES_MAX) continue
     if (mine.fingerprint === theirs.fingerprint && mine.count === theirs.count) continue
     const { lower, upper } = theirs
     if (Math.min(mine.count, theirs.count) <= sizes.listed) {
       next.push({ lower, upper, listed: true, entries: [] })
     } else {
-      next.push(...splitRange(replica, theirs, BRANCHES).map((r) => claim(replica, r)))
+      next.push(...splitRange(replica, theirs, BRANCHES).map((r) => fingerprintRange(replica, r)))
     }
   }
   return next
 }
 
-export function firstClaims(replica: Replica, ranges: readonly Range[]): RangeClaim[] {
+export function initialRangeFingerprints(replica: Replica, ranges: readonly Range[]): RangeClaim[] {
   return ranges.flatMap((range) =>
-    splitRange(replica, range, BRANCHES).map((part) => claim(replica, part)),
+    splitRange(replica, range, BRANCHES).map((part) => fingerprintRange(replica, part)),
   )
 }
 
-function itemsOf(replica: Replica, range: Range): Item[] {
+function itemsInRange(replica: Replica, range: Range): Item[] {
   const items: Item[] = []
   for (const item of replica.fromBound(range.lower)) {
-    if (compareBounds(boundOf(item), range.upper) >= 0) break
+    if (compareBounds(itemToBound(item), range.upper) >= 0) break
     items.push(item)
   }
   return items
 }
 
 function listItems(replica: Replica, { lower, upper }: Range): RangeClaim {
-  const entries = itemsOf(replica, { lower, upper }).map((item) => ({
+  const entries = itemsInRange(replica, { lower, upper }).map((item) => ({
     dot: { actor: item.actor, counter: item.counter },
     hash: hashPrefix(item),
   }))
@@ -186,8 +190,8 @@ function pickSlice(replica: Replica, range: Range, size: number, step: number): 
   const from = low + (hashStep(step) % parts) * size
   const end = from + size < high ? replica.atRank(from + size) : undefined
   return {
-    lower: boundOf(replica.atRank(from)!),
-    upper: end === undefined ? range.upper : boundOf(end),
+    lower: itemToBound(replica.atRank(from)!),
+    upper: end === undefined ? range.upper : itemToBound(end),
   }
 }
 
@@ -209,7 +213,7 @@ function compareLists(
   found: Candidates,
   mayBeRemoved: (item: Item) => boolean,
 ): void {
-  const mine = new Map(itemsOf(replica, part).map((item) => [dotToMapKey(item), item]))
+  const mine = new Map(itemsInRange(replica, part).map((item) => [dotToMapKey(item), item]))
   for (const { dot, hash } of theirs.entries) {
     const item = mine.get(dotToMapKey(dot))
     if (item === undefined) {

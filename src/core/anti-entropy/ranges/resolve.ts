@@ -24,7 +24,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { toBinary, fromBinary } from '../../dots/bytes.ts'
-import { intervalsIn } from '../../dots/context.ts'
+import { intervalsOfActor } from '../../dots/context.ts'
 import type { ContextPart } from '../../dots/context.ts'
 import { covers } from '../../dots/intervals.ts'
 import { winsDotConflict } from '../../map/dropped.ts'
@@ -51,9 +51,15 @@ export function encodeResolve(
   const candidates = keys.map((key) => {
     const own = replica.siblings(key)
     const hashes = fromBinary(own.map(hashPrefix).join(''))
-    return { key: fromBinary(key), dots: table.dots(own), hashes }
+    return { key: fromBinary(key), dots: table.encodeDots(own), hashes }
   })
-  return { session, unknown: table.dots(unknown), keys: candidates, actors: table.actors, asOfPull }
+  return {
+    session,
+    unknown: table.encodeDots(unknown),
+    keys: candidates,
+    actors: table.actors,
+    asOfPull,
+  }
 }
 
 export interface ResolveOptions {
@@ -219,7 +225,7 @@ class AnswerBuilder {
     let bytes = 0
     const { skipped } = this.#state
     const wanted = items.filter(
-      ({ actor, counter }) => !covers(intervalsIn(skipped, actor), counter),
+      ({ actor, counter }) => !covers(intervalsOfActor(skipped, actor), counter),
     )
     return wanted.filter((item, index) => {
       if (index > 0 && bytes + item.envelopeBytes > this.#state.bytesMax) return false

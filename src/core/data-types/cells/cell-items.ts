@@ -7,8 +7,8 @@ import { unexpiredCellItems } from '../../expiry/expiring.ts'
 import { findCells } from './map-view.ts'
 import type { MapView } from './map-view.ts'
 import { isVisible } from '../read/reading.ts'
-import { RETENTION_MS, peersOf } from '../counter/shards.ts'
-import { countsOf, isTombstone } from '../counter/item-counts.ts'
+import { RETENTION_MS, contributingPeers } from '../counter/shards.ts'
+import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
 
 /**
  * Whether a write must treat an item as live. A suspect clock may be fast, so under one an
@@ -41,7 +41,7 @@ export function* cellsAfter(
 /** Whether an item is a counter part that contains only shards of `peer`. */
 export function hasOnlyShardsOf(item: Item, peer: string): boolean {
   if (item.kind !== KIND_PART) return false
-  const peers = peersOf(countsOf(item))
+  const peers = contributingPeers(decodeItemCounts(item))
   return peers.size === 0 || (peers.size === 1 && peers.has(peer))
 }
 

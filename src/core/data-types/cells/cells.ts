@@ -107,7 +107,7 @@ export function keyOfCell(name: string): string {
 }
 
 /** Iterates the names of non-empty cells with `prefix` in byte order, after `after`. */
-export function* cellsOf(
+export function* cellNamesWithPrefix(
   items: { fromKey(key: string): Iterable<Item> },
   prefix: string,
   after = '',
@@ -160,11 +160,11 @@ export class CellNames {
   }
 
   /** The append-only log of changed names with this prefix, one entry per change. */
-  log(prefix: string): readonly string[] | undefined {
+  changeLogFor(prefix: string): readonly string[] | undefined {
     return this.#logs?.get(prefix)
   }
 
-  with(prefix: string): ReadonlySet<string> {
+  namesWithPrefix(prefix: string): ReadonlySet<string> {
     return this.#names?.get(prefix) ?? NONE
   }
 }

@@ -10,7 +10,7 @@ export const DATABASES = cellPrefix('', 'd')
 export const DATABASE_COUNT = 16
 
 /** The prefix of a database's internal keys. */
-export function prefixOf(database: number): string {
+export function databasePrefix(database: number): string {
   return database === 0 ? '' : DATABASES + String.fromCharCode(database)
 }
 
@@ -21,7 +21,7 @@ export function databaseOf(key: string): number {
 
 /** Whether an internal key belongs to this database. */
 export function belongsToDatabase(database: number, key: string): boolean {
-  return database === 0 ? !isCell(key) : key.startsWith(prefixOf(database))
+  return database === 0 ? !isCell(key) : key.startsWith(databasePrefix(database))
 }
 
 /** Strips the database prefix from an internal key. */

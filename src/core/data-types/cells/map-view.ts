@@ -1,7 +1,7 @@
 /** The read interface through which the data types access the map. */
 import type { Format, Item } from '../../map/item.ts'
 import type { Replica } from '../../map/replica.ts'
-import { cellPrefix, cellsOf, isCell } from './cells.ts'
+import { cellPrefix, cellNamesWithPrefix, isCell } from './cells.ts'
 import type { Tag } from './cells.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import type { CountChange } from '../../expiry/generation.ts'
@@ -21,7 +21,7 @@ export interface MapView {
   readonly committed: Replica
   /** Names of the key's cells with one tag that may differ from the committed ones. */
   changed(key: string, tag: Tag): readonly ReadonlySet<string>[]
-  /** The same names as `changed`, in the order of the changes (`CellNames.log`). */
+  /** The same names as `changed`, in the order of the changes (`CellNames.changeLogFor`). */
   logs(key: string, tag: Tag): readonly (readonly string[])[]
   /** Pending changes to the item counts of the key's generations. */
   countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[]
@@ -58,7 +58,7 @@ export class CommittedView implements MapView {
   }
 
   cells(key: string, tag: Tag, after?: string): Iterable<string> {
-    return cellsOf(this.committed, cellPrefix(key, tag), after)
+    return cellNamesWithPrefix(this.committed, cellPrefix(key, tag), after)
   }
 
   changed(): readonly never[] {
@@ -74,7 +74,7 @@ export class CommittedView implements MapView {
   }
 }
 
-export function viewOf(replica: Replica): MapView {
+export function createCommittedView(replica: Replica): MapView {
   return new CommittedView(replica)
 }
 

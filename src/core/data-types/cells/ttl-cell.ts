@@ -7,9 +7,9 @@ import { isTombstone } from '../counter/item-counts.ts'
 import {
   decodeKeyTtl,
   findLatestTtl,
-  generationsIn,
+  liveGenerations,
   isExpiryOfGenerations,
-  namesOf,
+  generationIdsOfExpiries,
 } from '../format1/expiry.ts'
 import { cellName } from './cells.ts'
 import type { MapView } from './map-view.ts'
@@ -49,12 +49,12 @@ export function keyTtlState(view: MapView, key: string, wallMs: number): TtlStat
   const items = ttlItemsOf(view, key)
   if (items.length === 0) return WITHOUT_TTL
   const { until = 0 } = findLatestTtl(items) ?? {}
-  const { over } = generationsIn(items, wallMs)
-  const hidden = over.length === 0 ? WITHOUT_TTL.hidden : namesOf(over)
+  const { over } = liveGenerations(items, wallMs)
+  const hidden = over.length === 0 ? WITHOUT_TTL.hidden : generationIdsOfExpiries(over)
   return { isOver: until !== 0 && until <= wallMs, hidden }
 }
 
-export function isOver(view: MapView, key: string, wallMs: number): boolean {
+export function isKeyTtlExpired(view: MapView, key: string, wallMs: number): boolean {
   return keyTtlState(view, key, wallMs).isOver
 }
 

@@ -3,7 +3,7 @@ import type { Item } from '../../map/item.ts'
 import type { MapView } from './map-view.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellPrefix, isCell, parseCell, sumByTag } from './cells.ts'
-import { ranksOf } from '../read/ordered.ts'
+import { getRankIndex } from '../read/ordered.ts'
 import { isOrdered } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import type { Cell } from './cells.ts'
@@ -17,7 +17,7 @@ import {
   areAllCellsUnexpired,
   isTombstone,
   readCell,
-  viewOf,
+  createCommittedView,
 } from '../read/reading.ts'
 
 export const CELLS = cellPrefix('').slice(0, 2)
@@ -31,7 +31,7 @@ const AFTER_DATABASES = `${CELLS}\0e`
  * than 0 are included only if `from` is one of them.
  */
 export function keysFrom(replica: Replica, from: string): Generator<string, undefined> {
-  return mergeSortedNames(plainNames(replica, from), keysWithCells(replica, from))
+  return mergeSortedNames(nonCellNames(replica, from), keysWithCells(replica, from))
 }
 
 /** The keys with `prefix` in the half-open range [`from`, `before`). */
@@ -59,7 +59,7 @@ export function* keysIn(
   if (hidden !== undefined && from.startsWith(hidden)) from = AFTER_DATABASES
   const keys = isReverse
     ? mergeSortedNames(
-        plainNamesBefore(replica, before, hidden),
+        nonCellNamesBefore(replica, before, hidden),
         keysWithCellsBefore(replica, before, hidden),
         true,
       )
@@ -93,7 +93,7 @@ export function* mergeSortedNames(
 }
 
 /** Iterates the stored names that are not cell names. */
-function* plainNames(replica: Replica, from: string): Generator<string, undefined> {
+function* nonCellNames(replica: Replica, from: string): Generator<string, undefined> {
   const hidden = hiddenPrefixFor(from)
   let last: string | undefined
   let start: string | undefined = from
@@ -150,8 +150,8 @@ function nameBefore(replica: Replica, name: string): string | undefined {
   return replica.nameAtRank(replica.rankOfName(name) - 1)
 }
 
-/** `plainNames` in descending order. */
-function* plainNamesBefore(
+/** `nonCellNames` in descending order. */
+function* nonCellNamesBefore(
   replica: Replica,
   before: string,
   hidden: string | undefined,
@@ -205,10 +205,10 @@ function boundBeforeCells(key: string): string {
 export function sizeOfKey(replica: Replica, key: string, tag: PartTag, wallMs: number): number {
   const counts = replica.cellCounts.of(key)
   if (counts === undefined || counts[tag] === 0) return 0
-  if (isOrdered(tag)) return ranksOf(viewOf(replica), key, tag, wallMs).size
+  if (isOrdered(tag)) return getRankIndex(createCommittedView(replica), key, tag, wallMs).size
   if (wallMs >= counts.endsFrom)
     replica.cellCounts.setEarliestExpiry(key, findEarliestExpiry(replica, key))
-  const view = viewOf(replica)
+  const view = createCommittedView(replica)
   if (!hasVisibleParts(view, { key, tag, generations: cellGenerations(view, key) }, wallMs))
     return 0
   if (areAllCellsUnexpired(view, key, wallMs)) {

@@ -15,14 +15,14 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { peerOf } from '../../dots/dot.ts'
+import { peerHashOfActor } from '../../dots/dot.ts'
 import type { Item } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { unexpiredCellItems } from '../../expiry/expiring.ts'
 import { keyTtlOf } from '../cells/ttl-cell.ts'
 import { itemsToMerge } from '../counter/own-counts.ts'
-import { countsOf, isTombstone, isVisible } from '../read/reading.ts'
+import { decodeItemCounts, isTombstone, isVisible } from '../read/reading.ts'
 import {
   hasLiveIncrements,
   isCompacted,
@@ -30,13 +30,13 @@ import {
   hasShardAt,
   RETENTION_MS,
   shardsOfPeer,
-  peersOf,
+  contributingPeers,
   compactShards,
   mergeCounts,
 } from '../counter/shards.ts'
 import type { Counts, Shards } from '../counter/shards.ts'
 import { tombstoneExpiry, hasOnlyShardsOf } from '../cells/cell-items.ts'
-import { renew } from '../write/renewing.ts'
+import { rewriteWithNewDot } from '../write/renewing.ts'
 
 /**
  * Rewrites the items of a cell that this daemon should compact now. Returns whether work remains
@@ -49,19 +49,20 @@ export function compactCell(txn: WriteTransaction, name: string): boolean {
   const items = unexpiredCellItems(txn, key, name, txn.wall).filter((item) =>
     isVisible(item, txn.wall),
   )
-  const { minus } = mergeCounts(items.map(countsOf))
+  const { minus } = mergeCounts(items.map(decodeItemCounts))
   const keyTtl = keyTtlOf(txn, key)
   let waits = false
   for (const item of items) {
     if (isTombstone(item)) continue
-    const counts = countsOf(item)
-    const peers = peersOf({ plus: counts.plus, minus: new Map() })
+    const counts = decodeItemCounts(item)
+    const peers = contributingPeers({ plus: counts.plus, minus: new Map() })
     const missesResets = lacksResets(counts.minus, minus, peers)
     const expiresBeforeKey =
       keyTtl !== undefined &&
       item.expiry !== 0 &&
       (keyTtl.until === 0 || item.expiry < keyTtl.until)
-    const isOwn = peers.size > 0 ? hasOnlyShardsOf(item, txn.peer) : peerOf(item.actor) === txn.peer
+    const isOwn =
+      peers.size > 0 ? hasOnlyShardsOf(item, txn.peer) : peerHashOfActor(item.actor) === txn.peer
     const isOld = isOwn && !isCompacted(counts.plus, txn.wall)
     const shouldRewrite = isOwn
       ? missesResets || expiresBeforeKey || isOld
@@ -72,11 +73,11 @@ export function compactCell(txn: WriteTransaction, name: string): boolean {
     }
     const expiry = expiresBeforeKey ? keyTtl.item.expiry : item.expiry
     if (peers.size === 0) {
-      renew(txn, name, item, { expiry })
+      rewriteWithNewDot(txn, name, item, { expiry })
       continue
     }
     const { plus } = mergeCounts(
-      itemsToMerge(txn, items, txn.rules.generationOf(item)).map(countsOf),
+      itemsToMerge(txn, items, txn.rules.generationOf(item)).map(decodeItemCounts),
     )
     const own = { plus: shardsOfPeer(plus, txn.peer), minus: shardsOfPeer(minus, txn.peer) }
     const reset = Array.from(peers, (peer) => shardsOfPeer(minus, peer))
@@ -99,13 +100,13 @@ function renewPart(
   const isFullyReset = !hasLiveIncrements(mergeCounts([counts]))
   const end = tombstoneExpiry(txn, [item])
   const isTooLate = isFullyReset && (expiry === 0 || expiry > end)
-  renew(txn, name, item, { expiry: isTooLate ? end : expiry, counts })
+  rewriteWithNewDot(txn, name, item, { expiry: isTooLate ? end : expiry, counts })
 }
 
 /** Whether `minus` has resets for these peers that a part's `own` resets do not include. */
 function lacksResets(own: Shards, minus: Shards, peers: ReadonlySet<string>): boolean {
   for (const [id, { actor, at }] of minus) {
-    if (peers.has(peerOf(actor)) && !hasShardAt(own, id, at)) return true
+    if (peers.has(peerHashOfActor(actor)) && !hasShardAt(own, id, at)) return true
   }
   return false
 }

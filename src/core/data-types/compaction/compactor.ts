@@ -11,14 +11,14 @@
 import { isCell, keyOfCell, parseCell, sumByTag } from '../cells/cells.ts'
 import type { Command } from '../write/transaction.ts'
 import { keyTtlOf } from '../cells/ttl-cell.ts'
-import { kindOf, viewOf } from '../read/reading.ts'
-import { peerOf } from '../../dots/dot.ts'
+import { visibleKeyType, createCommittedView } from '../read/reading.ts'
+import { peerHashOfActor } from '../../dots/dot.ts'
 import { compactCell } from './compaction.ts'
 import { cellsAfter } from '../cells/cell-items.ts'
 import { hidesCells, removeOrphanTtl, retireTtlCell } from '../format1/index.ts'
 import type { Change } from '../../map/change.ts'
 import type { Item } from '../../map/item.ts'
-import { boundAt, boundOf } from '../../map/replica.ts'
+import { boundAt, itemToBound } from '../../map/replica.ts'
 import type { Bound, Replica } from '../../map/replica.ts'
 import type { Now } from '../../now.ts'
 import type { Random } from '../../settings.ts'
@@ -130,7 +130,7 @@ export class Compactor {
   /** Runs one step of the queued TTL checks, and returns the cells that may need compaction. */
   #checkTtls({ mono, wall }: Now): string[] {
     const names: string[] = []
-    const view = viewOf(this.#host.replica)
+    const view = createCommittedView(this.#host.replica)
     let left = SCAN_ITEMS
     for (;;) {
       const checked = (this.#currentCheck ??= this.#dequeueTtlCheck(mono))
@@ -152,8 +152,8 @@ export class Compactor {
 
   /** Whether only the key's TTL cell is left, because concurrent removals emptied the key. */
   #hasOnlyTtl(key: string, wall: number): boolean {
-    const view = viewOf(this.#host.replica)
-    return keyTtlOf(view, key)?.until === 0 && kindOf(view, key, wall) === undefined
+    const view = createCommittedView(this.#host.replica)
+    return keyTtlOf(view, key)?.until === 0 && visibleKeyType(view, key, wall) === undefined
   }
 
   #dequeueTtlCheck(mono: number): TtlCheck | undefined {
@@ -190,7 +190,7 @@ export class Compactor {
   }
 
   #isOwn({ actor }: Item): boolean {
-    return peerOf(actor) === this.#host.peer
+    return peerHashOfActor(actor) === this.#host.peer
   }
 
   /** Runs one step of the scan in expiry order, and returns the cells that may need compaction. */
@@ -201,7 +201,7 @@ export class Compactor {
       this.#scanCursor ?? boundAt(1, Math.floor(wall)),
     )) {
       if (left-- === 0) {
-        this.#scanCursor = boundOf(item)
+        this.#scanCursor = itemToBound(item)
         return [...names]
       }
       if (item.hasCounts || this.#expiresBeforeKey(item)) names.add(item.key)
@@ -213,7 +213,7 @@ export class Compactor {
   /** Whether an item of this daemon expires before its key. */
   #expiresBeforeKey(item: Item): boolean {
     if (!this.#isOwn(item) || parseCell(item.key)?.tag === 't') return false
-    const keyTtl = keyTtlOf(viewOf(this.#host.replica), keyOfCell(item.key))
+    const keyTtl = keyTtlOf(createCommittedView(this.#host.replica), keyOfCell(item.key))
     return keyTtl !== undefined && (keyTtl.until === 0 || item.expiry < keyTtl.until)
   }
 
@@ -225,7 +225,7 @@ export class Compactor {
     const cell = isCell(item.key) ? parseCell(item.key) : undefined
     if (cell?.tag !== 't') return false
     const { key } = cell
-    if (!hidesCells(viewOf(this.#host.replica), key, item, wall)) return false
+    if (!hidesCells(createCommittedView(this.#host.replica), key, item, wall)) return false
     if (!this.#pendingSweeps.has(key)) {
       this.#pendingSweeps.add(key)
       this.#host.submit((txn) => {

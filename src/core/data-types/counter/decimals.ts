@@ -28,7 +28,7 @@ export function sumOfDecimals(terms: Iterable<string | undefined>): string | und
   return sum?.toString()
 }
 
-export function negated(decimal: string | undefined): string | undefined {
+export function negateDecimal(decimal: string | undefined): string | undefined {
   return decimal?.startsWith('-') === true ? decimal.slice(1) : decimal && `-${decimal}`
 }
 

@@ -5,20 +5,20 @@
  * Rules: docs/internals/data-types.md#the-rules
  */
 import type { Change } from '../../map/change.ts'
-import { KIND_PART, sizeOf } from '../../map/item.ts'
+import { KIND_PART, estimateItemBytes } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
-import { boundAt, boundOf } from '../../map/replica.ts'
+import { boundAt, itemToBound } from '../../map/replica.ts'
 import { hasOnlyShardsOf, tombstoneExpiry } from '../cells/cell-items.ts'
-import { renew } from '../write/renewing.ts'
+import { rewriteWithNewDot } from '../write/renewing.ts'
 import type { Command, WriteTransaction } from '../write/transaction.ts'
-import { countsOf, isTombstone } from './item-counts.ts'
+import { decodeItemCounts, isTombstone } from './item-counts.ts'
 import {
   hasLiveIncrements,
   mergeShards,
   hasShardAt,
   NO_SHARDS,
   shardsOfPeer,
-  peersOf,
+  contributingPeers,
   mergeCounts,
 } from './shards.ts'
 import type { Shard, Shards } from './shards.ts'
@@ -49,13 +49,13 @@ export function deleteOldestTombstonesCommand(
     let seen = 0
     for (const item of txn.committed.fromBound(from)) {
       if (left <= 0) break
-      from = boundOf(item)
+      from = itemToBound(item)
       txn.step.yieldIfFull()
       if (++seen > STEP_ITEMS) txn.step.yieldNow()
       if (!isResetTombstone(item) || (whose === 'own' && !hasOnlyShardsOf(item, txn.peer))) continue
       if (!txn.siblings(item.key).includes(item)) continue
-      forget(txn, item)
-      left -= sizeOf(item)
+      mergeAndDeleteTombstone(txn, item)
+      left -= estimateItemBytes(item)
       count++
     }
     return count
@@ -66,18 +66,18 @@ export function deleteOldestTombstonesCommand(
  * Merges a tombstone into the counter's parts (K3 repeat-resets), then deletes it. Parts that are
  * fully reset are deleted too.
  */
-function forget(txn: WriteTransaction, tombstone: Item): void {
+function mergeAndDeleteTombstone(txn: WriteTransaction, tombstone: Item): void {
   const name = tombstone.key
-  const reset = countsOf(tombstone).minus
+  const reset = decodeItemCounts(tombstone).minus
   for (const item of txn.siblings(name)) {
     if (item.kind !== KIND_PART || isTombstone(item)) continue
-    const { plus, minus: before } = countsOf(item)
-    const resets = Array.from(peersOf({ plus, minus: NO_SHARDS }), (peer) =>
+    const { plus, minus: before } = decodeItemCounts(item)
+    const resets = Array.from(contributingPeers({ plus, minus: NO_SHARDS }), (peer) =>
       shardsOfPeer(reset, peer),
     )
     if (resets.every((shards) => missingShards(before, shards).length === 0)) continue
     const counts = { plus, minus: mergeShards(before, ...resets) }
-    if (hasLiveIncrements(mergeCounts([counts]))) renew(txn, name, item, { counts })
+    if (hasLiveIncrements(mergeCounts([counts]))) rewriteWithNewDot(txn, name, item, { counts })
     else if (txn.siblings(name).includes(item)) txn.mutate(name, [item])
   }
   txn.mutate(name, [tombstone])
@@ -96,7 +96,7 @@ export function restoreTombstonesCommand(change: Change): Command<void> | undefi
   if (change.format === 1) return undefined
   const lost = [...findPrematurelyRemovedTombstones(change)].map((item) => ({
     name: item.key,
-    minus: countsOf(item).minus,
+    minus: decodeItemCounts(item).minus,
   }))
   if (lost.length === 0) return undefined
   return (txn) => {
@@ -111,7 +111,7 @@ export function restoreTombstonesCommand(change: Change): Command<void> | undefi
 export function* findPrematurelyRemovedTombstones(change: Change): Generator<Item> {
   for (const item of change.removed) {
     if (!isResetTombstone(item) || item.expiry <= change.wall) continue
-    const { plus, minus } = mergeCounts(change.siblings(item.key).map(countsOf))
-    if (missingShards(minus, countsOf(item).minus).some(([id]) => plus.has(id))) yield item
+    const { plus, minus } = mergeCounts(change.siblings(item.key).map(decodeItemCounts))
+    if (missingShards(minus, decodeItemCounts(item).minus).some(([id]) => plus.has(id))) yield item
   }
 }

@@ -8,7 +8,7 @@ import type { Counts } from './shards.ts'
 /** A one-entry cache: decoding is slow, and a write reads the same item many times in a row. */
 let latest: { item: Item; counts: Counts } | undefined
 
-export function countsOf(item: Item): Counts {
+export function decodeItemCounts(item: Item): Counts {
   if (!item.hasCounts) return NO_COUNTS
   if (latest?.item !== item) {
     const { tallies } = item.content()
@@ -23,5 +23,5 @@ export function isTombstone(item: Item): boolean {
 }
 
 function isFullyReset(item: Item): boolean {
-  return !hasLiveIncrements(mergeCounts([countsOf(item)]))
+  return !hasLiveIncrements(mergeCounts([decodeItemCounts(item)]))
 }

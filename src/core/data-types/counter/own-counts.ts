@@ -18,7 +18,7 @@ import {
 } from './shards.ts'
 import type { Counts, Shard, Shards } from './shards.ts'
 import { sumOfDecimals } from './decimals.ts'
-import { countsOf, isTombstone } from './item-counts.ts'
+import { decodeItemCounts, isTombstone } from './item-counts.ts'
 
 /**
  * Selects the items of a cell whose counts are merged into this daemon's new part. Its parts in
@@ -32,7 +32,7 @@ export function itemsToMerge(txn: WriteTransaction, items: Item[], generation: s
     hasOnlyShardsOf(item, txn.peer) &&
     !isTombstone(item)
   if (!items.some(isOfOtherGeneration)) return items
-  const own = shardsOfPeer(mergeCounts(items.map(countsOf)).plus, txn.peer)
+  const own = shardsOfPeer(mergeCounts(items.map(decodeItemCounts)).plus, txn.peer)
   return hasOldShards(own, txn.wall) ? items : items.filter((item) => !isOfOtherGeneration(item))
 }
 

@@ -13,11 +13,11 @@ import { KIND_PART } from '../../map/item.ts'
 import type { Item, Lifetime } from '../../map/item.ts'
 import { tombstoneExpiry, isCurrent, hasOnlyShardsOf } from '../cells/cell-items.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { deadlineOfItem, unexpired } from '../../expiry/expiring.ts'
+import { deadlineOfItem, createUnexpiredFilter } from '../../expiry/expiring.ts'
 import { generationOf } from '../../expiry/generation.ts'
-import { NO_SHARDS, shardsOfPeer, peersOf, mergeCounts } from './shards.ts'
+import { NO_SHARDS, shardsOfPeer, contributingPeers, mergeCounts } from './shards.ts'
 import type { Shard, Shards } from './shards.ts'
-import { countsOf, isTombstone } from './item-counts.ts'
+import { decodeItemCounts, isTombstone } from './item-counts.ts'
 
 /**
  * Maximum shards per run in a tombstone. A run starts a new shard whenever the key has expired, so
@@ -37,7 +37,7 @@ export function replaceWithTombstones(
   items: readonly Item[],
 ): readonly Item[] {
   if (!items.some(({ hasCounts }) => hasCounts)) return items
-  const isUnexpired = unexpired(txn, key, txn.wall)
+  const isUnexpired = createUnexpiredFilter(txn, key, txn.wall)
   const shown: Item[] = []
   const hidden = new Map<string, Item[]>()
   for (const item of items) {
@@ -50,7 +50,7 @@ export function replaceWithTombstones(
   for (const [generation, some] of hidden) {
     if (some.every(isTombstone)) continue
     const lifetime = { generation, deadline: deadlineOfItem(txn, key, some[0]!) }
-    writeTombstone(txn, name, some, mergeCounts(some.map(countsOf)).plus, lifetime)
+    writeTombstone(txn, name, some, mergeCounts(some.map(decodeItemCounts)).plus, lifetime)
   }
   const left = txn.siblings(name)
   return items.filter((item) => left.includes(item) && !isTombstone(item))
@@ -61,8 +61,10 @@ export function replaceWithTombstones(
  * early (K18 tombstone-limit).
  */
 function writeTombstones(txn: WriteTransaction, name: string, items: readonly Item[]): void {
-  const { plus } = mergeCounts(items.map(countsOf))
-  const peers = peersOf(mergeCounts(items.filter((item) => !isTombstone(item)).map(countsOf)))
+  const { plus } = mergeCounts(items.map(decodeItemCounts))
+  const peers = contributingPeers(
+    mergeCounts(items.filter((item) => !isTombstone(item)).map(decodeItemCounts)),
+  )
   let left = items
   for (const peer of peers) {
     const own = left.filter((item) => hasOnlyShardsOf(item, peer))

@@ -14,8 +14,8 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { PEER_BYTES, peerOf } from '../../dots/dot.ts'
-import { negated, sumOfDecimals } from './decimals.ts'
+import { PEER_BYTES, peerHashOfActor } from '../../dots/dot.ts'
+import { negateDecimal, sumOfDecimals } from './decimals.ts'
 
 /** The longest partition, or the greatest age of a restored disk, for which counters stay exact. */
 export const RETENTION_MS = 7 * 24 * 60 * 60_000
@@ -67,7 +67,7 @@ export function shardId({ actor, start }: Pick<Shard, 'actor' | 'start'>): strin
 }
 
 /** In a past, `actor` is only the suffix that identifies the daemon. */
-function isPast({ actor }: Shard): boolean {
+function isSummaryShard({ actor }: Shard): boolean {
   return actor.length === PEER_BYTES
 }
 
@@ -87,7 +87,9 @@ export function mergeShards(...lists: readonly Shards[]): Shards {
     }
   }
   for (const [id, shard] of all) {
-    const past = isPast(shard) ? undefined : findSummaryShard(all, peerOf(shard.actor))
+    const past = isSummaryShard(shard)
+      ? undefined
+      : findSummaryShard(all, peerHashOfActor(shard.actor))
     if (past !== undefined && shard.ms < past.at) all.delete(id)
   }
   return all
@@ -100,7 +102,7 @@ function isLater(a: Shard, b: Shard): boolean {
   return a.sum === b.sum ? a.ms < b.ms : a.sum > b.sum
 }
 
-export function sumOf(shards: Shards): bigint {
+export function sumShards(shards: Shards): bigint {
   let sum = 0n
   for (const shard of shards.values()) sum += shard.sum
   return sum
@@ -115,22 +117,22 @@ export function mergeCounts(counts: readonly Counts[]): Counts {
   return { plus: mergeShards(minus, ...counts.map((one) => one.plus)), minus }
 }
 
-export function valueOf({ plus, minus }: Counts): bigint {
-  return sumOf(plus) - sumOf(minus)
+export function counterValue({ plus, minus }: Counts): bigint {
+  return sumShards(plus) - sumShards(minus)
 }
 
 /**
- * The float part of the value, to be added to `valueOf`. Undefined if no shard with float
+ * The float part of the value, to be added to `counterValue`. Undefined if no shard with float
  * increments has changed since its last reset.
  */
-export function decimalOf({ plus, minus }: Counts): string | undefined {
+export function counterFloatPart({ plus, minus }: Counts): string | undefined {
   const terms = []
   for (const [id, { decimal, at }] of plus) {
     if (decimal !== undefined && !hasShardAt(minus, id, at))
-      terms.push(decimal, negated(minus.get(id)?.decimal))
+      terms.push(decimal, negateDecimal(minus.get(id)?.decimal))
   }
   // `minus` may still list shards that `plus` has folded into a past.
-  for (const [id, { decimal }] of minus) if (!plus.has(id)) terms.push(negated(decimal))
+  for (const [id, { decimal }] of minus) if (!plus.has(id)) terms.push(negateDecimal(decimal))
   return sumOfDecimals(terms)
 }
 
@@ -147,25 +149,25 @@ export function hasShardAt(shards: Shards, id: string, at: number): boolean {
 }
 
 /** Whether `whole` covers every shard of `part`, directly or through a past. */
-export function includes(whole: Shards, part: Shards): boolean {
+export function coversAllShards(whole: Shards, part: Shards): boolean {
   for (const [id, shard] of part) {
     if (hasShardAt(whole, id, shard.at)) continue
-    const past = findSummaryShard(whole, peerOf(shard.actor))
+    const past = findSummaryShard(whole, peerHashOfActor(shard.actor))
     if (past === undefined || shard.ms >= past.at) return false
   }
   return true
 }
 
-export function peersOf({ plus, minus }: Counts): Set<string> {
+export function contributingPeers({ plus, minus }: Counts): Set<string> {
   const peers = new Set<string>()
   for (const shards of [plus, minus]) {
-    for (const { actor } of shards.values()) peers.add(peerOf(actor))
+    for (const { actor } of shards.values()) peers.add(peerHashOfActor(actor))
   }
   return peers
 }
 
 export function shardsOfPeer(shards: Shards, peer: string): Shards {
-  const own = [...shards].filter(([, { actor }]) => peerOf(actor) === peer)
+  const own = [...shards].filter(([, { actor }]) => peerHashOfActor(actor) === peer)
   return own.length === shards.size ? shards : new Map(own)
 }
 
@@ -195,11 +197,13 @@ export function isCompacted(plus: Shards, wallMs: number): boolean {
 
 /** Whether one daemon's shards include a past, or a shard old enough to be folded into one. */
 export function hasOldShards(shards: Shards, wallMs: number): boolean {
-  return [...shards.values()].some((shard) => isPast(shard) || shard.ms < wallMs - PAST_AFTER_MS)
+  return [...shards.values()].some(
+    (shard) => isSummaryShard(shard) || shard.ms < wallMs - PAST_AFTER_MS,
+  )
 }
 
 function lacksTimestamp(shard: Shard): boolean {
-  return shard.ms === Infinity && !isPast(shard)
+  return shard.ms === Infinity && !isSummaryShard(shard)
 }
 
 function mapShards(shards: Shards, change: (shard: Shard) => Shard): Shards {
@@ -212,8 +216,8 @@ function mapShards(shards: Shards, change: (shard: Shard) => Shard): Shards {
  */
 function foldIntoSummaryShard(shards: Shards, peer: string, wallMs: number): Shards {
   const before = wallMs - PAST_AFTER_MS
-  const old = [...shards.values()].filter((shard) => isPast(shard) || shard.ms < before)
-  if (old.every(isPast)) return shards
+  const old = [...shards.values()].filter((shard) => isSummaryShard(shard) || shard.ms < before)
+  if (old.every(isSummaryShard)) return shards
   const sum = old.reduce((all, shard) => all + shard.sum, 0n)
   if (!isWithinBounds(sum)) return shards
   const rest = new Map(shards)
@@ -232,7 +236,7 @@ export function isWithinBounds(sum: bigint): boolean {
  * Clamps a value to 64 bits for reading. Concurrent increments can overflow together; the value is
  * exact again once it is back in range.
  */
-export function clamp(value: bigint): bigint {
+export function clampToInt64(value: bigint): bigint {
   if (value > SUM_MAX) return SUM_MAX
   return value < SUM_MIN ? SUM_MIN : value
 }

@@ -15,9 +15,9 @@ import { cellGenerations } from '../../expiry/expiring.ts'
 import { generationOf } from '../../expiry/generation.ts'
 import type { Generation } from '../../expiry/generation-index.ts'
 import { isVisible } from '../read/reading.ts'
-import { renew } from '../write/renewing.ts'
-import { countsOf, isTombstone } from '../counter/item-counts.ts'
-import { removeKeyTtl, generationsOf, writeTtlCell } from './expiry-writes.ts'
+import { rewriteWithNewDot } from '../write/renewing.ts'
+import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
+import { removeKeyTtl, liveGenerationsOfKey, writeTtlCell } from './expiry-writes.ts'
 import { isHiddenBy, keyTtlOf, keyTtlState } from '../cells/ttl-cell.ts'
 import type { Format1Progress } from '../write/progress.ts'
 
@@ -48,7 +48,7 @@ export function convertFormat1Ttl(
   for (const name of hasCells ? cellsAfter(txn, key, progress.converted, isTimed) : [key]) {
     txn.step.yieldIfFull()
     for (const item of txn.siblings(name).filter(isTimed)) {
-      renew(txn, name, item, {
+      rewriteWithNewDot(txn, name, item, {
         expiry: 0,
         lifetime: { generation: generationOf(item), deadline },
       })
@@ -100,7 +100,7 @@ export function revertToFormat1Command(blocked: (key: string) => void): Command<
         writeTtlCell(
           txn,
           key,
-          { until: deadline, goesOn: [], over: generationsOf(txn, key).over },
+          { until: deadline, goesOn: [], over: liveGenerationsOfKey(txn, key).over },
           deadline,
         )
       }
@@ -150,7 +150,8 @@ function needsFormat2(item: Item): boolean {
   const tag = parseCell(item.key)?.tag
   if (isPartTag(tag) && BY_TAG[tag].format > 1) return true
   return (
-    item.hasCounts && [...countsOf(item).plus.values()].some(({ decimal }) => decimal !== undefined)
+    item.hasCounts &&
+    [...decodeItemCounts(item).plus.values()].some(({ decimal }) => decimal !== undefined)
   )
 }
 
@@ -165,7 +166,7 @@ function revertItem(txn: WriteTransaction, item: Item, deadline: number): void {
     kind,
     value: item.value(),
     expiry,
-    counts: countsOf(item),
+    counts: decodeItemCounts(item),
     stampAfter: item,
   })
 }

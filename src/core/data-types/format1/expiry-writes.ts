@@ -14,14 +14,14 @@ import {
   encodeKeyTtl,
   ttlRetentionEnd,
   GENERATIONS_MAX,
-  generationsIn,
+  liveGenerations,
   pickGenerationExpiry,
-  namesOf,
+  generationIdsOfExpiries,
 } from './expiry.ts'
-import { hasTtlCell, isInGenerations, isOver, keyTtlOf } from '../cells/ttl-cell.ts'
+import { hasTtlCell, isInGenerations, isKeyTtlExpired, keyTtlOf } from '../cells/ttl-cell.ts'
 import type { KeyTtl, Generations } from './expiry.ts'
-import { isVisible, kindOf } from '../read/reading.ts'
-import { renew } from '../write/renewing.ts'
+import { isVisible, visibleKeyType } from '../read/reading.ts'
+import { rewriteWithNewDot } from '../write/renewing.ts'
 import { RETENTION_MS } from '../counter/shards.ts'
 import { isTombstone } from '../counter/item-counts.ts'
 
@@ -33,11 +33,11 @@ export function ttlForWrite(
   txn: WriteTransaction,
   key: string,
 ): { expiry: number; isNew: boolean } {
-  const isNew = isOver(txn, key, txn.wall)
+  const isNew = isKeyTtlExpired(txn, key, txn.wall)
   if (isNew) beginGeneration(txn, key)
   // The TTL cell holds only the tombstone of an earlier generation.
   else if (hasTtlCell(txn, key) && keyTtlOf(txn, key) === undefined) {
-    writeTtlCell(txn, key, { until: 0, goesOn: [], over: generationsOf(txn, key).over })
+    writeTtlCell(txn, key, { until: 0, goesOn: [], over: liveGenerationsOfKey(txn, key).over })
   }
   return { expiry: keyTtlOf(txn, key)?.item.expiry ?? 0, isNew }
 }
@@ -48,13 +48,13 @@ export function ttlForWrite(
  * an expiry. It is far in the future, because the extension may arrive after them.
  */
 function beginGeneration(txn: WriteTransaction, key: string): void {
-  const { over } = generationsOf(txn, key)
+  const { over } = liveGenerationsOfKey(txn, key)
   if (over.length > GENERATIONS_MAX) {
-    sweep(txn, key, true)
+    deleteLeftoverCells(txn, key, true)
     return writeTtlCell(txn, key, { until: 0, goesOn: [], over: [] })
   }
   const keyTtl = over[0] ?? ttlRetentionEnd(txn.siblings(cellName(key, 't')))
-  const names = namesOf([...over, keyTtl])
+  const names = generationIdsOfExpiries([...over, keyTtl])
   const expiry = pickGenerationExpiry(txn.wall + RETENTION_MS, keyTtl, over)
   const generations = new Set(over)
   const isUnaware = (item: Item): boolean =>
@@ -62,7 +62,7 @@ function beginGeneration(txn: WriteTransaction, key: string): void {
   for (const name of cellsAfter(txn, key, undefined, isUnaware)) {
     for (const item of txn.siblings(name).filter(isUnaware)) {
       txn.step.yieldIfFull()
-      renew(txn, name, item, { expiry })
+      rewriteWithNewDot(txn, name, item, { expiry })
       generations.add(expiry)
     }
   }
@@ -80,7 +80,7 @@ export function removeKeyTtl(txn: WriteTransaction, key: string): void {
   const old = txn.siblings(name)
   const expiry = Math.min(ttlRetentionEnd(old), tombstoneExpiry(txn, old))
   if (expiry === 0) return void txn.mutate(name, old)
-  const value = encodeKeyTtl({ goesOn: [], over: generationsOf(txn, key).over }, expiry)
+  const value = encodeKeyTtl({ goesOn: [], over: liveGenerationsOfKey(txn, key).over }, expiry)
   txn.mutate(name, old, { kind: KIND_PART, value, expiry })
 }
 
@@ -88,20 +88,20 @@ export function removeKeyTtl(txn: WriteTransaction, key: string): void {
 export function removeOrphanTtl(txn: WriteTransaction, key: string): void {
   // The cells of an expired key may still be live on a peer that extended its TTL
   // (K9 hide-expired-cells).
-  if (!hasTtlCell(txn, key) || isOver(txn, key, txn.wall)) return
-  if (kindOf(txn, key, txn.wall) === undefined) removeKeyTtl(txn, key)
+  if (!hasTtlCell(txn, key) || isKeyTtlExpired(txn, key, txn.wall)) return
+  if (visibleKeyType(txn, key, txn.wall) === undefined) removeKeyTtl(txn, key)
 }
 
-export function generationsOf(txn: WriteTransaction, key: string): Generations {
-  return generationsIn(txn.siblings(cellName(key, 't')), txn.wall)
+export function liveGenerationsOfKey(txn: WriteTransaction, key: string): Generations {
+  return liveGenerations(txn.siblings(cellName(key, 't')), txn.wall)
 }
 
 /**
  * The first expiry at or after `until` that the key's TTL cell does not hide. It hides items by the
  * last digits of their expiry.
  */
-export function visibleExpiry(txn: WriteTransaction, key: string, until: number): number {
-  return pickGenerationExpiry(until, undefined, generationsOf(txn, key).over)
+export function firstUnhiddenExpiry(txn: WriteTransaction, key: string, until: number): number {
+  return pickGenerationExpiry(until, undefined, liveGenerationsOfKey(txn, key).over)
 }
 
 /** Replaces the TTL cell of a key. `expiry` is that of the key's cells. */
@@ -119,8 +119,8 @@ export function writeTtlCell(txn: WriteTransaction, key: string, end: KeyTtl, ex
  * Deletes the cells of an expired key that would not expire by themselves, because their writers
  * did not know the TTL. With `all`, deletes the key's other format 1 cells too.
  */
-export function sweep(txn: WriteTransaction, key: string, all = false): void {
-  const isLeft = leftovers(txn, key, txn.wall, all)
+export function deleteLeftoverCells(txn: WriteTransaction, key: string, all = false): void {
+  const isLeft = createLeftoverFilter(txn, key, txn.wall, all)
   for (const name of cellsAfter(txn, key, undefined, isLeft)) {
     const left = txn.siblings(name).filter(isLeft)
     if (left.length === 0) continue
@@ -129,10 +129,15 @@ export function sweep(txn: WriteTransaction, key: string, all = false): void {
   }
 }
 
-/** Returns a filter for the items that `sweep` deletes. */
-function leftovers(view: MapView, key: string, wall: number, all = false): (item: Item) => boolean {
-  const { goesOn, over } = generationsIn(view.siblings(cellName(key, 't')), wall)
-  const names = namesOf([...goesOn, ...over])
+/** Returns a filter for the items that `deleteLeftoverCells` deletes. */
+function createLeftoverFilter(
+  view: MapView,
+  key: string,
+  wall: number,
+  all = false,
+): (item: Item) => boolean {
+  const { goesOn, over } = liveGenerations(view.siblings(cellName(key, 't')), wall)
+  const names = generationIdsOfExpiries([...goesOn, ...over])
   return (item) =>
     item.generation === undefined &&
     (all || (isVisible(item, wall) && !isInGenerations(item, names))) &&
@@ -141,10 +146,10 @@ function leftovers(view: MapView, key: string, wall: number, all = false): (item
 
 /** Whether the expired TTL item `end` still hides cells, so that `retireTtlCell` must run. */
 export function hidesCells(view: MapView, key: string, end: Item, wall: number): boolean {
-  if (generationsIn([end], wall).over.length > 0) return true
+  if (liveGenerations([end], wall).over.length > 0) return true
   // Another TTL or a new generation may have replaced the expired one.
-  if (!isOver(view, key, wall)) return false
-  const isLeft = leftovers(view, key, wall)
+  if (!isKeyTtlExpired(view, key, wall)) return false
+  const isLeft = createLeftoverFilter(view, key, wall)
   for (const name of cellsAfter(view, key, undefined, isLeft)) {
     if (view.siblings(name).some(isLeft)) return true
   }
@@ -157,9 +162,9 @@ export function hidesCells(view: MapView, key: string, end: Item, wall: number):
  * expire later, a tombstone keeps that list, because one of them may still be live on a peer.
  */
 export function retireTtlCell(txn: WriteTransaction, key: string, end: Item): void {
-  if (isOver(txn, key, txn.wall)) sweep(txn, key)
+  if (isKeyTtlExpired(txn, key, txn.wall)) deleteLeftoverCells(txn, key)
   const name = cellName(key, 't')
-  const { over } = generationsIn([end], txn.wall)
+  const { over } = liveGenerations([end], txn.wall)
   if (over.length === 0 || !txn.siblings(name).includes(end)) return
   const expiry = Math.max(...over)
   const value = encodeKeyTtl({ goesOn: [], over }, expiry)

@@ -66,7 +66,7 @@ export function findLatestTtl(ends: readonly Item[]): { item: Item; until: numbe
  * The generations that may still have unexpired cells, given the key's TTL items. A generation is
  * live while any of those items says so.
  */
-export function generationsIn(ends: readonly Item[], wallMs: number): Generations {
+export function liveGenerations(ends: readonly Item[], wallMs: number): Generations {
   const goesOn: number[] = []
   const over: number[] = []
   for (const end of ends.map(decodeKeyTtl)) {
@@ -76,10 +76,12 @@ export function generationsIn(ends: readonly Item[], wallMs: number): Generation
     over.push(...end.over)
   }
   const isLeft = (expiry: number): boolean => expiry > wallMs
-  const names = namesOf(goesOn)
+  const names = generationIdsOfExpiries(goesOn)
   return {
     goesOn: latestPerGeneration(goesOn.filter(isLeft)),
-    over: latestPerGeneration(over.filter((one) => isLeft(one) && !names.has(nameOf(one)))),
+    over: latestPerGeneration(
+      over.filter((one) => isLeft(one) && !names.has(generationIdOfExpiry(one))),
+    ),
   }
 }
 
@@ -96,14 +98,14 @@ export function ttlRetentionEnd(ends: readonly Item[]): number {
 }
 
 export function isExpiryOfGenerations(expiry: number, names: ReadonlySet<number>): boolean {
-  return expiry !== 0 && names.has(nameOf(expiry))
+  return expiry !== 0 && names.has(generationIdOfExpiry(expiry))
 }
 
-export function namesOf(expiries: readonly number[]): ReadonlySet<number> {
-  return new Set(expiries.map(nameOf))
+export function generationIdsOfExpiries(expiries: readonly number[]): ReadonlySet<number> {
+  return new Set(expiries.map(generationIdOfExpiry))
 }
 
-function nameOf(expiry: number): number {
+function generationIdOfExpiry(expiry: number): number {
   return expiry % NAMES
 }
 
@@ -116,17 +118,21 @@ export function pickGenerationExpiry(
   keyTtl: number | undefined,
   over: readonly number[],
 ): number {
-  if (keyTtl !== undefined) return earliest + ((nameOf(keyTtl) - nameOf(earliest) + NAMES) % NAMES)
-  const names = namesOf(over)
+  if (keyTtl !== undefined)
+    return (
+      earliest + ((generationIdOfExpiry(keyTtl) - generationIdOfExpiry(earliest) + NAMES) % NAMES)
+    )
+  const names = generationIdsOfExpiries(over)
   for (let moment = earliest; moment < earliest + NAMES; moment++) {
-    if (!names.has(nameOf(moment))) return moment
+    if (!names.has(generationIdOfExpiry(moment))) return moment
   }
   return earliest
 }
 
 function latestPerGeneration(expiries: readonly number[]): number[] {
   const latest = new Map<number, number>()
-  for (const one of expiries) latest.set(nameOf(one), Math.max(one, latest.get(nameOf(one)) ?? 0))
+  for (const one of expiries)
+    latest.set(generationIdOfExpiry(one), Math.max(one, latest.get(generationIdOfExpiry(one)) ?? 0))
   return [...latest.values()]
 }
 
@@ -136,7 +142,7 @@ function latestPerGeneration(expiries: readonly number[]): number[] {
  */
 export function encodeKeyTtl({ until, goesOn, over }: KeyTtl, expiry: number): Uint8Array {
   const others = latestPerGeneration(goesOn).filter(
-    (one) => expiry === 0 || nameOf(one) !== nameOf(expiry),
+    (one) => expiry === 0 || generationIdOfExpiry(one) !== generationIdOfExpiry(expiry),
   )
   const end = until === undefined ? '' : Math.floor(until)
   const text = [end, others.join(), latestPerGeneration(over).join()].join(';').replace(/;+$/, '')

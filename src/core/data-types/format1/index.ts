@@ -10,5 +10,5 @@ export {
   removeKeyTtl,
   removeOrphanTtl,
   retireTtlCell,
-  visibleExpiry,
+  firstUnhiddenExpiry,
 } from './expiry-writes.ts'

@@ -5,28 +5,28 @@
  */
 import { GENERATION_ZERO } from '../../expiry/generation.ts'
 import { hasOnlyShardsOf } from '../cells/cell-items.ts'
-import { expiryOf, kindOf } from '../read/reading.ts'
+import { keyExpiryTime, visibleKeyType } from '../read/reading.ts'
 import type { FormatRules } from '../write/format-rules.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { isOver } from '../cells/ttl-cell.ts'
+import { isKeyTtlExpired } from '../cells/ttl-cell.ts'
 import * as writing from './writing.ts'
 
 export const FORMAT_1: FormatRules<WriteTransaction> = {
   // The cells of an expired key may still be live on a peer that extended its TTL
   // (K9 hide-expired-cells).
   removesExpired: false,
-  mayCompact: (txn, key) => !isOver(txn, key, txn.wall),
+  mayCompact: (txn, key) => !isKeyTtlExpired(txn, key, txn.wall),
 
   writesExpiringStringLast: false,
   putString(txn, key, value, until, observed) {
-    const end = until === 'keep' ? expiryOf(txn, key, txn.wall) : until
+    const end = until === 'keep' ? keyExpiryTime(txn, key, txn.wall) : until
     return writing.replaceString(txn, key, value, { until: end, isFixed: false }, observed)
   },
   putFixedString: (txn, key, value, until, observed) =>
     writing.replaceString(txn, key, value, { until, isFixed: true }, observed),
-  stringsOf: writing.itemsOf,
+  stringsOf: writing.currentCellItems,
   removeStrings(txn, key, items) {
-    if (items.length > 0 && !isOver(txn, key, txn.wall)) writing.clearCell(txn, key, items)
+    if (items.length > 0 && !isKeyTtlExpired(txn, key, txn.wall)) writing.clearCell(txn, key, items)
   },
 
   addPart: (txn, { key, name }, _kind, value) =>
@@ -50,10 +50,10 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
    * uses `txn.rules`, because the fleet may switch formats between commits.
    */
   prepareReplacement(start, key) {
-    if (start.step.isAtomic || kindOf(start, key, start.wall) !== 'set') {
+    if (start.step.isAtomic || visibleKeyType(start, key, start.wall) !== 'set') {
       return (txn) => txn.rules.removeKey(txn, key)
     }
-    if (expiryOf(start, key, start.wall) === 0) return () => undefined
+    if (keyExpiryTime(start, key, start.wall) === 0) return () => undefined
     const progress = {}
     return (txn) => txn.rules.setExpiry(txn, key, 0, progress)
   },

@@ -12,36 +12,46 @@ import { cellsAfter, tombstoneExpiry, isCurrent } from '../cells/cell-items.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
-import { kindOf, readCell } from '../read/reading.ts'
-import { renew } from '../write/renewing.ts'
+import { visibleKeyType, readCell } from '../read/reading.ts'
+import { rewriteWithNewDot } from '../write/renewing.ts'
 import { NO_SHARDS, mergeCounts } from '../counter/shards.ts'
-import { countsOf, isTombstone } from '../counter/item-counts.ts'
+import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
 import {
   removeKeyTtl,
   removeOrphanTtl,
   ttlForWrite,
-  generationsOf,
+  liveGenerationsOfKey,
   writeTtlCell,
 } from './expiry-writes.ts'
-import { isInGenerations, hasTtlCell, isOver, keyTtlOf, keyTtlState } from '../cells/ttl-cell.ts'
+import {
+  isInGenerations,
+  hasTtlCell,
+  isKeyTtlExpired,
+  keyTtlOf,
+  keyTtlState,
+} from '../cells/ttl-cell.ts'
 import {
   EXPIRY_MAX,
   isExpiryOfGenerations,
   GENERATIONS_MAX,
   pickGenerationExpiry,
-  namesOf,
+  generationIdsOfExpiries,
 } from './expiry.ts'
 import type { Format1Progress } from '../write/progress.ts'
 
 /** The held items of a cell, without those of earlier generations of its key. */
-export function itemsOf(txn: WriteTransaction, name: string): readonly Item[] {
+export function currentCellItems(txn: WriteTransaction, name: string): readonly Item[] {
   return filterLiveGenerations(
     txn.siblings(name),
     keyTtlState(txn, keyOfCell(name), txn.wall).hidden,
   )
 }
 
-function filterLiveItems(txn: WriteTransaction, name: string, items = itemsOf(txn, name)): Item[] {
+function filterLiveItems(
+  txn: WriteTransaction,
+  name: string,
+  items = currentCellItems(txn, name),
+): Item[] {
   return items.filter((item) => isCurrent(txn, item))
 }
 
@@ -72,12 +82,12 @@ export function replaceString(
     txn.mutate(key, observed ?? txn.siblings(key), { value, expiry: until, isFixed })
     return dot
   }
-  const shown = isOver(txn, key, txn.wall) ? [] : filterLiveItems(txn, key)
-  const items = observed ?? itemsOf(txn, key)
-  const minus = mergeCounts(shown.map(countsOf)).plus
+  const shown = isKeyTtlExpired(txn, key, txn.wall) ? [] : filterLiveItems(txn, key)
+  const items = observed ?? currentCellItems(txn, key)
+  const minus = mergeCounts(shown.map(decodeItemCounts)).plus
   const counts = { plus: NO_SHARDS, minus }
   const hasTtl = hasTtlCell(txn, key)
-  const { over } = generationsOf(txn, key)
+  const { over } = liveGenerationsOfKey(txn, key)
   if (until === 0 || (minus.size === 0 && !hasTtl)) {
     txn.mutate(key, items, { value, expiry: until, isFixed, counts })
     if (hasTtl) writeTtlCell(txn, key, { until, goesOn: [], over })
@@ -99,9 +109,9 @@ export function setField(
   const { expiry } = ttlForWrite(txn, key)
   const shown = filterLiveItems(txn, name)
   const isNew = readCell(shown, txn.wall) === undefined
-  const minus = mergeCounts(shown.map(countsOf)).plus
+  const minus = mergeCounts(shown.map(decodeItemCounts)).plus
   const counts = { plus: NO_SHARDS, minus }
-  txn.mutate(name, itemsOf(txn, name), { value, expiry, counts })
+  txn.mutate(name, currentCellItems(txn, name), { value, expiry, counts })
   return isNew
 }
 
@@ -112,13 +122,13 @@ export function setField(
 export function addMember(txn: WriteTransaction, key: string, name: string): boolean {
   const { expiry } = ttlForWrite(txn, key)
   const isNew = readCell(filterLiveItems(txn, name), txn.wall) === undefined
-  txn.mutate(name, itemsOf(txn, name), { expiry })
+  txn.mutate(name, currentCellItems(txn, name), { expiry })
   return isNew
 }
 
 /** HDEL or SREM of one field or member. Returns whether it existed. */
 export function removeCell(txn: WriteTransaction, key: string, name: string): boolean {
-  if (isOver(txn, key, txn.wall)) return false
+  if (isKeyTtlExpired(txn, key, txn.wall)) return false
   const wasThere = readCell(filterLiveItems(txn, name), txn.wall) !== undefined
   if (!wasThere) return false
   clearCell(txn, name)
@@ -134,10 +144,10 @@ export function removeCell(txn: WriteTransaction, key: string, name: string): bo
  * (K9 hide-expired-cells).
  */
 export function removeKey(txn: WriteTransaction, key: string): boolean {
-  if (isOver(txn, key, txn.wall)) return false
-  const wasThere = kindOf(txn, key, txn.wall) !== undefined
+  if (isKeyTtlExpired(txn, key, txn.wall)) return false
+  const wasThere = visibleKeyType(txn, key, txn.wall) !== undefined
   clearFields(txn, key)
-  if (itemsOf(txn, key).length > 0) clearCell(txn, key)
+  if (currentCellItems(txn, key).length > 0) clearCell(txn, key)
   removeKeyTtl(txn, key)
   return wasThere
 }
@@ -159,10 +169,10 @@ export function clearFields(txn: WriteTransaction, key: string): void {
 export function clearCell(
   txn: WriteTransaction,
   name: string,
-  items: readonly Item[] = itemsOf(txn, name),
+  items: readonly Item[] = currentCellItems(txn, name),
 ): void {
-  const shown = isOver(txn, keyOfCell(name), txn.wall) ? [] : filterLiveItems(txn, name)
-  const minus = mergeCounts(shown.map(countsOf)).plus
+  const shown = isKeyTtlExpired(txn, keyOfCell(name), txn.wall) ? [] : filterLiveItems(txn, name)
+  const minus = mergeCounts(shown.map(decodeItemCounts)).plus
   if (minus.size === 0) return void txn.mutate(name, items)
   const counts = { plus: NO_SHARDS, minus }
   txn.mutate(name, items, { kind: KIND_PART, counts, expiry: tombstoneExpiry(txn, items) })
@@ -183,18 +193,18 @@ export function setExpiry(
   progress: Format1Progress,
 ): boolean {
   // If an earlier step ran, the key existed, and may have reached its new deadline since.
-  if (kindOf(txn, key, txn.wall) === undefined) return progress.expiry !== undefined
+  if (visibleKeyType(txn, key, txn.wall) === undefined) return progress.expiry !== undefined
   if (isPlainString(txn, key)) {
     for (const item of filterLiveItems(txn, key))
-      if (!item.isFixed) renew(txn, key, item, { expiry: until })
+      if (!item.isFixed) rewriteWithNewDot(txn, key, item, { expiry: until })
     return true
   }
-  const { goesOn, over } = generationsOf(txn, key)
+  const { goesOn, over } = liveGenerationsOfKey(txn, key)
   // The TTL cell must outlive every other cell.
   const later = Math.max(progress.expiry ?? cellExpiry(txn, until), ...goesOn)
   const expiry = until === 0 ? 0 : pickGenerationExpiry(later, progress.expiry ?? goesOn[0], over)
   progress.expiry = expiry
-  const names = namesOf([...goesOn, expiry])
+  const names = generationIdsOfExpiries([...goesOn, expiry])
   // Require a known generation name: the start of a new generation leaves only such cells
   // untouched.
   const isRight = (held: number): boolean =>
@@ -250,7 +260,7 @@ function renewCells(
       if (isTombstone(item) || isRight(item.expiry)) continue
       if (txn.step.isFull()) beforeYield?.()
       txn.step.yieldIfFull()
-      renew(txn, name, item, { expiry })
+      rewriteWithNewDot(txn, name, item, { expiry })
       // A TTL that has not arrived here yet may have ended this generation on a peer.
       if (item.expiry !== 0 && generations.size < GENERATIONS_MAX) generations.add(item.expiry)
     }
@@ -264,7 +274,7 @@ function renewCells(
  */
 function isPlainString(txn: WriteTransaction, key: string): boolean {
   if (hasTtlCell(txn, key) || !filterLiveItems(txn, key).every(isPlainRegister)) return false
-  return kindOf(txn, key, txn.wall) === 'string'
+  return visibleKeyType(txn, key, txn.wall) === 'string'
 }
 
 function isPlainRegister(item: Item): boolean {

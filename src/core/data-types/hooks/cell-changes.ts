@@ -8,7 +8,13 @@ import { CountChanges } from '../../expiry/generation.ts'
 import type { Item } from '../../map/item.ts'
 import type { Removal } from '../../map/removal-log.ts'
 import type { Replica } from '../../map/replica.ts'
-import { CellNames, cellPrefix, cellsOf, isNonStringItem, parseCell } from '../cells/cells.ts'
+import {
+  CellNames,
+  cellPrefix,
+  cellNamesWithPrefix,
+  isNonStringItem,
+  parseCell,
+} from '../cells/cells.ts'
 import type { Tag } from '../cells/cells.ts'
 import { updateKeyIndexes } from '../read/key-ends.ts'
 
@@ -44,20 +50,20 @@ export class CellChanges {
   /** Names of a key's cells with one tag, after `after`. Some may have no items any more. */
   *names(key: string, tag: Tag, after = ''): Generator<string> {
     const prefix = cellPrefix(key, tag)
-    yield* cellsOf(this.#replica, prefix, after)
-    for (const name of this.#names.with(prefix)) {
+    yield* cellNamesWithPrefix(this.#replica, prefix, after)
+    for (const name of this.#names.namesWithPrefix(prefix)) {
       if (name > after && this.#replica.siblings(name).length === 0) yield name
     }
   }
 
   /** Names of a key's cells with one tag that the change has touched. */
   changed(key: string, tag: Tag): ReadonlySet<string> {
-    return this.#names.with(cellPrefix(key, tag))
+    return this.#names.namesWithPrefix(cellPrefix(key, tag))
   }
 
   /** The name of each touched cell with this prefix, in the order of the changes. */
   log(prefix: string): readonly string[] | undefined {
-    return this.#names.log(prefix)
+    return this.#names.changeLogFor(prefix)
   }
 
   /**

@@ -6,8 +6,8 @@
 import { compareStamps, KIND_PART, KIND_RECORD, KIND_REGISTER } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { isNonStringItem, isExpiryRecordName } from '../cells/cells.ts'
-import { countsOf, isTombstone } from '../counter/item-counts.ts'
-import { includes, mergeCounts } from '../counter/shards.ts'
+import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
+import { coversAllShards, mergeCounts } from '../counter/shards.ts'
 
 /** Whether no index counts the item as a part of a counter or a collection. */
 export function isPlainString(item: Item): boolean {
@@ -39,9 +39,9 @@ export function isExemptFromMemoryLimit(item: Item, replaced: () => readonly Ite
  */
 export function isReplaced(own: Item, shown: readonly Item[]): boolean {
   if (own.kind === KIND_PART) {
-    const known = mergeCounts(shown.map(countsOf))
-    const { plus, minus } = countsOf(own)
-    return includes(known.plus, plus) && includes(known.minus, minus)
+    const known = mergeCounts(shown.map(decodeItemCounts))
+    const { plus, minus } = decodeItemCounts(own)
+    return coversAllShards(known.plus, plus) && coversAllShards(known.minus, minus)
   }
   return shown.some(
     (one) => one.field === own.field && compareStamps(one, own) > 0 && !isIncrement(one),

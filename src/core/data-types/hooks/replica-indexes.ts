@@ -1,11 +1,11 @@
 /**
  * The secondary indexes of a replica, which spare the commands of the data types a full scan.
  *
- * The replica reports each inserted or removed item, and calls `settle` at the end of a commit. The
+ * The replica reports each inserted or removed item, and calls `recomputeDirty` at the end of a commit. The
  * indexes are neither persisted nor replicated.
  */
 import { GenerationIndex } from '../../expiry/generation-index.ts'
-import { sizeOf } from '../../map/item.ts'
+import { estimateItemBytes } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { CellCounter } from '../cells/cell-counts.ts'
 import { isCell, isNonStringItem, isExpiryRecordName, keyOfCell } from '../cells/cells.ts'
@@ -89,7 +89,7 @@ export class ReplicaIndexes {
     this.keyCounts.count(item, 0)
   }
 
-  settle(): void {
+  recomputeDirty(): void {
     this.generations.settle()
   }
 
@@ -97,7 +97,7 @@ export class ReplicaIndexes {
    * Recounts `#keysWithValueAndCells` after a bulk load. The primary index already held all items
    * during the inserts, so `insert` miscounted.
    */
-  loaded(): void {
+  onLoaded(): void {
     this.#keysWithValueAndCells = 0
     for (const key of this.cellCounts.names())
       if (this.#hasValue(key)) this.#keysWithValueAndCells++
@@ -107,7 +107,7 @@ export class ReplicaIndexes {
     if (isNonStringItem(item)) this.#itemsOfKinds += by
     if (isTombstone(item)) {
       this.tombstones.items += by
-      this.tombstones.bytes += by * sizeOf(item)
+      this.tombstones.bytes += by * estimateItemBytes(item)
     }
     this.generations.count(item, by)
     this.orders.count(item, by)

@@ -3,7 +3,7 @@
  * ones.
  */
 import type { Replica } from '../../map/replica.ts'
-import { DATABASE_COUNT, DATABASES, databaseOf, prefixOf } from '../cells/databases.ts'
+import { DATABASE_COUNT, DATABASES, databaseOf, databasePrefix } from '../cells/databases.ts'
 import { AFTER_CELLS, CELLS, keysIn } from '../cells/user-keys.ts'
 import type { KeyInterval } from '../cells/user-keys.ts'
 
@@ -27,7 +27,7 @@ export function countKeys(
   // Old releases allowed keys with the cell prefix. The indexes cannot tell them from cells.
   if (database === 0 && !keysIn(replica, { prefix: CELLS, from, before }, false).next().done)
     return undefined
-  const isWhole = from === prefixOf(database) && before === from + END
+  const isWhole = from === databasePrefix(database) && before === from + END
   const ended = keyCounts.ended(database, wallMs, isWhole ? undefined : { from, before })
   if (ended === undefined) return undefined
   const held =

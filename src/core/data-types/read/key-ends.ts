@@ -4,11 +4,11 @@ import type { Item } from '../../map/item.ts'
 import { LOAD_STEP_ITEMS } from '../../map/memory-bound.ts'
 import type { MemoryCheck } from '../../map/memory-bound.ts'
 import type { Replica } from '../../map/replica.ts'
-import { findCells, viewOf } from '../cells/map-view.ts'
+import { findCells, createCommittedView } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { updateRankIndexes } from './ordered.ts'
-import { expiryOf, isTombstone, kindOf } from './reading.ts'
+import { keyExpiryTime, isTombstone, visibleKeyType } from './reading.ts'
 import { concurrentTtlDeadlines } from '../cells/ttl-cell.ts'
 
 /**
@@ -26,7 +26,7 @@ export function updateKeyIndexes(
   let count = 0
   for (const key of keyCounts.touched) {
     const strings = replica.findSiblings(key)
-    keyCounts.setEnd(key, endOf(replica, key, strings, wallMs), strings)
+    keyCounts.setEnd(key, computeKeyExpiry(replica, key, strings, wallMs), strings)
     const hasString = strings.length > 0 && !replica.hasOnlyTombstones(key)
     keyCounts.ranks.update(key, strings, hasString || replica.cellCounts.of(key) !== undefined)
     if (++count % LOAD_STEP_ITEMS === 0) checkMemory?.()
@@ -34,7 +34,12 @@ export function updateKeyIndexes(
   keyCounts.touched.clear()
 }
 
-function endOf(replica: Replica, key: string, strings: readonly Item[], wallMs: number): number {
+function computeKeyExpiry(
+  replica: Replica,
+  key: string,
+  strings: readonly Item[],
+  wallMs: number,
+): number {
   if (replica.cellCounts.of(key) === undefined) {
     const [only, other] = strings
     if (only === undefined || replica.hasOnlyTombstones(key)) return NEVER
@@ -45,7 +50,7 @@ function endOf(replica: Replica, key: string, strings: readonly Item[], wallMs: 
       return only.expiry || (replica.generations.of(only)?.deadline ?? NEVER)
     }
   }
-  const view = viewOf(replica)
+  const view = createCommittedView(replica)
   const until = visibleUntil(view, key, wallMs)
   if (until > wallMs) return until
   // Keep the real expiry time, because the key is visible again if the clock is set back.
@@ -59,8 +64,8 @@ function endOf(replica: Replica, key: string, strings: readonly Item[], wallMs: 
  */
 function visibleUntil(view: MapView, key: string, from: number): number {
   let moment = from
-  while (kindOf(view, key, moment) !== undefined) {
-    const ttl = expiryOf(view, key, moment) || lastCellExpiry(view, key)
+  while (visibleKeyType(view, key, moment) !== undefined) {
+    const ttl = keyExpiryTime(view, key, moment) || lastCellExpiry(view, key)
     const expiry = Math.min(ttl, nextFormat1End(view, key, moment))
     if (expiry <= moment || expiry === NEVER) return NEVER
     moment = expiry

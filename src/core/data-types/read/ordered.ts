@@ -7,37 +7,37 @@
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
-import { cellGenerations, unexpired } from '../../expiry/expiring.ts'
+import { cellGenerations, createUnexpiredFilter } from '../../expiry/expiring.ts'
 import type { Item } from '../../map/item.ts'
 import type { MemoryCheck } from '../../map/memory-bound.ts'
 import type { Replica } from '../../map/replica.ts'
 import { cellPrefix } from '../cells/cells.ts'
-import { findCells, viewOf } from '../cells/map-view.ts'
+import { findCells, createCommittedView } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
 import { Order, RANKED_BYTES } from '../cells/orders.ts'
 import type { Ranks } from '../cells/orders.ts'
 import { BY_TAG } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import { readCell } from './reading.ts'
-import { scoreOf } from './scores.ts'
+import { mergeScores } from './scores.ts'
 
 /** A key with at most this many items has no index, which would take more memory than the items. */
 const UNINDEXED_MAX = 8
 
 /** The rank index of a key's elements with this tag, even if another type wins for the key. */
-export function ranksOf(view: MapView, key: string, tag: PartTag, wallMs: number): Ranks {
+export function getRankIndex(view: MapView, key: string, tag: PartTag, wallMs: number): Ranks {
   const { orders } = view.committed
   const prefix = cellPrefix(key, tag)
   const logs = view.logs(key, tag)
   const alive = new Map(cellGenerations(view, key).map((one) => [one.id, one.deadline > wallMs]))
-  const isUnexpired = unexpired(view, key, wallMs)
+  const isUnexpired = createUnexpiredFilter(view, key, wallMs)
   const read = (into: Order, name: string): void => {
     const items = view.siblings(name).filter(isUnexpired)
     into.set(name.slice(prefix.length), rankScoreOf(items, tag, wallMs))
     for (const moment of scoreChangeTimes(items, tag)) into.limitValidity(moment, wallMs)
   }
   let order = orders.kept.get(prefix)
-  if (order === undefined || differ(order.alive, alive) || !order.isValidAt(wallMs)) {
+  if (order === undefined || hasLivenessChanged(order.alive, alive) || !order.isValidAt(wallMs)) {
     order = new Order()
     if ([...alive.values()].includes(true)) {
       for (const name of findCells(view, { key, tag }, isUnexpired)) read(order, name)
@@ -63,7 +63,7 @@ export function ranksOf(view: MapView, key: string, tag: PartTag, wallMs: number
 /** The score by which a cell is ranked; undefined if the cell has no visible value. */
 function rankScoreOf(items: readonly Item[], tag: PartTag, wallMs: number): number | undefined {
   const cell = readCell(items, wallMs)
-  return cell && (BY_TAG[tag].order === 'score' ? scoreOf(cell) : 0)
+  return cell && (BY_TAG[tag].order === 'score' ? mergeScores(cell) : 0)
 }
 
 /**
@@ -78,7 +78,10 @@ function scoreChangeTimes(items: readonly Item[], tag: PartTag): number[] {
 }
 
 /** Whether any generation has expired, or has become live again. */
-function differ(before: ReadonlyMap<string, boolean>, now: ReadonlyMap<string, boolean>): boolean {
+function hasLivenessChanged(
+  before: ReadonlyMap<string, boolean>,
+  now: ReadonlyMap<string, boolean>,
+): boolean {
   for (const [id, isAlive] of now) if (before.get(id) === !isAlive) return true
   return false
 }
@@ -113,7 +116,7 @@ export function updateRankIndexes(
     if (count <= UNINDEXED_MAX) kept.delete(prefix)
     else {
       checkMemory?.(count * RANKED_BYTES)
-      ranksOf(viewOf(replica), key, tag, wallMs)
+      getRankIndex(createCommittedView(replica), key, tag, wallMs)
     }
   }
   touched.clear()

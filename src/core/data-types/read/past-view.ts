@@ -7,17 +7,17 @@ import { isOrdered } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import { cellGenerations } from '../../expiry/expiring.ts'
 import { CountChanges, generationOf } from '../../expiry/generation.ts'
-import { sizeOf } from '../../map/item.ts'
+import { estimateItemBytes } from '../../map/item.ts'
 import type { Format, Item } from '../../map/item.ts'
 import type { ItemChanges, Replica } from '../../map/replica.ts'
 import { CellNames, cellPrefix, parseCell } from '../cells/cells.ts'
 import type { Tag } from '../cells/cells.ts'
 import { DATABASES } from '../cells/databases.ts'
-import { findCells, viewOf } from '../cells/map-view.ts'
+import { findCells, createCommittedView } from '../cells/map-view.ts'
 import type { MapView } from '../cells/map-view.ts'
 import { keysIn, mergeSortedNames, sizeOfKey } from '../cells/user-keys.ts'
 import type { KeyInterval } from '../cells/user-keys.ts'
-import { ranksOf } from './ordered.ts'
+import { getRankIndex } from './ordered.ts'
 import { entriesOf, readCellOf } from './reading.ts'
 
 /** The estimated overhead of a saved cell, besides its name and its items. */
@@ -47,7 +47,7 @@ export class SnapshotView implements MapView {
   }
 
   /** Saves the cells that a change will modify. Must be called before each `Change.apply`. */
-  preserve({ added, removed }: ItemChanges): void {
+  copyBeforeWrite({ added, removed }: ItemChanges): void {
     for (const item of removed) this.#saveCell(item, 1)
     for (const item of added) this.#saveCell(item, -1)
   }
@@ -59,13 +59,13 @@ export class SnapshotView implements MapView {
     this.#counts.count(item, undo)
     if (this.#cells.has(name)) return
     if (!this.#keys.has(key)) {
-      this.#keys.set(key, deadlinesOf(this.committed, key))
+      this.#keys.set(key, generationDeadlines(this.committed, key))
       this.#unsortedKeys.push(key)
     }
     const items = [...this.committed.findSiblings(name)]
     this.#cells.set(name, items)
     this.#names.add(name)
-    this.bytes += items.reduce((sum, one) => sum + sizeOf(one), CELL_BYTES + name.length)
+    this.bytes += items.reduce((sum, one) => sum + estimateItemBytes(one), CELL_BYTES + name.length)
   }
 
   /** Whether the key may have changed since the snapshot. */
@@ -82,11 +82,11 @@ export class SnapshotView implements MapView {
   }
 
   changed(key: string, tag: Tag): readonly ReadonlySet<string>[] {
-    return [this.#names.with(cellPrefix(key, tag))]
+    return [this.#names.namesWithPrefix(cellPrefix(key, tag))]
   }
 
   logs(key: string, tag: Tag): readonly (readonly string[])[] {
-    const log = this.#names.log(cellPrefix(key, tag))
+    const log = this.#names.changeLogFor(cellPrefix(key, tag))
     return log === undefined ? [] : [log]
   }
 
@@ -103,8 +103,8 @@ export class SnapshotView implements MapView {
    * changed.
    */
   sizeOf(key: string, tag: PartTag, wallMs: number): number {
-    if (isOrdered(tag)) return ranksOf(this, key, tag, wallMs).size
-    const now = viewOf(this.committed)
+    if (isOrdered(tag)) return getRankIndex(this, key, tag, wallMs).size
+    const now = createCommittedView(this.committed)
     const before = this.#keys.get(key)
     const hidesOthers = cellGenerations(now, key).some(
       ({ id, deadline }) => deadline > wallMs !== (before?.get(id) ?? deadline) > wallMs,
@@ -114,7 +114,7 @@ export class SnapshotView implements MapView {
       for (const _ of entriesOf(this, key, tag, wallMs)) size++
       return size
     }
-    for (const name of this.#names.with(cellPrefix(key, tag))) {
+    for (const name of this.#names.namesWithPrefix(cellPrefix(key, tag))) {
       if (readCellOf(this, key, name, wallMs) !== undefined) size++
       if (readCellOf(now, key, name, wallMs) !== undefined) size--
     }
@@ -148,7 +148,7 @@ export class SnapshotView implements MapView {
 }
 
 /** The deadlines of the generations in which a key has values. */
-function deadlinesOf(replica: Replica, key: string): Map<string, number> {
+function generationDeadlines(replica: Replica, key: string): Map<string, number> {
   const { generations } = replica
   const ofStrings = replica
     .findSiblings(key)

@@ -11,7 +11,7 @@ import { cellName, cellPrefix } from '../cells/cells.ts'
 import {
   cellGenerations,
   deadlineOfItem,
-  unexpired,
+  createUnexpiredFilter,
   unexpiredCellItems,
 } from '../../expiry/expiring.ts'
 import type { CellGeneration } from '../../expiry/expiring.ts'
@@ -26,21 +26,21 @@ import {
   sumOfDecimals,
 } from '../counter/decimals.ts'
 import {
-  clamp,
-  decimalOf,
+  clampToInt64,
+  counterFloatPart,
   hasLiveIncrements,
   NO_COUNTS,
   mergeCounts,
-  valueOf,
+  counterValue,
 } from '../counter/shards.ts'
 import type { Counts } from '../counter/shards.ts'
-import { countsOf, isTombstone } from '../counter/item-counts.ts'
+import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
 import { BY_TAG, COLLECTION_TYPES, PART_TAGS } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
 
-export { viewOf } from '../cells/map-view.ts'
+export { createCommittedView } from '../cells/map-view.ts'
 export type { MapView } from '../cells/map-view.ts'
-export { countsOf, isTombstone } from '../counter/item-counts.ts'
+export { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
 
 export type KeyKind = 'string' | 'counter' | Collection
 
@@ -80,13 +80,13 @@ export function readCell(items: readonly Item[], wallMs: number): CellValue | un
   const [register] = visible.filter(({ kind }) => kind === KIND_REGISTER)
   if (visible.every(({ kind }) => kind === KIND_REGISTER) && register === undefined)
     return undefined
-  const counts = mergeCounts(visible.map(countsOf))
+  const counts = mergeCounts(visible.map(decodeItemCounts))
   const isCounter = hasLiveIncrements(counts)
   if (register === undefined && !isCounter) return undefined
   const isFormat1 = visible.every(
     ({ kind, generation }) => kind !== KIND_PART || generation === undefined,
   )
-  const number = isCounter ? numberOf(register?.value(), counts, isFormat1) : undefined
+  const number = isCounter ? applyIncrementsToBase(register?.value(), counts, isFormat1) : undefined
   const registers = visible.filter(({ kind }) => kind === KIND_REGISTER)
   return { register, registers, counts, number }
 }
@@ -102,20 +102,20 @@ export function hasValue(items: readonly Item[], wallMs: number): boolean {
  * Adds a counter's increments to its base string. In format 1 they apply only to an integer base,
  * as in the releases that wrote that format (K12 numeric-base).
  */
-export function numberOf(
+export function applyIncrementsToBase(
   string: Uint8Array | undefined,
   counts: Counts,
   isFormat1 = false,
 ): bigint | string | undefined {
-  const decimal = decimalOf(counts)
+  const decimal = counterFloatPart(counts)
   if (decimal === undefined) {
     const whole = string === undefined ? 0n : parseRedisInteger(string)
-    if (whole !== undefined) return whole + valueOf(counts)
+    if (whole !== undefined) return whole + counterValue(counts)
     if (isFormat1) return undefined
   }
   const base = string === undefined ? '0' : parseDecimalBytes(string)
   if (base === undefined) return undefined
-  const text = formatDecimal(sumOfDecimals([base, decimal, String(valueOf(counts))])!)
+  const text = formatDecimal(sumOfDecimals([base, decimal, String(counterValue(counts))])!)
   return parseRedisInteger(fromBinary(text)) ?? text
 }
 
@@ -124,7 +124,7 @@ export function parseDecimalBytes(value: Uint8Array): string | undefined {
 }
 
 export function encodeNumberAsText(number: bigint | string): Uint8Array {
-  return fromBinary(typeof number === 'string' ? number : String(clamp(number)))
+  return fromBinary(typeof number === 'string' ? number : String(clampToInt64(number)))
 }
 
 /** Parses an integer as Redis does: no plus sign, no leading zeros, at most 64 bits. */
@@ -153,7 +153,7 @@ export function hasFixedTtl(view: MapView, key: string, wallMs: number): boolean
 }
 
 /** The visible type of a key; undefined if the key does not exist. */
-export function kindOf(view: MapView, key: string, wallMs: number): KeyKind | undefined {
+export function visibleKeyType(view: MapView, key: string, wallMs: number): KeyKind | undefined {
   const string = readCellOf(view, key, key, wallMs)
   if (string !== undefined) return string.number === undefined ? 'string' : 'counter'
   if (!view.hasKinds) return undefined
@@ -179,7 +179,7 @@ export function visibleGenerations(
     if (string === undefined || !isVisible(item, wallMs)) continue
     // Skip a counter part whose increments a reset has cancelled.
     const { minus } = string.counts
-    if (item.kind === KIND_PART && !hasLiveIncrements({ plus: countsOf(item).plus, minus }))
+    if (item.kind === KIND_PART && !hasLiveIncrements({ plus: decodeItemCounts(item).plus, minus }))
       continue
     add(generationOf(item), deadlineOfItem(view, key, item))
   }
@@ -200,7 +200,7 @@ export function visibleGenerations(
 
 function findVisibleFormat1Item(view: MapView, key: string, wallMs: number): Item | undefined {
   if (keyTtlState(view, key, wallMs).isOver) return undefined
-  const isUnexpired = unexpired(view, key, wallMs)
+  const isUnexpired = createUnexpiredFilter(view, key, wallMs)
   const isWanted = (item: Item): boolean =>
     item.generation === undefined &&
     isVisible(item, wallMs) &&
@@ -219,12 +219,12 @@ function findVisibleFormat1Item(view: MapView, key: string, wallMs: number): Ite
  * When a key expires, in wall-clock milliseconds: the latest deadline of its visible values. 0 if
  * it never expires or does not exist.
  */
-export function expiryOf(view: MapView, key: string, wallMs: number): number {
+export function keyExpiryTime(view: MapView, key: string, wallMs: number): number {
   if (view.format === 1) {
     if (keyTtlState(view, key, wallMs).isOver) return 0
     return keyTtlOf(view, key)?.until ?? readCellOf(view, key, key, wallMs)?.register?.expiry ?? 0
   }
-  if (kindOf(view, key, wallMs) === undefined) return 0
+  if (visibleKeyType(view, key, wallMs) === undefined) return 0
   const latest = Math.max(0, ...visibleGenerations(view, key, wallMs).values())
   return latest === NEVER ? 0 : latest
 }
@@ -285,7 +285,7 @@ function findVisiblePart(
     const most = changed.reduce((sum, { size }) => sum + size, 0)
     if (held > most + (counts.doubtful?.size ?? 0)) return true
   }
-  const isUnexpired = unexpired(view, key, wallMs)
+  const isUnexpired = createUnexpiredFilter(view, key, wallMs)
   const isShown = (name: string): boolean =>
     hasValue(view.siblings(name).filter(isUnexpired), wallMs)
   const shows = (name: string | undefined): boolean => {
@@ -327,7 +327,7 @@ function createEntryIterator(cells: typeof findCells) {
   ): Generator<{ field: string; value: CellValue }, undefined> {
     const last = after === undefined ? undefined : cellName(key, tag, after)
     const start = cellPrefix(key, tag).length
-    const isUnexpired = unexpired(view, key, wallMs)
+    const isUnexpired = createUnexpiredFilter(view, key, wallMs)
     const changed = view.changed(key, tag)
     /**
      * The committed item that matched last. Most cells have only one item, so this saves a lookup.
@@ -352,7 +352,7 @@ function createEntryIterator(cells: typeof findCells) {
 }
 
 /** The bytes of a string or a field: the value of its counter, or else of the winning register. */
-export function bytesOf({ number, register }: CellValue): Uint8Array {
+export function cellValueBytes({ number, register }: CellValue): Uint8Array {
   if (number !== undefined) return encodeNumberAsText(number)
   return register?.value() ?? new Uint8Array(0)
 }

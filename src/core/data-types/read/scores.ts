@@ -4,7 +4,7 @@
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import { sumOfDecimals } from '../counter/decimals.ts'
-import { decimalOf } from '../counter/shards.ts'
+import { counterFloatPart } from '../counter/shards.ts'
 import { parseScoreText, formatScore } from '../../../api/data-types.ts'
 import type { CellValue } from './reading.ts'
 
@@ -21,7 +21,7 @@ export function encodeScore(score: number, keep?: ScorePolicy): Uint8Array {
  * Merges concurrent scores by applying them in timestamp order, as a single server would.
  * Increments are added to the result (K13 zadd-order).
  */
-export function scoreOf({ registers, counts }: CellValue): number {
+export function mergeScores({ registers, counts }: CellValue): number {
   let base: number | undefined
   for (const register of registers.toReversed()) {
     const text = toBinary(register.value())
@@ -31,7 +31,7 @@ export function scoreOf({ registers, counts }: CellValue): number {
     base = base === undefined || pick === undefined ? score : pick(base, score)
   }
   base ??= 0
-  const increments = decimalOf(counts)
+  const increments = counterFloatPart(counts)
   if (increments === undefined || !Number.isFinite(base)) return base
   // Adding 0 turns -0 into 0.
   return Number(sumOfDecimals([String(base), increments])) + 0

@@ -11,12 +11,12 @@ import { cellName, parseCell } from '../cells/cells.ts'
 import { deadlineOfItem, unexpiredCellItems } from '../../expiry/expiring.ts'
 import {
   entriesInOrder,
-  expiryOf,
+  keyExpiryTime,
   isVisible,
   encodeNumberAsText,
-  numberOf,
+  applyIncrementsToBase,
   readCell,
-  viewOf,
+  createCommittedView,
 } from './reading.ts'
 import type { CellValue } from './reading.ts'
 import type { SnapshotView } from './past-view.ts'
@@ -50,11 +50,11 @@ export function readVisibleValues(
 ): VisibleValue[] {
   // A client may guess the internal name of a cell, but must not read it as a key.
   if (replica.hasKinds && parseCell(key) !== undefined) return []
-  const view = past ?? viewOf(replica)
+  const view = past ?? createCommittedView(replica)
   const held = unexpiredCellItems(view, key, key, wallMs)
   const withExpiry = (one: VisibleValue): VisibleValue => {
     const isValue = one.kind === 'register' || one.kind === 'unknown'
-    const expiry = isValue ? deadlineOfItem(view, key, one.item) : expiryOf(view, key, wallMs)
+    const expiry = isValue ? deadlineOfItem(view, key, one.item) : keyExpiryTime(view, key, wallMs)
     one.expiry = expiry === NEVER ? 0 : expiry
     return one
   }
@@ -85,7 +85,7 @@ export function readVisibleCellValues(held: readonly Item[], wallMs: number): Vi
   const cell = readCell(held, wallMs)
   if (cell === undefined) return unknown.map(toVisibleValue)
   const registers = cell.registers.map(toVisibleValue)
-  const counter = counterOf(cell, visible)
+  const counter = visibleCounterValue(cell, visible)
   if (counter === undefined) return [...registers, ...unknown.map(toVisibleValue)]
   // A counter's value includes its numeric base string. A non-numeric string wins over the counter.
   const rest = cell.number === undefined ? registers : registers.slice(1)
@@ -93,10 +93,10 @@ export function readVisibleCellValues(held: readonly Item[], wallMs: number): Vi
   return [...(isFirst ? [counter, ...rest] : [...rest, counter]), ...unknown.map(toVisibleValue)]
 }
 
-function counterOf(cell: CellValue, visible: readonly Item[]): VisibleValue | undefined {
+function visibleCounterValue(cell: CellValue, visible: readonly Item[]): VisibleValue | undefined {
   if (!hasLiveIncrements(cell.counts)) return undefined
   const item = visible[0]!
-  const value = encodeNumberAsText(cell.number ?? numberOf(undefined, cell.counts)!)
+  const value = encodeNumberAsText(cell.number ?? applyIncrementsToBase(undefined, cell.counts)!)
   return { kind: 'counter', item, value, expiry: 0 }
 }
 

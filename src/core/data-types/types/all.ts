@@ -32,7 +32,7 @@ const ALL: Operations<OperationName> = {
   },
 }
 
-export function operate<Op extends OperationName>(
+export function applyTypedWrite<Op extends OperationName>(
   txn: WriteTransaction,
   key: string,
   write: KindMutation & { op: Op },

@@ -10,18 +10,23 @@ import { generationOf } from '../../expiry/generation.ts'
 import { KIND_PART } from '../../map/item.ts'
 import { hasOnlyShardsOf } from '../cells/cell-items.ts'
 import { cellName } from '../cells/cells.ts'
-import { countsOf } from '../counter/item-counts.ts'
+import { decodeItemCounts } from '../counter/item-counts.ts'
 import { withIncrement } from '../counter/own-counts.ts'
 import type { Increment } from '../counter/own-counts.ts'
 import { parseDecimal, sumOfDecimals } from '../counter/decimals.ts'
 import {
-  decimalOf,
+  counterFloatPart,
   isWithinBounds,
   OWN_SHARDS_MAX,
   mergeCounts,
-  valueOf,
+  counterValue,
 } from '../counter/shards.ts'
-import { bytesOf, parseDecimalBytes, parseRedisInteger, readCellOf } from '../read/reading.ts'
+import {
+  cellValueBytes,
+  parseDecimalBytes,
+  parseRedisInteger,
+  readCellOf,
+} from '../read/reading.ts'
 import { checkKind, refuseIfFixedTtl } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { requireFormat2, RefusedWrite } from '../write/refusals.ts'
@@ -40,7 +45,8 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
   const exists = checkKind(txn, key, field === undefined ? ['string', 'counter'] : ['hash'])
   const name = field === undefined ? key : cellName(key, 'f', field)
   const shown = readCellOf(txn, key, name, txn.wall)
-  const current = shown === undefined ? 0n : (shown.number ?? parseRedisInteger(bytesOf(shown)))
+  const current =
+    shown === undefined ? 0n : (shown.number ?? parseRedisInteger(cellValueBytes(shown)))
   if (typeof current !== 'bigint') {
     const what = field === undefined ? 'the value' : 'the field'
     throw new RefusedWrite('NOT_AN_INTEGER', `${what} is not a whole number of at most 64 bits`)
@@ -63,13 +69,13 @@ function incrementOwnPart(txn: WriteTransaction, key: string, by: bigint): bigin
   const items = txn.siblings(key)
   const [part] = items
   if (items.length !== 1 || part?.generation === undefined || part.expiry !== 0) return undefined
-  const before = countsOf(part)
+  const before = decodeItemCounts(part)
   if (!hasOnlyShardsOf(part, txn.peer) || before.plus.size === 0 || before.minus.size > 0)
     return undefined
   const deadline = deadlineOfItem(txn, key, part)
   if (deadline <= txn.wall || cellGenerations(txn, key).length > 0) return undefined
-  const value = valueOf(before) + by
-  if (decimalOf(before) !== undefined || !isWithinBounds(value) || !isWithinBounds(by))
+  const value = counterValue(before) + by
+  if (counterFloatPart(before) !== undefined || !isWithinBounds(value) || !isWithinBounds(by))
     return undefined
   const counts = withIncrement(txn, key, before, { sum: by })
   if (counts.plus.size > OWN_SHARDS_MAX) return undefined
@@ -92,7 +98,7 @@ export function incrementFloat(
   const name = field === undefined ? key : cellName(key, 'f', field)
   const shown = readCellOf(txn, key, name, txn.wall)
   const [current, decimal] = [
-    shown === undefined ? '0' : parseDecimalBytes(bytesOf(shown)),
+    shown === undefined ? '0' : parseDecimalBytes(cellValueBytes(shown)),
     parseDecimal(by),
   ]
   if (current === undefined || decimal === undefined) {
@@ -107,7 +113,7 @@ export function incrementFloat(
   }
   requireFormat2(txn, 'float counters')
   addToCell(txn, { key, name, exists }, { sum: 0n, decimal })
-  return toBinary(bytesOf(readCellOf(txn, key, name, txn.wall)!))
+  return toBinary(cellValueBytes(readCellOf(txn, key, name, txn.wall)!))
 }
 
 /** Rewrites this daemon's shards with the increment applied. */
@@ -115,7 +121,7 @@ export function addToCell(txn: WriteTransaction, target: Target, by: Increment):
   const { key, name } = target
   if (name === key) refuseIfFixedTtl(txn, key)
   const { items, gone, ttl } = txn.rules.beginIncrement(txn, target)
-  const counts = withIncrement(txn, name, mergeCounts(items.map(countsOf)), by)
+  const counts = withIncrement(txn, name, mergeCounts(items.map(decodeItemCounts)), by)
   // It is safe to reject here, because nothing is written yet: `beginIncrement` writes only for a
   // new key, which cannot exceed the shard limit.
   if (counts.plus.size > OWN_SHARDS_MAX) throw tooManyShardsError()

@@ -6,16 +6,16 @@
 import { toBinary } from '../../dots/bytes.ts'
 import type { Item, Stamp } from '../../map/item.ts'
 import { cellName } from '../cells/cells.ts'
-import { bytesOf, countsOf, readCellOf } from '../read/reading.ts'
+import { cellValueBytes, decodeItemCounts, readCellOf } from '../read/reading.ts'
 import { checkKind, removePart } from '../write/key-writes.ts'
-import { lifetimeOf } from '../write/renewing.ts'
+import { inheritedLifetime } from '../write/renewing.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { RefusedWrite } from '../write/refusals.ts'
 import { increment, incrementFloat } from './counter.ts'
 import type { CollectionModule, Operations } from './module.ts'
 
 export const HASH: CollectionModule = {
-  copy: (txn, key, field, cell) => setField(txn, key, field, bytesOf(cell)),
+  copy: (txn, key, field, cell) => setField(txn, key, field, cellValueBytes(cell)),
 }
 
 export const HASH_OPERATIONS: Operations<'hset' | 'hdel' | 'hincr' | 'hincrfloat'> = {
@@ -62,11 +62,11 @@ function addToField(
   }
   const isNew = setField(txn, key, field, value)
   for (const item of kept) {
-    const lifetime = lifetimeOf(txn, item)
+    const lifetime = inheritedLifetime(txn, item)
     txn.mutate(name, [], {
       value: item.value(),
       expiry: item.expiry,
-      counts: countsOf(item),
+      counts: decodeItemCounts(item),
       stampAfter: stampBefore(item),
       ...(lifetime && { lifetime }),
     })

@@ -15,8 +15,8 @@ import { sameBytes, toBinary } from '../../dots/bytes.ts'
 import { cellName } from '../cells/cells.ts'
 import type { MapView } from '../cells/map-view.ts'
 import type { Ranked, Ranks } from '../cells/orders.ts'
-import { normalizeRankRange, ranksOf } from '../read/ordered.ts'
-import { bytesOf, readCellOf } from '../read/reading.ts'
+import { normalizeRankRange, getRankIndex } from '../read/ordered.ts'
+import { cellValueBytes, readCellOf } from '../read/reading.ts'
 import { checkKind, removeElementsByRank } from '../write/key-writes.ts'
 import type { WriteTransaction } from '../write/transaction.ts'
 import { checkValueSize, requireFormat2 } from '../write/refusals.ts'
@@ -47,8 +47,8 @@ const ZERO = 2n ** 63n
 const UINT64_MAX = 2n ** 64n - 1n
 
 export const LIST: CollectionModule = {
-  merged: bytesOf,
-  copy: (txn, key, _name, cell) => pushElements(txn, key, 'right', [bytesOf(cell)]),
+  merged: cellValueBytes,
+  copy: (txn, key, _name, cell) => pushElements(txn, key, 'right', [cellValueBytes(cell)]),
 }
 
 export const LIST_OPERATIONS: Operations<'lpush' | 'rpush' | 'lpop' | 'rpop' | 'ltrim' | 'lrem'> = {
@@ -57,20 +57,20 @@ export const LIST_OPERATIONS: Operations<'lpush' | 'rpush' | 'lpop' | 'rpop' | '
   lpop: (txn, key) => popOutcome(popElement(txn, key, 'left')),
   rpop: (txn, key) => popOutcome(popElement(txn, key, 'right')),
   ltrim: (txn, key, { start, stop }, progress) =>
-    removed(trimList(txn, key, start, stop, progress)),
+    removalOutcome(trimList(txn, key, start, stop, progress)),
   lrem: (txn, key, { value, count = 0 }, progress) =>
-    removed(removeElements(txn, key, value, count, progress)),
+    removalOutcome(removeElements(txn, key, value, count, progress)),
 }
 
 function popOutcome(element: Uint8Array | undefined): Outcome {
   return element === undefined ? { foundNothing: true } : { element }
 }
 
-function removed(count: number): Outcome {
+function removalOutcome(count: number): Outcome {
   return { foundNothing: count === 0, count }
 }
 
-/** The value of an element returned by `ranksOf`. Undefined if it has been removed since. */
+/** The value of an element returned by `getRankIndex`. Undefined if it has been removed since. */
 export function elementAt(
   view: MapView,
   key: string,
@@ -78,7 +78,7 @@ export function elementAt(
   wallMs: number,
 ): Uint8Array | undefined {
   const cell = readCellOf(view, key, cellName(key, 'list', field), wallMs)
-  return cell && bytesOf(cell)
+  return cell && cellValueBytes(cell)
 }
 
 /** LPUSH and RPUSH: pushes the values one after another. Returns the new length of the list. */
@@ -91,21 +91,21 @@ export function pushElements(
   const exists = checkKind(txn, key, ['list'])
   requireFormat2(txn, 'lists')
   for (const value of values) checkValueSize(value, txn.limits)
-  const ranks = exists ? ranksOf(txn, key, 'list', txn.wall) : undefined
+  const ranks = exists ? getRankIndex(txn, key, 'list', txn.wall) : undefined
   const before = ranks?.size ?? 0
-  const { start, isTimed } = makeNamePrefix(txn, end, ranks && endOf(ranks, end)?.field)
+  const { start, isTimed } = makeNamePrefix(txn, end, ranks && elementAtEnd(ranks, end)?.field)
   let lifetime = lifetimeToJoin(txn, key, exists)
   for (const [at, value] of values.entries()) {
     // The first element of a new list started a generation, which the others join.
     if (at === 1 && !exists) lifetime = lifetimeToJoin(txn, key, true)
     const counter = end === 'right' ? BigInt(txn.nextCounter) : UINT64_MAX - BigInt(txn.nextCounter)
-    const name = start + uint64(counter).slice(isTimed ? 1 : 0)
+    const name = start + encodeUint64(counter).slice(isTimed ? 1 : 0)
     txn.mutate(cellName(key, 'list', name), [], { value, lifetime })
   }
   return before + values.length
 }
 
-function endOf(ranks: Ranks, end: End): Ranked | undefined {
+function elementAtEnd(ranks: Ranks, end: End): Ranked | undefined {
   return ranks.at(end === 'left' ? 0 : ranks.size - 1)
 }
 
@@ -120,14 +120,14 @@ function makeNamePrefix(
   last: string | undefined,
 ): { start: string; isTimed: boolean } {
   const sign = end === 'right' ? 1n : -1n
-  const encode = (distance: bigint): string => uint64(ZERO + sign * distance)
-  const beyond = (name: string, at: number): bigint => sign * (uint64At(name, at) - ZERO) + 1n
+  const encode = (distance: bigint): string => encodeUint64(ZERO + sign * distance)
+  const beyond = (name: string, at: number): bigint => sign * (readUint64(name, at) - ZERO) + 1n
   const byTime = BigInt(Math.min(Math.max(Math.floor(wall), 0), MS_MAX)) * POSITIONS_PER_MS
   const next = (afterLast: bigint): string => encode(afterLast > byTime ? afterLast : byTime)
   const isAhead = (distance: bigint): boolean => distance > byTime + AHEAD_MAX
   const position = last === undefined ? 0n : beyond(last, 0)
   if (!isAhead(position)) return { start: next(position) + actor, isTimed: false }
-  const folded = uint64(uint64At(actor, 0) ^ uint64At(actor, 8))
+  const folded = encodeUint64(readUint64(actor, 0) ^ readUint64(actor, 8))
   const time = last?.length === TIMED_NAME_BYTES ? beyond(last, 8) : undefined
   const place =
     time === undefined || isAhead(time)
@@ -138,17 +138,17 @@ function makeNamePrefix(
 
 /** The end to which an element was pushed, derived from its name. */
 export function listEndOf(field: string): End {
-  return uint64At(field, 0) < ZERO ? 'left' : 'right'
+  return readUint64(field, 0) < ZERO ? 'left' : 'right'
 }
 
-function uint64At(bytes: string, start: number): bigint {
+function readUint64(bytes: string, start: number): bigint {
   let number = 0n
   for (let at = start; at < start + 8; at++) number = (number << 8n) | BigInt(bytes.charCodeAt(at))
   return number
 }
 
 /** Big-endian, as a binary string. */
-function uint64(number: bigint): string {
+function encodeUint64(number: bigint): string {
   const bytes = new Uint8Array(8)
   new DataView(bytes.buffer).setBigUint64(0, number)
   return toBinary(bytes)
@@ -157,7 +157,7 @@ function uint64(number: bigint): string {
 /** LPOP and RPOP of one element. Undefined if there is none. */
 export function popElement(txn: WriteTransaction, key: string, end: End): Uint8Array | undefined {
   if (!checkKind(txn, key, ['list'])) return undefined
-  const part = endOf(ranksOf(txn, key, 'list', txn.wall), end)!
+  const part = elementAtEnd(getRankIndex(txn, key, 'list', txn.wall), end)!
   const value = elementAt(txn, key, part, txn.wall)
   clearCell(txn, key, cellName(key, 'list', part.field))
   return value

@@ -11,7 +11,7 @@ import { toBinary } from '../../dots/bytes.ts'
 import { cellName } from '../cells/cells.ts'
 import type { MapView } from '../cells/map-view.ts'
 import { readCellOf } from '../read/reading.ts'
-import { encodeScore, scoreOf } from '../read/scores.ts'
+import { encodeScore, mergeScores } from '../read/scores.ts'
 import type { ScorePolicy } from '../read/scores.ts'
 import { formatScore } from '../../../api/data-types.ts'
 import { checkKind, removePart } from '../write/key-writes.ts'
@@ -22,8 +22,8 @@ import { addToCell } from './counter.ts'
 import type { CollectionModule, Operations } from './module.ts'
 
 export const SORTED_SET: CollectionModule = {
-  merged: (cell) => encodeScore(scoreOf(cell)),
-  copy: (txn, key, member, cell) => setScore(txn, key, member, scoreOf(cell)),
+  merged: (cell) => encodeScore(mergeScores(cell)),
+  copy: (txn, key, member, cell) => setScore(txn, key, member, mergeScores(cell)),
 }
 
 export const SORTED_SET_OPERATIONS: Operations<'zadd' | 'zincr' | 'zrem'> = {
@@ -48,7 +48,7 @@ export function scoreAt(
   wallMs: number,
 ): number | undefined {
   const cell = readCellOf(view, key, cellName(key, 'score', member), wallMs)
-  return cell && scoreOf(cell)
+  return cell && mergeScores(cell)
 }
 
 /**

@@ -28,7 +28,7 @@ export function beginTransaction(host: TransactionHost): WriteTransaction {
  * Runs a command until it ends or yields, and adds its mutations to the commit. A rejected command
  * adds nothing.
  */
-export function attempt<T>(
+export function runCommandStep<T>(
   host: TransactionHost,
   command: Command<T | typeof UNFINISHED>,
 ): Attempt<T> {

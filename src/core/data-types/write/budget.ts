@@ -6,7 +6,7 @@
  * - Its new items must fit in the map (`map/memory-bound.ts`).
  */
 import type { Change } from '../../map/change.ts'
-import { KIND_RECORD, sizeOf } from '../../map/item.ts'
+import { KIND_RECORD, estimateItemBytes } from '../../map/item.ts'
 import { outOfMemoryMessage, SMALL_BYTES } from '../../map/request-memory.ts'
 import type { Footprint } from '../../map/request-memory.ts'
 import { isTombstone } from '../counter/item-counts.ts'
@@ -63,7 +63,7 @@ export class WriteBudget {
     if (item !== undefined) {
       this.#writtenExternal += sign * COPIES * item.envelopeBytes
       // Expiry records are not charged: setting a TTL is a way to free memory in a full map.
-      if (item.kind !== KIND_RECORD) this.itemBytes += sign * sizeOf(item)
+      if (item.kind !== KIND_RECORD) this.itemBytes += sign * estimateItemBytes(item)
     }
     const isSmall =
       this.#mutations.length <= SMALL_WRITE.mutations && this.itemBytes <= SMALL_WRITE.bytes
@@ -107,7 +107,7 @@ export class WriteBudget {
    * bound, so that `more` is only called near the limit.
    */
   requireCapacity(moreAtMost: number, more: () => number): void {
-    const growth = (): number => growthOf(this.#mutations) - this.#exemptGrowth + more()
+    const growth = (): number => netGrowthBytes(this.#mutations) - this.#exemptGrowth + more()
     const { memory } = this.#change.replica
     const refusal = memory.refusalFor(this.#change, this.itemBytes + moreAtMost, growth)
     if (refusal !== undefined) throw new RefusedWrite(refusal.code, refusal.message)
@@ -155,11 +155,11 @@ export class WriteBudget {
 }
 
 /** The net growth of the map from these mutations, in bytes. */
-export function growthOf(mutations: readonly Mutation[]): number {
+export function netGrowthBytes(mutations: readonly Mutation[]): number {
   let bytes = 0
   for (const { item, gone } of mutations) {
-    let growth = item === undefined || item.kind === KIND_RECORD ? 0 : sizeOf(item)
-    for (const one of gone) growth -= sizeOf(one)
+    let growth = item === undefined || item.kind === KIND_RECORD ? 0 : estimateItemBytes(item)
+    for (const one of gone) growth -= estimateItemBytes(one)
     // A tombstone can be larger than the counts that it replaces, but a delete must never be
     // rejected.
     bytes += item !== undefined && isTombstone(item) ? Math.min(0, growth) : growth

@@ -7,7 +7,11 @@
  *
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
-import { cellGenerations, unexpired, unexpiredCellItems } from '../../expiry/expiring.ts'
+import {
+  cellGenerations,
+  createUnexpiredFilter,
+  unexpiredCellItems,
+} from '../../expiry/expiring.ts'
 import { GENERATION_ZERO, generationOf, expiryRecordName } from '../../expiry/generation.ts'
 import { KIND_RECORD, NEVER, newLifetime, OWN_GENERATION } from '../../map/item.ts'
 import type { Dot, Item, Lifetime } from '../../map/item.ts'
@@ -18,8 +22,8 @@ import { isTombstone } from '../counter/item-counts.ts'
 import { replaceWithTombstones } from '../counter/resets.ts'
 import { itemsToMerge } from '../counter/own-counts.ts'
 import { hasTtlCell } from '../cells/ttl-cell.ts'
-import { convertFormat1Ttl, removeKeyTtl, visibleExpiry } from '../format1/index.ts'
-import { hasValue, kindOf, readCellOf, visibleGenerations } from '../read/reading.ts'
+import { convertFormat1Ttl, removeKeyTtl, firstUnhiddenExpiry } from '../format1/index.ts'
+import { hasValue, visibleKeyType, readCellOf, visibleGenerations } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import type { Collection, PartTag } from '../../../api/data-types.ts'
 import type { NewItem, WriteTransaction } from './transaction.ts'
@@ -28,7 +32,7 @@ import { Yield } from './step-limit.ts'
 import { estimateElementCount } from '../cells/user-keys.ts'
 import type { FormatRules, IncrementBase, ResultMember, Target } from './format-rules.ts'
 import type { Progress } from './progress.ts'
-import { dotOf } from '../../dots/dot.ts'
+import { copyDot } from '../../dots/dot.ts'
 
 export const FORMAT_2: FormatRules<WriteTransaction> = {
   removesExpired: true,
@@ -60,7 +64,7 @@ function putString(
 ): Dot {
   const lifetime =
     until === 'keep'
-      ? lifetimeToJoin(txn, key, kindOf(txn, key, txn.wall) !== undefined)
+      ? lifetimeToJoin(txn, key, visibleKeyType(txn, key, txn.wall) !== undefined)
       : newLifetime(until)
   // A plain string is the same in both formats, unless a TTL of format 1 could hide it.
   const isPlain =
@@ -76,7 +80,7 @@ function putFixedString(
   until: number,
   observed?: readonly Item[],
 ): Dot {
-  const expiry = hasTtlCell(txn, key) ? visibleExpiry(txn, key, until) : until
+  const expiry = hasTtlCell(txn, key) ? firstUnhiddenExpiry(txn, key, until) : until
   return put(txn, key, { value, expiry, isFixed: true }, observed)
 }
 
@@ -89,7 +93,7 @@ function put(
   // Checked first, because tombstones are written before the string.
   checkValueSize(string.value, txn.limits)
   const gone = replaceWithTombstones(txn, key, key, observed ?? txn.siblings(key))
-  return dotOf(txn.mutate(key, gone, string)!)
+  return copyDot(txn.mutate(key, gone, string)!)
 }
 
 function addPart(
@@ -124,7 +128,7 @@ export function lifetimeToJoin(txn: WriteTransaction, key: string, exists: boole
  */
 function unexpiredItems(txn: WriteTransaction, key: string, name: string): readonly Item[] {
   const items = txn.siblings(name)
-  return items.length === 0 ? items : items.filter(unexpired(txn, key, txn.wall))
+  return items.length === 0 ? items : items.filter(createUnexpiredFilter(txn, key, txn.wall))
 }
 
 /** Writes one part of a collection, superseding the visible items of its cell. */
@@ -134,7 +138,7 @@ export function putElement(
   kind: Collection,
   value?: Uint8Array,
 ): void {
-  const lifetime = latestPart(txn, key)?.lifetime ?? lifetimeToJoin(txn, key, exists)
+  const lifetime = cachedKeyState(txn, key)?.lifetime ?? lifetimeToJoin(txn, key, exists)
   const gone = replaceWithTombstones(txn, key, name, unexpiredItems(txn, key, name))
   txn.mutate(name, gone, value === undefined ? { lifetime } : { value, lifetime })
   // Do not cache `OWN_GENERATION`, or generation zero, whose deadline depends on its remaining
@@ -147,7 +151,7 @@ export function putElement(
  * The key type and generation cached by the previous `putElement`, if still valid. Writing a part
  * changes neither.
  */
-export function latestPart(txn: WriteTransaction, key: string): WriteTransaction['latestPart'] {
+export function cachedKeyState(txn: WriteTransaction, key: string): WriteTransaction['latestPart'] {
   const latest = txn.latestPart
   return latest?.key === key && latest.next === txn.nextCounter ? latest : undefined
 }
@@ -180,7 +184,7 @@ function removePart(txn: WriteTransaction, key: string, name: string): boolean {
 }
 
 function removeKey(txn: WriteTransaction, key: string): boolean {
-  const wasThere = kindOf(txn, key, txn.wall) !== undefined
+  const wasThere = visibleKeyType(txn, key, txn.wall) !== undefined
   clearCells(txn, key)
   // Remove the string last, because it may hide collection cells.
   clearCell(txn, key, key)
@@ -245,7 +249,7 @@ export function clearCell(
 function setExpiry(txn: WriteTransaction, key: string, until: number, progress: Progress): boolean {
   const deadline = until === 0 ? NEVER : until
   if (progress.hasRecords !== true) {
-    if (kindOf(txn, key, txn.wall) === undefined) {
+    if (visibleKeyType(txn, key, txn.wall) === undefined) {
       if (deadline <= txn.wall) removeKey(txn, key)
       return false
     }

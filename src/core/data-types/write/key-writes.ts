@@ -8,15 +8,15 @@
  */
 import { cellName } from '../cells/cells.ts'
 import type { Ranked, Ranks } from '../cells/orders.ts'
-import { ranksOf } from '../read/ordered.ts'
-import { hasFixedTtl, kindOf } from '../read/reading.ts'
+import { getRankIndex } from '../read/ordered.ts'
+import { hasFixedTtl, visibleKeyType } from '../read/reading.ts'
 import type { KeyKind } from '../read/reading.ts'
 import { BY_TAG, labelOf } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import type { WriteTransaction } from './transaction.ts'
 import { RefusedWrite } from './refusals.ts'
 import { STEP_MUTATIONS_MAX } from './step-limit.ts'
-import { clearCell, latestPart } from './format2.ts'
+import { clearCell, cachedKeyState } from './format2.ts'
 import type { Progress } from './progress.ts'
 
 /**
@@ -45,7 +45,7 @@ export function removeElementsByRank(
   choose: (ranks: Ranks) => readonly Ranked[],
 ): number {
   if (progress.ranked === undefined && !checkKind(txn, key, [BY_TAG[tag].kind])) return 0
-  const ranks = ranksOf(txn, key, tag, txn.wall)
+  const ranks = getRankIndex(txn, key, tag, txn.wall)
   const state = (progress.ranked ??= { parts: choose(ranks), at: 0, removed: 0 })
   // Only large removals yield, because an interrupted pipeline takes one commit per command.
   const isLarge = state.parts.length > STEP_MUTATIONS_MAX
@@ -90,7 +90,7 @@ export function refuseIfFixedTtl(txn: WriteTransaction, key: string): void {
 
 /** Refuses a key of another type. Returns whether the key exists. */
 export function checkKind(txn: WriteTransaction, key: string, kinds: readonly KeyKind[]): boolean {
-  const kind = latestPart(txn, key)?.kind ?? kindOf(txn, key, txn.wall)
+  const kind = cachedKeyState(txn, key)?.kind ?? visibleKeyType(txn, key, txn.wall)
   if (kind === undefined || kinds.includes(kind)) return kind !== undefined
   throw new RefusedWrite(
     'WRONG_KIND',

@@ -5,14 +5,14 @@
  *
  * An atomic write needs no such check, because it is rejected as a whole.
  */
-import { ITEM_BYTES, sizeOf } from '../../map/item.ts'
+import { ITEM_BYTES, estimateItemBytes } from '../../map/item.ts'
 import { cellName } from '../cells/cells.ts'
 import { RANKED_BYTES } from '../cells/orders.ts'
 import { isTombstone } from '../counter/item-counts.ts'
-import { kindOf } from '../read/reading.ts'
+import { visibleKeyType } from '../read/reading.ts'
 import { BY_TAG, COLLECTIONS, isCollection, PART_TAGS } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
-import { growthOf } from './budget.ts'
+import { netGrowthBytes } from './budget.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
 
 /** A moved item has a new dot and timestamp, whose encoding can be longer by this much. */
@@ -31,14 +31,17 @@ export function requireCapacityForTransfer(
   { from, to, isMove }: { from: string; to: string; isMove: boolean },
   clearsTarget: boolean,
 ): void {
-  const kind = kindOf(txn, from, txn.wall)
+  const kind = visibleKeyType(txn, from, txn.wall)
   if (txn.step.isAtomic || !isCollection(kind)) return
   const { committed } = txn
   const count = committed.cellCounts.of(from)?.[COLLECTIONS[kind].tag] ?? 0
   const names = NAME_COPIES * count * (to.length - from.length)
   txn.budget.requireCapacity(
     names + (isMove ? 0 : committed.bytes),
-    () => names + (isMove ? 0 : memoryOf(txn, from)) - (clearsTarget ? memoryOf(txn, to) : 0),
+    () =>
+      names +
+      (isMove ? 0 : keyMemoryBytes(txn, from)) -
+      (clearsTarget ? keyMemoryBytes(txn, to) : 0),
   )
 }
 
@@ -62,7 +65,7 @@ export function requireCapacityForMembers(
       // When a sorted set replaces a set, the old members stay until the result is complete.
       if (tag !== 'm') needed += memoryOfCell(txn, cellName(key, 'm', name))
     }
-    return needed - memoryOf(txn, key)
+    return needed - keyMemoryBytes(txn, key)
   })
 }
 
@@ -80,7 +83,7 @@ export function withMemoryToFinish<T>(command: Command<T>): Command<T> {
       return command(txn)
     } finally {
       const { memory, bytes } = txn.committed
-      const growth = growthOf(txn.mutations.slice(first))
+      const growth = netGrowthBytes(txn.mutations.slice(first))
       total += growth
       if (capacity === undefined) capacity = memory.capacityForPeers
       else if (total <= 0 || bytes + growth <= capacity) txn.budget.exemptFromMemoryLimit(growth)
@@ -93,11 +96,13 @@ export function withMemoryToFinish<T>(command: Command<T>): Command<T> {
  * move's first mutation.
  */
 export function allowMove(txn: WriteTransaction, first: number): void {
-  txn.budget.exemptFromMemoryLimit(Math.min(MOVE_GROWTH_MAX, growthOf(txn.mutations.slice(first))))
+  txn.budget.exemptFromMemoryLimit(
+    Math.min(MOVE_GROWTH_MAX, netGrowthBytes(txn.mutations.slice(first))),
+  )
 }
 
 /** The memory of a key in the map. Scans all of its cells. */
-function memoryOf(txn: WriteTransaction, key: string): number {
+function keyMemoryBytes(txn: WriteTransaction, key: string): number {
   let bytes = memoryOfCell(txn, key)
   for (const tag of PART_TAGS) {
     for (const name of txn.cells(key, tag)) bytes += memoryOfCell(txn, name, indexBytesOf(tag))
@@ -107,7 +112,8 @@ function memoryOf(txn: WriteTransaction, key: string): number {
 
 function memoryOfCell(txn: WriteTransaction, name: string, indexBytes = 0): number {
   let bytes = 0
-  for (const item of txn.siblings(name)) if (!isTombstone(item)) bytes += sizeOf(item) + indexBytes
+  for (const item of txn.siblings(name))
+    if (!isTombstone(item)) bytes += estimateItemBytes(item) + indexBytes
   return bytes
 }
 

@@ -3,7 +3,7 @@
  * operation, or a batch of these.
  */
 import type { KindMutation } from '../../../api/data-types.ts'
-import { dotOf } from '../../dots/dot.ts'
+import { copyDot } from '../../dots/dot.ts'
 import { KEY_BYTES_MAX } from '../../map/item.ts'
 import type { Dot } from '../../map/item.ts'
 import { lengthForKeyLimit, isTooLongForFormat1 } from '../../map/key-length.ts'
@@ -11,7 +11,7 @@ import { valueTooLarge } from '../../map/refusal.ts'
 import type { WriteRejection, WriteLimits } from '../../map/refusal.ts'
 import { MUTATION_OVERHEAD_BYTES } from '../../work.ts'
 import { parseCell } from '../cells/cells.ts'
-import { operate } from '../types/all.ts'
+import { applyTypedWrite } from '../types/all.ts'
 import type { Outcome } from '../types/module.ts'
 import { putOrDelete } from './put-delete.ts'
 import type { LocalMutation } from './put-delete.ts'
@@ -63,7 +63,7 @@ export class Operations {
   request(stream?: object): WriteRequest<void> {
     const all = this.#all
     let bytes = (all.length - 1) * MUTATION_OVERHEAD_BYTES
-    for (const one of all) bytes += bytesOf(one)
+    for (const one of all) bytes += operationBytes(one)
     const keys = (): string[] => all.map(({ key }) => key)
     return { run: (txn) => this.run(txn), bytes, isWhole: this.#isBatch, stream, keys }
   }
@@ -76,7 +76,7 @@ export class Operations {
    * Runs the checks that do not read the map, so that invalid input fails without waiting for a
    * commit.
    */
-  refusal(limits: WriteLimits): WriteRejection | undefined {
+  validate(limits: WriteLimits): WriteRejection | undefined {
     for (let at = 0; at < this.#all.length; at++) {
       const refusal = validateOperation(this.#all[at]!, limits)
       if (refusal !== undefined) return this.#withBatchPosition(refusal, at)
@@ -101,13 +101,13 @@ export class Operations {
     const mark = txn.mutations.length
     let held: Dot[] | undefined
     let outcome: Outcome | undefined
-    if (one.op === 'typed') outcome = operate(txn, one.key, one.write, progress)
+    if (one.op === 'typed') outcome = applyTypedWrite(txn, one.key, one.write, progress)
     else {
       // Puts and deletes are exempt from the mutation limit: the request size already bounds their
       // work.
       txn.step.allowOneMore()
       putOrDelete(txn, one, progress)
-      held = txn.siblings(one.key).map(dotOf)
+      held = txn.siblings(one.key).map(copyDot)
     }
     this.#done.push({
       progress,
@@ -138,12 +138,12 @@ export class Operations {
 
 function collectDots(mutations: readonly Mutation[]): Mutated {
   return {
-    dots: mutations.map(({ dot }) => dotOf(dot)),
-    removed: mutations.flatMap(({ gone }) => gone.map(dotOf)),
+    dots: mutations.map(({ dot }) => copyDot(dot)),
+    removed: mutations.flatMap(({ gone }) => gone.map(copyDot)),
   }
 }
 
-function bytesOf(operation: LocalOperation): number {
+function operationBytes(operation: LocalOperation): number {
   if (operation.op !== 'typed') return operation.key.length + (operation.value?.length ?? 0)
   let bytes = 0
   for (const value of Object.values(operation.write)) {

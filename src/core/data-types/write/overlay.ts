@@ -95,19 +95,19 @@ export class Overlay implements MapView {
       }
     }
     if (this.#cells.size === 0) return
-    for (const name of this.#names.with(cellPrefix(key, tag))) {
+    for (const name of this.#names.namesWithPrefix(cellPrefix(key, tag))) {
       if (name > after && !yielded.has(name) && change.siblings(name).length === 0) yield name
     }
   }
 
   changed(key: string, tag: Tag): readonly ReadonlySet<string>[] {
     // Return both sets unmerged: this runs for every added member, and a commit can have very many.
-    return [this.#change.cells.changed(key, tag), this.#names.with(cellPrefix(key, tag))]
+    return [this.#change.cells.changed(key, tag), this.#names.namesWithPrefix(cellPrefix(key, tag))]
   }
 
   logs(key: string, tag: Tag): readonly (readonly string[])[] {
     const prefix = cellPrefix(key, tag)
-    return [this.#change.cells.log(prefix), this.#names.log(prefix)].filter(
+    return [this.#change.cells.log(prefix), this.#names.changeLogFor(prefix)].filter(
       (log) => log !== undefined,
     )
   }

@@ -8,13 +8,13 @@
  * Rules: docs/internals/protocol.md#the-rules and docs/internals/data-types.md#the-rules
  */
 import { toHex } from '../../dots/bytes.ts'
-import { unexpired, unexpiredCellItems } from '../../expiry/expiring.ts'
+import { createUnexpiredFilter, unexpiredCellItems } from '../../expiry/expiring.ts'
 import { compareDots, KIND_REGISTER } from '../../map/item.ts'
 import type { Dot, Item } from '../../map/item.ts'
 import { keyOfCell } from '../cells/cells.ts'
 import { hasLiveIncrements, mergeCounts } from '../counter/shards.ts'
 import { removeOrphanTtl } from '../format1/index.ts'
-import { countsOf, entriesOf, isVisible, kindOf } from '../read/reading.ts'
+import { decodeItemCounts, entriesOf, isVisible, visibleKeyType } from '../read/reading.ts'
 import { PART_TAGS } from '../../../api/data-types.ts'
 import { replaceString, setString } from '../types/string.ts'
 import type { Until } from '../types/string.ts'
@@ -51,14 +51,15 @@ export function putOrDelete(
   else if (txn.siblings(key).some(isFromNewerRelease) && isOnlyString(txn, key)) {
     const known = txn.siblings(key).filter((item) => !isFromNewerRelease(item))
     writeWithToken(txn, { ...mutation, anySiblings: true }, known, progress)
-  } else if (op === 'put') setString(txn, key, value, untilOf(mutation), progress)
+  } else if (op === 'put') setString(txn, key, value, requestedExpiry(mutation), progress)
   else {
-    progress.foundNothing ??= txn.rules.removesExpired && kindOf(txn, key, txn.wall) === undefined
+    progress.foundNothing ??=
+      txn.rules.removesExpired && visibleKeyType(txn, key, txn.wall) === undefined
     removeKey(txn, key)
   }
 }
 
-function untilOf({ expiry = 0, isFixed = false }: LocalMutation): Until {
+function requestedExpiry({ expiry = 0, isFixed = false }: LocalMutation): Until {
   return isFixed && expiry !== 0 ? { fixed: expiry } : expiry
 }
 
@@ -88,7 +89,7 @@ function writeWithToken(
     txn.rules.removeStrings(txn, key, gone)
     return removeOrphanTtl(txn, key)
   }
-  const isUnexpired = unexpired(txn, key, txn.wall)
+  const isUnexpired = createUnexpiredFilter(txn, key, txn.wall)
   const kept = held.filter(
     (item) => item.kind === KIND_REGISTER && !gone.includes(item) && isUnexpired(item),
   )
@@ -96,7 +97,7 @@ function writeWithToken(
     const message = `the key would have more than ${txn.limits.siblings} concurrent values: read them all, and write the right one without a version token, which replaces all`
     throw new RefusedWrite('TOO_MANY_SIBLINGS', message)
   }
-  progress.written = replaceString(txn, key, value, untilOf(mutation), gone)
+  progress.written = replaceString(txn, key, value, requestedExpiry(mutation), gone)
 }
 
 function checkToken(txn: WriteTransaction, key: string, observed: readonly Dot[]): void {
@@ -127,5 +128,5 @@ function isOnlyString(txn: WriteTransaction, key: string): boolean {
   const visible = unexpiredCellItems(txn, key, key, txn.wall).filter((item) =>
     isVisible(item, txn.wall),
   )
-  return !hasLiveIncrements(mergeCounts(visible.map(countsOf)))
+  return !hasLiveIncrements(mergeCounts(visible.map(decodeItemCounts)))
 }

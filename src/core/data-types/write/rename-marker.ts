@@ -22,8 +22,8 @@ import type { WriteTransaction } from './transaction.ts'
 
 /** Whether an interrupted RENAME has already moved part of `from` to `to`. */
 export function isHalfRenamed(txn: WriteTransaction, from: string, to: string): boolean {
-  return markersOf(txn, from).some((marker) => {
-    const named = generationsIn(marker)
+  return findRenameMarkers(txn, from).some((marker) => {
+    const named = decodeMarkerGenerations(marker)
     const shows = (key: string, generations: string[]): boolean =>
       [...visibleGenerations(txn, key, txn.wall).keys()].some((id) => generations.includes(id))
     return shows(to, named.slice(0, 1)) && shows(from, named.slice(1))
@@ -52,17 +52,17 @@ export function markHalfRenamed(txn: WriteTransaction, from: string, to: string)
 }
 
 export function removeRenameMarkers(txn: WriteTransaction, from: string): void {
-  const markers = markersOf(txn, from)
+  const markers = findRenameMarkers(txn, from)
   if (markers.length > 0) txn.mutate(from, markers)
 }
 
 /** A marker is a tombstone with a value. The tombstone of a reset has none. */
-function markersOf(txn: WriteTransaction, key: string): Item[] {
+function findRenameMarkers(txn: WriteTransaction, key: string): Item[] {
   return txn.siblings(key).filter((item) => isTombstone(item) && item.value().length > 0)
 }
 
 /** The destination's generation, followed by those of the source. */
-function generationsIn(marker: Item): string[] {
+function decodeMarkerGenerations(marker: Item): string[] {
   const ids = toBinary(marker.value())
   return Array.from({ length: ids.length / GENERATION_BYTES }, (_, at) =>
     ids.slice(at * GENERATION_BYTES, (at + 1) * GENERATION_BYTES),

@@ -7,7 +7,7 @@ import { toBinary } from '../../dots/bytes.ts'
 import type { Item } from '../../map/item.ts'
 import { isNonStringItem, isExpiryRecordName } from '../cells/cells.ts'
 import { generationOf } from '../../expiry/generation.ts'
-import { decimalOf } from '../counter/shards.ts'
+import { counterFloatPart } from '../counter/shards.ts'
 import { hasValue, readCell } from '../read/reading.ts'
 import type { CellValue } from '../read/reading.ts'
 
@@ -47,7 +47,7 @@ function haveSameValue(a: CellValue | undefined, b: CellValue | undefined): bool
   if (a === undefined || b === undefined) return a === b
   if (a.number !== b.number || a.registers.length !== b.registers.length) return false
   // `number` does not include the score of a sorted set member.
-  if (decimalOf(a.counts) !== decimalOf(b.counts)) return false
+  if (counterFloatPart(a.counts) !== counterFloatPart(b.counts)) return false
   return a.registers.every((one, index) => isSameRegister(one, b.registers[index]!))
 }
 

@@ -11,7 +11,7 @@ import type { NewItem, Command, WriteTransaction } from './transaction.ts'
 import { isInGenerations, keyTtlState } from '../cells/ttl-cell.ts'
 import { GENERATION_ZERO, generationOf } from '../../expiry/generation.ts'
 import type { Counts } from '../counter/shards.ts'
-import { countsOf } from '../counter/item-counts.ts'
+import { decodeItemCounts } from '../counter/item-counts.ts'
 
 const NO_BYTES = new Uint8Array(0)
 export const KNOWN_KINDS: ReadonlySet<number> = new Set([KIND_REGISTER, KIND_PART, KIND_RECORD])
@@ -23,20 +23,20 @@ export const KNOWN_KINDS: ReadonlySet<number> = new Set([KIND_REGISTER, KIND_PAR
  * Two daemons may renew an item concurrently, which leaves two copies. This function merges such
  * copies; otherwise their number would double with each concurrent renewal.
  */
-export function renew(
+export function rewriteWithNewDot(
   txn: WriteTransaction,
   name: string,
   item: Item,
   {
     expiry = item.expiry,
-    counts = countsOf(item),
-    lifetime = lifetimeOf(txn, item),
+    counts = decodeItemCounts(item),
+    lifetime = inheritedLifetime(txn, item),
   }: { expiry?: number; counts?: Counts; lifetime?: Lifetime },
 ): void {
   const held = txn.siblings(name)
   // Already merged by the renewal of a copy.
   if (!held.includes(item)) return
-  const copies = held.length === 1 ? held : copiesOf(txn, item, held)
+  const copies = held.length === 1 ? held : findIdenticalCopies(txn, item, held)
   // Siblings are sorted latest first.
   const [latest = item] = copies
   const cell: NewItem = {
@@ -51,7 +51,7 @@ export function renew(
 }
 
 /** The lifetime that keeps a copy in the same generation as `item` (E1 generation-per-value). */
-export function lifetimeOf(txn: WriteTransaction, item: Item): Lifetime | undefined {
+export function inheritedLifetime(txn: WriteTransaction, item: Item): Lifetime | undefined {
   const isImplied =
     item.generation === undefined && txn.rules.generationOf(item) === GENERATION_ZERO
   return isImplied ? undefined : { generation: generationOf(item), deadline: item.deadline() }
@@ -61,7 +61,7 @@ export function lifetimeOf(txn: WriteTransaction, item: Item): Lifetime | undefi
  * Returns an item and its identical copies. An item of an earlier generation is not a copy, because
  * that generation may still be live on a peer.
  */
-function copiesOf(txn: WriteTransaction, item: Item, held: readonly Item[]): Item[] {
+function findIdenticalCopies(txn: WriteTransaction, item: Item, held: readonly Item[]): Item[] {
   const { hidden } = keyTtlState(txn, keyOfCell(item.key), txn.wall)
   const { value, tallies = NO_BYTES } = item.content()
   return held.filter((one) => {
@@ -83,14 +83,15 @@ function copiesOf(txn: WriteTransaction, item: Item, held: readonly Item[]): Ite
  * (R13 removal-guard). It skips items that were removed in the meantime, and items of a kind
  * unknown to this release.
  */
-export function renewing(items: readonly Item[]): Command<void> {
+export function makeRenewCommand(items: readonly Item[]): Command<void> {
   let at = 0
   return (txn) => {
     for (; at < items.length; at++) {
       txn.step.yieldIfFull()
       const item = items[at]!
       const isKnown = KNOWN_KINDS.has(item.kind) && item.field === ''
-      if (isKnown && txn.siblings(item.key).includes(item)) renew(txn, item.key, item, {})
+      if (isKnown && txn.siblings(item.key).includes(item))
+        rewriteWithNewDot(txn, item.key, item, {})
     }
   }
 }

@@ -15,7 +15,7 @@ import { cellName, cellPrefix } from '../cells/cells.ts'
 import { findCellsSorted } from '../cells/map-view.ts'
 import { estimateElementCount } from '../cells/user-keys.ts'
 import { isTombstone } from '../counter/item-counts.ts'
-import { kindOf } from '../read/reading.ts'
+import { visibleKeyType } from '../read/reading.ts'
 import { BY_TAG, PART_TAGS } from '../../../api/data-types.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import type { Command, WriteTransaction } from './transaction.ts'
@@ -42,7 +42,7 @@ export interface NewCollection<T> {
  * A command that replaces `key` with `collection`, in one commit if both are small. It returns the
  * new size, and whether the key existed.
  */
-export function replacing<T>(
+export function makeReplaceCommand<T>(
   key: string,
   collection: NewCollection<T>,
 ): Command<{ size: number; existed: boolean }> {
@@ -66,7 +66,7 @@ export function replacing<T>(
       page = take(rest, txn.step.wholeMax + 1)
       const { label, format } = BY_TAG[tag]
       if (format > 1 && page.length > 0) requireFormat2(txn, `${label}s`)
-      outcome.existed = kindOf(txn, key, txn.wall) !== undefined
+      outcome.existed = visibleKeyType(txn, key, txn.wall) !== undefined
       replacement = new Replacement(txn, { key, tag, size: page.length }, names)
     }
     replacement.begin(txn)

@@ -9,7 +9,7 @@
  * Rules: docs/internals/data-types.md#the-rules and docs/internals/expiry.md#the-rules
  */
 import type { ActorId } from '../../dots/bytes.ts'
-import { dotOf, peerOf } from '../../dots/dot.ts'
+import { copyDot, peerHashOfActor } from '../../dots/dot.ts'
 import { cacheLatestIncrement } from '../../dots/writer.ts'
 import type { Writer } from '../../dots/writer.ts'
 import type { Change } from '../../map/change.ts'
@@ -142,7 +142,7 @@ export class WriteTransaction extends Overlay {
 
   /** The actor id suffix that identifies this daemon. */
   get peer(): string {
-    return peerOf(this.actor)
+    return peerHashOfActor(this.actor)
   }
 
   /** Rejects a write command on a reader, also one that would change nothing. */
@@ -220,10 +220,10 @@ export class WriteTransaction extends Overlay {
     const deltas: Delta[] = []
     const removed: Dot[] = []
     for (const { dot: made, item, gone } of this.mutations) {
-      const dot = dotOf(made)
+      const dot = copyDot(made)
       if (item === undefined) change.markSeen(dot.actor, dot.counter)
       else change.add(item)
-      const supersedes = gone.map(dotOf)
+      const supersedes = gone.map(copyDot)
       for (let at = 0; at < gone.length; at++) {
         const one = gone[at]!
         if (item === undefined) change.logRemoval(dot, one)

@@ -10,11 +10,11 @@
 import { cellPrefix } from '../cells/cells.ts'
 import { estimateElementCount } from '../cells/user-keys.ts'
 import {
-  bytesOf,
+  cellValueBytes,
   entriesInOrder,
-  expiryOf,
+  keyExpiryTime,
   hasFixedTtl,
-  kindOf,
+  visibleKeyType,
   readCellOf,
 } from '../read/reading.ts'
 import { COLLECTIONS, isCollection } from '../../../api/data-types.ts'
@@ -34,7 +34,7 @@ interface Transfer {
   isMove: boolean
 }
 
-export function transferring(transfer: Transfer): Command<void> {
+export function makeTransferCommand(transfer: Transfer): Command<void> {
   const { from, to, isMove } = transfer
   let mustClear: boolean | undefined
   let mutations = 0
@@ -50,7 +50,7 @@ export function transferring(transfer: Transfer): Command<void> {
     if (mustClear) removeKey(txn, to)
     mustClear = false
     if (transferParts === undefined) {
-      const kind = kindOf(txn, from, txn.wall)
+      const kind = visibleKeyType(txn, from, txn.wall)
       if (!isCollection(kind)) return transferString(txn, transfer)
       transferParts = makeTransferPartsCommand(txn, transfer, kind)
     }
@@ -62,9 +62,9 @@ export function transferring(transfer: Transfer): Command<void> {
 function transferString(txn: WriteTransaction, { from, to, isMove }: Transfer): void {
   const string = readCellOf(txn, from, from, txn.wall)
   if (string === undefined) return
-  const expiry = expiryOf(txn, from, txn.wall)
+  const expiry = keyExpiryTime(txn, from, txn.wall)
   const until = hasFixedTtl(txn, from, txn.wall) ? { fixed: expiry } : expiry
-  setString(txn, to, bytesOf(string), until, {})
+  setString(txn, to, cellValueBytes(string), until, {})
   if (isMove) removeKey(txn, from)
 }
 
@@ -74,7 +74,7 @@ function makeTransferPartsCommand(
   kind: Collection,
 ): Command<void> {
   const { tag } = COLLECTIONS[kind]
-  const until = expiryOf(start, from, start.wall)
+  const until = keyExpiryTime(start, from, start.wall)
   // Fix the end now, so that the transfer terminates however fast others add to the key.
   const last = lastField(start, from, tag)
   const progress = {}

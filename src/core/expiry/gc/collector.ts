@@ -24,7 +24,7 @@ import type { Participant } from '../../wire/messages.ts'
 import type { Garbage } from '../generation-index.ts'
 import { generationCreatorDot } from '../generation.ts'
 import { Confirmations, covers } from './confirmations.ts'
-import { deleting } from './deleting.ts'
+import { deleteGenerationsCommand } from './deleting.ts'
 import { Evictor } from './eviction.ts'
 import type { EvictionScope, EvictorHost } from './eviction.ts'
 import { Fence } from './fence.ts'
@@ -124,7 +124,7 @@ export class Collector {
     this.#members = options.members && new MemberWatcher(options.members)
     this.#rounds = new Rounds({
       ...host,
-      self: () => this.#ownReport(),
+      self: () => this.#buildOwnReport(),
       isSkippingItems: () => replica.memory.isSkippingOnlyValues,
       idleMs: (peer) => this.#minRoundIntervalMs([peer]),
       onOtherRound: () => this.#deferToOtherCollector(),
@@ -141,7 +141,7 @@ export class Collector {
     for (const { isReachable, record } of this.#host.options.members?.expected() ?? []) {
       const { peer, name } = record
       if (oldest === undefined || (isReachable && !this.#absent.has(peer))) continue
-      const confirmation = this.#confirmations.of(peer)
+      const confirmation = this.#confirmations.latestFrom(peer)
       if (confirmation?.isExact !== true || !covers(confirmation, oldest))
         waitsFor.push({ peer, name })
     }
@@ -182,7 +182,8 @@ export class Collector {
   message(peer: Peer, { type, body }: LinkMessage): Dispatched {
     if (type === 'roundAsk') return this.#rounds.onAsk(peer, body) ? 'done' : 'malformed'
     if (type === 'roundReport') this.#rounds.onReport(peer, body)
-    else if (type === 'roundFence') this.#rounds.fence(toBinary(body.round), body.members, peer)
+    else if (type === 'roundFence')
+      this.#rounds.propagateFence(toBinary(body.round), body.members, peer)
     else if (type !== 'roundHistory') return 'unknown'
     else if (Number.isSafeInteger(body.forcedAt)) this.#mark.merge(body.forcedAt, peer)
     else return 'malformed'
@@ -242,7 +243,7 @@ export class Collector {
 
   /** Whether a write of this size should wait for memory (E11 collect-then-evict). */
   mustWaitForMemory(bytes: number): boolean {
-    const waits = this.#evictor.holds(bytes)
+    const waits = this.#evictor.shouldDelayWrite(bytes)
     this.#wantsEarlyRound ||= waits
     return waits
   }
@@ -307,7 +308,7 @@ export class Collector {
   }
 
   #handleMemberChanges(): void {
-    const changes = this.#members?.changes()
+    const changes = this.#members?.takeChanges()
     if (changes === undefined) return
     const { replica, options, peers } = this.#host
     const { mono, wall } = this.#host.now()
@@ -378,7 +379,7 @@ export class Collector {
 
   // Running a round.
 
-  #ownReport(): Participant {
+  #buildOwnReport(): Participant {
     const { options, replica } = this.#host
     const { capacity, isSkippingItems } = replica.memory
     const isFull =
@@ -386,7 +387,7 @@ export class Collector {
     return {
       peer: options.peerId,
       clock: Math.max(0, Math.floor(this.#host.now().wall)),
-      members: this.#hashOf(this.#memberIds()),
+      members: this.#hashMemberIds(this.#memberIds()),
       ...this.#fence.report(this.#host.lastDot()?.actor),
       capacity: Math.floor(Math.min(Math.max(0, capacity), Number.MAX_SAFE_INTEGER)),
       isFull,
@@ -401,7 +402,7 @@ export class Collector {
     return new Set([options.peerId, ...expected, ...peers.keys()])
   }
 
-  #hashOf(peers: ReadonlySet<string>): Uint8Array<ArrayBuffer> {
+  #hashMemberIds(peers: ReadonlySet<string>): Uint8Array<ArrayBuffer> {
     const text = [...peers].sort().join('\n')
     return Uint8Array.from(this.#host.options.hash(new TextEncoder().encode(text)).subarray(0, 8))
   }
@@ -420,15 +421,15 @@ export class Collector {
         return this.#endRound(0, idleMs, false)
       const { attendance, isEveryone } = this.#recordConfirmations(present, version)
       if (!isEveryone && computeFence(present) === undefined)
-        this.#rounds.fence(
+        this.#rounds.propagateFence(
           id,
           present.map(({ peer }) => peer),
         )
-      const candidates = this.#candidates(version, present, isEveryone)
+      const candidates = this.#findGcCandidates(version, present, isEveryone)
       const { safe, forced } = selectDeletable(candidates, attendance, options.settings.expiry)
       if (safe.length + forced.length === 0) return this.#endRound(0, idleMs, isEveryone)
       this.#mark.raiseToCover(forced)
-      this.#host.write(deleting([...safe, ...forced], version), (count) =>
+      this.#host.write(deleteGenerationsCommand([...safe, ...forced], version), (count) =>
         this.#endRound(count ?? 0, idleMs, isEveryone),
       )
     })
@@ -441,7 +442,7 @@ export class Collector {
   ): { attendance: Attendance; isEveryone: boolean } {
     this.#handleMemberChanges()
     const ids = this.#memberIds()
-    const hash = this.#hashOf(ids)
+    const hash = this.#hashMemberIds(ids)
     for (const { peer, clock, members } of present) {
       // Use the earlier clock: a fast one may be corrected later, and show the key again
       // (E16 exact-confirmation).
@@ -454,7 +455,7 @@ export class Collector {
     const isEveryone =
       members === isHere.size && present.every((one) => sameBytes(one.members, hash))
     return {
-      attendance: { present, confirmations: this.#confirmations.among(ids), members },
+      attendance: { present, confirmations: this.#confirmations.retainMembers(ids), members },
       isEveryone,
     }
   }
@@ -475,7 +476,11 @@ export class Collector {
   }
 
   /** The garbage that has not changed since the round began. */
-  #candidates(version: number, present: readonly Participant[], isEveryone: boolean): Candidate[] {
+  #findGcCandidates(
+    version: number,
+    present: readonly Participant[],
+    isEveryone: boolean,
+  ): Candidate[] {
     const { replica, clock } = this.#host
     const now = this.#host.now()
 

@@ -35,12 +35,12 @@ export function covers({ version, clock }: Confirmation, generation: Generation)
 export class Confirmations {
   readonly #latest = new Map<string, Confirmation>()
 
-  of(peer: string): Confirmation | undefined {
+  latestFrom(peer: string): Confirmation | undefined {
     return this.#latest.get(peer)
   }
 
   /** Returns the confirmations of these members, and discards all others. */
-  among(members: ReadonlySet<string>): Confirmation[] {
+  retainMembers(members: ReadonlySet<string>): Confirmation[] {
     for (const peer of this.#latest.keys()) if (!members.has(peer)) this.#latest.delete(peer)
     return [...this.#latest.values()]
   }

@@ -21,7 +21,10 @@ import type { Item } from '../../map/item.ts'
  * `version` is the version of the generation index when the round began. A generation that has
  * changed since then is left for the next round.
  */
-export function deleting(generations: readonly Generation[], version: number): Command<number> {
+export function deleteGenerationsCommand(
+  generations: readonly Generation[],
+  version: number,
+): Command<number> {
   let at = 0
   let count = 0
   /** The resume point within a generation whose deletion spans several commits. */

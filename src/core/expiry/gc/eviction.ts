@@ -8,8 +8,8 @@
  */
 import type { Command } from '../../data-types/write/transaction.ts'
 import { toBinary } from '../../dots/bytes.ts'
-import { peerOf } from '../../dots/dot.ts'
-import { sizeOf } from '../../map/item.ts'
+import { peerHashOfActor } from '../../dots/dot.ts'
+import { estimateItemBytes } from '../../map/item.ts'
 import type { Item } from '../../map/item.ts'
 import { boundAt } from '../../map/replica.ts'
 import type { Replica } from '../../map/replica.ts'
@@ -17,7 +17,7 @@ import type { ClockMonitor } from '../../self/clock.ts'
 import type { EngineOptions } from '../../settings.ts'
 import type { Generation } from '../generation-index.ts'
 import { generationCreatorDot } from '../generation.ts'
-import { deleting, deleteItemsCommand } from './deleting.ts'
+import { deleteGenerationsCommand, deleteItemsCommand } from './deleting.ts'
 import type { HighWaterMark } from './mark.ts'
 import { TombstoneLimit } from './tombstone-limit.ts'
 import type { TombstoneLimitHost } from './tombstone-limit.ts'
@@ -80,7 +80,7 @@ export class Evictor {
    * Whether a write of this size should wait, because it does not fit and there may be garbage to
    * free.
    */
-  holds(bytes: number): boolean {
+  shouldDelayWrite(bytes: number): boolean {
     const { replica } = this.#host
     const { mono, wall } = this.#host.now()
     if (!this.#lacksRoom(bytes) || mono < this.#backoffUntil) return false
@@ -109,7 +109,7 @@ export class Evictor {
     const stages = scope === 'none' ? [] : [this.#evictFixed.bind(this)]
     if (mayEvictGenerations) stages.push(this.#evictGenerations.bind(this))
     stages.push(
-      (_, done) => this.tombstones.forget(this.#bytesToFree(), 'own', done),
+      (_, done) => this.tombstones.evictTombstones(this.#bytesToFree(), 'own', done),
       this.#evictResets.bind(this),
     )
     const next = (count: number): void => {
@@ -181,10 +181,14 @@ export class Evictor {
     const latest = evicted.reduce((ms, { deadline }) => Math.max(ms, deadline), 0)
     // A generation without values is garbage before its deadline.
     const expiredBy = Math.min(latest, this.#host.now().wall)
-    this.#evict(deleting(evicted, replica.generations.version), expiredBy, (count = 0) => {
-      if (keys > 0 && count > 0) this.#logEviction(keys, absent)
-      done(count)
-    })
+    this.#evict(
+      deleteGenerationsCommand(evicted, replica.generations.version),
+      expiredBy,
+      (count = 0) => {
+        if (keys > 0 && count > 0) this.#logEviction(keys, absent)
+        done(count)
+      },
+    )
   }
 
   /** Runs the deletes of items that had expired at the wall-clock time `expiredBy`. */
@@ -203,7 +207,7 @@ export class Evictor {
   #evictResets(_scope: EvictionScope, done: (count: number) => void): void {
     const { tombstones, memory } = this.#host.replica
     if (tombstones.bytes < FREED_SHARE * memory.capacity) return done(0)
-    this.tombstones.forget(this.#bytesToFree(), 'all', done)
+    this.tombstones.evictTombstones(this.#bytesToFree(), 'all', done)
   }
 
   #logEviction(count: number, absent: readonly string[]): void {
@@ -239,7 +243,10 @@ function generationsToEvict(
   creator: string | undefined,
 ): Generation[] {
   const garbage = Array.from(findGarbage(replica, wall), ({ generation }) => generation)
-    .filter(({ id }) => creator === undefined || peerOf(generationCreatorDot(id).actor) === creator)
+    .filter(
+      ({ id }) =>
+        creator === undefined || peerHashOfActor(generationCreatorDot(id).actor) === creator,
+    )
     .map((generation) => ({ generation, writtenAt: replica.generations.writtenAt(generation) }))
     .sort((a, b) => b.writtenAt - a.writtenAt)
     .map(({ generation }) => generation)
@@ -262,9 +269,10 @@ function fixedToEvict(
   let left = bytes
   for (const item of replica.hasFixed ? replica.fromBound(boundAt(1, 0)) : []) {
     if (left <= 0 || item.expiry > wall) break
-    if (!item.isFixed || (creator !== undefined && peerOf(item.actor) !== creator)) continue
+    if (!item.isFixed || (creator !== undefined && peerHashOfActor(item.actor) !== creator))
+      continue
     items.push(item)
-    left -= sizeOf(item)
+    left -= estimateItemBytes(item)
   }
   return items
 }

@@ -22,14 +22,14 @@ export class MemberWatcher {
   constructor(list: MemberList) {
     this.#list = list
     this.#revision = list.revision
-    this.#states = statesOf(list)
+    this.#states = memberStates(list)
   }
 
   /** The changes since the last call. Undefined if the list is the same. */
-  changes(): MemberChanges | undefined {
+  takeChanges(): MemberChanges | undefined {
     if (this.#list.revision === this.#revision) return undefined
     const before = this.#states
-    const after = (this.#states = statesOf(this.#list))
+    const after = (this.#states = memberStates(this.#list))
     this.#revision = this.#list.revision
     const changes: MemberChanges = { hasLost: false, hasForgotten: false, returned: [] }
     for (const peer of new Set([...before.keys(), ...after.keys()])) {
@@ -43,7 +43,7 @@ export class MemberWatcher {
   }
 }
 
-function statesOf(list: MemberList): Map<string, State> {
+function memberStates(list: MemberList): Map<string, State> {
   const states = new Map<string, State>()
   for (const entry of list.entries()) if (entry !== list.self) states.set(entry.record.peer, 'gone')
   for (const { record, isReachable } of list.expected()) {

@@ -21,7 +21,7 @@ import type { Peer } from '../../peers/peer.ts'
 import type { Proofs } from '../../peers/proofs.ts'
 import type { LinkBodies, LinkType } from '../../wire/link.ts'
 import type { Participant } from '../../wire/messages.ts'
-import { barrier } from '../../work.ts'
+import { syncBarrier } from '../../work.ts'
 import type { Work } from '../../work.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 
@@ -97,7 +97,7 @@ export class Rounds {
    * the store has failed.
    */
   begin(id: string, sparesMetered: boolean, finish: Round['finish']): void {
-    this.#askChildren(this.#add({ id, parent: undefined, sparesMetered, finish }, ROUND_MS))
+    this.#queryChildren(this.#add({ id, parent: undefined, sparesMetered, finish }, ROUND_MS))
   }
 
   /** False if the message is malformed. */
@@ -115,7 +115,7 @@ export class Rounds {
     this.#usedAt.set(peer, round.startedAt)
     this.#host.onOtherRound()
     this.#getItems(peer, round.reportsBy, { itemsOnly: false }, (hasItems) => {
-      if (hasItems) this.#askChildren(round)
+      if (hasItems) this.#queryChildren(round)
       else report([])
     })
     return true
@@ -155,7 +155,7 @@ export class Rounds {
    * Sets a fence around the participants of a round, and passes it down the tree. `from` is absent
    * at the collector.
    */
-  fence(id: string, members: string[], from?: Peer): void {
+  propagateFence(id: string, members: string[], from?: Peer): void {
     const round = this.#rounds.get(id)
     if (round === undefined || round.parent !== from) return
     this.#host.onFence(id, members, round.startedAt)
@@ -211,7 +211,7 @@ export class Rounds {
     return round
   }
 
-  #askChildren(round: Round): void {
+  #queryChildren(round: Round): void {
     const { mono } = this.#host.now()
     const { id, sparesMetered } = round
     const withinMs = Math.max(0, Math.floor((round.by - mono) * CHILD_FRACTION))
@@ -244,7 +244,7 @@ export class Rounds {
    */
   #finish(round: Round): void {
     const participants = [this.#host.self(), ...round.participants.splice(0)]
-    this.#host.submit(barrier((committed) => round.finish(committed ? participants : [])))
+    this.#host.submit(syncBarrier((committed) => round.finish(committed ? participants : [])))
   }
 
   #send<T extends LinkType>(peer: Peer, type: T, body: LinkBodies[T]): void {

@@ -50,14 +50,14 @@ export class TombstoneLimit {
     if (this.#isRunning || tombstones.bytes <= Math.max(limit, this.#leftBytes + Math.max(0, step)))
       return
     this.#isRunning = true
-    this.forget(tombstones.bytes - limit + step, 'own', () => {
+    this.evictTombstones(tombstones.bytes - limit + step, 'own', () => {
       this.#isRunning = false
       this.#leftBytes = tombstones.bytes
     })
   }
 
   /** Deletes about `bytes` of tombstones. `done` receives the number deleted. */
-  forget(bytes: number, whose: 'own' | 'all', done: (count: number) => void): void {
+  evictTombstones(bytes: number, whose: 'own' | 'all', done: (count: number) => void): void {
     const { replica } = this.#host
     // A daemon in its initial sync may lack the counter parts that must repeat the resets. But a
     // full daemon would never receive those parts, and peers that hold them rewrite the tombstone
@@ -65,12 +65,12 @@ export class TombstoneLimit {
     const mayForget = this.#host.isComplete() || replica.memory.isSkippingItems
     if (replica.format === 1 || replica.tombstones.items === 0 || !mayForget) return done(0)
     this.#host.write(deleteOldestTombstonesCommand(bytes, whose), (count = 0) => {
-      if (count > 0) this.#report(count, whose)
+      if (count > 0) this.#reportEviction(count, whose)
       done(count)
     })
   }
 
-  #report(count: number, whose: 'own' | 'all'): void {
+  #reportEviction(count: number, whose: 'own' | 'all'): void {
     const { mono } = this.#host.now()
     this.#host.count('resetsForgotten', count)
     if (mono < this.#loggedAt[whose] + LOG_EVERY_MS) return

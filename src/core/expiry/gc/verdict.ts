@@ -115,7 +115,7 @@ export function selectDeletable(
     }
   }
   const capacity = Math.min(...present.map((one) => one.capacity))
-  const isFull = present.some((one) => one.isFull) && bytesOf(safe) < FREED_SHARE * capacity
+  const isFull = present.some((one) => one.isFull) && totalBytes(safe) < FREED_SHARE * capacity
   const isHeavy = heldBytes > GARBAGE_SHARE * capacity
   const waitMs = isFull ? 0 : isHeavy ? Math.min(hold, skew + grace) : hold
   const due = held.filter(({ since }) => since + waitMs <= earliest)
@@ -128,6 +128,6 @@ function isBehindFence({ id }: Generation, fence: Map<string, number> | undefine
   return counter > (fence.get(actor) ?? Infinity)
 }
 
-function bytesOf(generations: readonly Generation[]): number {
+function totalBytes(generations: readonly Generation[]): number {
   return generations.reduce((sum, { bytes }) => sum + bytes, 0)
 }

@@ -16,7 +16,7 @@
  * up to 0.3.0 find no items.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
-import { gather } from '../../dots/codec.ts'
+import { groupRangesByActor } from '../../dots/codec.ts'
 import type { DotRange } from '../../dots/codec.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { decodeIntervals, encodeIntervals } from '../../dots/intervals.ts'
@@ -41,11 +41,11 @@ export interface Changed {
   readonly watermarks: { readonly logEntry: Uint8Array }
 }
 
-export function stateBefore(entry: string): string {
+export function stateIdBefore(entry: string): string {
   return entry.slice(0, STATE_BYTES)
 }
 
-export function stateAfter(entry: string): string {
+export function stateIdAfter(entry: string): string {
   return entry.slice(STATE_BYTES, 2 * STATE_BYTES)
 }
 
@@ -92,7 +92,7 @@ function orderChanges(change: Changed): { added: CellMutation[]; gone: Map<strin
 }
 
 /** Number of added dots that precede the deleted key at `index`. `places` is section 5. */
-export function placeOf(places: string, index: number): number {
+export function deletePosition(places: string, index: number): number {
   const at = index * LENGTH_BYTES
   return at < places.length ? decodeLength(places, at) : Infinity
 }
@@ -104,7 +104,10 @@ function encodeDotFields(items: readonly CellMutation[]): string[] {
     const { actor, from, to } = ranges[0]!
     return [actor + toBinary(encodeIntervals([from, to]))]
   }
-  return Array.from(gather(ranges), ([actor, dots]) => actor + toBinary(encodeIntervals(dots)))
+  return Array.from(
+    groupRangesByActor(ranges),
+    ([actor, dots]) => actor + toBinary(encodeIntervals(dots)),
+  )
 }
 
 function encodeSections(all: readonly (readonly string[])[]): string {
@@ -129,7 +132,7 @@ function coalesceDots(added: readonly CellMutation[]): DotRange[] {
 
 export function parseEntrySections(entry: string): string[][] {
   const all: string[][] = [[]]
-  for (const field of fieldsOf(entry)) {
+  for (const field of splitEntryFields(entry)) {
     if (field === '') all.push([])
     else if (all.length > 1 || !field.startsWith(NO_ACTOR)) all.at(-1)!.push(field)
   }
@@ -140,8 +143,8 @@ export function parseEntrySections(entry: string): string[][] {
  * Extracts the commit's entry in the log of superseded dots. Undefined if a release without write
  * ordering wrote the entry.
  */
-export function supersededOf(entry: string): Uint8Array | undefined {
-  const [first] = fieldsOf(entry)
+export function extractSupersededEntry(entry: string): Uint8Array | undefined {
+  const [first] = splitEntryFields(entry)
   return first?.startsWith(NO_ACTOR) === true ? fromBinary(first.slice(ACTOR_BYTES)) : undefined
 }
 
@@ -151,10 +154,10 @@ export function parseEntryRenewals(entry: string): Renewal[] {
   const [, , fresh, old] = parseEntrySections(entry)
   return fresh === undefined || old === undefined || old.length === 0
     ? []
-    : [{ entry, old: dotsOf(old), fresh: dotsOf(fresh) }]
+    : [{ entry, old: decodeDotFields(old), fresh: decodeDotFields(fresh) }]
 }
 
-export function dotsOf(fields: readonly string[]): Dots {
+export function decodeDotFields(fields: readonly string[]): Dots {
   return new Map(
     fields.map((field) => {
       const dots = decodeIntervals(fromBinary(field.slice(ACTOR_BYTES))) ?? []
@@ -163,7 +166,7 @@ export function dotsOf(fields: readonly string[]): Dots {
   )
 }
 
-function* fieldsOf(entry: string): Generator<string> {
+function* splitEntryFields(entry: string): Generator<string> {
   let at = 2 * STATE_BYTES
   while (at < entry.length) {
     const length = decodeLength(entry, at)

@@ -26,19 +26,19 @@ import type { ActorId } from '../../dots/bytes.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
 import { rangesOf } from '../../dots/intervals.ts'
 import {
-  dotsOf,
+  decodeDotFields,
   encodeEntry,
-  placeOf,
+  deletePosition,
   parseEntryRenewals,
   parseEntrySections,
-  stateAfter,
-  stateBefore,
+  stateIdAfter,
+  stateIdBefore,
   STATE_BYTES,
-  supersededOf,
+  extractSupersededEntry,
 } from './change-entry.ts'
 import type { Changed } from './change-entry.ts'
 import type { Item } from '../item.ts'
-import { lane, setLane } from '../item.ts'
+import { readHashLane, writeHashLane } from '../item.ts'
 import type { RawBatch, RawRecord } from '../records/raw-batch.ts'
 import { addLast } from '../write-order.ts'
 import { RenewalIndex } from './renewals.ts'
@@ -97,7 +97,7 @@ export class ChangeLog {
   load({ key, value }: RawRecord): void {
     const entry = decodeBase64(value)
     if (entry === undefined || entry.length < 2 * STATE_BYTES) return
-    this.#loaded.set(stateAfter(entry), { slot: slotOf(key), entry })
+    this.#loaded.set(stateIdAfter(entry), { slot: slotOfRecordKey(key), entry })
   }
 
   /** Starts the log at `state`, keeping only the chain of loaded entries that leads to it. */
@@ -109,8 +109,8 @@ export class ChangeLog {
     while (next !== undefined) {
       const { slot, entry } = next
       entries.push(entry)
-      this.#loaded.delete(stateAfter(entry))
-      next = this.#loaded.get(stateBefore(entry))
+      this.#loaded.delete(stateIdAfter(entry))
+      next = this.#loaded.get(stateIdBefore(entry))
       if (next !== undefined && this.#wrapSlot(next.slot + 1) !== slot) next = undefined
     }
     this.#loaded.clear()
@@ -148,7 +148,7 @@ export class ChangeLog {
       this.#renewalIndex = undefined
     }
     this.#bytes += entry.length
-    this.#state = stateAfter(entry)
+    this.#state = stateIdAfter(entry)
     this.#slot = this.#wrapSlot(this.#slot + 1)
     this.#pending = undefined
   }
@@ -180,9 +180,9 @@ export class ChangeLog {
     const end = Math.min(entries.length, at + ENTRIES_PER_STEP)
     const reached = new Set<Renewal>()
     for (; at < end && keys.size < wanted; at++) {
-      for (const key of this.#keysOf(entries[at]!, held, reached)) addLast(keys, key)
+      for (const key of this.#keysChangedBy(entries[at]!, held, reached)) addLast(keys, key)
     }
-    return { keys, state: stateAfter(entries[at - 1]!) }
+    return { keys, state: stateIdAfter(entries[at - 1]!) }
   }
 
   /**
@@ -191,7 +191,7 @@ export class ChangeLog {
    */
   *supersededLatestFirst(): Generator<Uint8Array | undefined, undefined> {
     for (let at = this.#entries.length - 1; at >= this.#evicted; at--) {
-      yield supersededOf(this.#entries[at]!)
+      yield extractSupersededEntry(this.#entries[at]!)
     }
   }
 
@@ -213,19 +213,19 @@ export class ChangeLog {
   }
 
   /** The keys that an entry changed. Renewals in `reached` were already visited and are skipped. */
-  *#keysOf(entry: string, held: HeldItems, reached: Set<Renewal>): Generator<string> {
+  *#keysChangedBy(entry: string, held: HeldItems, reached: Set<Renewal>): Generator<string> {
     const [added, gone = [], , , [places = ''] = []] = parseEntrySections(entry)
-    const dots = dotsOf(added!)
+    const dots = decodeDotFields(added!)
     let next = 0
     for (const { key, place } of resolveKeys(dots, held)) {
-      while (placeOf(places, next) <= place) yield gone[next++]!
+      while (deletePosition(places, next) <= place) yield gone[next++]!
       yield key
     }
     yield* gone.slice(next)
     if (this.#renewals.length === 0) return
     // Follow renewals of these dots. This may also yield other cells renewed in the same commit.
     this.#renewalIndex ??= new RenewalIndex(this.#renewals)
-    for (const { fresh } of this.#renewalIndex.from(dots, reached)) {
+    for (const { fresh } of this.#renewalIndex.findTransitiveRenewals(dots, reached)) {
       for (const { key } of resolveKeys(fresh, held)) yield key
     }
   }
@@ -252,7 +252,7 @@ export function isEntry({ key }: RawRecord): boolean {
  * Makes a side record: other data disguised as a log entry, so that older releases ignore it too.
  * Its slot must lie outside the ring buffer.
  */
-export function sideRecord(slot: number, bytes: Uint8Array): RawRecord {
+export function makeSideRecord(slot: number, bytes: Uint8Array): RawRecord {
   return recordOf(slot, toBinary(bytes))
 }
 
@@ -262,13 +262,13 @@ export function decodeSideRecord(
   from: number,
   to = from,
 ): { slot: number; bytes: Uint8Array } | undefined {
-  const slot = slotOf(key)
+  const slot = slotOfRecordKey(key)
   if (slot < from || slot > to) return undefined
   return { slot, bytes: fromBinary(decodeBase64(value) ?? '') }
 }
 
 export function watermarksRecord(bytes: Uint8Array): RawRecord {
-  return sideRecord(WATERMARKS_SLOT, bytes)
+  return makeSideRecord(WATERMARKS_SLOT, bytes)
 }
 
 /** The encoded watermarks, or undefined if this is not the watermarks record. */
@@ -276,8 +276,8 @@ export function extractWatermarks(record: RawRecord): Uint8Array | undefined {
   return decodeSideRecord(record, WATERMARKS_SLOT)?.bytes
 }
 
-function slotOf(key: Uint8Array): number {
-  return lane(key, 1 + ZEROS) >>> 0
+function slotOfRecordKey(key: Uint8Array): number {
+  return readHashLane(key, 1 + ZEROS) >>> 0
 }
 
 /** Resolves dots to the keys of held items. `place` is the dot's index within `dots`. */
@@ -301,7 +301,7 @@ function recordOf(slot: number, entry: string): RawRecord {
 function recordKey(slot: number): Uint8Array {
   const key = new Uint8Array(KEY_BYTES)
   key[0] = HEARSAY
-  setLane(key, 1 + ZEROS, slot)
+  writeHashLane(key, 1 + ZEROS, slot)
   return key
 }
 

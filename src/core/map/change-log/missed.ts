@@ -1,5 +1,5 @@
 /** Finds the changes that a watcher missed while it was disconnected or too slow. */
-import { expirySince } from '../purge.ts'
+import { advanceExpiryCursor } from '../purge.ts'
 import { boundAt, compareBounds } from '../replica.ts'
 import type { Bound, Replica } from '../replica.ts'
 
@@ -35,7 +35,7 @@ export interface Missed {
  * Returns the next page of missed keys. Undefined if the state in `position` is not in the change
  * log.
  */
-export function missedSince(
+export function findMissedKeys(
   replica: Replica,
   keyDeadlines: KeyDeadlines,
   position: WatchPosition,
@@ -50,7 +50,7 @@ export function missedSince(
   const latest = now.expiredBefore.ms - 1
   const ended = keyDeadlines.between(position.expiredBefore.ms - 1, latest)
   const until = ended.until === latest ? now.expiredBefore : boundAt(1, ended.until + 1)
-  const expired = expirySince(replica, position.expiredBefore, until)
+  const expired = advanceExpiryCursor(replica, position.expiredBefore, until)
   for (const key of [...ended.keys, ...expired.keys]) keys.add(key)
   const isAll = compareBounds(expired.before, now.expiredBefore) === 0
   return { keys, position: { state, expiredBefore: expired.before }, isAll }

@@ -45,7 +45,7 @@ export class RenewalIndex {
    * Yields the renewals that replaced any of these dots, directly or transitively. `reached` is the
    * visited set: its members are skipped, and yielded renewals are added to it.
    */
-  *from(dots: Dots, reached: Set<Renewal>): Generator<Renewal> {
+  *findTransitiveRenewals(dots: Dots, reached: Set<Renewal>): Generator<Renewal> {
     const known = [dots]
     for (const some of known) {
       for (const renewal of this.#findReplacing(some)) {

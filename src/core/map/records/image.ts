@@ -11,7 +11,7 @@
  * the value of its record.
  */
 import { packNumbers, unpackNumbers } from '../../wire/numbers.ts'
-import { decodeItem, lane, setLane } from '../item.ts'
+import { decodeItem, readHashLane, writeHashLane } from '../item.ts'
 import type { Item } from '../item.ts'
 import type { Replica } from '../replica.ts'
 import { HASH_BYTES, writeItemValue } from './record-layout.ts'
@@ -23,7 +23,7 @@ const LENGTH_BYTES = 4
 /** A larger item has a block of its own. */
 const BLOCK_BYTES = 256 * 1024
 
-function labelOf({ count, items }: Sums): number[] {
+function makeImageLabel({ count, items }: Sums): number[] {
   return [VERSION, count, ...items.map((value) => value >>> 0)]
 }
 
@@ -32,7 +32,7 @@ function labelOf({ count, items }: Sums): number[] {
  * store's checksums.
  */
 export function readImageLabel(label: Uint8Array, sums: Sums): number | undefined {
-  const expected = labelOf(sums)
+  const expected = makeImageLabel(sums)
   const [slabBytes, ...found] = unpackNumbers(label, 1 + expected.length) ?? []
   return expected.every((number, at) => number === found[at]) ? slabBytes : undefined
 }
@@ -42,7 +42,7 @@ export function readImageLabel(label: Uint8Array, sums: Sums): number | undefine
  * one. The replica must not change during iteration.
  */
 export function* encodeImage(replica: Replica): Generator<Uint8Array, undefined> {
-  yield packNumbers([replica.slabs.liveBytes, ...labelOf(computeChecksums(replica))])
+  yield packNumbers([replica.slabs.liveBytes, ...makeImageLabel(computeChecksums(replica))])
   let block = new Uint8Array(BLOCK_BYTES)
   let used = 0
   for (const item of replica.fromDot('', 0)) {
@@ -53,7 +53,7 @@ export function* encodeImage(replica: Replica): Generator<Uint8Array, undefined>
       used = 0
     }
     if (needed > block.length) block = new Uint8Array(needed)
-    setLane(block, used, length)
+    writeHashLane(block, used, length)
     writeItemValue(item, block, used + LENGTH_BYTES)
     used += needed
   }
@@ -71,7 +71,7 @@ export function readImageBlock(block: Uint8Array, take: (item: Item) => boolean)
   let at = 0
   while (at + LENGTH_BYTES <= block.length) {
     const from = at + LENGTH_BYTES
-    at = from + (lane(block, at) >>> 0)
+    at = from + (readHashLane(block, at) >>> 0)
     if (at > block.length) return false
     for (let i = 0; i < HASH_BYTES; i++) hash[i] = block[from + i]!
     const item = decodeItem(block.subarray(from + HASH_BYTES, at), stored)

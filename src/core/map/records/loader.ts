@@ -4,7 +4,7 @@
  * Rules: docs/internals/protocol.md#the-rules
  */
 import { toBinary, toHex } from '../../dots/bytes.ts'
-import { gather, rangeOf } from '../../dots/codec.ts'
+import { groupRangesByActor, dotToRange } from '../../dots/codec.ts'
 import { covers, decodeIntervals, EMPTY } from '../../dots/intervals.ts'
 import { isEntry, extractWatermarks } from '../change-log/change-log.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
@@ -27,7 +27,7 @@ import {
   META,
   NO_HISTORY,
   NO_META,
-  sumOf,
+  hashToSum,
 } from './record-layout.ts'
 import type { Meta, Sum, Sums } from './record-layout.ts'
 import { computeChecksums } from './records.ts'
@@ -158,7 +158,7 @@ export class Loader {
 
   /** The checksums of the records added so far. */
   get sums(): Sums {
-    const context = sumOf(this.#replica.context.hash())
+    const context = hashToSum(this.#replica.context.hash())
     return { count: this.#intact, items: this.#sum, context }
   }
 
@@ -211,7 +211,8 @@ export class Loader {
       }
     }
     const replica = new Replica(this.#hash)
-    for (const [actor, seen] of gather(this.#items.map(rangeOf))) replica.context.add(actor, seen)
+    for (const [actor, seen] of groupRangesByActor(this.#items.map(dotToRange)))
+      replica.context.add(actor, seen)
     replica.load(this.#items, checkMemory)
     replica.watermarks.set({ ...replica.watermarks.state, isDamaged: true })
     const meta = this.#withIdentity({ ...NO_META, clock: this.#meta?.meta.clock ?? 0 })
@@ -238,7 +239,7 @@ export class Loader {
     if (!sameSum(this.#sum, sums.items)) {
       this.damaged('the sum of the item hashes differs from the one written')
     }
-    if (!sameSum(sumOf(this.#replica.context.hash()), sums.context)) {
+    if (!sameSum(hashToSum(this.#replica.context.hash()), sums.context)) {
       this.damaged('the context differs from the one written')
     }
   }

@@ -37,7 +37,7 @@ import { decodeIntervals } from '../../dots/intervals.ts'
 import type { Intervals } from '../../dots/intervals.ts'
 import { packNumbers, unpackNumbers } from '../../wire/numbers.ts'
 import { ACTOR_BYTES } from '../../dots/dot.ts'
-import { decodeItem, lane, setLane } from '../item.ts'
+import { decodeItem, readHashLane, writeHashLane } from '../item.ts'
 import type { Format, Hash, Item } from '../item.ts'
 import type { RawRecord } from './raw-batch.ts'
 import { pooledBytes } from '../../../util/latin1.ts'
@@ -108,7 +108,7 @@ export type RecordContent =
   { actor: ActorId; seen: Intervals } | { item: Item } | 'neither' | 'unreadable'
 
 /** Decodes a record without verifying an item's stored hash. */
-export function contentOf({ key, value }: RawRecord): RecordContent {
+export function decodeRecordContent({ key, value }: RawRecord): RecordContent {
   if (key[0] === CONTEXT) {
     const seen = decodeIntervals(value)
     return seen === undefined ? 'unreadable' : { actor: toBinary(key.subarray(1)), seen }
@@ -175,8 +175,8 @@ export function itemKey({ actor, counter }: Item): Uint8Array {
   const key = new Uint8Array(1 + ACTOR_BYTES + 8)
   key[0] = ITEM
   for (let i = 0; i < ACTOR_BYTES; i++) key[1 + i] = actor.charCodeAt(i)
-  setLane(key, 1 + ACTOR_BYTES, Math.floor(counter / 2 ** 32))
-  setLane(key, 5 + ACTOR_BYTES, counter)
+  writeHashLane(key, 1 + ACTOR_BYTES, Math.floor(counter / 2 ** 32))
+  writeHashLane(key, 5 + ACTOR_BYTES, counter)
   return key
 }
 
@@ -187,10 +187,10 @@ export function itemValue(item: Item): Uint8Array {
 }
 
 export function writeItemValue(item: Item, into: Uint8Array, at: number): void {
-  setLane(into, at, item.lane0)
-  setLane(into, at + 4, item.lane1)
-  setLane(into, at + 8, item.lane2)
-  setLane(into, at + 12, item.lane3)
+  writeHashLane(into, at, item.lane0)
+  writeHashLane(into, at + 4, item.lane1)
+  writeHashLane(into, at + 8, item.lane2)
+  writeHashLane(into, at + 12, item.lane3)
   into.set(item.envelope, at + HASH_BYTES)
 }
 
@@ -200,10 +200,10 @@ export function writeItemValue(item: Item, into: Uint8Array, at: number): void {
  */
 export function hasHash(item: Item, value: Uint8Array): boolean {
   return (
-    lane(value, 0) === item.lane0 &&
-    lane(value, 4) === item.lane1 &&
-    lane(value, 8) === item.lane2 &&
-    lane(value, 12) === item.lane3
+    readHashLane(value, 0) === item.lane0 &&
+    readHashLane(value, 4) === item.lane1 &&
+    readHashLane(value, 8) === item.lane2 &&
+    readHashLane(value, 12) === item.lane3
   )
 }
 
@@ -212,8 +212,8 @@ export function hasKey(item: Item, key: Uint8Array): boolean {
   for (let i = 0; i < ACTOR_BYTES; i++) {
     if (key[1 + i] !== item.actor.charCodeAt(i)) return false
   }
-  const high = lane(key, 1 + ACTOR_BYTES) >>> 0
-  return high * 2 ** 32 + (lane(key, 5 + ACTOR_BYTES) >>> 0) === item.counter
+  const high = readHashLane(key, 1 + ACTOR_BYTES) >>> 0
+  return high * 2 ** 32 + (readHashLane(key, 5 + ACTOR_BYTES) >>> 0) === item.counter
 }
 
 export function isIdentity({ key, value }: RawRecord): boolean {
@@ -231,6 +231,11 @@ export function addLanes(sum: Sum, by: Sum, sign: 1 | -1): void {
   sum[3] = (sum[3] + sign * by[3]) | 0
 }
 
-export function sumOf(hash: Uint8Array): Sum {
-  return [lane(hash, 0), lane(hash, 4), lane(hash, 8), lane(hash, 12)]
+export function hashToSum(hash: Uint8Array): Sum {
+  return [
+    readHashLane(hash, 0),
+    readHashLane(hash, 4),
+    readHashLane(hash, 8),
+    readHashLane(hash, 12),
+  ]
 }

@@ -21,7 +21,7 @@ import {
   MAP,
   META,
   NO_META,
-  sumOf,
+  hashToSum,
 } from './record-layout.ts'
 import type { Meta, Sums } from './record-layout.ts'
 import type { Replica } from '../replica.ts'
@@ -51,13 +51,13 @@ export function encodeBatch(change: Change, meta: Meta, hash: Hash): RawBatch {
   const { context } = replica
   for (const [actor, after] of change.seenAfter) {
     const before = context.get(actor)
-    if (before.length > 0) addLanes(sums.context, sumOf(context.encode(actor, before).hash), -1)
+    if (before.length > 0) addLanes(sums.context, hashToSum(context.encode(actor, before).hash), -1)
     if (after.length === 0) {
       deletes.push(actorKey(CONTEXT, actor))
       continue
     }
     const encoded = context.encode(actor, after)
-    addLanes(sums.context, sumOf(encoded.hash), 1)
+    addLanes(sums.context, hashToSum(encoded.hash), 1)
     puts.push({ key: actorKey(CONTEXT, actor), value: encoded.bytes })
   }
   for (const [actor, dots] of change.hearsay) {
@@ -75,22 +75,22 @@ export function encodeBatch(change: Change, meta: Meta, hash: Hash): RawBatch {
  * The state id of the map after a batch: a prefix of the metadata record's hash, which covers the
  * checksums, count and clock.
  */
-export function stateAfter({ puts }: RawBatch): string {
-  return stateOf(puts.findLast(({ key }) => key[0] === META)!.value)
+export function stateIdAfterBatch({ puts }: RawBatch): string {
+  return stateIdOfMeta(puts.findLast(({ key }) => key[0] === META)!.value)
 }
 
-/** The current state id of a replica. Equals `stateAfter` of its latest batch. */
+/** The current state id of a replica. Equals `stateIdAfterBatch` of its latest batch. */
 export function currentStateId(replica: Replica, meta: Meta, hash: Hash): string {
-  return stateOf(encodeMeta(meta, computeChecksums(replica), hash))
+  return stateIdOfMeta(encodeMeta(meta, computeChecksums(replica), hash))
 }
 
-function stateOf(meta: Uint8Array): string {
+function stateIdOfMeta(meta: Uint8Array): string {
   return toBinary(meta.subarray(0, STATE_BYTES))
 }
 
 export function computeChecksums(replica: Replica): Sums {
   const { count, lanes } = replica.sum(undefined, undefined)
-  return { count, items: [...lanes], context: sumOf(replica.context.hash()) }
+  return { count, items: [...lanes], context: hashToSum(replica.context.hash()) }
 }
 
 /** The batch that binds a new, empty store to its map. */

@@ -53,7 +53,9 @@ function coalesceFrame(frame: Frame, { streams }: StreamMuxer): Frame | undefine
   return header
 }
 
-export function muxer(): (...args: Parameters<ReturnType<typeof yamux>>) => StreamMuxerFactory {
+export function createMuxer(): (
+  ...args: Parameters<ReturnType<typeof yamux>>
+) => StreamMuxerFactory {
   const make = yamux({
     maxInboundStreams: STREAMS_PER_CONNECTION_MAX,
     // Its pings only measure; if one is not answered, nothing changes. Without a measured round trip a window never grows,

@@ -1,5 +1,10 @@
 /** Unions, intersections and differences of sorted sets. A set counts as one whose scores are 1. */
-import { cellName, compareRanked, kindOf, readCellOf } from '../../../core/data-types/index.ts'
+import {
+  cellName,
+  compareRanked,
+  visibleKeyType,
+  readCellOf,
+} from '../../../core/data-types/index.ts'
 import type { Ranked } from '../../../core/data-types/index.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { membersAsRanked, partsByRank, sliceOf, snapshotAsRanked } from '../../db/results.ts'
@@ -23,7 +28,7 @@ interface Input {
 }
 
 function inputAt(view: ReadView, key: string): Input {
-  if (kindOf(view, key, view.wall) === 'set') {
+  if (visibleKeyType(view, key, view.wall) === 'set') {
     return {
       size: collectionSizeAt(view, key, 'm'),
       weight: 1,

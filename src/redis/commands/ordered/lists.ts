@@ -11,13 +11,13 @@ import { sameBytes } from '../../../core/dots/bytes.ts'
 import type { ReadView } from '../../db/read-view.ts'
 import { existsWithType } from '../../db/values.ts'
 import { sliceOf } from '../../db/results.ts'
-import { aggregate, Failure, OK } from '../../resp/reply.ts'
+import { aggregateReply, Failure, OK } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
 import { SYNTAX, wrongArity } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
 import { read, write } from '../command.ts'
 import type { Commands, WriteCommand } from '../command.ts'
-import { notifyRemoval, popCount, popping, multiPopCommand, ranksAt } from './ranks.ts'
+import { notifyRemoval, popCount, createPopStep, multiPopCommand, ranksAt } from './ranks.ts'
 import type { PopEnd } from './ranks.ts'
 
 const valueOf = (view: ReadView, key: string, part: Ranked): Uint8Array =>
@@ -42,11 +42,13 @@ function pop(end: PopEnd<Uint8Array>): WriteCommand {
   return write(-2, (args, notify) => {
     if (args.length > 3) throw wrongArity(end.event)
     const [key, count] = [args.keyToWrite(1), popCount(args)]
-    const take = popping(end, key, count ?? 1, notify)
+    const take = createPopStep(end, key, count ?? 1, notify)
     return (txn) => {
       const values = take(txn)
       if (count === undefined) return values[0] ?? null
-      return values.length > 0 || existsWithType(txn, key, 'list') ? values : aggregate('none', [])
+      return values.length > 0 || existsWithType(txn, key, 'list')
+        ? values
+        : aggregateReply('none', [])
     }
   })
 }

@@ -66,7 +66,7 @@ interface Query {
   members: (view: ReadView) => Ranked[]
 }
 
-function queryOf(args: Arguments, { by, isReverse, stores = false }: Form): Query {
+function parseRangeQuery(args: Arguments, { by, isReverse, stores = false }: Form): Query {
   const keyAt = stores ? 2 : 1
   let withScores = false
   let [offset, limit] = [0, -1]
@@ -106,7 +106,7 @@ function queryOf(args: Arguments, { by, isReverse, stores = false }: Form): Quer
 
 function rangeReadCommand(form: Form): ReadCommand {
   return read(-4, (view, args) => {
-    const { members, withScores } = queryOf(args, form)
+    const { members, withScores } = parseRangeQuery(args, form)
     return membersReply(members(view), withScores)
   })
 }
@@ -145,7 +145,7 @@ export const RANGES: Commands = {
     (args, notify) =>
       storeSortedSetWrite(
         args.keyToWrite(1),
-        queryOf(args, { stores: true }).members,
+        parseRangeQuery(args, { stores: true }).members,
         'zrangestore',
         notify,
       ),

@@ -2,8 +2,8 @@
 import {
   cellName,
   clearCell,
-  kindOf,
-  ranksOf,
+  visibleKeyType,
+  getRankIndex,
   STEP_MUTATIONS_MAX,
 } from '../../../core/data-types/index.ts'
 import type { Ranked, Ranks, WriteTransaction } from '../../../core/data-types/index.ts'
@@ -12,7 +12,7 @@ import type { ReadView } from '../../db/read-view.ts'
 import { existsWithType, keyExists } from '../../db/values.ts'
 import { sliceOf } from '../../db/results.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
-import { aggregate, Failure } from '../../resp/reply.ts'
+import { aggregateReply, Failure } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
 import { SYNTAX } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
@@ -39,7 +39,7 @@ const EMPTY: Ranks = {
 /** Empty if the key does not exist. Throws WRONGTYPE for a key of another type. */
 export function ranksAt(view: ReadView, key: string, kind: Ordered): Ranks {
   return existsWithType(view, key, kind)
-    ? ranksOf(view, key, COLLECTIONS[kind].tag, view.wall)
+    ? getRankIndex(view, key, COLLECTIONS[kind].tag, view.wall)
     : EMPTY
 }
 
@@ -59,7 +59,7 @@ export interface PopEnd<T> {
 }
 
 /** Pops up to `count` parts. Each step takes what is at the end then, so two clients of one daemon never get the same part. */
-export function popping<T>(
+export function createPopStep<T>(
   { kind, isLast, event, read }: PopEnd<T>,
   key: string,
   count: number,
@@ -69,7 +69,7 @@ export function popping<T>(
   let isLarge = false
   return (txn) => {
     // An error in a later step would lose what was taken.
-    while (popped.length === 0 || kindOf(txn, key, txn.wall) === kind) {
+    while (popped.length === 0 || visibleKeyType(txn, key, txn.wall) === kind) {
       const ranks = ranksAt(txn, key, kind)
       const { size } = ranks
       const left = Math.min(count - popped.length, size)
@@ -113,8 +113,8 @@ export function multiPopCommand(ends: ReadonlyMap<string, PopEnd<Reply>>): Write
       return (txn) => {
         if (pop === undefined) {
           while (at < endAt && !existsWithType(txn, args.key(at), end.kind)) at++
-          if (at === endAt) return aggregate('none', [])
-          pop = popping(end, args.key(at), count, notify)
+          if (at === endAt) return aggregateReply('none', [])
+          pop = createPopStep(end, args.key(at), count, notify)
         }
         return [args.bytes(at), pop(txn)]
       }

@@ -3,12 +3,12 @@ import { encodeScore } from '../../../core/data-types/index.ts'
 import type { NewCollection, Ranked } from '../../../core/data-types/index.ts'
 import { parseScoreText, formatScore } from '../../../api/data-types.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
-import { aggregate, Failure, Scalar } from '../../resp/reply.ts'
+import { aggregateReply, Failure, Scalar } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
 import { NOT_A_FLOAT } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
 import type { Write } from '../command.ts'
-import { storing } from '../copying.ts'
+import { storeResultWrite } from '../copying.ts'
 
 export function scoreArgument(args: Arguments, at: number, message = NOT_A_FLOAT): number {
   const score = parseScoreText(args.text(at))
@@ -27,7 +27,7 @@ export function pairOf({ field, score }: Ranked): Reply[] {
 
 export function membersReply(members: readonly Ranked[], withScores: boolean): Reply {
   return withScores
-    ? aggregate('pairs', members.flatMap(pairOf))
+    ? aggregateReply('pairs', members.flatMap(pairOf))
     : members.map(({ field }) => field)
 }
 
@@ -44,5 +44,5 @@ export function storeSortedSetWrite(
     name: ({ field }) => field,
     value: ({ score }) => encodeScore(score),
   }
-  return storing(key, result, event, notify)
+  return storeResultWrite(key, result, event, notify)
 }

@@ -3,7 +3,7 @@ import {
   incrementScore,
   removePart,
   scoreAt,
-  scoreOf,
+  mergeScores,
   setScore,
 } from '../../../core/data-types/index.ts'
 import type { Ranked } from '../../../core/data-types/index.ts'
@@ -12,14 +12,14 @@ import type { ReadView } from '../../db/read-view.ts'
 import { existsWithType } from '../../db/values.ts'
 import { randomRanked } from '../../db/results.ts'
 import type { Notify } from '../../pubsub/keyspace-events.ts'
-import { aggregate, Failure } from '../../resp/reply.ts'
+import { aggregateReply, Failure } from '../../resp/reply.ts'
 import type { Reply } from '../../resp/reply.ts'
 import { SYNTAX } from '../arguments.ts'
 import type { Arguments } from '../arguments.ts'
 import { scanEntries } from '../collections.ts'
 import { read, scanCommand, write } from '../command.ts'
 import type { Commands, ReadCommand, Write, WriteCommand } from '../command.ts'
-import { notifyRemoval, popCount, popping, multiPopCommand, ranksAt } from './ranks.ts'
+import { notifyRemoval, popCount, createPopStep, multiPopCommand, ranksAt } from './ranks.ts'
 import type { PopEnd } from './ranks.ts'
 import { membersReply, pairOf, scoreArgument, scoreReply } from './scores.ts'
 
@@ -38,7 +38,7 @@ export function flagsOfZadd(args: Arguments): string[] {
   return flags
 }
 
-function additionOf(args: Arguments, ...implied: string[]): Addition {
+function parseZaddArguments(args: Arguments, ...implied: string[]): Addition {
   const given = flagsOfZadd(args)
   const flags = new Set([...implied, ...given])
   let at = 2 + given.length
@@ -99,7 +99,7 @@ function incrementScoreWrite(key: string, { flags, members }: Addition, notify: 
 
 function zadd(arity: number, ...implied: string[]): WriteCommand {
   return write(arity, (args, notify) => {
-    const [key, addition] = [args.keyToWrite(1), additionOf(args, ...implied)]
+    const [key, addition] = [args.keyToWrite(1), parseZaddArguments(args, ...implied)]
     return (addition.flags.has('INCR') ? incrementScoreWrite : addMembersWrite)(
       key,
       addition,
@@ -136,12 +136,12 @@ function pop(end: PopEnd<Reply[]>): WriteCommand {
   return write(-2, (args, notify) => {
     if (args.length > 3) throw new Failure(SYNTAX)
     const [key, count] = [args.keyToWrite(1), popCount(args)]
-    const take = popping(end, key, count ?? 1, notify)
+    const take = createPopStep(end, key, count ?? 1, notify)
     return (txn) => {
       // `flat` takes several times as long.
       const items: Reply[] = []
       for (const pair of take(txn)) items.push(...pair)
-      return count === undefined ? items : aggregate('pairs', items)
+      return count === undefined ? items : aggregateReply('pairs', items)
     }
   })
 }
@@ -175,7 +175,7 @@ export const SORTED_SETS: Commands = {
   zscan: scanCommand(-3, function* (view, args, cursors) {
     return scanEntries(view, args, cursors, 'score', ({ field, value }) => [
       field,
-      formatScore(scoreOf(value)),
+      formatScore(mergeScores(value)),
     ])
   }),
 }

@@ -6,7 +6,7 @@ import FakeTimers from '@sinonjs/fake-timers'
 
 import { runStep } from '../../../../src/cli/act/child.ts'
 import { CompleteReader } from '../../../../src/cli/act/complete-reader.ts'
-import { react } from '../../../../src/cli/act/react.ts'
+import { runOnChanges } from '../../../../src/cli/act/react.ts'
 import { loadTemplate } from '../../../../src/cli/act/template.ts'
 import { View } from '../../../../src/cli/act/view.ts'
 import { ControlClient } from '../../../../src/control/client/client.ts'
@@ -282,7 +282,7 @@ describe('acting on changes', function () {
   it('misses no change that is made during a read of many keys', async () => {
     const keys = Array.from({ length: 40 }, (_, i) => `many/${i + 10}`)
     let readings = 0
-    const reacting = react(client, timing, {
+    const reacting = runOnChanges(client, timing, {
       async read(view) {
         let found = 0
         for (const key of keys) if ((await view.get(bytes(key))) !== undefined) found++
@@ -302,7 +302,7 @@ describe('acting on changes', function () {
         await Promise.all([put('busy', `${i}`), setTimeout(1)])
     })()
     let runs = 0
-    const reacting = react(client, timing, {
+    const reacting = runOnChanges(client, timing, {
       read: (view) => view.get(bytes('busy')),
       act: () => (++runs === 3 ? Promise.reject(ENOUGH) : Promise.resolve('done')),
     })

@@ -1,6 +1,6 @@
 /** What `list` selects, and how it shows keys to people and to programs. */
 import assert from 'node:assert/strict'
-import { prefixOf } from '../../../../src/core/data-types/cells/databases.ts'
+import { databasePrefix } from '../../../../src/core/data-types/cells/databases.ts'
 import { blind, utf8 } from '../../../harness/control.ts'
 import { describeEachMap } from '../../../harness/each-map.ts'
 import { lines, promptAtDaemon, said } from '../../../harness/prompt.ts'
@@ -13,7 +13,7 @@ describeEachMap('list', (served) => {
 
   it('lists a Redis database, and prints its keys as Redis clients wrote them', async () => {
     for (const key of ['a1', 'a2', 'a3', 'b']) {
-      await daemon().put(Buffer.from(prefixOf(15) + key, 'latin1'), utf8('v'))
+      await daemon().put(Buffer.from(databasePrefix(15) + key, 'latin1'), utf8('v'))
     }
     await shows('list --database 15 a', { out: lines('a1', 'a2', 'a3') })
     await shows('list --database 15 --after a1 --limit 1', { out: lines('a2') })

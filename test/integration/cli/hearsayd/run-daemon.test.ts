@@ -6,7 +6,7 @@ import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 
-import { examine } from '../../../../src/cli/commands/doctor.ts'
+import { collectFindings } from '../../../../src/cli/commands/doctor.ts'
 import type { Finding } from '../../../../src/cli/health/doctor.ts'
 import { runDaemon } from '../../../../src/cli/hearsayd/run-daemon.ts'
 import { formatNetworkKey, newNetworkKey } from '../../../../src/config/key-file.ts'
@@ -86,7 +86,9 @@ describe('a run of hearsayd', () => {
     process.argv.push('--config', file, '--log-level', 'info')
     let findings: Finding[] = []
     await serve(async () => {
-      findings = await examine(new ControlClient({ socketPath: path.join(data, 'hearsay.sock') }))
+      findings = await collectFindings(
+        new ControlClient({ socketPath: path.join(data, 'hearsay.sock') }),
+      )
     })
     const { level, msg } = line(
       `"data" in ${file} has no effect, because the variable HEARSAY_DATA`,

@@ -1,7 +1,7 @@
 /** `help` finds commands, topics and error codes. */
 import assert from 'node:assert/strict'
 import { TOPICS, topicText } from '../../../../src/cli/topics/index.ts'
-import { definitions } from '../../../../src/cli/topics/layout.ts'
+import { formatDefinitions } from '../../../../src/cli/topics/layout.ts'
 import { prompt, said } from '../../../harness/prompt.ts'
 import { printed } from '../../../harness/typing.ts'
 
@@ -90,7 +90,7 @@ describe('help', () => {
 
   it('wraps lines at 80 columns, and never splits a word', () => {
     const [long, fitting] = ['x'.repeat(90), 'y'.repeat(72)]
-    assert.deepEqual(definitions([['TERM', `${long} ${fitting} a b c`]]).split('\n'), [
+    assert.deepEqual(formatDefinitions([['TERM', `${long} ${fitting} a b c`]]).split('\n'), [
       '  TERM',
       `      ${long}`,
       `      ${fitting} a`,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 
 import { statusText } from '../../../../src/cli/health/status-text.ts'
-import { formatByteSize, span } from '../../../../src/text/quantities.ts'
+import { formatByteSize, formatTimeSpan } from '../../../../src/text/quantities.ts'
 import type { PeerStatus, Status } from '../../../../src/api/daemon.ts'
 import type { Member } from '../../../../src/api/membership.ts'
 import {
@@ -338,7 +338,7 @@ describe('human-readable formatting of', () => {
       [50 * HOUR_MS, '2d 2h'],
       [-5, '0ms'],
     ] as const
-    for (const [ms, words] of cases) assert.equal(span(ms), words)
+    for (const [ms, words] of cases) assert.equal(formatTimeSpan(ms), words)
   })
 
   it('byte sizes', () => {

@@ -25,8 +25,8 @@ describe('messages to the service manager', () => {
   })
 
   async function ready(env: NodeJS.ProcessEnv = WATCHED): Promise<ServiceManager> {
-    const manager = ServiceManager.of({ NOTIFY_SOCKET: 'notify', ...env }, log.logger)!
-    await manager.ready(() => ailment ?? 'well')
+    const manager = ServiceManager.fromEnvironment({ NOTIFY_SOCKET: 'notify', ...env }, log.logger)!
+    await manager.notifyReady(() => ailment ?? 'well')
     assert.deepEqual(shell.take(), ['well | READY=1'])
     return manager
   }
@@ -41,7 +41,7 @@ describe('messages to the service manager', () => {
 
   it('are not sent without NOTIFY_SOCKET', () => {
     for (const env of [{}, { NOTIFY_SOCKET: '' }])
-      assert.equal(ServiceManager.of(env, log.logger), undefined)
+      assert.equal(ServiceManager.fromEnvironment(env, log.logger), undefined)
   })
 
   const cases: [what: string, NodeJS.ProcessEnv, everyMs: number, message: string][] = [
@@ -74,7 +74,7 @@ describe('messages to the service manager', () => {
   })
 
   it('end when the daemon stops', async () => {
-    await (await ready()).stopping()
+    await (await ready()).notifyStopping()
     ailment = 'the store is closed'
     assert.deepEqual(await heardIn(5_000), ['stopping | STOPPING=1'])
     assert.ok(shell.stdin.writableEnded, 'the shell still waits for messages')
@@ -89,7 +89,7 @@ describe('messages to the service manager', () => {
     shell.exitCode = 0
     await heardIn(1_000)
     shell.exitCode = 1
-    await manager.stopping()
+    await manager.notifyStopping()
     assert.deepEqual(logged(), ['NOTIFY_FAILED', 'NOTIFY_FAILED'])
   })
 
@@ -107,7 +107,7 @@ describe('messages to the service manager', () => {
       await setImmediate()
       assert.deepEqual(logged(), ['NOTIFY_FAILED'])
       assert.deepEqual(await heardIn(5_000), [])
-      await manager.stopping()
+      await manager.notifyStopping()
     })
   }
 })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { stripVTControlCharacters } from 'node:util'
 
-import { welcome } from '../../../../src/cli/hearsayd/welcome.ts'
+import { welcomeText } from '../../../../src/cli/hearsayd/welcome.ts'
 import { defaultConfig } from '../../../../src/config/config.ts'
 import { pretendFiles, useReplacements } from '../../../harness/replacements.ts'
 import { status } from '../../../harness/status-fixture.ts'
@@ -16,7 +16,7 @@ describe('the welcome text of a daemon', () => {
 
   it('without a network key, shows how to restart with one and the same arguments', () => {
     const typed = ['--data', 'my data', '--listen', '/ip4/127.0.0.1/tcp/4001', '--name=a']
-    const text = welcome(defaultConfig('/tmp/x'), local, typed)
+    const text = welcomeText(defaultConfig('/tmp/x'), local, typed)
     assert.match(text, /needs a network key.*\n\n {2}\S*hearsay network-key > fleet\.key\n/)
     assert.match(
       text,
@@ -26,14 +26,14 @@ describe('the welcome text of a daemon', () => {
 
   it('with a key but only a loopback address, shows how to become reachable', () => {
     const config = { ...defaultConfig('/tmp/x'), networkKey: '/etc/fleet.key' }
-    const text = welcome(config, { ...status, addresses: [LOOPBACK] }, ['--network-key', 'f'])
+    const text = welcomeText(config, { ...status, addresses: [LOOPBACK] }, ['--network-key', 'f'])
     assert.match(text, /cannot reach this daemon: it listens on \/ip4\/127\.0\.0\.1\/tcp\/0\. /)
     assert.match(text, /hearsayd --network-key f --listen \/ip4\/0\.0\.0\.0\/tcp\/4001\n/)
   })
 
   it('shows the command for another machine if the daemon is reachable', () => {
     const config = { ...defaultConfig('/tmp/x'), networkKey: '/etc/hearsay/fleet.key' }
-    const text = welcome(config, { ...status, addresses: [LOOPBACK, LAN] }, [])
+    const text = welcomeText(config, { ...status, addresses: [LOOPBACK, LAN] }, [])
     assert.match(text, /On another machine, with a copy of \/etc\/hearsay\/fleet\.key:\n/)
     const command = `  hearsayd --network-key fleet.key --listen /ip4/0.0.0.0/tcp/4001 --bootstrap ${LAN}\n`
     assert.ok(text.includes(command), text)
@@ -43,7 +43,7 @@ describe('the welcome text of a daemon', () => {
     replace(process, 'argv', ['node', '/usr/bin/hearsayd'])
     replace(process, 'env', { PATH: '/usr/bin', HEARSAY_DATA: '/srv/x' })
     const config = { ...defaultConfig('/srv/x'), networkKey: '/etc/fleet.key' }
-    const text = welcome(config, { ...status, addresses: [LOOPBACK, LAN] })
+    const text = welcomeText(config, { ...status, addresses: [LOOPBACK, LAN] })
     assert.equal(
       stripVTControlCharacters(text).split('\nOn another machine')[0],
       `
@@ -68,7 +68,7 @@ In another terminal:
   it('needs no --socket with the default settings', () => {
     const config = defaultConfig()
     pretendFiles(replace, { [config.socket.path]: true })
-    const text = welcome(config, local, [])
+    const text = welcomeText(config, local, [])
     assert.match(text, /hearsay'? put greeting hello\n/)
     assert.match(text, /cluster {2}local: no network key/)
   })

@@ -1,7 +1,7 @@
 /** Frames of `hearsay top`. */
 import assert from 'node:assert/strict'
 
-import { frame } from '../../../../src/cli/top/frame.ts'
+import { renderFrame } from '../../../../src/cli/top/frame.ts'
 import type { Sample } from '../../../../src/cli/top/frame.ts'
 import { emptyRepairResult } from '../../../../src/core/anti-entropy/receipt.ts'
 import type { PeerStatus, Status } from '../../../../src/api/daemon.ts'
@@ -27,7 +27,13 @@ function draw(
   before?: Sample,
   size: { columns?: number; rows?: number } = {},
 ): string[] {
-  return frame(now, before, { columns: 80, rows: 24, style: plain, footer: 'q ends', ...size })
+  return renderFrame(now, before, {
+    columns: 80,
+    rows: 24,
+    style: plain,
+    footer: 'q ends',
+    ...size,
+  })
 }
 
 const peerStatus = (name: string, changes: Partial<PeerStatus> = {}): PeerStatus => ({
@@ -199,7 +205,7 @@ describe('a frame of top', () => {
   for (const [what, one, row] of rows) {
     it(`shows a peer that ${what}`, () => {
       const options = { columns: 80, rows: 24, style: tagged, footer: '' }
-      const lines = frame(sample({ peers: [one] }), undefined, options)
+      const lines = renderFrame(sample({ peers: [one] }), undefined, options)
       assert.equal(lines.at(-2)?.replaceAll(/ {2,}/g, '|'), row)
     })
   }

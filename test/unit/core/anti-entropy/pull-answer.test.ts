@@ -55,7 +55,7 @@ function randomDot(random: Seeded): Dot {
   return { actor: random.pick(ACTORS), counter: random.int(1, COUNTERS) }
 }
 
-/** What an asker has: some intervals of some actors. */
+/** What an initiator has: some intervals of some actors. */
 function randomContext(random: Seeded): Map<string, Intervals> {
   const context = new Map<string, Intervals>()
   for (const actor of random.some(ACTORS, random.int(0, ACTORS.length))) {

@@ -1,7 +1,7 @@
 /** Which peer gets the next chunk. */
 import assert from 'node:assert/strict'
 
-import type { Answerer } from '../../../../src/core/anti-entropy/answerer.ts'
+import type { Responder } from '../../../../src/core/anti-entropy/responder.ts'
 import { TokenBucket } from '../../../../src/core/anti-entropy/pull/token-bucket.ts'
 import { PullScheduler } from '../../../../src/core/anti-entropy/pull/pull-scheduler.ts'
 import { SETTINGS } from '../../../harness/fleet.ts'
@@ -11,7 +11,7 @@ const KEYS = 10
 const SESSIONS_MAX = 4
 
 /** Every peer that pulls from it asks again as soon as it has its answer. */
-function newAnswerer(name: string, served: string[], chunks = Infinity, keys = KEYS): Answerer {
+function newResponder(name: string, served: string[], chunks = Infinity, keys = KEYS): Responder {
   let left = chunks
   const one = {
     lastTurn: 0,
@@ -26,7 +26,7 @@ function newAnswerer(name: string, served: string[], chunks = Infinity, keys = K
       return { bytes: CHUNK_BYTES, keys }
     },
   }
-  return one as unknown as Answerer
+  return one as unknown as Responder
 }
 
 function budgetOf(bytesPerSecond: number): TokenBucket {
@@ -36,8 +36,8 @@ function budgetOf(bytesPerSecond: number): TokenBucket {
 describe('core: the pull scheduler', () => {
   it('serves peers round-robin, even when the token bucket is always empty (seed 756905)', () => {
     const served: string[] = []
-    const answerers = ['a', 'b', 'c'].map((name) => newAnswerer(name, served))
-    const scheduler = new PullScheduler(budgetOf(CHUNK_BYTES / 2), SESSIONS_MAX, () => answerers)
+    const responders = ['a', 'b', 'c'].map((name) => newResponder(name, served))
+    const scheduler = new PullScheduler(budgetOf(CHUNK_BYTES / 2), SESSIONS_MAX, () => responders)
     for (let mono = 0; served.length < 9; mono = scheduler.deadline()) scheduler.serve(mono)
     assert.equal(served.join(''), 'abcabcabc')
   })
@@ -45,7 +45,7 @@ describe('core: the pull scheduler', () => {
   it('sends one chunk per call, and schedules the next immediately', () => {
     const served: string[] = []
     const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => [
-      newAnswerer('a', served),
+      newResponder('a', served),
     ])
     scheduler.serve(5)
     assert.equal(served.length, 1)
@@ -53,7 +53,7 @@ describe('core: the pull scheduler', () => {
   })
 
   it('pauses between chunks while local clients are active', () => {
-    const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => [newAnswerer('a', [])])
+    const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => [newResponder('a', [])])
     const pauseAt = (mono: number): number => {
       scheduler.serve(mono)
       return scheduler.deadline() - mono
@@ -68,8 +68,8 @@ describe('core: the pull scheduler', () => {
 
   it('pauses longer after a chunk with more keys while clients are active', () => {
     const pauseAfter = (keys: number): number => {
-      const answerers = [newAnswerer('a', [], 1, keys), newAnswerer('b', [])]
-      const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => answerers)
+      const responders = [newResponder('a', [], 1, keys), newResponder('b', [])]
+      const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => responders)
       scheduler.noteClient(1_000)
       scheduler.serve(1_000)
       return scheduler.deadline() - 1_000
@@ -80,8 +80,8 @@ describe('core: the pull scheduler', () => {
 
   it('schedules nothing when no pull is pending', () => {
     const served: string[] = []
-    const answerers = [newAnswerer('a', served, 2)]
-    const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => answerers)
+    const responders = [newResponder('a', served, 2)]
+    const scheduler = new PullScheduler(budgetOf(1e9), SESSIONS_MAX, () => responders)
     for (let call = 0; call < 3; call++) scheduler.serve(0)
     assert.equal(served.length, 2)
     assert.equal(scheduler.deadline(), Infinity)
@@ -89,12 +89,12 @@ describe('core: the pull scheduler', () => {
 
   it('admits only as many pulls as it can serve before they time out, while the token bucket is in debt', () => {
     const budget = budgetOf(CHUNK_BYTES / 2)
-    const answerers: Answerer[] = []
-    const scheduler = new PullScheduler(budget, SESSIONS_MAX, () => answerers)
+    const responders: Responder[] = []
+    const scheduler = new PullScheduler(budget, SESSIONS_MAX, () => responders)
     const pulls = (): number => {
-      answerers.length = 0
-      while (scheduler.mayBegin(0)) answerers.push(newAnswerer('a', []))
-      return answerers.length
+      responders.length = 0
+      while (scheduler.mayBegin(0)) responders.push(newResponder('a', []))
+      return responders.length
     }
     assert.equal(pulls(), SESSIONS_MAX)
     budget.spend(1e9)

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { hashPrefix, makeRegister } from '../../../../src/core/map/item.ts'
 import type { Item } from '../../../../src/core/map/item.ts'
-import { nextClaims } from '../../../../src/core/anti-entropy/ranges/ranges.ts'
+import { processRangeResponse } from '../../../../src/core/anti-entropy/ranges/ranges.ts'
 import type { Candidates, RangeClaim } from '../../../../src/core/anti-entropy/ranges/ranges.ts'
 import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
 import { boundAt, Replica } from '../../../../src/core/map/replica.ts'
@@ -40,7 +40,7 @@ describe('range reconciliation, when the initiator has far more items in a range
     const found: Candidates = { keys: new Set(), dots: [], partial: false }
     let looked = 0
     const mayBeRemoved = (): boolean => ++looked > 0
-    nextClaims(replica, answer, found, mayBeRemoved, SIZES, session)
+    processRangeResponse(replica, answer, found, mayBeRemoved, SIZES, session)
     return { ...found, looked }
   }
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import fc from 'fast-check'
 import { fromBinary } from '../../../../src/core/dots/bytes.ts'
 import {
-  includes,
+  coversAllShards,
   mergeShards,
   shardId,
   NO_SHARDS,
@@ -93,8 +93,8 @@ describe('the join of counter shards', () => {
     fc.assert(
       fc.property(shards, shards, (a, b) => {
         const both = mergeShards(a, b)
-        assert.ok(includes(both, a) && includes(both, b))
-        if (includes(a, b)) assert.deepEqual(shown(both), shown(a))
+        assert.ok(coversAllShards(both, a) && coversAllShards(both, b))
+        if (coversAllShards(a, b)) assert.deepEqual(shown(both), shown(a))
       }),
       { seed: 2, numRuns: 2_000 },
     )

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { cellName } from '../../../../src/core/data-types/cells/cells.ts'
 import {
-  bytesOf,
-  countsOf,
+  cellValueBytes,
+  decodeItemCounts,
   entriesOf,
-  kindOf,
+  visibleKeyType,
   readCell,
-  viewOf,
+  createCommittedView,
 } from '../../../../src/core/data-types/read/reading.ts'
 import { keyTtlOf } from '../../../../src/core/data-types/cells/ttl-cell.ts'
 import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
@@ -31,7 +31,7 @@ const MINUTE_MS = 60_000
 
 function valueOf(fleet: SimCluster, node: SimNode, name = KEY): string | undefined {
   const cell = readCell(node.live.replica.siblings(name), fleet.now(node).wall)
-  return cell && Buffer.from(bytesOf(cell)).toString()
+  return cell && Buffer.from(cellValueBytes(cell)).toString()
 }
 
 function agree(fleet: SimCluster): void {
@@ -104,7 +104,7 @@ describe('a counter', () => {
     }
     assert.equal(valueOf(fleet, node), '200')
     const items = node.live.replica.siblings(KEY)
-    const shards = items.map((item) => countsOf(item).plus.size)
+    const shards = items.map((item) => decodeItemCounts(item).plus.size)
     assert.ok(
       items.length === 1 && shards[0]! <= 42,
       `${items.length} items, ${shards.join()} lanes`,
@@ -147,7 +147,7 @@ describe('a counter incremented before the clock is verified', () => {
       fleet.restart(node)
     }
     assert.equal(valueOf(fleet, node), '100')
-    const shards = node.live.replica.siblings(KEY).map((item) => countsOf(item).plus.size)
+    const shards = node.live.replica.siblings(KEY).map((item) => decodeItemCounts(item).plus.size)
     assert.ok(shards.length === 1 && shards[0]! <= 12, `${shards.join()} lanes`)
   })
 
@@ -185,7 +185,7 @@ describe('a key with a TTL', () => {
     fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 60 * MINUTE_MS, {}))
     fleet.pass(1_000)
     fleet.heal()
-    const until = (): number => keyTtlOf(viewOf(b.live.replica), KEY)?.until ?? 0
+    const until = (): number => keyTtlOf(createCommittedView(b.live.replica), KEY)?.until ?? 0
     assert.ok(fleet.until(() => until() === wall + 60 * MINUTE_MS, MINUTE_MS))
     fleet.crash(b, b.disk.batches)
     fleet.restart(b)
@@ -215,7 +215,10 @@ describe('a key with a TTL', () => {
     fleet.pass(20 * MINUTE_MS)
     assert.equal(told.length, 1)
     assert.ok(Math.abs(told[0]! - until) < 1_000)
-    assert.equal(kindOf(viewOf(a.live.replica), KEY, fleet.now(a).wall), undefined)
+    assert.equal(
+      visibleKeyType(createCommittedView(a.live.replica), KEY, fleet.now(a).wall),
+      undefined,
+    )
   })
 
   it('expires completely, including fields added concurrently with the TTL', () => {
@@ -241,7 +244,7 @@ describe('a very large set or hash', () => {
       for (const member of members) addMember(txn, KEY, member)
     })
     agree(fleet)
-    const view = viewOf(b.live.replica)
+    const view = createCommittedView(b.live.replica)
     assert.equal([...entriesOf(view, KEY, 'm', fleet.now(b).wall)].length, members.length)
     const heads = a.live.actor
     assert.ok(heads !== undefined)
@@ -278,7 +281,7 @@ describe('a very large set or hash', () => {
       }
       fleet.command(node, (txn) => addMember(txn, KEY, node.id))
       fleet.pass(1_000)
-      const shown = [...entriesOf(viewOf(replica), KEY, 'm', fleet.now(node).wall)]
+      const shown = [...entriesOf(createCommittedView(replica), KEY, 'm', fleet.now(node).wall)]
       assert.ok(shown.length < 4)
       assert.ok(reads < 100, `${reads} reads`)
     }
@@ -305,7 +308,10 @@ describe('a very large set or hash', () => {
     agree(fleet)
     assert.equal(done.length, 1)
     for (const node of [a, b]) {
-      assert.equal(kindOf(viewOf(node.live.replica), KEY, fleet.now(node).wall), undefined)
+      assert.equal(
+        visibleKeyType(createCommittedView(node.live.replica), KEY, fleet.now(node).wall),
+        undefined,
+      )
     }
   })
 

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { RETENTION_MS } from '../../../../src/core/data-types/counter/shards.ts'
 import {
-  bytesOf,
+  cellValueBytes,
   readCellOf,
   removePart,
   removeKey,
   setString,
-  viewOf,
+  createCommittedView,
 } from '../../../../src/core/data-types/index.ts'
 import type { Command } from '../../../../src/core/data-types/index.ts'
 import { increment, incrementFloat } from '../../../../src/core/data-types/types/counter.ts'
@@ -43,7 +43,9 @@ function after({ before = () => undefined, one, other, isOld = false }: Race): [
 
 function valueAfter(race: Race): string {
   const [node, wall] = after(race)
-  return toBinary(bytesOf(readCellOf(viewOf(node.live.replica), 'k', 'k', wall)!))
+  return toBinary(
+    cellValueBytes(readCellOf(createCommittedView(node.live.replica), 'k', 'k', wall)!),
+  )
 }
 
 describe('a SET of a decimal concurrent with an integer increment', () => {
@@ -84,7 +86,7 @@ describe('sorted set ranks', () => {
       other: (txn) => incrementScore(txn, 'z', 'm', 1),
     })
     for (const at of [wall, wall + 2 * RETENTION_MS, wall]) {
-      checkRanks(viewOf(node.live.replica), 'z', 'score', at)
+      checkRanks(createCommittedView(node.live.replica), 'z', 'score', at)
     }
   })
 })

@@ -7,11 +7,11 @@ import { cellName } from '../../../../src/core/data-types/cells/cells.ts'
 import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
 import { Operations } from '../../../../src/core/data-types/write/operations.ts'
 import {
-  bytesOf,
+  cellValueBytes,
   entriesOf,
-  kindOf,
+  visibleKeyType,
   readCellOf,
-  viewOf,
+  createCommittedView,
 } from '../../../../src/core/data-types/read/reading.ts'
 import { readVisibleValues } from '../../../../src/core/data-types/read/shown.ts'
 import {
@@ -32,7 +32,7 @@ const KEY = binary('online')
 const MINUTE_MS = 60_000
 
 function membersOf(fleet: SimCluster, node: SimNode): string[] {
-  const entries = entriesOf(viewOf(node.live.replica), KEY, 'm', fleet.now(node).wall)
+  const entries = entriesOf(createCommittedView(node.live.replica), KEY, 'm', fleet.now(node).wall)
   return Array.from(entries, ({ field }) => field)
 }
 
@@ -163,8 +163,8 @@ describe('a key that expires on one side of a partition, and is extended on the 
         fleet.pass(40 * MINUTE_MS)
         for (const node of [a, b]) {
           const { wall: now } = fleet.now(node)
-          const shown = readCellOf(viewOf(node.live.replica), KEY, KEY, now)
-          assert.deepEqual(shown && bytesOf(shown), new Uint8Array(value))
+          const shown = readCellOf(createCommittedView(node.live.replica), KEY, KEY, now)
+          assert.deepEqual(shown && cellValueBytes(shown), new Uint8Array(value))
         }
       })
     }
@@ -241,7 +241,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     agree(fleet)
     for (const node of [a, b]) {
       const { wall: now } = fleet.now(node)
-      assert.equal(readCellOf(viewOf(node.live.replica), KEY, KEY, now)?.number, 7n)
+      assert.equal(readCellOf(createCommittedView(node.live.replica), KEY, KEY, now)?.number, 7n)
     }
   })
 
@@ -257,7 +257,9 @@ describe('a key that expires on one side of a partition, and is extended on the 
       fleet.command(b, (txn) => setExpiry(txn, KEY, wall + 4 * MINUTE_MS, {}))
       fleet.pass(minutes * MINUTE_MS)
       const kinds = (): unknown[] =>
-        fleet.nodes.map((node) => kindOf(viewOf(node.live.replica), KEY, fleet.now(node).wall))
+        fleet.nodes.map((node) =>
+          visibleKeyType(createCommittedView(node.live.replica), KEY, fleet.now(node).wall),
+        )
       assert.deepEqual(kinds(), ['set', undefined])
       fleet.heal()
       agree(fleet)
@@ -320,7 +322,10 @@ describe('a key that has expired', () => {
       fleet.pass(1_000)
       const [{ actor, counter }] = node.live.replica.siblings(KEY) as [Item]
       assert.deepEqual(write.results({ dots: [], removed: [] })[0]?.dot, { actor, counter })
-      assert.equal(kindOf(viewOf(node.live.replica), KEY, fleet.now(node).wall), 'string')
+      assert.equal(
+        visibleKeyType(createCommittedView(node.live.replica), KEY, fleet.now(node).wall),
+        'string',
+      )
     })
   }
 

@@ -6,7 +6,7 @@ import {
   countKeys,
   increment,
   keysIn,
-  prefixOf,
+  databasePrefix,
   RefusedWrite,
   removeKey,
   removePart,
@@ -27,7 +27,7 @@ const NOW = 1_800_000_000_000
 const VALUE = Buffer.from('1')
 const ALL = { prefix: '', from: '', before: '\u0100' }
 const NAMES = ['\0', '\0a', '\x01', 'a', 'a\0', 'ab', 'b', '\xff']
-const KEYS = [...NAMES, ...NAMES.slice(2, 6).map((name) => prefixOf(3) + name)]
+const KEYS = [...NAMES, ...NAMES.slice(2, 6).map((name) => databasePrefix(3) + name)]
 
 type Write = (txn: WriteTransaction, key: string) => unknown
 
@@ -96,7 +96,7 @@ describe('the count of a range of keys', () => {
         for (let step = 0; step < 80; step++) {
           world.write(pick(WRITES), pick(KEYS))
           const replica = step % 8 === 0 ? world.reloaded() : world.replica
-          const prefix = pick(['', prefixOf(3)])
+          const prefix = pick(['', databasePrefix(3)])
           const [from, before] = [prefix + pick(NAMES), prefix + pick(NAMES)]
           const wall = NOW + pick([0, 999, 1_000, 2_000])
           for (const part of [{ prefix }, { prefix: from }, { prefix, from, before }, { before }]) {

@@ -1,9 +1,9 @@
 /** Concurrent pushes are ordered by time, also after a push from a clock that was ahead (K15). */
 import assert from 'node:assert/strict'
-import { viewOf } from '../../../../src/core/data-types/cells/map-view.ts'
-import { ranksOf } from '../../../../src/core/data-types/read/ordered.ts'
+import { createCommittedView } from '../../../../src/core/data-types/cells/map-view.ts'
+import { getRankIndex } from '../../../../src/core/data-types/read/ordered.ts'
 import { elementAt, pushElements, trimList } from '../../../../src/core/data-types/types/list.ts'
-import { attempt } from '../../../../src/core/data-types/write/attempt.ts'
+import { runCommandStep } from '../../../../src/core/data-types/write/attempt.ts'
 import type { Command } from '../../../../src/core/data-types/write/transaction.ts'
 import { fromBinary, toBinary } from '../../../../src/core/dots/bytes.ts'
 import type { Writer } from '../../../../src/core/dots/writer.ts'
@@ -31,7 +31,7 @@ for (const end of ['left', 'right'] as const) {
         const change = new Change(this.replica, wall)
         const clock = { wall, latestWall: wall, clockInDoubt: false }
         const host = { change, writer: this.#writer, hash, limits: SETTINGS.limits, isWhole: false }
-        assert.ok('isDone' in attempt({ ...host, ...clock }, command))
+        assert.ok('isDone' in runCommandStep({ ...host, ...clock }, command))
         change.apply()
       }
 
@@ -51,8 +51,8 @@ for (const end of ['left', 'right'] as const) {
 
       /** The oldest first. */
       get feed(): string {
-        const view = viewOf(this.replica)
-        const ranks = ranksOf(view, 'feed', 'list', START_WALL_MS)
+        const view = createCommittedView(this.replica)
+        const ranks = getRankIndex(view, 'feed', 'list', START_WALL_MS)
         const parts = ranks.slice(0, ranks.size)
         const values = parts.map((part) => toBinary(elementAt(view, 'feed', part, START_WALL_MS)!))
         return (end === 'left' ? values.reverse() : values).join(' ')

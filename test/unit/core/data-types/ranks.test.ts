@@ -3,11 +3,11 @@
  * rejected write.
  */
 import fc from 'fast-check'
-import { viewOf } from '../../../../src/core/data-types/cells/map-view.ts'
+import { createCommittedView } from '../../../../src/core/data-types/cells/map-view.ts'
 import type { MapView } from '../../../../src/core/data-types/cells/map-view.ts'
 import { popElement, pushElements, trimList } from '../../../../src/core/data-types/types/list.ts'
 import { incrementScore, setScore } from '../../../../src/core/data-types/types/sorted-set.ts'
-import { attempt } from '../../../../src/core/data-types/write/attempt.ts'
+import { runCommandStep } from '../../../../src/core/data-types/write/attempt.ts'
 import {
   removePart,
   removeKey,
@@ -91,7 +91,7 @@ describe('the rank index', () => {
           isWhole: true,
         }
         for (const { writes, isRefused } of transactions) {
-          attempt(host, (txn) => {
+          runCommandStep(host, (txn) => {
             for (const [one, isChecked] of writes) {
               one(txn)
               if (isChecked) check(txn, wall)
@@ -99,11 +99,11 @@ describe('the rank index', () => {
             if (isRefused) throw new RefusedWrite('BAD_ARGUMENT', 'refused')
           })
         }
-        if (isRead) check(viewOf(replica), wall)
+        if (isRead) check(createCommittedView(replica), wall)
         if (!fails) change.apply()
         wall += passMs
       }
-      check(viewOf(replica), wall)
+      check(createCommittedView(replica), wall)
     })
     fc.assert(property, { seed: 1, numRuns: 150 })
   })

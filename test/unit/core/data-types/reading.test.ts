@@ -2,7 +2,11 @@
 import assert from 'node:assert/strict'
 import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
 import { RefusedWrite } from '../../../../src/core/data-types/write/refusals.ts'
-import { entriesInOrder, entriesOf, kindOf } from '../../../../src/core/data-types/read/reading.ts'
+import {
+  entriesInOrder,
+  entriesOf,
+  visibleKeyType,
+} from '../../../../src/core/data-types/read/reading.ts'
 import {
   addMember,
   removePart,
@@ -94,7 +98,7 @@ describe('the type of a key', () => {
       else if (random.chance(0.1)) setExpiry(txn, KEY, txn.wall + 100 * LIFE_MS, {})
       else removePart(txn, KEY, 'm', member)
       const isThere = entriesOf(txn, KEY, 'm', txn.wall).next().done !== true
-      const kind = kindOf(txn, KEY, txn.wall)
+      const kind = visibleKeyType(txn, KEY, txn.wall)
       assert.equal(kind, isThere ? 'set' : undefined)
       seen.add(kind)
     }

@@ -1,7 +1,7 @@
 /** Keys whose TTL is refreshed repeatedly, like sessions and rate limits. */
 import assert from 'node:assert/strict'
 import type { WriteTransaction } from '../../../../src/core/data-types/write/transaction.ts'
-import { entriesOf, viewOf } from '../../../../src/core/data-types/read/reading.ts'
+import { entriesOf, createCommittedView } from '../../../../src/core/data-types/read/reading.ts'
 import {
   addMember,
   increment,
@@ -25,7 +25,7 @@ function expire(fleet: SimCluster, node: SimNode, key: string, ms: number): void
 }
 
 function membersOf(fleet: SimCluster, node: SimNode): string[] {
-  const entries = entriesOf(viewOf(node.live.replica), KEY, 'm', fleet.now(node).wall)
+  const entries = entriesOf(createCommittedView(node.live.replica), KEY, 'm', fleet.now(node).wall)
   return Array.from(entries, ({ field }) => field)
 }
 

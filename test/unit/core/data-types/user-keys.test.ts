@@ -7,9 +7,9 @@ import type { KeyKind } from '../../../../src/core/data-types/read/reading.ts'
 import {
   entriesOf,
   isTombstone,
-  kindOf,
+  visibleKeyType,
   readCellOf,
-  viewOf,
+  createCommittedView,
 } from '../../../../src/core/data-types/read/reading.ts'
 import { readVisibleValues } from '../../../../src/core/data-types/read/shown.ts'
 import { DATABASES } from '../../../../src/core/data-types/cells/databases.ts'
@@ -102,7 +102,7 @@ describe('user keys', () => {
         try {
           world.do((txn) => {
             command(txn, key, part)
-            assert.equal(kindOf(txn, key, NOW), naiveKind(txn, key), `seed ${seed}`)
+            assert.equal(visibleKeyType(txn, key, NOW), naiveKind(txn, key), `seed ${seed}`)
           })
         } catch (error) {
           assert.equal((error as { refusal: { code: string } }).refusal.code, 'WRONG_KIND')
@@ -120,7 +120,7 @@ describe('user keys', () => {
         for (const key of keys) {
           for (const tag of ['f', 'm'] as const) {
             for (const wall of [NOW, NOW + 1_499, NOW + 1_500, NOW + RETENTION_MS, NOW]) {
-              const entries = [...entriesOf(viewOf(replica), key, tag, wall)]
+              const entries = [...entriesOf(createCommittedView(replica), key, tag, wall)]
               assert.equal(sizeOfKey(replica, key, tag, wall), entries.length, `seed ${seed}`)
             }
           }
@@ -167,12 +167,12 @@ describe('user keys', () => {
       ['gone', undefined],
       ['there', 'hash'],
     ] as const) {
-      assert.equal(kindOf(viewOf(world.replica), key, NOW), kind)
-      world.do((txn) => assert.equal(kindOf(txn, key, NOW), kind))
+      assert.equal(visibleKeyType(createCommittedView(world.replica), key, NOW), kind)
+      world.do((txn) => assert.equal(visibleKeyType(txn, key, NOW), kind))
       // Each of these sees the ones before it in the same write.
       world.do((txn) => {
         for (const field of ['x', 'y', 'z']) increment(txn, key, 1n, field)
-        assert.equal(kindOf(txn, key, NOW), 'hash')
+        assert.equal(visibleKeyType(txn, key, NOW), 'hash')
       })
     }
     assert.ok(reads < 100, `${reads} cells were read`)

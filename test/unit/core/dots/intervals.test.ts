@@ -96,10 +96,10 @@ describe('intervals', () => {
           set.addRange(from, from + more)
           for (let n = from; n <= from + more; n++) members.add(n)
         }
-        same(set.missingOf(other), new Set([...membersOf(other)].filter((n) => !members.has(n))))
+        same(set.findMissing(other), new Set([...membersOf(other)].filter((n) => !members.has(n))))
         assert.equal(set.head, Math.max(...members))
         same(set.all, members)
-        same(set.missingOf(other), new Set([...membersOf(other)].filter((n) => !members.has(n))))
+        same(set.findMissing(other), new Set([...membersOf(other)].filter((n) => !members.has(n))))
       }),
       { numRuns: 20 },
     )

@@ -10,7 +10,7 @@ import { makeRegister } from '../../../../src/core/map/item.ts'
 import {
   encodeAll,
   encodeBatch,
-  stateAfter,
+  stateIdAfterBatch,
   currentStateId,
 } from '../../../../src/core/map/records/records.ts'
 import { Loader } from '../../../../src/core/map/records/loader.ts'
@@ -70,7 +70,11 @@ class Written {
     this.#meta.clock++
     const batch = encodeBatch(change, this.#meta, hash)
     const { added, removed, mutations, watermarks } = change
-    this.log.write(batch, { added, removed, mutations, renewed, watermarks }, stateAfter(batch))
+    this.log.write(
+      batch,
+      { added, removed, mutations, renewed, watermarks },
+      stateIdAfterBatch(batch),
+    )
     this.disk.write(batch)
     this.disk.sync()
     change.apply()
@@ -218,7 +222,7 @@ describe('the change log', () => {
     const index = new RenewalIndex(renewals)
     for (const [i, renewal] of renewals.entries()) {
       const dots = new Map([[ACTOR, [2 * i + 1, 2 * i + 2]]])
-      assert.deepEqual([...index.from(dots, new Set())], [renewal])
+      assert.deepEqual([...index.findTransitiveRenewals(dots, new Set())], [renewal])
     }
     assert.equal(looks, renewals.length)
   })

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { Change } from '../../../../src/core/map/change.ts'
-import { makeRegister, sizeOf } from '../../../../src/core/map/item.ts'
+import { makeRegister, estimateItemBytes } from '../../../../src/core/map/item.ts'
 import type { Item } from '../../../../src/core/map/item.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
 import { applyDelta } from '../../../../src/core/map/delta.ts'
@@ -65,7 +65,7 @@ describe('the memory bound', () => {
 
   it('tracks the bytes of the items across writes, overwrites, deletes and loading', () => {
     const held = (): Item[] => [...replica.fromDot('', 0)]
-    const sum = (): number => held().reduce((bytes, item) => bytes + sizeOf(item), 0)
+    const sum = (): number => held().reduce((bytes, item) => bytes + estimateItemBytes(item), 0)
     assert.equal(replica.bytes, sum())
     write(put('a', 5), { op: 'delete', key: 'b' }, put('d', 3_000), put('d', 10))
     assert.equal(replica.keys, 3)

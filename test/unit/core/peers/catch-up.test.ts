@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto'
 import { CatchUp } from '../../../../src/core/peers/catch-up.ts'
 import { Context } from '../../../../src/core/dots/context.ts'
 import { Peer } from '../../../../src/core/peers/peer.ts'
-import type { Answerer } from '../../../../src/core/anti-entropy/answerer.ts'
+import type { Responder } from '../../../../src/core/anti-entropy/responder.ts'
 import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
 import { binary, SimCluster } from '../../../harness/fleet.ts'
 import type { SimNode } from '../../../harness/fleet.ts'
@@ -20,7 +20,7 @@ const MINUTE_MS = 60_000
 const hash = (bytes: Uint8Array): Uint8Array => createHash('md5').update(bytes).digest()
 
 function start(): { peers: Map<string, Peer>; peer: Peer; catchUp: CatchUp; context: Context } {
-  const peer = new Peer('them', {} as Answerer, {
+  const peer = new Peer('them', {} as Responder, {
     linkedAt: LINKED_AT,
     nextDigestAt: 0,
     helloBy: 0,
@@ -71,7 +71,7 @@ describe('core: catching up', () => {
     const { peers, peer, catchUp, context } = start()
     peer.noteMissing(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
     peers.delete(peer.id)
-    catchUp.left(peer, context)
+    catchUp.onPeerLeft(peer, context)
     assert.equal(catchUp.isInProgress(context, LINKED_AT), true)
     context.add(ACTOR, [1, 2])
     assert.equal(catchUp.isInProgress(context, LINKED_AT), false)
@@ -93,7 +93,7 @@ describe('core: catching up', () => {
     peer.noteMissing(new Map([[ACTOR, [1, 2]]]), context, { mono: LINKED_AT })
     assert.equal(catchUp.isInProgress(context, later), false)
     peers.delete(peer.id)
-    catchUp.left(peer, context)
+    catchUp.onPeerLeft(peer, context)
     assert.equal(catchUp.isInProgress(context, later), false)
   })
 

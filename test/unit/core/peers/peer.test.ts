@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto'
 
 import { Context } from '../../../../src/core/dots/context.ts'
 import { PERSISTENT_MS, Peer } from '../../../../src/core/peers/peer.ts'
-import type { Answerer } from '../../../../src/core/anti-entropy/answerer.ts'
+import type { Responder } from '../../../../src/core/anti-entropy/responder.ts'
 import type { Comparison, Digest } from '../../../../src/core/anti-entropy/digest.ts'
 
 const INTERVAL_MS = 5_000
@@ -38,7 +38,7 @@ const FILL = 100
 const hash = (bytes: Uint8Array): Uint8Array => createHash('md5').update(bytes).digest()
 
 function newPeer(): Peer {
-  return new Peer('them', {} as Answerer, { linkedAt: 0, nextDigestAt: 0, helloBy: 0 })
+  return new Peer('them', {} as Responder, { linkedAt: 0, nextDigestAt: 0, helloBy: 0 })
 }
 
 describe('core: a peer', () => {

@@ -1,6 +1,6 @@
 /** How a member serves its readers, and how it is protected from them (L5). */
 import assert from 'node:assert/strict'
-import { Answerer } from '../../../../src/core/anti-entropy/answerer.ts'
+import { Responder } from '../../../../src/core/anti-entropy/responder.ts'
 import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
 import type { CoreEffect, CoreEvent } from '../../../../src/core/events.ts'
 import { decodeLink, encodeLink } from '../../../../src/core/wire/link.ts'
@@ -174,10 +174,10 @@ describe('a member with readers', () => {
     }
     member.ticks(2_000, 20)
     const touched = new Set<string>()
-    const before = Object.getOwnPropertyDescriptors(Answerer.prototype)
+    const before = Object.getOwnPropertyDescriptors(Responder.prototype)
     for (const name of ['committed', 'isReadyToSend', 'expiresAt', 'isSilent']) {
       const get = (): unknown => touched.add(name) && (() => undefined)
-      Object.defineProperty(Answerer.prototype, name, { get, configurable: true })
+      Object.defineProperty(Responder.prototype, name, { get, configurable: true })
     }
     try {
       member.handle({ type: 'write', id: 1, mutations: [{ op: 'delete', key: 'k1' }] })
@@ -185,7 +185,7 @@ describe('a member with readers', () => {
       member.ticks(3, 1_000)
       member.engine.deadline()
     } finally {
-      Object.defineProperties(Answerer.prototype, before)
+      Object.defineProperties(Responder.prototype, before)
     }
     assert.deepEqual([member.engine.readerCount, [...touched]], [1_000, []])
   })

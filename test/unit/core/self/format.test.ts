@@ -1,6 +1,6 @@
 /** The switch of a fleet to format 2 (E13), in simulated fleets. */
 import assert from 'node:assert/strict'
-import { prefixOf } from '../../../../src/core/data-types/cells/databases.ts'
+import { databasePrefix } from '../../../../src/core/data-types/cells/databases.ts'
 import { removeKey } from '../../../../src/core/data-types/write/key-writes.ts'
 import { setString } from '../../../../src/core/data-types/types/string.ts'
 import { increment, incrementFloat } from '../../../../src/core/data-types/types/counter.ts'
@@ -13,7 +13,7 @@ import type { SimNode } from '../../../harness/fleet.ts'
 const SETTLE_MS = 5 * 60_000
 const KEYS = ['string', 'lease', 'counter', 'hash', 'set', 'kept']
 
-const LONG_KEY = prefixOf(1) + 'k'.repeat(1024)
+const LONG_KEY = databasePrefix(1) + 'k'.repeat(1024)
 
 const NEW_TYPES: Record<string, Command<unknown>> = {
   'sorted sets': (txn) => setScore(txn, 'new', 'a', 1),

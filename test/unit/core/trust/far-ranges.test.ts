@@ -12,35 +12,38 @@ describe('the guard against implausible dot ranges (R15)', () => {
   it('accepts a range near the known counter', () => {
     const far = new ImplausibleRanges()
     const near = range(1, FAR_DOTS)
-    assert.equal(far.judge(near, 0, 'p', 0).range, near)
-    assert.equal(far.doubted(new Context(hash)), 0)
+    assert.equal(far.evaluateRange(near, 0, 'p', 0).range, near)
+    assert.equal(far.countSuspectActors(new Context(hash)), 0)
   })
 
   it('rejects a far range as a whole, including its plausible part', () => {
     const far = new ImplausibleRanges()
-    assert.deepEqual(far.judge(range(1, 2 ** 40), 0, 'p', 0), { range: undefined, overdue: false })
-    assert.equal(far.judge(range(1, 2 ** 40), 7, 'p', 0).range, undefined)
+    assert.deepEqual(far.evaluateRange(range(1, 2 ** 40), 0, 'p', 0), {
+      range: undefined,
+      overdue: false,
+    })
+    assert.equal(far.evaluateRange(range(1, 2 ** 40), 7, 'p', 0).range, undefined)
     far.observeHead(A, 20)
-    assert.equal(far.judge(range(8, 2 ** 40), 7, 'p', 0).range, undefined)
+    assert.equal(far.evaluateRange(range(8, 2 ** 40), 7, 'p', 0).range, undefined)
     const context = new Context(hash)
-    assert.equal(far.doubted(context), 1)
+    assert.equal(far.countSuspectActors(context), 1)
     context.add(A, [1, 2 ** 40])
-    assert.equal(far.doubted(context), 0)
+    assert.equal(far.countSuspectActors(context), 0)
   })
 
   it('accepts a far range that a second peer confirms, but not a repeat from the first', () => {
     const far = new ImplausibleRanges()
-    far.judge(range(1, 2 ** 30), 0, 'p', 0)
-    assert.equal(far.judge(range(1, 2 ** 30), 0, 'p', 1).range, undefined)
-    assert.deepEqual(far.judge(range(1, 2 ** 30), 0, 'q', 2).range, range(1, 2 ** 30))
-    assert.equal(far.judge(range(1, 2 ** 40), 0, 'q', 3).range, undefined, 'that is more')
+    far.evaluateRange(range(1, 2 ** 30), 0, 'p', 0)
+    assert.equal(far.evaluateRange(range(1, 2 ** 30), 0, 'p', 1).range, undefined)
+    assert.deepEqual(far.evaluateRange(range(1, 2 ** 30), 0, 'q', 2).range, range(1, 2 ** 30))
+    assert.equal(far.evaluateRange(range(1, 2 ** 40), 0, 'q', 3).range, undefined, 'that is more')
   })
 
   it('accepts a far range after a timeout, and flags it as overdue', () => {
     const far = new ImplausibleRanges()
-    far.judge(range(1, 2 ** 30), 0, 'p', 0)
-    assert.equal(far.judge(range(1, 2 ** 30), 0, 'p', FAR_HOLD_MS - 1).range, undefined)
-    assert.deepEqual(far.judge(range(1, 2 ** 30), 0, 'p', FAR_HOLD_MS), {
+    far.evaluateRange(range(1, 2 ** 30), 0, 'p', 0)
+    assert.equal(far.evaluateRange(range(1, 2 ** 30), 0, 'p', FAR_HOLD_MS - 1).range, undefined)
+    assert.deepEqual(far.evaluateRange(range(1, 2 ** 30), 0, 'p', FAR_HOLD_MS), {
       range: range(1, 2 ** 30),
       overdue: true,
     })

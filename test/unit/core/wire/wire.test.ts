@@ -101,7 +101,7 @@ function replayUntil(
   return { fleet, to: fleet.nodes[index]!, from }
 }
 
-/** The end of a session or a link can come at any time. Here the asker waits for the first answer. */
+/** The end of a session or a link can come at any time. Here the initiator waits for the first answer. */
 function withPartings(captured: ReadonlyMap<LinkType, Captured>): Map<LinkType, Captured> {
   const { replay } = captured.get('pullOpen')!
   return new Map([

@@ -3,14 +3,14 @@ import { Big } from 'big.js'
 import type { Delta } from '../../../../../src/core/map/delta.ts'
 import { keyOfCell } from '../../../../../src/core/data-types/cells/cells.ts'
 import {
-  countsOf,
+  decodeItemCounts,
   isVisible,
   readCell,
-  viewOf,
+  createCommittedView,
 } from '../../../../../src/core/data-types/read/reading.ts'
-import { isOver, keyTtlOf } from '../../../../../src/core/data-types/cells/ttl-cell.ts'
+import { isKeyTtlExpired, keyTtlOf } from '../../../../../src/core/data-types/cells/ttl-cell.ts'
 import { mergeCounts } from '../../../../../src/core/data-types/counter/shards.ts'
-import { peerOf } from '../../../../../src/core/dots/dot.ts'
+import { peerHashOfActor } from '../../../../../src/core/dots/dot.ts'
 import type { Shards } from '../../../../../src/core/data-types/counter/shards.ts'
 import { dotToMapKey } from '../../../../../src/core/map/item.ts'
 import type { Item } from '../../../../../src/core/map/item.ts'
@@ -62,7 +62,7 @@ export class Account {
   counted(site: Site, place: Place, by: string): void {
     const { actor, head: counter } = site.writer
     const end = endOf(site, place)
-    const part = countsOf(site.replica.held(actor, counter)!)
+    const part = decodeItemCounts(site.replica.held(actor, counter)!)
     const lane = [...part.plus.values()].find((each) => each.actor === actor && each.at === counter)
     if (lane === undefined) throw new CheckFailure('count', 'an increment is in no lane')
     const { ms } = lane
@@ -108,14 +108,14 @@ export class Account {
    * unless another daemon has made its TTL longer.
    */
   begins(site: Site, key: string): void {
-    const view = viewOf(site.replica)
-    if (!isOver(view, key, site.wall)) return
+    const view = createCommittedView(site.replica)
+    if (!isKeyTtlExpired(view, key, site.wall)) return
     const { until } = keyTtlOf(view, key)!
     for (const one of [...this.#increments, ...this.#adds]) {
       if (one.place.key !== key || !one.isUnaware) continue
       const items = view.siblings(nameOf(one.place))
       const isSeen =
-        'by' in one ? isIn(one, mergeCounts(items.map(countsOf)).plus) : sees(site, one)
+        'by' in one ? isIn(one, mergeCounts(items.map(decodeItemCounts)).plus) : sees(site, one)
       if (isSeen) Object.assign(one, { until, isUnaware: false })
     }
   }
@@ -124,7 +124,7 @@ export class Account {
   renewed(deltas: readonly Delta[]): void {
     for (const { dot, item, supersedes } of deltas) {
       if (item === undefined) continue
-      for (const { actor, start, at, ms } of countsOf(item).plus.values()) {
+      for (const { actor, start, at, ms } of decodeItemCounts(item).plus.values()) {
         for (const one of this.#increments) {
           const isInLane = one.actor === actor && start <= one.counter && one.counter <= at
           if (isInLane && nameOf(one.place) === item.key) one.ms = ms
@@ -140,11 +140,12 @@ export class Account {
   /** As long as cells of an expired key last, its TTL may be longer elsewhere, and nobody may remove them. */
   removed(site: Site, items: readonly Item[]): void {
     for (const name of new Set(items.map(({ key }) => key))) {
-      const view = viewOf(site.replica)
+      const view = createCommittedView(site.replica)
       const key = keyOfCell(name)
-      if (isOver(view, key, site.wall) && keyTtlOf(view, key)!.item.expiry > site.wall) continue
+      if (isKeyTtlExpired(view, key, site.wall) && keyTtlOf(view, key)!.item.expiry > site.wall)
+        continue
       const gone = items.filter(({ key }) => key === name)
-      const counts = mergeCounts(gone.map(countsOf))
+      const counts = mergeCounts(gone.map(decodeItemCounts))
       for (const one of this.#increments) {
         if (nameOf(one.place) === name && isIn(one, counts.plus)) this.#reset.add(one)
       }
@@ -156,10 +157,10 @@ export class Account {
 
   /** Increments that a daemon has seen at a place: those in its lanes, and in what these became. */
   #seen(site: Site, place: Place): Increment[] {
-    const view = viewOf(site.replica)
-    if (isOver(view, place.key, site.wall)) return []
+    const view = createCommittedView(site.replica)
+    if (isKeyTtlExpired(view, place.key, site.wall)) return []
     const items = view.siblings(nameOf(place)).filter((item) => isVisible(item, site.wall))
-    const { plus } = mergeCounts(items.map(countsOf))
+    const { plus } = mergeCounts(items.map(decodeItemCounts))
     return this.#increments.filter((one) => one.place === place && isIn(one, plus))
   }
 
@@ -183,7 +184,7 @@ export class Account {
     }
     for (const place of [...MORTALS, MORTAL_COUNTER]) this.#checkMortal(site, place, fail)
     for (const key of [MORTAL_SET, MORTAL_HASH]) {
-      const until = keyTtlOf(viewOf(site.replica), key)?.until ?? 0
+      const until = keyTtlOf(createCommittedView(site.replica), key)?.until ?? 0
       this.#mustBeOver.set(key, until !== 0 && until > site.now - GRACE)
     }
   }
@@ -205,7 +206,7 @@ export class Account {
     if (value !== undefined && this.#mustBeOver.get(place.key) === true) {
       fail('zombie', `${nameOf(place)} outlives its key`)
     }
-    if (isOver(viewOf(site.replica), place.key, site.now)) return
+    if (isKeyTtlExpired(createCommittedView(site.replica), place.key, site.now)) return
     const isAlive = (one: Increment | Add): boolean => one.place === place && one.until > site.now
     if (place === MORTAL_COUNTER) {
       const alive = this.#increments.filter((one) => !this.#reset.has(one) && isAlive(one))
@@ -219,7 +220,7 @@ export class Account {
 
 /** When the key of a place expires. */
 function endOf(site: Site, { key }: Place): Pick<Mortal, 'until' | 'isUnaware'> {
-  const until = keyTtlOf(viewOf(site.replica), key)?.until || Infinity
+  const until = keyTtlOf(createCommittedView(site.replica), key)?.until || Infinity
   return { until, isUnaware: until === Infinity }
 }
 
@@ -227,7 +228,7 @@ function endOf(site: Site, { key }: Place): Pick<Mortal, 'until' | 'isUnaware'> 
 function isIn({ actor, counter, ms }: Increment, tally: Shards): boolean {
   for (const lane of tally.values()) {
     if (lane.actor === actor && lane.start <= counter && counter <= lane.at) return true
-    if (lane.actor === peerOf(actor) && ms < lane.at) return true
+    if (lane.actor === peerHashOfActor(actor) && ms < lane.at) return true
   }
   return false
 }

@@ -4,16 +4,16 @@ import type { Delta } from '../../../../../src/core/map/delta.ts'
 import type { WriteTransaction } from '../../../../../src/core/data-types/write/transaction.ts'
 import { beginTransaction } from '../../../../../src/core/data-types/write/attempt.ts'
 import { keyOfCell } from '../../../../../src/core/data-types/cells/cells.ts'
-import { readCellOf, viewOf } from '../../../../../src/core/data-types/read/reading.ts'
-import { scoreOf } from '../../../../../src/core/data-types/read/scores.ts'
-import { isOver, keyTtlOf } from '../../../../../src/core/data-types/cells/ttl-cell.ts'
+import { readCellOf, createCommittedView } from '../../../../../src/core/data-types/read/reading.ts'
+import { mergeScores } from '../../../../../src/core/data-types/read/scores.ts'
+import { isKeyTtlExpired, keyTtlOf } from '../../../../../src/core/data-types/cells/ttl-cell.ts'
 import { RETENTION_MS } from '../../../../../src/core/data-types/counter/shards.ts'
 import { compactCell } from '../../../../../src/core/data-types/compaction/compaction.ts'
 import {
   deleteOldestTombstonesCommand,
   restoreTombstonesCommand,
 } from '../../../../../src/core/data-types/counter/forgetting.ts'
-import { sweep } from '../../../../../src/core/data-types/format1/expiry-writes.ts'
+import { deleteLeftoverCells } from '../../../../../src/core/data-types/format1/expiry-writes.ts'
 import { Change } from '../../../../../src/core/map/change.ts'
 import { compareDots, decodeItem, dotToMapKey } from '../../../../../src/core/map/item.ts'
 import type { Format, Item } from '../../../../../src/core/map/item.ts'
@@ -162,11 +162,12 @@ export class Site {
   purge(): void {
     if (this.skew !== 0) return
     const { now } = this
-    const view = viewOf(this.replica)
+    const view = createCommittedView(this.replica)
     for (const key of new Set(this.names().map(keyOfCell))) {
       const life = keyTtlOf(view, key)
-      if (life === undefined || !isOver(view, key, now) || life.item.expiry + GRACE >= now) continue
-      this.write((txn) => sweep(txn, key))
+      if (life === undefined || !isKeyTtlExpired(view, key, now) || life.item.expiry + GRACE >= now)
+        continue
+      this.write((txn) => deleteLeftoverCells(txn, key))
     }
     this.change((change) => {
       for (const item of this.replica.fromDot('', 0)) {
@@ -183,9 +184,9 @@ export class Site {
 
   /** What a reader sees at a place: the number, or, for a member, that it exists. */
   value(place: Place): string | undefined {
-    const cell = readCellOf(viewOf(this.replica), place.key, nameOf(place), this.wall)
+    const cell = readCellOf(createCommittedView(this.replica), place.key, nameOf(place), this.wall)
     if (cell === undefined) return undefined
-    if (place === SCORE) return String(scoreOf(cell))
+    if (place === SCORE) return String(mergeScores(cell))
     if (cell.number !== undefined) return String(cell.number)
     return Buffer.from(cell.register?.value() ?? []).toString()
   }

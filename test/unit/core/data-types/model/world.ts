@@ -1,6 +1,6 @@
 /** Daemons that are partitioned, restarted and put back to older disks, while clients write and time passes. */
 import type { Delta } from '../../../../../src/core/map/delta.ts'
-import { entriesOf, viewOf } from '../../../../../src/core/data-types/read/reading.ts'
+import { entriesOf, createCommittedView } from '../../../../../src/core/data-types/read/reading.ts'
 import {
   addMember,
   increment,
@@ -128,7 +128,7 @@ export class ModelCluster implements Surroundings {
     if (this.format === 1) return
     const { replica, wall } = this.#random.pick(this.#sites)
     const jump = this.#hasBadClocks ? this.#random.pick([0, 0, 3 * RETENTION_MS]) : 0
-    checkRanks(viewOf(replica), SCORE.key, 'score', wall + jump)
+    checkRanks(createCommittedView(replica), SCORE.key, 'score', wall + jump)
   }
 
   #say(site: Site, text: string): void {
@@ -211,7 +211,7 @@ export class ModelCluster implements Surroundings {
 
   #mustHold(key: string, members: readonly string[]): void {
     for (const site of this.#sites) {
-      const entries = entriesOf(viewOf(site.replica), key, 'm', site.wall)
+      const entries = entriesOf(createCommittedView(site.replica), key, 'm', site.wall)
       const has = Array.from(entries, ({ field }) => field)
       if (members.every((member) => has.includes(member))) continue
       throw new CheckFailure('lost', `of the members of ${key} there is only ${has.join(' and ')}`)

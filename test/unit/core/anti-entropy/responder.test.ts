@@ -4,7 +4,7 @@ import { toBinary } from '../../../../src/core/dots/bytes.ts'
 import { bucketOf } from '../../../../src/core/dots/context.ts'
 import { makeRegister } from '../../../../src/core/map/item.ts'
 import type { Item } from '../../../../src/core/map/item.ts'
-import { Answerer } from '../../../../src/core/anti-entropy/answerer.ts'
+import { Responder } from '../../../../src/core/anti-entropy/responder.ts'
 import { PullInitiator } from '../../../../src/core/anti-entropy/pull/pull-ask.ts'
 import { SIZES } from '../../../../src/core/anti-entropy/sizes.ts'
 import { Replica } from '../../../../src/core/map/replica.ts'
@@ -25,7 +25,7 @@ class Side {
   mono = 0
   readonly sent: Sent[] = []
   readonly replica = new Replica(hash)
-  readonly answerer = new Answerer({
+  readonly answerer = new Responder({
     replica: this.replica,
     peerHash: '',
     sizes: SIZES,
@@ -71,7 +71,7 @@ function item(actor: string, counter: number): Item {
 }
 
 /**
- * The asker does not have the first mutation of one writer. Another writer, whose bucket is equal, is about to replace its
+ * The initiator does not have the first mutation of one writer. Another writer, whose bucket is equal, is about to replace its
  * value.
  */
 function begun(): {
@@ -83,9 +83,9 @@ function begun(): {
 } {
   const side = new Side()
   const random = new Seeded(1, 'answerer')
-  const asker = new Replica(hash)
-  asker.watermarks.isOff = true
-  const { context } = asker
+  const initiator = new Replica(hash)
+  initiator.watermarks.isOff = true
+  const { context } = initiator
   const actors = Array.from({ length: ACTORS }, () => toBinary(random.bytes(16)))
   for (const actor of actors) {
     context.add(actor, [1, 1])
@@ -96,7 +96,7 @@ function begun(): {
   const [first, second] = [item(one!, 2), item(other!, 2)]
   side.replica.insert(first)
   side.replica.context.add(one!, [2, 2])
-  const ask = new PullInitiator(7, { fresh: true, isPaused: false }, asker, SIZES)
+  const ask = new PullInitiator(7, { fresh: true, isPaused: false }, initiator, SIZES)
   const [answer] = side.answer(ask.firstRequest(context))
   assert.ok(answer?.type === 'pullBuckets')
   return { side, ask, differing: answer.body, first, second }

@@ -15,14 +15,14 @@ import { decodeContext } from '../dots/codec.ts'
 import type { LinkBodies, LinkMessage, LinkType } from '../wire/link.ts'
 import type { PullRequest } from '../wire/messages.ts'
 import { packNumbers, unpackNumbers } from '../wire/numbers.ts'
-import { keysOf } from './pull/lone-items.ts'
+import { countChunkKeys } from './pull/lone-items.ts'
 import { PullResponder } from './pull/pull-answer.ts'
 import { respondToRanges } from './ranges/ranges.ts'
 import { decodeRangeClaims, encodeRangeClaims } from './ranges/range-codec.ts'
 import { respondToResolve } from './ranges/resolve.ts'
 import { RemovedSince } from './pull/removed-since.ts'
 import type { RepairSizes } from './sizes.ts'
-import { decodeMarks } from '../order/watermarks.ts'
+import { decodeWatermarks } from '../order/watermarks.ts'
 import type { Marks } from '../order/watermarks.ts'
 import { buildOrderResponse } from './pull/pull-order.ts'
 import type { InitiatorState } from './pull/pull-order.ts'
@@ -36,7 +36,7 @@ const BUSY_RETRY_MS = 1_000
 /** A transfer without progress for this long counts as stalled, and may never complete. */
 const STALLED_MS = 10_000
 
-export interface AnswererHost {
+export interface ResponderHost {
   replica: Replica
   /** The hash of this daemon's peer id, which is part of each of its actor ids. */
   peerHash: string
@@ -70,8 +70,8 @@ export interface AnswererHost {
   violation(what: string): void
 }
 
-export class Answerer {
-  readonly #host: AnswererHost
+export class Responder {
+  readonly #host: ResponderHost
   #pull: PullResponder | undefined
   /**
    * The transfer of the latest pull. It outlives the pull, whose last chunks are still in flight.
@@ -94,7 +94,7 @@ export class Answerer {
   /** Sequence number of this peer's latest turn in the `PullScheduler`; 0 before the first. */
   lastTurn = 0
 
-  constructor(host: AnswererHost) {
+  constructor(host: ResponderHost) {
     this.#host = host
   }
 
@@ -183,7 +183,7 @@ export class Answerer {
     const bytes = this.#host.send('chunk', chunk)
     this.#transfer!.sent(bytes)
     this.#endIfDone()
-    return { bytes, keys: keysOf(chunk) }
+    return { bytes, keys: countChunkKeys(chunk) }
   }
 
   #endIfDone(): void {
@@ -201,7 +201,7 @@ export class Answerer {
     const skipped = decodeContext(wire.skipped)
     const list = unpackNumbers(wire.buckets, BUCKETS)
     const hasSummary = wire.summary.length === BUCKETS * BUCKET_HASH_BYTES
-    const marks = decodeMarks(wire.order?.marks ?? [])
+    const marks = decodeWatermarks(wire.order?.marks ?? [])
     if (
       theirs === undefined ||
       marks === undefined ||
@@ -225,7 +225,12 @@ export class Answerer {
       return this.#sendBuckets(wire)
     }
     this.#skipped = { session, dots: skipped }
-    const { pull, asker } = this.#plan(wire, { theirs, buckets, skipped }, marks, this.#removed)
+    const { pull, initiator } = this.#planResponse(
+      wire,
+      { theirs, buckets, skipped },
+      marks,
+      this.#removed,
+    )
     const { windowBytes, isMetered } = this.#host
     const sending = { session, dots: pull.dots, isPaused: wire.isPaused }
     const transfer = new Transfer(sending, windowBytes, this.#host.mono())
@@ -234,24 +239,24 @@ export class Answerer {
     this.#pull = pull
     this.#transfer = transfer
     this.hasSkippedGossip = false
-    const order = asker && {
-      ...buildOrderResponse(replica, this.#host.peerHash, asker, pull),
+    const order = initiator && {
+      ...buildOrderResponse(replica, this.#host.peerHash, initiator, pull),
       isAtomic: pull.makeAtomic(),
     }
-    this.#host.send('pullOpen', { ...pull.opening(), ...(order && { order }) })
+    this.#host.send('pullOpen', { ...pull.buildPullOpen(), ...(order && { order }) })
     this.#endIfDone()
     // Most pulls have one chunk. Send it in the same step as `pullOpen`, so that no item is removed
     // between the two.
     this.#host.serve()
   }
 
-  /** Plans the response to a pull request. `asker` is present if the pull preserves write order. */
-  #plan(
+  /** Plans the response to a pull request. `initiator` is present if the pull preserves write order. */
+  #planResponse(
     { session, fresh, order }: PullRequest,
     scope: PullScope,
     marks: Marks,
     removed: RemovedSince,
-  ): { pull: PullResponder; asker?: InitiatorState } {
+  ): { pull: PullResponder; initiator?: InitiatorState } {
     const { replica, sizes } = this.#host
     const context = order && !replica.watermarks.isOff && this.#reconstructContext(scope)
     this.#compared = undefined
@@ -271,8 +276,8 @@ export class Answerer {
     // This pull covers all actors, so earlier removals no longer need tracking.
     this.#removed = new RemovedSince(session, true)
     const whole = { ...scope, theirs: context, buckets: undefined }
-    const asker = { context, marks, isVerified: order.isVerified }
-    return { pull: new PullResponder(replica, this.#removed, whole, NOTHING, sizes), asker }
+    const initiator = { context, marks, isVerified: order.isVerified }
+    return { pull: new PullResponder(replica, this.#removed, whole, NOTHING, sizes), initiator }
   }
 
   /**
