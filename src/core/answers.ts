@@ -31,7 +31,7 @@ export type SyncState =
   | 'loss'
   | 'store-failed'
   | 'busy'
-  /** A reader has diverged from its member, and needs a resync (L8 reader-divergence). */
+  /** A read-only leaf has diverged from its member, and needs a resync (L8 reader-divergence). */
   | 'diverged'
   /** An unknown reason, sent by a newer release. */
   | 'other'
@@ -87,7 +87,7 @@ export interface FleetConvergence {
   laggards: Laggard[]
 }
 
-/** The sync state of a reader relative to its member. */
+/** The sync state of a read-only leaf relative to the member that it replicates from. */
 export interface ReaderSyncState extends Side {
   peer: string
   /** Empty while unknown. */
@@ -113,7 +113,7 @@ export interface ResyncResult {
   itemsReceived: number
   /** False if the pull is still running when the result is returned. */
   isComplete: boolean
-  /** The file in which the shell saved the dropped items. */
+  /** The file to which the daemon saved the items that the resync dropped. */
   file?: string
 }
 

@@ -61,11 +61,17 @@ export type CoreEvent =
    * Response: `fleetConvergence`.
    */
   | { type: 'fleetConverged'; id: number; withinMs: number }
-  /** Checks whether the linked readers have all local changes. Response: `readerConvergence`. */
+  /**
+   * Checks whether the linked read-only leaves have all local changes. Response:
+   * `readerConvergence`.
+   */
   | { type: 'readersConverged'; id: number; withinMs: number }
-  /** Resyncs this reader from its member (L8 reader-divergence). Response: `resynced`. */
+  /** Resyncs this read-only leaf from its member (L8 reader-divergence). Response: `resynced`. */
   | { type: 'resync'; id: number; withinMs: number }
-  /** The shell's response to `dropping`: the file with the items, or undefined if saving failed. */
+  /**
+   * The response to the effect `dropping`: the file to which the items were saved, or undefined if
+   * saving failed.
+   */
   | { type: 'saved'; file: string | undefined }
   /** Waits until `peers` peers have a write of this replica. Response: `confirmed`. */
   | { type: 'confirm'; id: number; target: Target; peers: number; withinMs: number }

@@ -1,4 +1,7 @@
-/** The hooks of the engine's parts. `parts.ts` lists the parts in the order of their calls. */
+/**
+ * The life-cycle hooks of the engine's components. `parts.ts` lists the components in the order in
+ * which they are called.
+ */
 import type { Change } from './map/change.ts'
 import type { Now } from './now.ts'
 import type { Peer } from './peers/peer.ts'
@@ -10,7 +13,7 @@ export type Dispatched = 'done' | 'malformed' | 'unknown'
 export interface Part {
   /** Monotonic time when this part next needs a `tick` or an `advance`. */
   deadline?(now: Now): number
-  /** Called on the event `tick`, which may be due for another part. */
+  /** Called on every `tick` event, even if the timer fired for another component's deadline. */
   tick?(now: Now): void
   /** Called after every batch of events, before the next commit begins. */
   advance?(now: Now): void
@@ -33,7 +36,9 @@ export class LifeCycle implements Required<Part> {
   readonly #deadlines: ((now: Now) => number)[] = []
   readonly #advances: ((now: Now) => void)[] = []
 
-  /** Appends parts. One that this replica lacks is undefined. */
+  /**
+   * Appends components, skipping undefined entries (components that this replica does not have).
+   */
   register(parts: readonly (Part | undefined)[]): void {
     for (const part of parts) {
       if (part === undefined) continue

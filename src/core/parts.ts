@@ -72,7 +72,7 @@ export interface EngineParts {
   members: MemberGossip | undefined
   loss: LossTracker
   own: OwnState
-  /** Absent unless this replica is a reader. */
+  /** Absent unless this replica is a read-only leaf. */
   reader: { divergence: Divergence; earlyRemovals: EarlyRemovals; resync: Resync } | undefined
 }
 

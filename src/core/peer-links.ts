@@ -287,9 +287,11 @@ export class PeerLinks implements Part {
     const { clock, completeness, options, policy, reader, replica } = this.#host
     const { asOf } = completeness
     if (asOf > 0 && replica.memory.isSkippingItems) return { state: 'complete-as-of', asOf }
-    // If all linked members are metered, they confirm completeness only at their own interval.
+    // A metered member compares digests less often, so if all linked members are metered, a
+    // confirmation stays valid for longer.
     const confirmedMs = CONFIRMED_INTERVALS * Math.max(compareEveryMs(options), this.#idleMs)
-    // A writing leaf compares rarely, so losing its only link must take effect at once.
+    // A writing leaf compares digests rarely, so report it as stale as soon as it loses its only
+    // link, instead of waiting for its last confirmation to expire.
     const isCutOff = policy.isWritingLeaf && this.peers.size === 0
     const isInvalidated = clock.hasSlept(now) || isCutOff || reader?.divergence.isDiverged === true
     return completeness.state(now.mono, isInvalidated ? -Infinity : confirmedMs)
@@ -320,9 +322,8 @@ export class PeerLinks implements Part {
   }
 
   /**
-   * Whether hearsay removals (known only from a peer's report) must not be passed on where they
-   * would empty a key, because the replacement values may not have arrived here yet
-   * (R5 atomic-replacement).
+   * Whether to withhold second-hand removals (known only from a peer's report) that would empty a
+   * key, because the replacement values may not have arrived here yet (R5 atomic-replacement).
    */
   withholdsHearsayRemovals(): boolean {
     return this.#catchUp.mayLackSupersedingWrites(this.#host.replica.context, this.#host.now().mono)

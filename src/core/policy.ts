@@ -8,25 +8,33 @@ import type { EngineOptions } from './settings.ts'
 
 interface RolePolicy {
   /**
-   * Whether it creates no dots, neither for clients nor for its own maintenance
+   * Whether the replica creates no dots, neither for clients nor for its own maintenance
    * (L6 no-reader-dots).
    */
   isReadOnly: boolean
   /**
-   * Whether it mirrors one member, which may be behind. It then starts the first session itself,
-   * and leaves to that member every verdict on completeness, order and the clock.
+   * Whether the replica mirrors a single member, which may itself be behind. If so, it starts the
+   * first anti-entropy session, and relies on that member to confirm its completeness, its write
+   * order and its clock.
    */
   followsMember: boolean
   /**
-   * Whether it forwards gossip, and announces its neighbours for that purpose (N2 map-channels).
+   * Whether the replica forwards gossip, and announces its neighbours for that purpose
+   * (N2 map-channels).
    */
   forwardsGossip: boolean
-  /** Whether it is a peer of its member, but has no other link and stores no member list. */
+  /**
+   * Whether the replica is a leaf with write access. It replicates both ways with its member, but
+   * has no other link and stores no member list.
+   */
   isWritingLeaf: boolean
 }
 
 export interface MapPolicy extends RolePolicy {
-  /** Whether the member list consists of the holders of a named map. A reader has no list. */
+  /**
+   * Whether this is a named map, whose member list consists of the daemons that may write it. False
+   * on a read-only leaf, which has no member list.
+   */
   isNamedMap: boolean
 }
 

@@ -34,7 +34,10 @@ export interface CoreSettings {
     sessionsMax: number
     /** The rate limit for all pull responses together. */
     bytesPerSecond: number
-    /** How many keys unproven removals may empty per hour; 1 % of all keys if that is more. */
+    /**
+     * How many keys may be emptied per hour on one peer's report, without proof of the removals; 1
+     * % of all keys if that is more.
+     */
     removalsMax: number
     /** How long removals beyond `removalsMax` are held back. */
     removalHold: number
@@ -56,13 +59,13 @@ export interface CoreSettings {
     /** The tolerated clock skew within the fleet. */
     skew: number
     /**
-     * The grace period before an expired item of format 1 is removed. It also applies to a
-     * generation if absent members block the collection of much garbage.
+     * The grace period before an expired item of data format 1 is removed. It also replaces the
+     * longer `hold`, with `skew` added, once much garbage is waiting for absent members.
      */
     grace: number
     /**
-     * How long after its deadline a quorum keeps a generation whose TTL absent members may have
-     * extended. Default: `EXPIRY_HOLD_MS`.
+     * How long a majority of members waits after a key's expiry before it deletes the key without
+     * the absent members, which may have extended the TTL. Default: `EXPIRY_HOLD_MS`.
      */
     hold?: number
     /** Whose expired keys a full daemon evicts without confirmation. Default: `own`. */

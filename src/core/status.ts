@@ -48,7 +48,7 @@ export interface CoreStatus {
    */
   lossAt: number
   rolledBack: RolledBack | undefined
-  /** Present on a reader that has diverged (L8 reader-divergence). */
+  /** Present on a read-only leaf that has diverged from its member (L8 reader-divergence). */
   divergence?: DivergenceState
   doubts: Doubts
   counters: Record<string, number>

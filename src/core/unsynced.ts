@@ -46,7 +46,7 @@ export class Unsynced {
    */
   begin(change: Change, needsSync: boolean, mono: number): boolean {
     const bytes = needsSync ? Infinity : this.#bytes + estimateChangeBytes(change)
-    // Peers rely on the format that a daemon has announced.
+    // Always fsync a change of the data format, because peers rely on it once it is announced.
     const sync = bytes > UNSYNCED_BYTES_MAX || change.format !== change.replica.format
     if (sync && this.#any) change.forceCommit()
     if (change.empty) return sync

@@ -82,7 +82,7 @@ export class EngineView {
     return this.#parts.links.readers.states()
   }
 
-  /** Present on a reader that has diverged (L8 reader-divergence). */
+  /** Present on a read-only leaf that has diverged from its member (L8 reader-divergence). */
   get divergence(): CoreStatus['divergence'] {
     return this.#parts.reader?.divergence.state()
   }
@@ -194,8 +194,8 @@ export class EngineView {
     const { wall } = this.#host.now()
     const items = purge.notifiedBefore
     const keys = boundAt(1, keyDeadlines.notifiedUntil + 1)
-    // Both cursors advance in batches. Use the one that lags more: a change may then be delivered
-    // twice, but none is skipped.
+    // The two expiry cursors (items and keys) advance in batches. Use the one that lags more: a
+    // change may then be delivered twice, but none is skipped.
     const clockWentBack = Math.max(items.ms, keys.ms) > Math.floor(wall) + 1
     const expiredBefore = compareBounds(keys, items) < 0 === clockWentBack ? items : keys
     return { state: replica.changes.state, expiredBefore }

@@ -158,7 +158,7 @@ function removeMissingSiblings(
   }
 }
 
-/** Removes an item, and records the removal as hearsay: known only from a peer's context. */
+/** Removes an item, and marks the removal as second-hand: inferred only from a peer's context. */
 function dropOnHearsay(change: Change, item: Item): void {
   change.drop(item)
   change.addHearsay(item.actor, [item.counter, item.counter])

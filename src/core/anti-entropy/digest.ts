@@ -26,12 +26,15 @@ const MINUTE_MS = 60_000
 /** Gossip that has not arrived after this long counts as lost. */
 const SETTLED_MS = 5_000
 /**
- * Length of the settled fingerprint: enough to detect a difference. Only the full fingerprint
- * confirms equality.
+ * The length of the fingerprint over items too old to be in flight by gossip. It need only detect a
+ * difference, since the full fingerprint confirms equality.
  */
 const SETTLED_BYTES = 8
 
-/** Staleness: the replica was complete `ms` ago. If `isStale`, it reports `complete-as-of`. */
+/**
+ * A replica's staleness: it was last known to have all data `ms` ago. If `isStale`, it reports its
+ * state as `complete-as-of`.
+ */
 export interface Age {
   ms: number
   isStale: boolean
@@ -56,8 +59,8 @@ export interface Digest {
 }
 
 /**
- * The two key ranges of the range index that a digest covers (persistent and expiring items), and
- * the end of the settled prefix of the first.
+ * The bounds of the two index ranges that a digest covers: items without expiry, and expiring
+ * items. `settledEnd` ends the part of the first range that is too old to be in flight.
  */
 export interface Scope {
   settledEnd: Bound
@@ -94,7 +97,7 @@ export function makeDigest(
   const lanes = persistent.lanes.map((value, index) => (value + expiring.lanes[index]!) | 0)
   return {
     contextHash: toBinary(replica.context.hash()),
-    // A peer can claim any number of dead dots, so clamp the count to keep the digest valid.
+    // A peer can report any number of dots as removed, so clamp the count to a safe integer.
     dots: Math.min(replica.context.dots, Number.MAX_SAFE_INTEGER),
     fingerprint: toBinary(lanesToBytes(lanes)),
     items: persistent.count + expiring.count,
@@ -109,8 +112,8 @@ export function makeDigest(
 }
 
 /**
- * The hash sum of a range, excluding the items that a reader retains only locally
- * (L7 defer-early-removals).
+ * The hash sum of a range. It excludes items that a read-only leaf still retains although its
+ * member has removed them (L7 defer-early-removals).
  */
 function rangeHashSum(replica: Replica, lower: Bound | undefined, upper: Bound | undefined): Sum {
   const all = replica.sum(lower, upper)

@@ -41,8 +41,8 @@ export interface KeyState {
   removed: readonly Dot[]
   logged: readonly LoggedRemoval[]
   /**
-   * The initiator's dots whose removal the responder knows only second-hand, from a peer. It does
-   * not vouch for those that are not also in `removed`.
+   * The initiator's dots whose removal the responder knows only second-hand, from a peer. Those
+   * that are not also in `removed` must not be removed yet.
    */
   hearsay: readonly Dot[]
   /** Items that could not be decoded, or that exceed a limit. */

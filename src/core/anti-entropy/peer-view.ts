@@ -74,8 +74,8 @@ export class PeerView {
   }
 
   /**
-   * Decides whether unproven removals may be applied. An implausible context allows none, because
-   * the superseding writes may lie in its bogus part.
+   * Decides whether removals without proof may be applied. None may if the peer's context has an
+   * implausibly high counter, because the superseding writes may be among the bogus dots.
    */
   judgeUnprovenRemovals(
     items: readonly Item[],

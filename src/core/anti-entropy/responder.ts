@@ -45,7 +45,7 @@ export interface ResponderHost {
   timeoutMs: number
   mono(): number
   send<T extends LinkType>(type: T, body: LinkBodies[T]): number
-  /** Dots younger than the pull delay, which gossip may still deliver. */
+  /** Recently written dots, which a pull omits because gossip may still deliver them. */
   recent(): ContextPart
   /** Whether there is capacity to serve another pull. */
   mayPull(): boolean
@@ -63,7 +63,10 @@ export interface ResponderHost {
   complete(): boolean
   /** Whether this replica is, or may be, still receiving changes from a peer. */
   isCatchingUp(): boolean
-  /** Whether to withhold second-hand removals that could leave a key empty at the initiator. */
+  /**
+   * Whether to withhold removals that this replica knows only from another peer's context, if they
+   * could leave a key empty at the initiator.
+   */
   withholdsHearsayRemovals(): boolean
   /** Lets the `PullScheduler` send the next chunk. */
   serve(): void
@@ -190,8 +193,8 @@ export class Responder {
     const pull = this.#pull
     if (pull?.done !== true) return
     this.#pull = undefined
-    // Keep the removals of an ordered pull: a range step may follow as of this pull
-    // (O7 search-as-of-pull).
+    // After a pull that preserves write order, keep tracking removals: a range comparison may
+    // follow, and must be answered as of this pull (O7 search-as-of-pull).
     if (pull.isWhole && this.#removed?.isOrdered !== true) this.#removed = undefined
     this.#host.send('pullEnd', { session: pull.session, complete: this.#host.complete() })
   }

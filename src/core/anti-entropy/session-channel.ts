@@ -23,8 +23,8 @@ export class SessionChannel {
   /** Monotonic time of the latest message or commit. */
   progressAt: number
   /**
-   * Dot conflicts (R14 dot-conflict), as winner and loser. They are reported once their commit is
-   * done.
+   * Pairs of different items with the same dot, as winner and loser (R14 dot-conflict). They are
+   * reported once their commit is done.
    */
   readonly conflicts: { kept: Item; lost: Item }[] = []
   #commitsUnderWay = 0

@@ -22,13 +22,16 @@ export interface Plan {
 }
 
 /**
- * Callbacks by which a reader's sessions report divergence. Its member never pulls from it, so only
- * the reader can detect that (L8 reader-divergence).
+ * Callbacks by which the sessions of a read-only leaf report divergence from its member. The member
+ * never pulls from the leaf, so only the leaf can detect it (L8 reader-divergence).
  */
 export interface DivergenceListener {
   /** A pull has ended. `ahead` has the local dots that the member lacks. */
   pulled(ahead: ContextPart): void
-  /** A range step has ended; see `Candidates.unmatched`. `isWhole`: it compared all items. */
+  /**
+   * Called when a range comparison ends. `unmatched`: dots of the member's items that are removed
+   * or different here. `isWhole`: whether it compared all items.
+   */
   searched(unmatched: readonly Dot[], isWhole: boolean): void
 }
 
@@ -41,7 +44,7 @@ export interface SessionHost extends PeerReportChecks {
   staging: Staging
   /** How long an atomic pull may buffer its chunks. If negative, each is committed on arrival. */
   stagingMs: number
-  /** Absent unless this replica is a reader, and the peer is complete. */
+  /** Absent unless this replica is a read-only leaf, and the peer reports that it has all data. */
   readonly reader: DivergenceListener | undefined
   self(): Self
   mono(): number
@@ -53,7 +56,10 @@ export interface SessionHost extends PeerReportChecks {
    * convergence proof is waiting for it.
    */
   decidePullStart(isUrgent: boolean): 'now' | 'probe' | 'later'
-  /** Whether a probe (a paused pull) may proceed, now that its `pullOpen` has arrived. */
+  /**
+   * Whether a pull that was opened paused may proceed, now that `pullOpen` shows what it would
+   * bring.
+   */
   mayContinue(): boolean
   /**
    * A pull has opened. `part` has the dots that this replica lacks, out of the responder's whole
@@ -70,7 +76,7 @@ export interface SessionHost extends PeerReportChecks {
   mayVerify(): boolean
   /** A full comparison with this peer has verified the local watermarks. */
   onVerified(): void
-  /** Whether an unplanned range step may run. */
+  /** Whether a range comparison may start although the digest comparison did not call for one. */
   mayStartRangeStep(): boolean
   onRangeStepStart(): void
   itemsRefused(count: number): void

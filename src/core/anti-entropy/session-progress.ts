@@ -21,11 +21,11 @@ export class SessionProgress {
   readonly #keys = new Set<string>()
   /** The keys and dots that the resolve step must ask the peer about. */
   readonly candidates: Candidates = { keys: new Set(), dots: [], partial: false }
-  /** The peer had items or dead dots that were missing here. */
+  /** Whether the peer had items or removed dots that were missing here. */
   receivedChanges = false
   /** An item that was too large for gossip has arrived. */
   receivedLargeItem = false
-  /** Unproven removals were held back, so the peer will report them again. */
+  /** Whether the mass-deletion guard held back removals, which the peer will then report again. */
   heldBack = false
   /**
    * Some items have expired by the peer's clock, but not by this replica's. The peer will report

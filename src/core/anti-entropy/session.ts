@@ -44,7 +44,8 @@ import type { Change } from '../map/change.ts'
 import type { PullOrder } from './pull/pull-order.ts'
 
 /**
- * A proof may pull this many dots in parallel with another pull: duplicates cost less than waiting.
+ * A convergence proof may pull up to this many dots in parallel with another pull, because
+ * receiving them twice costs less than waiting.
  */
 const PROOF_PULL_DOTS_MAX = 4096
 
@@ -55,11 +56,14 @@ export interface SessionOptions {
    * link.
    */
   includeRecent: boolean
-  /** An operator requested it: compare digests again at the end, and run the range step at once. */
+  /**
+   * Whether an operator requested the session. If so, it compares the digests again at the end, and
+   * runs the range comparison without delay.
+   */
   isManual: boolean
   /** Prove that this replica has everything that the peer has now, including removals. */
   prove: boolean
-  /** The proof need not cover removals, so the pull is enough. */
+  /** Whether the proof covers only items and not removals, so that a pull is enough. */
   itemsOnly?: boolean
   /** The size limit of items that gossip carries inline. */
   inlineBytes: number
@@ -82,7 +86,7 @@ export class RepairSession {
   readonly #resolve: ResolveStep
   /** Whether this replica is known to have everything that the peer had when the session began. */
   proven = false
-  /** Present if a range step over all items changed nothing and held back no removal. */
+  /** Set if a range comparison over all items neither changed anything nor held back a removal. */
   emptySearch: { isConclusive: boolean } | undefined
   /** The machine was suspended or its clock was set during the session, so its age is unknown. */
   isOutdated = false
@@ -150,7 +154,8 @@ export class RepairSession {
   }
 
   /**
-   * Starts the session from the digest in the peer's own request. `clock` set that digest's scope.
+   * Starts the session from the digest that the peer sent in its own request, saving a round trip.
+   * `clock` is the peer's time, which determines the items that both digests cover.
    */
   startFromPeerDigest(theirs: Digest, mine: Digest, clock: number): void {
     this.#scopeClock = clock

@@ -66,8 +66,8 @@ export interface ConvergeHost {
   /** Whether the store has lost records that are not all recovered yet. */
   hasLoss(): boolean
   /**
-   * On a reader, whether it also equals its member, beyond having all its changes
-   * (L8 reader-divergence). Undefined on other daemons.
+   * On a read-only leaf: whether its replica is identical to its member's, which is stricter than
+   * having all of the member's changes (L8 reader-divergence). Undefined on other daemons.
    */
   standingOfReader(): SyncState | undefined
   emit(effect: CoreEffect): void
@@ -147,7 +147,7 @@ export class Converge {
     if (row.peer.hello === undefined) return
     const standing = this.#host.standingOfReader()
     if (standing !== undefined) {
-      // A member never pulls from a reader, so it is not asked.
+      // A member never pulls from a read-only leaf, so the leaf does not ask it for a proof.
       row.there = { standing }
       return
     }

@@ -40,7 +40,7 @@ const ANSWER_TIME_SHARE = 0.9
 const FIRST_ID = 0xffff_ffff
 
 export interface DrainHost extends ConvergeHost {
-  /** Whether this replica has never been complete, and has no writes of its own. */
+  /** Whether this replica has never finished its initial sync, and has no writes of its own. */
   isNew(): boolean
 }
 
@@ -56,7 +56,8 @@ interface Ask {
 interface Run {
   id: number
   /**
-   * Whether this daemon leaves the fleet. Then only a response shows that a peer has learnt that.
+   * Whether this daemon is leaving the fleet for good. If so, each confirmation needs an explicit
+   * response, the only evidence that the peer knows of the departure.
    */
   leaves: boolean
   /** Monotonic time after which an unresponsive peer that was in sync counts as confirmed. */
@@ -73,7 +74,10 @@ interface Run {
 export class Drain {
   readonly #host: DrainHost
   #run: Run | undefined
-  /** The highest dot count at which a peer that stays in the fleet was in sync in this run. */
+  /**
+   * The highest dot count at which this replica was in sync with a peer that is not leaving the
+   * fleet, since this daemon started.
+   */
   #sharedDots = 0
   /** Whether this replica started empty, and all its peers so far are still running and linked. */
   #hasAllSources: boolean
@@ -84,7 +88,7 @@ export class Drain {
     this.#hasAllSources = host.replica.context.dots === 0
   }
 
-  /** Starts the drain. The shell must accept no more writes, and all earlier ones must be done. */
+  /** Starts the drain. The caller must have stopped accepting writes, and finished pending ones. */
   begin(id: number, withinMs: number, leaves: boolean): void {
     const { mono } = this.#host.now()
     this.#run = {

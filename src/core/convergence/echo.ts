@@ -22,13 +22,13 @@ export interface EchoCallbacks {
   ask(peer: Peer): void
   /** Called for a peer that has timed out or disconnected without reporting. */
   abandon?(peer: Peer, why: 'no-answer' | 'link-lost'): void
-  /** Called when every peer has reported or was abandoned, and every report is folded. */
+  /** Called when every peer has reported or was abandoned, and all reports are merged. */
   finish(): void
 }
 
 /**
- * Folds a report into the result. It may first pull from the child, and must enforce its own
- * deadline for calling `done`.
+ * Merges a child's report into the result. The callback may first pull from the child, and must
+ * enforce its own deadline for calling `done`.
  */
 type Fold = (done: () => void) => void
 

@@ -31,8 +31,8 @@ const LISTED_MEMBERS_MAX = 1024
 const LAGGARDS_MAX = 128
 const TEXT_MAX = 256
 /**
- * Fractions of the timeout. Gathering takes as long as spreading, and each level reserves some time
- * for itself.
+ * The fraction of the timeout for the gather pass, and the fraction that each level of the tree
+ * passes on to its children.
  */
 const GATHER_FRACTION = 0.5
 const LEVEL_FRACTION = 0.85
@@ -54,7 +54,7 @@ interface Question {
   /** The monotonic deadlines of the gather pass and of the whole check. */
   gatherBy: number
   by: number
-  /** The two passes, once they have begun. */
+  /** The echo state of the gather pass and of the spread pass; each is absent until it begins. */
   gather?: Echo
   spread?: Echo
   /** The parent has sent `tourSpread`. */
@@ -208,7 +208,7 @@ export class FleetConvergenceCheck {
     const times = { gatherMs: this.#childTimeoutMs(gatherBy), withinMs: this.#childTimeoutMs(by) }
     this.#questions.set(id, question)
     question.gather = new Echo(gatherBy, {
-      // A peer without a hello is not asked, but still awaited, so it becomes a laggard.
+      // A peer that has not sent its hello gets no request, so it times out and fails the check.
       ask: (peer) => {
         if (peer.hello !== undefined)
           this.#host.send(peer, 'tourAsk', { tour: fromBinary(id), ...times })
@@ -255,7 +255,10 @@ export class FleetConvergenceCheck {
     this.#host.emit({ type: 'fleetConvergence', id: client.id, result })
   }
 
-  /** Proves that this replica has all changes of the peer. On failure this daemon is a laggard. */
+  /**
+   * Waits for proof that this replica has all of the peer's changes. If the proof fails, this
+   * daemon is reported as lagging.
+   */
   #proveCaughtUp(question: Question, peer: Peer, by: number, done: () => void): void {
     this.#host.proofs.want(peer, by, (outcome) => {
       if (outcome !== 'has-all') this.#addLaggard(question, this.#selfAsLaggard(peer, outcome))
@@ -315,7 +318,9 @@ export class FleetConvergenceCheck {
     if (!isKnown && laggards.length < LAGGARDS_MAX) laggards.push(laggard)
   }
 
-  /** Describes this daemon as a laggard, with its lag behind the peer. */
+  /**
+   * Builds the report entry for this daemon when it lags, including how far it is behind `peer`.
+   */
   #selfAsLaggard(peer: Peer, why: SyncState): Laggard {
     const { context } = this.#host.replica
     const lacking = peer.dotsBehind(context)

@@ -76,7 +76,7 @@ export class Questions {
 
   deadline(): number {
     const { proofs, converge, fleet, confirmations, drain } = this
-    // No array and loop here: this runs after every event.
+    // Hot path: this runs after every event, so it avoids allocating an array to loop over.
     return Math.min(
       proofs.deadline(),
       converge.deadline(),

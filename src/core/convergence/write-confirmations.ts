@@ -40,13 +40,16 @@ const ASKS_MAX = 4096
 export const AWAITED_DOTS_MAX = 1024
 const WITHIN_MS_MAX = 10 * 60_000
 /**
- * When a missing write is pulled. Gossip takes milliseconds, so by then the write was lost, or its
- * writer is not a neighbour.
+ * The delay before a missing write is pulled. Gossip takes milliseconds, so by then the message was
+ * lost, or the writer is not a direct peer.
  */
 const FETCH_AFTER_MS = 250
 /** The cap of the exponential backoff for further pulls: the usual anti-entropy interval. */
 const FETCH_RETRY_MAX_MS = 5_000
-/** If the neighbours have not confirmed within this time, they relay the request. */
+/**
+ * If direct peers have not confirmed a write within this time, they are asked to relay the request
+ * to their own peers.
+ */
 const RELAY_AFTER_MS = 1_000
 const RELAY_BYTES = 8
 /** How many relay ids are remembered, so that each request is forwarded only once. */
@@ -329,7 +332,7 @@ export class WriteConfirmations {
   }
 }
 
-/** Whether `from` has no link of its own to `peer`. */
+/** Whether a request from `from` must be relayed to `peer`, because the two have no direct link. */
 function needsRelay(peer: Peer, from: Peer): boolean {
   return peer !== from && peer.hello !== undefined && !from.neighbours.has(peer.hello.nonce)
 }

@@ -1,8 +1,9 @@
 /**
  * The causal context: every dot that this replica has seen. It is a version vector with gaps:
  * intervals of counters for each actor. It only grows, because a replica that forgot a dot would
- * mistake a removed item for a new one. The exceptions are a resync (L8 reader-divergence) and a
- * revoked expiry (E19 tentative-removal), which need exactly that.
+ * mistake a removed item for a new one. Dots are forgotten on purpose in two cases, so that peers
+ * resend their items: when a read-only replica resyncs (L8 reader-divergence), and when an expiry
+ * is revoked (E19 tentative-removal).
  *
  * To save memory it has two tiers. `open` holds the actors that changed recently or have gaps.
  * Actors whose dots are exactly 1..head move in batches to `packed`, an immutable table that is
@@ -24,13 +25,13 @@ import { bucketOf, BUCKETS, PackedHeads } from './packed-heads.ts'
 export { bucketOf, BUCKETS } from './packed-heads.ts'
 
 /**
- * Packing starts when the gapless actors in `open` exceed both this count and `PACKABLE_PART` of
- * the packed actors.
+ * Actors without gaps are moved from `open` to `packed` once their number exceeds both this count
+ * and the fraction `PACKABLE_PART` of the packed actors.
  */
 const PACKABLE_MAX = 1024
 /**
- * An open actor takes about 150 bytes, so 1/64 costs 2.3 bytes per packed actor and keeps the total
- * packing work linear.
+ * An actor in `open` takes about 150 bytes. So allowing 1/64 as many as in `packed` adds 2.3 bytes
+ * per packed actor, and keeps the total cost of rebuilding `packed` linear.
  */
 const PACKABLE_PART = 1 / 64
 /** Maximum number of actors with a pending hash update. Bounds memory during a long pull. */
@@ -83,7 +84,7 @@ export abstract class ContextView implements Iterable<[ActorId, Intervals]> {
     return this.dotCount
   }
 
-  /** Number of dots missing below the heads of their actors. */
+  /** Total size of the gaps: unseen dots below the highest seen counter of their actor. */
   get gapCount(): number {
     return this.missingCount
   }
@@ -209,7 +210,7 @@ export class Context extends ContextView {
     return lanesToBigEndian(this.#total)
   }
 
-  /** 8 bytes for each bucket: the first two lanes of its sum. */
+  /** The hash of each bucket, truncated to 8 bytes: the first two 32-bit words of its sum. */
   bucketHashes(): Uint8Array<ArrayBuffer> {
     this.#updateHashes()
     const lanes = this.#sums.filter((_, i) => i % LANES < BUCKET_HASH_BYTES / 4)

@@ -8,8 +8,8 @@ import * as intervals from './intervals.ts'
 import type { Intervals } from './intervals.ts'
 
 /**
- * Capacity of the insert buffer. Copying this many numbers costs less than the rest of the work on
- * a dot.
+ * Capacity of the insert buffer. Each insert copies the buffer, which at this size costs less than
+ * the rest of processing a dot.
  */
 const RECENT_MAX = 1024
 

@@ -170,7 +170,7 @@ export function intersect(a: Intervals, b: Intervals): Intervals {
   return common
 }
 
-/** The numbers that are missing between 1 and the head. */
+/** The numbers that are missing between 1 and the set's greatest member. */
 export function gaps(set: Intervals): Intervals {
   const holes: number[] = []
   let next = 1

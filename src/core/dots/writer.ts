@@ -9,13 +9,16 @@ export interface Writer {
   actor: ActorId
   /** The greatest counter used so far. */
   head: number
-  /** For each cell, the counter of this run's latest increment (K7 shard-continuity). */
+  /** For each cell, the sequence number of this actor's latest increment (K7 shard-continuity). */
   counted?: Map<string, number>
   /** Total length of the cell names in `counted`. */
   countedBytes?: number
 }
 
-/** Capacity of the LRU cache `counted`. An eviction costs at most one extra shard. */
+/**
+ * Capacity of the LRU cache `counted`. After an eviction, the next increment of that cell at worst
+ * starts a new counter shard.
+ */
 const COUNTED_MAX = 65_536
 const COUNTED_BYTES_MAX = 2 * 1024 * 1024
 /** Eviction shrinks the cache to this fraction of its limits. */

@@ -8,7 +8,8 @@ import type { Change } from '../map/change.ts'
 import { NEVER } from '../map/item.ts'
 
 /**
- * Beyond this, the least recent writer is evicted. The counter `itemsArrivedExpired` has the total.
+ * The limit of tracked writers; the least recent is evicted. The metric `itemsArrivedExpired` still
+ * counts all arrivals.
  */
 const WRITERS_MAX = 64
 
@@ -38,7 +39,9 @@ export class ExpiredArrivals {
     this.#count = count
   }
 
-  /** Call it after `Change.apply`: the generation index then has the deadlines of the new items. */
+  /**
+   * Counts a change's expired items. Call it after `Change.apply`, which indexes their deadlines.
+   */
   committed({ added, replica, wall }: Change): void {
     // Skip the initial sync, which also copies the expired items of its source.
     if (!this.#wasComplete()) return

@@ -98,7 +98,7 @@ export interface CellGeneration {
   counts: CellCounts
 }
 
-/** The generations that have fields or members of a key. */
+/** Returns the TTL generations to which a key's hash fields or set members belong. */
 export function cellGenerations(view: MapView, key: string): CellGeneration[] {
   const all = new Map<string, CellGeneration>()
   const add = (id: string, counts: CellCounts, deadline: number): void => {

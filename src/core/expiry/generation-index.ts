@@ -60,7 +60,7 @@ export class Generation {
   records = 0
   /** Memory of its items and of this entry. */
   bytes = 0
-  /** `GenerationIndex.version` at its latest change. */
+  /** The value of `GenerationIndex.version` when this generation last changed. */
   changedAt = 0
   cells: Cells | undefined = undefined
 
@@ -83,7 +83,8 @@ export class Generation {
     return followsGeneration(item) && generationOf(item) === this.id
   }
 
-  // The values that `#byDeadline` sums over a range: items, and size.
+  // Index lanes: the numbers that `#byDeadline` sums over a range. Only item count and size are
+  // used.
 
   get lane0(): number {
     return this.values + this.records

@@ -37,8 +37,8 @@ export function generationOf(item: Item): string {
 }
 
 /**
- * Whether an item expires with its generation. Other items have a TTL of format 1, or are
- * tombstones of counter resets.
+ * Whether an item expires with its generation. The exceptions carry their own expiry: items with a
+ * TTL in data format 1, and tombstones of counter resets.
  */
 export function followsGeneration({ generation, expiry }: Item): boolean {
   return generation !== undefined || expiry === 0

@@ -24,8 +24,8 @@ export class KeyDeadlines {
   readonly #replica: Replica
   readonly #changed: (keys: ReadonlySet<string>) => void
   /**
-   * The format 1 deadline of every key with a TTL in its `t` cell. An expired key stays until its
-   * cells are deleted.
+   * The deadline of every key whose TTL is stored the format 1 way, in a TTL cell (tag `t`). An
+   * expired key stays until its cells are deleted.
    */
   readonly #ends = new Map<string, End>()
   readonly #inOrder = new RangeIndex<End>({
@@ -118,7 +118,8 @@ export class KeyDeadlines {
 }
 
 /**
- * Adds the keys with a deadline between two times. Returns the time up to which none was left out.
+ * Adds to `keys` those that expire between the two times, up to the batch limit. Returns the time
+ * up to which all keys were added.
  */
 function collectExpiredKeys(
   ends: Iterable<End>,

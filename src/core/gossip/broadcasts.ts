@@ -17,9 +17,12 @@ import { RecentDots } from './recent-dots.ts'
 export interface BroadcastsHost {
   settings: CoreSettings
   now(): Now
-  /** Whether a peer is linked and may get gossip, and the format is not provisional. */
+  /**
+   * Whether gossip may be sent: an eligible peer is linked, and the data format cannot be reverted
+   * any more.
+   */
   mayPublish(): boolean
-  /** See `MemoryBound.bufferBytes`. */
+  /** The size limit that a named map puts on each of its buffers; see `MemoryBound.bufferBytes`. */
   bufferBytes(): number
   otherMembers(): number
   holdBack: HoldBack
@@ -57,7 +60,9 @@ export class Broadcasts {
     this.#outbox.add(deltas)
   }
 
-  /** Emits the payloads whose pause is over. */
+  /**
+   * Publishes the buffered gossip if its batching delay has passed, or a payload is nearly full.
+   */
   publishDue(): void {
     for (const bytes of this.#outbox.flushIfDue(this.#host.now().mono)) {
       this.#host.emit({ type: 'publish', bytes })

@@ -10,7 +10,8 @@ import { groupRangesByActor } from '../dots/codec.ts'
 import type { DotRange } from '../dots/codec.ts'
 
 /**
- * Beyond this, the oldest runs of dots are evicted. A pull then resends a few, which is harmless.
+ * The limit of tracked ranges of dots; the oldest are evicted. A pull may then resend a few dots,
+ * which is harmless.
  */
 const RUNS_MAX = 16_384
 
@@ -22,13 +23,13 @@ export class RecentDots {
   readonly #windowMs: number
   #runs: Run[] = []
 
-  /** `forMs`: for how long a dot is recent, milliseconds. */
+  /** @param forMs how long a dot counts as recent, in milliseconds */
   constructor(forMs: number) {
     this.#windowMs = forMs
   }
 
   add(dots: readonly Dot[], mono: number): void {
-    // Prune here too, because otherwise only a pull would.
+    // Prune on insert too: otherwise old entries would stay until the next pull.
     if ((this.#runs[0]?.at ?? mono) < mono - 2 * this.#windowMs) this.#prune(mono)
     for (const { actor, counter } of dots) {
       const last = this.#runs.at(-1)

@@ -37,12 +37,12 @@ export class Change {
    */
   readonly removers = new Map<Item, 'command' | 'collector'>()
   readonly #seen = new MutableDotSet()
-  /** Dots known to be dead only from a peer's report (`hearsay-dots.ts`). */
+  /** Dots whose removal is known only from a peer's report (`hearsay-dots.ts`). */
   readonly hearsay = new MutableDotSet()
   readonly cells: CellChanges
   readonly watermarks: WatermarkChange
   readonly tentative: TentativeChange
-  /** Dead dots to remove from the context. */
+  /** Dots of removed items to delete from the causal context, so that peers resend those items. */
   #forgotten: Map<ActorId, Intervals> | undefined
   readonly #addedByKey = new Map<string, Item[]>()
   readonly #addedByDot = new Map<ActorId, Map<number, Item>>()
@@ -84,8 +84,8 @@ export class Change {
   }
 
   /**
-   * The format after this change. A peer's format 2 item can arrive before the message that the
-   * fleet has switched.
+   * The storage format after this change. A peer's format 2 item can arrive before the message that
+   * announces the fleet's switch to format 2.
    */
   get format(): Format {
     return this.#hasFormat2 ? 2 : this.replica.format
@@ -143,8 +143,9 @@ export class Change {
   }
 
   /**
-   * Runs `take`, which adds a peer's related items, under one memory check. If the items fit as a
-   * whole, none is skipped because of their order.
+   * Checks the memory limit once for a group of a peer's items, then calls `take` to add them. If
+   * the group fits as a whole, no item is skipped just because it precedes the removals that make
+   * room for it.
    */
   admitAsBatch(items: readonly Item[], replaced: () => readonly Item[], take: () => void): void {
     const unseen = items.filter(({ actor, counter }) => !this.covers(actor, counter))
@@ -177,8 +178,8 @@ export class Change {
       Array.from(this.#seen, ([actor, seen]) => [actor, intervals.union(context.get(actor), seen)]),
     )
     if (this.#forgotten === undefined) return after
-    // Keep the dots of held items: held implies seen, and a conflicting item may have revived a
-    // dead dot (R14 dot-conflict).
+    // Never forget the dot of a stored item: it must stay in the context. A dot that was to be
+    // forgotten can have an item again after a dot conflict (R14 dot-conflict).
     const items = [...this.replica.heldOf(this.#forgotten), ...this.added]
     const held = groupRangesByActor(items.filter((item) => !this.removed.has(item)).map(dotToRange))
     for (const [actor, dots] of this.#forgotten) {
@@ -189,7 +190,7 @@ export class Change {
   }
 
   /**
-   * Takes dead dots out of the context, so that peers send their items again
+   * Deletes the dots of removed items from the causal context, so that peers send those items again
    * (E19 tentative-removal).
    */
   forget(actor: ActorId, dots: Intervals): void {
@@ -229,12 +230,17 @@ export class Change {
     return this.#seen.missingOf(actor, rest)
   }
 
-  /** Marks dots as dead on a peer's word alone (R13 removal-guard). */
+  /**
+   * Records that the removal of these dots is known only from a peer's report (R13 removal-guard).
+   */
   addHearsay(actor: ActorId, dots: Intervals): void {
     for (const { from, to } of intervals.rangesOf(dots)) this.hearsay.addRange(actor, from, to)
   }
 
-  /** Adds an item whose dot is not covered, and marks the dot as seen: held implies seen. */
+  /**
+   * Adds an item whose dot has not been seen yet. Also marks the dot as seen, because the causal
+   * context must contain the dot of every stored item.
+   */
   add(item: Item): void {
     invariant(
       !this.covers(item.actor, item.counter),
@@ -312,8 +318,8 @@ export class Change {
   }
 
   /**
-   * Inserts an item whose dot is already dead, because this item or a conflicting one was dropped
-   * (R14 dot-conflict).
+   * Inserts an item although its dot is already marked as removed, because this item or another one
+   * with the same dot was dropped earlier (R14 dot-conflict).
    */
   readmit(item: Item): void {
     invariant(
@@ -336,7 +342,8 @@ export class Change {
   }
 
   /**
-   * Records a delete for `mutations`. The delete may have removed a newer value than the local one.
+   * Records a delete for `mutations`, which orders the events for watchers. The delete may have
+   * superseded a newer value than the one that this replica stored.
    */
   noteDelete({ actor, counter }: Dot, key: string): void {
     this.#deletes.push({ actor, counter, key })

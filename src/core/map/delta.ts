@@ -10,18 +10,24 @@ import type { WriteSpan } from '../order/watermarks.ts'
 /** Maximum number of dots that one mutation supersedes. A larger delete is split. */
 export const SUPERSEDES_MAX = 256
 
-/** `item` is absent for a delete and for an announcement. */
+/**
+ * One replicated mutation. `item` is absent for a delete, and for an announcement: a delta whose
+ * item is too large for gossip and must be pulled.
+ */
 export interface Delta {
   dot: Dot
   item?: Item | undefined
   supersedes: readonly Dot[]
-  /** Size of the envelope of an announced item, bytes; 0 if nothing is announced. */
+  /** If the item is too large for gossip and only announced: its encoded size in bytes. Else 0. */
   announcedBytes: number
   /** A delete by garbage collection, not by a client (E17 lost-extension-alarm). */
   isCollected?: boolean
   /** The write that this delta belongs to. Absent if the writer's release has no write ordering. */
   write?: WriteSpan | undefined
-  /** In the first delta of a run: the last dot of the daemon's previous run (O3 run-chaining). */
+  /**
+   * Only in a daemon's first delta after a restart: its last dot before the restart
+   * (O3 run-chaining).
+   */
   follows?: Dot | undefined
 }
 
@@ -44,8 +50,9 @@ export function applyDeltas(
       for (const delta of deltas) unexplained += applyDelta(change, delta)
     })
   }
-  // Coverage is not enough: a later delta can supersede a skipped item and so cover its dot, while
-  // the skipped delta's removals are still missing.
+  // Having seen every dot does not prove that the write was fully applied. A later delta can
+  // supersede an item that was skipped for lack of memory, which marks that item's dot as seen
+  // while the skipped delta's removals are still missing.
   const isComplete =
     change.replica.memory.itemsLeftOut === skippedBefore &&
     deltas.every(({ dot }) => change.covers(dot.actor, dot.counter))
@@ -61,9 +68,9 @@ export function applyDeltas(
  * arriving late, it subtracts one.
  */
 export function applyDelta(change: Change, delta: Delta): number {
-  // An announcement changes nothing: otherwise the superseded values would disappear before their
-  // replacement arrives (R5 atomic-replacement). A pull fetches the item together with its
-  // removals.
+  // A delta that only announces a large item is not applied: otherwise the superseded values would
+  // disappear before their replacement arrives (R5 atomic-replacement). A pull fetches the item
+  // together with its removals.
   if (delta.announcedBytes > 0) return 0
   const { dot, item } = delta
   if (item !== undefined && !hasRoomFor(change, item, delta.supersedes)) return 0
@@ -74,8 +81,8 @@ export function applyDelta(change: Change, delta: Delta): number {
     if (item === undefined) change.markSeen(dot.actor, dot.counter)
     else change.add(item)
   }
-  // Also when the delta's own dot was covered already: a dot can enter the context without the
-  // removals of its mutation.
+  // Apply the removals even if the delta's dot was already seen: a dot can enter the context
+  // without the removals of its mutation.
   for (const gone of delta.supersedes) {
     const held = change.held(gone.actor, gone.counter)
     if (held !== undefined) {
@@ -90,8 +97,8 @@ export function applyDelta(change: Change, delta: Delta): number {
 }
 
 /**
- * A delta that does not fit has no effect: the superseded items stay until anti-entropy fetches the
- * item and its removals together (R5 atomic-replacement).
+ * Whether a delta's item fits the memory limit. If not, the whole delta is ignored: the superseded
+ * items stay until anti-entropy fetches the item and its removals together (R5 atomic-replacement).
  */
 function hasRoomFor(change: Change, item: Item, supersedes: readonly Dot[]): boolean {
   if (change.covers(item.actor, item.counter)) return true

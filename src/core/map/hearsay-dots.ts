@@ -1,8 +1,8 @@
 /**
- * Hearsay dots: dots known to be dead only from a peer's report. This replica saw neither their
- * items nor the mutations that removed them. So it is no independent witness when another replica
- * asks it to confirm such a removal: the peer under suspicion may be the source
- * (R13 removal-guard).
+ * Hearsay dots: dots whose removal this replica knows only from a peer's report. It saw neither
+ * their items nor the mutations that removed them. So when another replica doubts such a removal
+ * and asks for confirmation, this replica cannot confirm it independently: its own knowledge may
+ * come from the very peer that is in doubt (R13 removal-guard).
  *
  * Every replica has very many of these, since they include everything removed before it joined. So
  * the set is approximate, with false positives but no false negatives. Each actor has a bounded

@@ -11,7 +11,10 @@ interface Keyed {
 /** Characters per radix digit. Each has 257 values: a byte, or the end of the key. */
 const DIGIT_CHARACTERS = 3
 const CHARACTER_VALUES = 257
-/** A sort number is digit * POSITIONS + input index, which fits the 53 bits of a double. */
+/**
+ * Each item is sorted as the number digit * POSITIONS + input index, which fits in the 53 bits of a
+ * double.
+ */
 const POSITIONS = 2 ** 28
 /**
  * The longest common prefix that one step skips. Without a limit, keys that are prefixes of each

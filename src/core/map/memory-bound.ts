@@ -1,9 +1,9 @@
 /**
  * The memory limits of a map, which keep the process from running out of memory.
  *
- * The core cannot measure memory. The shell measures live memory and sets the size to which the map
- * may grow. Between measurements the core accounts by item sizes, so admission is a local decision,
- * and deterministic in tests.
+ * The core cannot measure memory. The daemon's I/O layer measures live memory and sets the size to
+ * which the map may grow. Between measurements the core accounts by item sizes, so admission is a
+ * local decision, and deterministic in tests.
  *
  * There are two limits. Above the first, local writes that grow the map are rejected. Deletes still
  * work, and so do overwrites that are no larger. Writes from peers were already acknowledged
@@ -12,9 +12,10 @@
  * (R5 atomic-replacement), nothing looks removed, and anti-entropy fetches the item when there is
  * room (R19 skip-when-full). Removals are always accepted.
  *
- * A malicious leaf can make any item look exempt, or like an overwrite. So a named map is
- * *confined*: it has a hard limit of twice the second limit, above which it accepts no item at all,
- * and its buffers are bounded in proportion to its size (N4 map-isolation).
+ * A leaf (an untrusted daemon with access to only some named maps) can make any item look exempt
+ * from these limits, or like an overwrite. So a named map is *confined*: it has a hard limit of
+ * twice the second limit, above which it accepts no item at all, and its buffers are bounded in
+ * proportion to its size (N4 map-isolation).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -66,9 +67,11 @@ export class MemoryBound {
   readonly skipped = new SkippedItems()
   /** Monotonic time of the latest pull that was allowed to resend skipped items. */
   #pulledAt = -Infinity
-  /** The limit for peers when an item was last skipped. */
+  /** The size limit for writes from peers at the time when an item was last skipped. */
   #boundWhenFull = Infinity
-  /** Whether this is a named map, which leaves may write. */
+  /**
+   * Whether the hard limits apply. True for a named map, which untrusted leaf daemons may write.
+   */
   isConfined = false
   /** Counters since startup. */
   writesRefused = 0
@@ -96,7 +99,10 @@ export class MemoryBound {
     return Math.min(Math.max(this.logBytes, READER_BYTES.least), READER_BYTES.most)
   }
 
-  /** In a named map, the size limit of each of the context, the inbox and the staged changes. */
+  /**
+   * In a named map, the size limit that applies separately to the causal context, to the queue of
+   * received messages, and to staged changes. Other maps have no such limit.
+   */
   get bufferBytes(): number {
     return this.isConfined ? Math.max(this.#bounds.writes, BUFFER_BYTES_MIN) : Infinity
   }
@@ -121,7 +127,10 @@ export class MemoryBound {
     return !this.skipped.isEmpty
   }
 
-  /** Whether items are being skipped, and none of them can be an expiry record. */
+  /**
+   * Whether items from peers are being skipped for lack of memory, and it is certain that no expiry
+   * record is among them.
+   */
   get isSkippingOnlyValues(): boolean {
     return this.isSkippingItems && !this.skipped.mayHaveRecords
   }
@@ -151,9 +160,9 @@ export class MemoryBound {
   }
 
   /**
-   * Whether a peer's item may be accepted; if not, it is recorded as skipped. `replaced` returns
-   * the items that it supersedes, and `replaceable` those that a later pull may show it to
-   * supersede.
+   * Whether a peer's item fits the memory limit; if not, it is recorded as skipped. `replaced`
+   * returns the items that it is known to supersede. `replaceable` returns the items that it might
+   * supersede, which only a later pull can tell.
    */
   admits(
     change: Sized,
@@ -214,8 +223,9 @@ export class MemoryBound {
   }
 
   /**
-   * Whether a pull is worth its traffic. Rate-limits pulls that would resend skipped items.
-   * `omitsSkipped`: the peer honours the skip list.
+   * Whether a pull may start now. Pulls in which the peer would resend items that were skipped for
+   * lack of memory are rate-limited. `omitsSkipped`: the peer leaves out the items that the request
+   * lists as skipped.
    */
   mayPull(bytes: number, mono: number, omitsSkipped: boolean): boolean {
     if (!this.isSkippingItems || (omitsSkipped && !this.skipped.hasOverflowed)) return true

@@ -1,9 +1,9 @@
 /**
  * Purges expired items. An item is hidden as soon as it expires. It is purged only after its expiry
  * plus the allowed clock skew plus a grace period (a minute for a fixed TTL), and never while the
- * clock is in doubt (R12 deferred-purge). A purge takes no dot, because every replica applies the
- * same rule. Digests exclude expired items, so replicas that purge at different times still compare
- * equal.
+ * clock is in doubt (R12 deferred-purge). A purge is not replicated and has no dot, because every
+ * replica applies the same rule. Digests exclude expired items, so replicas that purge at different
+ * times still compare equal.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -24,11 +24,11 @@ const PAUSE_MS = 5
 /** The lower bound of all items that have an expiry. */
 const FIRST = boundAt(1, 0)
 /**
- * The grace period of a fixed TTL (E18 fixed-ttl). Digests include items that expire after the
- * current minute.
+ * The grace period before an item with a fixed TTL is purged (E18 fixed-ttl). It is one minute,
+ * because the expiry cutoff of digests is rounded to the minute.
  */
 const FIXED_GRACE_MS = 60_000
-/** Expiries that one step reports to watchers. */
+/** Maximum number of expiries reported to watchers in one step. */
 const EXPIRIES_PER_STEP = 10_000
 
 interface PurgeHost {
@@ -44,8 +44,8 @@ interface PurgeHost {
   keeps(item: Item): boolean
   changed(keys: Set<string>): void
   /**
-   * Whether purges are tentative, because no peer has confirmed the local clock
-   * (E19 tentative-removal).
+   * Whether purges must be logged so that they can be revoked, because no peer has confirmed the
+   * local clock (E19 tentative-removal).
    */
   isTentative(): boolean
   /** The wall-clock time against which expiries are compared. */
@@ -137,7 +137,8 @@ export class Purge {
   }
 
   /**
-   * Purge less often while a map with leaves is under half full, to save commits (N5 leaf-pacing).
+   * Whether the purge can be postponed. A map that is replicated to leaf daemons is purged less
+   * often while it is under half full, to save commits (N5 leaf-pacing).
    */
   #mayDefer(mono: number): boolean {
     const { bytes, memory } = this.#replica

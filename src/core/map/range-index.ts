@@ -40,7 +40,7 @@ export interface RangeIndexOptions<T> {
 
 export type ItemBound<T> = (item: T) => number
 
-/** The capacity of a node. 64 was measured to need 2 more bytes per item, at the same speed. */
+/** Slots per node. In measurements, 64 slots were as fast but took 2 more bytes per item. */
 const NODE_SLOTS = 128
 const NODE_SLOTS_MIN = NODE_SLOTS / 4
 /** A bulk load fills nodes only this far, to leave room for inserts. */

@@ -1,11 +1,11 @@
 /**
  * The removal log: the keys that recent deletes changed, indexed by the dot of the delete.
  *
- * A delete leaves no item, so a dead dot alone does not identify its key. While the delete is in
- * this log, a pull sends the key with the dead dot, and the initiator removes the items in the same
- * round trip. The log is bounded and not persisted. On a miss, range-based set reconciliation finds
- * the key instead. Only deletes are logged: a put is an item, which identifies its key for as long
- * as it is held.
+ * A delete leaves no item, so its dot alone does not tell which key it changed. While the delete is
+ * in this log, the response to a pull includes that key, and the requesting peer removes the items
+ * in the same round trip. The log is bounded and not persisted. On a miss, range-based set
+ * reconciliation finds the key instead. Only deletes are logged: a put is an item, which identifies
+ * its key for as long as it is held.
  */
 import type { ActorId } from '../dots/bytes.ts'
 import { compareDots } from './item.ts'

@@ -107,8 +107,8 @@ const BY_ORDER: RangeIndexOptions<Item> = {
 }
 
 /**
- * Limits of the dropped-item cache and of the slab size, as fractions of a named map's size. A
- * thousand small maps that purge items would otherwise retain gigabytes.
+ * In a named map, the size limits of the dropped-item cache and of one slab, as fractions of the
+ * map's capacity. A thousand small maps that purge items would otherwise retain gigabytes.
  */
 const DROPPED_SHARE = 1 / 64
 const SLAB_SHARE = 1 / 128
@@ -287,7 +287,8 @@ export class Replica {
   }
 
   /**
-   * The dots of the items that `heldOf` yields. A fully held range takes O(log n) at any length.
+   * Returns the subset of `dots` whose items are stored. A range whose items are all stored takes
+   * O(log n), however long it is.
    */
   heldDotsOf(dots: ContextPart): ContextPart {
     const held: DotRange[] = []
@@ -396,7 +397,10 @@ export class Replica {
     this.#release(old)
   }
 
-  /** Only for `Change`, after its last step. */
+  /**
+   * Updates the secondary indexes and compacts the slabs. Only `Change` calls this, after its last
+   * insert or removal.
+   */
   settle(): void {
     this.#indexes.recomputeDirty()
     this.slabs.compact()

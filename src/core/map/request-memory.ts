@@ -4,7 +4,7 @@
  *
  * A request takes many times its wire size in memory, and heap exhaustion kills the process. So
  * each part of a request is estimated before it is allocated, and the request is rejected if it
- * does not fit. The shell measures the free memory.
+ * does not fit. The daemon's I/O layer measures the free memory.
  */
 
 /** Estimated memory usage in bytes. */

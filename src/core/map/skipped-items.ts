@@ -1,7 +1,7 @@
 /**
- * The skip list: the dots of peers' items that a full map had no room for (R19 skip-when-full).
- * Pull requests include it, so that peers do not resend those items. Dots are grouped in batches,
- * so that freeing a little memory triggers only a little traffic.
+ * The dots of peers' items that were skipped because the map was full (R19 skip-when-full). Each
+ * request for a pull includes this list, so that peers do not resend those items. Dots are grouped
+ * in batches, so that freeing a little memory triggers only a little traffic.
  *
  * This is only a cache: an item that is missing from it is just sent again.
  *
@@ -27,8 +27,8 @@ export interface Skip {
   /** The free memory that the item needs in order to be accepted. */
   roomNeeded: number
   /**
-   * Whether a hard limit skipped it regardless of kind, so that it may be an expiry record
-   * (N4 map-isolation).
+   * Whether the item was skipped at the hard limit of a named map (N4 map-isolation). That limit
+   * exempts nothing, so the item may be an expiry record.
    */
   isAnyKind: boolean
 }
@@ -62,7 +62,7 @@ export class SkippedItems {
   /** Whether some dots did not fit in the list, so that every pull resends their items. */
   hasOverflowed = false
 
-  /** The least room that one of the items needs; Infinity if there is none. */
+  /** The least free memory with which some skipped item would fit; Infinity if none is skipped. */
   get roomNeeded(): number {
     return this.#all.roomNeeded
   }

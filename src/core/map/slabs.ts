@@ -75,7 +75,10 @@ export class Slabs {
   /** Empty slabs preallocated by `reserve`. */
   readonly #reserved: Slab[] = []
   #liveBytes = 0
-  /** Sparse slabs with releases since the latest `compact`, and in the period before it. */
+  /**
+   * Slabs that a release left less than half full: since the latest `compact`, and between the two
+   * latest calls.
+   */
   #released = new Set<Slab>()
   #releasedBefore = new Set<Slab>()
 
@@ -125,8 +128,9 @@ export class Slabs {
   }
 
   /**
-   * Evacuates sparse slabs after a commit. Each slab waits one extra commit, because a large delete
-   * in progress would remove the envelopes just moved.
+   * After a commit, moves the remaining envelopes out of slabs that are less than half full. Each
+   * slab waits one extra commit, because a large delete in progress would remove the envelopes just
+   * moved.
    */
   compact(): void {
     if (this.#released.size + this.#releasedBefore.size === 0) return

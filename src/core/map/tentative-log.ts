@@ -16,9 +16,12 @@ import { TentativeRecord } from '../wire/messages.ts'
 import { makeSideRecord, decodeSideRecord } from './change-log/change-log.ts'
 import type { RawBatch, RawRecord } from './records/raw-batch.ts'
 
-/** The first slot of this log's side records, outside the ring buffer of the change log. */
+/**
+ * The first record number of this log. Its records share the layout of the change log's
+ * (`sideRecord`), so their numbers lie outside that log's ring buffer.
+ */
 const FIRST_SLOT = 2 ** 31
-/** Dots are appended to an entry only below this size, so that a commit rewrites little. */
+/** An entry takes no more dots once it has this size, because each append rewrites it on disk. */
 const ENTRY_BYTES = 2048
 /** Bounds on the number of entries, which otherwise scales with the map's capacity. */
 const ENTRIES_MIN = 32

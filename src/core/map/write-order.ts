@@ -15,9 +15,10 @@ export interface CellMutation extends Dot {
 }
 
 /**
- * Groups mutations by actor, and sorts each group by counter. Of two runs of one daemon, the later
- * one cannot be in `before`, the context before the commit (O3 run-chaining), so known actors come
- * first. New actors are ordered by timestamp.
+ * Groups mutations by actor, and sorts each group by counter. Actors that are already in `before`,
+ * the context before the commit, come first: if the commit has writes from before and after a
+ * daemon's restart, the later actor cannot be in `before` (O3 run-chaining). New actors are ordered
+ * by timestamp.
  */
 export function sortInWriteOrder(mutations: CellMutation[], before: Context): CellMutation[] {
   mutations.sort((a, b) => a.counter - b.counter)

@@ -56,7 +56,7 @@ export class MemberGossip {
   constructor(list: MemberList, host: MemberGossipHost) {
     this.#list = list
     this.#host = host
-    // The list outlives an engine, but the links of the previous engine have closed.
+    // The list survives an engine restart but links do not, so reachability must be recomputed.
     list.isUnsettled = true
   }
 
@@ -109,14 +109,15 @@ export class MemberGossip {
       if (peer.isLeaf && bytes.length > LEAF_RECORD_BYTES_MAX) continue
       const record = decodeRecord(bytes, this.#host.hash)
       if (record === undefined || ![knownMs, silentMs].every(isAge)) continue
-      // A leaf speaks only for itself (N3 holder-list).
+      // Accept only a leaf's own record: it may not report on other daemons (N3 holder-list).
       if (peer.isLeaf && record.peer !== peer.id) continue
       this.#list.merge(record, { knownMs, silentMs: peer.isLeaf ? 0 : silentMs }, this.#host.now())
       const kept = this.#list.get(record.peer)?.record
       if (kept === undefined) continue
       if (!isNewer(kept, record)) known.push(record.peer)
       else if (this.#list.hasHolders && record.version === 0) {
-        // Resend: the peer has only just learnt of this holder, and ignored its record earlier.
+        // The peer has only a placeholder (version 0): it has just learnt that this daemon holds
+        // the map, and ignored the real record earlier. Send the record again.
         exchange.unsent.add(record.peer)
         this.#list.isUnsettled = true
       }
@@ -151,7 +152,7 @@ export class MemberGossip {
     const now = this.#host.now()
     const isNew = this.#host.isNew()
     if (this.#list.self.record.isNew !== isNew) this.#list.describe({ isNew })
-    // The shell calls `expire` only for `default`, so the list of a named map is expired here.
+    // The host process calls `expire` only for the map `default`, so do it here for named maps.
     if (this.#list.hasHolders && now.mono >= this.#expiredAt + EXPIRE_EVERY_MS) {
       this.#expiredAt = now.mono
       this.#list.expire(now)

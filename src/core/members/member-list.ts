@@ -36,7 +36,8 @@ import type { MemberFields, MemberRecord } from './record.ts'
 /** All members detect a daemon's failure within this time after the first one does. */
 const NOTICED_WITHIN_MS = 60_000
 /**
- * How many of the latest silent members are remembered. One suffices to show that a fleet exists.
+ * How many members that were dropped as unreachable are remembered, keeping the latest. One is
+ * enough to show that this daemon belongs to a fleet.
  */
 export const SILENT_MAX = 100
 
@@ -55,9 +56,12 @@ export interface MemberEntry {
   /** Whether the member is a writing leaf of a named map. */
   isLeaf?: boolean
   isReachable: boolean
-  /** Whether an operator has forgotten the member on this daemon. */
+  /** Whether an operator has told this daemon to stop expecting the member (see `forget`). */
   isForgotten: boolean
-  /** Whether the member is unreachable for over `forgetAfterMs`, and listed only due to `keeps`. */
+  /**
+   * Whether the member has been unreachable for longer than `forgetAfterMs`, and stays in the list
+   * only because the `keeps` callback retains it.
+   */
   isOverdue: boolean
   /** Wall-clock times. `lastSeen` is not updated while the member is reachable. */
   firstSeen: number
@@ -76,7 +80,7 @@ export interface StoredMember extends About {
   record?: Uint8Array | undefined
   isForgotten?: boolean | undefined
   isOverdue?: boolean | undefined
-  /** The member is one of `silent()`, and not in the list. */
+  /** Whether the member was dropped from the list as unreachable (see `silent()`). */
   isSilent?: boolean | undefined
   firstSeen: number
   lastSeen: number
@@ -133,19 +137,19 @@ export class MemberList {
   readonly #options: MemberListOptions
   readonly #entries = new Map<string, Entry>()
   readonly #self: Entry
-  /** The silent members, oldest first. They are not sent to peers. */
+  /** Members that were dropped from the list as unreachable, oldest first. Not sent to peers. */
   readonly #silent = new Map<string, SilentMember>()
   /** Members whose record has changed since the last `takeChanged`. */
   readonly #changed = new Set<string>()
   /** The members that legacy neighbours (releases without a member list) report as linked. */
   #legacyReported: ReadonlyMap<string, About> = new Map()
-  /** Whether `setMapWriters` determines the entries, and whether any of them is a leaf. */
+  /** Whether this is a named map's list, which `setMapWriters` fills, and whether it has a leaf. */
   hasHolders = false
   hasLeaves = false
   #expectsMembers = { revision: -1, answer: false }
   /** A dirty flag: `settle` must recompute reachability. */
   isUnsettled = true
-  /** Incremented by each change that is worth persisting. */
+  /** Incremented by each change that must be persisted. */
   revision = 0
 
   constructor(options: MemberListOptions, stored: readonly StoredMember[], now: Now) {
@@ -156,8 +160,8 @@ export class MemberList {
       if (isSilent) this.#noteSilent({ record: this.#recordOf(one), firstSeen, lastSeen })
     }
     const others = stored.filter(({ peer, isSilent }) => peer !== self.peer && isSilent !== true)
-    // Measure silence from the most recently seen entry, so that a machine that was off for a month
-    // does not expire its whole fleet.
+    // Measure each member's absence from the latest `lastSeen` instead of from now, so that a
+    // machine that was off for a month does not expire its whole fleet.
     const latest = others.reduce((max, { lastSeen }) => Math.max(max, lastSeen), 0)
     for (const one of others.slice(-MEMBERS_MAX + 1)) {
       const entry = this.#add(this.#recordOf(one), now)
@@ -171,15 +175,14 @@ export class MemberList {
       })
     }
     const before = stored.find(({ peer }) => peer === self.peer)
-    // Start above the versions of earlier runs, including those that were not persisted. If the
-    // clock is wrong, this daemon refutes those records when it sees them.
+    // Start above the record versions of earlier runs, including those that were not persisted. If
+    // the clock is wrong and an old record has a higher version, `merge` supersedes that record.
     const version = Math.max(Math.floor(now.wall), before ? this.#recordOf(before).version + 1 : 1)
     const offers = { isOrdered: true, holdsMaps: true }
     const fields = { ...emptyMemberFields(self.peer), ...self, ...offers, version, isProxy: false }
     this.#self = this.#add(makeRecord(fields, hash), now)
     this.#self.isReachable = true
-    // A daemon that joined before it stored its own record is at least as old as the members that
-    // it remembers.
+    // If this daemon's own entry was never stored, date it back to the oldest stored member.
     this.#self.firstSeen =
       before?.firstSeen ?? Math.min(now.wall, ...others.map((one) => one.firstSeen))
     this.#changed.clear()
@@ -195,7 +198,7 @@ export class MemberList {
     return this.#self
   }
 
-  /** Whether some other member is neither gone nor overdue. */
+  /** Whether some other member has neither left nor been unreachable for over `forgetAfterMs`. */
   get hasOthers(): boolean {
     return this.#entriesNotOverdue().some((entry) => entry !== this.#self && !entry.record.isGone)
   }
@@ -211,7 +214,10 @@ export class MemberList {
     return this.#expectsMembers.answer
   }
 
-  /** The number of members, including this daemon and gone members, but not overdue ones. */
+  /**
+   * The number of members, including this daemon and those that have left, but not those that have
+   * been unreachable for over `forgetAfterMs`.
+   */
   get size(): number {
     return this.#entriesNotOverdue().length
   }
@@ -259,7 +265,7 @@ export class MemberList {
     this.#updateRecord(this.#self, fields)
   }
 
-  /** Replaces the membership with exactly these holders and this daemon. */
+  /** Replaces the membership with this daemon and `holders`, the daemons that may write the map. */
   setMapWriters(holders: readonly MapWriter[], now: Now): void {
     this.hasHolders = true
     this.hasLeaves = holders.some(({ isLeaf }) => isLeaf)
@@ -280,8 +286,8 @@ export class MemberList {
   }
 
   /**
-   * Marks holders that are gone in `default` as gone here, unless they are reachable and would
-   * refute it. The new version exceeds any that peers may have.
+   * Copies departures from the member list of the map `default` to this list. Skips reachable
+   * daemons, which would refute the mark. The new record version exceeds any that peers may have.
    */
   #retireGoneHolders({ wall }: Now): void {
     for (const entry of this.#entries.values()) {
@@ -331,7 +337,8 @@ export class MemberList {
     else {
       const isFirst = this.hasHolders && entry.record.version === 0
       this.#setRecord(entry, record)
-      // Adopt a peer's later sighting: members that are never online together are still active.
+      // Adopt the peer's last-seen time if it is later. Otherwise a member that is never online at
+      // the same time as this daemon would expire.
       const isLater = !entry.isReachable && !record.isGone && now.mono - silentMs > entry.seenAt
       if (isLater || (isFirst && !entry.isReachable)) this.#setLastSeen(entry, silentMs, now)
     }
@@ -373,7 +380,8 @@ export class MemberList {
   /** Stops expecting the members that have been unreachable for too long, and returns them. */
   expire({ mono }: Now): string[] {
     for (const entry of this.#entries.values()) {
-      // The member was still running when it was forgotten, so its next absence must be visible.
+      // Clear `isForgotten` if the member has stayed reachable: it was running when the operator
+      // forgot it, and its next outage must not be hidden.
       const hasStayed = entry.isReachable && mono - (entry.forgottenAt ?? 0) > NOTICED_WITHIN_MS
       if (hasStayed) entry.isForgotten = false
     }
@@ -425,8 +433,8 @@ export class MemberList {
   }
 
   /**
-   * Writes proxy records for legacy members, which keep no list. The name and release of a direct
-   * neighbour are authoritative; a second-hand report only fills in missing ones.
+   * Writes records on behalf of members whose release has no member list. The name and release of a
+   * direct neighbour are authoritative; a second-hand report only fills in missing ones.
    */
   #writeProxyRecords(legacy: Neighbours['legacy'], now: Now): void {
     for (const [peer, { name = '', release }] of legacy) {
@@ -525,8 +533,8 @@ export class MemberList {
   }
 
   /**
-   * Evicts an unreachable member if the list is full: a gone one, or else the longest silent one.
-   * Returns whether there is room.
+   * If the list is full, evicts an unreachable member: one that has left, or else the one that was
+   * seen longest ago. Returns whether there is room.
    */
   #makeRoom(): boolean {
     if (this.hasHolders) return false

@@ -29,9 +29,9 @@ export interface MemberFields {
   version: number
   /** Empty while unknown. */
   name: string
-  /** Absent for 0.1.0. */
+  /** The member's software release. Absent if it runs release 0.1.0. */
   release: string | undefined
-  /** Written by another member, for a release without a member list. */
+  /** Whether another member wrote this record, because this member's release has no member list. */
   isProxy: boolean
   /** The member has left, was forgotten by the fleet, or was replaced. */
   isGone: boolean
@@ -42,7 +42,7 @@ export interface MemberFields {
   isOrdered: boolean
   /** The member can hold named maps and serve leaves (L3 leaf-prerequisites). */
   holdsMaps: boolean
-  /** The highest format that the member offers (`self/format.ts`). */
+  /** The highest data format version that the member offers to use (`self/format.ts`). */
   format: number
   /** Public labels of the admission secrets that the member accepts. */
   secrets: readonly string[]

@@ -28,7 +28,10 @@ import type { Staging } from './staging.ts'
 import { isInOrder } from './watermarks.ts'
 import type { WriteSpan } from './watermarks.ts'
 
-/** The queue's share of the staging memory. The rest is for the pulls that fill its gaps. */
+/**
+ * The fraction of the staging memory (`staging.ts`) that the hold-back queue may use. The rest is
+ * for the pulls that fetch the writes it waits for.
+ */
 const STAGING_SHARE = 1 / 4
 /** A writer's queue is dropped when the writer has been silent for this long. */
 const SILENT_MS_MAX = 2 * 60_000
@@ -36,7 +39,7 @@ const SILENT_MS_MAX = 2 * 60_000
 const ALIVE_SHARE = 1 / 5
 const PULL_RETRY_MS_MAX = 60_000
 const SUPERSEDED_DOT_BYTES = 48
-/** The memory of an empty queue. */
+/** The estimated memory overhead of one actor's queue, in bytes. */
 const QUEUE_BYTES = 1024
 
 export interface HoldBackHost {
@@ -58,7 +61,10 @@ export interface HoldBackHost {
 
 interface HeldWrite {
   span: WriteSpan
-  /** The deltas by counter. A delta with an announced item is never stored: its write is pulled. */
+  /**
+   * The write's deltas by counter. A delta that only announces a large item is never stored,
+   * because its write is fetched by a pull.
+   */
   deltas: Map<number, Delta>
   bytes: number
 }
@@ -78,9 +84,15 @@ interface Queue {
   applied: number
   bytes: number
   heardAt: number
-  /** When the writer first returned from a silence of `order.wait`. The wait restarts then. */
+  /**
+   * When the writer was first heard again after being silent for `order.wait`. The timeout of its
+   * held-back writes restarts at that time.
+   */
   returnedAt?: number
-  /** Whether an entry has timed out while the writer is alive, so that the entries may pass. */
+  /**
+   * Whether an entry has timed out while its writer is alive, so that the queue's entries may be
+   * applied out of order.
+   */
   isOverdue: boolean
   pullAt: number
   pulls: number
@@ -309,7 +321,9 @@ export class HoldBack {
     for (const id of queue.messages.keys()) this.#host.emit({ type: 'awaited', id, missing: 1 })
   }
 
-  /** Records that a peer is alive. Only the writes of a live peer may pass out of order. */
+  /**
+   * Records that a peer is alive. Only a live peer's writes are applied out of order on timeout.
+   */
   notePeerAlive(peer: string): void {
     const { mono } = this.#host.now()
     for (const queue of this.#queues.values()) {
@@ -321,8 +335,8 @@ export class HoldBack {
   }
 
   /**
-   * When the oldest waiting entry may pass. Infinity while its writer is silent: the writer may
-   * have died with the only copy of the missing writes.
+   * When the oldest waiting entry may be applied out of order. Infinity while its writer is silent:
+   * the writer may have died with the only copy of the missing writes.
    */
   #overdueAt({ hidden, messages, heardAt, returnedAt = -Infinity, isOverdue }: Queue): number {
     const waitMs = orderWaitOf(this.#host.settings)
@@ -332,7 +346,7 @@ export class HoldBack {
     return isOverdue || at > heardAt + ALIVE_SHARE * waitMs ? Infinity : at
   }
 
-  /** Lets the writes of a queue pass in the next commit, and starts that commit. */
+  /** Triggers a commit that applies a queue's timed-out writes out of order. */
   #markOverdue(queue: Queue): void {
     queue.isOverdue = true
     this.#host.submit({ bytes: 0, needsSync: false, run: () => undefined, done: () => undefined })

@@ -28,12 +28,13 @@ export interface Member {
 export interface OrderStatus {
   state: OrderVerdict
   /**
-   * `off`: the members without ordering. `catching-up`: the known writers that are out of order.
+   * In state `off`, the members that do not support write ordering. In state `catching-up`, the
+   * known members whose writes are out of order here.
    */
   members: Member[]
   /** Whether only `members` are affected: the writes of all other daemons are in order. */
   isPartial: boolean
-  /** For how long the state has not been `kept`. */
+  /** For how long write order has not been guaranteed (`state` has not been `kept`). */
   forMs: number
 }
 
@@ -42,7 +43,7 @@ export interface OrderKeeperHost {
   policy: MapPolicy
   replica: Replica
   peers: ReadonlyMap<string, Peer>
-  /** Whether there is no other member that could verify this replica. */
+  /** Whether there is no other member against which this replica could verify its watermarks. */
   isAlone(): boolean
   now(): Now
   submit(work: Work): void
@@ -81,8 +82,8 @@ export class OrderKeeper {
 
   /**
    * Records a peer's watermarks. `offered`: the actors of which the peer has more writes than this
-   * replica. The report is dated at the start of its session, so a report that offers an actor
-   * never counts as evidence that its writes are lost.
+   * replica. The report is timestamped with the start of its session, so that `#writeOffLost` never
+   * takes a report that offers an actor's writes as evidence that they are lost.
    */
   noteWatermarks(peer: Peer, isVerified: boolean, offered: Iterable<ActorId>): void {
     const { mono } = this.#host.now()
@@ -91,9 +92,9 @@ export class OrderKeeper {
   }
 
   /**
-   * Whether a proof against this peer verifies the replica. If no linked peer is verified, the
-   * state of a complete peer is presumed to be in order. Otherwise no fleet could start ordering
-   * after an upgrade.
+   * Whether a full comparison with this peer may mark the local watermarks as verified. If no
+   * linked peer has verified watermarks, a peer with all data is presumed to be in order. Otherwise
+   * no fleet could start ordering writes after an upgrade.
    */
   mayVerify(peer: Peer): boolean {
     if (this.#host.replica.watermarks.isOff || !peer.complete) return false
@@ -159,9 +160,9 @@ export class OrderKeeper {
   }
 
   /**
-   * Gives up on lost writes. Writes are lost if every linked peer was asked after the last offer
-   * and lacks them, and their writer is one of those peers or gone (O9 order-recovery). A timeout
-   * alone proves nothing, because a pull can take hours.
+   * Stops waiting for writes that are lost. They count as lost if every linked peer was asked after
+   * a peer last offered any, and lacks them, and if their writer is one of those peers or has left
+   * (O9 order-recovery). A timeout alone proves nothing, because a pull can take hours.
    */
   #writeOffLost(): void {
     if (this.#host.policy.followsMember) return

@@ -21,7 +21,10 @@ export class Staging {
     this.#memory = memory
   }
 
-  /** The staging limit. It follows `MemoryBound.logBytes`, so a small daemon stages less. */
+  /**
+   * The memory limit for changes that cannot be applied yet. It scales with `MemoryBound.logBytes`,
+   * so a daemon with little memory buffers less.
+   */
   get bytesMax(): number {
     const least = Math.max(this.#memory.logBytes, SHARE_MIN * this.#pullBytesMax)
     return Math.min(least, SHARE_MAX * this.#pullBytesMax, this.#memory.bufferBytes)

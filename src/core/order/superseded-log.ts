@@ -71,8 +71,9 @@ export function supersededBy(
 }
 
 /**
- * Whether all these dots are seen and none is held. The log bypasses the removal guard
- * (R13 removal-guard), so this check keeps a corrupt entry from removing live items.
+ * Whether all these dots are in the causal context, and none still has an item. Logged removals
+ * bypass the mass-deletion guard (R13 removal-guard), so this check keeps a corrupt log entry from
+ * removing live items.
  */
 function areAllRemoved(replica: Replica, dots: ContextPart): boolean {
   const isSeen = [...dots].every(

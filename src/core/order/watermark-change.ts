@@ -34,7 +34,10 @@ interface Mutation {
 export class WatermarkChange {
   readonly #before: Watermarks
   readonly #commit: Commit
-  /** Marks that this commit has changed. Their `exposed` may be below the head of the context. */
+  /**
+   * The watermarks that this commit has changed. Their `exposed` may be stale, so `of` raises it to
+   * the actor's highest counter.
+   */
   readonly #marks = new Map<ActorId, Mark>()
   /**
    * This commit's entry in the log of superseded dots: mutations, and what they removed
@@ -44,7 +47,10 @@ export class WatermarkChange {
   readonly #superseded: DotRange[] = []
   #isVerified: boolean
   #lastRun: ActorId | undefined
-  /** Whether a mark has changed in a way that cannot be derived from the causal context. */
+  /**
+   * Whether a watermark must be persisted, because its change cannot be derived from the causal
+   * context.
+   */
   #isRecorded = false
   #after: OrderState | undefined
 
@@ -89,8 +95,8 @@ export class WatermarkChange {
   }
 
   /**
-   * Applies a local write. It is logged even while the replica is unverified, because a writer
-   * always knows the full effect of its own write.
+   * Advances the watermarks over a local write. The write is logged even while the watermarks are
+   * unverified, because a writer always knows the full effect of its own write.
    */
   applyOwnWrite(span: WriteSpan, deltas: readonly Mutation[]): void {
     this.#lastRun = deltas[0]!.dot.actor
@@ -127,8 +133,8 @@ export class WatermarkChange {
   }
 
   /**
-   * Raises `applied`. Unless the mutations are also logged, the log of superseded dots is usable
-   * only from here on.
+   * Raises an actor's `applied` watermark. Unless the caller also logs the mutations, the log of
+   * superseded dots can no longer serve pulls that begin below the new watermark.
    */
   advance(actor: ActorId, applied: number): void {
     const mark = this.of(actor)
@@ -147,15 +153,18 @@ export class WatermarkChange {
     this.#commit.forceCommit()
   }
 
-  /** Makes the replica unverified, because it has merged data that belongs to unknown writes. */
+  /**
+   * Marks the watermarks as unreliable, because the replica has merged data without knowing which
+   * writes it belongs to.
+   */
   markUnverified(): void {
     if (this.#isVerified) this.#commit.forceCommit()
     this.#isVerified = false
   }
 
   /**
-   * Marks the replica as verified. `marks` must include every actor that is not applied up to its
-   * head, and every remote actor to which this commit adds dots.
+   * Marks the watermarks as reliable again. `marks` must include every actor that is not applied up
+   * to its highest counter, and every remote actor to which this commit adds dots.
    */
   verify(marks: Marks): void {
     this.#isVerified = true
@@ -173,7 +182,7 @@ export class WatermarkChange {
     this.#logged.set(actor, [before?.[1] === from - 1 ? before[0]! : from, to])
   }
 
-  // The members below may be used only after the last change to the commit.
+  // The following methods and getters are valid only once the commit's changes are final.
 
   /** The actors whose `exposed` may have risen. */
   *touched(): Generator<ActorId> {
@@ -199,7 +208,7 @@ export class WatermarkChange {
     })
   }
 
-  /** Whether the stored record must be rewritten. */
+  /** Whether this commit must rewrite the stored record of the watermarks. */
   get needsRecord(): boolean {
     const [before, after] = [this.#before.state, this.after]
     if (this.#isRecorded || !this.#before.isStored) return true
@@ -207,7 +216,7 @@ export class WatermarkChange {
     return !isSame || after.marks.size !== before.marks.size
   }
 
-  /** The marks after the commit; undefined if they are too many. */
+  /** The explicit watermarks after the commit; undefined if there are more than `MARKS_MAX`. */
   #watermarksAfterCommit(): Marks | undefined {
     let marks: Map<ActorId, Mark> | undefined
     for (const actor of this.touched()) {
@@ -220,8 +229,8 @@ export class WatermarkChange {
       else marks.set(actor, mark)
     }
     if (marks === undefined) return this.#before.state.marks
-    // First evict the marks of actors whose lost writes were written off. That only repeats an
-    // alarm.
+    // Over the limit, first evict the watermarks of actors whose lost writes are no longer awaited.
+    // At worst the alarm about those writes is raised again.
     for (const [actor, mark] of marks) {
       if (marks.size > MARKS_MAX && isInOrder(mark)) marks.delete(actor)
     }

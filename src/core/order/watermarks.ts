@@ -38,8 +38,8 @@ export interface Mark {
 export type Marks = ReadonlyMap<ActorId, Mark>
 
 /**
- * Each pull carries all marks, about 24 bytes each. A replica that would need more becomes
- * unverified.
+ * The limit of explicit watermarks, because each pull carries all of them, at about 24 bytes each.
+ * A replica that would need more discards them, and becomes unverified.
  */
 export const MARKS_MAX = 256
 export const NO_MARKS: Marks = new Map()
@@ -50,8 +50,8 @@ export interface OrderState {
   marks: Marks
   isVerified: boolean
   /**
-   * Whether the store has lost records since the last verification. The replica then does not even
-   * know what its own writes removed (R8 loss-detection).
+   * Whether the store has lost records since the watermarks were last verified. The replica then
+   * does not even know what its own writes removed (R8 loss-detection).
    */
   isDamaged: boolean
   /** The actor of this daemon's latest write, in this run or an earlier one. */
@@ -145,8 +145,8 @@ export class Watermarks {
   }
 
   /**
-   * Starts a run. `isCurrent`: the latest commit was made by a release that keeps the record up to
-   * date.
+   * Initializes the watermarks at startup. `isCurrent`: whether the latest commit was made by a
+   * release that maintains them. If not, the stored ones are discarded.
    */
   begin(isCurrent: boolean): void {
     const isEmpty = this.#context.dots === 0
@@ -174,12 +174,15 @@ export function watermarkOrDefault(marks: Marks, actor: ActorId, head: number): 
   return marks.get(actor) ?? { applied: head, exposed: head }
 }
 
-/** The marks of a replica that presumes order: each actor counts as applied up to its first gap. */
+/**
+ * Guesses the watermarks when no peer can verify them: each actor counts as applied up to its first
+ * gap.
+ */
 export function presumedWatermarks(context: ContextView): Marks {
   const marks = new Map<ActorId, Mark>()
   for (const [actor, seen] of context) {
     const [missing] = intervals.gaps(seen)
-    // With too many marks the replica would be unverified again.
+    // Stay well below `MARKS_MAX`, above which the watermarks would become unverified again.
     if (missing === undefined || marks.size >= MARKS_MAX / 2) continue
     marks.set(actor, { applied: missing - 1, exposed: intervals.head(seen) })
   }

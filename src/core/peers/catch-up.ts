@@ -19,11 +19,14 @@ const DISCONNECTED_MAX = 64
 
 export class CatchUp {
   readonly #peers: ReadonlyMap<string, Peer>
-  /** Monotonic start time of this run, if the replica had hearsay removals at that time. */
+  /**
+   * Monotonic start time of this run, if the replica started with removals that it knew only
+   * second-hand, from a peer.
+   */
   readonly #beganAt: number | undefined
   readonly #disconnected = new Set<Peer>()
 
-  /** @param beganAt monotonic start time, if the replica starts with hearsay removals */
+  /** @param beganAt monotonic start time, if the replica starts with second-hand removals */
   constructor(peers: ReadonlyMap<string, Peer>, beganAt: number | undefined) {
     this.#peers = peers
     this.#beganAt = beganAt
@@ -39,7 +42,7 @@ export class CatchUp {
     evictOldest(this.#disconnected, DISCONNECTED_MAX)
   }
 
-  /** Whether the value that replaced a hearsay removal may still be missing here. */
+  /** Whether this replica may have learnt of a value's removal, but not yet of its replacement. */
   mayLackSupersedingWrites(context: Context, mono: number): boolean {
     const hasJustBegun = this.#beganAt !== undefined && mono - this.#beganAt <= PERSISTENT_MS
     return hasJustBegun || this.isInProgress(context, mono)

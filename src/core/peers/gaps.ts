@@ -63,7 +63,7 @@ export class GapTracker {
     this.#delay = delay
   }
 
-  /** Whether a peer should be asked now. */
+  /** Whether it is time to request the missing dots from a peer. */
   isRequestDue(mono: number): boolean {
     this.#refreshGaps(mono)
     return mono >= this.#askAt

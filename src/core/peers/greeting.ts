@@ -94,7 +94,8 @@ export class Greeting {
 
   /** Tells a peer that this daemon has switched formats, or rejects a peer without that format. */
   announceFormat(peer: Peer): void {
-    // A daemon without the new format would only close the link on a second hello.
+    // Check the version here: on a second hello, a peer without the new format would just close the
+    // link.
     const { formatMax: versionMax, hello } = peer
     const objection = hello && this.#checkVersion({ versionMin: 1, versionMax, name: hello.name })
     if (objection === undefined) this.sendHello(peer)
@@ -192,7 +193,10 @@ export class Greeting {
     return { code: 'BUSY', message }
   }
 
-  /** A peer that reports no release is version 0.1.0, and has no identity. */
+  /**
+   * Whether the peer has the same map identity. A peer that reports no release runs 0.1.0, which
+   * has no map identity, and is accepted.
+   */
   #isSameMap(peer: Peer, { identity, release }: Hello): boolean {
     if (this.#identity === undefined || release === undefined) return true
     return this.#identity.met(identity && toBinary(identity), !peer.dialled)

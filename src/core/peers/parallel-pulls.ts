@@ -19,7 +19,10 @@ import type { Peer } from './peer.ts'
  */
 const FAST_ROUND_TRIP_MS = 250
 
-/** `probe`: request only the opening message, and then call `mayContinue`. */
+/**
+ * When a pull may start. `probe`: request only its opening message, and then let `mayContinue`
+ * decide whether to fetch the data.
+ */
 export type PullStart = 'now' | 'probe' | 'later'
 
 function otherPulls(peer: Peer, peers: Iterable<Peer>): PullStep[] {
@@ -44,7 +47,10 @@ export function decidePullStart(
   return mayProbe && others.every(({ since }) => mono - since >= YOUNG_MS) ? 'probe' : 'later'
 }
 
-/** Whether a probe may continue after its opening message. One fast pull may overtake slow ones. */
+/**
+ * Whether a pull may fetch its data after its opening message. If it overlaps running pulls, it may
+ * only if it is fast, they are all slow, and none of them is itself overtaking another.
+ */
 export function mayContinue(peer: Peer, peers: Iterable<Peer>, mono: number): boolean {
   const pull = peer.session?.pull
   if (pull === undefined) return false

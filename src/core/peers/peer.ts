@@ -32,13 +32,16 @@ export interface ProofRequest {
 /** A difference that lasts this long triggers range reconciliation, even while writes continue. */
 export const PERSISTENT_MS = 2 * 60_000
 /**
- * Only a pull longer than this extends the wait for missing dots. Shorter pulls may be retries for
- * dots that never arrive (R16 fault-containment).
+ * Progress of a pull extends the timeout for missing dots only once the pull has run this long.
+ * Shorter pulls may be retries for dots that never arrive (R16 fault-containment).
  */
 const LONG_PULL_MS = 2_000
 /** The minimum interval between range reconciliations with one peer. */
 const RANGES_EVERY_MS = 3_000
-/** The same interval while reconciliation finds only removals that are already held back. */
+/**
+ * The minimum interval between range reconciliations that find only held-back removals, or other
+ * differences that no session can repair.
+ */
 const RANGES_EVERY_WHEN_HELD_BACK_MS = 60_000
 /**
  * The delay until the next comparison if the digests differed, or the peer is not complete yet. By
@@ -77,8 +80,8 @@ export class Peer {
   /** Whether this side opened the connection. */
   dialled = false
   /**
-   * Whether the peer is a writing leaf. A leaf is untrusted, and speaks only for itself
-   * (N4 map-isolation).
+   * Whether the peer is a writing leaf. A leaf is untrusted, so its reports about other daemons are
+   * ignored (N4 map-isolation).
    */
   isLeaf = false
   hello: Hello | undefined
@@ -146,8 +149,8 @@ export class Peer {
    */
   onlyHeldBack = false
   /**
-   * Whether this replica is a reader that differs from the peer beyond what a session can repair
-   * (L8 reader-divergence).
+   * Whether this replica is a read-only leaf that differs from the peer in a way that no session
+   * can repair (L8 reader-divergence).
    */
   isDiverging = false
   lastDigest: { at: number; agreed: boolean } | undefined
@@ -156,9 +159,12 @@ export class Peer {
   lastReceipt: RepairResult | undefined
   clockOffset: number | undefined
   complete = false
-  /** The age of the peer's completeness, from its latest digest. */
+  /** How long ago the peer was last known to have all data, according to its latest digest. */
   age: Digest['age']
-  /** From the latest pull that covered all actors. */
+  /**
+   * Which of this replica's gaps the peer could fill, as of the latest pull that covered all
+   * actors.
+   */
   gapReport: GapReport | undefined
   /**
    * When the peer's latest watermarks were requested (monotonic), and whether they were verified.
@@ -170,7 +176,9 @@ export class Peer {
    */
   #missing: ReadonlyMap<ActorId, Intervals> | undefined
   #missingAt = 0
-  /** The oldest such report that still has missing dots. Its time is the start of the lag. */
+  /**
+   * The peer's oldest report whose dots have not all arrived. Replication lag is measured from it.
+   */
   #firstMissing: { missing: ReadonlyMap<ActorId, Intervals>; at: number } | undefined
   /**
    * Whether the peer's last report covered only part of its causal context. A session with several
@@ -241,8 +249,8 @@ export class Peer {
   }
 
   /**
-   * Whether the peer is catching up in bulk, so that range reconciliation is deferred. It is
-   * deferred once, and once more for every `fill` dots that the peer lacked.
+   * Whether to defer range reconciliation because the peer is catching up in bulk: it lacks at
+   * least `fill` dots, and that lag has shrunk by at least `fill` since the last call, if any.
    */
   #isBulkSyncing(behind: number, fill: number): boolean {
     const before = this.#behind
@@ -341,7 +349,8 @@ export class Peer {
   #aheadSince(context: Context): number | undefined {
     if (this.#missing === undefined) return this.#linkedAt
     const partialContextAt = this.#sentPartialContext ? this.#missingAt : undefined
-    // Most pulls are postponed during a pull from another peer, so this peer may report late.
+    // A peer with a differing context may report its dots late, because most pulls are postponed
+    // while another peer's pull is running.
     return this.behindSince(context) ?? partialContextAt ?? this.#unreportedSince
   }
 
@@ -369,7 +378,8 @@ export class Peer {
   /** The delay until the next comparison, given the regular `interval`. */
   nextComparisonDelay(interval: number): number {
     if (this.#isUnrepairable) return interval
-    // One persistent difference proves nothing yet. The second starts range reconciliation.
+    // Compare again soon: range reconciliation starts only after two consecutive comparisons show a
+    // difference that changes in flight cannot explain.
     if (this.#settledDiffers > 0) return Math.min(PROVISIONAL_RETRY_MS, interval)
     if (this.#backoffAttempts === 0) return interval
     return backoff(PROVISIONAL_RETRY_MS, this.#backoffAttempts - 1, interval)

@@ -57,7 +57,7 @@ export class Schedule {
     return this.#gaps.deadline(this.#now().mono)
   }
 
-  /** Picks a peer from which to pull the gaps, if a request is due. */
+  /** Picks a peer from which to pull the dots that are missing in gaps, if such a pull is due. */
   pickPeerForGap(): Peer | undefined {
     const { mono } = this.#now()
     if (!this.#gaps.isRequestDue(mono)) return undefined
@@ -81,7 +81,10 @@ export class Schedule {
     this.#compareSoon(peer)
   }
 
-  /** Schedules a digest for a peer whose gossip was dropped, so that the peer pulls. */
+  /**
+   * Schedules a digest exchange after gossip to a peer was dropped, so that the peer pulls what it
+   * has missed.
+   */
   gossipSkipped(peer: Peer): void {
     peer.answerer.hasSkippedGossip = true
     peer.resetComparisonBackoff()

@@ -48,7 +48,7 @@ export interface SessionsHost {
   completeness: CompletenessTracker
   trust: Trust
   staging: Staging
-  /** Absent unless this replica is a reader. */
+  /** Absent unless this replica is a read-only leaf. */
   reader: { divergence: Divergence; earlyRemovals: { release(): void } } | undefined
   now(): Now
   writer(): Writer | undefined
@@ -80,8 +80,8 @@ export class Sessions {
   #nextSession = 1
   #stalledAt = -Infinity
   /**
-   * By peer id, the time spent on atomic pulls that were then aborted. It outlives the link
-   * (O8 bounded-wait).
+   * By peer id, the time spent buffering atomic pulls that were then aborted. It counts against the
+   * next pull's buffering timeout, even after a reconnect (O8 bounded-wait).
    */
   readonly #abortedMs = new Map<string, number>()
 
@@ -127,13 +127,15 @@ export class Sessions {
     return this.#parts.schedule.deadline()
   }
 
-  /** Pulls the gaps from one peer, if that is due. */
+  /** Starts a session with one peer to fill gaps in the causal context, if one is due. */
   tick(): void {
     const peer = this.#parts.schedule.pickPeerForGap()
     if (peer !== undefined) this.compare(peer)
   }
 
-  /** Pulls the skipped items if a commit's removals have made room for them. */
+  /**
+   * Pulls the items that were skipped for lack of memory, if a commit has freed enough for them.
+   */
   committed({ removed }: Change): void {
     if (removed.size === 0) return
     const { memory, bytes, context } = this.#host.replica
@@ -157,7 +159,10 @@ export class Sessions {
     this.#stalledAt = this.#host.now().mono
   }
 
-  /** Builds this replica's digest as of the initiator's clock. `peer` is absent for a reader. */
+  /**
+   * Builds this replica's digest as of the initiator's clock. `peer` is absent if the initiator is
+   * a read-only leaf.
+   */
   digest(clock: number, peer?: Peer): Digest {
     return makeDigest(this.#host.replica, this.#ownDigestFields(peer), clock, this.#host.now().wall)
   }
@@ -282,8 +287,9 @@ export class Sessions {
       onRangeStepStart: () => peer.onRangeStepStart(this.#host.now().mono),
       itemsRefused: (count) => this.#host.count('itemsRefused', count),
       ...trust.forPeer(peer.id),
-      // A reader has no second peer to confirm a far range (R15 far-range). A false range harms
-      // only the reader, and is detected as divergence.
+      // Skip the check for implausibly high counters in a read-only leaf's initial sync: it has no
+      // second peer to confirm them (R15 far-range). A false range harms only this leaf, and is
+      // detected as divergence.
       ...(this.#host.policy.followsMember &&
         !this.#host.complete() && { believed: (range) => range }),
       onFinished: (receipt) => this.#onFinished(peer, receipt),
@@ -318,15 +324,16 @@ export class Sessions {
   }
 
   /**
-   * The time as of which this replica is complete once it has all dots that the peer reports in
-   * this session; undefined if the peer cannot confirm completeness. After the initial sync, a leaf
-   * cannot, and neither can a member from which this reader may have diverged
+   * The time as of which this replica has all data, once it has received all dots that the peer
+   * reports in this session. Undefined if the peer cannot confirm that. After the initial sync, a
+   * leaf cannot, nor can a member from which this read-only leaf may have diverged
    * (L8 reader-divergence).
    */
   #confirmedAsOf({ complete, isLeaf, age, session }: Peer, began: Now): Moment | undefined {
     const isSuspected = this.#host.reader?.divergence.isSuspected === true
     if (!complete || ((isLeaf || isSuspected) && this.#host.complete())) return undefined
-    // A full replica has skipped items, which this peer may lack too.
+    // A replica at its memory limit has skipped items. This peer may lack them too, so matching it
+    // does not prove completeness.
     if (this.#host.replica.memory.isSkippingItems && this.#host.complete()) return undefined
     const wall = Math.max(1, Math.min(began.wall, this.#host.now().wall) - (age?.ms ?? 0))
     const isRecent = !isLeaf && age?.isStale !== true && session?.isOutdated !== true
@@ -407,8 +414,8 @@ export class Sessions {
   }
 
   /**
-   * How long a pull may stage its chunks. The initial sync stages none: it has no write order to
-   * preserve, and makes its progress visible instead.
+   * How long a pull may buffer its chunks to commit them atomically. The initial sync buffers none:
+   * it has no write order to preserve, and makes its progress visible instead.
    */
   #stagingMs({ id }: Peer): number {
     if (!this.#host.complete()) return -1

@@ -9,15 +9,16 @@ import { backoff } from '../backoff.ts'
 import type { Digest } from '../anti-entropy/digest.ts'
 import type { Replica } from '../map/replica.ts'
 
-/** The backoff after an inconclusive search. */
+/** The bounds of the retry backoff after an inconclusive range reconciliation. */
 const RETRY_MS_MIN = 60_000
 const RETRY_MS_MAX = 60 * 60_000
 
 /**
+ * Whether anti-entropy with a peer is paused because one side is at its memory limit.
  * - `none`: neither side is full, or this side has room again.
  * - `moving`: a side has changed since the last comparison.
- * - `due`: neither side has changed, and a search must verify that no removal is missing.
- * - `reached`: a search has verified that.
+ * - `due`: neither side has changed; range reconciliation must verify that no removal is missing.
+ * - `reached`: that is verified, so only digests are compared.
  */
 export type StandstillPhase = 'none' | 'moving' | 'due' | 'reached'
 
@@ -51,7 +52,7 @@ export class Standstill {
     this.#searches = 0
   }
 
-  /** Records that the search after the last comparison changed nothing. */
+  /** Records that the range reconciliation after the last comparison found nothing to repair. */
   searched(isConclusive: boolean, mono: number): void {
     const retryMs = backoff(RETRY_MS_MIN, this.#searches++, RETRY_MS_MAX)
     this.#searchAt = isConclusive ? Infinity : mono + retryMs

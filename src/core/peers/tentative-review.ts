@@ -31,8 +31,9 @@ interface ReviewHost {
 }
 
 /**
- * `close` ends a revocation: the dots were pulled again, or no member has them, and they count as
- * removed after all.
+ * What to do with a tentative removal: `keep` leaves it undecided, `drop` makes it final, and
+ * `revoke` undoes it. `close` ends a revocation: the dots were pulled again, or no member has them
+ * and they count as removed after all.
  */
 type Verdict = 'keep' | 'drop' | 'revoke' | 'close'
 
@@ -82,7 +83,10 @@ export class TentativeReview {
     return expiredBy <= clock + this.#host.options.settings.expiry.skew ? 'drop' : 'revoke'
   }
 
-  /** Commits the verdicts, one commit at a time. A skipped review is retried at the next digest. */
+  /**
+   * Commits the decisions on tentative removals, unless such a commit is already in progress. In
+   * that case the peer's next digest triggers a retry.
+   */
   #commitVerdicts(peer: Peer, verdictOn: (entry: TentativeEntry) => Verdict): void {
     if (this.#isCommitting || this.#entries.every((entry) => verdictOn(entry) === 'keep')) return
     this.#isCommitting = true
@@ -133,7 +137,8 @@ function applyVerdicts(change: Change, verdictOn: (entry: TentativeEntry) => Ver
 function markDead(change: Change, dots: ContextPart): void {
   for (const [actor, set] of dots)
     for (const { from, to } of intervals.rangesOf(set)) change.markSeen(actor, from, to)
-  // The watermarks stopped at these gaps, so a proof must re-establish them (O9 order-recovery).
+  // The write-order watermarks could not advance past these missing dots, so a full comparison with
+  // a peer must verify them again (O9 order-recovery).
   const { context, watermarks } = change.replica
   if (!watermarks.isKept || !context.includes(dots)) change.watermarks.markUnverified()
 }

@@ -45,7 +45,10 @@ class Difference {
   #since: Now = { wall: 0, mono: 0 }
   /** How long they have differed, up to the latest session that found them. */
   lastedMs = 0
-  /** The part of `lastedMs` that a lag of the member cannot explain. */
+  /**
+   * The part of `lastedMs` during which the member was up to date, so that its lag cannot be the
+   * cause.
+   */
   unexplainedMs = 0
 
   get since(): number {
@@ -97,7 +100,10 @@ export class Divergence {
     return Math.max(this.ahead.unexplainedMs, this.unmatched.unexplainedMs) >= DIVERGED_MS
   }
 
-  /** The standing that a successful proof against the member earns, given the known differences. */
+  /**
+   * The sync state to report after this reader has proven that it has all of its member's changes:
+   * `has-all`, unless the two are known to differ.
+   */
   get standing(): 'has-all' | 'unsettled' | 'diverged' {
     if (this.isDiverged) return 'diverged'
     return this.isSuspected || this.unmatched.latest.size > 0 ? 'unsettled' : 'has-all'

@@ -1,8 +1,9 @@
 /**
- * A member's changes can remove an expiry record before its values, or the tombstone of a counter
- * reset before a part that it cancels. A peer rewrites such an item (E9 keep-last-record,
- * K19 keep-needed-tombstone). A reader creates no dots, so it retains the item for as long as it is
- * needed (L7 defer-early-removals).
+ * Defers removals that reach a read-only leaf (reader) too early. A member's changes can remove an
+ * expiry record before its values, or the tombstone of a counter reset before a counter update that
+ * it cancels. A writable replica rewrites such an item
+ * (E9 keep-last-record, K19 keep-needed-tombstone). A reader creates no dots, so it retains the
+ * item for as long as it is needed (L7 defer-early-removals).
  *
  * Retained items are in `replica.kept`, and are excluded from digests and removals. After a restart
  * they are ordinary items until anti-entropy removes them again.
@@ -20,7 +21,7 @@ import type { Work } from '../work.ts'
 export class EarlyRemovals {
   readonly #kept: Set<Item>
   readonly #submit: (work: Work) => void
-  /** The kept items by the key of their cell. */
+  /** The retained items, by the client-visible key that they belong to. */
   readonly #byKey = new Map<string, Item[]>()
   /** Kept items that the commit being built removes permanently. */
   #released = new Set<Item>()

@@ -74,7 +74,7 @@ interface Reader {
   readonly answerer: Responder
   hello: Hello | undefined
   helloBy: number
-  /** The end of the pause after its latest request. */
+  /** Rate limit: the earliest time at which the reader's next request is served. */
   mayAskAt: number
   /** When the reader's current pull began, and how many removals its session has tracked. */
   pullsSince: number
@@ -89,7 +89,7 @@ export class ReaderLinks {
   readonly #awaitingHello = new Set<Reader>()
   /** The readers whose responder holds session state. */
   readonly #inSession = new Set<Reader>()
-  /** Requests that wait for their reader's pause to end, oldest first. */
+  /** Requests that are delayed by their reader's rate limit, oldest first. */
   readonly #waiting = new Map<Reader, { message: LinkMessage; bytes: number }>()
   #sweepAt = Infinity
   /** The size of the response that is being built. */
@@ -228,7 +228,10 @@ export class ReaderLinks {
     else this.#waiting.set(reader, { message, bytes: bytes.length })
   }
 
-  /** Only the reader checks the versions. The member responds in whatever format it has. */
+  /**
+   * Accepts a reader's hello without checking format versions. That check is left to the reader,
+   * because the member always responds in its own format.
+   */
   #onHello(reader: Reader, hello: LinkBodies['hello']): void {
     if (!sameBytes(hello.map, this.#host.map)) return this.#closeForViolation(reader, 'another map')
     reader.hello = sanitizeHello({ ...hello, nonce: new Uint8Array(0) })
@@ -313,7 +316,7 @@ export class ReaderLinks {
 
   #send<T extends LinkType>(reader: Reader, type: T, body: LinkBodies[T]): number {
     const bytes = this.#host.send(reader, type, body)
-    // Chunks have a rate limit of their own.
+    // Chunks have their own rate limit, so they do not count towards the reader's request pause.
     if (type !== 'chunk') this.#answerBytes += bytes
     return bytes
   }

@@ -37,7 +37,7 @@ interface Run {
   id: number
   /** The deadline for the sessions with the member, in monotonic time. */
   by: number
-  /** The items that the shell is saving. */
+  /** The items that are being saved to a file before they are dropped. */
   saving: Item[] | undefined
   file: string | undefined
   itemsDropped: number
@@ -79,7 +79,10 @@ export class Resync {
     if (this.#run !== undefined) this.#run.itemsReceived += added.size
   }
 
-  /** Runs a proof. `done` receives the member, or undefined if no session completed in time. */
+  /**
+   * Runs a session that fetches all of the member's changes. `done` receives the member, or
+   * undefined if no session completed in time.
+   */
   #runProof({ by }: Run, done: (member: Peer | undefined) => void): void {
     const [member] = this.#host.peers.values()
     if (member === undefined) return done(undefined)

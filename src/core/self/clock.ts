@@ -27,7 +27,10 @@
  */
 import type { Now } from '../now.ts'
 
-/** Longer than NTP needs to notice and correct a clock that was wrong after booting. */
+/**
+ * How long a daemon without peers waits after a start or a clock jump before it trusts its clock.
+ * Longer than NTP needs to correct a clock that was wrong after booting.
+ */
 const STEADY_MS = 10 * 60_000
 /**
  * If the wall clock advances this much more than the monotonic clock between two events, the
@@ -49,8 +52,8 @@ export class ClockMonitor {
   /** Whether peers agreed with this clock at the last comparison, and it has not jumped since. */
   #agreed = false
   /**
-   * The slowest leaf clock since peers last agreed, as an offset from monotonic time. It outlives
-   * the link.
+   * The slowest clock that a leaf has reported since peers last confirmed the local clock, as an
+   * offset from monotonic time. It is kept after that leaf disconnects.
    */
   #slowestLeaf = Infinity
   #doubtSince: number

@@ -33,8 +33,8 @@ export type Completeness =
   { state: 'complete' } | { state: 'complete-as-of'; asOf: number } | { state: 'syncing' }
 
 /**
- * The time at which the replica was complete, according to a peer. `mono` is set only for a recent
- * confirmation.
+ * The time as of which a peer has confirmed that this replica has all data. `mono` is set only if
+ * the confirmation is recent.
  */
 export interface Moment {
   wall: number
@@ -64,8 +64,8 @@ export class CompletenessTracker {
   /** Whether each known address has been dialled once. */
   #isSearched: boolean
   /**
-   * Backdates the claim of a founder that knows of other members, or has lagged behind one, and so
-   * cannot vouch for the present.
+   * The earlier time as of which a fleet's first daemon claims to have all data. Set if it knows of
+   * other members or has lagged behind one, because it may then lack the latest writes.
    */
   #claimsAsOf: Moment | undefined
 
@@ -83,7 +83,8 @@ export class CompletenessTracker {
     const knowsMembers = options.members?.hasOthers === true
     this.#alone = begins && !knowsMembers
     if (claims && knowsMembers && !expectsFleet) {
-      // Without a stored confirmation, claim only the time before the fleet's first member.
+      // Without a stored confirmation, claim completeness only as of the time when the fleet's
+      // oldest member was first seen.
       const firstSeen = Array.from(options.members?.entries() ?? [], (entry) => entry.firstSeen)
       this.#claimsAsOf = {
         wall: completeAsOf || Math.max(1, Math.floor(Math.min(wall, ...firstSeen))),
@@ -100,8 +101,8 @@ export class CompletenessTracker {
   }
 
   /**
-   * Whether this replica may claim to be complete. After a withdrawal it must have all changes of
-   * some peer, or be the last member.
+   * Whether this replica may declare itself complete without a peer's confirmation. If it has had
+   * to withdraw that claim, it must first catch up with some peer, or be the last member.
    */
   mayAssumeComplete(isCaughtUpWithAnyPeer: () => boolean): boolean {
     if (!this.#isSearched) return false
@@ -116,7 +117,7 @@ export class CompletenessTracker {
     this.#claim = 'holds'
   }
 
-  /** Withdraws the claim, because a peer has changes that this replica lacks. */
+  /** Stops assuming that this replica is complete, because a peer has changes that it lacks. */
   withdrawClaim(wall: number): void {
     if (this.#claim === 'none') return
     this.#claimsAsOf ??= { wall }
@@ -178,7 +179,7 @@ export class CompletenessTracker {
     this.#claim = 'none'
   }
 
-  /** Called on a leaf whose member is not up to date itself. */
+  /** Expires a leaf's last confirmation of completeness, because its member is itself stale. */
   markStale(): void {
     this.#confirmedAt = undefined
   }
@@ -193,7 +194,7 @@ export class CompletenessTracker {
 
   /**
    * Records that the pull from a complete peer has ended. This replica becomes complete once it has
-   * all the offered dots.
+   * all the dots that `offer` recorded as missing.
    */
   accept(peer: string): void {
     if (this.#offered?.peer !== peer) return
@@ -201,7 +202,10 @@ export class CompletenessTracker {
     this.#offered = undefined
   }
 
-  /** Confirms completeness if the causal context now covers the target. Returns whether it did. */
+  /**
+   * Marks the replica as complete if it now has all dots that were missing at the last pull from a
+   * complete peer. Returns whether it did.
+   */
   check(context: Context): boolean {
     const target = this.#target
     if (target === undefined) return false

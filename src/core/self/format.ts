@@ -27,8 +27,8 @@ import type { EngineOptions } from '../settings.ts'
 import type { Hello } from '../wire/messages.ts'
 
 /**
- * After a start with old data, the switch waits this many repair intervals for members to connect,
- * because release 0.1.0 stored no member list.
+ * A daemon that starts with existing data waits this many anti-entropy intervals before it switches
+ * the format. Members need time to connect, because release 0.1.0 stored no member list.
  */
 const SETTLE_INTERVALS = 3
 
@@ -37,7 +37,7 @@ export type FormatOffer = Pick<Hello, 'versionMin' | 'versionMax' | 'isNew' | 'i
 export interface FormatState {
   active: Format
   offered: Format
-  /** Members that have not offered the next format. */
+  /** The members that block the upgrade, because they have not offered the next data format. */
   heldBy: { peer: string; name: string }[]
 }
 
@@ -67,7 +67,7 @@ export class FormatSwitch {
   #isReverting = false
   /** The key that blocked the last downgrade to format 1. */
   #blockingKey: string | undefined
-  /** Whether this daemon has met a fleet that has not switched, and so is not alone. */
+  /** Whether this daemon has met a peer that still uses format 1, and so must not switch alone. */
   #hasMetFormat1 = false
   /** Monotonic time before which this daemon does not initiate the switch of a fleet. */
   readonly #settledAt: number
@@ -96,7 +96,10 @@ export class FormatSwitch {
     return !isFinal && !this.#isReverting && this.#host.options.isFormatFinal?.() === true
   }
 
-  /** The highest format to offer. Once format 2 is shared, no setting can downgrade it. */
+  /**
+   * The highest data format to offer peers. Once a peer may have seen format 2 data, no setting can
+   * lower it.
+   */
   get #offered(): Format {
     return this.#isShared && this.#active === 2 ? 2 : (this.#host.options.formatMax ?? 1)
   }
@@ -128,8 +131,8 @@ export class FormatSwitch {
   }
 
   /**
-   * Handles the offer of a peer that has a version in common. Returns false if this daemon must
-   * revert to format 1 before it can use the link.
+   * Negotiates the data format with a peer whose supported versions overlap this daemon's. Returns
+   * false if this daemon must revert to format 1 before it can use the link.
    */
   met(theirs: FormatOffer): boolean {
     if (this.#isShared) {
@@ -147,7 +150,7 @@ export class FormatSwitch {
     return this.#isShared
   }
 
-  /** Runs after every event, and switches or reverts if that is due. */
+  /** Runs after every event. Upgrades to data format 2, or reverts to format 1, if that is due. */
   advance(): void {
     if (this.#mustSwitch) this.#switchToFormat2('the fleet has leaves or named maps')
     if (!this.#isShared && this.#offered === 1 && this.#blockingKey === undefined)
@@ -164,7 +167,7 @@ export class FormatSwitch {
     }
   }
 
-  /** Switches because a commit contains an item of format 2 that overtook its writer's hello. */
+  /** Switches to format 2 because a format 2 item arrived before the hello that announces it. */
   follow(): void {
     this.#switchToFormat2('a peer has switched')
   }
@@ -242,8 +245,8 @@ export class FormatSwitch {
   }
 
   /**
-   * Cancels a downgrade that `key` blocks. The daemon retries at the next hello of an old peer, and
-   * follows any peer that has switched.
+   * Cancels a downgrade because format 1 cannot store `key`. The daemon retries at the next hello
+   * from a format 1 peer, and keeps format 2 if it meets a peer that uses it.
    */
   #cancelRevert(key: string): void {
     this.#isReverting = false

@@ -30,7 +30,10 @@ import type { Random } from '../settings.ts'
 
 export const IDENTITY_BYTES = 16
 const TIME_BYTES = 6
-/** Longer than a person needs to start the daemons of one machine by hand. */
+/**
+ * How long an identity generated on a link can still be replaced by a peer's. Longer than a person
+ * needs to start the daemons of one machine by hand.
+ */
 const SETTLING_MS = 10 * 60_000
 
 export interface MapIdentityHost {
@@ -64,7 +67,10 @@ export class MapIdentity {
     return this.#durable
   }
 
-  /** Handles the identity in a peer's hello, if any. Returns false if it is that of another map. */
+  /**
+   * Compares the map identity in a peer's hello with the local one, and adopts or generates one if
+   * needed. Returns false if the peer has a different map.
+   */
   met(theirs: string | undefined, wasDialled: boolean): boolean {
     const { wall } = this.#host.now()
     const ours = this.#current

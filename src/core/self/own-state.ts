@@ -19,8 +19,8 @@ import type { MapIdentity } from './map-identity.ts'
 /** How far the persisted completeness time may lag behind the one in memory. */
 const PERSIST_INTERVAL_MS = 60_000
 /**
- * The same for a map with leaves. It is longer because a member may hold a thousand
- * (N5 leaf-pacing).
+ * The lag allowed for a map with leaves. It is longer because a member may hold a thousand such
+ * maps (N5 leaf-pacing).
  */
 const PERSIST_INTERVAL_WITH_LEAVES_MS = 10 * 60_000
 

@@ -18,15 +18,18 @@ import type { Context } from '../dots/context.ts'
 import type { DotRange } from '../dots/codec.ts'
 
 /**
- * The threshold for "far". An actor rarely makes this many consecutive mutations that leave no
- * item, whereas a flipped high bit is not rare.
+ * A range that ends more than this many dots beyond its actor's highest known counter is suspect.
+ * An actor rarely makes so many consecutive mutations that leave no item, whereas a flipped high
+ * bit easily causes such a jump.
  */
 export const FAR_DOTS = 2 ** 20
-/** How long a far range waits for a second witness: long enough to ask every peer. */
+/**
+ * How long a suspect range waits for a second peer to confirm it: long enough to ask every peer.
+ */
 export const FAR_HOLD_MS = 10 * 60_000
 /**
- * The limit of actors whose reported head is remembered. The oldest are evicted first, which only
- * delays their ranges.
+ * The limit of actors whose highest counter is remembered. The oldest entry is evicted first, which
+ * at worst delays the acceptance of that actor's ranges.
  */
 const HEADS_MAX = 4096
 const CLAIMS_MAX = 1024
@@ -62,7 +65,7 @@ export class ImplausibleRanges {
     evictOldest(this.#heads, HEADS_MAX)
   }
 
-  /** Counts the actors for which a peer has reported a far range that is not accepted yet. */
+  /** Counts the actors with an implausibly high dot range that is reported but not accepted yet. */
   countSuspectActors(context: Context): number {
     let actors = 0
     for (const [actor, { to }] of this.#claims) if (!context.covers(actor, to)) actors++

@@ -1,5 +1,6 @@
 /**
- * Applies the held-back removals that an operator has approved (R13 removal-guard).
+ * Applies the removals that the mass-deletion guard held back, once an operator has approved them
+ * (R13 removal-guard).
  *
  * Rules: docs/internals/protocol.md#the-rules
  */

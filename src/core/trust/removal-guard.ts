@@ -46,7 +46,10 @@ import type { Replica } from '../map/replica.ts'
 
 const MINUTE_MS = 60_000
 const WINDOW_MINUTES = 60
-/** The fraction of all keys that may be emptied per hour, if that exceeds `removalsMax`. */
+/**
+ * The fraction of all keys that may lose items per hour without proof of the removal. It applies if
+ * it allows more than `removalsMax`.
+ */
 const KEYS_FRACTION = 0.01
 /**
  * The limit of tracked held-back items, at about 200 bytes each. Further items are not removed
@@ -59,9 +62,9 @@ const HELD_BACK_MAX = 65_536
 const APPROVAL_MS = 60 * MINUTE_MS
 
 export interface RemovalGuardSettings {
-  /** How many keys may be emptied per hour; 1 % of all keys if that is more. */
+  /** How many keys may lose items per hour without proof; 1 % of all keys if that is more. */
   removalsMax: number
-  /** Milliseconds. */
+  /** How long a suspect removal is held back before it is applied anyway, in milliseconds. */
   removalHold: number
 }
 
@@ -88,7 +91,7 @@ interface HeldBackItem {
   /** The first peer that reported the removal, and when (monotonic). */
   peer: string
   since: number
-  /** The first peer that vouched for the removal. */
+  /** The first peer that reported first-hand knowledge of the removal. */
   voucher: string | undefined
 }
 
@@ -104,9 +107,9 @@ export class RemovalGuard {
   readonly #heldBack = new Map<Item, HeldBackItem>()
   /** The items of `#heldBack` by key. The key that has been held back for longest is first. */
   readonly #byKey = new Map<string, Item[]>()
-  /** The number of emptied keys, in a ring buffer with one slot per minute. */
+  /** How many keys lost items without proof, in a ring buffer with one slot per minute. */
   readonly #emptied = new Int32Array(WINDOW_MINUTES)
-  /** The number of unexplained mutations, in the same slots. */
+  /** How many mutations peers reported without their effect, in a ring buffer like `#emptied`. */
   readonly #unexplained = new Int32Array(WINDOW_MINUTES)
   #minute = 0
   #index = 0
@@ -150,7 +153,10 @@ export class RemovalGuard {
     for (const item of items) this.#drop(item)
   }
 
-  /** Withdraws the claims of a peer that now holds the same items as this replica. */
+  /**
+   * Discards the pending removals that a peer reported, now that it has the same items as this
+   * replica.
+   */
   withdrawClaims(peer: string): void {
     for (const [item, claim] of this.#heldBack) if (claim.peer === peer) this.#drop(item)
   }
@@ -180,8 +186,8 @@ export class RemovalGuard {
   }
 
   /**
-   * Returns the held-back keys that this peer has neither vouched for nor been asked about, and
-   * marks them as asked.
+   * Returns the keys with held-back removals to ask this peer about, and marks them as asked. Skips
+   * removals that the peer has already confirmed first-hand or been asked about.
    */
   toAsk(peer: string): Set<string> {
     const keys = new Set<string>()
@@ -245,7 +251,9 @@ export class RemovalGuard {
     return keys
   }
 
-  /** Counts one more emptied key if the limit allows it. Returns whether it did. */
+  /**
+   * Counts one more key against the hourly removal limit. Returns false if the limit is reached.
+   */
   #tryCountRemoval(mono: number): boolean {
     const slot = this.#advanceWindow(mono)
     const emptied = sum(this.#emptied)
@@ -273,7 +281,10 @@ export class RemovalGuard {
   }
 }
 
-/** Counts the unexplained mutations of an earlier run, from the stored watermarks. */
+/**
+ * Counts the mutations that an earlier run learnt of without receiving their effect. The count is
+ * derived from the stored watermarks.
+ */
 function unappliedDeadDots(replica: Replica): number {
   let dots = 0
   for (const actor of replica.watermarks.outOfOrder) {

@@ -32,7 +32,7 @@ export interface TrustHost {
 export interface Doubts {
   /** The number of keys whose removal is held back. */
   removals: number
-  /** The number of actors for which a peer has reported a far range that is not accepted yet. */
+  /** The number of actors with an implausibly high dot range that is not accepted yet. */
   actors: number
 }
 
@@ -48,7 +48,10 @@ export interface PeerReportChecks {
   believed(range: DotRange, seen: number): DotRange | undefined
   /** Reports a dot conflict: of two items with the same dot, `kept` stays and `lost` is dropped. */
   dotConflict(kept: Item, lost: Item): void
-  /** Counts mutations that were missing here and are dead at the peer, with no reported effect. */
+  /**
+   * Raises the removal limit by the number of missed mutations that left no item at the peer, and
+   * whose effect the peer did not report.
+   */
   countUnexplainedMutations(mutations: number): void
   /**
    * The keys with held-back removals from other peers that this peer has not been asked about yet
@@ -136,8 +139,8 @@ export class Trust {
   }
 
   /**
-   * Raises the removal limit. An initial sync has missed the entire history, so its allowance ends
-   * as soon as the replica is in order.
+   * Raises the removal limit by one per mutation of unknown effect. In an initial sync that is the
+   * entire history, so the increase is undone once no writer's mutations are out of order.
    */
   countUnexplainedMutations(mutations: number): void {
     if (!this.#host.wasComplete()) {

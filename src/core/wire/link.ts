@@ -1,38 +1,38 @@
 /**
  * Messages on a link: one type byte, then a protobuf message (`messages.proto`).
  *
- * | type           | from      | meaning                                                           |
- * |----------------|-----------|-------------------------------------------------------------------|
- * | hello          | both      | the handshake: protocol versions, map id, nonce of this process   |
- * | refused        | both      | closes the link, with the reason                                  |
- * | neighbours     | both      | the sender's linked peers; sent after each change                 |
- * | digestAsk      | initiator | a digest; its clock sets the horizon and settled bound for both   |
- * | digestAnswer   | responder | the responder's digest for that clock                             |
- * | pullRequest    | initiator | its context, or its bucket hashes if it has hundreds of actors    |
- * | pullBuckets    | responder | the response to bucket hashes: the buckets that differ            |
- * | pullOpen       | responder | its intervals for each actor that differs, which define `ctx0`    |
- * | chunk          | responder | a part of `ctx0` minus the initiator's context                    |
- * | credit         | initiator | flow control: acknowledges this many bytes of chunks              |
- * | pullEnd        | responder | all chunks are sent                                               |
- * | sessionEnd     | both      | ends a session early: busy, or aborted                            |
- * | rangesAsk      | initiator | fingerprints of ranges of held items                              |
- * | rangesAnswer   | responder | the ranges that differ, split or listed                           |
- * | resolve        | initiator | its dots for the keys that may differ                             |
- * | resolved       | responder | per key: the items to add, and the dots that are removed          |
- * | convergeAsk    | both      | asks whether the receiver has all that the sender has now         |
- * | convergeAnswer | both      | the result, or how much is missing (`converge.ts`)                |
- * | coverAsk       | both      | requests an acknowledgement once these dots are on disk           |
- * | coverAnswer    | both      | the acknowledgement (`write-confirmations.ts`)                    |
- * | tourAsk        | both      | starts a fleet-wide convergence check (`fleet-converge.ts`)       |
- * | tourSpread     | both      | tells the receiver, then its subtree, to catch up with the sender |
- * | tourReport     | both      | progress: already visited, gathered, or done (with laggards)      |
- * | stopping       | both      | the sender is draining, or has drained (`drain.ts`)               |
- * | memberDigest   | both      | after hello: hashes of the member list (`member-gossip.ts`)       |
- * | memberUpdates  | both      | member records that differ, or have changed                       |
- * | roundAsk       | both      | starts a round of garbage collection (`expiry/gc/round.ts`)       |
- * | roundReport    | both      | the participants, and their clocks                                |
- * | roundFence     | both      | tells the participants to set a fence                             |
- * | roundHistory   | both      | up to which timestamp collection ran without some members         |
+ * | type           | from      | meaning                                                          |
+ * |----------------|-----------|------------------------------------------------------------------|
+ * | hello          | both      | the handshake: protocol versions, map id, nonce of this process  |
+ * | refused        | both      | closes the link, with the reason                                 |
+ * | neighbours     | both      | the sender's linked peers; sent after each change                |
+ * | digestAsk      | initiator | a digest; both sides derive their time cutoffs from its clock    |
+ * | digestAnswer   | responder | the responder's digest for that clock                            |
+ * | pullRequest    | initiator | its context, or its bucket hashes if it has hundreds of actors   |
+ * | pullBuckets    | responder | the response to bucket hashes: the buckets that differ           |
+ * | pullOpen       | responder | a snapshot of its context, for each actor that differs           |
+ * | chunk          | responder | a part of that snapshot that the initiator's context lacks       |
+ * | credit         | initiator | flow control: acknowledges this many bytes of chunks             |
+ * | pullEnd        | responder | all chunks are sent                                              |
+ * | sessionEnd     | both      | ends a session early: busy, or aborted                           |
+ * | rangesAsk      | initiator | fingerprints of ranges of held items                             |
+ * | rangesAnswer   | responder | the ranges that differ, split or listed                          |
+ * | resolve        | initiator | its dots for the keys that may differ                            |
+ * | resolved       | responder | per key: the items to add, and the dots that are removed         |
+ * | convergeAsk    | both      | asks whether the receiver has all that the sender has now        |
+ * | convergeAnswer | both      | the result, or how much is missing (`converge.ts`)               |
+ * | coverAsk       | both      | requests an acknowledgement once these dots are on disk          |
+ * | coverAnswer    | both      | the acknowledgement (`write-confirmations.ts`)                   |
+ * | tourAsk        | both      | starts a fleet-wide convergence check (`fleet-converge.ts`)      |
+ * | tourSpread     | both      | asks the receiver, then its subtree, to catch up with the sender |
+ * | tourReport     | both      | progress: already visited, gathered, or done (with laggards)     |
+ * | stopping       | both      | the sender is draining, or has drained (`drain.ts`)              |
+ * | memberDigest   | both      | after hello: hashes of the member list (`member-gossip.ts`)      |
+ * | memberUpdates  | both      | member records that differ, or have changed                      |
+ * | roundAsk       | both      | starts a round of garbage collection (`expiry/gc/round.ts`)      |
+ * | roundReport    | both      | the participants, and their clocks                               |
+ * | roundFence     | both      | tells the participants to set a fence (`expiry/gc/fence.ts`)     |
+ * | roundHistory   | both      | up to which timestamp collection ran without some members        |
  *
  * An unknown type is ignored, because it comes from a later release. A known type that cannot be
  * decoded is a protocol violation.

@@ -57,8 +57,8 @@ export class PullResponder {
   readonly #scope: PullScope
   readonly #differing = new Map<ActorId, Intervals>()
   /**
-   * The skipped dots that are still held. They are excluded from the ranges, or they would look
-   * dead.
+   * The dots that the initiator skipped for lack of memory, and that this replica still holds. They
+   * are left out of the ranges, or the initiator would treat them as removed.
    */
   readonly #omitted: ContextPart
   #todo: DotRange[] = []
@@ -113,7 +113,10 @@ export class PullResponder {
     return groupRangesByActor(this.#todo)
   }
 
-  /** Whether the pull omits skipped items, so that the initiator will not cover `ctx0`. */
+  /**
+   * Whether the pull omits items that the initiator has no memory for, so that the initiator will
+   * still lack some dots afterwards.
+   */
   get isPartial(): boolean {
     return [...this.#omitted].some(
       ([actor, set]) =>
@@ -312,7 +315,10 @@ class ChunkBuilder {
     return true
   }
 
-  /** Turns a lone item into a full key state, when the chunk also needs a removal of its key. */
+  /**
+   * Moves a single-item key from the compact encoding to a full key state, because the chunk must
+   * also carry a removal for that key.
+   */
   #promoteLoneItem(key: string, cause: Item | Removal): ChunkKey | undefined {
     if (cause instanceof Item) return undefined
     const at = this.#lone.findIndex((item) => item.key === key)

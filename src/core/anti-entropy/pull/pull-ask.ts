@@ -62,7 +62,7 @@ export class PullInitiator {
     this.#skipped = encodeContext(replica.memory.skipped.dots)
   }
 
-  /** Whether `pullOpen` has arrived, so that `ctx0` is known. */
+  /** Whether `pullOpen` has arrived with the snapshot of the responder's context. */
   get opened(): boolean {
     return this.#open !== undefined
   }
@@ -80,7 +80,10 @@ export class PullInitiator {
     }
   }
 
-  /** The initiator's explicit watermarks, as sent in the request. */
+  /**
+   * The initiator's write-order watermarks as sent in the request: only those that cannot be
+   * derived from its context.
+   */
   get marks(): Marks {
     return this.#order?.marks ?? new Map()
   }
@@ -129,7 +132,8 @@ export class PullInitiator {
     }
     const chosen = this.#chooseBuckets(buckets, counts, done)
     const isWhole = done.size === 0 && !this.moreBuckets
-    // The watermarks can differ although the contexts do not.
+    // Request one bucket even if none differs: the watermarks may differ although the contexts
+    // match.
     if (chosen.size === 0 && isWhole && this.#order !== undefined) chosen.add(0)
     if (chosen.size === 0) return 'none'
     for (const bucket of chosen) done.add(bucket)
@@ -164,7 +168,10 @@ export class PullInitiator {
     return chosen
   }
 
-  /** Reads `ctx0` from `pullOpen`. Returns `malformed` for an invalid or repeated message. */
+  /**
+   * Reads the responder's context snapshot from `pullOpen`. Returns `malformed` for an invalid or
+   * repeated message.
+   */
   open(wire: PullOpen): ReadonlyMap<ActorId, Intervals> | 'malformed' {
     const open = decodeContext(wire.context)
     if (open === undefined || this.opened) return 'malformed'
@@ -191,7 +198,7 @@ export class PullInitiator {
     return known ? this.#reported.get(actor) : intervals.EMPTY
   }
 
-  /** Whether the local context covers all of `ctx0` after this change. */
+  /** Whether the local context covers the responder's whole context snapshot after this change. */
   isCoveredBy(change: Change): boolean {
     return [...(this.#open ?? [])].every(([actor, seen]) =>
       intervals.rangesOf(seen).every(({ from, to }) => change.unseen(actor, from, to).length === 0),

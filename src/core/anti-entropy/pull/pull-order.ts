@@ -77,8 +77,8 @@ function unverifiedWatermarks(
 ): Marks {
   const marks = new Map<ActorId, Mark>()
   const gaps = new Map(Array.from(actors, (one) => [one, intervals.gaps(replica.context.get(one))]))
-  // A replica at its memory limit may never refetch revoked dots (E19 tentative-removal). Their
-  // writes still count as applied.
+  // Ignore the gaps left by revoked tentative removals (E19 tentative-removal). A replica at its
+  // memory limit may never refetch those dots, but their writes still count as applied.
   const lost = replica.tentative.withoutRevoked(gaps)
   for (const actor of gaps.keys()) {
     const exposed = intervals.head(replica.context.get(actor))
@@ -89,8 +89,8 @@ function unverifiedWatermarks(
 }
 
 /**
- * Whether an actor is a run of this daemon whose writes are all applied in order. That holds for
- * every own run, unless the store has lost writes.
+ * Whether an actor is one of this daemon's own runs, with all its writes applied in order. That
+ * holds for every run of this daemon, unless the store has lost writes.
  */
 function isOwnRun(
   { context, watermarks }: Replica,
@@ -116,7 +116,8 @@ export class PullOrder {
   readonly #view: PeerView
   readonly #marks: Marks
   /**
-   * The responder's watermark for each actor that has a mark on either side, or differing contexts.
+   * The responder's watermark for each actor that has an explicit watermark on either side, or in
+   * which the two contexts differ.
    */
   readonly theirs = new Map<ActorId, Mark>()
   readonly #superseded: ContextPart | undefined
@@ -162,8 +163,8 @@ export class PullOrder {
   }
 
   /**
-   * Raises `exposed` to the responder's. Called in each commit that applies its data
-   * (O6 exact-watermarks).
+   * Raises the local `exposed` watermarks (the highest counters whose effects may be visible) to
+   * the responder's. Called in each commit that applies the responder's data (O6 exact-watermarks).
    */
   expose(change: Change): void {
     if (!change.watermarks.isVerified) return
@@ -176,8 +177,8 @@ export class PullOrder {
   ahead(own: Change | Replica): Map<ActorId, number> {
     const { watermarks } = own
     const ahead = new Map<ActorId, number>()
-    // Two unverified replicas exchange no marks, and another session may have verified this one
-    // since the request.
+    // If neither side had verified watermarks at the request, none were exchanged, even if another
+    // session has verified the local ones since.
     if (!this.isVerified && !this.#pull.isVerified) return ahead
     for (const [actor, { applied }] of this.theirs) {
       // An unverified responder reports its own writes as applied even if it lacks revoked ones
@@ -225,8 +226,8 @@ export class PullOrder {
   }
 
   /**
-   * Advances `applied` once a range step has proven that this replica has everything that the
-   * responder had at `pullOpen` (O9 order-recovery).
+   * Advances the `applied` watermarks, once a range comparison has proven that this replica has
+   * everything that the responder had at `pullOpen` (O9 order-recovery).
    */
   advance(change: Change): void {
     for (const [actor, applied] of this.ahead(change)) change.watermarks.advance(actor, applied)
@@ -234,8 +235,9 @@ export class PullOrder {
   }
 
   /**
-   * Marks an unverified replica as verified after such a range step. Writes that it has beyond the
-   * responder's count as out of order, except its own.
+   * Marks the local watermarks as verified, once a range comparison has proven that this replica
+   * has everything that the responder had. Writes that only this replica has count as out of order,
+   * except its own.
    */
   verify(change: Change, peerHash: string): void {
     const { replica } = change

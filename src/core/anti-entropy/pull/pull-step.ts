@@ -39,11 +39,13 @@ interface ReceivedChunk {
 export class PullStep {
   /** The responder's watermarks; absent if it does not track write order. */
   order: PullOrder | undefined
-  /** Whether the responder sent its watermarks, and all dots of its `ctx0` have arrived. */
+  /**
+   * Whether the responder sent its watermarks, and all dots of its context snapshot have arrived.
+   */
   isCovered = false
   /**
-   * Whether `applied` can advance only after a range step has found the removals
-   * (O9 order-recovery).
+   * Whether the `applied` watermarks can advance only after a range comparison has found the missed
+   * removals (O9 order-recovery).
    */
   needsProof = false
   /** Monotonic time of the first request. */
@@ -62,8 +64,8 @@ export class PullStep {
   /** The responder's dots that this replica lacked, over all pulls of this step. */
   readonly missing = new Map<ActorId, Intervals>()
   /**
-   * The number of dead dots for which no chunk reported what their mutation removed
-   * (R13 removal-guard).
+   * The number of pulled mutations whose effect is unknown: they left no item, and no chunk said
+   * what they removed. Each raises the limit on unproven removals (R13 removal-guard).
    */
   #unexplained = 0
   /**
@@ -234,14 +236,15 @@ export class PullStep {
       for (const { from, to } of intervals.rangesOf(reported)) {
         const dead = change.unseen(actor, from, to)
         const heard = intervals.subtract(dead, removed.get(actor) ?? intervals.EMPTY)
-        // Count these too: a logged delete of a write does not tell what that write superseded.
+        // Count even the writes with a logged delete: the log does not say what they had
+        // superseded.
         unexplained += intervals.count(dead)
         change.addHearsay(actor, heard)
         change.markSeen(actor, from, to)
       }
     }
-    // A delete is explained if the chunk lists what it removed, and that dot is in the pull's
-    // scope.
+    // Do not count a delete whose effect is known: the chunk lists the dot that it removed, and
+    // that dot is in the pull's scope.
     unexplained -= logged.filter((one) => pull.covers(one.removed)).length
     if (unexplained <= 0) return
     this.#unexplained += unexplained
@@ -267,8 +270,8 @@ export class PullStep {
       this.#progress.countRemoved(removed)
       this.needsProof = next === 'proof'
       hasMore = next === 'commit'
-      // The superseded list accounts for every removal, so these mutations no longer justify
-      // unproven ones.
+      // The peer has listed every dot that these mutations superseded, so undo their increase of
+      // the limit on unproven removals.
       if (next === undefined && order.isInOrder)
         this.#channel.host.countUnexplainedMutations(-this.#unexplained)
     }

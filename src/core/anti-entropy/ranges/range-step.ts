@@ -24,7 +24,7 @@ const ROUNDS_MAX = 12
  * was truncated.
  */
 const STEPS_MAX = 256
-/** The stride between step numbers, so that each pair of session and step has a unique number. */
+/** The offset between the range steps of a session, so that session id plus offset is unique. */
 const STEPS_APART = 2 ** 16
 
 export class RangeStep {
@@ -40,7 +40,10 @@ export class RangeStep {
   /** Whether the latest step hit a limit, and so found only some of the differences. */
   #isTruncated = false
 
-  /** @param scope which items to compare: all, or only those settled at wall-clock time `clock` */
+  /**
+   * @param scope which items to compare: all, or only those without expiry that gossip should have
+   * delivered by the wall-clock time `clock`
+   */
   constructor(
     channel: SessionChannel,
     view: PeerView,

@@ -45,8 +45,8 @@ export interface Candidates {
   /** Whether only some of the local items in the listed ranges were compared. */
   partial: boolean
   /**
-   * Only for a reader: dots of the responder's items that are dead here, or held with different
-   * content (L8 reader-divergence).
+   * Collected only on a read-only leaf: dots of the responder's items that are removed here, or
+   * held with different content (L8 reader-divergence).
    */
   unmatched?: Dot[]
 }

@@ -75,8 +75,8 @@ export interface ResolveOptions {
   /** Whether to withhold second-hand removals of keys of which this replica holds nothing. */
   withholdsHearsayRemovals: boolean
   /**
-   * Whether the initiator is a reader. No replica pulls from one, so its item cannot undo a removal
-   * here (L5 reader-is-no-peer).
+   * Whether the initiator is a read-only leaf. No replica pulls from one, so its item cannot undo a
+   * removal here (L5 reader-is-no-peer).
    */
   isReader?: boolean
   /** Soft size limit of the response: it ends with the key that exceeds the limit. */

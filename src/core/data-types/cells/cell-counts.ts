@@ -1,6 +1,6 @@
 /**
- * Counts the cells of each key. So a key with a million members counts as one key, and its size is
- * known without reading the members.
+ * Counts the cells (internal keys, see `cells.ts`) of each user-visible key. So a key with a
+ * million members counts as one key, and its size is known without reading the members.
  *
  * Invariant: a key has an entry exactly if it has a stored cell other than the one under its own
  * name. Expiry records do not count.
@@ -19,17 +19,20 @@ const WRITERS_MAX = 16
  */
 class KeyCells {
   t = 0
-  /** Cells in which a tombstone may cancel its siblings. Reads remove those where it does not. */
+  /**
+   * Cells that hold both a tombstone and other items, and so may have no visible value. A read that
+   * finds a cell still visible removes it from this set.
+   */
   declare doubtful?: Set<string>
   /** A lower bound of the expiry times of all fields and members, in wall-clock milliseconds. */
   endsFrom = Infinity
-  /** A hint: the cell that a read last found visible among hidden ones. It may be stale. */
+  /** The cell that the latest search for a visible element found. A hint that may be stale. */
   declare shown?: string
   /** The cell at which the latest delete stopped. Earlier cells probably hold only tombstones. */
   declare cleared?: string | undefined
   /**
-   * Each actor's latest change of these cells, for version tokens. Removals from before the daemon
-   * started are not included.
+   * Each actor's latest write to the key's cells, from which version tokens are built. Removals
+   * from before the daemon started are not included.
    */
   latest: (Dot & { ms: number })[]
 
@@ -46,8 +49,8 @@ export class CellCounter {
   /** The total number of cells, excluding those under a key's own name. */
   #cells = 0
   /**
-   * The number of plain keys that begin with the cell prefix. Keys of other databases do not count,
-   * because they sort before all cells.
+   * The number of ordinary keys whose names begin with the cell prefix (`00 FF`). Keys of Redis
+   * databases other than 0 have that prefix too, but do not count: they sort before all cells.
    */
   #lookalikes = 0
 
@@ -144,7 +147,8 @@ export class CellCounter {
   }
 
   /**
-   * Updates `endsFrom`, which goes stale when the earliest item is removed or gets another expiry.
+   * Updates the key's cached earliest expiry (`endsFrom`), which goes stale when the item that
+   * expires first is removed or gets another expiry.
    */
   setEarliestExpiry(key: string, moment: number): void {
     const counts = this.#keys.get(key)

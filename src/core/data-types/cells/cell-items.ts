@@ -11,8 +11,8 @@ import { RETENTION_MS, contributingPeers } from '../counter/shards.ts'
 import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
 
 /**
- * Whether a write must treat an item as live. A suspect clock may be fast, so under one an
- * apparently expired tombstone is still live.
+ * Whether a write must treat an item as unexpired. While the local clock is not trusted it may be
+ * running fast, so a tombstone that looks expired still counts.
  */
 export function isCurrent(txn: WriteTransaction, item: Item): boolean {
   return isVisible(item, txn.wall) || (txn.clockInDoubt && isTombstone(item))
@@ -38,7 +38,7 @@ export function* cellsAfter(
   for (const tag of PART_TAGS) yield* findCells(view, { key, tag, after }, isWanted)
 }
 
-/** Whether an item is a counter part that contains only shards of `peer`. */
+/** Whether an item holds counter state, and all of its shards belong to the daemon `peer`. */
 export function hasOnlyShardsOf(item: Item, peer: string): boolean {
   if (item.kind !== KIND_PART) return false
   const peers = contributingPeers(decodeItemCounts(item))
@@ -46,8 +46,8 @@ export function hasOnlyShardsOf(item: Item, peer: string): boolean {
 }
 
 /**
- * The expiry of a new tombstone, based on the latest time that this daemon has seen. Based on a
- * slow local clock, it would expire at once on all other daemons.
+ * The expiry of a new tombstone, counted from the latest timestamp that this daemon has seen. If it
+ * were counted from a slow local clock, the tombstone would expire at once on all other daemons.
  */
 export function tombstoneExpiry({ latestWall }: WriteTransaction, items: readonly Item[]): number {
   return Math.floor(Math.max(latestWall, ...items.map(({ ms }) => ms))) + RETENTION_MS

@@ -49,8 +49,9 @@ export function isNonStringItem({ key, hasCounts }: Item): boolean {
 }
 
 /**
- * One-entry caches of the latest prefix built and the latest parsed. Each cell of a large write
- * passes through here many times, and V8 hashes a reused string only once for all `Map` lookups.
+ * One-entry caches of the cell prefix that was built last, and of the one that was parsed last. A
+ * large write needs the same prefix many times, and V8 hashes a reused string only once for all
+ * `Map` lookups.
  */
 let prefixes: { key: string; byTag: Record<string, string> } = { key: '', byTag: {} }
 let parsed: { prefix: string; key: string; tag: PartTag } | undefined
@@ -121,7 +122,7 @@ export function* cellNamesWithPrefix(
   }
 }
 
-/** A number for each tag of a collection. */
+/** One count for each collection type, indexed by the type's cell tag. */
 export type ByTag = Record<PartTag, number>
 
 const ZEROS = Object.fromEntries(PART_TAGS.map((tag) => [tag, 0])) as ByTag

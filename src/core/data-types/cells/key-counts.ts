@@ -1,11 +1,11 @@
 /**
  * Counts the visible keys of each database at any time, in O(log n): the keys with stored items,
- * minus the expired ones. `read/key-ends.ts` keeps each key's end (the time when it stops being
- * visible) up to date.
+ * minus the expired ones. `read/key-ends.ts` keeps each key's expiry time up to date.
  *
- * Invariant: after a commit, a key has an entry exactly if it has stored items and a finite end. So
- * a string without a TTL costs nothing. A string without siblings is not in `#byKey`. Its entry is
- * the object that holds its TTL: the item for a fixed TTL, and otherwise the generation.
+ * Invariant: after a commit, a key is in the expiry index exactly if it has stored items and a
+ * finite expiry time. So a string without a TTL costs nothing. A string without siblings is not in
+ * `#byKey` either: the index refers directly to the object that holds its TTL, which is the item
+ * for a fixed TTL, and otherwise the generation.
  */
 import { compareText } from '../../dots/bytes.ts'
 import { KIND_REGISTER, NEVER } from '../../map/item.ts'
@@ -75,8 +75,8 @@ export class KeyCounts {
   }
 
   /**
-   * Sets when a key stops being visible; `NEVER` also for a key without held items. `strings` are
-   * the items under its own name.
+   * Sets the time at which a key expires. Pass `NEVER` for a key without a TTL or without stored
+   * items. `strings` are the items stored under the key's own name.
    */
   setEnd(key: string, expiry: number, strings: readonly Item[]): void {
     let lone: End | undefined
@@ -144,7 +144,7 @@ export class KeyCounts {
     return (this.#ends[database]?.size ?? 0) - this.#countExpired(database, wallMs)
   }
 
-  /** The visible key with a TTL that has this rank, in order of expiry. */
+  /** The key at index `rank` among the unexpired keys that have a TTL, sorted by expiry time. */
   expiringAt(database: number, wallMs: number, rank: number): End | undefined {
     return this.#ends[database]?.at(this.#countExpired(database, wallMs) + rank)
   }

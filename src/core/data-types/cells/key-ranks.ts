@@ -1,8 +1,8 @@
 /**
  * Converts the number of items in a range of names into the number of keys, in O(log n).
  *
- * Invariant: after a commit, a key has an entry unless it has exactly one item under its own name,
- * and that is not a tombstone. So a plain string costs nothing.
+ * Invariant: after a commit, a key that consists of exactly one non-tombstone item under its own
+ * name has no entry here, and every other key has one. So a plain string costs nothing.
  */
 import { compareText } from '../../dots/bytes.ts'
 import { KIND_PART, KIND_REGISTER } from '../../map/item.ts'
@@ -11,7 +11,7 @@ import { RangeIndex } from '../../map/range-index.ts'
 
 interface Surplus {
   key: string
-  /** Numbers a key's surplus items, from 1. */
+  /** The 1-based index of this entry among the entries of its key. */
   nth: number
 }
 
@@ -27,14 +27,16 @@ export class KeyRanks {
   readonly #unknown = new Set<string>()
 
   /**
-   * Whether any key has a value of a later release. Listings show it, but its expiry is unknown.
+   * Whether any key has a value of an unknown kind, written by a newer release. Listings show such
+   * a key, but its expiry time is unknown.
    */
   get hasUnknown(): boolean {
     return this.#unknown.size > 0
   }
 
   /**
-   * `strings`: the items under the key's own name. `isHeld`: whether it counts for `Replica.keys`.
+   * Updates the entries of a key. `strings` are the items stored under its own name, and `isHeld`
+   * is whether the key counts towards `Replica.keys`.
    */
   update(key: string, strings: readonly Item[], isHeld: boolean): void {
     if (isHeld && strings.length === 0) this.#collections.insert(key)
@@ -48,7 +50,10 @@ export class KeyRanks {
     else if (this.hasUnknown) this.#unknown.delete(key)
   }
 
-  /** The number of stored keys before `name`, minus the number of items under their own names. */
+  /**
+   * The correction that turns an item count into a key count: the number of stored keys before
+   * `name`, minus the number of items stored under those keys' own names.
+   */
   keyCountCorrection(name: string): number {
     const collections = this.#collections.rank((key) => (key < name ? -1 : 1))
     return collections - this.#surplus.rank(({ key }) => (key < name ? -1 : 1))

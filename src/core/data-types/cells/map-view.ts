@@ -6,7 +6,10 @@ import type { Tag } from './cells.ts'
 import type { PartTag } from '../../../api/data-types.ts'
 import type { CountChange } from '../../expiry/generation.ts'
 
-/** For each tag, the cell prefix of the collection that was last found to be empty. */
+/**
+ * A negative cache: for each collection type, the cell prefix of the collection that was last found
+ * empty.
+ */
 export type EmptyCollections = { [Tag in PartTag]?: string | undefined }
 
 /** A view of the map: the replica, an uncommitted change, or a write transaction. */
@@ -25,7 +28,10 @@ export interface MapView {
   logs(key: string, tag: Tag): readonly (readonly string[])[]
   /** Pending changes to the item counts of the key's generations. */
   countChanges(key: string): readonly (ReadonlyMap<string, CountChange> | undefined)[]
-  /** Only in a snapshot: the deadlines that the generations of a key had before it changed. */
+  /**
+   * The deadlines of a key's generations when the snapshot was taken, if the key has changed since.
+   * Only snapshot views implement this.
+   */
   pastDeadlines?(key: string): ReadonlyMap<string, number> | undefined
   /** Whether the map may contain anything other than plain strings. */
   readonly hasKinds: boolean
@@ -36,7 +42,7 @@ export interface MapView {
 
 const NONE: readonly never[] = []
 
-/** The view of the committed map. It has a single field, so one is allocated for each read. */
+/** The view of the committed map. It has a single field, so it is cheap to allocate per read. */
 export class CommittedView implements MapView {
   readonly committed: Replica
 
@@ -79,8 +85,8 @@ export function createCommittedView(replica: Replica): MapView {
 }
 
 /**
- * The number of unwanted items skipped between checks of the prefix. Reading an item's key takes
- * several times as long as reading its expiry.
+ * How many non-matching items a scan skips before it checks that it is still within the cell
+ * prefix. Reading an item's key takes several times as long as reading its expiry.
  */
 const SKIPPED_MAX = 100
 
@@ -94,9 +100,9 @@ interface CellRange {
 type Wanted = (item: Item) => boolean
 
 /**
- * Iterates the names of the cells that have a wanted item, or that the view has changed. New cells
- * come last, unsorted: a write often needs only the first name, and sorting for each write of a
- * commit would take quadratic time.
+ * Iterates the names of the cells that have an item matching `isWanted`, or an uncommitted change.
+ * New cells come last, unsorted: a write often needs only the first name, and sorting for each
+ * write of a commit would take quadratic time.
  */
 export function* findCells(view: MapView, range: CellRange, isWanted: Wanted): Generator<string> {
   yield* findCommittedCells(view, range, isWanted)
@@ -119,8 +125,8 @@ export function* findCellsSorted(
 }
 
 /**
- * Iterates the committed cells. A key can have a million of which few are wanted, so the others are
- * skipped as cheaply as possible.
+ * Iterates the matching committed cells. A key can have a million cells of which few match, so the
+ * others are skipped as cheaply as possible.
  */
 function* findCommittedCells(
   view: MapView,

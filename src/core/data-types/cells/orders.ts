@@ -42,7 +42,10 @@ export class Order implements Ranks {
   readonly stale = new Set<string>()
   /** Which generations were unexpired when the cells were indexed. */
   alive: ReadonlyMap<string, boolean> = new Map()
-  /** The logs of uncommitted changes that the index includes, and how many entries of each. */
+  /**
+   * The logs of uncommitted changes that were applied to this index, each with the number of
+   * entries applied.
+   */
   included: { log: readonly string[]; length: number }[] = []
   readonly #tree = new RangeIndex<Ranked>({ compare: compareRanked })
   readonly #byField = new Map<string, Ranked>()
@@ -111,8 +114,8 @@ export class Orders {
   #items = 0
 
   /**
-   * Small keys have no index, but are charged the same, so that every daemon computes the same size
-   * for a map.
+   * The estimated memory of the indexes. Small keys have no index but are counted as if they had
+   * one, so that every daemon computes the same size for a map.
    */
   get bytes(): number {
     return this.#items * RANKED_BYTES

@@ -1,6 +1,7 @@
 /**
- * Reads a key's TTL cell, which only format 1 creates. A key keeps that cell after the fleet has
- * switched, so reads in both formats consult it. A key without one never reaches `format1/`.
+ * Reads a key's TTL cell, the internal key in which format 1 stores the TTL. A key keeps that cell
+ * after the fleet has switched to format 2, so reads in both formats consult it. Reads of a key
+ * without one never call into `format1/`.
  */
 import type { Item } from '../../map/item.ts'
 import { isTombstone } from '../counter/item-counts.ts'
@@ -14,7 +15,7 @@ import {
 import { cellName } from './cells.ts'
 import type { MapView } from './map-view.ts'
 
-/** Whether the key has expired, and the names of its earlier generations. */
+/** Whether the key has expired, and the ids of its expired generations, whose cells are hidden. */
 interface TtlState {
   isOver: boolean
   hidden: ReadonlySet<number>
@@ -40,7 +41,10 @@ export function keyTtlOf(view: MapView, key: string): { item: Item; until: numbe
   return items.length === 0 ? undefined : findLatestTtl(items)
 }
 
-/** The deadlines of all concurrent TTLs of a key. At each a generation may become hidden. */
+/**
+ * The deadlines of all concurrently written TTLs of a key. Each is a time at which some of the
+ * key's cells may become hidden.
+ */
 export function concurrentTtlDeadlines(view: MapView, key: string): number[] {
   return ttlItemsOf(view, key).map((item) => decodeKeyTtl(item).until ?? 0)
 }

@@ -220,8 +220,8 @@ export function sizeOfKey(replica: Replica, key: string, tag: PartTag, wallMs: n
 }
 
 /**
- * Estimates the stored elements of a key without scanning them. With `wallMs`, only unexpired ones
- * count.
+ * Estimates the number of stored elements of a key without scanning them. With `wallMs`, only
+ * unexpired elements count.
  */
 export function estimateElementCount(view: MapView, key: string, wallMs = -Infinity): number {
   const cells = view.committed.cellCounts.of(key)
@@ -275,7 +275,8 @@ function countCancelledCells(
   let count = 0
   for (const name of doubtful ?? []) {
     const items = replica.findSiblings(name)
-    // At time 0 every tombstone is in effect, so a cell that is visible then is never cancelled.
+    // At time 0 no tombstone has expired. A cell that is visible even then can never be hidden by
+    // its tombstones, so stop tracking it.
     if (readCell(items, 0) !== undefined) doubtful!.delete(name)
     else if (name.startsWith(prefix) && readCell(items, wallMs) === undefined) count++
   }

@@ -2,16 +2,16 @@
  * Compaction: background rewrites of items, which leave the visible value unchanged. There are
  * three cases:
  *
- * - The tombstone of a counter reset expires after some days. A counter part that has not absorbed
- *   the reset would then count again (K3 repeat-resets). So the part's owner soon rewrites it with
- *   the reset included. The owner may be gone, so any other daemon does this once half of the
- *   tombstone's retention has passed.
+ * - The tombstone of a counter reset expires after some days, and the increments that it cancelled
+ *   would then count again (K3 repeat-resets). So the daemon that made them soon rewrites its
+ *   counter item to include the reset. That daemon may be gone, so any other daemon does this once
+ *   half of the tombstone's retention has passed.
  * - In format 1, a field or member would expire before its key if another daemon extended the key's
  *   TTL. Its writer rewrites it with the later expiry.
- * - Increments made while the clock was in doubt get a timestamp, so that their shards can be
- *   folded into the past (K6 delayed-compaction).
+ * - Increments made while the clock was not trusted get a timestamp, so that their shards can later
+ *   be merged into the daemon's summary shard (K6 delayed-compaction).
  *
- * A daemon does not compact while its clock is in doubt.
+ * A daemon does not compact while its clock is not trusted.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -96,14 +96,18 @@ function renewPart(
   counts: Counts,
   expiry: number,
 ): void {
-  // A fully reset part is itself a tombstone, so its expiry is capped at that of a tombstone.
+  // A counter item whose increments were all reset is itself a tombstone, so it must expire no
+  // later than a new tombstone would.
   const isFullyReset = !hasLiveIncrements(mergeCounts([counts]))
   const end = tombstoneExpiry(txn, [item])
   const isTooLate = isFullyReset && (expiry === 0 || expiry > end)
   rewriteWithNewDot(txn, name, item, { expiry: isTooLate ? end : expiry, counts })
 }
 
-/** Whether `minus` has resets for these peers that a part's `own` resets do not include. */
+/**
+ * Whether `minus` has a reset of a shard of one of `peers` that is missing from `own`, the resets
+ * that one counter item already includes.
+ */
 function lacksResets(own: Shards, minus: Shards, peers: ReadonlySet<string>): boolean {
   for (const [id, { actor, at }] of minus) {
     if (peers.has(peerHashOfActor(actor)) && !hasShardAt(own, id, at)) return true
@@ -112,8 +116,8 @@ function lacksResets(own: Shards, minus: Shards, peers: ReadonlySet<string>): bo
 }
 
 /**
- * Whether some item expires before the given one, and has less than half of the tombstone retention
- * left.
+ * Whether one of `items`, typically the tombstone of a reset, expires before the given item and has
+ * less than half of the tombstone retention period left.
  */
 function isResetHalfExpired(
   { expiry: end }: Item,

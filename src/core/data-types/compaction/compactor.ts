@@ -1,10 +1,11 @@
 /**
  * Schedules background compaction (`compaction.ts`).
  *
- * Counter parts must absorb a reset before its tombstone expires, some days later. So all expiring
- * items with counts are scanned about once an hour, and soon after startup. When another daemon
- * extends a key's TTL, that key is checked soon, because its fields and members may expire within
- * seconds. Scans are jittered, so that daemons do not all make the same writes at once.
+ * A counter reset must be copied into the counter's items before its tombstone expires, some days
+ * later. So all expiring counter items are scanned about once an hour, and soon after startup. When
+ * another daemon extends a key's TTL, that key is checked soon, because its fields and members may
+ * expire within seconds. Scans are jittered, so that daemons do not all make the same writes at
+ * once.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -30,8 +31,8 @@ const SCAN_PAUSE_MS = 20
 const TTL_WAIT_MS = 2_000
 const DATE_EVERY_MS = 60_000
 /**
- * Maximum number of tracked counters that await a timestamp. An untracked one just keeps a shard
- * for longer.
+ * Maximum number of counters queued to get a timestamp once the clock is trusted. A counter that
+ * does not fit in the queue only has its shard compacted later.
  */
 const UNDATED_MAX = 65_536
 const UNDATED_BYTES_MAX = 2 * 1024 * 1024
@@ -106,7 +107,9 @@ export class Compactor {
     if (!this.#ttlChecks.has(key)) this.#ttlChecks.set(key, mono + TTL_WAIT_MS)
   }
 
-  /** Queues a check if only the key's TTL cell is left, so that the orphan is removed. */
+  /**
+   * Queues a TTL check if the key has no cell left but its TTL cell, so that this cell is removed.
+   */
   #checkIfOnlyTtlIsLeft(key: string, mono: number): void {
     const counts = this.#host.replica.cellCounts.of(key)
     if (counts !== undefined && counts.t > 0 && sumByTag(counts) === 0)
@@ -210,7 +213,7 @@ export class Compactor {
     return [...names]
   }
 
-  /** Whether an item of this daemon expires before its key. */
+  /** Whether this daemon wrote the item, and the item would expire before its key does. */
   #expiresBeforeKey(item: Item): boolean {
     if (!this.#isOwn(item) || parseCell(item.key)?.tag === 't') return false
     const keyTtl = keyTtlOf(createCommittedView(this.#host.replica), keyOfCell(item.key))

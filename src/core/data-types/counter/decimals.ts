@@ -8,7 +8,10 @@ import { Big } from 'big.js'
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d{1,4})?$/i
 /** The decimal places that are kept: enough for the smallest double. */
 const PLACES_MAX = 340
-/** Maximum integer digits of a total. Far above the 309 of a double, which bound each increment. */
+/**
+ * Maximum integer digits of a total. Each increment must fit in a double (309 digits), so this
+ * leaves ample room.
+ */
 const DIGITS_MAX = 400
 export const DECIMAL_CHARS_MAX = DIGITS_MAX + PLACES_MAX + 10
 /** The decimal places that a reader sees, as in Redis. */

@@ -1,6 +1,6 @@
 /**
- * Evicts the tombstones of counter resets before they expire (K18 tombstone-limit), and keeps that
- * safe (K19 keep-needed-tombstone).
+ * Evicts the tombstones of counter resets before they expire (K18 tombstone-limit), without letting
+ * the increments that they cancelled count again (K19 keep-needed-tombstone).
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
@@ -35,8 +35,8 @@ function isResetTombstone(item: Item): boolean {
 }
 
 /**
- * A command that deletes about `bytes` of the oldest tombstones, and returns their number. With
- * `own`, it deletes only those that cover no other daemon's shards.
+ * A command that deletes about `bytes` of the oldest tombstones, and returns their number. If
+ * `whose` is `own`, it deletes only tombstones that cancel nothing but this daemon's increments.
  */
 export function deleteOldestTombstonesCommand(
   bytes: number,
@@ -63,8 +63,8 @@ export function deleteOldestTombstonesCommand(
 }
 
 /**
- * Merges a tombstone into the counter's parts (K3 repeat-resets), then deletes it. Parts that are
- * fully reset are deleted too.
+ * Copies a tombstone's reset into the counter's other items (K3 repeat-resets), then deletes the
+ * tombstone. Items whose increments are all reset are deleted too.
  */
 function mergeAndDeleteTombstone(txn: WriteTransaction, tombstone: Item): void {
   const name = tombstone.key
@@ -88,9 +88,9 @@ function missingShards(known: Shards, shards: Shards): [string, Shard][] {
 }
 
 /**
- * A peer's removal of a tombstone can arrive before that of the stale part that it cancels. Returns
- * a command that rewrites such tombstones in the same commit (K19 keep-needed-tombstone), or
- * undefined if there are none.
+ * The removal of a tombstone can arrive from a peer before the removal of the counter item that it
+ * cancels, whose increments would then count again. Returns a command that recreates such
+ * tombstones in the same commit (K19 keep-needed-tombstone), or undefined if there are none.
  */
 export function restoreTombstonesCommand(change: Change): Command<void> | undefined {
   if (change.format === 1) return undefined
@@ -107,7 +107,10 @@ export function restoreTombstonesCommand(change: Change): Command<void> | undefi
   }
 }
 
-/** Yields the unexpired tombstones that a change removes while parts that they cancel remain. */
+/**
+ * Yields the unexpired tombstones that a change removes although the increments that they cancel
+ * are still stored.
+ */
 export function* findPrematurelyRemovedTombstones(change: Change): Generator<Item> {
   for (const item of change.removed) {
     if (!isResetTombstone(item) || item.expiry <= change.wall) continue

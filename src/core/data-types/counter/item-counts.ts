@@ -17,7 +17,7 @@ export function decodeItemCounts(item: Item): Counts {
   return latest.counts
 }
 
-/** Whether an item is a tombstone: a counter part with no increments that survive its resets. */
+/** Whether an item is a tombstone: a counter item in which every increment has been reset. */
 export function isTombstone(item: Item): boolean {
   return item.kind === KIND_PART && item.isTombstone(isFullyReset)
 }

@@ -21,10 +21,11 @@ import { sumOfDecimals } from './decimals.ts'
 import { decodeItemCounts, isTombstone } from './item-counts.ts'
 
 /**
- * Selects the items of a cell whose counts are merged into this daemon's new part. Its parts in
- * other generations are excluded, because a peer's TTL or reset for such a generation must still
- * apply to them (E5 standalone-tombstone). The exception is a past: it covers all older shards of
- * its daemon (K6 delayed-compaction), so then all parts are merged.
+ * Selects the items of a cell to merge into the counter item that this daemon is about to write.
+ * The daemon's items in other generations are excluded, because a peer's TTL or reset for such a
+ * generation must still apply to them (E5 standalone-tombstone). Exception: all items are merged if
+ * the daemon has a summary shard or is due for one, because that shard covers all of its older
+ * shards (K6 delayed-compaction).
  */
 export function itemsToMerge(txn: WriteTransaction, items: Item[], generation: string): Item[] {
   const isOfOtherGeneration = (item: Item): boolean =>
@@ -49,12 +50,12 @@ export function withIncrement(
   by: Increment,
 ): Counts {
   const { actor, peer, nextCounter, wall, clockInDoubt } = txn
-  // Never earlier than the past's cutoff: older shards count as already folded into it
-  // (K6 delayed-compaction).
+  // The timestamp must not precede the summary shard's cutoff, or merges would discard this shard
+  // as already summarized (K6 delayed-compaction).
   const now = Math.max(wall, findSummaryShard(counts.plus, peer)?.at ?? 0)
   const known = findOpenShard(txn, name, counts.plus)
-  // A shard that has a timestamp must not lose it, so it is not continued while the clock is in
-  // doubt.
+  // While the clock is not trusted, do not add to a shard that has a timestamp, because the shard
+  // would lose it. Start a new shard instead.
   const isRecent =
     known?.ms === Infinity || (!clockInDoubt && now - (known?.ms ?? 0) < RETENTION_MS)
   const isOpen = known !== undefined && isRecent && isWithinBounds(known.sum + by.sum)
@@ -65,7 +66,7 @@ export function withIncrement(
     at: nextCounter,
     sum: isOpen ? known.sum + by.sum : by.sum,
     ...(decimal && { decimal }),
-    // A shard without a timestamp is never folded into the past.
+    // Infinity means no timestamp. Such a shard is never merged into the summary shard.
     ms: clockInDoubt ? Infinity : now,
   }
   const plus = new Map(shardsOfPeer(counts.plus, peer)).set(shardId(shard), shard)
@@ -74,9 +75,10 @@ export function withIncrement(
 }
 
 /**
- * Finds the shard that this run may continue: one that still has the total that the run wrote last
- * (K7 shard-continuity). If the writer's cache has evicted the cell, the part that wrote the total
- * proves this, because a later increment would have replaced that part.
+ * Finds the shard that this process may add to: one that still has the total that the process wrote
+ * last (K7 shard-continuity). If the cell is no longer in the cache of latest increments, it is
+ * enough that the item with that total is still stored, because a later increment would have
+ * replaced that item.
  */
 function findOpenShard(txn: WriteTransaction, name: string, plus: Shards): Shard | undefined {
   const { actor, peer } = txn

@@ -2,10 +2,11 @@
  * Writes the tombstones with which a put or a delete resets a counter (K1 observed-reset,
  * E5 standalone-tombstone).
  *
- * The tombstone of visible counts belongs to no generation. It must outlive the new value, and a
- * counter that is reset every second then keeps one tombstone per incrementing daemon
- * (K18 tombstone-limit), not one per generation. The tombstone of expired counts matters only if
- * their generation is revived, so it belongs to that generation and is garbage collected with it.
+ * A tombstone for unexpired increments belongs to no generation, because it must outlive the key's
+ * new value. This also means that a counter that is reset every second keeps one tombstone per
+ * incrementing daemon (K18 tombstone-limit), not one per generation. A tombstone for expired
+ * increments matters only if a peer has extended their TTL, so it belongs to their generation and
+ * is garbage collected with it.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */
@@ -20,9 +21,9 @@ import type { Shard, Shards } from './shards.ts'
 import { decodeItemCounts, isTombstone } from './item-counts.ts'
 
 /**
- * Maximum shards per run in a tombstone. A run starts a new shard whenever the key has expired, so
- * without a limit the tombstone would grow with every reset. The parts have long since absorbed the
- * resets of earlier shards (K3 repeat-resets).
+ * Maximum shards per actor in a tombstone. An actor starts a new shard whenever the key has
+ * expired, so without a limit the tombstone would grow with every reset. Older shards can be left
+ * out, because their resets were copied into the counter's items long ago (K3 repeat-resets).
  */
 const RUN_SHARDS_MAX = 8
 

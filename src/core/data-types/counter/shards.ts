@@ -2,24 +2,27 @@
  * The state of a counter: a PN-counter CRDT with observed resets. Merging is commutative,
  * associative and idempotent.
  *
- * A *shard* holds the increments of one run of a daemon in one cell, until a pause of
- * `RETENTION_MS`. Its id is the dot of its first increment, and `sum` is its running total as of
- * the run's mutation `at`. `plus` holds the totals, `minus` the totals that resets had observed,
- * and the value is the difference. So a reset cancels exactly the increments that it observed, and
- * concurrent increments survive.
+ * A *shard* holds the increments that one actor (one run of a daemon) made to one cell. After
+ * `RETENTION_MS` without an increment, the actor starts a new shard. A shard's id is the dot of its
+ * first increment, and `sum` is its running total as of the actor's sequence number `at`. `plus`
+ * holds the totals, `minus` the totals that resets had observed, and the value is the difference.
+ * So a reset cancels exactly the increments that it observed, and concurrent increments survive.
  *
- * A daemon's old shards are folded into one summary shard, its *past*. Folding is deterministic: a
- * past covers all shards whose `ms` is before its own `at`, and a merge discards the shards that a
- * past covers.
+ * A daemon's old shards are folded into one *summary shard*, which the code also calls its `past`.
+ * Folding is deterministic: a summary shard covers all shards of its daemon whose `ms` is before
+ * its own `at`, and a merge discards the covered shards.
  *
  * Rules: docs/internals/data-types.md#the-rules
  */
 import { PEER_BYTES, peerHashOfActor } from '../../dots/dot.ts'
 import { negateDecimal, sumOfDecimals } from './decimals.ts'
 
-/** The longest partition, or the greatest age of a restored disk, for which counters stay exact. */
+/**
+ * How long counter tombstones are kept. Counters stay exact across a network partition, or a
+ * restore from a backup, of up to this age.
+ */
 export const RETENTION_MS = 7 * 24 * 60 * 60_000
-/** A shard that has been idle this long is folded into the past. */
+/** A shard that has been idle this long is folded into its daemon's summary shard. */
 const PAST_AFTER_MS = 2 * RETENTION_MS
 /**
  * Maximum shards per daemon and cell. Further increments are rejected, so that a reset of several
@@ -32,11 +35,11 @@ const SUM_MAX = 2n ** 63n - 1n
 
 export interface Shard {
   readonly actor: string
-  /** Counter of the shard's first increment; 0 for a past. */
+  /** Sequence number of the shard's first increment; 0 for a summary shard. */
   readonly start: number
   /**
-   * Counter of the latest increment in `sum`. For a past: the cutoff time of the shards that it
-   * covers, in wall-clock milliseconds.
+   * Sequence number of the latest increment in `sum`. For a summary shard: the cutoff time before
+   * which it covers all shards, in wall-clock milliseconds.
    */
   readonly at: number
   readonly sum: bigint
@@ -45,8 +48,8 @@ export interface Shard {
    */
   readonly decimal?: string | undefined
   /**
-   * The time of the latest increment or later, in wall-clock milliseconds. Infinity until the clock
-   * is trusted, and for a past.
+   * An upper bound on the time of the latest increment, in wall-clock milliseconds. Infinity for a
+   * summary shard, and for a shard that gets its timestamp only once the clock is trusted.
    */
   readonly ms: number
 }
@@ -66,7 +69,9 @@ export function shardId({ actor, start }: Pick<Shard, 'actor' | 'start'>): strin
   return `${actor}${start}`
 }
 
-/** In a past, `actor` is only the suffix that identifies the daemon. */
+/**
+ * Whether this is a summary shard. Its `actor` is only the id suffix that identifies the daemon.
+ */
 function isSummaryShard({ actor }: Shard): boolean {
   return actor.length === PEER_BYTES
 }
@@ -75,7 +80,7 @@ export function findSummaryShard(shards: Shards, peer: string): Shard | undefine
   return shards.get(shardId({ actor: peer, start: 0 }))
 }
 
-/** Keeps the latest version of each shard, and discards shards that a past covers. */
+/** Keeps the latest version of each shard, and discards shards that a summary shard covers. */
 export function mergeShards(...lists: readonly Shards[]): Shards {
   const filled = lists.filter(({ size }) => size > 0)
   if (filled.length <= 1) return filled[0] ?? NO_SHARDS
@@ -131,7 +136,7 @@ export function counterFloatPart({ plus, minus }: Counts): string | undefined {
     if (decimal !== undefined && !hasShardAt(minus, id, at))
       terms.push(decimal, negateDecimal(minus.get(id)?.decimal))
   }
-  // `minus` may still list shards that `plus` has folded into a past.
+  // `minus` may still list shards that `plus` has folded into a summary shard.
   for (const [id, { decimal }] of minus) if (!plus.has(id)) terms.push(negateDecimal(decimal))
   return sumOfDecimals(terms)
 }
@@ -148,7 +153,7 @@ export function hasShardAt(shards: Shards, id: string, at: number): boolean {
   return shard !== undefined && shard.at >= at
 }
 
-/** Whether `whole` covers every shard of `part`, directly or through a past. */
+/** Whether `whole` covers every shard of `part`, directly or through a summary shard. */
 export function coversAllShards(whole: Shards, part: Shards): boolean {
   for (const [id, shard] of part) {
     if (hasShardAt(whole, id, shard.at)) continue
@@ -172,13 +177,13 @@ export function shardsOfPeer(shards: Shards, peer: string): Shards {
 }
 
 /**
- * Compacts a daemon's own shards. The caller must trust its clock. Shards without a timestamp get
- * one, or they could never be folded into the past. A shard gets the same timestamp in `minus` as
- * in `plus`, so that both age out together.
+ * Folds a daemon's own old shards into its summary shard. Call it only while the clock is trusted.
+ * Shards without a timestamp get one, or they could never be folded. A shard gets the same
+ * timestamp in `minus` as in `plus`, so that both age out together.
  */
 export function compactShards({ plus, minus }: Counts, peer: string, wallMs: number): Counts {
-  // Never earlier than the past's cutoff: older shards count as already folded into it
-  // (K6 delayed-compaction).
+  // The timestamp must not precede the summary shard's cutoff, or merges would discard the shard as
+  // already summarized (K6 delayed-compaction).
   const now = Math.max(wallMs, findSummaryShard(plus, peer)?.at ?? 0)
   const timed = mapShards(plus, (shard) => (lacksTimestamp(shard) ? { ...shard, ms: now } : shard))
   const timedMinus = mapShards(minus, (shard) =>
@@ -195,7 +200,9 @@ export function isCompacted(plus: Shards, wallMs: number): boolean {
   return true
 }
 
-/** Whether one daemon's shards include a past, or a shard old enough to be folded into one. */
+/**
+ * Whether one daemon's shards include a summary shard, or a shard old enough to be folded into one.
+ */
 export function hasOldShards(shards: Shards, wallMs: number): boolean {
   return [...shards.values()].some(
     (shard) => isSummaryShard(shard) || shard.ms < wallMs - PAST_AFTER_MS,
@@ -211,7 +218,7 @@ function mapShards(shards: Shards, change: (shard: Shard) => Shard): Shards {
 }
 
 /**
- * Folds one daemon's old shards into its past, unless the sum would overflow
+ * Folds one daemon's old shards into its summary shard, unless the sum would overflow
  * (K6 delayed-compaction).
  */
 function foldIntoSummaryShard(shards: Shards, peer: string, wallMs: number): Shards {

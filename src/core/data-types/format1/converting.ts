@@ -22,8 +22,9 @@ import { isHiddenBy, keyTtlOf, keyTtlState } from '../cells/ttl-cell.ts'
 import type { Format1Progress } from '../write/progress.ts'
 
 /**
- * An expiry record cannot extend a format 1 TTL. So the first EXPIRE or PERSIST of such a key
- * rewrites its values in format 2, once (E14 generation-zero).
+ * Rewrites the values of a key that has a format 1 TTL in format 2. A format 2 expiry record cannot
+ * extend a format 1 TTL, so the first EXPIRE or PERSIST of such a key must convert it
+ * (E14 generation-zero).
  */
 export function convertFormat1Ttl(
   txn: WriteTransaction,
@@ -60,8 +61,8 @@ export function convertFormat1Ttl(
 
 /**
  * A command that rewrites all format 2 data in format 1 (E13 format-switch), and deletes expired
- * data. No peer has seen that data, so the new dots race with nothing. Clients must not write
- * meanwhile.
+ * data. No peer has seen the format 2 data, so the rewrites cannot conflict with a peer's writes.
+ * Clients must not write meanwhile.
  *
  * If format 1 cannot represent some key, the command changes nothing and calls `blocked` with that
  * key.
@@ -75,7 +76,8 @@ export function revertToFormat1Command(blocked: (key: string) => void): Command<
     const obstacle = generations === undefined ? findFormat2Key(txn.committed, txn.wall) : undefined
     if (obstacle !== undefined) return blocked(obstacle)
     generations ??= [...txn.committed.generations.all()]
-    // Their names are too long for format 1, and no peer has seen the counts that they cancel.
+    // Delete the tombstones whose names are too long for format 1. This is safe, because no peer
+    // has seen the increments that they cancel.
     tombstones ??= findLongNamedTombstones(txn.committed)
     for (; tombstones.length > 0; tombstones.pop()) {
       txn.step.yieldIfFull()

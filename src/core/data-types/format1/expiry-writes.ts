@@ -44,8 +44,9 @@ export function ttlForWrite(
 
 /**
  * Starts a new generation of an expired key. Its old cells are hidden, not removed, because a peer
- * may have extended the TTL (K9 hide-expired-cells). Cells written without knowledge of the TTL get
- * an expiry. It is far in the future, because the extension may arrive after them.
+ * may have extended the TTL (K9 hide-expired-cells). Cells whose writers did not know the TTL are
+ * rewritten with an expiry that assigns them to the old generation. That expiry is far in the
+ * future, because a TTL extension may still arrive.
  */
 function beginGeneration(txn: WriteTransaction, key: string): void {
   const { over } = liveGenerationsOfKey(txn, key)
@@ -97,8 +98,8 @@ export function liveGenerationsOfKey(txn: WriteTransaction, key: string): Genera
 }
 
 /**
- * The first expiry at or after `until` that the key's TTL cell does not hide. It hides items by the
- * last digits of their expiry.
+ * Returns the first expiry time at or after `until` that a visible item can have. The key's TTL
+ * cell hides items whose expiry ends in the same digits as that of an expired generation.
  */
 export function firstUnhiddenExpiry(txn: WriteTransaction, key: string, until: number): number {
   return pickGenerationExpiry(until, undefined, liveGenerationsOfKey(txn, key).over)
@@ -108,8 +109,8 @@ export function firstUnhiddenExpiry(txn: WriteTransaction, key: string, until: n
 export function writeTtlCell(txn: WriteTransaction, key: string, end: KeyTtl, expiry = 0): void {
   const name = cellName(key, 't')
   const old = txn.siblings(name)
-  // A cell without an expiry still records the latest one, which says how long its tombstone must
-  // stay.
+  // Even when the key no longer expires, record its latest former expiry: that determines how long
+  // the TTL cell's tombstone must be kept.
   const last = expiry === 0 ? ttlRetentionEnd(old) : 0
   const over = last > Math.max(0, ...end.over) ? [...end.over, last] : end.over
   txn.mutate(name, old, { value: encodeKeyTtl({ ...end, over }, expiry), expiry })
@@ -144,7 +145,10 @@ function createLeftoverFilter(
     !isTombstone(item)
 }
 
-/** Whether the expired TTL item `end` still hides cells, so that `retireTtlCell` must run. */
+/**
+ * Whether the expired TTL item `end` still hides other cells. If so, `retireTtlCell` must run
+ * before the item is purged.
+ */
 export function hidesCells(view: MapView, key: string, end: Item, wall: number): boolean {
   if (liveGenerations([end], wall).over.length > 0) return true
   // Another TTL or a new generation may have replaced the expired one.

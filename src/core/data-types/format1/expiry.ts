@@ -6,10 +6,10 @@
  * removed: a partitioned daemon may have extended the TTL, and the removal would reach it later.
  * They are hidden instead.
  *
- * To tell them apart, each generation has a *name*: the last four digits of its cells' expiry time.
- * The key's TTL cell lists the ended generations that may still have cells. If concurrent writes
- * left siblings in the TTL cell, a generation is live if any sibling says so, and the latest
- * deadline wins.
+ * To tell old cells from new ones, each generation has an id, called its *name*: the last four
+ * digits of its cells' expiry time. The key's TTL cell lists the ended generations that may still
+ * have cells. If concurrent writes left siblings in the TTL cell, a generation is live if any
+ * sibling says so, and the latest deadline wins.
  *
  * The value of a TTL cell is `until;goes on;over`: the key's deadline, then the cell expiry times
  * of the live generations and of the ended ones. Empty trailing parts are omitted. The TTL item's
@@ -29,7 +29,10 @@ export const GENERATIONS_MAX = 64
  */
 const TEXT_BYTES_MAX = 4_096
 const TEXT = /^(\d{1,16})?(?:;([\d,]*))?(?:;([\d,]*))?$/
-/** The latest expiry that can be encoded, whatever name its generation gets. */
+/**
+ * The greatest allowed expiry. It leaves room to round up to any generation id (the last four
+ * digits) within the safe integers.
+ */
 export const EXPIRY_MAX = Number.MAX_SAFE_INTEGER - NAMES
 
 /** The latest cell expiry of each live and each ended generation, in wall-clock milliseconds. */
@@ -47,8 +50,8 @@ export interface KeyTtl extends Generations {
 }
 
 /**
- * Among concurrent TTLs the latest deadline wins, so that no daemon's fields or members expire early
- * by another's TTL.
+ * Returns the TTL with the latest deadline. It wins among concurrent TTLs, so that one daemon's
+ * shorter TTL cannot expire the fields or members that another daemon wrote.
  */
 export function findLatestTtl(ends: readonly Item[]): { item: Item; until: number } | undefined {
   let latest: { item: Item; until: number } | undefined
@@ -64,7 +67,7 @@ export function findLatestTtl(ends: readonly Item[]): { item: Item; until: numbe
 
 /**
  * The generations that may still have unexpired cells, given the key's TTL items. A generation is
- * live while any of those items says so.
+ * live as long as at least one unexpired TTL lists it as live.
  */
 export function liveGenerations(ends: readonly Item[], wallMs: number): Generations {
   const goesOn: number[] = []
@@ -110,8 +113,8 @@ function generationIdOfExpiry(expiry: number): number {
 }
 
 /**
- * The first expiry time at or after `earliest` that has the same generation name as `keyTtl`.
- * Without `keyTtl`, the first whose name is not used in `over`.
+ * Returns the first expiry time at or after `earliest` that has the same generation id (last four
+ * digits) as `keyTtl`. Without `keyTtl`, returns the first whose id no expiry in `over` has.
  */
 export function pickGenerationExpiry(
   earliest: number,

@@ -45,9 +45,10 @@ export const FORMAT_1: FormatRules<WriteTransaction> = {
   setExpiry: writing.setExpiry,
 
   /**
-   * A new member inherits its key's TTL, so the TTL is removed first. The whole key is removed
-   * instead if the write is atomic, or if the key is not a set and so cannot be an input. Each step
-   * uses `txn.rules`, because the fleet may switch formats between commits.
+   * Removes the key's TTL before a STORE command overwrites the key, because the new members would
+   * inherit it. Removes the whole key instead if the write is atomic, or if the key is not a set
+   * and so cannot be an input of the command. Each step uses `txn.rules`, because the fleet may
+   * switch formats between commits.
    */
   prepareReplacement(start, key) {
     if (start.step.isAtomic || visibleKeyType(start, key, start.wall) !== 'set') {

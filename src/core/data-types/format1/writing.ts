@@ -39,7 +39,7 @@ import {
 } from './expiry.ts'
 import type { Format1Progress } from '../write/progress.ts'
 
-/** The held items of a cell, without those of earlier generations of its key. */
+/** The stored items of a cell, except those left from before the key expired and was recreated. */
 export function currentCellItems(txn: WriteTransaction, name: string): readonly Item[] {
   return filterLiveGenerations(
     txn.siblings(name),
@@ -116,8 +116,8 @@ export function setField(
 }
 
 /**
- * SADD of one member. An existing member gets a new dot too (K8 add-wins). Returns whether it is
- * new.
+ * SADD of one member. An existing member is rewritten too, so that the add wins over a concurrent
+ * remove (K8 add-wins). Returns whether the member is new.
  */
 export function addMember(txn: WriteTransaction, key: string, name: string): boolean {
   const { expiry } = ttlForWrite(txn, key)
@@ -192,7 +192,8 @@ export function setExpiry(
   until: number,
   progress: Format1Progress,
 ): boolean {
-  // If an earlier step ran, the key existed, and may have reached its new deadline since.
+  // If an earlier step of this command ran, the key did exist, even if its new TTL has elapsed
+  // since. So report success.
   if (visibleKeyType(txn, key, txn.wall) === undefined) return progress.expiry !== undefined
   if (isPlainString(txn, key)) {
     for (const item of filterLiveItems(txn, key))
@@ -205,8 +206,8 @@ export function setExpiry(
   const expiry = until === 0 ? 0 : pickGenerationExpiry(later, progress.expiry ?? goesOn[0], over)
   progress.expiry = expiry
   const names = generationIdsOfExpiries([...goesOn, expiry])
-  // Require a known generation name: the start of a new generation leaves only such cells
-  // untouched.
+  // A cell may keep its expiry only if the last digits identify one of the key's live generations.
+  // When the key is recreated after expiring, all other cells have to be rewritten.
   const isRight = (held: number): boolean =>
     held >= until && held <= expiry && isExpiryOfGenerations(held, names)
   if (progress.isRenewed !== true) {
@@ -261,7 +262,8 @@ function renewCells(
       if (txn.step.isFull()) beforeYield?.()
       txn.step.yieldIfFull()
       rewriteWithNewDot(txn, name, item, { expiry })
-      // A TTL that has not arrived here yet may have ended this generation on a peer.
+      // Keep the cell's old generation listed as live: a peer may consider it expired, because of a
+      // TTL that has not arrived here yet.
       if (item.expiry !== 0 && generations.size < GENERATIONS_MAX) generations.add(item.expiry)
     }
     progress.cell = name

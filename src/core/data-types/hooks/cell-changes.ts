@@ -1,6 +1,6 @@
 /**
- * The data types' bookkeeping for one uncommitted change (`map/change.ts`), which reports each item
- * that it adds or removes.
+ * Tracks which cells and generations one uncommitted change (`map/change.ts`) affects. The change
+ * reports each item that it adds or removes.
  *
  * Rules: docs/internals/expiry.md#the-rules
  */

@@ -9,7 +9,7 @@ import { isNonStringItem, isExpiryRecordName } from '../cells/cells.ts'
 import { decodeItemCounts, isTombstone } from '../counter/item-counts.ts'
 import { coversAllShards, mergeCounts } from '../counter/shards.ts'
 
-/** Whether no index counts the item as a part of a counter or a collection. */
+/** Whether the item is a plain string value, and not part of a counter or a collection. */
 export function isPlainString(item: Item): boolean {
   return item.kind === KIND_REGISTER && !isNonStringItem(item)
 }
@@ -20,10 +20,10 @@ export function isMetadata({ key }: Item): boolean {
 }
 
 /**
- * Whether a full replica must still accept a peer's item, which supersedes `replaced`. Expiry
- * records are exempt, because without one a generation would expire at the wrong time
- * (E11 collect-then-evict). So is a tombstone that supersedes something, because it deletes a
- * counter.
+ * Whether a peer's item must be accepted even above the memory limit. `replaced` returns the items
+ * that it supersedes. Expiry records are exempt, because without one a generation would expire at
+ * the wrong time (E11 collect-then-evict). So is a tombstone that supersedes something, because it
+ * deletes a counter.
  */
 export function isExemptFromMemoryLimit(item: Item, replaced: () => readonly Item[]): boolean {
   return item.kind === KIND_RECORD || (isTombstone(item) && replaced().length > 0)

@@ -65,7 +65,7 @@ export class ReplicaIndexes {
     return this.#tombstonesByName.get(name) === this.#held.siblingCount(name)
   }
 
-  /** `others`: the number of siblings inserted before this item. */
+  /** Indexes an inserted item. `others` is the number of its siblings that are already indexed. */
   insert(item: Item, others: number): void {
     const { keys } = this
     this.#countItem(item, 1)
@@ -73,7 +73,7 @@ export class ReplicaIndexes {
     this.#countKey(item, keys)
   }
 
-  /** `others`: the number of siblings that remain. */
+  /** Removes an item from the indexes. `others` is the number of its siblings that remain. */
   remove(item: Item, others: number): void {
     const { keys } = this
     this.#countItem(item, -1)
@@ -146,7 +146,8 @@ export class ReplicaIndexes {
   #countKey(item: Item, keysBefore: number): void {
     const { key: name } = item
     this.keyCounts.count(item, this.keys - keysBefore)
-    // Recompute the key's deadline: a plain string may have been its only visible item.
+    // Have the key's expiry time recomputed: even a plain string affects it, if that string is the
+    // key's only visible item.
     if (this.keys === keysBefore) this.keyCounts.touched.add(keyOfCell(name))
     if (!isCell(name)) return
     const hasTombstones = this.#tombstonesByName.has(name)

@@ -43,7 +43,7 @@ function computeKeyExpiry(
   if (replica.cellCounts.of(key) === undefined) {
     const [only, other] = strings
     if (only === undefined || replica.hasOnlyTombstones(key)) return NEVER
-    // Nearly every key with a TTL is a single string, or a counter of one part.
+    // Nearly every key with a TTL is a single string, or a counter with a single item.
     const isString = only.kind === KIND_REGISTER && !only.hasCounts
     const isCounter = only.kind === KIND_PART && only.generation !== undefined && only.expiry === 0
     if (other === undefined && (isString || isCounter)) {
@@ -59,8 +59,8 @@ function computeKeyExpiry(
 }
 
 /**
- * When a key stops being visible; `from` if it is hidden already. It loops, because a concurrent
- * value may become visible when the winner expires.
+ * Returns the time at which a key expires, or `from` if it is already invisible then. It loops,
+ * because a concurrent value may become visible when the winning value expires.
  */
 function visibleUntil(view: MapView, key: string, from: number): number {
   let moment = from

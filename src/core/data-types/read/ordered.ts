@@ -67,8 +67,9 @@ function rankScoreOf(items: readonly Item[], tag: PartTag, wallMs: number): numb
 }
 
 /**
- * The times at which a score changes without a commit, because a tombstone expires before
- * compaction has renewed it (K3 repeat-resets, K14 rank-index).
+ * The times at which a member's score changes without any write. This happens if the tombstone of a
+ * reset expires before compaction has copied the reset into the member's counter items
+ * (K3 repeat-resets, K14 rank-index).
  */
 function scoreChangeTimes(items: readonly Item[], tag: PartTag): number[] {
   if (items.length < 2) return []
@@ -87,8 +88,8 @@ function hasLivenessChanged(
 }
 
 /**
- * Marks the cells in which a view differs from the index as stale. Logs are append-only, so only
- * the tail of an already indexed log is new.
+ * Marks cells as stale if their uncommitted changes differ between the index and the view that has
+ * these `logs`. Logs are append-only, so of an already indexed log only the tail is new.
  */
 function markChanged({ stale, included }: Order, logs: readonly (readonly string[])[]): void {
   for (const { log, length } of included) {
@@ -101,8 +102,8 @@ function markChanged({ stale, included }: Order, logs: readonly (readonly string
 }
 
 /**
- * Updates the touched indexes after a commit and after loading, so that no read has to build one,
- * and none is kept for a deleted key.
+ * Updates the rank indexes of changed collections after a commit and after loading, so that no read
+ * has to build an index, and no index is kept for a deleted key.
  */
 export function updateRankIndexes(
   replica: Replica,

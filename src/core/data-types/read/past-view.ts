@@ -38,7 +38,7 @@ export class SnapshotView implements MapView {
   #sortedKeys: string[] = []
   #unsortedKeys: string[] = []
 
-  /** With `onlyKey`, no other key may be read. */
+  /** If `onlyKey` is given, the snapshot covers only that key, and no other key may be read. */
   constructor(replica: Replica, onlyKey?: string) {
     this.committed = replica
     this.format = replica.format

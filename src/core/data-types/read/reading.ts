@@ -65,7 +65,8 @@ export function isVisible({ expiry }: Item, wallMs: number): boolean {
 }
 
 /**
- * Merges the items of a cell that no TTL of the key hides. Returns undefined if none is visible.
+ * Merges a cell's items into its value. The caller has filtered out the items that the key's TTL
+ * hides. Returns undefined if no item is visible.
  */
 export function readCell(items: readonly Item[], wallMs: number): CellValue | undefined {
   const [only] = items
@@ -185,7 +186,8 @@ export function visibleGenerations(
   }
   const generations = view.hasKinds ? cellGenerations(view, key) : []
   if (generations.length === 0) return shown
-  // The write of the string may have reset all counters in the key's other cells.
+  // The key's other cells may have no visible element, because writing the string may have reset
+  // all their counters. Their generations then do not count.
   const isShown = ({ tag }: { tag: PartTag }): boolean =>
     hasVisibleParts(view, { key, tag, generations }, wallMs)
   if (string !== undefined && !COLLECTION_TYPES.some(isShown)) return shown
@@ -244,7 +246,7 @@ export function hasVisibleParts(view: MapView, collection: CellsOfKey, wallMs: n
   const isLive = ({ deadline, counts }: CellGeneration): boolean =>
     deadline > wallMs && counts.byTag[tag] > 0
   if (generations.some(isLive)) {
-    // The counts are conclusive unless a tombstone may cancel a counter.
+    // The item counts prove that an element is visible, unless a tombstone may have reset it.
     if (!BY_TAG[tag].hasCounters || generations.every(({ counts }) => counts.tombstones === 0))
       return true
   } else {
@@ -296,13 +298,14 @@ function findVisiblePart(
     const next = entriesOf(view, key, tag, wallMs, after).next().value
     return next && cellName(key, tag, next.field)
   }
-  // Try the latest change first: all earlier ones may be deletes.
+  // Check the most recently changed cell first: all earlier changes may be deletes.
   const latest = view.logs(key, tag).at(-1)?.at(-1)
   if (latest !== undefined && isShown(latest)) return true
   const prefix = cellPrefix(key, tag)
   if (counts?.shown?.startsWith(prefix) === true) {
     if (isShown(counts.shown)) return true
-    // Resume after the hint, so that a bulk removal does not rescan the removed cells each time.
+    // Resume after the cached cell, so that a bulk removal does not rescan the removed cells each
+    // time.
     if (shows(nextAfter(counts.shown.slice(prefix.length)))) return true
   }
   for (const names of changed) for (const name of names) if (isShown(name)) return shows(name)

@@ -61,9 +61,9 @@ export function increment(txn: WriteTransaction, key: string, by: bigint, field?
 }
 
 /**
- * The fast path of `increment`, which reads the key once: a live counter of format 2 that consists
- * of one part of this daemon, without resets. Returns undefined, and writes nothing, in every other
- * case and if the increment must be rejected.
+ * The fast path of `increment`, which reads the key only once. It handles an unexpired format 2
+ * counter that is a single item, with only this daemon's increments and no resets. In every other
+ * case, and if the increment must be rejected, it writes nothing and returns undefined.
  */
 function incrementOwnPart(txn: WriteTransaction, key: string, by: bigint): bigint | undefined {
   const items = txn.siblings(key)

@@ -74,7 +74,10 @@ function addToField(
   return isNew
 }
 
-/** A copy that is stamped after this has the item's timestamp, so it loses to the new value. */
+/**
+ * The timestamp one tick before the item's. Passed as `stampAfter`, it gives a copy the item's
+ * original timestamp, so that the copy loses to the new value.
+ */
 function stampBefore({ ms, tick }: Item): Stamp {
   return { ms, tick: tick - 1 }
 }

@@ -34,13 +34,14 @@ const POSITIONS_PER_MS = 2n ** 16n
  */
 const MS_MAX = 2 ** 46
 /**
- * An end position further ahead than this (10 s) is attributed to a wrong clock. Within it, pushes
- * are briefly ordered by count instead of time.
+ * If the position at the end of a list is more than this (10 s) ahead of the local clock, it is
+ * assumed to come from a wrong clock. If it is ahead by less, pushes take the next positions until
+ * the clock catches up.
  */
 const AHEAD_MAX = 10_000n * POSITIONS_PER_MS
 /**
- * The length of an element name that has a time after its position. Other names are one byte
- * longer.
+ * The length of an element name in the second layout, which has a time after the position. Names in
+ * the first layout are one byte longer.
  */
 const TIMED_NAME_BYTES = 31
 const ZERO = 2n ** 63n
@@ -110,9 +111,10 @@ function elementAtEnd(ranks: Ranks, end: End): Ranked | undefined {
 }
 
 /**
- * The name prefix shared by the elements of one push. If the end position is far in the future,
- * incrementing it would order all later pushes by count until the clocks catch up. So those pushes
- * share one position, and are ordered by a time that follows it in the name.
+ * Builds the name prefix shared by the elements of one push. If the position at the end of the list
+ * is far in the future, incrementing it would order later pushes by sequence instead of time until
+ * the clocks catch up. So those pushes share one position, and are ordered by a timestamp that
+ * follows it in the name.
  */
 function makeNamePrefix(
   { wall, actor }: WriteTransaction,

@@ -26,8 +26,8 @@ export type Operations<Op extends OperationName> = {
 
 export interface CollectionModule {
   /**
-   * Merges a cell's concurrent values into one. Without it, a part has no value, unless it has
-   * siblings or ranks.
+   * Merges the concurrent values of one element into the value that clients see. Omitted by sets,
+   * whose members have no value, and by hashes, whose fields show their siblings.
    */
   merged?(cell: CellValue): Uint8Array
   /** Adds to `key` a field, member or element that was read from another key. */

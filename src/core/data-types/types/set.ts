@@ -17,8 +17,8 @@ export const SET_OPERATIONS: Operations<'sadd' | 'srem'> = {
 }
 
 /**
- * SADD of one member. An existing member gets a new dot too (K8 add-wins). Returns whether it is
- * new.
+ * SADD of one member. An existing member is rewritten too, so that the add wins over a concurrent
+ * remove (K8 add-wins). Returns whether the member is new.
  */
 export function addMember(txn: WriteTransaction, key: string, member: string): boolean {
   const exists = checkKind(txn, key, ['set'])

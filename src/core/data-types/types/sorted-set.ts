@@ -52,8 +52,8 @@ export function scoreAt(
 }
 
 /**
- * ZADD of one member. Without `keep`, it gets a new dot even if it has this score already
- * (K8 add-wins).
+ * ZADD of one member. Without GT or LT (`keep`), the member is rewritten even if its score is
+ * unchanged, so that the add wins over a concurrent remove (K8 add-wins).
  */
 export function setScore(
   txn: WriteTransaction,
@@ -82,7 +82,7 @@ export function incrementScore(
   const exists = checkSortedSet(txn, key)
   const sum = (scoreAt(txn, key, member, txn.wall) ?? 0) + by
   if (Number.isNaN(sum)) throw new RefusedWrite('NOT_A_NUMBER', 'the score would not be a number')
-  // Only a register can be infinite.
+  // Counter shards cannot hold infinity, so write an infinite result as a plain score.
   if (!Number.isFinite(sum)) return setScore(txn, key, member, sum).after
   addToCell(
     txn,
@@ -92,7 +92,10 @@ export function incrementScore(
   return scoreAt(txn, key, member, txn.wall)!
 }
 
-/** Refuses a key of another type, and a store of format 1. Returns whether the key exists. */
+/**
+ * Rejects the write if the key has another type, or the store is in format 1. Returns whether the
+ * key exists.
+ */
 function checkSortedSet(txn: WriteTransaction, key: string): boolean {
   const exists = checkKind(txn, key, ['zset'])
   requireFormat2(txn, 'sorted sets')

@@ -46,7 +46,8 @@ export class WriteBudget {
   #readHeap = 0
   #readExternal = 0
   #exemptGrowth = 0
-  // Plain numbers, so that the savepoint after each command of a pipeline allocates nothing.
+  // The savepoint is kept in separate numbers, not an object, so that taking one after each command
+  // of a pipeline allocates nothing.
   #savedReadHeap = 0
   #savedReadExternal = 0
   #savedExemptGrowth = 0
@@ -129,7 +130,7 @@ export class WriteBudget {
     this.#savedExemptGrowth = this.#exemptGrowth
   }
 
-  /** `undone`: the mutations since the savepoint. */
+  /** Releases the memory charged since the savepoint. `undone` are the mutations made since. */
   rollBack(undone: readonly Mutation[]): void {
     for (const mutation of undone) this.charge(mutation, -1)
     this.#readHeap = this.#savedReadHeap

@@ -69,7 +69,7 @@ export interface FormatRules<Txn> {
 
   /** Writes a field of a hash, or a member of a set. Returns whether it is new. */
   addPart(txn: Txn, target: Target, kind: Collection, value?: Uint8Array): boolean
-  /** Removes one part of a collection. Returns whether it was visible. */
+  /** Removes one element of a collection. Returns whether it was visible. */
   removePart(txn: Txn, key: string, name: string): boolean
   removeAllParts(txn: Txn, key: string): void
 

@@ -66,13 +66,17 @@ function putString(
     until === 'keep'
       ? lifetimeToJoin(txn, key, visibleKeyType(txn, key, txn.wall) !== undefined)
       : newLifetime(until)
-  // A plain string is the same in both formats, unless a TTL of format 1 could hide it.
+  // A string without a TTL needs no generation, and is encoded as in format 1. The exception is a
+  // key with a format 1 TTL cell, which could hide such a string.
   const isPlain =
     lifetime.generation === OWN_GENERATION && lifetime.deadline === NEVER && !hasTtlCell(txn, key)
   return put(txn, key, isPlain ? { value } : { value, lifetime }, observed)
 }
 
-/** A fixed TTL is an expiry of the item itself, which is in no generation (E18 fixed-ttl). */
+/**
+ * Writes a string with a fixed TTL. The item carries the expiry itself, and belongs to no
+ * generation (E18 fixed-ttl).
+ */
 function putFixedString(
   txn: WriteTransaction,
   key: string,
@@ -90,7 +94,7 @@ function put(
   string: NewItem & { value: Uint8Array },
   observed?: readonly Item[],
 ): Dot {
-  // Checked first, because tombstones are written before the string.
+  // Check the size first, so that a rejected value leaves no tombstones behind.
   checkValueSize(string.value, txn.limits)
   const gone = replaceWithTombstones(txn, key, key, observed ?? txn.siblings(key))
   return copyDot(txn.mutate(key, gone, string)!)
@@ -123,7 +127,7 @@ export function lifetimeToJoin(txn: WriteTransaction, key: string, exists: boole
 }
 
 /**
- * The items of a cell that a new part supersedes. Expired items stay, because a peer may have
+ * The items of a cell that a write to it supersedes. Expired items stay, because a peer may have
  * extended their TTL (E1 generation-per-value).
  */
 function unexpiredItems(txn: WriteTransaction, key: string, name: string): readonly Item[] {
@@ -131,7 +135,7 @@ function unexpiredItems(txn: WriteTransaction, key: string, name: string): reado
   return items.length === 0 ? items : items.filter(createUnexpiredFilter(txn, key, txn.wall))
 }
 
-/** Writes one part of a collection, superseding the visible items of its cell. */
+/** Writes one element of a collection, superseding the visible items of its cell. */
 export function putElement(
   txn: WriteTransaction,
   { key, name, exists }: Target,
@@ -141,15 +145,15 @@ export function putElement(
   const lifetime = cachedKeyState(txn, key)?.lifetime ?? lifetimeToJoin(txn, key, exists)
   const gone = replaceWithTombstones(txn, key, name, unexpiredItems(txn, key, name))
   txn.mutate(name, gone, value === undefined ? { lifetime } : { value, lifetime })
-  // Do not cache `OWN_GENERATION`, or generation zero, whose deadline depends on its remaining
-  // items.
+  // Do not cache the generation if it is only the placeholder `OWN_GENERATION`, or if it is that of
+  // format 1 items (`GENERATION_ZERO`), whose deadline depends on which items remain.
   if (lifetime.generation === OWN_GENERATION || lifetime.generation === GENERATION_ZERO) return
   txn.latestPart = { key, kind, lifetime, next: txn.nextCounter }
 }
 
 /**
- * The key type and generation cached by the previous `putElement`, if still valid. Writing a part
- * changes neither.
+ * The key type and generation cached by the previous `putElement`, if still valid. Writing an
+ * element changes neither.
  */
 export function cachedKeyState(txn: WriteTransaction, key: string): WriteTransaction['latestPart'] {
   const latest = txn.latestPart
@@ -211,7 +215,7 @@ function clearCells(txn: WriteTransaction, key: string): void {
   if (hasTtlCell(txn, key)) removeKeyTtl(txn, key)
 }
 
-/** Removes the parts with one tag, after the cell `after`. It may yield. */
+/** Removes a key's elements of one collection type, starting after the cell `after`. May yield. */
 function clearPartsAfter(
   txn: WriteTransaction,
   { key, tag, after }: { key: string; tag: PartTag; after?: string },
@@ -245,7 +249,10 @@ export function clearCell(
   if (gone.length > 0) txn.mutate(name, gone)
 }
 
-/** Writes one record for each visible generation, and no value (E2 expiry-record). */
+/**
+ * EXPIRE and PERSIST: writes one expiry record for each visible generation of the key, without
+ * rewriting its values (E2 expiry-record).
+ */
 function setExpiry(txn: WriteTransaction, key: string, until: number, progress: Progress): boolean {
   const deadline = until === 0 ? NEVER : until
   if (progress.hasRecords !== true) {

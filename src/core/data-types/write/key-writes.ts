@@ -20,7 +20,7 @@ import { clearCell, cachedKeyState } from './format2.ts'
 import type { Progress } from './progress.ts'
 
 /**
- * Removes one part of a collection, even an expired one (E4 delete-includes-expired). Returns
+ * Removes one element of a collection, even an expired one (E4 delete-includes-expired). Returns
  * whether it was visible.
  */
 export function removePart(

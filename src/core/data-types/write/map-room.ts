@@ -1,7 +1,7 @@
 /**
  * Memory admission for commands that replace a whole key. They can span several commits, and a
- * rejection in between would leave the key half written. So they are checked before their first
- * step, and get extra allowance after it.
+ * rejection in between would leave the key half written. So memory is checked before their first
+ * step, and their later steps may exceed the normal limit.
  *
  * An atomic write needs no such check, because it is rejected as a whole.
  */
@@ -70,8 +70,9 @@ export function requireCapacityForMembers(
 }
 
 /**
- * Wraps a command so that its later steps can reuse the memory that it freed, and the reserve for
- * writes from peers. The limit is captured in the first step, because the command's own garbage
+ * Wraps a multi-commit command so that it can finish in a nearly full map. Its later steps may
+ * reuse the memory that it has freed, and may grow the map up to the higher limit for writes from
+ * peers. That limit is captured in the first step, because the command's own garbage on the heap
  * lowers it later.
  */
 export function withMemoryToFinish<T>(command: Command<T>): Command<T> {
@@ -92,7 +93,7 @@ export function withMemoryToFinish<T>(command: Command<T>): Command<T> {
 }
 
 /**
- * Allows the small growth from moving one part, even in a full map. `first` is the index of the
+ * Allows the small growth from moving one element, even in a full map. `first` is the index of the
  * move's first mutation.
  */
 export function allowMove(txn: WriteTransaction, first: number): void {

@@ -156,8 +156,8 @@ export class Overlay implements MapView {
   }
 
   /**
-   * Invalidates the cache of empty collections: a change to a part or to the key's TTL can make a
-   * collection visible.
+   * Invalidates the cache of empty collections: a change to an element or to the key's TTL can make
+   * a collection visible.
    */
   #invalidateEmpty(name: string): void {
     const { empty } = this

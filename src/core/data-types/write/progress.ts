@@ -12,7 +12,7 @@ export interface Format1Progress {
   expiry?: number
   /** The last cell that was rewritten. */
   cell?: string | undefined
-  /** The expiries that those cells had before. */
+  /** The previous expiry times of the rewritten cells, which identify their generations. */
   generations?: Set<number>
   /** How many of `generations` the new TTL cell lists; absent while the key has its old TTL. */
   generationsNamed?: number
@@ -43,6 +43,9 @@ export interface Progress extends Format1Progress {
   /** Whether EXPIRE has written its expiry records, or has turned into a delete. */
   hasRecords?: boolean
   isDelete?: boolean
-  /** The parts that `removeElementsByRank` selected, the index of the next one, and the number removed. */
+  /**
+   * The elements that `removeElementsByRank` selected, the index of the next one, and the number
+   * removed.
+   */
   ranked?: { parts: readonly Ranked[]; at: number; removed: number }
 }

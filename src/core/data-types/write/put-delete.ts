@@ -40,7 +40,10 @@ export interface LocalMutation {
   anySiblings?: boolean
 }
 
-/** Stores the dot of a put in `progress.written`, and sets `progress.foundNothing` for a delete. */
+/**
+ * Runs a put or a delete. The result is stored in `progress`: `written` for a put, and
+ * `foundNothing` for a delete.
+ */
 export function putOrDelete(
   txn: WriteTransaction,
   mutation: LocalMutation,

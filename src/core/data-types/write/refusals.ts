@@ -40,7 +40,10 @@ export function checkLongName(view: MapView, name: string): void {
   throw new RefusedWrite('KEY_TOO_LARGE', longNameMessage(view.committed.whyFormat1()))
 }
 
-/** Reports the length that the client sent, and subtracts the encoding overhead from the limit. */
+/**
+ * Builds the error message for a name that is too long. It reports the length that the client sent,
+ * and the limit minus the encoding overhead.
+ */
 function tooLongMessage(name: string, length: number): string {
   const cell = parseCell(name)
   const over = (given: number): string =>

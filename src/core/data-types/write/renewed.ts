@@ -37,7 +37,10 @@ export function findRenewedCells(change: Changing): ReadonlySet<string> {
   return renewed
 }
 
-/** Whether the items share one generation. Otherwise some of them may have expired. */
+/**
+ * Whether all items belong to one generation. If not, some may have expired, so that equal contents
+ * do not prove that the visible value is unchanged.
+ */
 function isOfOneGeneration(items: readonly Item[]): boolean {
   const named = items.filter(({ generation }) => generation !== undefined)
   return new Set(named.map(generationOf)).size <= 1

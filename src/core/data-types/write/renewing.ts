@@ -34,7 +34,7 @@ export function rewriteWithNewDot(
   }: { expiry?: number; counts?: Counts; lifetime?: Lifetime },
 ): void {
   const held = txn.siblings(name)
-  // Already merged by the renewal of a copy.
+  // The item is gone if an identical copy of it was renewed first, which merged the two.
   if (!held.includes(item)) return
   const copies = held.length === 1 ? held : findIdenticalCopies(txn, item, held)
   // Siblings are sorted latest first.
@@ -79,9 +79,9 @@ function findIdenticalCopies(txn: WriteTransaction, item: Item, held: readonly I
 }
 
 /**
- * A command that renews items. No peer has seen the new dots, so none can report them as removed
- * (R13 removal-guard). It skips items that were removed in the meantime, and items of a kind
- * unknown to this release.
+ * A command that rewrites items unchanged under new dots. No peer has seen the new dots, so no peer
+ * can report the items as removed (R13 removal-guard). It skips items that were removed in the
+ * meantime, and items of a kind unknown to this release.
  */
 export function makeRenewCommand(items: readonly Item[]): Command<void> {
   let at = 0

@@ -89,13 +89,13 @@ class Replacement {
   readonly #removeRest = this.#makeRemoveCommand(() => false)
   #isOld: ((item: Item) => boolean) | undefined
   #lifetime = newLifetime(0)
-  /** Whether it may yield between two mutations. A small replacement is atomic. */
+  /** Whether the replacement may be split over several commits. A small one is atomic. */
   readonly #isLarge: boolean
   readonly #mutationsMin: number
 
   /**
-   * `names`: all members of the result, given when memory is low. The other members are then
-   * removed first.
+   * `names` lists all members of the result, and is given only when memory is low. Old members that
+   * are not in it are then removed first, to make room.
    */
   constructor(
     txn: WriteTransaction,

@@ -15,17 +15,18 @@ import type { WriteBudget } from './budget.ts'
 import type { Mutation } from './overlay.ts'
 import { RefusedWrite } from './refusals.ts'
 
-/** A step that may be split is full at this many mutations, or bytes of new items. */
+/** A command that may be split yields after this many mutations, or bytes of new items. */
 export const STEP_MUTATIONS_MAX = 1_000
 const STEP_BYTES_MAX = 4 * 1024 * 1024
 /**
- * The work limit of a short step: about 8 ms. The core has no clock, so the unit of work is the
- * removal of one part. During V8's heap marking a step takes several times as long. Shorter steps
- * waste CPU time: a commit and its message cost as much as 200 removals.
+ * The work limit for each step of a very large command: about 8 ms. The core has no clock, so work
+ * is counted in units of one element removal. During V8's heap marking a step takes several times
+ * as long. Shorter steps would waste CPU time: a commit and its message cost as much as 200
+ * removals.
  */
 const SHORT_STEP_WORK = 750
 const ATOMIC_MUTATIONS_MAX = 10_000
-/** How many parts a large command reads at a time. */
+/** How many elements a large command reads at a time. */
 export const PAGE_PARTS = 256
 
 /** The result of a command that continues in the next commit. */
@@ -121,8 +122,8 @@ export class StepLimit {
   }
 
   /**
-   * Counts the latest mutation, and rejects an atomic write over the limit. The work weights are
-   * measured.
+   * Counts the latest mutation, and rejects an atomic write over the limit. The relative costs
+   * added to `#work` come from measurements.
    */
   count({ name, item, gone }: Mutation): void {
     if (this.isAtomic && this.#mutations.length > ATOMIC_MUTATIONS_MAX + this.#uncounted) {

@@ -81,7 +81,7 @@ export interface NewItem {
   /** Absent for an item of format 1. */
   lifetime?: Lifetime
   counts?: Counts
-  /** Whether `counts` has a new increment of this run (K7 shard-continuity). */
+  /** Whether `counts` includes a new increment by this process (K7 shard-continuity). */
   isIncrement?: boolean
   /** Gives the new item the timestamp just after this one, instead of the current time. */
   stampAfter?: Stamp
@@ -109,19 +109,20 @@ export class WriteTransaction extends Overlay {
   /** Whether this transaction's deletes are garbage collection (E17 lost-extension-alarm). */
   isCollecting = false
   /**
-   * If its deletes are tentative (E19 tentative-removal): the wall-clock time at which their items
-   * had expired.
+   * Set if this transaction's deletes can be revoked later, because no peer has confirmed the local
+   * clock (E19 tentative-removal): the wall-clock time by which the deleted items had expired.
    */
   tentativeExpiry: number | undefined
   /**
-   * A cache of `putElement`'s lookups for the latest part. Valid while `nextCounter` equals `next`.
+   * Caches the key type and generation that the latest `putElement` looked up. Valid until the next
+   * mutation, that is while `nextCounter` equals `next`.
    */
   latestPart: { key: string; kind: Collection; lifetime: Lifetime; next: number } | undefined
   readonly #host: TransactionHost
   /** The counter of the latest dot. */
   #head: number
   #headAtSavepoint: number
-  /** The counter of the latest increment of each cell in this transaction. */
+  /** For each cell, the sequence number of its latest increment in this transaction. */
   #increments: Map<string, number> | undefined
 
   constructor(host: TransactionHost, rules: FormatRules<WriteTransaction>) {
@@ -145,7 +146,7 @@ export class WriteTransaction extends Overlay {
     return peerHashOfActor(this.actor)
   }
 
-  /** Rejects a write command on a reader, also one that would change nothing. */
+  /** Rejects a write command on a read-only replica, even one that would change nothing. */
   checkWritable(): void {
     if (this.#host.isReadOnly === true) throw new RefusedWrite(READ_ONLY.code, READ_ONLY.message)
   }
@@ -155,7 +156,7 @@ export class WriteTransaction extends Overlay {
     return this.#head + 1
   }
 
-  /** The counter of this run's latest increment of a cell, if it is still cached. */
+  /** The sequence number of this process's latest increment of a cell, if it is still cached. */
   latestIncrementOf(name: string): number | undefined {
     return this.#increments?.get(name) ?? this.#host.writer.counted?.get(name)
   }

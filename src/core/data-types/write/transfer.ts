@@ -1,7 +1,7 @@
 /**
  * RENAME and COPY: transfers the contents of one key to another, over several commits if necessary.
  *
- * Each part is read just before it is copied, and a move removes it in the same commit
+ * Each element is read just before it is copied, and a move removes it in the same commit
  * (K17 write-before-remove). So a write to the source between commits is never lost: it either
  * stays there or moves with the rest.
  *
@@ -75,7 +75,8 @@ function makeTransferPartsCommand(
 ): Command<void> {
   const { tag } = COLLECTIONS[kind]
   const until = keyExpiryTime(start, from, start.wall)
-  // Fix the end now, so that the transfer terminates however fast others add to the key.
+  // Determine the last element up front, so that the transfer terminates however fast other clients
+  // add to the key.
   const last = lastField(start, from, tag)
   const progress = {}
   let needsTtl = until !== 0
@@ -92,7 +93,7 @@ function makeTransferPartsCommand(
         }
         const first = txn.mutations.length
         MODULES[kind].copy(txn, to, field, value)
-        // Set the TTL once: later parts inherit it from the key.
+        // Set the TTL once: later elements inherit it from the key.
         if (needsTtl) setExpiry(txn, to, until, progress)
         needsTtl = false
         if (isMove) {
@@ -106,7 +107,7 @@ function makeTransferPartsCommand(
   }
 }
 
-/** The greatest name of a part of the key, whether it is visible or not. */
+/** The name of the key's last element in byte order, whether it is visible or not. */
 function lastField(txn: WriteTransaction, key: string, tag: PartTag): string {
   const { committed } = txn
   const prefix = cellPrefix(key, tag)

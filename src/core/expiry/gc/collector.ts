@@ -54,7 +54,8 @@ const FULL_SHARE = 0.95
 const HOT_KEY_ITEMS = 8
 const HOT_KEY_CELLS = 1_000
 /**
- * The round id of the fence around a daemon without links, which sets its fence without a round.
+ * The placeholder round id for a daemon without links, which sets its fence (`fence.ts`) around
+ * itself without running a round.
  */
 const NO_ROUND = '\0'.repeat(ECHO_ID_BYTES)
 
@@ -83,19 +84,21 @@ export class Collector {
   readonly #confirmations = new Confirmations()
   readonly #members: MemberWatcher | undefined
   #isRunning = false
-  /** Whether another daemon has begun a round during this daemon's round. */
+  /** Whether another daemon began a collection round while this daemon's round was running. */
   #overlapsOtherRound = false
   /**
    * When the next periodic round is considered; undefined while nothing expires. This and the
    * following times are monotonic.
    */
   #nextRoundAt: number | undefined
-  /** No early round begins before this. */
+  /** The earliest time at which a round may start ahead of schedule. */
   #pauseUntil = -Infinity
-  /** Before this time, an early round begins only if writes are waiting for memory. */
+  /** Before this time, a round starts ahead of schedule only if writes are waiting for memory. */
   #earlyRoundAt = -Infinity
   #wantsEarlyRound = false
-  /** When the next round for a returned member is due, and when the last such round began. */
+  /**
+   * When the next round triggered by a member's reconnection is due, and when the last one began.
+   */
   #returnRoundAt = Infinity
   #lastReturnRoundAt = -Infinity
   /**
@@ -208,8 +211,8 @@ export class Collector {
   }
 
   /**
-   * Called after a change is applied. Requests an early round if garbage grows fast, or makes a key
-   * hot.
+   * Called after a change is applied. Requests a round ahead of schedule if garbage grows fast, or
+   * if one key has enough garbage to slow its commands down.
    */
   committed(change: Change): void {
     const { replica } = this.#host
@@ -285,7 +288,8 @@ export class Collector {
       this.#wantsEarlyRound = false
       return this.#evictWithoutRound()
     }
-    // If members are absent, the first keys with a TTL need a fence soon.
+    // If members are absent, run the first round soon. It sets a fence (`fence.ts`), which lets
+    // keys created afterwards be collected without those members.
     this.#nextRoundAt ??=
       mono +
       (this.#isAnybodyAway() ? Math.min(interval, PAUSE_MS) : interval) *
@@ -298,7 +302,7 @@ export class Collector {
     }
     this.#wantsEarlyRound = false
     this.#nextRoundAt = mono + interval
-    // A membership change needs a new fence, even before there is garbage.
+    // Run a round after a membership change even without garbage, to renew the fence (`fence.ts`).
     const isDue =
       findGarbage(replica, wall).next().done !== true ||
       this.#revision !== options.members?.revision
@@ -313,8 +317,8 @@ export class Collector {
     const { replica, options, peers } = this.#host
     const { mono, wall } = this.#host.now()
     if (changes.hasLost) this.#confirmations.onMemberGone()
-    // Skip this on a leaf: it relearns who is gone after each restart, and its members have already
-    // raised the mark.
+    // Raise the high-water mark (`mark.ts`) when a member is dropped, except on a leaf: a leaf sees
+    // old departures as new after each restart, and its members have already raised the mark.
     if (changes.hasForgotten && replica.format > 1 && !this.#host.policy.isWritingLeaf) {
       // A writer with a fast clock may have given a value a future timestamp.
       const held = replica.rank(boundAt(1, 0))
@@ -322,9 +326,9 @@ export class Collector {
     }
     if (changes.returned.length === 0 || options.metered === true) return
     if (replica.generations.garbage(wall).items === 0) return
-    // The current collector may go offline with its confirmations. So each neighbour of a returned
-    // member, and each daemon with inbound links, runs a round of its own
-    // (E6 confirm-before-collect).
+    // A member has reconnected. The current collector may go offline and take that member's
+    // confirmation with it, so each neighbour of the member, and each daemon with inbound links,
+    // runs a round of its own (E6 confirm-before-collect).
     const isVisited =
       changes.returned.some((peer) => peers.has(peer)) ||
       [...peers.values()].some(({ dialled }) => !dialled)
@@ -368,9 +372,7 @@ export class Collector {
     this.#absent = new Set()
   }
 
-  /**
-   * The minimum interval between rounds: metered links are used no more often than they compare.
-   */
+  /** The minimum interval between rounds: on a metered link, the anti-entropy interval. */
   #minRoundIntervalMs(peers: Iterable<Peer> = this.#host.peers.values()): number {
     const { metered, settings } = this.#host.options
     const ofPeers = Array.from(peers, ({ idleMs }) => idleMs)
@@ -444,8 +446,8 @@ export class Collector {
     const ids = this.#memberIds()
     const hash = this.#hashMemberIds(ids)
     for (const { peer, clock, members } of present) {
-      // Use the earlier clock: a fast one may be corrected later, and show the key again
-      // (E16 exact-confirmation).
+      // Use the earlier of the member's and the collector's clocks: a fast clock may be corrected
+      // later, which makes an expired key visible again (E16 exact-confirmation).
       const earlier = Math.min(clock, present[0]!.clock)
       this.#confirmations.add(peer, { version, clock: earlier, isExact: sameBytes(members, hash) })
     }
@@ -461,8 +463,8 @@ export class Collector {
   }
 
   /**
-   * Whether a daemon that expects no other member may still not be the whole fleet: it is a
-   * restored backup, or the others became unreachable without leaving.
+   * Whether other members may exist although this daemon expects none: it was restored from a
+   * backup, or the others became unreachable without leaving.
    */
   #hasLostFleet(): boolean {
     const { members, hasPeers } = this.#host.options
@@ -484,7 +486,8 @@ export class Collector {
     const { replica, clock } = this.#host
     const now = this.#host.now()
 
-    // No peer can confirm the clock, but TTLs set since its last jump have really elapsed.
+    // With a suspect clock and no peer to check it, collect only values whose TTL this daemon set
+    // after the last clock jump: those TTLs have really elapsed.
     const doubts =
       present.length === 1 && clock.state(now).doubt && !(isEveryone && present[0]!.isFull)
     return [...findGarbage(replica, now.wall)].filter(
@@ -519,7 +522,7 @@ export class Collector {
     this.#earlyRoundAt =
       mono +
       (deleted === 0 && this.#leftBytes > 0 ? Math.max(purgeInterval, 2 * PAUSE_MS) : pauseMs)
-    // After a round with all members, evict no generations: the next round frees the rest.
+    // If all members took part, skip evicting generations: the next round can free them safely.
     if (this.#evictor.isWaiting || peers.size > 0)
       this.#evictor.finish(this.#evictionScope(), { deleted, mayEvictGenerations: !isEveryone })
   }

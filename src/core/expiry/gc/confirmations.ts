@@ -9,8 +9,8 @@
 import type { Generation } from '../generation-index.ts'
 
 /**
- * The member had all changes up to `version` of the generation index, and the collector has all
- * that the member wrote before `clock`.
+ * A member's confirmation in a collection round: the member had all changes up to `version` of the
+ * generation index, and the collector has everything that the member wrote before `clock`.
  */
 export interface Confirmation {
   version: number

@@ -47,7 +47,7 @@ interface Host extends EvictorHost {
   isTentative(): boolean
 }
 
-/** Whose expired generations may be evicted. */
+/** Whose expired keys may be evicted: nobody's, those that this daemon created, or everyone's. */
 export type EvictionScope = 'none' | 'own' | 'all'
 
 export class Evictor {
@@ -92,7 +92,10 @@ export class Evictor {
     return true
   }
 
-  /** Evicts to make room for skipped values from peers, when no round is due that would do so. */
+  /**
+   * Evicts to make room for peers' values that were skipped for lack of memory. Used when no
+   * collection round is due.
+   */
   evictForPeers(scope: EvictionScope): void {
     if (this.#host.now().mono < this.#retryForPeersAt) return
     this.finish(scope, { deleted: 0, mayEvictGenerations: false })
@@ -150,8 +153,8 @@ export class Evictor {
   }
 
   /**
-   * Evicts strings whose fixed TTL has expired. With a trusted clock that only deletes them
-   * slightly early, so nothing is logged.
+   * Evicts strings whose fixed TTL has expired. If the clock is trusted, they would soon be deleted
+   * anyway, so the eviction is not logged.
    */
   #evictFixed(scope: EvictionScope, done: (count: number) => void): void {
     const now = this.#host.now()
@@ -179,7 +182,7 @@ export class Evictor {
     const absent = replica.memory.waitsFor()
     this.#mark.raiseToCover(evicted)
     const latest = evicted.reduce((ms, { deadline }) => Math.max(ms, deadline), 0)
-    // A generation without values is garbage before its deadline.
+    // Cap the time at now: a generation without values can be evicted before its deadline.
     const expiredBy = Math.min(latest, this.#host.now().wall)
     this.#evict(
       deleteGenerationsCommand(evicted, replica.generations.version),
@@ -233,8 +236,9 @@ export class Evictor {
 }
 
 /**
- * Selects about `bytes` of garbage, or all of it. The most recently written goes first, because
- * absent members are least likely to know it. `creator` restricts it to one daemon's generations.
+ * Selects about `bytes` of garbage, or all of it. The most recently written generations go first,
+ * because absent members are least likely to have them. `creator` restricts the selection to the
+ * generations that one daemon created.
  */
 function generationsToEvict(
   replica: Replica,

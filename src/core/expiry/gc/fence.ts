@@ -25,7 +25,7 @@ export class Fence {
   /** The latest time among the entries that were evicted from `#linkedAt`. */
   #othersAt = -Infinity
 
-  /** A daemon starts with a fence around itself. */
+  /** Initially the fence contains only this daemon, since it has no links yet. */
   constructor(self: string, round: string) {
     this.#round = round
     this.#members = new Set([self])
@@ -48,8 +48,9 @@ export class Fence {
   }
 
   /**
-   * Sets a new fence. `since` is when the round reached this daemon, which was before any
-   * participant set this fence.
+   * Replaces the fence with one around `members`. It is broken from the start if this daemon has
+   * had a link to any other daemon since the time `since`. That is when the round reached this
+   * daemon, which was before any participant set the fence.
    */
   set(round: string, members: readonly string[], since: number, last: Dot | undefined): void {
     this.#round = round
@@ -61,8 +62,8 @@ export class Fence {
   }
 
   /**
-   * The fence fields of this daemon's report. `actor` is its current actor; if that has changed
-   * since the fence was set, all its dots count as created inside the fence.
+   * Returns the fence's state for this daemon's report in a collection round. If the current
+   * `actor` is newer than the fence, all its dots count as created inside the fence.
    */
   report(actor: string | undefined): Pick<Participant, 'fence' | 'fenceSize' | 'actor' | 'head'> {
     if (!this.#holds) return { fence: NONE, fenceSize: 0, actor: NONE, head: 0 }

@@ -62,7 +62,7 @@ export class HighWaterMark {
 
   sendTo(peer: Peer): void {
     if (this.ms === 0 || peer.hello === undefined || peer.formatMax === 1) return
-    // Without a quorum number, daemons of 0.3.0 do not pass the mark on.
+    // Always send `quorumNumber`: without it, release 0.3.0 does not forward the high-water mark.
     this.#host.send(peer, 'roundHistory', { quorumNumber: 1, forcedAt: this.ms })
   }
 }

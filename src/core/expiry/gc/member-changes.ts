@@ -8,7 +8,8 @@ export interface MemberChanges {
   /** Whether a member is no longer expected. */
   hasLost: boolean
   /**
-   * Whether a member is gone without having left, so that it may return with unreplicated writes.
+   * Whether a member was dropped without announcing its departure. Such a member may return with
+   * unreplicated writes.
    */
   hasForgotten: boolean
   returned: string[]

@@ -45,22 +45,20 @@ export interface RoundsHost {
   self(): Participant
   /** Whether this replica is skipping values from peers for lack of memory. */
   isSkippingItems(): boolean
-  /**
-   * The minimum interval between uses of a peer's link, in milliseconds; 0 unless it is metered.
-   */
+  /** The minimum interval between rounds on a peer's link, in milliseconds; 0 unless metered. */
   idleMs(peer: Peer): number
   /** Called when another daemon's round reaches this one. */
   onOtherRound(): void
   /**
-   * Called when the fence of a round reaches this daemon. `since`: the monotonic time when this
-   * daemon joined that round.
+   * Called when a round announces its participants, who form the new fence (`fence.ts`). `since`:
+   * the monotonic time when this daemon joined that round.
    */
   onFence(round: string, members: readonly string[], since: number): void
 }
 
 interface Round {
   id: string
-  /** Absent at the collector. */
+  /** The peer from which the round arrived; absent on the daemon that started it. */
   parent: Peer | undefined
   /** Whether the round skips metered links that were used within their interval. */
   sparesMetered: boolean
@@ -70,7 +68,7 @@ interface Round {
   startedAt: number
   by: number
   reportsBy: number
-  /** Absent until this daemon has pulled all changes of its parent. */
+  /** The echo pass over the children; absent until this daemon has pulled its parent's changes. */
   echo?: Echo
   /** The children that take part. */
   children: Peer[]
@@ -139,7 +137,8 @@ export class Rounds {
       : wire.participants
     if (participants.length === 0) return round?.echo?.onReport(peer)
     round?.echo?.onReport(peer, (done) => {
-      // Removals need no proof on the way up: a stale record at the collector only delays deletion.
+      // Pull only the child's items, not its removals: a stale expiry record at the collector only
+      // delays deletion.
       this.#getItems(peer, round.by, { itemsOnly: true }, (hasItems) => {
         if (hasItems) {
           round.children.push(peer)
@@ -188,8 +187,8 @@ export class Rounds {
   }
 
   /**
-   * Whether a proof suffices for a round. A full daemon skips values, but accepts every expiry
-   * record (E11 collect-then-evict).
+   * Whether the outcome of a pull is good enough for a collection round. A full daemon may stay
+   * behind: it skips values, but accepts every expiry record (E11 collect-then-evict).
    */
   #hasItems(outcome: ProofOutcome): boolean {
     if (outcome === 'behind') return this.#host.isSkippingItems()

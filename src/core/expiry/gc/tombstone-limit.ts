@@ -33,7 +33,7 @@ export class TombstoneLimit {
   readonly #host: TombstoneLimitHost
   #isRunning = false
   /**
-   * The bytes that the last attempt could not delete. The next attempt waits until there are more.
+   * The tombstone bytes left after the last attempt. The next attempt waits until they have grown.
    */
   #leftBytes = 0
   #loggedAt = { own: -Infinity, all: -Infinity }
@@ -59,9 +59,9 @@ export class TombstoneLimit {
   /** Deletes about `bytes` of tombstones. `done` receives the number deleted. */
   evictTombstones(bytes: number, whose: 'own' | 'all', done: (count: number) => void): void {
     const { replica } = this.#host
-    // A daemon in its initial sync may lack the counter parts that must repeat the resets. But a
-    // full daemon would never receive those parts, and peers that hold them rewrite the tombstone
-    // (K19 keep-needed-tombstone).
+    // Keep tombstones during the initial sync: this daemon may still lack the counter updates into
+    // which their resets must be copied. A full daemon is exempt, because it would never receive
+    // those updates, and peers that have them rewrite the tombstone (K19 keep-needed-tombstone).
     const mayForget = this.#host.isComplete() || replica.memory.isSkippingItems
     if (replica.format === 1 || replica.tombstones.items === 0 || !mayForget) return done(0)
     this.#host.write(deleteOldestTombstonesCommand(bytes, whose), (count = 0) => {

@@ -23,7 +23,8 @@ export const GARBAGE_SHARE = 0.1
 export const FREED_SHARE = 0.05
 
 /**
- * The minimum age for deleting an expiry record whose values may be missing only on this replica.
+ * While this replica lacks items, an expiry record without values is kept at least this long,
+ * because its values may still exist on peers.
  */
 const ORPHAN_RETRY_MS = 10 * 60_000
 
@@ -41,7 +42,10 @@ export interface Attendance {
   present: readonly Participant[]
   /** The latest confirmation of each member that has one, including those of earlier rounds. */
   confirmations: readonly Confirmation[]
-  /** The number of expected members, including this daemon. Infinity if it has lost its fleet. */
+  /**
+   * The number of expected members, including this daemon. Infinity if unknown members may exist,
+   * as after a restore from a backup.
+   */
   members: number
 }
 
@@ -75,8 +79,9 @@ export function withoutSlowClocks(
 }
 
 /**
- * Each actor's last counter before the fence. Undefined unless the fence is intact and all its
- * members are present (E7 collection-fence).
+ * Returns each actor's last counter before the fence (`fence.ts`) was set; absent members cannot
+ * know any later dot. Undefined unless the fence is intact and all daemons inside it are present
+ * (E7 collection-fence).
  */
 export function computeFence(present: readonly Participant[]): Map<string, number> | undefined {
   const rounds = new Set(present.map(({ fence }) => toBinary(fence)))

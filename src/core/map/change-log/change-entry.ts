@@ -12,8 +12,9 @@
  * ignore that section.
  *
  * The very first field is the commit's entry in the log of superseded dots
- * (`order/superseded-log.ts`). It is disguised as the dots of an all-zero actor, for which releases
- * up to 0.3.0 find no items.
+ * (`order/superseded-log.ts`). For compatibility it is encoded like the added dots of an actor
+ * whose id is all zeros: releases up to 0.3.0 find no items for that actor, and so ignore the
+ * field.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import { groupRangesByActor } from '../../dots/codec.ts'

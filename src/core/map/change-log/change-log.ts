@@ -14,12 +14,12 @@
  * values and gained none are logged by name.
  *
  * A commit can renew cells: rewrite them without a visible change (`data-types/write/renewed.ts`).
- * Only a watcher that has not yet seen their contents is notified. So the entry also lists their
- * old dots, which link an earlier entry to the renewed cells.
+ * A watcher is notified of such a cell only if it also missed the original write. So the entry
+ * lists the cells' old dots too, which link the original write's entry to the rewritten items.
  *
- * On disk the entries form a ring buffer of records. They are disguised as hearsay records of
- * actors with a zero prefix, because release 0.1.0 ignores those but treats an unknown record type
- * as corruption.
+ * On disk the entries form a ring buffer of records. They reuse the record type of hearsay dots
+ * (`hearsay-dots.ts`), with an actor id that begins with zeros, because release 0.1.0 ignores such
+ * records but treats an unknown record type as corruption.
  */
 import { fromBinary, toBinary } from '../../dots/bytes.ts'
 import type { ActorId } from '../../dots/bytes.ts'
@@ -68,7 +68,7 @@ export class ChangeLog {
   #entries: string[] = []
   #evicted = 0
   #bytes = 0
-  /** The renewals of all entries, the oldest first. */
+  /** The rewrites without a visible change (`renewals.ts`) of all entries, oldest first. */
   #renewals: Renewal[] = []
   /** Built lazily for watchers, and invalidated when `#renewals` changes. */
   #renewalIndex: RenewalIndex | undefined
@@ -186,8 +186,8 @@ export class ChangeLog {
   }
 
   /**
-   * Yields the entries of the log of superseded dots, or undefined for a commit by a release
-   * without write ordering.
+   * Yields each commit's entry in the log of superseded dots (`order/superseded-log.ts`), newest
+   * first. Yields undefined for a commit by a release without write ordering.
    */
   *supersededLatestFirst(): Generator<Uint8Array | undefined, undefined> {
     for (let at = this.#entries.length - 1; at >= this.#evicted; at--) {
@@ -223,7 +223,8 @@ export class ChangeLog {
     }
     yield* gone.slice(next)
     if (this.#renewals.length === 0) return
-    // Follow renewals of these dots. This may also yield other cells renewed in the same commit.
+    // These items may have been rewritten under new dots since, so follow the rewrites to find
+    // their keys. This may also yield other cells that the same commit rewrote.
     this.#renewalIndex ??= new RenewalIndex(this.#renewals)
     for (const { fresh } of this.#renewalIndex.findTransitiveRenewals(dots, reached)) {
       for (const { key } of resolveKeys(fresh, held)) yield key
@@ -243,20 +244,23 @@ export class ChangeLog {
   }
 }
 
-/** Whether a record with the hearsay prefix is really a change log entry or a side record. */
+/**
+ * Whether a store record of type `h` holds a change log entry or auxiliary data (`sideRecord`), and
+ * not the hearsay dots of an actor.
+ */
 export function isEntry({ key }: RawRecord): boolean {
   return key.length === KEY_BYTES && key.subarray(1, 1 + ZEROS).every((byte) => byte === 0)
 }
 
 /**
- * Makes a side record: other data disguised as a log entry, so that older releases ignore it too.
- * Its slot must lie outside the ring buffer.
+ * Encodes auxiliary data, such as the watermarks, in the record layout of a change log entry, so
+ * that older releases ignore it too. `slot` must lie outside the log's ring buffer.
  */
 export function makeSideRecord(slot: number, bytes: Uint8Array): RawRecord {
   return recordOf(slot, toBinary(bytes))
 }
 
-/** Decodes a side record. Undefined unless its slot is in `from`..`to`. */
+/** Decodes a record made by `sideRecord`. Returns undefined unless its slot is in `from`..`to`. */
 export function decodeSideRecord(
   { key, value }: RawRecord,
   from: number,

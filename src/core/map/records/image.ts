@@ -2,10 +2,11 @@
  * The image of a replica: a snapshot of its items, in blocks that load several times faster than
  * the store's records. It is only a cache.
  *
- * The first block is the label: the items' total size in slabs, the layout version, the item count
- * and the sum of the item hashes. Every batch also writes the count and the sum to the store
- * (`record-layout.ts`), so the label shows whether the image is current, whichever release has
- * written to the store since. Everything other than items is always read from the store.
+ * The first block is a header, called the label: the memory that the encoded items need, the layout
+ * version, the item count and the sum of the item hashes. Every batch also writes the count and the
+ * sum to the store (`record-layout.ts`), so the label shows whether the image is current, whichever
+ * release has written to the store since. Everything other than items is always read from the
+ * store.
  *
  * The other blocks hold the items in dot order, each as a length (4 bytes, big-endian) followed by
  * the value of its record.
@@ -28,8 +29,8 @@ function makeImageLabel({ count, items }: Sums): number[] {
 }
 
 /**
- * Returns the slab bytes that the image's items need. Undefined if the label does not match the
- * store's checksums.
+ * Parses the image's header, and returns the bytes of slab memory that its items need. Returns
+ * undefined if the header does not match the store's checksums.
  */
 export function readImageLabel(label: Uint8Array, sums: Sums): number | undefined {
   const expected = makeImageLabel(sums)

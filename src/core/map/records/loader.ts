@@ -111,8 +111,8 @@ export class Loader {
   }
 
   /**
-   * Prepares to load an image. Call it after adding all non-item records. False if the label does
-   * not match the store.
+   * Prepares to load an image. Call it after adding all non-item records. Returns false if the
+   * image's header (`label`) does not match the store.
    */
   expectImage(label: Uint8Array): boolean {
     const slabBytes = this.#meta && readImageLabel(label, this.#meta.sums)

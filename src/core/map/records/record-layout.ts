@@ -22,12 +22,12 @@
  * A corrupt store therefore loads as the intact items, with exactly their dots as the context. Such
  * a replica reports nothing as removed, so its responses stay safe, and peers resend the rest.
  *
- * The identity (`map-identity.ts`) is disguised as the context of an actor without dots, because
- * release 0.1.0 ignores that but treats an unknown record type as corruption. No checksum covers
- * the identity.
+ * The map's identity (`map-identity.ts`) is stored as the context record of an actor without dots,
+ * because release 0.1.0 ignores such a record but treats an unknown record type as corruption. No
+ * checksum covers the identity.
  *
- * No checksum covers hearsay either. Losing such a record makes this replica a false witness of
- * removals, which matters only if another replica is corrupt too.
+ * No checksum covers the hearsay records either. If one is lost, this replica may confirm removals
+ * that it knows only second-hand, which matters only if another replica is corrupt too.
  *
  * Rules: docs/internals/protocol.md#the-rules
  */
@@ -60,7 +60,10 @@ const META_NUMBERS = [undefined, 13, 18]
 export interface RoundHistory {
   /** The daemon has had a peer, and has not seen all other members leave. */
   hadFleet: boolean
-  /** The high-water mark of unconfirmed deletions (`expiry/gc/mark.ts`). */
+  /**
+   * The timestamp up to which values may have been garbage collected without the confirmation of
+   * every member (`expiry/gc/mark.ts`).
+   */
   forcedAt: number
 }
 
@@ -170,7 +173,10 @@ export function actorKey(kind: number, actor: ActorId): Uint8Array {
   return key
 }
 
-/** Avoids temporary arrays, like `itemValue`, because it runs for every committed item. */
+/**
+ * The store key of an item. Like `itemValue`, it avoids temporary arrays, because it runs for every
+ * committed item.
+ */
 export function itemKey({ actor, counter }: Item): Uint8Array {
   const key = new Uint8Array(1 + ACTOR_BYTES + 8)
   key[0] = ITEM
