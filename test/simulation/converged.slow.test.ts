@@ -137,7 +137,7 @@ function runSeed(seed: number): Run {
 }
 
 describe('converged', () => {
-  it(`gives no false yes in ${SEEDS} faulty fleets, and answers yes once they heal`, function () {
+  it(`never falsely reports convergence in ${SEEDS} faulty clusters, and reports it once they heal`, function () {
     this.timeout(0)
     let yes = 0
     let no = 0

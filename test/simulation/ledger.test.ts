@@ -10,7 +10,7 @@ function pass(ledger: Ledger, stretch: Stretch): void {
   ledger.passed(stretch, runStretch(stretch).tally)
 }
 
-describe('the ledger of a seed search', () => {
+describe('the progress file of a seed search', () => {
   let directory: string
   let file: string
 

@@ -77,8 +77,8 @@ const options: EngineOptions = {
   first: false,
 }
 
-describe('a program of 0.1.0', () => {
-  it('that brings a shell of its own writes, and reads what it stored', () => {
+describe('a program written against the 0.1.0 API', () => {
+  it('can drive the engine with its own I/O layer, and read back what it stored', () => {
     const loader = new Loader(options.hash)
     const { replica, meta } = loader.finish()
     const now: Now = { wall: Date.now(), mono: performance.now() }

@@ -6,7 +6,7 @@ import { bytes, converged, linked, until, useFleet } from '../../harness/daemons
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { buildNextVersion } from '../../harness/next-version.ts'
 
-describe('versions', function () {
+describe('daemons', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
@@ -41,7 +41,7 @@ describe('versions', function () {
     }
   }
 
-  it('one apart interoperate, and the older one relays unknown items unchanged', async () => {
+  it('one version apart interoperate, and the older daemon relays unknown items unchanged', async () => {
     const daemons = await chain()
     const [today, next, other] = daemons
     await today.client.put(bytes('from-today'), bytes('t'))
@@ -80,7 +80,7 @@ describe('versions', function () {
     await noComplaint(daemons)
   })
 
-  it('one apart: the older one keeps unknown items across a restart, and passes them on by repair', async () => {
+  it('one version apart: the older daemon keeps unknown items across a restart, and serves them in repair', async () => {
     const [today, next, other] = await chain()
     await other.stop()
     for (let i = 0; i < 20; i++) await next.client.put(bytes(`next/${i}`), bytes(`value ${i}`))
@@ -99,7 +99,7 @@ describe('versions', function () {
     await noComplaint([today, other])
   })
 
-  it('without a common format reject each other, and both log it', async () => {
+  it('without a common data format reject each other, and both log it', async () => {
     const program = buildNextVersion(path.join(fleet().dir, 'next'), { onlyNext: true })
     const today = await fleet().start({ name: 'today' })
     const next = await fleet().start({

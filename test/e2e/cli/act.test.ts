@@ -22,7 +22,7 @@ import { Home, parseLines } from '../../harness/cli.ts'
 import { PROJECT_ROOT, until } from '../../harness/daemons.ts'
 import { EmbeddedCluster } from '../../harness/embedded.ts'
 
-describe('acting on changes', function () {
+describe('commands triggered by key changes', function () {
   this.timeout(120_000)
   const daemons = new EmbeddedCluster()
   let home: Home

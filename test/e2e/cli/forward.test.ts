@@ -138,7 +138,7 @@ describe('hearsay forward into PostgreSQL', function () {
     ])
   })
 
-  it('runs as the systemd template says, and loses nothing when a server with asynchronous commit crashes', async () => {
+  it('runs as in the systemd template, and loses nothing if a server with async commit crashes', async () => {
     await postgres.stop()
     const unit = read('config/hearsay-forward@.service')
     const [, line] = /^ExecStart=hearsay (.*)$/m.exec(unit)!

@@ -36,7 +36,7 @@ describe('help on the command line', function () {
   }
 
   describe('help', () => {
-    it('of every command says what it does and has examples', async () => {
+    it('describes every command, with examples', async () => {
       const names = await commandNames(home)
       assert.deepEqual(names.sort(), [
         'allow',
@@ -116,13 +116,13 @@ describe('help on the command line', function () {
       assert.equal(await home.ok('help', 'put'), await home.ok('put', '--help'))
     })
 
-    it('of commands that print values on lines says where the exact value is', async () => {
+    it('says how to get the exact value, for each command that prints values line by line', async () => {
       for (const name of ['get', 'hgetall', 'list', 'watch']) {
         assert.match(await home.ok('help', name), /In a pipe, .*\n--json has the exact value/, name)
       }
     })
 
-    it('is understood in short, and so are the names that other programs have for commands', async () => {
+    it('accepts -h and -v, and command aliases such as set, rm and ls', async () => {
       assert.equal(await home.ok('-h'), await home.ok('--help'))
       assert.equal(await home.ok('-v'), `${version}\n`)
       for (const [name, known] of [
@@ -138,7 +138,7 @@ describe('help on the command line', function () {
       }
     })
 
-    it('of the programs lists exit codes and examples', async () => {
+    it('lists the exit codes and examples of each program', async () => {
       for (const program of ['hearsay', 'hearsayd'] as const) {
         const { code, out } = await home.run(program, ['--help'])
         assert.equal(code, 0)
@@ -149,7 +149,7 @@ describe('help on the command line', function () {
   })
 
   describe('help topics', () => {
-    it('are listed, and each is a page for a terminal of 80 columns', async () => {
+    it('are listed, and each fits an 80-column terminal', async () => {
       const topics = await topicNames()
       assert.ok(topics.includes('siblings') && topics.includes('codes'), topics.join())
       assert.ok((await home.ok('--help')).includes(topics.at(-1)!))
@@ -165,7 +165,7 @@ describe('help on the command line', function () {
       }
     })
 
-    it('refer to commands and topics that there are', async () => {
+    it('refer only to commands and topics that exist', async () => {
       const topics = await topicNames()
       const known = new Set([...(await commandNames(home)), ...topics])
       for (const topic of topics) {
@@ -177,7 +177,7 @@ describe('help on the command line', function () {
       }
     })
 
-    it('explain every code, every exit code and every setting', async () => {
+    it('explain every error code, exit code and setting', async () => {
       const codes = await home.ok('help', 'codes')
       for (const code of ERROR_CODES) assert.match(codes, new RegExp(`^  ${code}\n {6}\\S`, 'm'))
       const exits = await home.ok('help', 'exit-codes')
@@ -186,7 +186,7 @@ describe('help on the command line', function () {
       for (const knob of knobPaths()) assert.match(settings, new RegExp(`^ *${knob.at(-1)}:`, 'm'))
     })
 
-    it('are found by the words that people look for', async () => {
+    it('can be found by common search terms', async () => {
       for (const word of ['expiration', 'lease']) {
         assert.equal(await home.ok('help', word), await home.ok('help', 'expiry'))
       }
@@ -197,7 +197,7 @@ describe('help on the command line', function () {
       }
     })
 
-    it('explain one code, also one that only a log has', async () => {
+    it('explain a single error code, even one that appears only in logs', async () => {
       for (const code of [...ERROR_CODES, ...loggedCodes()]) {
         assert.match(topicText(code) ?? code, new RegExp(`^${code}\n {6}\\S`))
       }
@@ -205,7 +205,7 @@ describe('help on the command line', function () {
       assert.equal(await home.ok('help', 'no_daemon'), topicText('NO_DAEMON'))
     })
 
-    it('that there are none of are wrong usage', async () => {
+    it('cause a usage error with suggestions if the topic is unknown', async () => {
       const { code, out, err } = await home.hearsay('help', 'byzantine')
       assert.deepEqual([code, out], [2, ''])
       assert.match(err, /no command and no topic byzantine; topics: consistency, siblings/)

@@ -18,7 +18,7 @@ describe('commands without a daemon', function () {
 
   afterEach(() => home.close())
 
-  describe('no daemon is exit code 4', () => {
+  describe('exit with 4 if no daemon is listening', () => {
     const needing: string[][] = [
       ['put', 'k', 'v'],
       ['append', 'out/', 'v'],
@@ -97,7 +97,7 @@ describe('commands without a daemon', function () {
       )
     })
 
-    it('the flag goes before HEARSAY_SOCKET, that before HEARSAY_DATA', async () => {
+    it('--socket overrides HEARSAY_SOCKET, which overrides HEARSAY_DATA', async () => {
       const env = { HEARSAY_SOCKET: home.path('env.sock') }
       const flag = ['--socket', home.path('flag.sock')]
       assert.match(
@@ -108,13 +108,13 @@ describe('commands without a daemon', function () {
       assert((await home.hearsay('id')).err.includes(home.path('d/hearsay.sock')))
     })
 
-    it('--json says it as JSON', async () => {
+    it('--json prints the error as JSON', async () => {
       const { err } = await home.run('hearsay', ['--json', 'id'])
       const { error } = JSON.parse(err) as { error: { code: string; message: string } }
       assert.equal(error.code, 'NO_DAEMON')
     })
 
-    it('a socket that is left over, and a file that is none', async () => {
+    it('the error distinguishes a stale socket from a file that is not a socket', async () => {
       const left = home.path('left.sock')
       const script = `require('net').createServer().listen(process.argv[1], () => process.kill(process.pid, 'SIGKILL'))`
       spawnSync(process.execPath, ['-e', script, left])
@@ -130,8 +130,8 @@ describe('commands without a daemon', function () {
     })
   })
 
-  describe('something else behind the socket is exit code 1', () => {
-    it('another HTTP server', async () => {
+  describe('exit with 1 if the socket is unusable', () => {
+    it('because another HTTP server listens on it', async () => {
       const server = createServer((_request, response) => response.end('hi'))
       await once(server.listen(home.path('s')), 'listening')
       const { code, err } = await home.hearsay('id', '--socket', home.path('s'))
@@ -140,7 +140,7 @@ describe('commands without a daemon', function () {
       assert.equal(code, 1)
     })
 
-    it('something that is no HTTP', async () => {
+    it('because its server does not speak HTTP', async () => {
       const server = createNetServer((socket) => socket.end('220 mail ready\r\n'))
       await once(server.listen(home.path('s')), 'listening')
       const { code, err } = await home.hearsay('id', '--socket', home.path('s'))
@@ -149,7 +149,7 @@ describe('commands without a daemon', function () {
       assert.equal(code, 1)
     })
 
-    it('a path that no socket can have', async () => {
+    it('because its path is too long', async () => {
       const { code, err } = await home.hearsay('id', '--socket', `/tmp/${'x'.repeat(120)}`)
       assert.match(err, /SOCKET_PATH_TOO_LONG/)
       assert.equal(code, 1)

@@ -32,7 +32,7 @@ describe('the start of hearsay', () => {
     ['--data get status --help', false],
     ['gte a', false],
   ] as const) {
-    it(`shows for "${line}" what the whole program shows`, async () => {
+    it(`prints the same for "${line}" with the fast startup path as with the full program`, async () => {
       const args = line.split(' ')
       assert.equal(keyProgram(args) !== undefined, isShort)
       assert.deepEqual(await shownBy(() => run(args)), await shownBy(() => runProgram(args)))

@@ -102,7 +102,7 @@ describe('commands for a daemon and its peers', function () {
       assert.match(text, /^! Syncing: .*No peer is connected.*--first/m)
     })
 
-    it('is complete with --first', async () => {
+    it('finishes syncing without peers if it is started with --first', async () => {
       const first = new InProcessHome()
       await RunningDaemon.start(first, ['--bootstrap', await deadAddress(), '--first'])
       try {

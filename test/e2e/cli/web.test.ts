@@ -197,7 +197,7 @@ describe('hearsay web', function () {
       await open('#map/')
     })
 
-    it('never dates convergence earlier than the last lag in its chart', async () => {
+    it('never shows a convergence time earlier than the last replication lag in its chart', async () => {
       const now = Date.now()
       const samples = [7, 0].map((lackedElsewhere, i) => {
         const at = now - 20_000 + i * 10_000

@@ -178,7 +178,7 @@ describe('behind nginx', function () {
     assert.match(await answer.text(), /"superseded":1/)
   })
 
-  it('below a path, a key that nginx normalizes is rejected, and no other key is written', async () => {
+  it('under a path prefix, a key that nginx normalizes is rejected, and no other key is written', async () => {
     const nginx = await startNginx('location /kv/ { proxy_pass http://127.0.0.1:7480/; }')
     const client = new ControlClient({ url: `${nginx.url}/kv`, tokenFile })
     for (const key of ['/below/a', 'below//a', 'x/../below/a']) {
@@ -192,7 +192,7 @@ describe('behind nginx', function () {
     await assert.rejects(misled.get(bytes('k')), coded('DAEMON_FAILED', /URL ends in \/v1/))
   })
 
-  it('a command of several requests passes a rate limit without a burst', async () => {
+  it('a command that sends several requests succeeds under a rate limit with no burst allowance', async () => {
     const zone = 'limit_req_zone $server_port zone=all:1m rate=2r/s; limit_req_status 429;'
     const nginx = await startNginx(`location / { limit_req zone=all; ${PASS} }`, zone)
     const file = path.join(fleet.dir, 'limited.ndjson')

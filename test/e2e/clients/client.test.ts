@@ -13,7 +13,7 @@ import type { TestDaemon } from '../../harness/daemons.ts'
 const coded = (code: string) => (error: unknown) =>
   error instanceof HearsayError && error.code === code
 
-describe('the light client', function () {
+describe('the lightweight Node client', function () {
   this.timeout(180_000)
   const fleet = useFleet()
   // After a failure, too: a watch waits for its daemon without end.
@@ -48,7 +48,7 @@ describe('the light client', function () {
     await until('the value to expire', async () => (await map.get('lease')) === undefined)
   })
 
-  it('counts, and keeps hashes and sets', async () => {
+  it('supports counters, hashes and sets', async () => {
     const daemon = await fleet().start()
     const map = await open(daemon)
     assert.equal(await map.incr('k/likes'), 1)
@@ -96,7 +96,7 @@ describe('the light client', function () {
     await until('the hash to expire', async () => (await map.hget('k/anna', 'city')) === undefined)
   })
 
-  it('does a batch as a whole, or not at all', async () => {
+  it('applies a batch atomically', async () => {
     const map = await open(await fleet().start())
     await map.batch([
       { op: 'put', key: 'a', value: '1', ttlMs: 60_000 },
@@ -122,7 +122,7 @@ describe('the light client', function () {
     assert.equal(await map.get('a'), '1')
   })
 
-  it('refuses what is no text, and gives the codes of the daemon', async () => {
+  it("rejects arguments that are not valid strings, and exposes the daemon's error codes", async () => {
     const map = await open(await fleet().start())
     const wrong = map as unknown as Record<string, (...args: unknown[]) => Promise<unknown>>
     await assert.rejects(
@@ -138,7 +138,7 @@ describe('the light client', function () {
     assert.deepEqual(await all(ended), [])
   })
 
-  it('finds the socket as the command does, and says where it looked', async () => {
+  it('finds the socket as the CLI does, and reports the paths that it tried', async () => {
     const daemon = await fleet().start()
     const program = `
       import { connect } from 'hearsay/client'
@@ -155,7 +155,7 @@ describe('the light client', function () {
     await assert.rejects(connect({ socket: '' }), coded('BAD_ARGUMENT'))
   })
 
-  it('outlasts restarts: calls wait, and a watch goes on', async () => {
+  it('survives daemon restarts: calls wait, and a watch resumes', async () => {
     const daemon = await fleet().start()
     const map = await open(daemon)
     await map.put('w/a', '1')
@@ -175,7 +175,7 @@ describe('the light client', function () {
     await seen.end()
   })
 
-  it('a watch tells what is gone when the daemon comes back with another map', async () => {
+  it('a watch reports missing keys as deleted when the daemon restarts with different data', async () => {
     const daemon = await fleet().start()
     const map = await open(daemon)
     await map.put('w/a', '1')
@@ -190,7 +190,7 @@ describe('the light client', function () {
     await seen.end()
   })
 
-  it('a watch does not take for gone what a daemon with a new disk still has to copy', async () => {
+  it('a watch reports no false deletes while a daemon with an empty disk is still syncing', async () => {
     const [a, b] = (await fleet().startMany(2)) as [TestDaemon, TestDaemon]
     const map = await open(b)
     for (const key of ['w/a', 'w/b']) await map.put(key, '1', { wait: 1 })
@@ -212,7 +212,7 @@ describe('the light client', function () {
     await seen.end()
   })
 
-  it('a watch can begin with changes, and ends when it is told to, or left', async () => {
+  it('a watch can skip existing keys, and ends on abort or when its loop exits', async () => {
     const map = await open(await fleet().start())
     await map.put('w/a', '1')
     const seen = new Seen(map, { changesOnly: true })
@@ -229,7 +229,7 @@ describe('the light client', function () {
     }
   })
 
-  it('loads none of the daemon', () => {
+  it("loads none of the daemon's modules", () => {
     const dir = path.join(fleet().dir, 'coverage')
     mkdirSync(dir)
     runProgram("import 'hearsay/client'", { NODE_V8_COVERAGE: dir })

@@ -4,7 +4,7 @@ import { bytes, until, useFleet } from '../../harness/daemons.ts'
 import { hearsay } from '../../harness/in-process.ts'
 import type { Written } from '../../../src/api/daemon.ts'
 
-describe('waiting for other daemons, with processes', function () {
+describe('waiting for replication between real daemon processes', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 

@@ -21,7 +21,7 @@ everySecond(() => {
   clearInterval(alive)
 })`
 
-describe('the young generation of a daemon', () => {
+describe('the V8 young generation of a daemon', () => {
   it('stays at 32 MiB while the heap grows steadily', async () => {
     const args = ['--input-type=module', '--eval', PROGRAM]
     const { stdout } = await promisify(execFile)(process.execPath, args)

@@ -190,7 +190,7 @@ describe('a copy of a data directory', function () {
     daemon.unexpectedExits.length = 0
   }
 
-  it('in a fleet of three: the copy, which was started later, refuses to run', async () => {
+  it('refuses to run in a cluster of three if it started after the original', async () => {
     const daemons = await fleet().startMany(3)
     const [a, b, c] = daemons
     assert.ok(a !== undefined && b !== undefined && c !== undefined)
@@ -207,7 +207,7 @@ describe('a copy of a data directory', function () {
     assert.ok((await b.client.get(bytes('k2'))).found)
   })
 
-  it('that dials the original directly refuses to run, and the original continues', async () => {
+  it('refuses to run if it dials the original directly, and the original continues', async () => {
     const original = await fleet().start()
     await original.client.put(bytes('k'), bytes('v'))
     const data = await copyOf(original)

@@ -73,7 +73,7 @@ const PASSWORD = 'of-Redis-clients'
 /** With the default of 1 minute, so many dials take two minutes; with 1 second some seconds. */
 const DIALS = 8
 
-describe('the setting', function () {
+describe('daemon settings', function () {
   this.timeout(120_000)
   let fleet: ProcessCluster
   let daemon: TestDaemon
@@ -202,9 +202,9 @@ describe('the setting', function () {
     },
   }
 
-  for (const [setting, check] of Object.entries(EFFECTS)) it(`${setting} has its effect`, check)
+  for (const [setting, check] of Object.entries(EFFECTS)) it(`${setting} takes effect`, check)
 
-  it('of each other name is of the core, or has a test elsewhere', () => {
+  it('every remaining setting belongs to the core, or is tested in another file', () => {
     const known = { ...EFFECTS, ...ELSEWHERE }
     const others = knobPaths()
       .map((keys) => keys.join('.'))

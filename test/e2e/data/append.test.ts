@@ -12,7 +12,7 @@ import { finished, Home } from '../../harness/cli.ts'
 import { bytes, PROJECT_ROOT, until, useFleet } from '../../harness/daemons.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 
-describe('append, with processes', function () {
+describe('append with real daemon processes', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
@@ -124,7 +124,7 @@ describe('append, with processes', function () {
     assert.equal(await receiptsIn(daemon.client), 0)
   })
 
-  it('a dash in rpush warns only if input is piped, and --stdin reads it', async () => {
+  it('rpush with "-" warns only if input is piped, and reads that input with --stdin', async () => {
     const daemon = await fleet().start()
     const piped = async (...args: string[]) => {
       const { child, done } = spawn(daemon.socket, ...args)

@@ -23,7 +23,7 @@ async function refused(daemon: TestDaemon, code: string, ...args: string[]): Pro
   return ran.code
 }
 
-describe('counters, hashes and sets, with processes', function () {
+describe('counters, hashes and sets on real daemon processes', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 

@@ -54,7 +54,7 @@ describe('under a service manager', function () {
     assert.equal(notifySocket.count('READY=1'), 1)
   })
 
-  it('sends no watchdog ping while it stalls, and does again afterwards', async () => {
+  it('a daemon sends no watchdog ping while it is stalled, and resumes pinging afterwards', async () => {
     const daemon = await fleet().create({ wrap: ['env', ...settings()] })
     await daemon.start()
     await until('a sign of life', () => notifySocket.count('WATCHDOG=1') >= 1)

@@ -21,7 +21,7 @@ describe('the demo', function () {
 
   const start = (...args: string[]): Running => (started = new Running(...args))
 
-  it('proves every claim that it prints, in plain lines', async () => {
+  it('verifies every claim that it prints, and prints plain text', async () => {
     const { code, out } = await run()
     assert.equal(code, 0, out)
     const lines = out.trimEnd().split('\n')
@@ -51,7 +51,7 @@ describe('the demo', function () {
     assertNothingLeft(demo)
   })
 
-  it('keeps its daemons with --page, and partitions and heals at a key press', async () => {
+  it('keeps its daemons running with --page, and partitions and heals them on a key press', async () => {
     const demo = start('--page')
     const link = await until('the link', () => /http:\S+/.exec(demo.out)?.[0])
     assert.equal((await fetch(link)).status, 200)

@@ -30,7 +30,7 @@ const PAGES = [
     blocksOf(page).some(({ language }) => RUN.includes(language)),
 )
 
-describe('pages', function () {
+describe('documentation pages', function () {
   this.timeout(180_000)
 
   let terminals: Terminals | undefined
@@ -40,7 +40,7 @@ describe('pages', function () {
   })
 
   for (const page of PAGES) {
-    it(`${page}: commands and programs do what it says`, async function () {
+    it(`${page}: its commands and programs behave as documented`, async function () {
       if (process.platform !== 'linux') skipBecause(this, 'needs the addresses 127.0.0.2 and up')
       for (const program of ['curl', 'python3']) {
         if (spawnSync(program, ['--version']).status !== 0) skipBecause(this, `needs ${program}`)
@@ -54,7 +54,7 @@ describe('pages', function () {
     })
   }
 
-  it('README.md: its daemons also start in the terminal that has its variables', async () => {
+  it('README.md: the quick start also works with all commands in one terminal', async () => {
     const commands = [...textOf('README.md').matchAll(/^\$ (.*)/gm)].map((found) => found[1]!)
     const [a, b, exported, put, get] = commands
     assert.match(exported!, /^export /)

@@ -63,7 +63,7 @@ describe('a damaged store', () => {
     await converged(daemons)
   })
 
-  it('is not complete until peers have sent back what it lost', async function () {
+  it('is not reported as fully synced until peers have sent back the lost data', async function () {
     this.timeout(120_000)
     const [a, b] = await fleet().startMany(2)
     assert.ok(a !== undefined && b !== undefined)

@@ -24,7 +24,7 @@ describe('a daemon with the setting `first`', function () {
     await until('it to be complete', () => isComplete(first), { waitMs: 15_000 })
   })
 
-  it('is not complete with a new disk before it has copied the map', async () => {
+  it('is not reported as fully synced on an empty disk until it has copied the map', async () => {
     const other = await fleet().create()
     const first = await fleet().create({ settings: { first: true, bootstrap: [other.address] } })
     await Promise.all([first.start(), other.start({ bootstrap: [first.address] })])
@@ -44,7 +44,7 @@ describe('a daemon that knows no peer', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('is complete on its own, and reverts to syncing on a new disk when a peer with keys connects', async () => {
+  it('is ready alone, but returns to syncing on an empty disk when a peer with data connects', async () => {
     const port = await freePort()
     const settings = { networkKey: fleet().networkKey().file }
     const before = await fleet().start({ port, settings })

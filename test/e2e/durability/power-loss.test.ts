@@ -16,12 +16,12 @@ import type { Killed } from '../../tools/campaigns/scenarios/killed.ts'
 
 const KILLS = 5
 
-describe('kills', function () {
+describe('process kills', function () {
   // Bounds what hangs; a slow machine must not fail.
   this.timeout(600_000)
   const fleet = useFleet()
 
-  it(`lose no acknowledged write, ${KILLS} times`, async () => {
+  it(`lose no acknowledged write in ${KILLS} rounds`, async () => {
     const world = await Kills.start(fleet(), { seed: 1, daemons: 3, losesPower: false })
     const killed: Killed[] = []
     while (killed.length < KILLS) killed.push(...(await world.run()))
@@ -29,7 +29,7 @@ describe('kills', function () {
     assert.ok(world.acknowledged > 0)
   })
 
-  it('and clean stops during a LevelDB compaction cause no loss or damage', async () => {
+  it('cause no loss or damage during a LevelDB compaction, nor do clean stops', async () => {
     assert.ok((await endDuringMerges(fleet(), 4, 4)) > 0)
   })
 

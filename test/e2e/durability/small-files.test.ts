@@ -32,11 +32,11 @@ function isOpen(file: string): boolean {
   return (statSync(at).mode & 0o077) !== 0
 }
 
-describe('files beside the store', function () {
+describe('the small files in the data directory', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
-  it('are whole after a power loss, and private', async function () {
+  it('are intact after a power loss, and accessible only to their owner', async function () {
     needsStrace(this)
     const directory = path.join(fleet().dir, 'disk')
     // Of its own, because a command that writes beside another file syncs the name of that one as well.

@@ -58,7 +58,7 @@ describe('export and import, as a shell sees them', function () {
     assert.equal(code, 1)
   })
 
-  describe('a single Ctrl-C restores the cursor and interrupts', () => {
+  describe('a single Ctrl-C restores the terminal cursor and interrupts', () => {
     const bin = path.resolve('bin/hearsay')
 
     before(function () {

@@ -37,7 +37,7 @@ describe('devices', function () {
     return daemon
   }
 
-  it('a slow clock is named with the readings that it has cost, until it is set', async function () {
+  it("a leaf's slow clock is reported, with the readings that expired early, until it is corrected", async function () {
     if (!existsSync(CHROMIUM)) skipBecause(this, `there is no ${CHROMIUM}`)
     const hub = await fleet.found()
     const file = path.join(processes().dir, 'clock')
@@ -94,7 +94,7 @@ describe('devices', function () {
     await until('the right clock', () => problems().length === 0)
   })
 
-  it('a leaf moves from a member whose disk is full to one that can store', async function () {
+  it('a leaf fails over from a member with a full disk to a healthy member', async function () {
     const disk = smallDisk(processes())
     if ('reason' in disk) skipBecause(this, `no small file system here: ${disk.reason}`)
     const { connections } = defaultConfig('')

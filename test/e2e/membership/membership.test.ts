@@ -234,7 +234,7 @@ describe('membership', function () {
     }
   })
 
-  it('adopts a store that was created without a key into the fleet, once and on request', async () => {
+  it('moves a store created without a network key into the cluster, once and only on request', async () => {
     const [key, [a, b]] = (await startWithKey(2)) as [string, [TestDaemon, TestDaemon]]
     await a.client.put(bytes('shared'), bytes('of the fleet'))
     await converged([a, b])

@@ -7,7 +7,7 @@ import type { Finding } from '../../../src/cli/health/doctor.ts'
 
 const SIBLINGS_MAX = 5
 
-describe('hearsay doctor, of real daemons', function () {
+describe('hearsay doctor against real daemons', function () {
   this.timeout(120_000)
   const fleet = useFleet()
   let home: Home

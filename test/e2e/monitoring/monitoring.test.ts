@@ -44,7 +44,7 @@ describe('a deployed daemon', function () {
     assert.deepEqual(modes, [0o755, 0o755, 0o700])
   })
 
-  it('is explained by "hearsay help kubernetes"', async () => {
+  it('has "hearsay help kubernetes" point to the deployment guide', async () => {
     assert.match(await home.ok('help', 'kubernetes'), /docs\/operating\/deploy\.md/)
   })
 

@@ -11,7 +11,7 @@ const VALUE = Array.from({ length: 6_000 }, (_, id) => `{"id":${id},"currency":"
 const OFF = { connections: { ...defaultConfig('').connections, compression: false } }
 const PUMP = { name: 'pump', leaf: true, ownMap: true }
 
-describe('compression of pulls', function () {
+describe('compression of anti-entropy transfers', function () {
   this.timeout(4 * WAIT_MS)
   const fleet = new MapFleet()
   let proxy: Proxy

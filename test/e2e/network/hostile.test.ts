@@ -98,7 +98,7 @@ describe('a peer of the fleet that sends garbage', function () {
     return [a, b]
   }
 
-  it('as invalid frames, oversized frames and endless messages is counted, and does no harm', async () => {
+  it('has its invalid frames, oversized frames and endless messages counted, and does no harm', async () => {
     const [a, b] = await honest()
     const raw = await rawPeer()
     const rssBefore = (await a.client.status()).memory.rssBytes
@@ -140,7 +140,7 @@ describe('a peer of the fleet that sends garbage', function () {
     assert.ok(memory.rssBytes - rssBefore < RSS_GROWTH_BYTES_MAX, `${memory.rssBytes} bytes`)
   })
 
-  it('in well-formed frames, before or after a valid hello, is disconnected and does no harm', async () => {
+  it('is disconnected for bad data in well-formed frames, before or after a valid hello', async () => {
     const [a, b] = await honest()
     const raw = await rawPeer()
     for (let i = 0; i < GARBAGE_LINKS; i++) {
@@ -180,7 +180,7 @@ describe('a peer of the fleet that sends garbage', function () {
     return (data) => pubsub.publish(topic, data)
   }
 
-  it('as gossip is rejected, and the gossip is not forwarded', async () => {
+  it('has its invalid gossip rejected and not forwarded', async () => {
     const [a, b] = await honest()
     const publish = await gossiper(a)
     await until('garbage to be refused', async () => {
@@ -193,7 +193,7 @@ describe('a peer of the fleet that sends garbage', function () {
     await othersAreWell([a, b])
   })
 
-  it('as valid gossip without a handshake changes no key', async () => {
+  it('changes no key with valid gossip that it sends without a handshake', async () => {
     const [a, b] = await honest()
     const publish = await gossiper(a)
     let sent = 0

@@ -8,7 +8,7 @@ import { hearsay } from '../../harness/in-process.ts'
 /** The question is asked under load, to one daemon after the other. */
 const QUESTIONS = 6
 
-describe('converged, with processes', function () {
+describe('hearsay converged with real daemon processes', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
@@ -100,7 +100,7 @@ describe('converged, with processes', function () {
     }
   })
 
-  it('answers yes without peers only if none are expected', async () => {
+  it('answers yes without peers only if no peers are expected', async () => {
     const alone = await fleet().start()
     const { code, out } = await hearsay(alone, 'converged')
     assert.equal(code, 0)

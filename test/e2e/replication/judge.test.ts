@@ -4,11 +4,11 @@ import { bytes, converged, useFleet } from '../../harness/daemons.ts'
 import { Ledger } from '../../harness/ledger.ts'
 import { Judge } from '../../tools/campaigns/judge.ts'
 
-describe('the checker of converged', function () {
+describe('the test oracle for "hearsay converged"', function () {
   this.timeout(60_000)
   const fleet = useFleet()
 
-  it('accepts true answers, and names false ones', async () => {
+  it('accepts correct convergence answers, and reports incorrect ones', async () => {
     const a = await fleet().start()
     const b = await fleet().start()
     const ledger = new Ledger()

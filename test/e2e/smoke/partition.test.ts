@@ -3,7 +3,7 @@ import { healsBothWays } from '../../harness/partition-cases.ts'
 import { useFleet } from '../../harness/daemons.ts'
 import { relayedSides } from '../../harness/relayed.ts'
 
-describe('a partition through relays', function () {
+describe('a partition made with TCP relays', function () {
   this.timeout(120_000)
   const fleet = useFleet()
   healsBothWays(() => relayedSides(fleet()))

@@ -30,7 +30,7 @@ describe('the health of leaves and named maps', () => {
     return out
   }
 
-  it('lists a reader as a leaf, not as a peer, and queries it for `converged --leaves`', async () => {
+  it('lists a read-only leaf as a leaf, not as a peer, and queries it for `converged --leaves`', async () => {
     const hub = await fleet.found()
     const fields = Object.keys(await hub.status())
     assert.ok(!['map', 'maps', 'leaf', 'leaves'].some((field) => fields.includes(field)))
@@ -66,7 +66,7 @@ describe('the health of leaves and named maps', () => {
     await shows('shop', 'doctor', 1, /!! +roster .*was removed/)
   })
 
-  it('reports a leaf without `default` as healthy, and its map too while the leaf is offline', async () => {
+  it('reports a leaf that lacks the default map as healthy, even while it is offline', async () => {
     const hub = await fleet.found()
     const port = await freePort()
     const metrics = { listen: `/ip4/127.0.0.1/tcp/${port}` }
@@ -172,7 +172,7 @@ describe('the health of leaves and named maps', () => {
     )
   })
 
-  it('reports a diverged reader, and a member that rejects leaves', () => {
+  it('reports a diverged read-only leaf, and a member that rejects leaves', () => {
     const divergence = { since: 0, changesAhead: 2, itemsMissing: 1 }
     const reader: Status = {
       ...plain,

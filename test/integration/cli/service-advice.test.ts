@@ -9,7 +9,7 @@ import { formatNetworkKey, newNetworkKey } from '../../../src/config/key-file.ts
 import { EmbeddedCluster } from '../../harness/embedded.ts'
 import { printed, typingAt } from '../../harness/typing.ts'
 
-describe('advice for a service', function () {
+describe('operator advice for a daemon that runs as a service', function () {
   this.timeout(60_000)
   const daemons = new EmbeddedCluster()
   const overridden = [{ setting: 'data', variable: 'HEARSAY_DATA' }]
@@ -34,7 +34,7 @@ describe('advice for a service', function () {
     assert.match(notes.join(), /"data" in \/etc\/h\.yaml has no effect.* ReadWritePaths=DIR/)
   })
 
-  it('is added only under systemd, and only for the flags that it knows', () => {
+  it('adds a service command only under systemd, and only for known flags', () => {
     const advice = 'start once with --join and a new ticket'
     assert.match(adaptAdviceToService(advice, launch), /"hearsayd --join TICKET --service"$/)
     assert.equal(adaptAdviceToService(advice, { systemd: false }), advice)

@@ -67,7 +67,7 @@ describe('a lease', function () {
     assert.deepEqual(held.slice(1, 9), [false, true, true, true, true, true, true, false])
   })
 
-  it('does not delete the value of its successor', async () => {
+  it('does not delete a value that another client has written since, when it is released', async () => {
     const one = await lease('b', { ttlMs: 600_000 })
     await map.put('b', 'successor')
     await one.release()
@@ -88,7 +88,7 @@ describe('a lease', function () {
     await holds('c', 'v')
   })
 
-  it('is absent while its check returns false, throws or hangs', async () => {
+  it('has no key in the store while its health check returns false, throws or hangs', async () => {
     let check = (): boolean | Promise<boolean> => false
     await lease('d', { ttlMs: 300, check: () => check() })
     assert.equal(await map.get('d'), undefined)
@@ -101,7 +101,7 @@ describe('a lease', function () {
     await reports(/no answer within 100 ms/)
   })
 
-  it('checks a TCP port', async () => {
+  it('can use a TCP port as its health check', async () => {
     const server = createServer((socket) => socket.destroy())
     await once(server.listen(0, '127.0.0.1').unref(), 'listening')
     const check = `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`

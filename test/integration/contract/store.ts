@@ -57,7 +57,7 @@ export function storeContract(
       assert.deepEqual(await contentOf(store), [])
     })
 
-    it('is the same store after it has released the memory of a load', async () => {
+    it('keeps its contents and accepts commits after releaseMemory()', async () => {
       await store.commit(put(['a', 'one'], ['b', 'two']), { sync: true })
       await reopen()
       const content = await contentOf(store)
@@ -71,7 +71,7 @@ export function storeContract(
       ])
     })
 
-    it('returns what was committed, before and after it was opened again', async () => {
+    it('returns committed data before and after a reopen', async () => {
       await store.commit(put(['b', 'two'], ['a', 'one']), { sync: true })
       const expected = [
         ['a', 'one'],
@@ -165,7 +165,7 @@ export function storeContract(
       assert.equal(records, 5000)
     })
 
-    it('lets a reader stop in the middle of a load', async () => {
+    it('lets the caller abandon a load midway', async () => {
       const value = Buffer.alloc(1000, 'x')
       const puts = Array.from({ length: 2000 }, (_, i) => ({ key: textKey(String(i)), value }))
       await store.commit({ puts, deletes: [] }, { sync: true })
@@ -178,7 +178,7 @@ export function storeContract(
       assert.equal((await contentOf(store)).length, 2001)
     })
 
-    it('does not use the batch any more when commit has returned', async () => {
+    it('is not affected if the caller modifies the batch buffers after calling commit', async () => {
       const key = Buffer.from('key')
       const value = Buffer.from('value')
       const blocking = store.commit(put(['first', '1']), { sync: true })
@@ -219,7 +219,7 @@ export function storeContract(
       )
     })
 
-    it('may be inspected at any time without a change', async () => {
+    it('can be inspected during a commit without changing its contents', async () => {
       const inspect = async (): Promise<void> => {
         for await (const bytes of store.inspect(undamaged)) assert.ok(bytes > 0)
       }
@@ -236,7 +236,7 @@ export function storeContract(
       ])
     })
 
-    it('refuses commits and loads after close; close may be repeated', async () => {
+    it('rejects commits and loads after close, and closes idempotently', async () => {
       await store.commit(put(['a', '1']), { sync: true })
       const underWay = store.commit(put(['b', '1']), { sync: true })
       await store.close()
@@ -251,14 +251,14 @@ export function storeContract(
       ])
     })
 
-    it('can be opened only once at a time', async () => {
+    it('cannot be opened again while it is open', async () => {
       await assert.rejects(fixture.open(), isCode('DATA_DIR_LOCKED'))
       await store.commit(put(['a', '1']), { sync: true })
       await reopen()
       assert.deepEqual(await contentOf(store), [['a', '1']])
     })
 
-    it('knows its size', async () => {
+    it('reports its size', async () => {
       const before = await store.sizeBytes()
       const puts = [{ key: textKey('a'), value: Buffer.alloc(1024 * 1024, 'x') }]
       await store.commit({ puts, deletes: [] }, { sync: true })
@@ -266,7 +266,7 @@ export function storeContract(
       assert.ok(features.sized ? grown >= 1024 * 1024 : grown === 0, `grown by ${grown}`)
     })
 
-    it('equals a map under random batches and reopenings', async () => {
+    it('matches an in-memory model under random batches and reopens', async () => {
       const key = fc.uint8Array({ maxLength: 3 })
       const batch = fc.record({
         puts: fc.array(fc.record({ key, value: fc.uint8Array({ maxLength: 20 }) }), {
@@ -294,7 +294,7 @@ export function storeContract(
       )
     })
 
-    it('rejects everything after a failed commit, keeps what it acknowledged, and works when opened again', async function () {
+    it('rejects all calls after a failed commit, and reopens with every acknowledged write', async function () {
       const breakable = await createBreakable()
       if ('unavailable' in breakable) {
         this.test!.title += ` (skipped: ${breakable.unavailable})`

@@ -163,12 +163,12 @@ export function transportContract(
       assert.equal(seenByB?.direction, 'inbound')
     })
 
-    it('knows its addresses from the start on', async () => {
+    it('has an address that contains its peer id as soon as it starts', async () => {
       const a = await world.peer('a')
       assert.ok(a.address.includes(a.self))
     })
 
-    it('connects once: a second connect finds the link', async () => {
+    it('reuses the existing link on a second connect', async () => {
       const [a, b] = await pair()
       assert.equal(await world.settled(a.transport.connect(b.address)), b.self)
       assert.equal(await world.settled(b.transport.connect(a.address)), a.self)
@@ -176,7 +176,7 @@ export function transportContract(
       assert.deepEqual(b.events, [`up ${a.self}`])
     })
 
-    it('dials a bootstrap peer by itself, also one that starts later', async () => {
+    it('dials a bootstrap peer automatically, even one that starts later', async () => {
       const early = await world.peer('early')
       const { address } = early
       await early.transport.close()
@@ -207,7 +207,7 @@ export function transportContract(
       assert.equal(b.transport.counters().messagesReceived, sizes.length)
     })
 
-    it('carries the largest message, and leaves the sender its bytes unchanged', async () => {
+    it("delivers a message of the maximum size without modifying the sender's buffer", async () => {
       const [a, b] = await pair()
       for (const size of [16 * MIB, MESSAGE_BYTES_MAX]) {
         const sent = pattern(size)
@@ -218,14 +218,14 @@ export function transportContract(
       }
     })
 
-    it('refuses a larger message as a mistake of the caller', async () => {
+    it('rejects an oversized message as a caller error', async () => {
       const [a, b] = await pair()
       const tooLarge = new Uint8Array(MESSAGE_BYTES_MAX + 1)
       assert.throws(() => a.transport.send(b.self, 'bulk', tooLarge), TypeError)
       assert.ok(isUp(a, b.self))
     })
 
-    it('keeps the order within each lane', async () => {
+    it('preserves message order within each priority lane', async () => {
       const [a, b] = await pair()
       const count = 300
       for (let i = 0; i < count; i++) {
@@ -245,7 +245,7 @@ export function transportContract(
       }
     })
 
-    it('lets control messages overtake bulk messages, also in the middle of one', async () => {
+    it('lets control messages overtake bulk messages, even a partly sent one', async () => {
       const [a, b] = await pair()
       assert.ok(a.transport.send(b.self, 'bulk', pattern(16 * MIB)))
       assert.ok(a.transport.send(b.self, 'bulk', pattern(16 * MIB)))
@@ -298,7 +298,7 @@ export function transportContract(
     })
 
     for (const verdict of ['forward', 'ignore'] as const) {
-      it(`counts the copies that come when all ${verdict}`, async () => {
+      it(`counts duplicate gossip messages when every handler returns ${verdict}`, async () => {
         const [a, b, c] = [await world.peer('a'), await world.peer('b'), await world.peer('c')]
         for (const peer of [a, b, c]) peer.verdict = () => verdict
         await world.settled(b.transport.connect(a.address))
@@ -333,7 +333,7 @@ export function transportContract(
     }
 
     for (const verdict of ['reject', 'ignore'] as const) {
-      it(`does not carry on what a peer between ${verdict}s`, async () => {
+      it(`does not relay gossip for which the intermediate peer returns ${verdict}`, async () => {
         const [a, b, c] = [await world.peer('a'), await world.peer('b'), await world.peer('c')]
         b.verdict = (bytes) => (text(bytes).startsWith('bad') ? verdict : 'forward')
         await world.settled(a.transport.connect(b.address))
@@ -372,7 +372,7 @@ export function transportContract(
       assert.equal(a.transport.counters().gossipPublished, 1)
     })
 
-    it('ends a link at once, calls the handler later, and dials again in time', async () => {
+    it('disconnects at once, calls the handler asynchronously, and redials after the backoff', async () => {
       const [a, b] = await pair()
       a.transport.disconnect(b.self, 'enough', 50)
       assert.deepEqual(a.events, [`up ${b.self}`], 'a handler was called from inside disconnect')
@@ -384,7 +384,7 @@ export function transportContract(
       await linked(a, b)
     })
 
-    it('connects at once on request, also to a peer that must wait', async () => {
+    it("connects at once on an explicit request, even during the peer's backoff", async () => {
       const [a, b] = await pair()
       const hour = 3_600_000
       a.transport.disconnect(b.self, 'enough', hour)
@@ -399,14 +399,14 @@ export function transportContract(
       await linked(a, b)
     })
 
-    it('ignores the end of a link that does not exist', async () => {
+    it('ignores a disconnect of a peer that is not connected', async () => {
       const a = await world.peer('a')
       const b = await world.peer('b')
       a.transport.disconnect(b.self, 'never met', 0)
       assert.deepEqual(a.events, [])
     })
 
-    it('says what is wrong with an address', async () => {
+    it('explains why an address is invalid', async () => {
       const a = await world.peer('a')
       for (const address of ['', 'nonsense', '/ip4/127.0.0.1', '/ip4/999.0.0.1/tcp/1']) {
         await assert.rejects(a.transport.connect(address), (error) => {
@@ -439,7 +439,7 @@ export function transportContract(
       assert.deepEqual(a.events, [])
     })
 
-    it('closes without calls on its own side, and the others notice it', async () => {
+    it('calls no local handler when it closes, and its peers see the link go down', async () => {
       const [a, b] = await pair()
       await a.transport.close()
       await world.until('b to notice', () => !isUp(b, a.self))
@@ -452,7 +452,7 @@ export function transportContract(
       await a.transport.close()
     })
 
-    it('closes in the middle of a large message', async () => {
+    it('can be closed while a large message is in transit', async () => {
       const [a, b] = await pair()
       for (let i = 0; i < 20; i++) a.transport.send(b.self, 'bulk', pattern(MIB, i))
       await world.until('the first message', () => b.messages.length > 0)

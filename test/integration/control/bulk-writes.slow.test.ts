@@ -76,7 +76,7 @@ describeOneMap('control: streaming write', (served) => {
     return { sent, answers }
   }
 
-  it('answers every mutation in order, after its commit, with many in progress', async () => {
+  it('responds to pipelined mutations in order, each after its commit', async () => {
     const inFlight = countInFlight()
     const answers = await collect(served.client.write(puts(20_000)))
     assert.deepEqual(
@@ -92,7 +92,7 @@ describeOneMap('control: streaming write', (served) => {
     assert.ok(inFlight.peak <= WRITE_LINES_IN_FLIGHT_MAX)
   })
 
-  it('answers nothing before its commit, and a first mutation without waiting for a second', async () => {
+  it('responds to a mutation only after its commit, without waiting for the next mutation', async () => {
     const { sent, answers } = await openWrite()
     let received = ''
     answers.on('data', (chunk: Buffer) => (received += String(chunk)))
@@ -109,7 +109,7 @@ describeOneMap('control: streaming write', (served) => {
     await until('the answer has ended', () => answers.complete)
   })
 
-  it('sends the answers before it begins anything else', async () => {
+  it('sends the responses of a commit before the next event loop task runs', async () => {
     const order: string[] = []
     const { map } = served
     const write = map.write.bind(map)
@@ -132,7 +132,7 @@ describeOneMap('control: streaming write', (served) => {
     assert.deepEqual(order, ['answer', 'the next step'])
   })
 
-  it('continues after refused lines, and names them', async () => {
+  it('reports each rejected line, and continues with the next', async () => {
     const body = Buffer.concat([
       Buffer.from(`${put(1)}nonsense\n\n\r\n`),
       Buffer.from([0x22, 0xff, 0x22, 10]),
@@ -158,7 +158,7 @@ describeOneMap('control: streaming write', (served) => {
     )
   })
 
-  it('refuses a line that is too long without keeping it, and writes the largest value', async () => {
+  it('rejects an overlong line without buffering it, and accepts a value of the maximum size', async () => {
     const { sent, answers } = await openWrite()
     const gathered = collect(answers as AsyncIterable<Buffer>)
     const part = Buffer.alloc(1024 * 1024, 'x')
@@ -246,7 +246,7 @@ describeOneMap('control: streaming write', (served) => {
     assert.equal(answered, count)
   }).timeout(120_000)
 
-  it('keeps only a limited number of unanswered lines while the disk does not answer', async () => {
+  it('bounds the number of pending lines while the disk hangs', async () => {
     const inFlight = countInFlight()
     const commit = holdCommits()
     const taken = { count: 0 }
@@ -264,7 +264,7 @@ describeOneMap('control: streaming write', (served) => {
     assert.equal(inFlight.peak, WRITE_LINES_IN_FLIGHT_MAX)
   })
 
-  it('returns errors of single mutations as answers', async () => {
+  it('returns an error response for an invalid mutation, and applies the others', async () => {
     const mutations: Mutation[] = [
       { op: 'put', key: utf8('a'), value: utf8('1') },
       { op: 'put', key: utf8(''), value: utf8('1') },
@@ -278,7 +278,7 @@ describeOneMap('control: streaming write', (served) => {
     assert.deepEqual(await collect(served.client.write([])), [])
   })
 
-  it('ends when the caller leaves, or when its mutations fail', async () => {
+  it('ends when the caller stops reading, or when its mutation iterator throws', async () => {
     for await (const { line } of served.client.write(endless())) if (line === 10) break
     const failing = (async function* (): AsyncGenerator<Mutation> {
       yield* puts(3)
@@ -288,7 +288,7 @@ describeOneMap('control: streaming write', (served) => {
     await assert.rejects(collect(served.client.write(failing)), RangeError)
   })
 
-  it('answers what is in progress, and then STOPPING, when the server closes', async () => {
+  it('completes in-flight mutations, and then responds with STOPPING, when the server closes', async () => {
     const server = await served.listen()
     const { sent, answers } = await openWrite(server)
     const inFlight = countInFlight()

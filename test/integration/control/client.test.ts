@@ -86,7 +86,7 @@ describe('control: connections of a client', () => {
     await until('no request listens to the signal', () => left() === 0)
   })
 
-  it('give advice if the daemon has another version and does not know a request', async () => {
+  it('advise a restart if a daemon of another version does not know the route', async () => {
     const error = { code: 'BAD_REQUEST', message: 'there is no /v1/members' }
     let version = '0.1.0'
     const http = createHttpServer((_, response) => {
@@ -151,7 +151,7 @@ describe('control: connections of a client', () => {
     assert.deepEqual(read, ['GET 3', 'PUT 3'])
   })
 
-  it('respond or time out on time, also when they are reused', async () => {
+  it('apply the request timeout to a reused connection too', async () => {
     await listen((socket, _method, _connection, request) => {
       if (request === 1) socket.write(ANSWER)
     })
@@ -160,7 +160,7 @@ describe('control: connections of a client', () => {
     await assert.rejects(noRetry.status(), { code: 'TIMEOUT' })
   })
 
-  it("extend the timeout by the daemon's wait for peers, and for nothing else", async () => {
+  it('extend the timeout only by the time that the daemon may wait for peers', async () => {
     const noRetry = new ControlClient({ socketPath, timeoutMs: 50 })
     // Answers come much later than this client waits for the daemon itself.
     const late = createHttpServer((request, response) => {

@@ -218,7 +218,7 @@ for (const [mine, other] of [
   })
 }
 
-describe('a client of default, on a leaf that does not hold it', () => {
+describe('a client of the default map, on a leaf that does not replicate that map', () => {
   const fleet = new MapFleet()
   after(() => fleet.end())
 

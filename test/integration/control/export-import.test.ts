@@ -34,7 +34,7 @@ describeEachMap('export, then import', (served) => {
     return lines.map((line) => line.replaceAll(/,"time":\{.*?"writer":"[^"]*"/g, ''))
   }
 
-  it('gives the same map', async () => {
+  it('reproduces the original keys and values', async () => {
     const { client } = served
     await fc.assert(
       fc.asyncProperty(map, fc.integer({ min: 1, max: 300 }), async (entries, size) => {

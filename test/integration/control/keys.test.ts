@@ -125,7 +125,7 @@ describeEachMap('control: keys', (control) => {
     }
   })
 
-  it('reports the completeness of the map in every data response', async () => {
+  it('reports the sync state of the replica in every data response', async () => {
     const states: [Completeness, string, RegExp][] = [
       [{ state: 'complete' }, 'complete', /not in the map/],
       [

@@ -92,7 +92,7 @@ describe('selecting a map', () => {
     assert.match(await say('GET job'), /was dropped/)
   })
 
-  it("lets the main sockets serve another map, here a leaf's own map", async () => {
+  it("lets the main sockets serve a map other than default, such as a leaf's own map", async () => {
     const main = { ...defaultConfig(fleet.path('wind')).socket, map: 'own' }
     const wind = await fleet.join({ name: 'wind', leaf: true, ownMap: true }, { socket: main })
     await new ControlClient({ socketPath: main.path }).put(utf8('http'), utf8('1'))

@@ -35,7 +35,7 @@ async function copyUnderWrites(writer: Client, reader: Client): Promise<void> {
 describeEachMap('a consistent snapshot', oneMoment, { hasPeer: true })
 
 function oneMoment(served: ServedMap): void {
-  it('is what a copy has after each batch, under steady writes of a peer', async () => {
+  it('is what a watcher holds after each batch, while a peer writes continuously', async () => {
     const { socket } = await served.peer.daemon.status()
     await copyUnderWrites(
       await connect({ socket: socket!, map: served.map.name }),
@@ -43,7 +43,7 @@ function oneMoment(served: ServedMap): void {
     )
   })
 
-  it('is read in a view, which is not valid after it is closed', async () => {
+  it('can be read through a read view, which is invalid once closed', async () => {
     const view = await served.client.openView()
     const { token } = await served.peer.map.put(utf8('k'), utf8('v'))
     assert.ok((await served.client.get(utf8('k'), { after: token })).found)
@@ -53,7 +53,7 @@ function oneMoment(served: ServedMap): void {
     await assert.rejects(view.client.get(utf8('k')), { code: 'VIEW_ENDED' })
   })
 
-  it('is what a streamed collection shows, even if it is deleted meanwhile', async () => {
+  it('is used to stream a collection, even if the collection is deleted midway', async () => {
     const client = await connect({ socket: served.socketPath })
     const fields = Array.from({ length: 600 }, (_, at) => [`f${at}`, 'x'.repeat(5_000)] as const)
     await client.hset('hash', Object.fromEntries(fields))
@@ -65,7 +65,7 @@ function oneMoment(served: ServedMap): void {
   })
 }
 
-describe('a consistent snapshot of a named map with a reader', () => {
+describe('a consistent snapshot of a named map with a read-only leaf', () => {
   const fleet = new MapFleet()
   const clientOf = (name: string) =>
     connect({ socket: fleet.path(name, 'hearsay.sock'), map: 'site', waitForReady: true })
@@ -78,12 +78,12 @@ describe('a consistent snapshot of a named map with a reader', () => {
   })
   after(() => fleet.end())
 
-  it('is what a copy on a leaf has after each batch, under steady writes', async () => {
+  it('is what a watcher on a leaf holds after each batch, under continuous writes', async () => {
     const [hub, shop] = [await clientOf('hub'), await clientOf('shop')]
     await copyUnderWrites(hub, shop)
   })
 
-  it('is marked with its map in a watch of a map pattern', async () => {
+  it('is labelled with its map name when a watch covers a pattern of maps', async () => {
     for await (const event of await fleet
       .client('hub', 's*')
       .watch(utf8('none'), { checkpoints: true })) {
@@ -92,7 +92,7 @@ describe('a consistent snapshot of a named map with a reader', () => {
     }
   })
 
-  it('is read in a view, which is valid in no other map and not after it is closed', async () => {
+  it('can be read through a read view, which is invalid in other maps and once closed', async () => {
     const view = await fleet.client('shop', 'site').openView()
     const { token } = await fleet.client('hub', 'site').put(utf8('k'), utf8('v'))
     assert.ok((await fleet.client('shop', 'site').get(utf8('k'), { after: token })).found)

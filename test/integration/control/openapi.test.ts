@@ -235,7 +235,7 @@ describe('control: OpenAPI of a daemon', () => {
     })
   }
 
-  it('matches the responses of a daemon that is syncing, or complete as of a time', async () => {
+  it('matches the responses of a daemon in the states "syncing" and "complete-as-of"', async () => {
     const { daemon, socketPath } = world
     const states: Completeness[] = [
       { state: 'syncing' },

@@ -132,7 +132,7 @@ function ordinaryClients(served: ServedMap): void {
       ])
     })
 
-    it('get an error for a cursor that no page returned', async () => {
+    it('get an error for a cursor that the server did not issue', async () => {
       for (const cursor of ['p/a', 'YWJj', 'L2E%3D']) {
         const { status, body } = await raw(`/v1/page?cursor=${cursor}`)
         assert.match(`${status} ${String(body)}`, /^400 .*cursor: expected/)

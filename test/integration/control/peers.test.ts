@@ -17,7 +17,7 @@ function mapAndPeer(served: ServedMap): void {
   const replace: ReplaceTyped = useReplacements()
   beforeEach(() => clear(served))
 
-  it('lists the removals that are held back, and accepts a decision', async () => {
+  it('lists the deletions that await approval, and accepts a decision on them', async () => {
     const { client, raw, map } = served
     assert.deepEqual(await client.removals(), { held: 0, keys: [] })
     assert.equal(await client.decideRemovals('approve'), 0)
@@ -88,7 +88,7 @@ function mapAndPeer(served: ServedMap): void {
       )
   })
 
-  it('has the metrics of `default` on the main socket, whichever map that serves', async () => {
+  it('serves the metrics of the default map on the main socket, even if that serves another map', async () => {
     await served.client.put(key, value)
     const { headers, body } = await served.raw('GET', '/v1/metrics')
     assert.match(String(headers['content-type']), /^text\/plain; version=0\.0\.4/)

@@ -142,7 +142,7 @@ describeEachMap('control: routes', (control) => {
     }
   })
 
-  it('return the fields that are hidden by a string if the caller requests all values', async () => {
+  it('return hash fields hidden by a concurrent string write if the caller requests all values', async () => {
     const hash = await hold(HASH)
     // Only concurrent writes on two daemons give a key both kinds.
     replace(control.map, 'get', () => ({ ...hash, siblings: [sibling('v'), ...hash.siblings] }))
@@ -185,7 +185,7 @@ describeOneMap('control: routes with a stubbed daemon', (control) => {
   }
   const echoed = (...given: unknown[]) => [{ code: 'BUSY', message: JSON.stringify(given) }]
 
-  it('report the completeness as of the end of a wait', async () => {
+  it('report the sync state as it is after a read has waited, not before', async () => {
     await control.map.put(key, utf8('v'))
     let now: Completeness = { state: 'syncing' }
     replace(control.map, 'completeness', () => now)
@@ -197,7 +197,7 @@ describeOneMap('control: routes with a stubbed daemon', (control) => {
     assert.deepEqual(completeness, { state: 'complete' })
   })
 
-  it('forward the staleness bound', async () => {
+  it('pass the staleness bound on to the daemon', async () => {
     replace(control.map.waits, 'freshen', echo)
     assert.deepEqual(
       await lines('GET /v1/keys/k?max-staleness=499&timeout=7'),
@@ -205,7 +205,7 @@ describeOneMap('control: routes with a stubbed daemon', (control) => {
     )
   })
 
-  it('forward the prefix and the cursor of a watch, and its notices', async () => {
+  it('pass the prefix and cursor of a watch to the daemon, and return its notices', async () => {
     replace(control.map, 'watch', async function* (prefix, _signal, cursor = 'none') {
       yield { key: prefix, cursor }
       yield { key: utf8(''), notice: 'caught-up' }
@@ -254,7 +254,7 @@ describeOneMap('control: routes with a stubbed daemon', (control) => {
     }
   })
 
-  it('forward each change of the allow list', async () => {
+  it('pass each change of the allow list on to the daemon', async () => {
     replace(control.daemon.membership, 'changeAllowList', echo)
     const change = { add: ['a'], addLinked: true, remove: ['b'], force: true }
     assert.deepEqual(await lines(`POST /v1/allow ${JSON.stringify(change)}`), echoed(change))

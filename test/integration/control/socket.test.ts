@@ -114,7 +114,7 @@ describeOneMap('control: socket', (served) => {
     assert.equal((await new ControlClient({ socketPath }).ready()).ready, true)
   })
 
-  it('of a dead daemon is replaced', async () => {
+  it('is replaced if a dead daemon left it behind', async () => {
     const child = listeningProcess(socketPath)
     await listening(child)
     child.kill('SIGKILL')
@@ -128,13 +128,13 @@ describeOneMap('control: socket', (served) => {
     assert.equal((await new ControlClient({ socketPath }).ready()).ready, true)
   })
 
-  it('of a live daemon is not touched', async () => {
+  it('is not replaced while a live daemon listens on it', async () => {
     await start()
     await assert.rejects(start(), refused('SOCKET_IN_USE', socketPath))
     assert.equal((await new ControlClient({ socketPath }).ready()).ready, true)
   })
 
-  it('of a paused daemon is not touched', async () => {
+  it('is not replaced while its daemon is paused', async () => {
     const child = listeningProcess(socketPath)
     try {
       await listening(child)

@@ -63,14 +63,14 @@ describeOneMap('control: the chunks of a listing', (served) => {
     assert.deepEqual(chunks, ['a2\na3\n'])
   })
 
-  it('end when they are full, and the next step scans twice as many keys as fitted', async () => {
+  it('end at the size limit, and the next scan requests twice as many keys as fitted', async () => {
     assert.deepEqual(await list({ a: CHUNK_BYTES / 2, b: CHUNK_BYTES / 2, c: CHUNK_BYTES }), {
       chunks: ['a\nb\n', 'c\n'],
       limits: [SCAN_KEYS_MAX, 4, 2],
     })
   })
 
-  it('contain a large key alone, and count it towards the limit', async () => {
+  it('hold a large key in a separate chunk, and count it towards the key limit', async () => {
     assert.deepEqual(
       await list({ a: 0, b: CHUNK_BYTES + 1, c: 0, d: 0, e: 0 }, () => ({ limit: 4 })),
       {
@@ -80,7 +80,7 @@ describeOneMap('control: the chunks of a listing', (served) => {
     )
   })
 
-  it('contain a key with a long line alone', async () => {
+  it('hold a key with a long output line in a separate chunk', async () => {
     const { chunks } = await list({ a: 0, b: 0 }, () => ({
       isLong: ({ key }) => text(key) === 'b',
     }))
@@ -127,7 +127,7 @@ describe('control: the chunks of a hash or a set', () => {
     )
   })
 
-  it('end when they are full', async () => {
+  it('end at the chunk size limit', async () => {
     const full = 'a'.repeat(CHUNK_BYTES - linesOf(['']).length)
     assert.deepEqual(await chunksOf([full, 'b', 'c']), [[full], ['b', 'c']].map(linesOf))
   })
@@ -148,7 +148,7 @@ describe('control: the lines of an export', () => {
     members: members.map((member) => ({ member })),
   })
 
-  it('contain the visible value, and of the hidden values only the strings', () => {
+  it('contain the visible value and concurrent strings, but no hidden values of other types', () => {
     const view = entry(
       'k',
       sibling('5', { kind: 'counter' }),
@@ -197,7 +197,7 @@ describeOneMap('control: the lines of a watch', (served) => {
   const watchBody = (events: AsyncIterable<WatchEvent>, stop = signal): WatchBody =>
     new WatchBody(events, stop, 1000)
 
-  it('are a heartbeat when idle, each change at once, and finally the reason for closing', async () => {
+  it('report each change at once, a heartbeat when idle, and finally the reason for closing', async () => {
     const { map } = served
     await map.put(utf8('k'), utf8('v'))
     const stop = new AbortController()

@@ -47,7 +47,7 @@ function watches(control: ServedMap): void {
     return commits * length
   }
 
-  it('sends every change under its prefix from the moment it has begun', async () => {
+  it('sends every change under its prefix that is made after the watch starts', async () => {
     const { client } = control
     const stream = await client.watch(utf8('a'))
     assert.deepEqual(stream.completeness, { state: 'complete' })
@@ -260,7 +260,7 @@ describeOneMap('control: streams', (control) => {
       await closed
     })
 
-    it('reports an error in the middle as the last line', async () => {
+    it('reports a mid-stream error as the last line', async () => {
       const { daemon } = control
       const scan = daemon.scan.bind(daemon)
       let calls = 0

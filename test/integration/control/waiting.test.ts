@@ -66,7 +66,7 @@ function withPeer(near: ServedMap): void {
     await assert.rejects(client.batch(puts, tooMany), coded('TOO_FEW_PEERS'))
   })
 
-  it('delays a read until the write of its token has arrived', async () => {
+  it('delays a read until the write named by its version token has arrived', async () => {
     const { client, peer, fleet } = near
     const theirs = utf8('theirs')
     const { token } = await peer.map.put(theirs, value)
@@ -92,7 +92,7 @@ function withPeer(near: ServedMap): void {
 describeEachMap(
   'control: a bounded-staleness read',
   (near) => {
-    it("includes the peer's writes, and is rejected while the peer is down", async () => {
+    it("sees the peer's writes with zero staleness, and fails with TOO_STALE while the peer is down", async () => {
       const { client, peer } = near
       await peer.map.put(key, value)
       assert.ok((await client.get(key, { staleMs: 0, timeoutMs })).found)

@@ -87,7 +87,7 @@ describeEachMap('writes in blocks', (served) => {
     await fc.assert(property, { numRuns: 15 })
   })
 
-  it('share one response between rejected lines, and count blank lines', async () => {
+  it('get one response for each run of accepted lines, and count blank lines in line numbers', async () => {
     const line = (key: string) => `{"op":"put","key":"${key}","value":"v"}\n`
     const body = `${line('a')}\n${line('b')}nonsense\n${line('c')}${line('')}${line('d')}{"op":"delete","key":"e"}\n`
     const answer = await rawRequest(served.socketPath, 'POST', '/v1/write?blocks=true', { body })
@@ -186,7 +186,7 @@ describe('writes in blocks', () => {
 describe('writes in blocks to a daemon of 0.4.0', () => {
   const daemon = new ScriptedSocket()
 
-  it('treat the response to each line as a run of length one', async () => {
+  it('treat each per-line response as a block of one write', async () => {
     const answers = collect(daemon.client.writeBlocks([put('a'), remove('b')]))
     const { request, response } = await daemon.next()
     response.flushHeaders()

@@ -182,7 +182,7 @@ describe('append', () => {
       assert.deepEqual(await valuesIn(control), ['a', 'b', 'c', 'd', 'e', 'f'].slice(dropped))
     })
 
-    it('drops nothing and waits if dropping would not fit the deduplication receipt', async () => {
+    it('drops no key and waits if dropping could not free room for the deduplication receipt', async () => {
       await client.append('out/', 'a')
       await fillUp()
       const stop = new AbortController()
@@ -253,7 +253,7 @@ describe('append', () => {
       assert.equal((await valuesIn(control)).length, 150)
     })
 
-    it('expire after an hour, except the newest 16 and other keys under their prefix', async () => {
+    it('expire after an hour, except the newest 16, and leave other keys under the prefix alone', async () => {
       await client.put('.append/by-hand', 'stays')
       for (let n = 0; n < 30; n++) await send(`p${n}`, 1)
       const stale = staleReceipts(hub.map(name), Date.now() + 3_600_001)

@@ -40,7 +40,7 @@ async function isContentAlone(last: Daemon): Promise<void> {
   await last.waits.freshen({ staleMs: 0, ...TIMEOUT })
 }
 
-describe('a fleet that changes', function () {
+describe('a cluster whose membership changes', function () {
   this.timeout(120_000)
   const daemons = new EmbeddedCluster()
   afterEach(async () => {
@@ -52,7 +52,7 @@ describe('a fleet that changes', function () {
   const join = async (name: string, to: Daemon, settings: Partial<DaemonConfig> = {}) =>
     daemons.start(name, { bootstrap: (await to.status()).addresses, ...settings })
 
-  describe('behind a hub', () => {
+  describe('with members connected through a hub', () => {
     const DIALS_ONLY = { listen: [] }
 
     async function star(settings: (name: string) => Partial<DaemonConfig> = () => ({})) {
@@ -83,7 +83,7 @@ describe('a fleet that changes', function () {
       })
     })
 
-    it('learns which key secrets a daemon behind the hub accepts', async () => {
+    it('learns which network secrets a daemon behind the hub accepts', async () => {
       const key = formatNetworkKey(newNetworkKey())
       const { a, b } = await star((name) => {
         writeFileSync(daemons.path(`${name}.key`), key, { mode: 0o600 })
@@ -132,7 +132,7 @@ describe('a fleet that changes', function () {
       }
     })
 
-    it("compares digests with a metered spoke only at that spoke's own interval", async () => {
+    it('compares digests with a spoke on a metered link only at the interval that the spoke sets', async () => {
       const { repair } = defaultConfig('')
       const { a, b } = await star((name) => ({
         repair: { ...repair, pullDelay: 0, interval: name === 'hub' ? 100 : 3_600_000 },
@@ -171,7 +171,7 @@ describe('a fleet that changes', function () {
   })
 
   describe('with a member that leaves', () => {
-    it('keeps its last writes, and drops it from member list and address book until it returns', async () => {
+    it("keeps the member's last writes, and unlists the member and its addresses until it returns", async () => {
       const a = await daemons.start('a')
       const b = await join('b', a)
       const c = await join('c', a)
@@ -193,7 +193,7 @@ describe('a fleet that changes', function () {
       assert.ok(back.get(KEY))
     })
 
-    it('does not report it missing if it was the bootstrap peer, and had nothing to drain', async () => {
+    it('does not report the member as missing if it was the bootstrap peer and had nothing to drain', async () => {
       const a = await daemons.start('a', { members: { leaveOnStop: true } })
       const [b, c] = [await join('b', a), await join('c', a)]
       await until('b to have noted where a answers', () =>
@@ -206,7 +206,7 @@ describe('a fleet that changes', function () {
       await sees(b, 'b self', 'c linked')
     })
 
-    it('leaves the last member complete and fresh, until a restart makes that seek its bootstrap peer', async () => {
+    it('serves fresh reads on the last member, until that restarts and misses its bootstrap peer', async () => {
       const a = await daemons.start('a', { repair: QUICK })
       const settings = { repair: QUICK, bootstrap: (await a.status()).addresses }
       const b = await daemons.start('b', settings)
@@ -284,7 +284,7 @@ describe('a fleet that changes', function () {
     const waitsFor = (at: Daemon, text: RegExp): Promise<unknown> =>
       until(String(text), async () => text.test(await problems(at)))
 
-    it('becomes complete once bootstrapExpect daemons have met and every address has answered', async () => {
+    it('becomes ready once bootstrapExpect daemons have connected and every address has responded', async () => {
       listed = [2, 3]
       const pods = [await pod(2), await pod(3)]
       await waitsFor(pods[0]!, /2 of 3 expected daemons have met, waiting for 1 more\.$/)
@@ -331,7 +331,7 @@ describe('a fleet that changes', function () {
       await until('the write of the other fleet', () => far.get(KEY) !== undefined)
     })
 
-    it('is complete alone after a restart if the name resolves only to itself', async () => {
+    it('is ready without peers after a restart if the name resolves only to the daemon itself', async () => {
       listed = [2]
       const settings = { bootstrapExpect: 1, repair: QUICK }
       const only = await pod(2, settings)
@@ -341,7 +341,7 @@ describe('a fleet that changes', function () {
       await isContentAlone(await pod(2, settings))
     })
 
-    it('rejects `first` together with bootstrapExpect', async () => {
+    it('rejects the setting `first` combined with bootstrapExpect', async () => {
       await assert.rejects(pod(2, { first: true, bootstrapExpect: 3 }), { code: 'BAD_CONFIG' })
     })
   })

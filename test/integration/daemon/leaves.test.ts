@@ -13,7 +13,7 @@ const { connections } = defaultConfig('')
 /** So every leaf is connected to `hub`. */
 const NO_LEAVES = { connections: { ...connections, dialBackoffMax: 1_000, leaves: 0 } }
 
-describe('the leaves of another member', () => {
+describe('leaves connected to another member', () => {
   const fleet = new MapFleet()
   let second: Daemon
   const socketOf = (name: string): string => defaultConfig(fleet.path(name)).socket.path
@@ -86,7 +86,7 @@ describe('the leaves of another member', () => {
     await has('full', 'full')
   })
 
-  it('name a clone, which stops and keeps its data while the original stays', async () => {
+  it('report a cloned leaf, which stops and keeps its data while the original stays connected', async () => {
     const first = await pump('pump')
     await first.map('own').put(utf8('k'), utf8('v'))
     await first.stop()
@@ -108,7 +108,7 @@ describe('the leaves of another member', () => {
     assert.equal(textOf((await fleet.restart('copy')).map('own'), 'k'), 'v')
   })
 
-  it('count for `converged --leaves`, readers and writers', async () => {
+  it('are included in `converged --leaves`, whether read-only or writable', async () => {
     const shop = await fleet.join({ name: 'shop', leaf: true })
     await fleet.admin.grant({ pattern: 'shop', map: 'default', access: 'read' })
     await sees(shop, 'default', 'price')

@@ -204,7 +204,7 @@ describe('the library', () => {
     assert.deepEqual(told.sort(), ['w/1=', 'w/2=2'])
   })
 
-  it('reports "complete-as-of" once its only peer has stopped', async () => {
+  it('reports the sync state "complete-as-of" (possibly stale) once its only peer has stopped', async () => {
     const { repair } = defaultConfig('')
     const a = await daemons.start('a')
     const b = await daemons.start('b', {

@@ -34,7 +34,7 @@ describe('the start of a daemon with named maps', () => {
     await fleet.end()
   })
 
-  it('serves default at once, and queues other requests until their maps are open', async () => {
+  it('serves the default map at once, and queues requests for other maps until those are open', async () => {
     const hub = await fleet.found()
     for (const name of NAMES) await fleet.admin.createMap({ name })
     for (const name of ['default', ...NAMES]) await hub.map(name).put(KEY, utf8(name))

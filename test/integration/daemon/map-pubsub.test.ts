@@ -23,7 +23,7 @@ describe('Pub/Sub in a named map', () => {
     return clients.at(-1)!
   }
 
-  it('reaches the other members after the earlier writes, and neither default nor a leaf', async () => {
+  it('reaches other members after the earlier writes, but not the default map or a leaf', async () => {
     await fleet.found(socketFor('hub'))
     await fleet.admin.createMap({ name: 'orders' })
     await fleet.admin.grant({ pattern: 'till', map: 'orders', access: 'write' })

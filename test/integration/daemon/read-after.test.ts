@@ -91,7 +91,7 @@ describe('a read with an `after` token from another daemon', function () {
     }
   })
 
-  it('can use the token of a set or a no-op delete, which supersedes no later string value', async () => {
+  it('accepts the token of a set or of a no-op delete, which overwrites no later string value', async () => {
     const [daemon, key] = [await daemons.start('alone', SETTINGS), utf8('k')]
     await daemon.write([{ op: 'sadd', key, member }])
     const ofSet = daemon.get(key)!.token

@@ -178,7 +178,7 @@ describe('a running daemon on an in-memory store', () => {
     await assert.rejects(daemon.waits.freshen(options), { code: 'TOO_STALE' })
   })
 
-  it('passes the decision on held removals to the engine, and returns their count', async () => {
+  it("passes the operator's decision on pending deletions to the engine, and returns their count", async () => {
     const { daemon, engine } = await started()
     mock.method(engine, 'doubts', () => ({ removals: 3, actors: 0 }))
     const handled = mock.method(engine, 'handleAll')

@@ -36,7 +36,7 @@ describe('the start of a daemon', () => {
     })
   }
 
-  it('brings local values into a fleet only with adopt', async () => {
+  it('joins a cluster with data written in standalone mode only if `adopt` is set', async () => {
     await (await daemons.start('a')).put(utf8('k'), utf8('v'))
     await daemons.stop()
     const networkKey = keyFile()
@@ -45,7 +45,7 @@ describe('the start of a daemon', () => {
     assert.ok(daemon.get(utf8('k')), 'the value is gone')
   })
 
-  it('reports the map as complete at once only if no other daemon is known', async () => {
+  it('reports the map as fully synced at startup only if no other daemon is known', async () => {
     const [a, b] = [await daemons.start('a'), await daemons.start('b')]
     assert.equal(b.completeness().state, 'complete')
     await a.put(utf8('k'), utf8('v'))
@@ -55,7 +55,7 @@ describe('the start of a daemon', () => {
     assert.notEqual((await daemons.start('b')).completeness().state, 'complete')
   })
 
-  it('with `first` reports "syncing" until the bootstrap addresses have been tried', async () => {
+  it('with the setting `first` reports "syncing" until all bootstrap addresses have been tried', async () => {
     const bootstrap = [`127.0.0.1:${await freePort()}`]
     const daemon = await daemons.start('a', { bootstrap, first: true })
     daemon.get(utf8('k'))
@@ -63,7 +63,7 @@ describe('the start of a daemon', () => {
     await until('it is complete', () => daemon.completeness().state !== 'syncing')
   })
 
-  it('with the identity of a running daemon ends in onFatal with DUPLICATE_IDENTITY', async () => {
+  it('calls onFatal with DUPLICATE_IDENTITY if a running daemon has the same identity', async () => {
     await (await daemons.start('a')).stop()
     cpSync(daemons.path('a'), daemons.path('copy'), { recursive: true })
     const { addresses } = await (await daemons.start('a')).status()

@@ -116,7 +116,7 @@ describe('the status of a daemon', () => {
     assert.equal((await daemon.status()).store.failing, undefined)
   })
 
-  it('of the last hour is settled when all daemons agree', async () => {
+  it("marks the last hour's history as settled only when all daemons agree", async () => {
     await until('b is settled', () => b.lastHour().settled)
     const { since, intervalMs } = b.lastHour()
     assert.ok(since >= startedAfter && since <= Date.now(), `since ${since}`)

@@ -31,7 +31,7 @@ describe('a version token from another daemon', function () {
     assert.ok((await a.waits.converged({ timeoutMs: 30_000 })).converged)
   }
 
-  it('changes no other key, leaves late values as siblings, and keeps the order of writes', async () => {
+  it('affects no other key, keeps late-arriving values as siblings, and preserves write order', async () => {
     const tokenOf = async (key: string) => (await b.put(utf8(key), utf8('of b'))).token
     const [plan, late] = [await tokenOf('plan'), await tokenOf('late')]
     const madeUp = (key: string) => encodeToken(key, decodeToken('plan', plan))

@@ -59,7 +59,7 @@ describeEachMap('hearsay import', (served) => {
     assert.deepEqual(map(), { a: '1' })
   })
 
-  it('overwrites nothing with an etcd export that has no values, unless told to', async () => {
+  it('does not overwrite keys from an etcd export without values, unless told to', async () => {
     file(A)
     await hearsay('import ~/file')
     file({ header: {}, kvs: [{ key: 'YQ==', mod_revision: 1 }], count: 1 })
@@ -95,7 +95,7 @@ describeEachMap('hearsay import', (served) => {
     })
   }
 
-  it('accepts a key of the maximum length, and skips a longer one before --from-line', async () => {
+  it('accepts a key of the maximum length, and ignores an overlong key before --from-line', async () => {
     writeFileSync(disk.at('file'), `${LONG}12345=1\n${LONG}1234=2\n`)
     await hearsay('import ~/file --from-line 2')
     assert.deepEqual(map(), { [`${LONG}1234`]: '2' })

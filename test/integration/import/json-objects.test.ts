@@ -98,7 +98,7 @@ describeEachMap('import with a nested key or a TTL', (served) => {
     assert.equal(expiryOf('p/65f1'), undefined)
   })
 
-  it('makes hashes without --as-json', async () => {
+  it('imports objects as hashes unless --as-json is given', async () => {
     await shows(importOf(`${TEA}\n${POT}`, '--key _id.$oid'), {
       err: said('imported 2 keys, read as JSON objects'),
     })
@@ -115,7 +115,7 @@ describeEachMap('import with a nested key or a TTL', (served) => {
     })
   })
 
-  it('gives --ttl to keys of every type, unless they have their own', async () => {
+  it('applies --ttl to keys of every type, unless they have their own TTL', async () => {
     const begin = Date.now()
     const own = begin + 5 * HOUR
     const counter = '{"key":"counter","value":"5","kind":"counter"}'

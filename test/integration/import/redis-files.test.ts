@@ -48,7 +48,7 @@ describe('import: Redis RDB files', () => {
     'valkey-9.1': [...always, '1 script', fieldTtl],
   }
   for (const [server, expected] of Object.entries(leftOutOf)) {
-    it(`reads one from ${server}, and counts the unsupported types`, async () => {
+    it(`reads a file from ${server}, and counts the keys of unsupported types`, async () => {
       const { form, found, leftOut } = await read(snapshot(server))
       assert.equal(form, 'a Redis snapshot (RDB)')
       assert.deepEqual(found, SAMPLE)
@@ -56,7 +56,7 @@ describe('import: Redis RDB files', () => {
     })
   }
 
-  it('skips sorted sets and lists for a fleet in format 1', async () => {
+  it('skips sorted sets and lists if the cluster uses data format 1', async () => {
     const leftOut = new LeftOut()
     const keys = await readKeys(pieces(snapshot('redis-7.0'), 500), leftOut, { isFormat1: true })
     const all = await readRedis(keys, leftOut)
@@ -68,7 +68,7 @@ describe('import: Redis RDB files', () => {
     assert.equal(Object.keys(all.found).length, Object.keys(SAMPLE).length - 3)
   })
 
-  it('reads one that is compressed, has no checksum, or ends with a replication EOF marker', async () => {
+  it('reads a file that is compressed, has no checksum, or ends with a replication EOF marker', async () => {
     const bytes = snapshot('redis-7.0')
     const mark = Buffer.from('0123456789'.repeat(4))
     for (const parts of [[gzipSync(bytes)], [withoutChecksum(bytes)], [bytes, mark]]) {
@@ -79,7 +79,7 @@ describe('import: Redis RDB files', () => {
     assert.ok(leftOut.includes('9 byte after the end of the snapshot'))
   })
 
-  it('rejects one that is truncated at any offset', async () => {
+  it('rejects a file that is truncated at any offset', async () => {
     const bytes = snapshot('redis-8.8')
     for (let length = 9; length < bytes.length; length += 3) {
       await assert.rejects(read(bytes.subarray(0, length)), /incomplete or damaged at byte \d+/)
@@ -262,7 +262,7 @@ describeEachMap('import: an append-only directory', (served) => {
     })
   }
 
-  it('warns if it gets only one of the files', async () => {
+  it('warns if it is given a single file instead of the directory', async () => {
     directory()
     const { err } = await hearsay('import ~/dir/a.2.incr.aof')
     assert.match(err, /warning: .* may give wrong values: import the directory ~\/dir\n/)

@@ -47,7 +47,7 @@ describeEachMap('an import', (served) => {
     return new Import(served.client, 'file', { lines: true }).run(keys(), () => onAnswer())
   }
 
-  it('replaces a key by all its concurrent values, and writes the winner last', async () => {
+  it('replaces a key with all its imported concurrent values, and writes the winner last', async () => {
     const written = await run(
       at(1, 'a', ['old']),
       at(2, 'bb'),
@@ -134,7 +134,7 @@ describeEachMap('an import', (served) => {
     )
   })
 
-  it('does not blame the file for a bug or a missing daemon', async () => {
+  it('does not report an internal error or an unreachable daemon as an error in the file', async () => {
     const defect = new TypeError('a defect')
     await assert.rejects(run(defect), defect)
     const alone = new Import(new ControlClient({ socketPath: disk.at('nobody') }), 'file', {

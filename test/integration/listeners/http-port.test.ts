@@ -170,7 +170,7 @@ describe('the HTTP port', function () {
     await (await connect({ socket: daemons.path('a', 'hearsay.sock') })).put('k', 'v')
   })
 
-  it('is not used for a HEARSAY_URL without a token file, which may be for another program', async () => {
+  it('ignores HEARSAY_URL without a token file, since the URL may be meant for another program', async () => {
     const env = {
       HEARSAY_URL: 'http://localhost:1',
       HEARSAY_SOCKET: daemons.path('a', 'hearsay.sock'),
@@ -179,7 +179,7 @@ describe('the HTTP port', function () {
     assert.equal((await new ControlClient().id()).peerId, daemon.peerId)
   })
 
-  it('has clients that never send a token unencrypted by default, or show it in errors', () => {
+  it('clients never send a token unencrypted by default, and never show it in errors', () => {
     const tokenFile = daemons.path('write')
     const refuses = (options: object, message: RegExp) =>
       assert.throws(

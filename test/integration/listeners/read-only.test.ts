@@ -73,7 +73,7 @@ describe('read-only sockets', function () {
     assert.deepEqual(['read', 'redis-read', 'full'].map(at).filter(existsSync), [])
   })
 
-  it('name extraSockets, not the settings of the main socket, if they cannot be opened', async () => {
+  it("fail to open with an error that names extraSockets, not the main socket's settings", async () => {
     writeFileSync(at('file'), '')
     for (const protocol of ['http', 'redis'] as const) {
       for (const wrong of [
@@ -188,7 +188,7 @@ describe('read-only sockets', function () {
     assert.deepEqual(state(), before)
   })
 
-  it("let no script plant code that a writer's script would run", async () => {
+  it('do not let a script inject code that a script with write access would later run', async () => {
     const [reader, writer] = [world.client(at('redis-read')), world.client(at('redis-full'))]
     const planted = "function() redis.pcall('DEL', 'k') return 'planted' end"
     for (const change of [

@@ -155,7 +155,7 @@ describe('peers over WebSockets', function () {
     assert.match([...agents].join(), /^hearsay\/[\d.]+$/)
   })
 
-  it('do not have their addresses accepted for the other ports', async () => {
+  it('reject a /ws address for the metrics port', async () => {
     const settings = { metrics: { listen: '/ip4/127.0.0.1/tcp/0/ws' } }
     await assert.rejects(start('hub', settings), /metrics.listen: .* not a TCP address/)
   })
@@ -188,7 +188,7 @@ describe('peers over WebSockets', function () {
   })
 
   describe('with a proxy', () => {
-    it('read it from the environment, except for loopback and NO_PROXY', () => {
+    it('read the proxy from the environment, and bypass it for loopback and NO_PROXY', () => {
       const of = (url: string): string | undefined => proxyFor(new URL(url))?.href
       assert.equal(of('wss://hub.example'), undefined)
       Object.assign(process.env, { https_proxy: 'proxy.example:3128', NO_PROXY: 'a.test,.b.test' })
@@ -235,14 +235,14 @@ describe('peers over WebSockets', function () {
       }
     })
 
-    it('dial ws through it, too', async () => {
+    it('dial unencrypted ws addresses through the proxy too', async () => {
       const hub = await start('hub', { listen: [ANY] })
       process.env['HTTPS_PROXY'] = `http://me:x@${await proxy('me:x')}`
       const device = await start('device', {})
       assert.equal(await device.connect(`ws://hub.test:${(await urlOf(hub)).port}`), hub.peerId)
     })
 
-    it('report why it fails, without its password', async () => {
+    it('report why the proxy connection failed, without the proxy password', async () => {
       const device = await start('device', {})
       const causes = {
         [`http://me:hunter2@${await proxy('me:other')}`]: /proxy \S+ answered 407 .* password/,

@@ -67,7 +67,7 @@ describe('the expiry of a Redis key', () => {
       APPEND n x; TTL n      :1; :-1`,
   })
 
-  it('stores nothing if it has already passed when the key is set', async () => {
+  it('deletes the key if SET gives an expiry time in the past', async () => {
     assert.equal(await redis.client().say('SET a 1; SET a 2 EXAT 2000000000'), '+OK; +OK')
     assert.deepEqual(redis.driver.map.siblings('a'), [])
   })

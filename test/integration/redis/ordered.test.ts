@@ -116,7 +116,7 @@ describe('sorted sets, lists and float counters of a daemon', () => {
   })
 })
 
-describe('sorted sets, lists and float counters in a fleet of format 1', () => {
+describe('sorted sets, lists and float counters in a cluster that uses data format 1', () => {
   const redis = MemoryRedis.forEachTest(1)
 
   for (const [command, line, replies] of [

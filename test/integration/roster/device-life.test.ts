@@ -90,7 +90,7 @@ describe('a device', function () {
     await joining
   })
 
-  it('F6: joins at the hub that replaced its inviter, which keeps the use count of the ticket', async () => {
+  it("F6: joins through the replacement of the inviting hub, which keeps the ticket's use count", async () => {
     const join = await ticket('pump --leaf --uses 2')
     await device('first', { join })
     copy('successor', 'admin.key', 'roster.json')
@@ -125,7 +125,7 @@ describe('a device', function () {
     assert.deepEqual(usesLeft(), [1])
   })
 
-  it('gets its name and map back after a reflash, and the ticket of its batch stays valid', async () => {
+  it('regains its name and map after a reflash, and the shared multi-use ticket stays valid', async () => {
     const batch = await ticket('pump --leaf --own-map --size 128KiB --uses 3')
     const before = await device('pump', { join: batch })
     const { name } = await before.status()

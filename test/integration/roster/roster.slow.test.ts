@@ -154,7 +154,7 @@ describe('daemons with a roster', function () {
     }
   })
 
-  it('is complete alone when all others have left, also after a restart', async () => {
+  it('reports itself fully synced when all other members have left, even after a restart', async () => {
     let a = await found()
     const b = await add(a, 'b', { drainTimeout: 60_000 })
     await until('b to be complete', () => b.completeness().state === 'complete')
@@ -333,7 +333,7 @@ describe('daemons with a roster', function () {
     assert.equal(rosterOf(await start('b', { join: ticket })).view()!.admin, admin)
   })
 
-  it('does not revert to a replaced admin key through a ticket that it ignored earlier (F7)', async () => {
+  it('does not revert to an old admin key when it restarts with an old, unused ticket (F7)', async () => {
     const stolen = await found()
     await (await add(stolen, 'b')).stop()
     const { ticket } = await rosterOf(stolen).invite({ name: 'b' })
@@ -379,7 +379,7 @@ describe('daemons with a roster', function () {
     assert.match(evaluateChecks(await b.status(), Date.now()).problems.join(), /was removed/)
   })
 
-  describe('and a hub with a new disk', () => {
+  describe('when the hub is replaced with an empty disk', () => {
     /** The device knows the admin machine only at an address where it no longer listens. */
     async function withDeadHub() {
       const admin = await found('admin')
@@ -400,14 +400,14 @@ describe('daemons with a roster', function () {
       return { device, old: hub.peerId, replace }
     }
 
-    it('is found by a device that cannot be dialled, which logs why it waits', async () => {
+    it('a device behind NAT logs that no member is reachable, and then finds the new hub', async () => {
       const { device, replace } = await withDeadHub()
       await until('the log', () => /nothing listens.*no member is reached/.test(warnings.join()))
       await replace()
       await arrives(device, 'after')
     })
 
-    it("is found through the ticket's address by a device that has forgotten the old hub", async () => {
+    it("a device that has forgotten the old hub finds the new one at the ticket's address", async () => {
       const { device, old, replace } = await withDeadHub()
       device.membership.forget(old, { fleet: true })
       await device.stop()
@@ -475,7 +475,7 @@ describe('daemons with a roster', function () {
     assert.equal(readFileSync(daemons.path('a', 'network.key'), 'utf8'), networkKey)
   })
 
-  describe('and a member with a new ticket', () => {
+  describe('when an existing member starts with a new ticket', () => {
     for (const where of ['b/network.key', 'named.key']) {
       for (const fault of ['is out of date', 'is lost']) {
         it(`repairs ${where} that ${fault}, and keeps the data`, async () => {

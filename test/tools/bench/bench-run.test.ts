@@ -37,7 +37,7 @@ async function linesOf(bench: Bench, run: Workload['run']): Promise<string[]> {
 }
 
 describe('the benchmark', () => {
-  it('shows medians, and their ratio beside its goal', async () => {
+  it('prints the medians, and their ratio next to the target ratio', async () => {
     const lines = await linesOf(benchOf(3), async (bench) => {
       await bench.alternate('a fleet', SYSTEMS, async ({ system, repetition, note }) =>
         note('a put', 'ms', TIMES[system.name]![repetition - 1]!),
@@ -52,7 +52,7 @@ describe('the benchmark', () => {
     ])
   })
 
-  it('shows the ratio to another build, and names what is clearly worse', async () => {
+  it('prints the ratio to a baseline build, and lists clear regressions', async () => {
     const figures = {
       slower: { unit: 'ms', hearsay: [12, 13, 14], old: [9, 10, 11] },
       noisy: { unit: 'ms', hearsay: [10, 13, 14], old: [9, 10, 11] },
@@ -80,7 +80,7 @@ describe('the benchmark', () => {
     ])
   })
 
-  it('puts medians into the rows and columns that the section of a workload has', async () => {
+  it("writes the medians into the existing table of the workload's section", async () => {
     const bench = benchOf(3)
     await linesOf(bench, () =>
       bench.alternate('a fleet', SYSTEMS, async ({ system, repetition, note }) => {
@@ -106,7 +106,7 @@ describe('the benchmark', () => {
     )
   })
 
-  it('compares with no system that is not installed, or that has failed', async () => {
+  it('skips the comparison with a system that is not installed or has failed', async () => {
     const bench = benchOf(1)
     const lines = await linesOf(bench, async () => {
       await bench.alternate('a fleet', SYSTEMS, async ({ system, note }) => {

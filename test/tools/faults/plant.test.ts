@@ -38,7 +38,7 @@ const CASES: Record<string, Record<string, unknown>> = {
   "let x; if (x === undefined) return 'no ' + x": { sound: 'no undefined' },
 }
 
-describe('planted faults', () => {
+describe('injected faults', () => {
   for (const [body, results] of Object.entries(CASES)) {
     it(body, async () => assert.deepEqual(await resultsOf(body), results))
   }

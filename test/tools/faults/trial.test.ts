@@ -20,7 +20,7 @@ function verdictIf(secondFails: (order: Order) => boolean): Promise<Verdict> {
   return tryFault({ run, stop: () => undefined }, survey, FAULT, [survey.reaching(FAULT)])
 }
 
-describe('the trial of a fault', () => {
+describe('a test run against an injected fault', () => {
   it('reports the test that fails only when the fault is injected', async () => {
     assert.equal((await verdictIf(({ fault }) => fault === 'f')).noticedBy, 'a.test.ts: wrong')
   })
@@ -34,7 +34,7 @@ describe('the trial of a fault', () => {
     assert.deepEqual(verdict, { passed: ['v:0', 'v:1'] })
   })
 
-  it('takes the tests that fit into the time, and counts their hooks once', () => {
+  it('selects the tests that fit the time budget, and counts shared hooks once', () => {
     assert.deepEqual(batchesOf(FAULT, [SECOND, FIRST], 115), [[FIRST, SECOND]])
     assert.deepEqual(batchesOf(FAULT, [FIRST, SECOND], 109), [[SECOND]])
   })

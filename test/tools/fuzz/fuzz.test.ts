@@ -13,7 +13,7 @@ describe('decoders', function () {
   this.timeout(120_000 * SCALE)
 
   for (const target of fuzzTargets()) {
-    it(`${target.name}: takes what is valid, and no input does harm`, () => {
+    it(`${target.name}: accepts valid input, and handles mutated input safely`, () => {
       for (const sample of target.samples) assert.ok(target.run(sample), 'a sample is refused')
       const corpus = corpusOf(target)
       for (const input of corpus) target.run(input)
@@ -26,7 +26,7 @@ describe('decoders', function () {
       assert.ok(accepted > 0 && accepted < RUNS, `${accepted} of ${RUNS} inputs were accepted`)
     })
 
-    it(`${target.name}: any one bit flipped is refused or harmless`, () => {
+    it(`${target.name}: rejects or tolerates every single-bit flip`, () => {
       for (const sample of target.samples) {
         const input = Uint8Array.from(sample)
         for (let bit = 0; bit < input.length * 8; bit++) {

@@ -87,11 +87,11 @@ function fuzz(seed: number, types: Set<string>): void {
   assert.ok(member.live.replica.bytes < MAP_BYTES)
 }
 
-describe('a writing leaf that sends anything', function () {
+describe('a leaf with write access that sends fuzzed messages', function () {
   // Bounds what hangs; a slow machine must not fail.
   this.timeout(SEEDS * 20_000)
 
-  it('stops no member, ends only its own link, and leaves members that agree', () => {
+  it('crashes no member, loses only its own link, and causes no divergence among members', () => {
     const types = new Set<string>()
     for (let seed = 1; seed <= SEEDS; seed++) fuzz(seed, types)
     assert.ok(types.size >= 18, `only ${[...types].join(' ')} were mutated`)

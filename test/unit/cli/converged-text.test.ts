@@ -70,7 +70,7 @@ describe('the output of converged', () => {
       (peer) => (peer === 'b' ? 'near' : peer),
     )
 
-  it('states which peers a yes covers, and the reason for a no', () => {
+  it('states which peers were checked if converged, and the reason if not', () => {
     const of = (answer: Partial<Converged>) =>
       convergedLines({ ...yes, peers: [], unlinked: [], ...answer }, nameOf)
     assert.deepEqual(of({}), [`yes: no other daemon is known (as of ${moment})`])
@@ -81,7 +81,7 @@ describe('the output of converged', () => {
     assert.deepEqual(of({ converged: false, reason: 'alone' }), [`no, as of ${moment}`, alone])
   })
 
-  it('states the coverage of a yes and the reason for a no with --fleet', () => {
+  it('with --fleet, states which daemons were checked if converged, and the reason if not', () => {
     assert.deepEqual(ofFleet({}), [`yes: no other daemon is known (as of ${moment})`])
     assert.deepEqual(ofFleet({ count: 3 }), [
       `yes: everything written before ${moment} is on all 3 daemons that can be reached`,

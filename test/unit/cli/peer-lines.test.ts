@@ -60,7 +60,7 @@ describe('state of a peer', () => {
     it(words, () => assert.equal(stateOf({ ...peer, ...changes }), words))
   }
 
-  it('no answer, which overrides any other state after a delay', () => {
+  it('is "no answer" after a delay, overriding any other state', () => {
     const words = (unansweredMs: number) => stateOf({ ...peer, repairing: true, unansweredMs })
     assert.equal(words(1_500), 'repairing')
     assert.equal(words(9_400), 'no answer for 9s')

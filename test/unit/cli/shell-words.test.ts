@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { invocationOf } from '../../../src/cli/output/shell-words.ts'
 import { useReplacements } from '../../harness/replacements.ts'
 
-describe("a hint spells the daemon's command", () => {
+describe('a hint prints the command that starts the daemon', () => {
   const replace = useReplacements()
   const cases: [directory: string, word: string][] = [
     ['/usr/bin', 'hearsayd'],

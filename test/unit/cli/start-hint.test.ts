@@ -52,7 +52,7 @@ describe('the hint when no daemon answers', () => {
     assert.deepEqual(findSocket(root, undefined), { path: system, others: [] })
   })
 
-  it('is systemctl for the system socket', () => {
+  it('suggests systemctl for the system socket', () => {
     const system = '/run/hearsay/hearsay.sock'
     const linux = { ...at(), platform: 'linux' }
     assert.equal(hint(system, linux), 'Start it with: systemctl start hearsayd')
@@ -62,7 +62,7 @@ describe('the hint when no daemon answers', () => {
     )
   })
 
-  it('is plain hearsayd if that would start this daemon', () => {
+  it('suggests hearsayd without flags if that would start this daemon', () => {
     const data = makeMap('.local/state/hearsay')
     assert.equal(hint(path.join(data, 'hearsay.sock')), 'Start it with: hearsayd')
     const env = { XDG_RUNTIME_DIR: path.join(home, 'run') }
@@ -108,7 +108,7 @@ describe('the hint when no daemon answers', () => {
     assert.equal(hint(data), `The socket in it is ${data}/hearsay.sock`)
   })
 
-  it('does not suggest a new map if a sibling directory has one', () => {
+  it('suggests a sibling directory that has data, instead of starting an empty daemon', () => {
     const socket = path.join(home, 'dta/hearsay.sock')
     assert.equal(hint(socket), `Start one, with a new map: hearsayd --data ${path.dirname(socket)}`)
     const data = makeMap('data')
@@ -119,7 +119,7 @@ describe('the hint when no daemon answers', () => {
     assert.match(hint(path.join(home, 'x.sock')), /hearsayd --data DIR --socket .*x\.sock, where/)
   })
 
-  it('is systemctl if only the system data directory exists, and only on Linux', () => {
+  it('suggests systemctl if only the system data directory exists, and only on Linux', () => {
     const data = path.join(home, '.local/state/hearsay')
     const socket = path.join(data, 'hearsay.sock')
     const linux = { ...at(), platform: 'linux' }

@@ -74,7 +74,7 @@ describe('Node client: watch', () => {
     assert.deepEqual(asked, ['b'])
   })
 
-  it('delays a checkpoint until the keys that were not resent are reconciled', async () => {
+  it('delays a checkpoint after a full relisting until the keys missing from it have been rechecked', async () => {
     const there = (key: string) => ({ key: utf8(key), entry: view.entry(key, view.sibling('v')) })
     const checkpoint = { notice: 'checkpoint', order: 'kept' }
     const anew = [{ notice: 'anew' }, { notice: 'caught-up' }, checkpoint]
@@ -152,7 +152,7 @@ describe('Node client: iterating a watch', () => {
     it(title, async () => assert.equal(await watching().send(`anew ${sent}`), seen))
   }
 
-  it('can skip the initial keys, but not those of a later map', async () => {
+  it('omits the initial keys with changesOnly, but reports the keys of a later full relisting', async () => {
     const { send } = watching({ changesOnly: true })
     assert.equal(await send('anew a=1 b=1 caught-up anew a=2 caught-up'), 'a=2 -b')
   })

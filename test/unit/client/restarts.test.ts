@@ -45,7 +45,7 @@ describe('Node client: connect', () => {
     })
   })
 
-  it('waits for the daemon only on request', async () => {
+  it('waits for the daemon only if patienceMs is set', async () => {
     const socket = daemon.socketPath
     await assert.rejects(refuse(connect({ socket })), stopping)
     const patient = connect({ socket, patienceMs: 60_000 })

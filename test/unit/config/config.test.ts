@@ -152,7 +152,7 @@ describe('config', () => {
   })
 
   describe('precedence', () => {
-    it('is flag, environment, file, default', () => {
+    it('is flag over environment over file over default', () => {
       const file = ['name: file', 'repair: {interval: 7s, sessionsMax: 2}', 'log: {level: warn}']
       const env = { HEARSAY_NAME: 'env', HEARSAY_REPAIR_INTERVAL: '8s', HEARSAY_LOG_LEVEL: '' }
       const config = resolve(file, env, [flag('name', 'flag')])
@@ -285,7 +285,7 @@ describe('config', () => {
     })
   })
 
-  describe('reads', () => {
+  describe('the loader accepts', () => {
     it('an empty file, comments, and sections whose lines are commented out', () => {
       const defaults = defaultConfig(undefined, user)
       assert.deepEqual(resolve([]), defaults)
@@ -326,7 +326,7 @@ describe('config', () => {
     })
   })
 
-  describe('rejects, with the location,', () => {
+  describe('the loader rejects, and says where it found,', () => {
     const cases: Record<string, [lines: string[], message: string | RegExp]> = {
       'a wrong type': [
         ['# first', 'repair:', '  interval: true'],

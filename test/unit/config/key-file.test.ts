@@ -101,7 +101,7 @@ describe('key file', () => {
     assert.equal(toHex(key.secrets[0]), `${'1'.repeat(30)}e${'1'.repeat(33)}`)
   })
 
-  describe('rejects, with file and line,', () => {
+  describe('the key file parser rejects, with file and line,', () => {
     it('a file that others can read or change', () => {
       for (const mode of [0o644, 0o640, 0o620, 0o601]) {
         write(good.join('\n'), mode)
@@ -231,7 +231,7 @@ describe('key file', () => {
     })
   })
 
-  it('states the required length of a missing value', () => {
+  it('states the required number of digits if the cluster id is missing', () => {
     write(good.filter((line) => !line.startsWith('cluster')).join('\n'))
     assert.equal(refusal(), 'net.key:1: cluster: expected 32 hexadecimal digits, found none')
   })

@@ -78,7 +78,7 @@ describe('a config error message', () => {
     assert.deepEqual([most, `${most}x`].map(formatFoundValue), [most, `${most}…`])
   })
 
-  it('counts further problems', () => {
+  it('says how many more problems there are after the first', () => {
     assert.throws(() => resolve({ first: 'x', adopt: 'x' }), /\(and 1 more problem\)$/)
   })
 })

@@ -93,7 +93,7 @@ describe('environment variables', () => {
     assert.match(environmentWarnings({ HEARSAY_SOCKET: '/run/x\r' }).join(), /SOCKET is "\/run\/x/)
   })
 
-  it('neither a variable without the prefix nor a quoted name is reported', () => {
+  it('no warning is given for a variable without the HEARSAY_ prefix, or for a quoted HEARSAY_NAME', () => {
     assert.deepEqual(environmentWarnings({ DATA: '/srv/x', HEARSAY_NAME: '"db1"' }), [])
   })
 })

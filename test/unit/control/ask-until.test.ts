@@ -29,7 +29,7 @@ describe('polling until converged', () => {
     assert.deepEqual(asked, [firstMs, 2 * firstMs, WAIT_MS_MAX])
   })
 
-  it('polls once with a zero timeout, and stops when the caller has gone', async () => {
+  it('polls only once if the timeout is zero or the caller has disconnected', async () => {
     const hurried = fleet(false)
     assert.deepEqual(await pollUntilConverged({ withinMs: 0, firstMs: 1 }, hurried.ask), {
       converged: false,

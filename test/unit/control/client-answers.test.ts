@@ -89,7 +89,7 @@ describe('control: a client', () => {
     await assert.rejects(daemon.answer(daemon.client.id(), JSON.stringify(BUSY), 503, older), BUSY)
   })
 
-  it("does not report a key as absent if the daemon's completeness is unknown", async () => {
+  it('rejects a 404 with an unknown completeness header instead of reporting the key as absent', async () => {
     const unknown = { 'hearsay-completeness': 'partial' }
     await assert.rejects(
       daemon.answer(daemon.client.get(key), '{}', 404, unknown),

@@ -41,7 +41,7 @@ describe('control: the timeouts of a client', () => {
   const opened = (message: unknown): void => void ({ socket } = message as { socket: Socket })
 
   for (const [name, call, before, within] of CALLS) {
-    it(`is ${before} s for ${name}${within === FOR_EVER ? ', which may then pause' : ''}`, async () => {
+    it(`allow ${before} s of silence for ${name}${within === FOR_EVER ? ', and any pause once the response has begun' : ''}`, async () => {
       subscribe('net.client.socket', opened)
       const broken = assert.rejects(call(daemon.client), { code: 'DAEMON_FAILED' })
       const { response } = await daemon

@@ -12,7 +12,7 @@ describe('exported bytes', () => {
   })
   const failure = '{"error":{"code":"STOPPING","message":"the daemon stops"}}\n'
 
-  it('are yielded in full, and an error line is thrown instead', async () => {
+  it('are yielded in full however they are chunked, and a trailing error line is thrown', async () => {
     await fc.assert(
       fc.asyncProperty(lines, fc.nat(20), fc.boolean(), async (all, size, fails) => {
         const text = all.join('')

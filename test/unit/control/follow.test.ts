@@ -102,7 +102,7 @@ describe('a reconnecting watch', () => {
     await assert.rejects(readUntil('-', await follow(both, {})), ended)
   })
 
-  it('does not drop a cursor that the daemon rejects', async () => {
+  it('throws if the daemon rejects its cursor, instead of retrying without the cursor', async () => {
     await assert.rejects(follow(daemons(unknown, []).watch, { after: 'C' }), unknown)
   })
 

@@ -9,7 +9,7 @@ import { pathOf } from '../../../src/control/server/key-path.ts'
 import { percentDecode, queryBytes, queryOf } from '../../../src/control/format/percent.ts'
 
 describe('control: headers', () => {
-  it('carry each state of completeness', () => {
+  it('round-trip each replica state: complete, syncing and complete-as-of', () => {
     for (const [text, state] of [
       ['complete', { state: 'complete' }],
       ['syncing', { state: 'syncing' }],
@@ -25,7 +25,7 @@ describe('control: headers', () => {
     }
   })
 
-  it('have exactly one token in If-Match, with both quotes or none', () => {
+  it('accept If-Match only with exactly one token, either fully quoted or unquoted', () => {
     assert.deepEqual(['"abc"', 'W/"abc"', 'abc', undefined].map(tokenOfIfMatch), [
       { token: 'abc' },
       { token: 'abc' },

@@ -120,12 +120,12 @@ describe('control: an import', () => {
     })
   }
 
-  it('recognises its lines by a key, a value or siblings', () => {
+  it('recognises a line in export format by its key, value or siblings field', () => {
     const own = [{ key: '' }, { valueBase64: '' }, { siblings: [] }]
     assert.deepEqual([...own, { Key: '' }, {}].filter(isImportable), own)
   })
 
-  it('does not restore set members that are hidden by a string', () => {
+  it('restores only the string of a key that has both a string and set members', () => {
     assert.equal(
       restoreOperations(key, {
         kind: 'register',

@@ -232,7 +232,7 @@ describe('control: percent-encoding', () => {
   })
 })
 
-describe('control: lines', () => {
+describe('control: lines from the line splitter', () => {
   it('are the same however the bytes are chunked', () => {
     const text = fc.array(
       fc.string({ unit: 'binary', maxLength: 12 }).map((one) => one.replaceAll('\n', '')),
@@ -302,13 +302,13 @@ describe('control: lines', () => {
     ])
   })
 
-  it('that are blank are still counted after an invalid one', () => {
+  it('keep correct line numbers after invalid UTF-8 followed by a blank line', () => {
     const splitter = new LineSplitter(10)
     splitter.push(Buffer.from('a\n\xff\n\n', 'latin1'))
     assert.deepEqual(splitter.push(Buffer.from('b\n')), [{ number: 4, text: 'b' }])
   })
 
-  it('that are dropped are not buffered further', () => {
+  it('that are dropped midway free their buffer, and are reported as dropped', () => {
     const splitter = new LineSplitter(10)
     splitter.push(Buffer.from('abc'))
     splitter.drop()

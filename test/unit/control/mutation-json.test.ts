@@ -39,7 +39,7 @@ describe('control: the lines of a batch', () => {
     assert.throws(() => mutationsOfLines(utf8('{"op":"constructor"}')), /must be one of [a-z, ]+$/)
   })
 
-  it('replace the values of a field if beside is false', () => {
+  it('omit the beside option of an hset if it is false, the default', () => {
     const line = mutationJson({ op: 'hset', key, field: key, value: key, beside: false })
     assert.equal(line, '{"op":"hset","key":"k","field":"k","value":"k"}')
   })
@@ -55,7 +55,7 @@ describe('control: an expiry time', () => {
     assert.throws(() => checkExpiry(earliest - 1, 'end'), /in the year 2019/)
   })
 
-  it('gets a suggestion only if it is plausible as seconds', () => {
+  it('that is too small is rejected, with a hint to use milliseconds only if it is plausible as seconds', () => {
     assert.throws(() => checkExpiry(earliest / 1000, 'end'), {
       message: `end is 1577836800, ${unit}; if it is in seconds, write 1577836800000 (2020-01-01T00:00:00.000Z)`,
     })

@@ -129,7 +129,7 @@ describe('control: a write session', () => {
     ])
   })
 
-  it('lifts the sibling limit only on request', async () => {
+  it('lifts the limit on concurrent values of a key only if anySiblings is set', async () => {
     const sessions = [new Session(), new Session({ anySiblings: true })]
     for (const session of sessions) await session.send('{"op":"put","key":"k","value":"v"}\n')
     const put = { op: 'put', key: utf8('k'), value: utf8('v') }
@@ -188,7 +188,7 @@ describe('control: a write session', () => {
     })
   }
 
-  it('responds to a bounded request once its body is read, or has stalled', async () => {
+  it('defers the responses to a bounded request until its body has been read or has stalled', async () => {
     const sessions = [new Session({ isBounded: true }), new Session({ isBounded: true })]
     for (const session of sessions) {
       await session.send(LINE)
@@ -204,7 +204,7 @@ describe('control: a write session', () => {
     assert.deepEqual(sessions[1]!.answers, ['1'])
   })
 
-  it('rejects the rest of a bounded request that is deadlocked on a full backlog', async () => {
+  it('rejects the remaining lines of a bounded request when unread responses cause a deadlock', async () => {
     const session = new Session({ isBounded: true, input: new InputBudget(0) })
     session.response.cork()
     for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)

@@ -29,7 +29,7 @@ describe('an engine in a simulated fleet', () => {
     }
   })
 
-  it('reports complete-as-of after a minute without events', () => {
+  it('reports its replica as complete only as of a past time after a minute without events', () => {
     const fleet = busyRun({ seed: 1, nodes: 2 })
     const [node] = fleet.nodes
     const engine = node!.live
@@ -78,7 +78,7 @@ describe('an engine in a simulated fleet', () => {
     assert.ok(states.has('syncing 0') && states.has('complete 10'), [...states].join())
   }
 
-  it('does not report complete after losing its disk, although configured as the first daemon', () => {
+  it('does not claim a complete replica after losing its disk, although configured as the first daemon', () => {
     const [fleet, first] = withNewDisk({ first: true, searches: true })
     fleet.pass(60_000)
     assert.equal(first.live.completeness(fleet.now(first)).state, 'syncing')
@@ -88,12 +88,12 @@ describe('an engine in a simulated fleet', () => {
     pullsBeforeItIsReady(fleet, first)
   })
 
-  it('does not report complete after losing its disk, although it has no configured peers', () => {
+  it('does not claim a complete replica after losing its disk, although it has no configured peers', () => {
     const [fleet, first] = withNewDisk({ first: false, hasPeers: false })
     pullsBeforeItIsReady(fleet, first)
   })
 
-  it('becomes complete as the first daemon, although its peers have keys and are incomplete', () => {
+  it('finishes its initial sync as the first daemon, although its peers have keys and are still syncing', () => {
     const fleet = new SimCluster({
       seed: 1,
       nodes: 2,

@@ -68,7 +68,7 @@ describe('protocol rules', function () {
       assert.equal(dots.get(second)!.counter, 1)
     })
 
-    it('and a failed commit retires the actor', () => {
+    it('and a failed commit ends the current actor, so that further writes are rejected', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 1 })
       const [node] = fleet.nodes
       fleet.startAll()
@@ -89,7 +89,7 @@ describe('protocol rules', function () {
     })
   })
 
-  describe('R14: an actor retires when it sees one of its own dots that it has not issued', () => {
+  describe('R14: a daemon stops using its actor id when it sees a dot with that id that it never issued', () => {
     it('in a gossiped item', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 1 })
       const [node] = fleet.nodes
@@ -260,7 +260,7 @@ describe('protocol rules', function () {
       })
     }
 
-    it('keeps purging after the peers that confirmed the clock have left, but not after a restart alone (seeds 346022, 348686, 501442, 502459)', () => {
+    it('keeps purging after the peers that confirmed its clock have left, but not after restarting without peers (seeds 346022, 348686, 501442, 502459)', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
       fleet.startAll()
       const [node, leaves] = fleet.nodes

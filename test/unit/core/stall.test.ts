@@ -48,7 +48,7 @@ describe('a stall of the local process', () => {
     assert.ok(hungUp(tick(engine, next)), 'it did not come')
   })
 
-  it('times out no session whose response may still be unread', () => {
+  it('does not time out a session whose response may be waiting unread', () => {
     const { engine, mono } = asking()
     const [peer] = engine.links.peers.values()
     const { session } = peer!
@@ -65,7 +65,7 @@ describe('a stall of the local process', () => {
     assert.equal(engine.counters()['sessions.failed'], 1)
   })
 
-  it('is detected whichever event comes first after it', () => {
+  it('is detected even if the first event after it is a write, not a tick', () => {
     const { engine, mono } = asking()
     const wall = START_WALL_MS + mono + STALL_MS
     engine.handle({ type: 'write', id: 1, mutations: [] }, { wall, mono: mono + STALL_MS })

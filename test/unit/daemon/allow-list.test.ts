@@ -53,7 +53,7 @@ describe('an allow list', () => {
       assert.deepEqual(allowed(one), [B, C])
   })
 
-  it('is enabled only by a change that disconnects no peer, or by force', async () => {
+  it('refuses to be enabled if that would disconnect a peer, unless it is forced', async () => {
     const list = await AllowList.open(file, undefined)
     const linked = (): string[] => [A, B]
     assert.deepEqual([list.inForce, allowed(list)], [false, [A, B, C]])

@@ -153,7 +153,7 @@ describe('the peer monitor', () => {
   const compared = (mono: number, dotsSeen: number, dotsAhead: number) =>
     at({ dotsSeen, dotsAhead, lastDigest: { at: mono, agreed: false } })
 
-  it('reports the age of the oldest change that a peer lacked, as of the last comparison', () => {
+  it('reports the age of the oldest change that a peer was missing at the last digest comparison', () => {
     const watch = new PeerMonitor()
     const lagOf = (one: PeerStatus, second: number) => {
       watch.observe([one], 100, second * 1_000)

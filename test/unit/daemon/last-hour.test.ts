@@ -41,7 +41,7 @@ describe('the sampler of the last hour', () => {
     }
   }
 
-  it('starts unsettled and without samples', () => {
+  it('starts with no samples, and reports the fleet as not in sync', () => {
     const begun = { intervalMs: 10_000, settled: false, since: START, samples: [] }
     assert.deepEqual(watch.view(), begun)
   })
@@ -79,7 +79,7 @@ describe('the sampler of the last hour', () => {
     assert.equal(samples.at(-1)?.at, START + 4_990_000)
   })
 
-  it('reports since when the fleet has been settled or unsettled', () => {
+  it('reports since when the fleet has been in sync or out of sync', () => {
     pass(5)
     assert.deepEqual([watch.view().settled, watch.view().since], [true, START])
     pass(5, () => ({ members: [{ ...member, state: 'away' }] }))
@@ -88,7 +88,7 @@ describe('the sampler of the last hour', () => {
     assert.deepEqual([watch.view().settled, watch.view().since], [true, START + 10_000])
   })
 
-  it('is not settled while the map is incomplete, or a peer has not been compared', () => {
+  it('reports the fleet as out of sync while the map is incomplete or a peer has not been compared', () => {
     const { lastDigest: _none, ...unknown } = peer
     for (const facts of [{ completeness: { state: 'syncing' } as const }, { peers: [unknown] }]) {
       pass(1, () => facts)
@@ -98,7 +98,7 @@ describe('the sampler of the last hour', () => {
     }
   })
 
-  it('treats a digest mismatch as unsettled only if it persists', () => {
+  it('counts a digest mismatch as out of sync only if it persists', () => {
     const differing = [{ ...peer, lastDigest: { at: START, agreed: false } }]
     pass(5, () => ({ quietMs: 0, peers: differing }))
     assert.equal(watch.view().settled, true)

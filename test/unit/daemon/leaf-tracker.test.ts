@@ -102,7 +102,7 @@ describe('the tracker of leaves', () => {
     assert.equal(messages, before)
   })
 
-  it('keeps a leaf at its new member when the old member detects the dead connection later', async () => {
+  it('records a leaf at its new member even if the old member notices the dead connection later', async () => {
     const atA = connect(a, 'run', 0)
     await pass(3)
     atA.isAlive = false
@@ -113,7 +113,7 @@ describe('the tracker of leaves', () => {
     assert.deepEqual(views(), ['c true', 'c true', 'c true'])
   })
 
-  it('keeps a leaf at its member if the leaf has only probed another member', async () => {
+  it('still records a leaf at its member after a brief probe of another member', async () => {
     connect(a, 'run', 0)
     await pass(3)
     connect(b, 'run', 3_000).close()
@@ -122,7 +122,7 @@ describe('the tracker of leaves', () => {
   })
 
   for (const order of ['original', 'copy']) {
-    it(`expels a cloned leaf at another member if the ${order} has connected first`, async () => {
+    it(`disconnects the clone of a leaf at another member if the ${order} connected first`, async () => {
       const start = {
         original: () => connect(a, 'original', MINUTE_MS),
         copy: () => connect(b, 'copy', 0),

@@ -51,7 +51,7 @@ describe('loading the map from its store', () => {
     assert.equal((await metaOf({ ...local, hasPeers: true })).identity, undefined)
   })
 
-  it('warns if the store of a used directory is missing', async () => {
+  it('warns if a previously used data directory has no store', async () => {
     await load(Object.assign(new MemoryData(), { isNew: false }))
     assert.equal(
       log.take('warn', /was in use before, but its store is missing/)['code'],

@@ -139,7 +139,7 @@ describe('a member of a fleet', () => {
     assert.equal(look([x()], { failures: [failure(49)] })[0]?.reason, undefined)
   })
 
-  it('of an old release is "away" only with evidence, if another old member may hide it', () => {
+  it('of an old release is "away" only after a failed or lost connection, if it may be behind another old member', () => {
     const old = x({}, { isProxy: true })
     const both = [old, entry(Y, { name: 'y', isProxy: true }, REACHABLE)]
     assert.equal(stateOfX([old]), 'away')
@@ -192,14 +192,14 @@ describe('a member of a fleet', () => {
     assert.equal(stateOfX([x({}, { isGone: true, replacedBy: Y })]), 'replaced')
   })
 
-  it('is "replaced" by one of several namesakes only if that one has its address', () => {
+  it('is "replaced", if several daemons have its name, only by one that also has its address', () => {
     const entries = [x(), successor(Y), successor(Z, { firstSeen: 0 })]
     const at = (address: string) => ({ book: new Map([inBook(X), inBook(Y, address)]) })
     assert.equal(stateOfX(entries, at('/ip4/10.0.0.3/tcp/4001')), 'away')
     assert.equal(stateOfX(entries, at(ADDRESS)), 'replaced')
   })
 
-  it('is not "replaced" if its name was shared with a concurrent daemon, as opposed to a predecessor', () => {
+  it('is not "replaced" if another daemon with its name ran at the same time rather than before it', () => {
     const third = (lastSeen: number) => entry(Z, { name: 'x', isGone: true }, { lastSeen })
     assert.equal(stateOfX([x({ firstSeen: 10 }), successor(Y), third(11)]), 'away')
     assert.equal(stateOfX([x({ firstSeen: 10 }), successor(Y), third(9)]), 'replaced')

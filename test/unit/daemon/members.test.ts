@@ -216,7 +216,7 @@ describe('the persisted member list', () => {
       ['with a roster and forgetAfter', { roster }, ['me self']],
     ]
     for (const [kind, more, shown] of kinds) {
-      it(`remembers that it is in a fleet ${kind}, but expects the absent member only once it reconnects`, async () => {
+      it(`remembers that it is in a fleet ${kind}, but waits for the absent member only after it has reconnected`, async () => {
         const members = await cutOff(more)
         assert.deepEqual(look(members), shown)
         assert.deepEqual([members.hasFleet(), members.isLast()], [true, false])

@@ -251,7 +251,7 @@ describe('the memory guard while a store is loaded', () => {
     assert.ok(memory.collections < 20, `${memory.collections} collections`)
   })
 
-  it('counts young objects, and the memory that the next step needs', () => {
+  it('counts young-generation objects, and the memory that the next step needs', () => {
     const memory = Object.assign(new Memory(), { limit: 100, live: 50 })
     const guard = new LoadGuard('/data', memory)
     guard.check(20)

@@ -60,7 +60,7 @@ describe('reopening the store after a failed commit', () => {
     return data
   }
 
-  it('keeps a store that the commit has not reached', async () => {
+  it('keeps the existing store if the failed commit never reached the disk', async () => {
     assert.deepEqual((await failOnce(false)).kept, [])
   })
 

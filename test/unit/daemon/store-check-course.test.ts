@@ -57,7 +57,7 @@ describe('the store checker', () => {
     assert.ok(hasWorked)
   })
 
-  it('checks a store that startup did not read soon afterwards, and only once if scrubbing is off', async () => {
+  it('checks the store soon after a startup that did not read it, and only once if scrubbing is off', async () => {
     data.lose(ITEM)
     const checker = start({ isUnchecked: true })
     await time.pass(15_000)

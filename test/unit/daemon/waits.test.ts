@@ -156,7 +156,7 @@ describe('a read with bounded staleness behind a hub', () => {
 describe('a read after a write of another daemon', () => {
   const token = encodeToken('k', [dot(1)], { made: dot(3), gone: [dot(2)] })
 
-  it('waits for everything that the token names', async () => {
+  it('waits for every write and removal encoded in the version token', async () => {
     const { waits, asked } = world(() => ({ missing: 0 }))
     await waits.arrival(KEY, token, { timeoutMs: 7 })
     const target = { dots: [dot(3), dot(1)], gone: [dot(2)] }

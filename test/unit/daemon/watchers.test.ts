@@ -91,7 +91,7 @@ describe('watchers', () => {
     return texts.join(', ')
   }
 
-  it('send a coalesced pointer key after the data that it points to, also from the log', async () => {
+  it('send a twice-written pointer key once, after the data that it points to, also when replaying the log', async () => {
     const map = new Numbered(10)
     map.logStep = 1
     const live = map.watch('')
@@ -133,7 +133,7 @@ describe('watchers', () => {
     assert.equal(await later, 'kept 0')
   })
 
-  it('send a progress cursor after every 1,024 changes of other keys, only to readers with a cursor', async () => {
+  it('send a progress cursor after every 1,024 changes to unwatched keys, only to readers that use cursors', async () => {
     const map = new Numbered(10)
     const plain = map.watch('nothing')()
     const next = map.watch('mine', 'now')
@@ -197,7 +197,7 @@ describe('watchers', () => {
     assert.deepEqual([await soon(all()), await soon(database())], ['k 1', `${DATABASES}1k 1`])
   })
 
-  it('resume a slow reader with a cursor from the log, and fail others with WATCH_OVERFLOW', async () => {
+  it('let a slow reader catch up from the log if it uses cursors, and else fail it with WATCH_OVERFLOW', async () => {
     const map = new Numbered(2)
     const follows = map.watch('', 'now')
     const other = map.watch('')

@@ -22,7 +22,7 @@ const HSET = { op: 'hset', key, field, value } as const
 const COUNT = { op: 'incr', key: other } as const
 const add = (member: string): Operation => ({ op: 'sadd', key, member: utf8(member) })
 
-describe('writes of clients', () => {
+describe('client writes', () => {
   const drivers = new Drivers()
   const views = new Views()
   let driver: CoreDriver
@@ -46,7 +46,7 @@ describe('writes of clients', () => {
   const entry = () => views.get(driver.map, 'k', Date.now())
   const fieldValues = () => views.field(driver.map, 'k', 'f', NOW)?.siblings.length
 
-  it('of one stream apply in their order, also after one that takes several commits', async () => {
+  it('on one stream are applied in order, even after a write that takes several commits', async () => {
     const stream = {}
     const many = (name: string): Operation[] =>
       Array.from({ length: 2_500 }, (_, at) => add(`${name}${at}`))
@@ -77,7 +77,7 @@ describe('writes of clients', () => {
     ['alone', []],
     ['beside a counter', [COUNT]],
   ] as const) {
-    it(`answer a put ${where} with a token that replaces its value`, async () => {
+    it(`return a version token for a put ${where}, with which a later put overwrites the value`, async () => {
       const written = await write(PUT, ...beside)
       const dot = entry()?.siblings[0]?.dot
       const token = readToken('k', written.token).observed.map(dotView)
@@ -86,13 +86,13 @@ describe('writes of clients', () => {
       assert.equal(entry()?.siblings.length, 1, 'the old value is still there')
     })
 
-    it(`answer a put over a set ${where} with a token that also names what it removed`, async () => {
+    it(`return a version token that lists the removed members when a put ${where} overwrites a set`, async () => {
       const added = await write(add('m'))
       const { token } = await write(PUT, ...beside)
       assert.deepEqual(readToken('k', token).gone.map(dotView), [added.dot])
     })
 
-    it(`answer a delete ${where} with a token that names it, what it removed and what is left`, async () => {
+    it(`return a version token for a delete ${where} that lists the delete, removed values and remaining values`, async () => {
       const { token } = await write(DELETE)
       const first = await write(PUT)
       const second = await write({ ...PUT, token })
@@ -105,7 +105,7 @@ describe('writes of clients', () => {
     })
   }
 
-  it('answer a plain put with the token of a read, and one beside a counter with what it replaced', async () => {
+  it('return the same token as a read for a lone put, and list the replaced value if batched with an increment', async () => {
     await write(PUT)
     const second = await write(PUT)
     assert.equal(second.token, entry()?.token)
@@ -113,7 +113,7 @@ describe('writes of clients', () => {
     assert.deepEqual(readToken('k', token).gone.map(dotView), [second.dot])
   })
 
-  it('answer a change of a set with a token that names it', async () => {
+  it('return a version token that identifies the change when a set member is removed', async () => {
     const added = await write(add('m'))
     const remove = { op: 'srem', key, member: utf8('m') } as const
     const { dot, token, ...rest } = await write(remove)
@@ -125,7 +125,7 @@ describe('writes of clients', () => {
     assert.deepEqual(Object.keys(await write(remove)), ['token', 'superseded'], 'nothing was there')
   })
 
-  it('set, add to and remove the values of a field', async () => {
+  it('can replace the value of a hash field, add a concurrent value to it, and delete it', async () => {
     for (const [operation, values] of [
       [HSET, 1],
       [{ ...HSET, beside: true }, 2],
@@ -137,7 +137,7 @@ describe('writes of clients', () => {
     }
   })
 
-  it('show the newest value of a field before the siblings that it has kept', async () => {
+  it('leave the concurrent values of a hash field ordered newest first', async () => {
     for (const text of ['a', 'b', 'c']) {
       await write({ ...HSET, value: utf8(text), beside: true })
       await time.pass(1_000)
@@ -146,14 +146,14 @@ describe('writes of clients', () => {
     assert.equal(siblings.map((one) => Buffer.from(one.value).toString()).join(''), 'cba')
   })
 
-  it('give a key an expiry, and take it away', async () => {
+  it('can set and remove the expiry of a key', async () => {
     await write(HSET, { op: 'expire', key, expiresAt: NOW + 500.5 })
     assert.equal(entry()?.siblings[0]?.expiresAt, NOW + 500)
     await write({ op: 'persist', key })
     assert.equal(entry()?.siblings[0]?.expiresAt, undefined)
   })
 
-  it('are refused together, with the number of the wrong one', async () => {
+  it('in a batch are all rejected if one is invalid, and the error gives its position', async () => {
     const nameless = { op: 'incr', key: utf8('') } as const
     await assert.rejects(write(PUT, nameless, COUNT), {
       code: 'EMPTY_KEY',
@@ -167,7 +167,7 @@ describe('writes of clients', () => {
     assert.equal(driver.dotCount, 0, 'a part was written')
   })
 
-  it('may be any number of puts and deletes at once, but only so many other changes', async () => {
+  it('in a batch may exceed 10,000 puts, but not 10,000 set additions', async () => {
     const many = <T>(make: (name: string) => T): T[] =>
       Array.from({ length: 10_001 }, (_, at) => make(String(at)))
     await batch(...many((name) => ({ ...PUT, key: utf8(name) })))
@@ -175,13 +175,13 @@ describe('writes of clients', () => {
     assert.equal(driver.map.keys, 10_001)
   })
 
-  it('refuse a token with a value of another key, whatever else is written', async () => {
+  it('are rejected with BAD_TOKEN if the token refers to a value of another key, also in a batch', async () => {
     await write({ ...PUT, key: utf8('other') })
     const token = encodeToken('k', driver.map.siblings('other'))
     await assert.rejects(write({ ...PUT, token }, COUNT), { code: 'BAD_TOKEN' })
   })
 
-  it('count with all their bytes in the queue, and only one alone may take several commits', async () => {
+  it('count their full size against the queue, and may span several commits only if not batched', async () => {
     const command = mock.method(driver, 'command')
     await write(HSET, { op: 'sadd', key: utf8('a set'), member: utf8('four') })
     await write(COUNT)
@@ -194,7 +194,7 @@ describe('writes of clients', () => {
     )
   })
 
-  it('warn of a clock that was set, if they have an expiry', async () => {
+  it('with an expiry return a warning after the wall clock has jumped', async () => {
     const expiring = { ...PUT, expiresAt: NOW + 2 * HOUR_MS }
     assert.ok(!('clockDoubt' in (await write(expiring))))
     time.setWallClock(NOW + HOUR_MS)
@@ -205,13 +205,13 @@ describe('writes of clients', () => {
     )
   })
 
-  it('are confirmed together, by the last one that changed something', async () => {
+  it('in a batch can all be awaited through the result of the last write that changed something', async () => {
     await write(PUT)
     const [, last] = await batch({ ...PUT, key: other }, PUT, { ...DELETE, key: utf8('absent') })
     assert.deepEqual(await awaited(last!), { dots: [2, 3], gone: [1] })
   })
 
-  it('to a set are confirmed together, and each has its own dot', async () => {
+  it('to a set in one batch each get their own dot, and waiting for one waits for all', async () => {
     const answers = await batch(add('a'), add('b'))
     assert.deepEqual(
       answers.map(({ dot }) => dot?.counter),
@@ -220,12 +220,12 @@ describe('writes of clients', () => {
     assert.deepEqual(await awaited(answers[0]!), { dots: [1, 2], gone: [] })
   })
 
-  it('that replace a set are confirmed when all members are gone', async () => {
+  it('that overwrite a set count as replicated only once all its members are removed', async () => {
     await batch(add('a'), add('b'))
     assert.deepEqual((await awaited(await write(PUT))).gone, [1, 2])
   })
 
-  it('to counters and hashes are refused with a wrong type', async () => {
+  it('to hash fields throw a TypeError if an argument has the wrong type', async () => {
     for (const [operation, message] of [
       [{ ...HSET, field: 'f' }, /^field must be a Uint8Array/],
       [{ op: 'hincr', key, field: 'f' }, /^field must be a Uint8Array/],

@@ -13,7 +13,7 @@ const shown = (...lines: string[]): string[] =>
     .slice(2)
 
 describe('help topics from the manual', () => {
-  it('have a marked section up to the next heading, and know where its links lead', () => {
+  it('extend from a help marker to the next heading, and list the pages that they link to', () => {
     const page =
       '# Page\n\nNo.\n\n## Set a TTL\n\n<!-- help: a, b -->\n\nSee [this](../reference/http.md#keys), [it](near.md), [that](../../README.md).\n\n### More\n\nNo.'
     assert.deepEqual(markedSections('guides/page.md', page), [
@@ -55,7 +55,7 @@ describe('help topics from the manual', () => {
     ])
   })
 
-  it('fail the build for what a terminal cannot show, and for a mark that no topic takes', () => {
+  it('fail the build on markup that a terminal cannot show, and on missing or unexpected help markers', () => {
     assert.throws(() => shown('<img src="a.png">'), /cannot show this: <img/)
     const manual = mkdtempSync(path.join(tmpdir(), 'hearsay-manual-'))
     try {

@@ -27,7 +27,7 @@ function anchorsOf(page: string): Set<string> {
   )
 }
 
-describe('pages', () => {
+describe('documentation pages', () => {
   const pages = ['README.md', 'CHANGELOG.md', ...filesOf('docs', '.md')]
 
   const { files: packed } = JSON.parse(read('package.json')) as { files: string[] }
@@ -35,7 +35,7 @@ describe('pages', () => {
     packed.some((entry) => file === entry || file.startsWith(`${entry}/`))
 
   for (const page of pages) {
-    it(`${page}: every link leads somewhere, also in the installed package`, () => {
+    it(`${page}: every link resolves, also in the installed package`, () => {
       // Not what only looks like a link, in code.
       const prose = read(page).replaceAll(/^```.*?^```$/gms, '')
       for (const [, target = ''] of prose.matchAll(/(?:\]\(|\bsrc(?:set)?=")([^)"\s]+)/g)) {
@@ -59,14 +59,14 @@ describe('pages', () => {
     assert.deepEqual(missing, [])
   })
 
-  it('name each function on the path of a write as its file does', () => {
+  it('name only functions that exist in the cited files when they describe the write path', () => {
     const rows = /^\| \d+ +\| `(?:\w+\.)?([#\w]+)` +\| `(src\/\S+)`/gm
     const steps = [...read('docs/internals/architecture.md').matchAll(rows)]
     assert.ok(steps.length > 10)
     for (const [, name, file] of steps) assert.ok(read(file!).includes(name!), `${name} in ${file}`)
   })
 
-  it('there is an entry for every rule that the code cites', () => {
+  it('have an entry for every rule that the code cites', () => {
     const entries = new Set(
       ['protocol', 'data-types', 'expiry', 'order'].flatMap((page) => [
         ...anchorsOf(`docs/internals/${page}.md`),
@@ -100,7 +100,7 @@ describe('pages', () => {
     )
   })
 
-  it('with the rules are named in every source file that cites one', () => {
+  it('that define the rules are referenced by every source file that cites a rule', () => {
     const isCiting = /\b(?:R(?:1[0-7]|[1-9])|O(?:1[01]|[1-9])|K(?:10|[1-9])|E(?:1[0-5]|[1-9]))\b/
     const isNaming = /docs\/internals\/(?:protocol|data-types|expiry|order|maps)\.md/
     assert.deepEqual(
@@ -124,7 +124,7 @@ describe('pages', () => {
     }
   })
 
-  it('show only the commands and flags that the help shows, except for upgrades', () => {
+  it('mention only commands and flags that --help lists, except on the upgrade page', () => {
     const root = program()
     const help = root.createHelp()
     const unlisted: string[] = []
@@ -148,7 +148,7 @@ describe('pages', () => {
     assert.deepEqual(unlisted, [])
   })
 
-  it('exist under each path that the source code and the configuration name', () => {
+  it('exist at every path that the source code and the configuration refer to', () => {
     const files = [
       ...filesOf('src', '.ts'),
       ...['.yaml', '.service'].flatMap((ending) => filesOf('config', ending)),
@@ -164,7 +164,7 @@ describe('pages', () => {
     assert.deepEqual(missing, [])
   })
 
-  it('README.md leads to every page', () => {
+  it('are all reachable from README.md', () => {
     const readme = read('README.md')
     // These only point to the new places of two pages.
     const redirects = ['docs/redis.md', 'docs/store.md']

@@ -27,7 +27,7 @@ describe('import: CSV', () => {
     "Excel's own line": 'sep=;\r\nKey;Value\r\ncolor;blue\r\n"a, b";" say ""hi"""\r\n',
   }
   for (const [name, text] of Object.entries(same)) {
-    it(`reads one with ${name}`, () => assert.deepEqual(pairs(text), expected))
+    it(`reads a file with ${name}`, () => assert.deepEqual(pairs(text), expected))
   }
 
   it("detects CSV by Excel's sep= line", async () => {
@@ -44,7 +44,7 @@ describe('import: CSV', () => {
     assert.equal(await warningOf('a\t"two\nlines"\nb\t27"\n'), undefined)
   })
 
-  it('reports an unusable column, and the line of a surplus cell', () => {
+  it('rejects an unknown column, a missing header, and a row with too many cells', () => {
     assert.throws(() => pairs('key,value,Remarks\na,b,c\n'), /the CSV column "Remarks" is neither/)
     assert.throws(() => pairs('key,value,\na,b,\na,b,c\n'), { line: 3, message: /^3 columns/ })
     assert.throws(() => pairs('color,blue\n'), /first line does not name the columns/)
@@ -159,7 +159,7 @@ describe('import: a catalogue in CSV', () => {
     ['a,b,b\n1,2,3\n', 'a', 1, /^two columns are called "b"$/],
   ]
   for (const [text, key, line, message] of refused) {
-    it(`says ${message.source}`, async () => {
+    it(`fails with the message ${message.source}`, async () => {
       const found = await refusalOf(text, key === undefined ? {} : { key })
       assert.match(found.message, message)
       assert.equal(found.line, line)

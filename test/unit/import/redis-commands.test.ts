@@ -224,7 +224,7 @@ describe('import: Redis commands', () => {
     assert.deepEqual(lines, [3, 4, 5])
   })
 
-  it('counts lines in RESP, and reads it compressed and with timestamp annotations', async () => {
+  it('reads gzipped RESP with timestamp annotations, and reports the line number of each key', async () => {
     const bytes = Buffer.concat([
       Buffer.from('#TS:1700000000\r\n'),
       inProtocol(['SELECT 0']),
@@ -260,7 +260,7 @@ describe('import: Redis commands', () => {
     }
   })
 
-  it('carries the TTL of a hash over to the daemon', async () => {
+  it('imports the TTL of a hash', async () => {
     const file = pieces(Buffer.from(`HSET h f 1\nPEXPIREAT h ${far}`), 100)
     const ends = []
     for await (const { key } of (await readKeys(file, new LeftOut())).keys) {

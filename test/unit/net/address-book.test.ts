@@ -37,7 +37,7 @@ describe('address book', () => {
 
   afterEach(() => rm(directory, { recursive: true }))
 
-  it('lists verified addresses first and reported ones next, each newest first', async () => {
+  it('lists verified addresses before those learned from peers, each newest first', async () => {
     const book = await AddressBook.open(undefined, log)
     book.markSeen('p', [at(1)], [at(7), at(8)])
     book.markSeen('p', [at(2)])
@@ -70,7 +70,7 @@ describe('address book', () => {
     assert.equal(addresses.length, BOOK_ADDRESSES_PER_PEER_MAX)
   })
 
-  it('is bounded: a connected peer evicts the least recently seen, and a reported peer evicts none', async () => {
+  it('when full, evicts the least recently seen peer for a connected one, but not for a reported one', async () => {
     const book = await AddressBook.open(undefined, log)
     for (let i = 0; i < BOOK_PEERS_MAX; i++) book.markSeen(`p${i}`, [at(1)])
     assert.equal(book.addReported('rumour', [at(1)]), false)
@@ -82,7 +82,7 @@ describe('address book', () => {
     assert.ok(book.get('p0') !== undefined && book.get('met') !== undefined)
   })
 
-  it('expires a peer that is not seen again, and one that was only reported in half the time', async () => {
+  it('expires an unseen peer, in half the time if it is known only from other peers', async () => {
     const book = await AddressBook.open(undefined, log)
     const now = performance.now()
     for (const peer of ['linked', 'met']) book.markSeen(peer, [at(1)])
@@ -171,7 +171,7 @@ describe('address book', () => {
     assert.deepEqual(names(book), ['p'])
   })
 
-  it('remembers the ports of a bounded number of the most recent addresses', async () => {
+  it('remembers the last used port for a bounded number of recent addresses', async () => {
     const book = await AddressBook.open(undefined, log)
     for (let port = 1; port <= 100; port++) book.rememberPort(`address ${port}`, port)
     book.rememberPort('address 100', 7)
@@ -186,7 +186,7 @@ describe('address book', () => {
     )
   })
 
-  it('expires no peer because this machine was off, or its clock jumped', async () => {
+  it('does not expire peers because of local downtime or a clock jump', async () => {
     const book = await AddressBook.open(file, log)
     book.markSeen('p', [at(1)])
     await book.close()
@@ -251,7 +251,7 @@ describe('address book', () => {
       }
     })
 
-    it('keeps a reported peer for a week', async () => {
+    it('keeps a peer that it only heard of from others for a week', async () => {
       const book = await AddressBook.open(undefined, log)
       book.addReported('p', [at(1)])
       book.expire(performance.now() + 7 * 24 * HOUR_MS, () => false)

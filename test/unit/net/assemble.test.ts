@@ -237,7 +237,7 @@ describe('the components of a transport', () => {
     ])
   })
 
-  it('do not dial a peer for ten minutes after it reports that it has enough links', async () => {
+  it('do not dial a peer for ten minutes after that peer reports having enough links', async () => {
     await start()
     const b = await link(B)
     await hear(b, { leaving: true })

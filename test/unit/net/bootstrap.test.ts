@@ -66,7 +66,7 @@ describe('a bootstrap host name', () => {
     assert.deepEqual(world.listed, [at('10.0.0.1')])
   })
 
-  it('keeps its addresses while DNS fails, and counts as unanswered meanwhile', async () => {
+  it('keeps its addresses while DNS fails, and is reported as unanswered during that time', async () => {
     const { bootstrap, world } = await begin([NAME], ['10.0.0.1'])
     bootstrap.recordSuccess(at('10.0.0.1'), 'a')
     world.hosts = []

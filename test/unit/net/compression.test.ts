@@ -77,7 +77,7 @@ describe('compression on a link', () => {
     })
   }
 
-  it('adds one byte to the first acknowledgement, and none to later ones', async () => {
+  it('adds one byte to the first acknowledgement on a link, and none to later ones', async () => {
     const idleBytes = async (isOn: boolean): Promise<number> => {
       const { sender, arrived } = await linked({ sends: isOn, receives: isOn })
       for (let i = 0; i < 5; i++) assert.ok(await sender.link.ping(1_000))

@@ -45,7 +45,7 @@ describe('dial records', () => {
     assert.deepEqual([failure?.address, failure?.peer], [ADDRESS, undefined])
   })
 
-  it('keep 2048 failures, and count a repeated one as new', () => {
+  it('keep the last 2048 failures, and treat a repeated failure as the newest', () => {
     const dialFailures = new DialFailures([], () => true)
     for (let count = 0; count < 2048; count++) dialFailures.recordRefusal(`p${count}`, 'no')
     for (const peer of ['p0', 'new']) dialFailures.recordPruned(peer)

@@ -161,7 +161,7 @@ describe('the dial loop', () => {
       })
     }
 
-    it('dials no more addresses than links are missing', async () => {
+    it('dials only as many addresses as it needs to reach the target number of links', async () => {
       answer = hang
       linked.add('other')
       start([at(1), at(2), at(3)], { linksWanted: 3 })
@@ -204,7 +204,7 @@ describe('the dial loop', () => {
       })
     }
 
-    it('still dials the bootstrap address of a removed member, unless it names the peer', async () => {
+    it("still dials a removed member's bootstrap address, unless the address contains its peer id", async () => {
       know(P)
       excluded.add(P)
       start([at(1), `${at(2)}/p2p/${P}`], {}, { roster })
@@ -335,7 +335,7 @@ describe('the dial loop', () => {
   describe('with enough links', () => {
     const ringOf = (all: string[]): string[] => [...ringNeighbours('self', all)].sort()
 
-    it('dials only its neighbours on the ring', async () => {
+    it('dials only its neighbours on the hash ring', async () => {
       answer = accept
       know(...peers(12))
       start([at(2)], { linksWanted: 0 })
@@ -364,7 +364,7 @@ describe('the dial loop', () => {
       assert.deepEqual(await dialsWithin(300), [{ ms: 300, peer: P, addresses }])
     })
 
-    it('forgets one after ten minutes', async () => {
+    it('forgets a discovered peer after ten minutes', async () => {
       const tuning = { dialBackoffMinMs: 160_000, dialBackoffMaxMs: 160_000 }
       start([], tuning).onPeerDiscovered(P, [at(1)])
       assert.deepEqual(
@@ -373,7 +373,7 @@ describe('the dial loop', () => {
       )
     })
 
-    it('remembers the first 64', async () => {
+    it('remembers only the first 64 discovered peers', async () => {
       const dialler = start()
       for (const peer of peers(66)) dialler.onPeerDiscovered(peer, [at(1)])
       assert.deepEqual(await peersWithin(300), peers(64).sort())

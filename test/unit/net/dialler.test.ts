@@ -177,7 +177,7 @@ describe('dial loop', () => {
     }
   })
 
-  it('dials no bootstrap address if there are enough links, except to probe', async () => {
+  it('dials a bootstrap address only as a periodic probe once it has enough links', async () => {
     for (const peer of peers(TUNING_DEFAULTS.linksWanted)) linked.add(peer)
     const id = peerIdFromPrivateKey(await generateKeyPair('Ed25519')).toString()
     start([`/ip4/10.0.0.1/tcp/1/p2p/${id}`], { exploreIntervalMs: 40 })

@@ -32,7 +32,7 @@ function payload(key: PrivateKey, text: string): RPC.Message {
 
 const rpc = (...messages: RPC.Message[]): RPC => ({ subscriptions: [], messages })
 
-describe('payloads received directly from their author', function () {
+describe('gossip messages received directly from their publisher', function () {
   this.timeout(60_000)
   const net = useLibp2p()
 
@@ -54,7 +54,7 @@ describe('payloads received directly from their author', function () {
   const has = (peer: FleetPeer, text: string): boolean =>
     peer.gossip.some(({ bytes }) => decode(bytes) === text)
 
-  it('are authenticated by the connection, and others only by their signature', async () => {
+  it('are authenticated by the connection, whereas relayed ones need a valid signature', async () => {
     const { b, raw, key } = await receiverAndAuthor()
     const gossipsub = internalsOf(raw)
     const send = (message: RPC.Message): boolean => gossipsub.sendRpc(b.self, rpc(message))
@@ -132,7 +132,7 @@ describe('payloads received directly from their author', function () {
   })
 })
 
-describe("a stream with its author's own payloads", () => {
+describe('a gossip stream that carries messages published by the sending peer', () => {
   it('preserves all other frames, however it is chunked', async () => {
     const [key, other] = [await generateKeyPair('Ed25519'), await generateKeyPair('Ed25519')]
     const author = peerIdFromPrivateKey(key)
@@ -178,7 +178,7 @@ describe("a stream with its author's own payloads", () => {
     }
   })
 
-  describe('that arrive in packets', () => {
+  describe('when messages are split across packets', () => {
     const author = peerIdFromString(peerId(1))
     const own = (data: Uint8Array = encode('x')): RPC.Message => ({
       from: author.toMultihash().bytes,

@@ -45,7 +45,7 @@ for (const role of ROLES) {
       return second
     }
 
-    it('is told to exit if it started later, and has five seconds to read that', async () => {
+    it('is told to exit if it started later, and gets five seconds to read the notice', async () => {
       const { line } = await net.link(EARLIER)
       const copy = net.connect(LATER)
       await net.peerOpens(copy)
@@ -60,7 +60,7 @@ for (const role of ROLES) {
       assert.deepEqual(net.fates(), ['linked', COPY])
     })
 
-    it('does not get the link while it is told to exit, even if the first process loses it', async () => {
+    it('gets no link while it is being told to exit, even if the first process disconnects', async () => {
       const { ours } = await net.link(EARLIER)
       const copy = net.connect(LATER)
       await net.peerOpens(copy)
@@ -94,7 +94,7 @@ for (const role of ROLES) {
       assert.deepEqual([net.fates(), net.log], [[RESTARTED, 'linked'], []])
     })
 
-    it('is not disconnected together with the first one', async () => {
+    it('stays connected when the first process is disconnected', async () => {
       await restart()
       net.links.hangUp('b', 'no gossip')
       await turns()
@@ -115,7 +115,7 @@ for (const role of ROLES) {
       time.assertNoTimers()
     })
 
-    it('is not suspected for a connection with the same nonce, or with none', async () => {
+    it('is not detected from a connection that has the same nonce, or no nonce', async () => {
       await net.link()
       for (const nonce of [EARLIER, EARLIER, undefined]) net.connect(nonce)
       await turns()
@@ -126,7 +126,7 @@ for (const role of ROLES) {
       [1_023, 1],
       [1_024, 0],
     ] as const) {
-      it(`is ${warnings ? 'noticed' : 'forgotten'} if ${others} handshakes lie between its own and its connection`, async () => {
+      it(`is ${warnings ? 'noticed' : 'forgotten'} if ${others} other handshakes finish before its connection opens`, async () => {
         const address = '/ip4/10.0.0.2/tcp/2'
         // An earlier attempt from the same address, and a connection that has opened, take no room.
         for (const peer of ['b', 'old']) net.links.onHandshakeDone(peer, address, LATER)

@@ -47,7 +47,7 @@ function* cutAt(bytes: Uint8Array, steps: readonly number[]): Generator<Uint8Arr
 }
 
 describe('frames', () => {
-  it('deliver every message in order within its lane, however the bytes are chunked', () => {
+  it('deliver every message in order within its priority lane, however the bytes are chunked', () => {
     fc.assert(
       fc.property(
         messages,
@@ -182,7 +182,7 @@ describe('send queue', () => {
     )
   })
 
-  it('keeps a reserve that only control messages may fill', () => {
+  it('reserves capacity that only control messages may use', () => {
     const queue = new SendQueue()
     /** Each message costs 128 bytes more than it has. */
     const costing = (bytes: number): Uint8Array => Buffer.allocUnsafe(bytes - 128)

@@ -38,7 +38,7 @@ class Line {
   }
 }
 
-describe('the gossip window of a link', () => {
+describe('gossip flow control on a link', () => {
   let clock: FakeTimers.Clock
   beforeEach(() => {
     clock = FakeTimers.install({
@@ -70,7 +70,7 @@ describe('the gossip window of a link', () => {
     assert.ok(line.pings < 60, `${line.pings} pings`)
   })
 
-  it('queues only seconds of data on a slow link, requests a pull, and resumes when writes slow down', async () => {
+  it('queues only seconds of data on a slow link, falls back to a pull, and resumes as writes slow', async () => {
     const line = new Line(8_000, 100)
     await offerFor(line, 60, 20_000)
     const lateMs = Math.max(

@@ -40,7 +40,7 @@ describe('leaves on the network', () => {
   }
 
   for (const listen of ['/ip4/127.0.0.1/tcp/0', '/ip4/127.0.0.1/tcp/0/ws']) {
-    it(`links a reader of default at ${listen}, and excludes it from member-only protocols`, async () => {
+    it(`connects a read-only leaf at ${listen}, and excludes it from member-only protocols`, async () => {
       const member = await fleet().member(undefined, { listen: [listen] })
       const leaf = await fleet().leaf(await fleet().listLeaf({ default: 'read' }))
       const reader = await Noted.start(leaf.network, 'default')
@@ -59,7 +59,7 @@ describe('leaves on the network', () => {
     })
   }
 
-  it("forwards gossip once with its author, and never a reader's", async () => {
+  it('forwards gossip once with its original author, but never gossip from a read-only leaf', async () => {
     const [a, b] = (await twoMembers()) as [Member, Member]
     const writer = await leafAt(a, { m: 'write' })
     const near = await leafAt(a, { m: 'read', default: 'read' })
@@ -84,7 +84,7 @@ describe('leaves on the network', () => {
     assert.deepEqual(onWriter.gossip, [])
   })
 
-  it('opens a channel when both ends have the map, and closes it independently', async () => {
+  it("opens a map's channel when both ends hold the map, and closes it independently of others", async () => {
     const member = await fleet().member()
     const leaf = await leafAt(member, { m: 'write', default: 'read' })
     const main = await Noted.start(leaf.network, 'default')
@@ -106,7 +106,7 @@ describe('leaves on the network', () => {
     assert.deepEqual([onLeaf.ups, main.ups], [2, 1])
   })
 
-  it('schedules the maps of two members fairly', async () => {
+  it('shares the link between two members fairly among their maps', async () => {
     const [a, b] = (await twoMembers()) as [Member, Member]
     const start = (map: string) => Promise.all([a, b].map((one) => Noted.start(one.network, map)))
     const [[large, largeOnB], [small, smallOnB]] = [await start('large'), await start('small')]
@@ -159,7 +159,7 @@ describe('leaves on the network', () => {
       assert.deepEqual([member.network.leaves(), leaf.machine.roster.size], [[], 0])
     })
 
-    it('needs the fingerprint key', async () => {
+    it('rejects a leaf that has the wrong fingerprint key', async () => {
       await fleet().member()
       const more = { fingerprintKey: new Uint8Array(32) }
       await fails(await fleet().leaf(await fleet().listLeaf(), [], more), /accepts no leaves/)
@@ -176,7 +176,7 @@ describe('leaves on the network', () => {
   })
 
   describe('the single link to a member (L4)', () => {
-    it('learns of a new member, and fails over to it when its own is gone', async () => {
+    it('discovers a new member, and fails over to it when the current member is gone', async () => {
       const a = await fleet().member()
       const leaf = await fleet().leaf(await fleet().listLeaf())
       await until('the link', () => memberOf(leaf) === a.peer)
@@ -188,7 +188,7 @@ describe('leaves on the network', () => {
       await fails(leaf, /nothing listens there/)
     })
 
-    it('leaves an impaired member only for a less impaired one', async () => {
+    it('switches away from a degraded member only if another member is healthier', async () => {
       const members = await twoMembers({ tuning: { pingAfterMs: 600 } })
       const leaf = await fleet().leaf(await fleet().listLeaf({ default: 'read' }))
       const reader = await Noted.start(leaf.network, 'default')
@@ -233,7 +233,7 @@ describe('leaves on the network', () => {
 
   describe('two processes with one identity (L11)', () => {
     for (const first of ['older', 'younger'] as const) {
-      it(`stops the younger one if the ${first} one has connected first`, async () => {
+      it(`stops the process that started later if the ${first} one has connected first`, async () => {
         const member = await fleet().member()
         const machine = await fleet().listLeaf()
         const stopped: string[] = []

@@ -77,7 +77,7 @@ describe('libp2p transport: admission', () => {
     })
   }
 
-  it('peers whose lists share a secret can connect, whichever dials', async () => {
+  it('connects two peers that share at least one secret, whichever dials', async () => {
     const lists: [Uint8Array[], Uint8Array[]][] = [
       [
         [OLD, NEW],

@@ -61,7 +61,7 @@ describe('libp2p transport', () => {
       assert.deepEqual(a.transport.addresses(), [`${announce[0]}/p2p/${a.self}`])
     })
 
-    it('lists first the address in the network that the peer connected from', async () => {
+    it('advertises first the address in the subnet that the peer connected from', async () => {
       const nowhere = Array.from({ length: 12 }, (_, i) => `/ip4/127.0.1.${i + 1}/tcp/9`)
       const listen = [`/ip4/127.0.0.1/tcp/${await freePort()}`]
       const a = await net.fleetPeer('a')

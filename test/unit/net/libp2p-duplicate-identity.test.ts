@@ -15,7 +15,7 @@ function codes({ messages }: TestPeer): string[] {
   })
 }
 
-describe('a duplicate of a peer over libp2p', function () {
+describe('a second process with the same peer id over libp2p', function () {
   this.timeout(60_000)
   const net = useLibp2p()
 
@@ -52,7 +52,7 @@ describe('a duplicate of a peer over libp2p', function () {
       await net.gossipFlows(a, original)
     })
 
-    it(`yields to the original peer, if the daemon between them ${role}`, async () => {
+    it(`loses its link when the original connects, if the daemon between them ${role}`, async () => {
       const [name, a, original] = await pair(leads)
       const copy = await net.world.peer(name, ANY_PORT)
       await copy.transport.connect(a.address)

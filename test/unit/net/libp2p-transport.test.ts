@@ -55,7 +55,7 @@ describe('a transport without sockets', () => {
     return transport
   }
 
-  it('is started once, and not after it was closed', async () => {
+  it('can be started only once, and not after it was closed', async () => {
     const [running, closed] = [await start(), await create()]
     await closed.close()
     for (const transport of [running, closed])
@@ -166,7 +166,7 @@ describe('a transport on loopback', () => {
     )
   })
 
-  it('redials a disconnected peer automatically again after an operator has connected it', async () => {
+  it('resumes automatic redialling of a disconnected peer after a manual connect', async () => {
     const [a, b] = [await net.fleetPeer('a', { listen: [] }), await net.fleetPeer('b')]
     a.transport.disconnect(b.self, 'enough', HOUR_MS)
     await a.transport.connect(b.address)
@@ -250,7 +250,7 @@ describe('a transport on loopback', () => {
     assert.deepEqual(b.transport.labelsOf(a.self), secrets.map(labelOf))
   })
 
-  it('uses the given nonce to decide which of two duplicates started later', async () => {
+  it('uses the nonce to decide which of two processes with one peer id started later', async () => {
     const listen = ['/ip4/127.0.0.1/tcp/0']
     const first = await net.fleetPeer('a', { listen, nonce: Uint8Array.of(2) })
     const second = await net.fleetPeer('a', { listen, nonce: Uint8Array.of(1) })

@@ -14,7 +14,7 @@ function stall(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
 }
 
-describe('a stall-aware timeout', () => {
+describe('a timeout that allows for event loop stalls', () => {
   it('does not fire early', async () => {
     const begun = performance.now()
     await new Promise<void>((resolve) => awakeTimeout(60, resolve))
@@ -30,7 +30,7 @@ describe('a stall-aware timeout', () => {
     assert.equal(expired, false)
   })
 
-  it('fires after data that arrived during a stall is read, unlike a plain timer', async () => {
+  it('fires only after I/O that arrived during a stall has been read, unlike a plain timer', async () => {
     const order: string[] = []
     const server = createServer((socket) => socket.end('answer')).listen(0, '127.0.0.1')
     await once(server, 'listening')
@@ -62,7 +62,7 @@ describe('a stall-aware timeout', () => {
   })
 })
 
-describe('a stall-aware signal', () => {
+describe('a timeout signal that allows for event loop stalls', () => {
   const time = useTimeAndChance()
 
   for (const [lateMs, leftMs] of [

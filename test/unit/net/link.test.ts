@@ -176,7 +176,7 @@ describe('a link', () => {
       })
     }
 
-    it('reports down at once on a graceful close, and completes it when the peer has read everything', async () => {
+    it('is reported down at once on a graceful close, and closes fully once the peer has read all data', async () => {
       link.send('control', Buffer.from('why'))
       link.closeGracefully('enough', 1_000, () => events.push('left'))
       assert.ok(!link.hasJustQueued)

@@ -107,12 +107,12 @@ describe('links', () => {
     })
   }
 
-  describe('of the leader', () => {
+  describe('on the side that initiates them (the leader)', () => {
     beforeEach(() => {
       net = new MemoryLinks('leader')
     })
 
-    it('are tried six times with exponential backoff, and a new connection then has one link', async () => {
+    it('are attempted six times with exponential backoff, and a new connection then gets one link', async () => {
       const begun = performance.now()
       const tried: number[] = []
       const line = new MemoryConnection()
@@ -166,7 +166,7 @@ describe('links', () => {
       assert.deepEqual(net.fates(), ['linked', 'open'])
     })
 
-    it('stay on their connection, and close others that open within five seconds', async () => {
+    it('stay on their connection, and close duplicate connections that open within five seconds', async () => {
       await net.link()
       for (const pauseMs of [0, 4_000]) {
         await time.pass(pauseMs)
@@ -202,7 +202,7 @@ describe('links', () => {
     })
   })
 
-  describe('of the follower', () => {
+  describe('on the side that accepts them (the follower)', () => {
     beforeEach(() => {
       net = new MemoryLinks('follower')
     })
@@ -217,7 +217,7 @@ describe('links', () => {
       assert.deepEqual(net.events, ['down: the peer connected again', 'up'])
     })
 
-    it('time out if the leader opens none, counted from the latest connection', async () => {
+    it('time out if the leader opens no stream, measured from the latest connection', async () => {
       net.connect()
       await time.pass(1_000)
       net.connect()
@@ -227,7 +227,7 @@ describe('links', () => {
       assert.deepEqual(net.fates(), Array(2).fill('the peer opened no link'))
     })
 
-    it('time out if the leader does not reopen a lost one', async () => {
+    it('time out if the leader does not reopen a lost link', async () => {
       const { line } = await net.link()
       await reset(line)
       await time.pass(FOLLOWER_WAITS_MS)

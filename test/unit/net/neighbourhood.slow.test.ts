@@ -211,7 +211,7 @@ describe('the overlay network', () => {
     assert.deepEqual(model.islands(), [60])
   })
 
-  it('has as its ring the next two peers on either side, in the order of their hashes', () => {
+  it('picks as ring neighbours the two nearest peers on each side, in hash order', () => {
     const hash = (peer: string): Buffer =>
       createHash('sha256').update(`hearsay ring\0${peer}`).digest()
     const names = Array.from({ length: 12 }, (_, i) => `on the ring ${i}`)
@@ -245,7 +245,7 @@ describe('the overlay network', () => {
     const given = (links: ReturnType<typeof views>) =>
       selectLinksToPrune('self', links, bounds, now, seeded(1))
 
-    it('happens only above the maximum, two at a time, and never on the ring', () => {
+    it('closes links only above the maximum, two at a time, and never those to ring neighbours', () => {
       assert.deepEqual(given(views(MAX)), [])
       assert.equal(given(views(MAX + 1)).length, 2)
       const ring = ringNeighbours(

@@ -26,7 +26,7 @@ interface Internals {
 const [AUTHOR, BETWEEN, EXCLUDED] = [peerId(1), peerId(2), peerId(3)]
 const DATA = Uint8Array.of(1, 2, 3)
 
-describe('a payload', () => {
+describe('a gossip message', () => {
   let node: Node
   let pubsub: GossipService & Internals
   let gossip: Gossip
@@ -142,7 +142,7 @@ describe('a payload', () => {
     )
   })
 
-  it("decides whether its author's next payload bypasses gossipsub, and whether duplicates are declined", () => {
+  it("determines by its handler's result the gossipsub bypass and the IDONTWANT threshold", () => {
     const steps = [
       ['ignore', BETWEEN, [], Infinity],
       ['ignore', AUTHOR, [AUTHOR], Infinity],

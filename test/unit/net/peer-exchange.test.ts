@@ -218,7 +218,7 @@ describe('an incoming peer-exchange message', () => {
     )
   })
 
-  it('has its loss reports forwarded one hop, unless the receiver knows better', async () => {
+  it('has its reports of lost peers forwarded one hop, unless newer information contradicts them', async () => {
     await hear(A, { lost: [X, B], lostElsewhere: [Y] })
     assert.deepEqual(exchange.legacy.reports().lost, new Set([X, B, Y]))
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [X] })
@@ -226,7 +226,7 @@ describe('an incoming peer-exchange message', () => {
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [] })
   })
 
-  it("clears the receiver's own loss report, unless it arrived before the loss", async () => {
+  it('clears the local report that a peer is lost, unless it arrived before the loss', async () => {
     await hear(B, { peers: [entry(X)] })
     await time.pass(1)
     exchange.linkDown(X, true)
@@ -235,7 +235,7 @@ describe('an incoming peer-exchange message', () => {
     assert.deepEqual(await lossesReported(), { lost: [], lostElsewhere: [] })
   })
 
-  it('with a goodbye counts, even if the link ends before it is read', async () => {
+  it('that announces a departure is processed, even if the link ends before it is read', async () => {
     book.markSeen(X, [FAR])
     exchange.linkDown(X, true)
     await hear(X, { leaving: true })
@@ -245,7 +245,7 @@ describe('an incoming peer-exchange message', () => {
     )
   })
 
-  it('is answered with changes only, if both keep a member list', async () => {
+  it('is answered with only the changes if both peers keep a member list', async () => {
     const reported: string[][] = []
     const stream = Object.assign(new EventTarget(), {
       writeStatus: 'writable',

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { SeenCache } from '../../../src/net/libp2p/patches/seen-cache.ts'
 
-describe('the cache of seen payloads', () => {
+describe('the gossip deduplication cache', () => {
   it('keeps each entry for its TTL from its first arrival, or until it is cleared', () => {
     let now = 0
     const cache = new SeenCache<string>(100, () => now)

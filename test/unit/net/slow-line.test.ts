@@ -53,7 +53,7 @@ describe('a link on a slow network', () => {
     return { line, near, far, back, when }
   }
 
-  it('drops the gossip of channels instead of queueing it for minutes', async () => {
+  it('drops per-map gossip instead of queueing it for minutes', async () => {
     const line = new MemoryConnection()
     const ends = await line.peerOpens()
     line.throttle(64 * KBIT, 20)

@@ -59,7 +59,7 @@ describe('a Redis connection', () => {
     assert.match(await client.say('CLIENT INFO'), / name= .* db=0 .* resp=2 /)
   })
 
-  it('survives the stall timeout once a slow client has caught up', async () => {
+  it('is not closed by the stall timeout once a slow client has caught up', async () => {
     const { socket } = await world.start({}, { stallMs: 300 })
     const [slow, silent] = [world.client(socket), world.client(socket)]
     await slow.ask('SET', 'a', 'x'.repeat(1_000_000))

@@ -115,7 +115,7 @@ describe('Pub/Sub messages between daemons', () => {
     }
   })
 
-  it('start with an empty subscriber list, to clear stale counts from before a crash', async () => {
+  it('begin with an announcement of no subscribers, which clears stale counts from before a crash', async () => {
     const sent: Uint8Array[] = []
     const messages = new FleetMessages({ ...nobody, send: (bytes) => sent.push(bytes) })
     const other = new FleetMessages({ ...nobody, send: () => undefined })

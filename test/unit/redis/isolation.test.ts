@@ -77,7 +77,7 @@ describe('a command that takes several commits', () => {
     assert.equal(await redis.client().say('EXISTS x; GET y'), ':0; "1"')
   })
 
-  it('does not block other keys, except for a client that is already waiting for it', async () => {
+  it('does not block commands on other keys, unless their client is already blocked by it', async () => {
     await redis.client().say(`SADD x ${names('x')}`)
     const waiting = 'SADD y a; MULTI; INCR n; EXEC'
     const replies = await end(await begin('RENAME x y', waiting, 'INCR n'))
@@ -106,7 +106,7 @@ describe('a command that takes several commits', () => {
     ['RPUSH x old', `RPUSH x ${names('e')}`],
     ['ZADD x 0 old', `ZADD x ${names('1 m')}`],
   ] as const) {
-    it(`is not used for elements given in the request, so a TTL cannot expire midway: ${add}`, async () => {
+    it(`is never needed to add the elements of one request, so a TTL cannot expire midway: ${add}`, async () => {
       const client = redis.client()
       await client.say(`${add}; PEXPIRE x 100`)
       redis.holdDisk()

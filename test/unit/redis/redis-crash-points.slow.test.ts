@@ -160,7 +160,7 @@ for (const [format, cases] of [
       })
     }
 
-    it('a result that replaces its input does not expire with it', async () => {
+    it('SUNIONSTORE onto its own source key does not keep the TTL of the source', async () => {
       const client = redis.client()
       await client.say(`${set('a')}; EXPIRE a 100; SUNIONSTORE a a`)
       redis.clock.setSystemTime(Date.now() + 1_000_000)
@@ -208,13 +208,13 @@ describe('Redis: a large RENAME that is repeated after a crash', () => {
     assert.equal(await say('DEL a; SADD a x; RENAME a b; SMEMBERS b'), ':1; :1; +OK; *["x"]')
   })
 
-  it('replaces the destination if that was recreated', async () => {
+  it('replaces the destination if the destination was recreated', async () => {
     await say(set('a'))
     await crashInRename('SCARD')
     assert.equal(await say('DEL b; SADD b x; RENAME a b; SISMEMBER b x'), ':1; :1; +OK; :0')
   })
 
-  it('leaves no trace of the source if that is deleted instead', async () => {
+  it('leaves no trace of the source key if the client deletes it instead of retrying', async () => {
     await say(set('a'))
     await crashInRename('SCARD')
     assert.equal(await say('DEL a; KEYS *; DBSIZE'), ':1; *["b"]; :1')

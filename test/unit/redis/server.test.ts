@@ -355,7 +355,7 @@ describe('the Redis server', () => {
     }
   })
 
-  it('does not pass the TTL of an expired key to its successor', async () => {
+  it('does not keep the TTL of an expired key when the key is written again', async () => {
     const { socket } = await world.start()
     const client = world.client(socket)
     for (const [begin, write, answer] of [

@@ -36,7 +36,7 @@ describe('Redis: a command within the limit of a transaction', () => {
     })
   }
 
-  it('takes several commits where MULTI would reject it, for its size or for memory', async () => {
+  it('is split into several commits if it is too large for MULTI or for the free memory', async () => {
     const client = redis.client()
     const isSplit = async (command: string): Promise<boolean> => {
       assert.match(await client.say(`MULTI; ${command}; EXEC`), /; -/)

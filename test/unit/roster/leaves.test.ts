@@ -63,7 +63,7 @@ describe('leaves, grants and maps in the roster', function () {
     }
   })
 
-  it('L1: a leaf receives the acknowledgements of members, sends none, and no removal waits for it', async () => {
+  it('L1: a leaf receives acknowledgements from members but sends none, and no removal waits for a leaf', async () => {
     await first.confirm()
     const [shop, other] = [await first.add('shop', LEAF), await first.add('other', LEAF)]
     assert.notEqual(shop.roster.receiptOf(first.peer), undefined)
@@ -95,7 +95,7 @@ describe('leaves, grants and maps in the roster', function () {
     await assert.rejects(first.ticket('hub', LEAF), /hub is a member/)
   })
 
-  it('grants by name and by prefix, also to later leaves, and reports what remains after an undo', async () => {
+  it('applies grants by exact name or prefix, also to leaves added later, and reports the access left after a revocation', async () => {
     const [one, other] = [await first.add('shop-1', LEAF), await first.add('kiosk', LEAF)]
     await create(first, 'orders')
     const exact = { pattern: 'shop-1', map: 'orders', access: 'write' } as const
@@ -122,7 +122,7 @@ describe('leaves, grants and maps in the roster', function () {
     assert.deepEqual(accessOf(first, shop), {})
   })
 
-  it('undoes only the grants that the signer has seen', async () => {
+  it('revokes only the grants that the signing admin has seen, not concurrent ones', async () => {
     const [shop, second] = [await first.add('shop', LEAF), await first.add('second')]
     const request = { pattern: 'shop', map: 'default', access: 'read' } as const
     await second.ticket('apart')
@@ -146,7 +146,7 @@ describe('leaves, grants and maps in the roster', function () {
     assert.throws(() => planResyncMap(first.roster, 'pump'), { code: 'NO_SUCH_MAP' })
   })
 
-  it('N1: a replacement device gets the existing own map, which is not recreated', async () => {
+  it('N1: a replacement device takes over the existing map of the old device, which is not recreated', async () => {
     const old = await first.add('pump', OWN)
     await create(first, 'pump', 2 ** 22)
     await first.remove(old)
@@ -243,7 +243,7 @@ describe('leaves, grants and maps in the roster', function () {
     await first.ticket('shop', LEAF)
   })
 
-  it('L3: a ticket with a role has its own prefix, and is invalid with the old one', () => {
+  it('L3: a ticket with a role uses the prefix hearsay2-, and is invalid with hearsay1-', () => {
     const hexes = { id: '01'.repeat(8), secret: '02'.repeat(32), cluster: '03'.repeat(16) }
     const rest = { admin: '04'.repeat(8), peer: first.peer, addresses: ['/ip4/127.0.0.1/tcp/1'] }
     for (const role of ['member', 'leaf'] as const) {

@@ -14,7 +14,7 @@ import { Machine, meet, MemoryChannel } from './machines.ts'
 const recordsIn = (messages: Buffer[] = []) => messages.flatMap((one) => decodeMessage(one).records)
 const allOf = ({ roster }: Machine) => roster.recordsMissingFrom([]).map(({ signed }) => signed)
 
-describe('the roster', function () {
+describe('the roster (the signed membership list)', function () {
   this.timeout(60_000)
   let first: Machine
   beforeEach(async () => (first = await Machine.found()))
@@ -36,7 +36,7 @@ describe('the roster', function () {
     assert.deepEqual(first.names(), ['first', 'x'])
   })
 
-  it('F3: a copy of the roster does not admit a new peer id', async () => {
+  it('F3: a peer id that is not listed is not admitted, even if it has a copy of the roster', async () => {
     const next = await first.outsider()
     for (const signed of allOf(first)) await next.roster.mergeRecord(signed)
     await meet(first, next)
@@ -108,7 +108,7 @@ describe('the roster', function () {
     assert.ok(allOf(away).every(({ body }) => bodies.has(body)))
   })
 
-  it('F5: a record is rejected without the removal that precedes it', async () => {
+  it('F5: a record is rejected if the removal record that precedes it is withheld', async () => {
     const [away, x] = [await first.add('away'), await first.add('x')]
     await meet(first, away)
     await first.remove(x)
@@ -117,7 +117,7 @@ describe('the roster', function () {
     assert.deepEqual(openTickets(away.roster, 0), [])
   })
 
-  it('F6: a ticket works once, and again only for the same peer id', async () => {
+  it('F6: a single-use join ticket can be redeemed again only by the same peer id', async () => {
     const ticket = await first.ticket('x')
     const x = await first.redeem(ticket, await first.outsider())
     await first.redeem(ticket, x)
@@ -131,7 +131,7 @@ describe('the roster', function () {
     await assert.rejects(first.redeem(ticket, await first.outsider(), 1_000), /expired at 1970/)
   })
 
-  it('F6: no daemon gets the name of another', async () => {
+  it('F6: a joining daemon gets a suffix if its name is already taken', async () => {
     const tickets = [
       await first.ticket('x'),
       await first.ticket('x'),
@@ -166,7 +166,7 @@ describe('the roster', function () {
     for (const { roster } of [first, second]) assert.deepEqual(openTickets(roster, 0), [])
   })
 
-  it('F6: a ticket has one redeeming hub, also after concurrent takeovers', async () => {
+  it('F6: only one hub may redeem a join ticket, even after two hubs take it over concurrently', async () => {
     const ticket = await first.ticket('pump', { uses: 5 })
     const [b, c] = [await first.add('b'), await first.add('c')]
     const redeemers = ({ roster }: Machine) =>

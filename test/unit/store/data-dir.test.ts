@@ -35,7 +35,7 @@ describe('data directory', () => {
     return data.identity.publicKey.toString()
   }
 
-  it('starts a new epoch only after a run that exposed unsynced commits and did not persist them', async () => {
+  it('starts a new epoch only after a run that served unsynced commits and ended without persisting them', async () => {
     const run = async (showsEarly: boolean, storesAll: boolean): Promise<string> => {
       const data = await openDataDirectory(directory)
       if (showsEarly) await until('the file is empty', () => data.epoch.endsAtCrash())
@@ -364,7 +364,7 @@ describe('data directory', () => {
     ])
   })
 
-  it('does not disturb the next owner after it was closed', async () => {
+  it('cannot release the lock of the next owner or touch its store after it was closed', async () => {
     const closed = await openDataDirectory(directory)
     await closed.close()
     const next = await openDataDirectory(directory)

@@ -41,7 +41,7 @@ describe('an open LevelDB store', () => {
     truncateSync(disk.at('store/ballast'), bytes - (await store.sizeBytes()))
   }
 
-  it('fsyncs its directory after a change, until the mtime is old enough to reveal the next change', async () => {
+  it('fsyncs its directory on each commit until the directory mtime is old enough to reveal a new change', async () => {
     const clock = FakeTimers.install({ toFake: ['Date'] })
     try {
       for (const [changedAt, now, syncs] of [

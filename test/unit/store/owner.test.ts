@@ -12,7 +12,7 @@ describe('the owner of a data directory', () => {
   const disk = useWatchedDisk()
   const write = (owner: unknown): void => writeFileSync(disk.at('owner'), JSON.stringify(owner))
 
-  it('is reported unchecked if it is on another host', async () => {
+  it('is reported without a liveness check if it is on another host', async () => {
     write(FAR)
     assert.equal(
       await describeOwner(disk.at('owner')),

@@ -119,7 +119,7 @@ describe('the resource budget of the stores of named maps', () => {
     await Promise.all([queued, ...others])
   })
 
-  it('counts the wait of a commit behind other maps as a stall only while their I/O stands still', async () => {
+  it('counts time queued behind the commits of other maps as a stall only while those make no progress', async () => {
     const store = await open(
       'named',
       new StoreBudget(Infinity).createShare(() => MiB),

@@ -15,7 +15,7 @@ import { EmbeddedCluster } from '../../../harness/embedded.ts'
 import { useReplacements } from '../../../harness/replacements.ts'
 import { typingAt } from '../../../harness/typing.ts'
 
-describe('acting on changes', function () {
+describe('templates and actions triggered by key changes', function () {
   this.timeout(60_000)
   const daemons = new EmbeddedCluster()
   const replace = useReplacements()
@@ -75,7 +75,7 @@ describe('acting on changes', function () {
   const condition = (value: string, test = 'x'): string =>
     `{% assign x = ${value} %}{% if ${test} %}yes{% else %}no{% endif %}`
 
-  it('a template has numbers and booleans, which still print and compare as their text', async () => {
+  it('a template treats values as numbers and booleans, which still print and compare as text', async () => {
     const nine = '{% assign nine = "n/nine" | get %}'
     for (const [source, expected] of [
       [nine + condition('"n/ten" | get', 'x > nine and x == 10 and x == "10" and 11 > x'), 'yes'],
@@ -227,7 +227,7 @@ describe('acting on changes', function () {
     assert.equal(view.isOutdatedBy({ key: bytes('v/a') }), true)
   })
 
-  it('waits for a restarted daemon to catch up, but not for a partition to heal', async () => {
+  it('a read waits for a restarted daemon to catch up, but not for a partition to heal', async () => {
     replace(process.stderr, 'write', () => true)
     let asked = 0
     let completeAt = 3
@@ -243,7 +243,7 @@ describe('acting on changes', function () {
     assert.equal(await askedBeforeReading(0), 4)
   })
 
-  it('reads a consistent snapshot while a pointer key moves and its target is deleted', async () => {
+  it('a template reads a consistent snapshot while a key is repointed and its old target deleted', async () => {
     await Promise.all([put('site/v1', 'one'), put('site/current', 'site/v1')])
     const page = await new CompleteReader(client, 0).read(async (view) => {
       const pointer = await view.get(bytes('site/current'))
@@ -255,7 +255,7 @@ describe('acting on changes', function () {
     assert.equal(Buffer.from(page!.value).toString(), 'one')
   })
 
-  it('warns when causal order is not guaranteed, and when its read view ends early', async () => {
+  it('rendering warns if causal order is not guaranteed, or if its snapshot closes early', async () => {
     writeFileSync(daemons.path('t'), '{{ "one" | get }}')
     const template = await loadTemplate(daemons.path('t'))
     const reader = new CompleteReader(client, 0)
@@ -295,7 +295,7 @@ describe('acting on changes', function () {
     await assert.rejects(reacting, ENOUGH)
   })
 
-  it('runs the action despite debouncing if changes never pause', async () => {
+  it('the debounced action still runs if changes never pause', async () => {
     const stop = new AbortController()
     const writing = (async () => {
       for (let i = 0; !stop.signal.aborted; i++)

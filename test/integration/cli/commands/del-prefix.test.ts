@@ -21,7 +21,7 @@ describeEachMap('hearsay del --prefix', (served) => {
     assert.deepEqual(keys(), ['old', 'old0'])
   })
 
-  it('only prints them with --dry-run', async () => {
+  it('only prints the matching keys with --dry-run', async () => {
     assert.deepEqual(await hearsay('del --prefix old/ --dry-run'), {
       ...ended(0, 'would delete 2 keys'),
       out: 'old/a\nold/b\n',

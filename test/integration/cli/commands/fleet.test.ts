@@ -26,7 +26,7 @@ describe('fleet commands', () => {
   })
   afterEach(() => world.close())
 
-  it('on a single daemon', async () => {
+  it('report that there are no peers on a single daemon', async () => {
     assert.equal(steady(printed(await hearsay('id'))), 'PEER\n')
     assert.deepEqual(await json('peers'), [])
     assert.match((await hearsay('peers')).err, /no peer is connected; "hearsay members" says who/)
@@ -39,7 +39,7 @@ describe('fleet commands', () => {
     await refused('repair', 1, 'no peer is connected')
   })
 
-  it('on two daemons', async () => {
+  it('connect two daemons, and list them as peers and members', async () => {
     const { peerId } = await world.far.status()
     assert.equal(
       printed(await hearsay(`connect ${world.farAddress}`)),
@@ -77,7 +77,7 @@ describe('fleet commands', () => {
     await refused('repair nobody', 1, 'no daemon is known by the name "nobody"')
   })
 
-  it('that manage the allow list', async () => {
+  it('manage the allow list', async () => {
     printed(await hearsay(`connect ${world.farAddress}`))
     const all = 'there is no allow list: every peer that has the network key may connect\n'
     assert.equal((await hearsay('allow list')).err, `hearsay: ${all}`)
@@ -102,7 +102,7 @@ describe('fleet commands', () => {
     })
   })
 
-  it('that forget departed members', async () => {
+  it('forget departed members', async () => {
     printed(await hearsay(`connect ${world.farAddress}`))
     // A daemon that runs would dial again, and be known again.
     await world.far.stop()
@@ -114,14 +114,14 @@ describe('fleet commands', () => {
     await refused('forget far', 1, 'UNKNOWN_PEER')
   })
 
-  it('that revoke roster grants', async () => {
+  it('reject remove --revoke without a roster, and leave the roster unchanged without --revoke', async () => {
     await refused('remove --revoke far', 1, 'NO_ROSTER')
     printed(await hearsay(`connect ${world.farAddress}`))
     printed(await hearsay('fleet init'))
     assert.match((await hearsay('remove far')).err, /the roster is unchanged; .* --revoke/)
   })
 
-  it('that maintain the store', async () => {
+  it('verify the store, and report that no deletions await approval', async () => {
     assert.match(printed(await hearsay('verify')), /^OK: \d+ records, /)
     const { damage } = (await json('verify')) as { damage: unknown[] }
     assert.deepEqual(damage, [])

@@ -76,7 +76,7 @@ describeEachMap('reading one key', (served) => {
       await shows('get user*', missing('; "hearsay list user" prints the keys with this prefix'))
     })
 
-    it('prints the entry and its completeness as JSON', async () => {
+    it('prints the values and the sync state of the replica as JSON', async () => {
       const { token, siblings } = await holds(strings('old', 'new'))
       assert.deepEqual(await json('get k'), {
         key: 'k',
@@ -94,7 +94,7 @@ describeEachMap('reading one key', (served) => {
       }))
   })
 
-  it('get --all prints each value with its writer and dot, and the token', async () => {
+  it('get --all prints each value with its writer and dot, and the version token', async () => {
     const { siblings, token } = await holds(strings('old', 'new'))
     const blocks = ['new', 'old'].map((value, at) => {
       const { dot, time } = siblings[at]!
@@ -160,7 +160,7 @@ describeEachMap('reading one key', (served) => {
       })
     }
 
-    it('sismember warns only if the answer is no', async () => {
+    it('sismember warns of missing data only if the member is not found', async () => {
       await holds([member('ben')])
       await shows('sismember k anna', { code: 3, out: 'no\n', err: said(SYNCING) })
       await shows('sismember k ben', { out: 'yes\n' })

@@ -93,7 +93,7 @@ describeEachMap('health checks of an unhealthy map', ailing, {
 function ailing(served: ServedMap): void {
   const { type, replace } = prompt(() => served.socketPath)
 
-  it('a full map fails doctor but no probe, and accepts deletes', async () => {
+  it('a map at its size limit fails doctor, passes the health probes, and accepts deletes', async () => {
     const { client, map } = served
     if (map.name === 'default') {
       // The memory of the process bounds `default`, and a test must not fill that.

@@ -104,7 +104,7 @@ describeEachMap('a filter of JSON values', (served) => {
     assert.equal(await (await loadTemplate(file('template')))(view), 'boot cap')
   })
 
-  it('finds the products of the catalogue recipe', async () => {
+  it('finds the expected products in the documented catalogue example', async () => {
     const [tea, pot] = [
       { name: 'Tea', price: 3.5 },
       { name: 'Pot', price: 40 },
@@ -163,7 +163,7 @@ describeEachMap('a filter of JSON values', (served) => {
     await assert.rejects(control.export(query), { code: 'BAD_REQUEST' })
   })
 
-  it('gives a hint if no key has the type of the filter', async () => {
+  it('gives a hint if no key has the data type that the filter applies to', async () => {
     const noHash = 'hint: --where met no hash; for values that are JSON use --where-json'
     await shows('list c --where price<50', { err: said('read 2 keys, found 0', noHash) })
     await shows('list c --where price<50 --count --json', {
@@ -202,7 +202,7 @@ describeEachMap('a filter of JSON values', (served) => {
 describe('a daemon of 0.4.0, which rejects unknown parameters', () => {
   const daemon = useCannedDaemon()
 
-  it('makes --where-json and --cursor fail with its version', async () => {
+  it("makes --where-json and --cursor fail with an error that names the daemon's version", async () => {
     for (const [path, line, parameter] of [
       ['/v1/keys', 'list --where-json a=1', 'where-json=a%3D1'],
       ['/v1/keys/feed', 'zrange feed --cursor 1:a', 'cursor=1%3Aa'],

@@ -109,7 +109,7 @@ describeOneMap('membership commands', (served) => {
       assert.deepEqual(await json('forget --away 3h'), [{ peer: idOf('c'), name: 'carla' }])
     })
 
-    it('is what "remove" does, on every member', async () => {
+    it('"remove" forgets a daemon on every member of the cluster', async () => {
       const calls: unknown[] = []
       replace(daemon().membership, 'forget', (...args) => void calls.push(args))
       await shows('remove anna', { out: 'forgot anna\n' })
@@ -151,7 +151,7 @@ describeOneMap('membership commands', (served) => {
     assert.deepEqual(await json('peers'), [peer])
   })
 
-  it('peers shows the end of the id while the name is unknown', async () => {
+  it("peers shows the end of the peer id if the peer's name is not known yet", async () => {
     replace(daemon(), 'peers', () => [{ ...peer, name: '' }])
     assert.match(printed(await type('peers')), /^PEER .*\n…BBBBBBBB /)
   })

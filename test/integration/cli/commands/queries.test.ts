@@ -23,7 +23,7 @@ describeEachMap('queries', (served) => {
     await map.zadd('z', { anna: 1, ben: 2, cleo: 3 })
   })
 
-  it('on the command line', async () => {
+  it('filter, order and count keys on the command line', async () => {
     await shows('list log/ --reverse --limit 2 --values', { out: lines('log/3\t3', 'log/2\t2') })
     await shows('list --from log/2 --before log/3', { out: lines('log/2') })
     await shows('list --delimiter /', { out: lines('log/', 'p/', 'z') })
@@ -66,7 +66,7 @@ describeEachMap('queries', (served) => {
     assert.equal(await map.count(), 8)
   })
 
-  it('in the Node client', async () => {
+  it('filter, order and count keys in the Node client', async () => {
     assert.deepEqual(
       await collect(map.list('log/', { before: 'log/3', reverse: true, limit: 1 })),
       [{ key: 'log/2', value: '2' }],
@@ -83,7 +83,7 @@ describeEachMap('queries', (served) => {
     assert.deepEqual(await map.zrange('z', { from: 2, before: 3 }), [{ member: 'ben', score: 2 }])
   })
 
-  it('in templates, where a change of a key outside the result triggers a new render', async () => {
+  it('work in templates, and re-render when a key outside the current result changes', async () => {
     for (const [source, expected, changed] of [
       ['"log/" | list: reverse: true, limit: 2 | map: "value" | join', '3 2', 'log/1'],
       ['"" | list: delimiter: "/" | where: "folder" | map: "name" | join', 'log/ p/', 'a'],
@@ -110,7 +110,7 @@ describe('a daemon that ignores the range of an export', () => {
     daemon.answers['/v1/export'] = (response) => response.end(lines('{"key":"a"}', '{"key":"b"}'))
   })
 
-  it('still serves a prefix, and its full export is never mistaken for a range', async () => {
+  it('still supports export --prefix, but makes export --from fail without output', async () => {
     assert.equal((await daemon.type('export --prefix b')).out, lines('{"key":"b"}'))
     const { code, out, err } = await daemon.type('export --from b')
     assert.match(err, /exports only the whole map/)

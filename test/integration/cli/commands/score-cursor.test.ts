@@ -64,7 +64,7 @@ describeEachMap('the cursor of a sorted set', (served) => {
     },
   }
 
-  it('is needed, because paging by score skips entries', async () => {
+  it('is needed because paging by score alone skips entries with equal scores', async () => {
     let seen = 0
     for (let before = Infinity; ;) {
       const page = await map.zrange('feed', { stop: 9, reverse: true, before })
@@ -97,7 +97,7 @@ describeEachMap('the cursor of a sorted set', (served) => {
     })
   }
 
-  it('returns an entry that was added ahead of it, and stays within the bounds', async () => {
+  it('returns an entry added after the cursor position, and respects the score bounds', async () => {
     await map.zadd('z', { '': -Infinity, a: -1, b: 2, d: 2, e: 3 })
     await map.zadd('z', { c: 2 })
     await shows('zrange z --cursor 2:b --before 3', { out: lines('c\t2', 'd\t2') })

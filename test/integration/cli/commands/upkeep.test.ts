@@ -118,7 +118,7 @@ describeOneMap('maintenance commands', (served) => {
       [20, []],
       [23, ['  and 3 more']],
     ] as const) {
-      it(`shows 20 of ${held} held-back keys, and how to approve or refuse them`, async () => {
+      it(`lists 20 of ${held} keys whose deletion is pending, and how to approve or refuse it`, async () => {
         holdsBack(held)
         await shows('removals', {
           out: lines(
@@ -137,7 +137,7 @@ describeOneMap('maintenance commands', (served) => {
       assert.deepEqual(await json('removals'), { held: 1, keys: [{ keyBase64: 'aw==', ...about }] })
     })
 
-    it('reports the consequences of a decision', async () => {
+    it('reports how many keys an approval deletes, or a refusal writes again', async () => {
       replace(daemon(), 'decideRemovals', (decision) => (decision === 'approve' ? 2 : 3))
       await shows('removals approve', { out: '2 keys being deleted\n' })
       await shows('removals refuse', {
@@ -191,7 +191,7 @@ describeOneMap('maintenance commands', (served) => {
     assert.deepEqual(await json('status'), status)
   })
 
-  it('metrics omits those that node_exporter exports itself', async () => {
+  it('metrics omits the process metrics that node_exporter already exports', async () => {
     replace(daemon(), 'metrics', async () => lines('process_open_fds 9', 'hearsay_keys 3'))
     await shows('metrics', { out: 'hearsay_keys 3\n' })
   })

@@ -68,7 +68,7 @@ describeEachMap('watch', (served) => {
     assert.deepEqual(asked, ['"" after now'])
   })
 
-  it('prints checkpoints, also as JSON without an initial cursor', async () => {
+  it('prints checkpoints as text or JSON, even if no cursor is given', async () => {
     const events: WatchEvent[] = [
       CAUGHT_UP,
       GONE,

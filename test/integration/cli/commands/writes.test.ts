@@ -79,7 +79,7 @@ describeEachMap('write commands', (served) => {
       assert.deepEqual(valuesOf('k'), ['third'])
     })
 
-    it('is named in the error for an invalid token', async () => {
+    it('reports an invalid token with an error that names the flag', async () => {
       assert.match(
         (await type('del k --version-token Aa')).err,
         /^hearsay: --version-token: .*\(BAD_TOKEN\)\n$/,
@@ -212,7 +212,7 @@ describeEachMap('write commands', (served) => {
     })
   }
 
-  it('warn that a missing key may still arrive', async () => {
+  it('warn during the initial sync that a missing key may still arrive', async () => {
     replace(daemon(), 'completeness', () => ({ state: 'syncing' }))
     await shows('srem s a b', {
       code: 3,

@@ -66,7 +66,7 @@ describe('hearsay forward', function () {
   const serve = async (statusOf: (body: string) => number | undefined): Promise<string> =>
     `http://127.0.0.1:${await listening(createServer(answering(statusOf)))}`
 
-  it('says first in its help that it deletes', async () => {
+  it('warns at the start of its help that it deletes the delivered keys', async () => {
     assert.match((await forward('--help')).out, /^Usage: .*\n\nDELETE /)
   })
 
@@ -88,7 +88,7 @@ describe('hearsay forward', function () {
     assert.match((await forward('none/', '--dry-run')).err, /0 values; for other maps, add --map/)
   })
 
-  it('refuses wrong usage, and quotes no credentials', async () => {
+  it('rejects invalid usage without echoing credentials', async () => {
     writeFileSync(daemons.path('headers'), 'secret')
     for (const [words, message] of [
       [['', '--', 'true'], /PREFIX is empty/],
@@ -115,7 +115,7 @@ describe('hearsay forward', function () {
   })
 
   describe('to a command', () => {
-    it('gives it the lines, and deletes after exit code 0', async () => {
+    it('pipes the lines to the command, and deletes the keys after it exits with 0', async () => {
       const file = daemons.path('lines')
       const lines = (await forward('out/', '--dry-run')).out
       const shown = await forward('out/', '--once', '--json', '--', 'sh', '-c', 'cat > "$0"', file)
@@ -127,7 +127,7 @@ describe('hearsay forward', function () {
       assert.deepEqual([readFileSync(file, 'utf8'), left()], [lines, []])
     })
 
-    it('deletes nothing if it fails, hangs or does not exist', async () => {
+    it('deletes no key if the command fails, hangs or does not exist', async () => {
       for (const [words, message] of [
         [['--once', '--', 'false'], /false exited with code 1/],
         [['--once', '--command-timeout', '50ms', '--', 'sleep', '60'], /was ended after 50ms/],
@@ -139,7 +139,7 @@ describe('hearsay forward', function () {
       }
     })
 
-    it('leaves only the value that it rejects', async () => {
+    it('keeps only the key whose value the command rejects', async () => {
       const { code, err } = await forward('out/', '--once', '--', 'sh', '-c', '! grep -q Base64')
       assert.deepEqual([code, left()], [1, ['out/2']])
       assert.match(err, /out\/2 in the map default was rejected/)
@@ -147,7 +147,7 @@ describe('hearsay forward', function () {
   })
 
   describe('to a URL', () => {
-    it('posts NDJSON with the headers of a file', async () => {
+    it('posts NDJSON with HTTP headers read from a file', async () => {
       writeFileSync(daemons.path('headers'), '# ours\r\nAuthorization: Bearer secret\r\n')
       const lines = (await forward('out/', '--dry-run')).out
       const to = [
@@ -165,7 +165,7 @@ describe('hearsay forward', function () {
       )
     })
 
-    it('takes only a 2xx for an acknowledgement, and logs no part of the URL but the origin', async () => {
+    it('treats only a 2xx response as an acknowledgement, and logs only the origin of the URL', async () => {
       for (const status of [302, 401, 429, 500, 503]) {
         const url = `${await serve(() => status)}/secret?secret`
         process.env['HEARSAY_FORWARD_TO'] = url.replace('//', '//me:secret@')
@@ -177,7 +177,7 @@ describe('hearsay forward', function () {
       assert.equal(requests[0]!.message.headers.authorization, `Basic ${btoa('me:secret')}`)
     })
 
-    it('times out', async () => {
+    it('times out if the server does not respond', async () => {
       const url = await serve(() => undefined)
       const { code, err } = await forward('out/', '--once', '--to', url, '--to-timeout', '50ms')
       assert.deepEqual([code, left().length], [1, 2])

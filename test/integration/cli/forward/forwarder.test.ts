@@ -113,7 +113,7 @@ describe('the forwarder', function () {
     assert.deepEqual(batches.flat(), ['first', 'second'])
   })
 
-  it('delivers each sibling, and deletes the key only when all are stored', async () => {
+  it('delivers every concurrent value of a key, and deletes the key only when all are stored', async () => {
     const { token } = await fleet.hub.put(bytes('out/a'), bytes('old'))
     for (const value of ['good', 'bad'])
       await fleet.hub.put(bytes('out/a'), bytes(value), { token })
@@ -126,7 +126,7 @@ describe('the forwarder', function () {
     assert.deepEqual([storedTexts(), left('default')], [['bad', 'good'], []])
   })
 
-  it('gives a value the same id on a leaf and on a hub, and empties both', async () => {
+  it('gives a value the same deduplication id on a leaf and on a hub, and deletes it on both', async () => {
     const pump = await fleet.join({ name: 'pump', leaf: true, ownMap: true })
     await pump.map('own').put(bytes('out/a'), bytes('21.5'))
     await sees(fleet.hub, 'pump', 'out/a', '21.5')
@@ -138,7 +138,7 @@ describe('the forwarder', function () {
     await sees(pump, 'pump', 'out/a', undefined)
   })
 
-  it('exits on a leaf that may not delete', async () => {
+  it('exits on a leaf that has no permission to delete keys', async () => {
     await write('default', ['line'])
     const shop = await fleet.join({ name: 'shop', leaf: true })
     await fleet.admin.grant({ pattern: 'shop', map: 'default', access: 'read' })
@@ -149,7 +149,7 @@ describe('the forwarder', function () {
     await assert.rejects(make('default', { once: false }, 'shop').run(), { code: 'READ_ONLY' })
   })
 
-  it('names other types and leaves them, and warns once of TTLs', async () => {
+  it('logs and skips keys that are not strings, and warns once about keys with a TTL', async () => {
     await fleet.hub.write([{ op: 'sadd', key: bytes('out/set'), member: bytes('m') }])
     for (const key of ['out/a', 'out/b'])
       await fleet.hub.put(bytes(key), bytes(key), { expiresAt: Date.now() + NEVER_MS })
@@ -161,7 +161,7 @@ describe('the forwarder', function () {
     assert.match(said[1]!, /out\/set in the map default stays: its type is set/)
   })
 
-  it('loses nothing in an outage, does not bisect in it, and reports the backlog', async () => {
+  it('loses no value and splits no batch while the target is down, and reports the backlog', async () => {
     await write('pump-1', numbered('early', 10))
     onBatch = () => {
       throw new TargetError('unknown', 'it is down')
@@ -183,7 +183,7 @@ describe('the forwarder', function () {
     assert.equal(said.length, 2)
   })
 
-  it('leaves a bad value alone in its map, logs it once, and retries it', async () => {
+  it('keeps a rejected value in its map, logs it once, and retries it', async () => {
     await write('pump-1', [...numbered('a', 50), 'bad', ...numbered('b', 50)])
     await write('pump-2', numbered('c', 50))
     onBatch = rejectBad
@@ -202,7 +202,7 @@ describe('the forwarder', function () {
     assert.deepEqual([left('pump-1'), forwarder.progress.rejected], [[], 0])
   })
 
-  it('forgets a bad value that somebody deletes', async () => {
+  it('stops counting a rejected value as backlog once its key is deleted', async () => {
     await fleet.hub.put(bytes('out/a'), bytes('bad'))
     onBatch = rejectBad
     const forwarder = start('default')
@@ -227,21 +227,21 @@ describe('the forwarder', function () {
     assert.ok(batches.length < 150, `${batches.length} runs`)
   })
 
-  it('finds a good value among many bad ones in later passes', async () => {
+  it('eventually delivers a valid value that lies among many rejected ones', async () => {
     await write('pump-1', [...numbered('bad', 150), 'good', ...numbered('bad', 150)])
     onBatch = rejectBad
     start('pump-*', 5)
     await until('the good one', () => stored.size === 1)
   })
 
-  it('delivers a quiet map before the backlog of a busy one', async () => {
+  it('delivers the value of a quiet map without waiting for the backlog of a busy map', async () => {
     for (let i = 0; i < 5; i++) await write('pump-1', numbered(`busy ${i}`, 1000))
     await write('pump-2', ['quiet'])
     await make('pump-*', { once: true }).run()
     assert.ok(batches[0]!.includes('quiet'))
   })
 
-  it('waits for the first map of a pattern, and for a daemon that restarts', async () => {
+  it('waits until a map matches its pattern, and resumes after a daemon restart', async () => {
     start('pump-*')
     await until('the error', () => said.some((line) => line.endsWith('(NO_SUCH_MAP)')))
     await write('pump-1', ['before'])
@@ -253,7 +253,7 @@ describe('the forwarder', function () {
     assert.deepEqual(storedTexts(), ['after', 'before'])
   })
 
-  it('goes on with other maps when one is dropped before its deletes', async () => {
+  it('continues with other maps if a map is dropped before its delivered keys are deleted', async () => {
     await write('pump-1', ['dropped'])
     await write('pump-2', ['kept'])
     onBatch = async () => {
@@ -268,7 +268,7 @@ describe('the forwarder', function () {
   })
 })
 
-describe('a pass over an outbox', () => {
+describe('a scan of the keys to forward', () => {
   it('reads nothing while a batch is in flight', async () => {
     let read = 0
     const events = Readable.from(numbered('out/', 5000).map((key) => ({ key: bytes(key) })))

@@ -22,7 +22,7 @@ import { NotifyShell } from '../../../harness/notify-shell.ts'
 import { PretendedProcess } from '../../../harness/pretended-process.ts'
 import { useReplacements } from '../../../harness/replacements.ts'
 
-describe('a run of hearsayd', () => {
+describe('the hearsayd process', () => {
   const replace = useReplacements()
   let dir: string
   let data: string
@@ -226,7 +226,7 @@ describe('a run of hearsayd', () => {
     })
   }
 
-  it('asks for the key file if the map belongs to a fleet', async () => {
+  it('asks for --network-key if the stored data belongs to a cluster', async () => {
     const file = path.join(dir, 'fleet.key')
     writeFileSync(file, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
     process.env['HEARSAY_NETWORK_KEY'] = file

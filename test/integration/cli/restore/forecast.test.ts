@@ -64,7 +64,7 @@ and 3 values of the map are not in the backup: they stay
     })
   }
 
-  it('counts each concurrent value, but names a hash once', async () => {
+  it('counts each concurrent value separately, but lists a deleted hash only once', async () => {
     const backup = ['a', 'a', 'b', 'b', cellName('h', 'f', 'x'), cellName('h', 'f', 'y')]
     assert.deepEqual(
       JSON.parse(await compare(backup, ['a', null, null, null, null, null], ' --json')),

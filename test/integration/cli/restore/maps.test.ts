@@ -84,7 +84,7 @@ describe('backups with named maps', () => {
     await assert.rejects(fleet.restart('new', { networkKey: networkKey() }), { code: 'BAD_ROSTER' })
   })
 
-  it('restores and revives a map only into itself, unless another is named', async () => {
+  it('restores a backed-up map only into the map of the same name, unless another is specified', async () => {
     const hub = await backedUpHub()
     for (const map of hub.maps.names()) await hub.map(map).delete(utf8('k'))
     const found = JSON.parse(await ok('hub', '--json restore ~/all --dry-run'))
@@ -137,7 +137,7 @@ describe('backups with named maps', () => {
   })
 
   for (const kept of [['admin.key', 'roster.json'], ['admin.key']]) {
-    it(`replaces the only hub of a reader and a writer, with ${kept.join(' and ')}`, async () => {
+    it(`replaces the only hub of a read-only and a writable leaf, using ${kept.join(' and ')}`, async () => {
       const old = await fleet.found()
       const pump = await fleet.join({ name: 'pump', leaf: true, ownMap: true })
       const shop = await fleet.join({ name: 'shop', leaf: true })

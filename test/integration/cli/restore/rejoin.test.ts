@@ -41,7 +41,7 @@ describeOneMap('hearsay restore into a data directory', (served) => {
     await data.close()
   })
 
-  it('asks for no key file if the daemon had none', async () => {
+  it('does not ask for a network key file if the backed-up daemon had none', async () => {
     await backUp(undefined, { ...manifestOf(records), cluster: '0'.repeat(32) })
     assert.match((await hearsay(RESTORE)).err, /Start hearsayd: its peers/)
   })

@@ -37,7 +37,7 @@ describeEachMap('hearsay restore --revive', (served) => {
     assert.deepEqual(map(), { a: '1|2', b: '3' })
   })
 
-  it('writes nothing of a backup that contains a type of a later version', async () => {
+  it('writes nothing if the backup contains a data type from a newer version', async () => {
     await backUp('a', { key: 'b', kind: 99 })
     assert.match(
       (await hearsay(REVIVE)).err,
@@ -58,7 +58,7 @@ describeEachMap('hearsay restore --revive', (served) => {
     assert.deepEqual(map(), { a: '1' })
   })
 
-  it('waits for the first sync, and skips the keys that it brings', async () => {
+  it('waits for the initial sync, and skips the keys that arrive with it', async () => {
     await backUp('a', 'b')
     let asked = 0
     replace(served.map, 'completeness', () => (asked++, { state: 'syncing' }))

@@ -11,15 +11,15 @@ const noisy = (seed: number, perHour: number, noise: number): { at: number; valu
   })
 }
 
-describe('a slope', () => {
-  it('of a line is that of the line, and sure', () => {
+describe('the slope of a linear regression', () => {
+  it('is exact, with zero uncertainty, for points on a line', () => {
     const { value, slope, uncertainty } = fit(noisy(1, 7, 0))
     assert.ok(Math.abs(value - 100) < 1e-6)
     assert.ok(Math.abs(slope - 7) < 1e-6)
     assert.ok(uncertainty < 1e-6)
   })
 
-  it('of noise lies within its uncertainty about as often as is said', () => {
+  it('lies within its confidence interval in about 95% of noisy runs', () => {
     let within = 0
     for (let seed = 0; seed < 400; seed++) {
       const { slope, uncertainty } = fit(noisy(seed, 5, 10))
@@ -28,7 +28,7 @@ describe('a slope', () => {
     assert.ok(within > 360 && within < 396, `${within} of 400`)
   })
 
-  it('is as wide as the textbook says', () => {
+  it('has the confidence interval given by the t-distribution', () => {
     const points = [0, 1, 0, 1, 0].map((value, at) => ({ at, value }))
     // t of three degrees is 3.1824; residuals' sum 1.2, spread 10: 3.1824 * sqrt(1.2 / 3 / 10).
     const { slope, uncertainty } = fit(points)
@@ -37,7 +37,7 @@ describe('a slope', () => {
     assert.ok(Math.abs(uncertainty / expected - 1) < 0.01, `${uncertainty} is not ${expected}`)
   })
 
-  it('of two samples is none', () => {
+  it('cannot be computed from only two samples', () => {
     assert.throws(
       () =>
         fit([

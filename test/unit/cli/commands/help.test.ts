@@ -24,7 +24,7 @@ describe('help', () => {
     })
   }
 
-  it('finds a topic by its name or by a related word, also in capitals', async () => {
+  it('finds a topic by its name or by a related word, case-insensitively', async () => {
     const siblings = await text('help siblings')
     assert.match(siblings, /^SIBLINGS\n/)
     await shows('help Conflict', { out: siblings })

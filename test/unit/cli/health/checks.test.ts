@@ -33,7 +33,7 @@ function stalled(stalls: number, stalledMs: number): Changes {
   return { eventLoop: { ...recent, recent, last: { at: NOW, ms: 1, cause: 'busy' } } }
 }
 
-describe('a check begins to report', () => {
+describe('the warning threshold of a health check', () => {
   const reporting = (changes: Changes): string[] =>
     CHECKS.filter((check) => check.problem({ ...status, ...changes }, NOW) !== undefined).map(
       ({ name }) => name,
@@ -70,7 +70,7 @@ describe('a check begins to report', () => {
     })
   }
 
-  it('agreement: not while missing changes explain the difference', () => {
+  it('agreement: does not warn while replication lag explains the digest mismatch', () => {
     assert.deepEqual(reporting(withPeer({ differsMs: 5 * MINUTE_MS, dotsBehind: 1 })), [])
   })
 })
@@ -111,7 +111,7 @@ describe('a passing check prints', () => {
   })
 })
 
-describe('the checks explain', () => {
+describe('the health checks print an explanation for', () => {
   const several = (names: string, make: (name: string) => Member) =>
     missing(...names.split(' ').map(make))
   const tooOld = [member('c', { state: 'linked' })]

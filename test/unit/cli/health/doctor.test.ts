@@ -34,7 +34,7 @@ const problem = (check: string, changes: Partial<Status>, around?: Partial<Probe
 }
 
 describe('hearsay doctor', () => {
-  it('has a text and a unique name for every check when all is well', () => {
+  it('has a message and a unique name for every check on a healthy daemon', () => {
     const findings = examine()
     assert.ok(findings.every(({ level, text }) => level === 'ok' && text.length > 4))
     assert.equal(new Set(findings.map(({ check }) => check)).size, findings.length)
@@ -61,7 +61,7 @@ describe('hearsay doctor', () => {
     assert.match(text, /^3 daemons, 1 with another network key; /)
   })
 
-  it('reports daemons that are too old for the counters in the map', () => {
+  it('reports daemons whose version is too old to support the counters in the map', () => {
     const old = ['a', 'b'].map((name): Member => ({
       name,
       peer: name,
@@ -142,7 +142,7 @@ describe('hearsay doctor', () => {
     )
   })
 
-  it('reports divergence without missing changes: soon when idle, later under writes', () => {
+  it('reports divergence that lag cannot explain: soon when idle, later under writes', () => {
     const differs = (minutes: number) => [
       {
         ...peer,
@@ -283,7 +283,7 @@ describe('hearsay doctor', () => {
     )
   })
 
-  it('reports dot conflicts as a copied data directory', () => {
+  it('reports conflicting change ids (dots) as a sign of a copied data directory', () => {
     assert.match(
       problem('copies', { counters: { dotConflicts: 2 } }),
       /^2 changes arrived with two different contents .*copied/,
@@ -312,7 +312,7 @@ describe('hearsay doctor', () => {
     assert.match(text, /^1 key near the limit of 64 concurrent values: k \(60\)\. At the limit/)
   })
 
-  it('counts reachable bootstrap addresses, and one suffices for a daemon without peers', () => {
+  it('counts reachable bootstrap addresses, and reports no problem if at least one is reachable', () => {
     const bootstrap = ['/ip4/10.0.0.1/tcp/4001', '/ip4/10.0.0.2/tcp/4001']
     const textOf = (findings: Finding[]) =>
       findings.find(({ check }) => check === 'bootstrap')?.text

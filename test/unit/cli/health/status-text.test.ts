@@ -91,7 +91,7 @@ All is well: complete, and the connected peer agrees.
       assert.match(verdict({ store: madeUp }), /^! Records of the store.*sent what they have/)
     })
 
-    it('removals that are held back, and implausible claims of a peer', () => {
+    it('deletions that await approval, and implausible claims by a peer', () => {
       const doubts = { removalsHeld: 1200, actorsDoubted: 1 }
       const [removals, claims] = verdict({ doubts }).split('\n')
       assert.match(removals ?? '', /^! Peers say that 1,200 keys were deleted.*hearsay removals/)
@@ -103,7 +103,7 @@ All is well: complete, and the connected peer agrees.
       assert.match(text, /^! Syncing: .*No peer is connected.*hearsay connect.*--first\.$/)
     })
 
-    it('syncing among peers of which none is complete', () => {
+    it('an initial sync in which no peer has the full data', () => {
       const text = verdict({
         completeness: { state: 'syncing' },
         peers: [{ ...peer, complete: false }],
@@ -111,7 +111,7 @@ All is well: complete, and the connected peer agrees.
       assert.match(text, /None of the connected peers is complete.*exactly one daemon with --first/)
     })
 
-    it('syncing from a complete peer, which needs no action', () => {
+    it('an initial sync from a fully synced peer, which needs no action', () => {
       const text = verdict({
         completeness: { state: 'syncing' },
         peers: [{ ...peer, dotsBehind: 1200 }],
@@ -123,7 +123,7 @@ All is well: complete, and the connected peer agrees.
       assert.doesNotMatch(text, /--first/)
     })
 
-    it('data that was last confirmed complete some time ago', () => {
+    it('data that no peer has confirmed as up to date for some time', () => {
       const completeness = { state: 'complete-as-of', asOf: NOW - 5 * HOUR_MS } as const
       assert.match(
         verdict({ completeness }),
@@ -190,7 +190,7 @@ All is well: complete, and the connected peer agrees.
       )
     })
 
-    it('an untrusted clock, unless it has merely not been compared yet', () => {
+    it('an untrusted clock, but not one that has yet to be compared with peers', () => {
       const clock = { doubt: true, reason: 'the clock jumped by 90 s' }
       assert.match(verdict({ clock }), /^! The clock is in doubt: the clock jumped by 90 s\. .*NTP/)
       assert.match(verdict({ clock, startedAt: NOW - 60_000 }), /^All is well/)
@@ -211,7 +211,7 @@ All is well: complete, and the connected peer agrees.
       assert.match(plain({ context }), /of 5 writers, no gaps; more are arriving/)
     })
 
-    it('a link that stays without gossip', () => {
+    it('a link on which gossip does not start', () => {
       assert.match(verdict({ peers: [{ ...peer, gossip: false }] }), /^! No gossip with edge-8:/)
       const fresh = { ...peer, gossip: false, connectedAt: NOW - 1000 }
       assert.match(verdict({ peers: [fresh] }), /^All is well/)

@@ -60,7 +60,7 @@ describe('a frame of top', () => {
     ])
   })
 
-  it('shows rates between two statuses, also after a restart of the daemon', () => {
+  it('computes rates from two status samples, even across a daemon restart', () => {
     const before = sample({
       counters: { writes: 10 },
       transport: { ...zeroCounters(), bytesSent: 5000 },
@@ -75,7 +75,7 @@ describe('a frame of top', () => {
     assert.match(anew[3]!, /^writes {2}0\.0\/s here/)
   })
 
-  it('puts the peers that need attention first, with what is missing and for how long', () => {
+  it('lists unhealthy peers first, with the number and age of the missing changes', () => {
     const peers = [
       peerStatus('a'),
       peerStatus('b', { lastDigest: { at: NOW, agreed: false }, dotsBehind: 40, behindMs: 65_000 }),

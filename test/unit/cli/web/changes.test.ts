@@ -92,7 +92,7 @@ describe('the change feed of the web UI', () => {
     assert.deepEqual(await toldIn(0), ['Error: overflow'])
   })
 
-  it('keeps a watch error until a busy reader asks for the next batch', async () => {
+  it('holds a watch error until a slow consumer requests the next batch', async () => {
     page.abort()
     const changes = begin()
     await changes.next()
@@ -101,7 +101,7 @@ describe('the change feed of the web UI', () => {
     await assert.rejects(changes.next(), /overflow/)
   })
 
-  it('closes the watch when its reader returns', async () => {
+  it('closes the watch when the consumer stops iterating', async () => {
     page.abort()
     const changes = begin()
     await changes.next()

@@ -29,8 +29,8 @@ function flipped(bytes: Uint8Array): Uint8Array {
   return copy
 }
 
-describe('core: items without siblings in a chunk', () => {
-  it('round-trip with their keys and dots', () => {
+describe('core: the encoding of single-value items in a repair chunk', () => {
+  it('round-trips the items with their keys and dots', () => {
     const { wire, actors } = sent()
     const states = decodeSingleItemKeys(wire, actors, hash)!
     assert.deepEqual(
@@ -47,7 +47,7 @@ describe('core: items without siblings in a chunk', () => {
     ['with a flipped bit', flipped],
   ]
   for (const [what, corrupt] of spoilings) {
-    it(`are accepted except for one ${what}, whose dot stays missing (R14, R16)`, () => {
+    it(`skips only an item ${what}, whose dot stays missing (R14, R16)`, () => {
       const { wire, actors } = sent()
       const envelopes = splitEnvelopes(wire)!
       envelopes[1] = corrupt(envelopes[1]!)
@@ -65,7 +65,7 @@ describe('core: items without siblings in a chunk', () => {
     })
   }
 
-  it('are rejected as malformed when their parallel arrays are inconsistent', () => {
+  it('is rejected as malformed when its parallel arrays are inconsistent', () => {
     const { wire, actors } = sent()
     const { items, lengths, held, checks } = wire
     const decode = (change: Partial<typeof wire>) =>

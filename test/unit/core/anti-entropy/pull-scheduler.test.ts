@@ -87,7 +87,7 @@ describe('core: the pull scheduler', () => {
     assert.equal(scheduler.deadline(), Infinity)
   })
 
-  it('admits only as many pulls as it can serve before they time out, while the token bucket is in debt', () => {
+  it('admits only as many pulls as the rate limit lets it serve before they time out', () => {
     const budget = budgetOf(CHUNK_BYTES / 2)
     const responders: Responder[] = []
     const scheduler = new PullScheduler(budget, SESSIONS_MAX, () => responders)

@@ -56,7 +56,7 @@ describe('range reconciliation, when the initiator has far more items in a range
     }
   })
 
-  it('eventually covers the whole range, whichever sessions go to that peer', () => {
+  it('eventually covers the whole range, even if only every nth session is with that peer', () => {
     for (const every of [1, 7, 24]) {
       const keys = new Set<string>()
       for (let turn = 1; turn <= 60; turn++) {

@@ -131,7 +131,7 @@ describe('repair', function () {
     }
   })
 
-  it('does not report a dot as dead if it is superseded mid-pull by an item that the pull omits', () => {
+  it('does not report a write as removed if it is overwritten mid-pull and the pull omits the new value', () => {
     const repair = { ...SETTINGS.repair, windowBytes: 1, pullDelay: 0 }
     const fleet = new SimCluster({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
     const [a, b] = fleet.nodes
@@ -164,7 +164,7 @@ describe('repair', function () {
     assert.ok(replaced)
   })
 
-  it('finds unlogged removals by range reconciliation', () => {
+  it('finds removals that are not in the removal log by range reconciliation', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 2 })
     const checks = new FleetChecks(fleet)
     const [a, b] = fleet.nodes
@@ -183,7 +183,7 @@ describe('repair', function () {
     assert.equal(b!.live.replica.size, 190)
   })
 
-  it('finds 3,000 scattered unlogged removals in one session', () => {
+  it('finds 3,000 scattered removals in one session without the removal log', () => {
     const removalsMax = 10_000
     const repair = { ...SETTINGS.repair, removalsMax }
     const fleet = new SimCluster({ seed: 1, nodes: 2, settings: { ...SETTINGS, repair } })
@@ -330,7 +330,7 @@ describe('repair', function () {
       })
     }
 
-    it('makes progress past actors whose items are rejected', () => {
+    it('transfers the remaining items when some actors have items that are rejected', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 2 })
       const [a, b] = fleet.nodes
       for (const node of fleet.nodes) fleet.start(node)
@@ -409,8 +409,8 @@ function withFlippedBit(item: Item): Item {
   return new Item(readHead(item.envelope), bytes, hashBytes)
 }
 
-describe('a pull that leaves recent writes to gossip', () => {
-  it('also omits the dots that those writes supersede (R5; seeds 345013 and 350593)', () => {
+describe('a pull that skips recent writes because gossip will deliver them', () => {
+  it('also skips the older writes that they overwrite (R5; seeds 345013 and 350593)', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 2, faults: { gossipLoss: 1 } })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()

@@ -103,7 +103,7 @@ function begun(): {
 }
 
 describe('core: the responder of a bucketed pull', () => {
-  it('does not report a dot as dead if it was superseded after the bucket comparison (R5, seed 5024499)', () => {
+  it('does not report a write as removed if it was overwritten after the bucket comparison (R5, seed 5024499)', () => {
     const { side, ask, differing, first, second } = begun()
     side.replace(first, second)
     const request = ask.narrow(differing, new Set())

@@ -89,7 +89,7 @@ describe('a slow link', () => {
     assert.ok(world.slowBytes < 1.2 * BACKLOG_BYTES, `${world.slowBytes} bytes`)
   })
 
-  it('carries the large value of a metered device to two hubs once', () => {
+  it('carries a large value from a metered device only once, although two hubs need it', () => {
     const world = new SlowLinkCluster({ engine: ({ index }) => ({ metered: index === 2 }) })
     world.linkToBoth(world.device)
     world.pass(10_000)
@@ -99,7 +99,7 @@ describe('a slow link', () => {
     assert.ok(world.slowBytes < 410_000, `${world.slowBytes} bytes`)
   })
 
-  it('carries the backlog of two hubs to a device once', () => {
+  it('carries a backlog to a device only once, although two hubs offer it', () => {
     const world = new SlowLinkCluster()
     world.fill(world.hub)
     world.linkToBoth(world.device)
@@ -107,7 +107,7 @@ describe('a slow link', () => {
     assert.ok(world.slowBytes < 1.05 * BACKLOG_BYTES, `${world.slowBytes} bytes`)
   })
 
-  it('does not block a new server by occupying the session slots of a hub', () => {
+  it('to each of several devices does not use up the sync sessions of a hub and block a new server', () => {
     const world = new SlowLinkCluster({ nodes: 8 })
     const { hub, server } = world
     world.crash(server)

@@ -6,7 +6,7 @@ import type { SimCluster, SimNode } from '../../../harness/fleet.ts'
 import { stateOf } from '../../../harness/fleet-text.ts'
 import { A, agree, fleetOf, item } from '../../../harness/wary-fleet.ts'
 
-describe('one dot with two contents (R14)', function () {
+describe('two different writes with the same dot (R14)', function () {
   this.timeout(120_000)
 
   function delta(value: number, key: string): Delta {
@@ -42,14 +42,14 @@ describe('one dot with two contents (R14)', function () {
     return { fleet, contents, twins }
   }
 
-  it('converges on one content, and reports the losing one', () => {
+  it('converge on one of them, and the losing write is reported', () => {
     const { contents, twins } = settle(['key', 'key'])
     assert.match(contents[0]!, /^key=[01]$/)
     assert.equal(new Set(contents).size, 1)
     assert.equal(twins, 2)
   })
 
-  it('converges also when the two contents have different keys', () => {
+  it('converge even if they are for different keys', () => {
     const { contents, twins } = settle(['one', 'other'])
     assert.match(contents[0]!, /^(one=0|other=1)$/)
     assert.equal(new Set(contents).size, 1)
@@ -57,10 +57,10 @@ describe('one dot with two contents (R14)', function () {
   })
 })
 
-describe('one dot with two contents, one of them overwritten (R14)', function () {
+describe('two different writes with the same dot, one of them overwritten (R14)', function () {
   this.timeout(120_000)
 
-  it('is reported, and the losing content does not spread', () => {
+  it('are reported, and the losing write does not spread', () => {
     const fleet = fleetOf(2, 1000)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     const lost: string[] = []

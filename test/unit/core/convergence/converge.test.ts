@@ -61,7 +61,7 @@ describe('the convergence check', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 
-  it('succeeds as of the request time on an idle fleet', () => {
+  it('succeeds on an idle fleet, and reports the request time as the time of convergence', () => {
     const { fleet, check } = started()
     const [a, b] = fleet.nodes
     fleet.write(b!, [put('x')])
@@ -187,7 +187,7 @@ describe('the convergence check', function () {
     return { fleet, check, asker: a!, behind: c! }
   }
 
-  it('does not treat a dot in the causal context as an applied removal', () => {
+  it('waits until a delete is applied, not just until its dot is in the causal context', () => {
     const { fleet, check, asker, behind } = withForgottenDeletes(['x'], SIZES)
     const result = ask(fleet, check, asker)
     assert.equal(result.converged, true, JSON.stringify(result))
@@ -204,7 +204,7 @@ describe('the convergence check', function () {
     assert.equal(behind.live.replica.size, 0)
   })
 
-  it('fails while one side holds removals for approval', () => {
+  it('fails while a daemon holds back a mass removal until an operator approves it', () => {
     const repair = { ...SETTINGS.repair, removalsMax: 5 }
     const { fleet, check } = started({ nodes: 2, settings: { ...SETTINGS, repair } })
     const [a, b] = fleet.nodes
@@ -233,7 +233,7 @@ describe('the convergence check', function () {
     }
   })
 
-  it('fails while a peer has not accepted a suspect range of dots', () => {
+  it('fails while a peer still rejects an implausibly large range of dots', () => {
     const { fleet, check } = started({ nodes: 2 })
     const [a, b] = fleet.nodes
     const actor = 'x'.repeat(16)

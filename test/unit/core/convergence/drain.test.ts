@@ -56,7 +56,7 @@ class DrainCluster extends SimCluster {
   }
 }
 
-describe('a drain', () => {
+describe('a drain (handing writes to a peer before shutdown)', () => {
   it('ends once a peer has synced the last writes, including large values and deletes', () => {
     const world = new DrainCluster({ nodes: 2 })
     const [a, b] = world.nodes as [SimNode, SimNode]
@@ -71,7 +71,7 @@ describe('a drain', () => {
     assert.deepEqual(world.keysOnDisk(b), ['large', 'small'])
   })
 
-  it('needs one peer only', () => {
+  it('ends once a single peer has the writes', () => {
     const world = new DrainCluster({ nodes: 3 })
     const [a, b, c] = world.nodes as [SimNode, SimNode, SimNode]
     world.stop(b)
@@ -115,7 +115,7 @@ describe('a drain', () => {
     assert.equal(world.drain(a)[0]?.unconfirmed, 1)
   })
 
-  it('counts writes handed off by a departed peer as unconfirmed', () => {
+  it('counts writes received from a peer that has since left as not yet replicated', () => {
     const world = new DrainCluster({ nodes: 2 })
     const [a, b] = world.nodes as [SimNode, SimNode]
     world.put(a, 'k')
@@ -126,7 +126,7 @@ describe('a drain', () => {
     assert.equal(world.drain(b)[0]?.unconfirmed, 1)
   })
 
-  it('of a leaving daemon needs an acknowledgement, even with nothing to hand off', () => {
+  it('of a daemon that leaves the fleet waits for an acknowledgement, even without pending writes', () => {
     const world = new DrainCluster({ nodes: 2 })
     const [a, b] = world.nodes as [SimNode, SimNode]
     b.stopped = []

@@ -80,7 +80,7 @@ const put = (key: string): LocalMutation => ({
 })
 const del = (key: string): LocalMutation => ({ op: 'delete', key: binary(key) })
 
-describe('waiting for writes', () => {
+describe('waiting for a write to replicate', () => {
   it('ends as soon as enough peers have made the write durable', () => {
     const world = new ConfirmationFixture()
     const { fleet } = world
@@ -151,7 +151,7 @@ describe('waiting for writes', () => {
     assert.deepEqual(world.confirm(a!, target, 2, 20_000), [b!.id, c!.id])
   })
 
-  it('does not mistake the dot of a delete for the applied delete', () => {
+  it('waits until a delete is applied, not just until its dot is in the causal context', () => {
     const world = new ConfirmationFixture({ faults: { gossipLoss: 1 } })
     const { fleet } = world
     const [a, b, c] = fleet.nodes
@@ -172,7 +172,7 @@ describe('waiting for writes', () => {
     assert.equal(c!.live.replica.siblings(binary('x')).length, 0)
   })
 
-  it('of another daemon ends when they arrive, or reports how many are missing', () => {
+  it('from another daemon ends when the write arrives, or reports the missing count on timeout', () => {
     const world = new ConfirmationFixture({ faults: { gossipLoss: 1 } })
     const { fleet } = world
     const [a, b, c] = fleet.nodes
@@ -195,8 +195,8 @@ describe('waiting for writes', () => {
   })
 })
 
-describe('staleness', () => {
-  it('is answered without a round trip after a recent digest exchange', () => {
+describe('the staleness of a replica', () => {
+  it('is known without a round trip after a recent digest exchange', () => {
     const world = new ConfirmationFixture()
     const { fleet } = world
     fleet.pass(20_000)
@@ -207,7 +207,7 @@ describe('staleness', () => {
     assert.ok(ages.every((age) => age !== undefined && age <= 60_000))
   })
 
-  it('is reduced on request, also under load, and earlier writes are then visible', () => {
+  it('drops below a second after a freshness request, even under load, and earlier writes are visible', () => {
     const world = new ConfirmationFixture({ faults: { gossipLoss: 0.5 } })
     const { fleet } = world
     const [a, b, c] = fleet.nodes

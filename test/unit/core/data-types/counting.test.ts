@@ -76,7 +76,7 @@ describe('a counter', () => {
     for (const node of fleet.nodes) assert.equal(valueOf(fleet, node), '106')
   })
 
-  it('keeps the increments of one daemon when a peer loses them and then increments', () => {
+  it('keeps the increments of one daemon when a peer loses its copy and increments the counter itself', () => {
     const { fleet, a, b } = twoNodes()
     fleet.settings.repair.removalsMax = 0
     fleet.command(a, (txn) => increment(txn, KEY, 7n))
@@ -112,7 +112,7 @@ describe('a counter', () => {
   })
 })
 
-describe('a counter incremented before the clock is verified', () => {
+describe('a counter incremented while the wall clock is not yet trusted', () => {
   /** Alone, it trusts its clock ten minutes after the start. */
   function aloneNode(): { fleet: SimCluster; node: SimNode } {
     const fleet = new SimCluster({ seed: 1, nodes: 1, format: 1 })
@@ -196,7 +196,7 @@ describe('a key with a TTL', () => {
     }
   })
 
-  it('notifies watchers once when the TTL ends, although its cells expire later', () => {
+  it('notifies watchers once when the TTL ends, although its stored elements expire later', () => {
     const { fleet, a } = twoNodes()
     fleet.command(a, (txn) => addMember(txn, KEY, 'x'))
     const until = fleet.now(a).wall + 10 * MINUTE_MS
@@ -335,7 +335,7 @@ describe('a very large set or hash', () => {
     }
   })
 
-  it('holds the later of two strings that overwrite it', () => {
+  it('keeps the second value when it is overwritten with a string twice', () => {
     const { fleet, a, b } = twoNodes()
     const fill = (txn: WriteTransaction): void => {
       for (let i = 0; i < 2_500; i++) setField(txn, KEY, String(i), Buffer.from('v'))

@@ -59,7 +59,7 @@ describe('a SET of a decimal concurrent with an integer increment', () => {
     assert.equal(valueAfter({ ...race, before: (txn) => incrementFloat(txn, 'k', '2') }), '2.5')
   })
 
-  it('yields the SET value in format 1, as in 0.2.0', () => {
+  it('yields the SET value in data format 1, as in release 0.2.0', () => {
     assert.equal(valueAfter({ ...race, isOld: true }), '1.5')
   })
 })

@@ -199,7 +199,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     for (const node of [a, b]) assert.equal(node.live.replica.size, 0)
   })
 
-  it('shows no members of earlier generations that expired on both sides', () => {
+  it('shows only the new members if it expired and was recreated on both sides', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -249,7 +249,7 @@ describe('a key that expires on one side of a partition, and is extended on the 
     ['just now', 3],
     ['and was purged', 30],
   ] as const) {
-    it(`keeps its members when the next generation has also expired ${when}`, () => {
+    it(`keeps its members although the other side recreated it and let it expire again ${when}`, () => {
       const { fleet, a, b, wall } = cutAfter([120, 2])
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 60 * MINUTE_MS, {}))
       fleet.pass(2.1 * MINUTE_MS)
@@ -295,7 +295,7 @@ describe('a key that has expired', () => {
     return { fleet, node: fleet.nodes[0]! }
   }
 
-  it('shows only the latest of very many generations', () => {
+  it('shows only the newest members after it has expired and been recreated 400 times', () => {
     const { fleet, node } = oneNode()
     for (let generation = 0; generation < 400; generation++) {
       fleet.command(node, (txn) => addMember(txn, KEY, String(generation)))
@@ -329,7 +329,7 @@ describe('a key that has expired', () => {
     })
   }
 
-  it('reports the timestamp of its new generation, not of the old one', () => {
+  it('reports the timestamp of the new write once it is recreated', () => {
     const { fleet, node } = oneNode()
     fleet.command(node, (txn) => addMember(txn, KEY, 'a'))
     const until = fleet.now(node).wall + MINUTE_MS
@@ -342,7 +342,7 @@ describe('a key that has expired', () => {
     assert.equal(set?.item.ms, wall)
   })
 
-  it('does not pass its deadline to the next generation after a delete with a version token', () => {
+  it('does not keep its old TTL when it is recreated after a delete with a version token', () => {
     const { fleet, node } = oneNode()
     fleet.command(node, (txn) => increment(txn, KEY, 1n))
     const until = fleet.now(node).wall + MINUTE_MS
@@ -357,7 +357,7 @@ describe('a key that has expired', () => {
 })
 
 describe('a large key whose TTL is extended elsewhere', () => {
-  it('is rechecked in bounded batches', () => {
+  it('has the expiry of its members rechecked in bounded batches', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 2, format: 1 })
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()

@@ -88,7 +88,7 @@ function listed(replica: Replica, range: KeyInterval, wall: number): number {
 
 describe('the count of a range of keys', () => {
   for (const format of [1, 2] as const) {
-    it(`is the length of its listing in format ${format}, at any time and after a load`, () => {
+    it(`equals the number of listed keys in data format ${format}, at any time and after a reload`, () => {
       for (let seed = 1; seed <= 5; seed++) {
         const random = new Seeded(seed)
         const pick = <T>(all: readonly T[]): T => all[Math.floor(random.float() * all.length)]!
@@ -109,7 +109,7 @@ describe('the count of a range of keys', () => {
     })
   }
 
-  it('is unknown while there is a value of a later version', () => {
+  it('is unknown while a value has a data type from a later release', () => {
     const world = new KeyCountFixture(1)
     world.write((txn, key) => txn.mutate(key, [], { kind: 7 }), 'next')
     assert.equal(countKeys(world.replica, ALL, NOW), undefined)
@@ -117,7 +117,7 @@ describe('the count of a range of keys', () => {
     assert.equal(countKeys(world.replica, ALL, NOW), 0)
   })
 
-  it('is unknown for a range with a key that begins like a cell', () => {
+  it('is unknown if a key in the range starts with the internal prefix of collection elements', () => {
     const world = new KeyCountFixture(1)
     for (const key of ['\0\xffx', 'a']) world.write(WRITES[0]!, key)
     assert.equal(countKeys(world.replica, ALL, NOW), undefined)

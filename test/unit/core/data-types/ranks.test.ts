@@ -71,7 +71,7 @@ const commit = fc.record({
 })
 
 describe('the rank index', () => {
-  it('matches the cells across commits, rejected writes, failed commits and TTLs', () => {
+  it('matches the stored elements across commits, rejected writes, failed commits and TTLs', () => {
     const property = fc.property(fc.array(commit, { minLength: 5, maxLength: 15 }), (commits) => {
       const replica = new Replica(hash)
       replica.format = 2

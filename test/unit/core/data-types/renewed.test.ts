@@ -53,7 +53,7 @@ function missed(node: SimNode, since: WatchPosition): string[] {
 }
 
 describe('watch notifications', () => {
-  it('omit a compaction, except for watchers that have not seen the value yet', () => {
+  it('are not sent for a counter compaction, except to watchers that have not seen the value yet', () => {
     const { fleet, a, b, told } = twoNodes()
     const first = b.live.watchPosition
     fleet.command(b, (txn) => increment(txn, KEY, 3n))

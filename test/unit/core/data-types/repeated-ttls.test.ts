@@ -60,7 +60,7 @@ describe('a key whose TTL is refreshed repeatedly', () => {
   }
 
   for (const ms of [60 * MINUTE_MS, 0]) {
-    it(`${ms === 0 ? 'is persisted' : 'survives'} although the old deadline passes before all its cells are rewritten`, () => {
+    it(`${ms === 0 ? 'is persisted' : 'survives'} although the old TTL ends before all its members have been updated`, () => {
       const { fleet, a } = started(1)
       fleet.command(a, (txn) => {
         for (let at = 0; at < 3_000; at++) addMember(txn, KEY, String(at))
@@ -95,7 +95,7 @@ describe('a key whose TTL is refreshed repeatedly', () => {
     for (const node of [a, b]) assert.deepEqual(membersOf(fleet, node), ['new', 'old'])
   })
 
-  it('leaves nothing beyond the retention period when it is deleted', () => {
+  it('leaves no record that outlives the tombstone retention period when it is deleted', () => {
     const { fleet, a } = started(1)
     fleet.command(a, (txn) => addMember(txn, KEY, 'anna'))
     expire(fleet, a, KEY, 10 * RETENTION_MS)

@@ -289,7 +289,7 @@ describe('the causal context', () => {
     check(context, new Map())
   })
 
-  it('repacks rarely: never for one busy writer, and once per 1,025 new actors', () => {
+  it('rebuilds its packed actor table once per 1,025 new actors, and never for one busy writer', () => {
     const context = new Context(hash)
     let packings = 0
     let packed = context['packed']

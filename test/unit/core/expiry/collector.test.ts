@@ -63,7 +63,7 @@ describe('garbage collection', () => {
     assert.deepEqual(rounds(), before)
   })
 
-  it('keeps a key that an absent member may have extended, names that member, and frees newer keys', () => {
+  it('keeps an expired key whose TTL an offline member may have extended, names that member, and frees newer keys', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(a, 'SET old v EX 100')
@@ -151,7 +151,7 @@ describe('garbage collection', () => {
     assert.deepEqual(logged, [{ code: 'EXTENSION_LOST', count: 1, keys: ['lost'] }])
   })
 
-  it('counts a lost TTL extension of a counter that the absent member incremented', () => {
+  it('counts a lost TTL extension when an offline member incremented and extended a collected counter', () => {
     const world = new ExpiryFixture(3)
     const [a, , away] = world.nodes
     world.do(a, 'INCRBY n 10', 'EXPIRE n 100')
@@ -163,7 +163,7 @@ describe('garbage collection', () => {
     assert.deepEqual([world.shows(away, 'n'), away.live.counters()['extensionsLost']], ['1', 1])
   })
 
-  it('frees the first keys with a TTL although the only other member is down', () => {
+  it('frees an expired key that was created after the only other member went down', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.fleet.crash(b)
@@ -277,7 +277,7 @@ describe('garbage collection', () => {
     assert.deepEqual(b.live.replica.tombstones, { items: 1, bytes: b.live.replica.bytes })
   })
 
-  it('names only the absent members that have not confirmed yet', () => {
+  it('reports that it is waiting only for the offline members that have not confirmed yet', () => {
     const world = new ExpiryFixture(3, { isStar: true })
     const [hub, first, second] = world.nodes
     world.do(hub, 'SET k v EX 5')
@@ -318,7 +318,7 @@ describe('garbage collection', () => {
     ['a goodbye', 0],
     ['a restore', 1],
   ] as const) {
-    it(`raises ${alarms} alarms for a renewed key that a client deleted, after ${event}`, () => {
+    it(`logs EXTENSION_LOST ${alarms} times for a key that a client extended and then deleted, after ${event}`, () => {
       let restoredAt: number | undefined
       const world = new ExpiryFixture(3, { options: () => ({ restoredAt }) })
       const [a, away, third] = world.nodes

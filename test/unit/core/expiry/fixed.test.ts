@@ -23,11 +23,11 @@ function answerTo(world: ExpiryFixture, node: SimNode, line: string): Answer | u
   return answer
 }
 
-describe('a fixed TTL', () => {
+describe('a key with a fixed (unchangeable) TTL', () => {
   for (const isOld of [false, true]) {
     const format = isOld ? 1 : 2
 
-    it(`is purged after the skew plus a minute, without a collection round or a delete, while a member is absent, in format ${format}`, () => {
+    it(`is purged locally after the clock skew limit plus a minute, even while a member is offline, in format ${format}`, () => {
       const world = worldOf(3, { isOld })
       const [a, b, away] = world.nodes
       world.do(a, 'SET f v EX 10', 'INCR n', 'DEL n')

@@ -44,7 +44,7 @@ describe('tombstones of counter resets', () => {
     assert.deepEqual([world.shows(a, 'n'), world.shows(b, 'n')], ['10', '10'])
   })
 
-  it('of a larger peer do not fill a hub that has no writes of its own', () => {
+  it('from a peer with more memory do not fill a hub that has no writes of its own', () => {
     const world = new ExpiryFixture(2)
     const [hub, peer] = world.nodes
     world.limit(hub, 20_000)
@@ -61,7 +61,7 @@ describe('tombstones of counter resets', () => {
   })
 
   for (const live of ['SET live 1', 'SET live 1 EX 100000']) {
-    it(`of a larger peer do not block the initial sync of a small hub, after ${live}`, () => {
+    it(`from a peer with more memory do not block the initial sync of a small hub, after ${live}`, () => {
       const world = new ExpiryFixture(3)
       const { fleet } = world
       const [peer, other, hub] = world.nodes

@@ -96,7 +96,7 @@ for (const [role, isLeaf] of [
         assertHealed(world, keys)
       })
 
-      it('leaves the keys and the write order of its hub intact while it is too full to recover them', () => {
+      it('causes no data loss or reordering on its hub while it is too full to fetch the keys again', () => {
         const world = worldOf(2, isLeaf)
         const [hub, device] = world.nodes
         const keys = write(world, device, prefix, 30)

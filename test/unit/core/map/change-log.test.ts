@@ -163,7 +163,7 @@ class Account {
 }
 
 describe('the change log', () => {
-  it('tracks changed keys through renewals like a naive model, in random histories', () => {
+  it('matches a naive model in random histories of puts, deletes and same-value rewrites', () => {
     for (let seed = 1; seed <= 20; seed++) {
       const random = new Seeded(seed)
       const below = (end: number): number => Math.floor(random.float() * end)
@@ -185,7 +185,7 @@ describe('the change log', () => {
     }
   })
 
-  it('follows each renewal once, however many changes precede it', () => {
+  it('looks up each same-value rewrite only once, however many changes precede it', () => {
     const map = new Written()
     const begun = map.state
     const rounds = 200
@@ -206,7 +206,7 @@ describe('the change log', () => {
     assert.ok(lookups <= 2 * rounds, `${lookups} lookups`)
   })
 
-  it('reads the old dots of each renewal only once', () => {
+  it('reads the replaced dots of each same-value rewrite only once', () => {
     let looks = 0
     const renewals = Array.from({ length: 500 }, (_, i): Renewal => {
       const old = new Map([[ACTOR, [2 * i + 1, 2 * i + 1]]])
@@ -246,7 +246,7 @@ describe('the change log', () => {
     }
   })
 
-  it('rejects a position from before an unlogged commit, as 0.1.0 writes them', () => {
+  it('rejects a position from before a commit without a log entry, as written by release 0.1.0', () => {
     const map = new Written()
     map.put('a')
     const before = map.state

@@ -139,7 +139,7 @@ describe('laws of the map', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 
-  it('a version token with a duplicate dot acts as if the dot appeared once, also within one batch', () => {
+  it('a version token that lists a dot twice acts as if it listed the dot once, even within one batch', () => {
     const site = new Site('a')
     const { change, writer } = site
     const write = (mutation: LocalMutation): ReturnType<typeof applyWrite> =>
@@ -169,7 +169,7 @@ describe('laws of the map', function () {
     )
   })
 
-  it('a key keeps its value until the successor has arrived (R5)', () => {
+  it('a key keeps its old value until the value that overwrites it has arrived (R5)', () => {
     const [here, there] = [new Site('a'), new Site('b')]
     const write = (): readonly Delta[] => {
       const written = applyWrite(
@@ -239,7 +239,7 @@ describe('laws of the map', function () {
     )
   })
 
-  it('deltas round-trip through the gossip encoding, with large items only announced', () => {
+  it('deltas round-trip through the gossip encoding, which announces large items without their data', () => {
     fc.assert(
       fc.property(history, fc.integer({ min: 0, max: 120 }), (steps, inlineBytes) => {
         const world = new ReplicaSet()

@@ -105,7 +105,7 @@ describe('the identity of a map without a network key', function () {
     }
   })
 
-  it('converges when two halves meet, and that of the daemon without configured peers wins', () => {
+  it('converges when two groups connect, and a daemon without configured peers imposes its own', () => {
     const fleet = keyless(5, { founders: [4] })
     const [a, b, c, d, first] = fleet.nodes as [SimNode, SimNode, SimNode, SimNode, SimNode]
     for (const node of [a, b, c, d]) fleet.start(node)

@@ -90,7 +90,7 @@ describe('the memory bound', () => {
     assert.equal(write(put('e', 100)), 'done', 'there is room again')
   })
 
-  it('skips items of peers only above a second limit, and then keeps the old values', () => {
+  it('skips replicated items only above a second, higher limit, and then keeps the old values', () => {
     bound(0, 2_000)
     gossip(itemOf('d', 1))
     assert.equal(replica.siblings('d').length, 1, 'it was acknowledged elsewhere')

@@ -65,8 +65,8 @@ class Expired {
   }
 }
 
-describe('a purge', () => {
-  it('removes all other expired items promptly although one must be retained', () => {
+describe('a purge of expired items', () => {
+  it('promptly removes all others although one must be retained', () => {
     const map = new Expired()
     map.pass(SETTINGS.purgeInterval + 1_000, (counter) => counter === 100)
     assert.equal(map.replica.size, 1)
@@ -74,7 +74,7 @@ describe('a purge', () => {
     assert.equal(map.replica.size, 0)
   })
 
-  it('gets past a long run of retained items', () => {
+  it('still removes the items that follow 600 items that must be retained', () => {
     const map = new Expired()
     map.pass(SETTINGS.purgeInterval + 1_000, (counter) => counter <= 600)
     assert.equal(map.replica.size, 600)

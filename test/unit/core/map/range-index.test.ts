@@ -326,7 +326,7 @@ describe('range index', () => {
     assert.deepEqual(index.sum(), { count: 1, lanes: sumOf([item(2)]) })
   })
 
-  it('accepts bounds that compare equal to a range of keys', () => {
+  it('accepts a search bound that matches several consecutive keys', () => {
     const index = new RangeIndex<Item>(OPTIONS)
     for (let key = 0; key < 3000; key++) index.insert(item(key))
     // All keys of one hundred are equal to this bound.

@@ -156,7 +156,7 @@ describe('store records', function () {
     assert.equal(named(), undefined)
   })
 
-  it('are rehashed for another cluster with the same contents, and completeness is reset', () => {
+  it('keep their contents when rehashed for another cluster, and the replica is no longer marked complete', () => {
     const theirs: Hash = (content) => hash(Buffer.concat([Uint8Array.of(7), content]))
     const theirMap = new Uint8Array(16).fill(8)
     fc.assert(

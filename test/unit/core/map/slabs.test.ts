@@ -62,7 +62,7 @@ function register(counter: number, bytes: number): Item {
   return makeRegister({ ...at, key: `key ${counter}`, value: filled(bytes, counter) }, hash)
 }
 
-describe('core: the slab allocator for envelopes', () => {
+describe('core: the slab allocator for encoded items (envelopes)', () => {
   it('keeps envelopes intact in at most twice their size, after any releases', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
@@ -85,7 +85,7 @@ describe('core: the slab allocator for envelopes', () => {
   })
 })
 
-describe('core: envelopes in a replica', () => {
+describe('core: the encoded items (envelopes) of a replica', () => {
   it('survive slab compaction, including those of removed items and earlier views', () => {
     const replica = new Replica(hash)
     const items = Array.from({ length: 2_000 }, (_, i) => register(i + 1, 2 * i))

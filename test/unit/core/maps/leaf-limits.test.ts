@@ -63,7 +63,7 @@ function offer(
 }
 
 describe('a writing leaf that has filled its map offline', () => {
-  it('uploads all of it within the limits of N4, and can still delete', () => {
+  it('uploads the whole map without exceeding the limits for leaves (N4), and can still delete', () => {
     const world = new WritingLeafFixture()
     const { fleet, member, leaf } = world
     fleet.move(leaf, undefined)
@@ -146,7 +146,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
     })
   }
 
-  it('cannot overfill its map or the conflicts file by reusing dots with other contents', () => {
+  it('cannot overfill its map or the conflicts file by reusing dots for different writes', () => {
     const world = new WritingLeafFixture()
     const dots = Array.from({ length: 200 }, (_, n) => ({ actor: actorOf(1), counter: n + 1 }))
     world.gossip(dots.map((dot) => deltaOf(dot, itemOf(dot, `k${dot.counter}`, new Uint8Array(1)))))
@@ -203,7 +203,7 @@ describe('a writing leaf that misbehaves (N4)', () => {
     assert.ok(!world.disconnected().some((peer) => peer !== world.leaf.id))
   })
 
-  it('starts only one collection round at a time, and confirms writes only for itself', () => {
+  it('can start only one garbage collection round at a time, and cannot confirm writes for other daemons', () => {
     const world = new WritingLeafFixture()
     const { fleet, member, other, leaf } = world
     for (let n = 0; n < 100; n++)

@@ -87,7 +87,7 @@ describe('the member list of a named map (N3)', () => {
       .map(({ record }) => record.peer)
       .sort()
 
-  it('expects an offline leaf after a restart, and so keeps a key whose TTL the leaf extended', () => {
+  it('still waits for an offline leaf after a restart, so a key whose TTL the leaf extended survives', () => {
     const world = new ExpiryFixture(2, { writers: 1 })
     const [member, leaf] = world.nodes
     world.do(member, 'SET session v EX 60')
@@ -100,7 +100,7 @@ describe('the member list of a named map (N3)', () => {
     assert.equal(world.shows(member, 'session'), 'v')
   })
 
-  it('accepts from a leaf only its own record, size-limited, and routes nothing through it', () => {
+  it('accepts only the size-limited record of a leaf itself, and never treats a leaf as a route to others', () => {
     const world = new ExpiryFixture(3, { writers: 1 })
     const { fleet } = world
     const [member, absent, leaf] = world.nodes

@@ -48,20 +48,20 @@ describe('requests in a named map with two members, two leaves and no gossip', (
     assert.equal(world.shows(world.nodes[0], 'k'), 'v')
   })
 
-  it('a leaf drains to its member', () => {
+  it('a leaf that shuts down hands its writes to its member', () => {
     const { result } = ask(world, leaf, { type: 'drain', withinMs, leaves: false })
     assert.equal(result.outcome, 'stored')
     assert.equal(world.shows(world.nodes[0], 'k'), 'v')
   })
 
-  it('a member drains to another member, although its leaf has everything', () => {
+  it('a member that shuts down hands its writes to another member, even if its leaf has them all', () => {
     const [member, other] = world.nodes
     ask(world, member, { type: 'fresh', staleMs: 0, withinMs })
     ask(world, member, { type: 'drain', withinMs, leaves: false })
     assert.equal(world.shows(other, 'k'), 'v')
   })
 
-  it('members stop expecting leaves that have been offline for weeks', () => {
+  it('members stop waiting for leaves that have been offline for weeks', () => {
     const { fleet } = world
     for (const node of world.nodes.slice(1)) fleet.crash(node)
     const [member] = world.nodes

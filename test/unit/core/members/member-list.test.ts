@@ -72,7 +72,7 @@ describe('the member list', () => {
     assert.equal(lists.reachableFrom(a).length, 4)
   })
 
-  it('hides a forgotten member that has stopped, but not one that is still running', () => {
+  it('hides a member after `forget` if it has stopped, but not if it is still running', () => {
     const { fleet, lists, nodes } = begin({ nodes: 4, topology: star })
     const [, a, stopped, running] = nodes
     const list = lists.of(a)
@@ -137,7 +137,7 @@ describe('the member list', () => {
     })
   }
 
-  it('propagates a retirement to all members, including offline ones, until the member refutes it', () => {
+  it('tells all members, even offline ones, that a member was retired, until that member comes back', () => {
     const { fleet, lists, nodes, change } = begin({ nodes: 4, topology: chain })
     const [a, b, , d] = nodes
     const isGone = (at: SimNode): unknown => lists.of(at).get(d.id)?.record.isGone
@@ -184,7 +184,7 @@ describe('the member list', () => {
     assert.deepEqual([lists.of(a).get(c.id), lists.reachableFrom(a)], [undefined, [a.id, b.id]])
   })
 
-  it('propagates overdue members, and expects one again once a peer has seen it', () => {
+  it('propagates that a member has timed out, and waits for it again once a peer has seen it', () => {
     const at = (hours: number) => ({ wall: hours * HOUR_MS, mono: hours * HOUR_MS })
     const open = (peer: string, hours: number) =>
       new MemberList({ ...listOptions(peer, HOUR_MS), keeps: () => true }, [], at(hours))

@@ -80,7 +80,7 @@ class OrderCluster extends SimCluster {
   }
 }
 
-describe('the order of writes', () => {
+describe('causal write order', () => {
   it('holds back a write until the lost write before it is pulled, which happens immediately', () => {
     const world = new OrderCluster()
     const { a, b } = world
@@ -92,7 +92,7 @@ describe('the order of writes', () => {
     assert.deepEqual([world.oracle.commits.notKept, world.order(b).waitingBytes], [0, 0])
   })
 
-  it('keeps the old key of a large value whose writer crashes during a rename', () => {
+  it('keeps the old key visible if the writer crashes while renaming a large value', () => {
     const world = new OrderCluster({ faults: { linkDelay: [100, 100] } })
     const { a, b } = world
     world.do(a, put('tmp', 20_000))
@@ -156,7 +156,7 @@ describe('the order of writes', () => {
     assert.equal(world.oracle.commits.notKept, 0)
   })
 
-  it('splits removals that exceed one commit, and reports the order as not kept meanwhile', () => {
+  it('applies deletes that exceed one commit in several, and meanwhile reports that order is not guaranteed', () => {
     const world = new OrderCluster({ sizes: { ...SIZES, atomic: { items: 4, bytes: 1e6 } } })
     const { a, b } = world
     const keys = Array.from({ length: 20 }, (_, at) => `k${at}`)
@@ -172,7 +172,7 @@ describe('the order of writes', () => {
     assert.equal(b.live.counters()['repairKeysByRangeStep'], 0)
   })
 
-  it('does not report kept while a long pull has omitted a concurrently overwritten value', () => {
+  it('is not reported as guaranteed while a long pull has skipped a concurrently overwritten value', () => {
     const sizes = { ...SIZES, atomic: { items: 2, bytes: 50_000 } }
     const world = new OrderCluster(
       { sizes },
@@ -188,7 +188,7 @@ describe('the order of writes', () => {
     assert.deepEqual(world.keys(b), keys)
   })
 
-  describe('behind a large value on a slow link', () => {
+  describe('while a large value is in transit on a slow link', () => {
     function slowValue(): OrderCluster {
       const world = new OrderCluster({ nodes: 3 })
       world.settings.repair.sessionTimeout = 10 * MINUTE_MS
@@ -198,7 +198,7 @@ describe('the order of writes', () => {
       return world
     }
 
-    it('a small write waits for order.wait, and the status names only its writer', () => {
+    it('a later small write is held back for order.wait, and the status then names only its writer', () => {
       const world = slowValue()
       const { a, b } = world
       world.do(a, put('small'))
@@ -220,7 +220,7 @@ describe('the order of writes', () => {
       world.shows(world.b, ['healthy'], 200)
     })
 
-    it('a confirmation waits for the large value, although the small write is shown', () => {
+    it('waiting for a later small write also waits for the large value, even once the small one is visible', () => {
       const world = slowValue()
       const { a, b } = world
       world.do(a, put('small'))
@@ -239,7 +239,7 @@ describe('the order of writes', () => {
       assert.equal(world.keys(world.b).length, 8)
     })
 
-    it('a restart does not end the catch-up', () => {
+    it('the order state is still catching-up after a restart', () => {
       const world = slowValue()
       const { a, b } = world
       assert.ok(world.until(() => world.order(b).state === 'catching-up', MINUTE_MS))
@@ -311,7 +311,7 @@ describe('the order of writes', () => {
     assert.equal(world.awaited(second), 1)
   })
 
-  it('is off while an older release is in the fleet, and kept after its upgrade', () => {
+  it('is off while an older release is in the fleet, and guaranteed once that daemon is upgraded', () => {
     const world = new OrderCluster({ nodes: 3 }, ({ c }) => (c.isOlder = true))
     const { a, b, c } = world
     world.do(c, put('old'))
@@ -331,7 +331,7 @@ describe('the order of writes', () => {
     )
   })
 
-  it('is not reported as kept across a gap left by an older release', () => {
+  it('is not reported as guaranteed while a write from an older release is missing', () => {
     const world = new OrderCluster({ nodes: 3 }, ({ a }) => (a.isOlder = true))
     const { a, b } = world
     world.lose(a, put('data'))
@@ -345,7 +345,7 @@ describe('the order of writes', () => {
     world.returnsToOrder(b)
   })
 
-  it('is kept by a new member of a fleet with more past actors than watermarks', () => {
+  it('holds on a new member even if the fleet has had more writers than the watermark table can track', () => {
     const world = new OrderCluster()
     const { a, b } = world
     world.crash(b)

@@ -77,7 +77,7 @@ describe('core: catching up', () => {
     assert.equal(catchUp.isInProgress(context, LINKED_AT), false)
   })
 
-  it('is assumed to be interrupted if a daemon starts with second-hand removals (R5, seed 12035920)', () => {
+  it('counts as interrupted if a daemon starts with removals known only from peers (R5, seed 12035920)', () => {
     const context = new Context(hash)
     const begun = new CatchUp(new Map(), LINKED_AT)
     assert.equal(begun.mayLackSupersedingWrites(context, LINKED_AT + MINUTE_MS), true)
@@ -97,7 +97,7 @@ describe('core: catching up', () => {
     assert.equal(catchUp.isInProgress(context, later), false)
   })
 
-  it('is assumed to be interrupted after a restart only until its timeout', () => {
+  it('counts as interrupted after a restart only until it times out', () => {
     const { catchUp, context } = { ...start(), catchUp: new CatchUp(new Map(), LINKED_AT) }
     assert.equal(catchUp.mayLackSupersedingWrites(context, LINKED_AT + MINUTE_MS), true)
     assert.equal(catchUp.mayLackSupersedingWrites(context, LINKED_AT + 3 * MINUTE_MS), false)

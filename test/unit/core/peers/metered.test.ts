@@ -36,7 +36,7 @@ describe('a metered spoke', () => {
     assert.ok(comparisonsInAnHour(hubAndSpoke(false).fleet) > 100)
   })
 
-  it('and its hub stay complete between digest exchanges', () => {
+  it('keeps its replica and that of its hub marked complete between digest exchanges', () => {
     const { fleet, hub, spoke } = hubAndSpoke(true)
     for (let minute = 0; minute < 30; minute++) {
       fleet.pass(60_000)

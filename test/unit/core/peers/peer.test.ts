@@ -41,8 +41,8 @@ function newPeer(): Peer {
   return new Peer('them', {} as Responder, { linkedAt: 0, nextDigestAt: 0, helloBy: 0 })
 }
 
-describe('core: a peer', () => {
-  it('is compared soon after a difference, with exponential backoff while differences persist', () => {
+describe('core: the anti-entropy state of a peer', () => {
+  it('schedules a comparison soon after a difference, with exponential backoff while differences persist', () => {
     const peer = newPeer()
     const waits = [equal, underWay, underWay, underWay, underWay, underWay, equal, underWay].map(
       (comparison) => {
@@ -53,13 +53,13 @@ describe('core: a peer', () => {
     assert.deepEqual(waits, [5_000, 1_000, 2_000, 4_000, 5_000, 5_000, 5_000, 1_000])
   })
 
-  it('is compared soon while it reports an incomplete map', () => {
+  it('schedules a comparison soon while the peer reports an incomplete map', () => {
     const peer = newPeer()
     peer.compared({ ...digest, complete: false }, equal, NOW, FILL)
     assert.equal(peer.nextComparisonDelay(INTERVAL_MS), 1_000)
   })
 
-  it('is compared soon while the fingerprints of settled items differ', () => {
+  it('schedules a comparison soon while the fingerprints differ for items that are no longer in flight', () => {
     const peer = newPeer()
     for (let i = 0; i < 5; i++) {
       peer.compared(digest, { ...underWay, settledEqual: false }, NOW, FILL)
@@ -67,13 +67,13 @@ describe('core: a peer', () => {
     }
   })
 
-  it('is never compared later than the usual interval', () => {
+  it('never schedules a comparison later than the usual interval', () => {
     const peer = newPeer()
     peer.compared(digest, underWay, NOW, FILL)
     assert.equal(peer.nextComparisonDelay(300), 300)
   })
 
-  it('counts its reported changes that are missing locally, however they arrive', () => {
+  it('counts the changes that the peer has reported and that are still missing, however they arrive', () => {
     const peer = newPeer()
     const context = new Context(hash)
     const actor = 'a'.repeat(16)
@@ -104,7 +104,7 @@ describe('core: a peer', () => {
     assert.equal(peer.behindSince(context), undefined)
   })
 
-  it('triggers range reconciliation when settled items differ twice, not counting a postponed session', () => {
+  it('triggers range reconciliation after two mismatches in older items, not counting a postponed session', () => {
     const peer = newPeer()
     const compare = (mono: number): string => {
       const comparison = { ...underWay, settledEqual: false }
@@ -139,7 +139,7 @@ describe('core: a peer', () => {
     assert.equal(rangesWhen(3 * FILL), 'settled')
   })
 
-  it('does not count as fully pulled while it has reported only part of its causal context', () => {
+  it('does not count the peer as fully pulled while it has reported only part of its causal context', () => {
     const peer = newPeer()
     const context = new Context(hash)
     const actor = 'a'.repeat(16)
@@ -152,7 +152,7 @@ describe('core: a peer', () => {
     assert.equal(peer.wasFullyPulled(context), true)
   })
 
-  it('counts as ahead from the first difference until it reports its changes, or until a timeout', () => {
+  it('counts the peer as ahead from the first difference until it reports its changes, or until a timeout', () => {
     const peer = newPeer()
     const context = new Context(hash)
     peer.compared(digest, equal, { ...NOW, mono: 0 }, FILL)

@@ -60,7 +60,7 @@ function sent(effects: readonly CoreEffect[]): string[] {
   })
 }
 
-describe('a member with readers', () => {
+describe('a member with read-only replicas (readers)', () => {
   it('gossips to readers even without peers, and lists them separately from peers', () => {
     const fleet = new Shops({ nodes: 1 })
     fleet.run(fleet.hub, 'SET k v')

@@ -7,8 +7,8 @@ import { MINUTE_MS, Shops } from './shops.ts'
 
 const RESYNC = { type: 'resync', withinMs: MINUTE_MS } as const
 
-describe('a reader', () => {
-  it('is in format 2 and not complete before it has met a member', () => {
+describe('a read-only replica (reader)', () => {
+  it('uses data format 2, and is marked incomplete until it has connected to a member', () => {
     const fleet = new Shops()
     const { shop } = fleet
     fleet.move(shop, undefined)
@@ -38,7 +38,7 @@ describe('a reader', () => {
     )
   })
 
-  it('rejects writes, and drains immediately', () => {
+  it('rejects writes, and has nothing to hand off at shutdown', () => {
     const fleet = new Shops()
     fleet.run(fleet.shop, 'SET k v')
     const [{ outcome } = assert.fail()] = fleet.effectsOf(fleet.shop, 'commanded')
@@ -221,7 +221,7 @@ describe('a reader', () => {
       assert.equal(shop.live.replica.size, 20)
     })
 
-    it('saves the unsent writes of a former writer (L9)', () => {
+    it('backs up the unsent writes from when it was a writer before a resync drops them (L9)', () => {
       const fleet = new Shops({ nodes: 2, writers: 1, readers: 0 })
       const pump = fleet.nodes[1]!
       fleet.run(pump, 'SET sent v', 'INCRBY n 1')

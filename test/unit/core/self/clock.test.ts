@@ -42,7 +42,7 @@ describe('core: the wall clock', () => {
     assert.ok(!watch.state(after(101 * HOUR)).doubt)
   })
 
-  it('is trusted again after a jump when a peer reports the same time after it', () => {
+  it('is trusted again after a jump only once a peer confirms the new time', () => {
     const watch = watchOf()
     watch.peerClock('a', 0)
     watch.observe(after(1, HOUR))
@@ -71,12 +71,12 @@ describe('core: the wall clock', () => {
     assert.ok(isolated.state(after(24 * HOUR)).doubt)
   })
 
-  it('reports the reason when it is behind the latest commit', () => {
+  it('is untrusted, and reports why, when it is behind the time of the latest commit', () => {
     const watch = watchOf({ committedAt: START.wall + SKEW + 1 })
     assert.match(watch.state(after(0)).reason ?? '', /earlier than the latest commit/)
   })
 
-  it('raises an objection only on evidence: disagreeing peers, a jump, or a later commit', () => {
+  it('is reported as wrong only on evidence: disagreeing peers, a jump, or a commit with a later time', () => {
     const watch = watchOf()
     assert.equal(watch.objection(after(HOUR)), undefined)
     watch.peerClock('a', 2 * HOUR)
@@ -89,7 +89,7 @@ describe('core: the wall clock', () => {
     assert.match(behindStore.objection(after(0)) ?? '', /earlier than the latest commit/)
   })
 
-  it('raises no objection after a suspend of a machine without peers', () => {
+  it('is not reported as wrong after a machine without peers is suspended', () => {
     const alone = watchOf({ configured: false })
     assert.ok(alone.observe(after(1, 8 * HOUR)))
     assert.ok(alone.state(after(1, 8 * HOUR)).doubt)

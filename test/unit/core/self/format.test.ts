@@ -56,7 +56,7 @@ const formats = ({ nodes }: RedisFleet): number[] => nodes.map(({ live }) => liv
 const views = (fleet: RedisFleet, node: SimNode): unknown[] =>
   KEYS.map((key) => fleet.view(node, key))
 
-describe('the switch to format 2', () => {
+describe('the upgrade to data format 2', () => {
   for (const isStar of [false, true]) {
     it(`waits for the last member and names it${isStar ? ', also behind a hub' : ''}`, () => {
       const fleet = oldFleet(3, isStar)

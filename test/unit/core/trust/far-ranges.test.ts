@@ -16,7 +16,7 @@ describe('the guard against implausible dot ranges (R15)', () => {
     assert.equal(far.countSuspectActors(new Context(hash)), 0)
   })
 
-  it('rejects a far range as a whole, including its plausible part', () => {
+  it('rejects a whole range that ends far beyond the known counter, including its plausible part', () => {
     const far = new ImplausibleRanges()
     assert.deepEqual(far.evaluateRange(range(1, 2 ** 40), 0, 'p', 0), {
       range: undefined,
@@ -31,7 +31,7 @@ describe('the guard against implausible dot ranges (R15)', () => {
     assert.equal(far.countSuspectActors(context), 0)
   })
 
-  it('accepts a far range that a second peer confirms, but not a repeat from the first', () => {
+  it('accepts an implausible range once a second peer confirms it, but not if the first repeats it', () => {
     const far = new ImplausibleRanges()
     far.evaluateRange(range(1, 2 ** 30), 0, 'p', 0)
     assert.equal(far.evaluateRange(range(1, 2 ** 30), 0, 'p', 1).range, undefined)
@@ -39,7 +39,7 @@ describe('the guard against implausible dot ranges (R15)', () => {
     assert.equal(far.evaluateRange(range(1, 2 ** 40), 0, 'q', 3).range, undefined, 'that is more')
   })
 
-  it('accepts a far range after a timeout, and flags it as overdue', () => {
+  it('accepts an implausible range after a timeout, and flags it as overdue', () => {
     const far = new ImplausibleRanges()
     far.evaluateRange(range(1, 2 ** 30), 0, 'p', 0)
     assert.equal(far.evaluateRange(range(1, 2 ** 30), 0, 'p', FAR_HOLD_MS - 1).range, undefined)

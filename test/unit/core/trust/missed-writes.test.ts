@@ -37,7 +37,7 @@ describe('a missed write that is known only from its delete (R13)', () => {
     assert.equal(reader.live.replica.keys, KEYS, 'keys that outlast the loss of the writer')
   }
 
-  it('raises the removal limit when the delete comes by gossip (seed 12046813)', () => {
+  it('raises the limit on unverified removals when the delete arrives by gossip (seed 12046813)', () => {
     fleet.faults.gossipLoss = 1
     putKeys(fleet, writer, KEYS)
     fleet.faults.gossipLoss = 0
@@ -45,7 +45,7 @@ describe('a missed write that is known only from its delete (R13)', () => {
     believesThatHalfOnly()
   })
 
-  it('raises the removal limit when the delete comes by a pull', () => {
+  it('raises the limit on unverified removals when the delete arrives by a pull', () => {
     fleet.partition(writer, reader)
     putKeys(fleet, writer, KEYS)
     deleteHalf()
@@ -53,7 +53,7 @@ describe('a missed write that is known only from its delete (R13)', () => {
     believesThatHalfOnly()
   })
 
-  it('no longer raises the removal limit once it arrives after the delete', () => {
+  it('stops raising the limit on unverified removals once the write itself arrives late', () => {
     fleet.faults.gossipDelay = [700, 700]
     putKeys(fleet, writer, KEYS)
     fleet.faults.gossipDelay = [1, 1]

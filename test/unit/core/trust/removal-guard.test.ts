@@ -13,7 +13,7 @@ function claim(peer: string, items: readonly Item[], vouches = true): RemovalCla
   return { peer, items, vouched: () => vouches }
 }
 
-describe('removal guard (R13)', () => {
+describe('the guard against mass removals (R13)', () => {
   function guardOf(keys: number, removalsMax: number): { guard: RemovalGuard; items: Item[] } {
     const replica = new Replica(hash)
     const items = Array.from({ length: keys }, (_, i) => item(i + 1))
@@ -110,7 +110,7 @@ describe('removal guard (R13)', () => {
     assert.deepEqual([guard.keys, guard.size], [2, 2])
   })
 
-  it('hands over the held removals when an operator approves or refuses them', () => {
+  it('returns the held-back removals when an operator approves or refuses them', () => {
     const { guard, items } = guardOf(2, 0)
     for (const one of items) guard.evaluateClaim(claim('p', [one]), 0)
     assert.deepEqual(

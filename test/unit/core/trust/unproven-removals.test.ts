@@ -20,7 +20,7 @@ function holdMost(fleet: SimCluster, holder: SimNode, loser: SimNode): void {
 describe('a replica that silently lost its items (R13)', function () {
   this.timeout(120_000)
 
-  it('does not empty its peers: they hold back its removals', () => {
+  it('does not wipe its peers, because they hold back the apparent deletes', () => {
     const fleet = fleetOf(3)
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()
@@ -34,7 +34,7 @@ describe('a replica that silently lost its items (R13)', function () {
     assert.ok((a.live.counters()['removalsHeldBack'] ?? 0) > 0)
   })
 
-  it('does not empty a peer through an intermediary either', () => {
+  it('does not wipe a peer through a third daemon either', () => {
     const fleet = fleetOf(3)
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()
@@ -72,7 +72,7 @@ describe('a replica that silently lost its items (R13)', function () {
     assert.equal(a.live.doubts().removals, 20)
   })
 
-  it('is not mistaken for a peer that shows a later value of each key', () => {
+  it('is not suspected when a peer has merely overwritten every key', () => {
     const fleet = fleetOf(2)
     fleet.settings.order = { wait: 0 }
     const [a, b] = fleet.nodes as [SimNode, SimNode]
@@ -203,14 +203,14 @@ describe('real deletes that a replica has missed', function () {
     return { fleet, c }
   }
 
-  it('are applied without a removal log, up to the number of missed mutations', () => {
+  it('are applied even without a removal log, up to the number of changes that the replica missed', () => {
     const { fleet, c } = awayWhileDeleted(50)
     assert.ok(agree(fleet), stateOf(c))
     assert.equal(c.live.replica.keys, 0)
     assert.equal(c.live.counters()['removalsHeldBack'], undefined)
   })
 
-  it('do not let a peer that lost its items remove any more keys', () => {
+  it('do not allow a peer that lost its items to delete additional keys', () => {
     const { fleet, c } = awayWhileDeleted(50, 30)
     assert.ok(agree(fleet))
     loseItems(fleet.nodes[0]!)
@@ -219,7 +219,7 @@ describe('real deletes that a replica has missed', function () {
     assert.equal(c.live.doubts().removals, 20)
   })
 
-  it('do not include the mutations from before a new daemon joined', () => {
+  it('are not assumed for changes made before a new daemon joined', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.start(a)
@@ -236,7 +236,7 @@ describe('real deletes that a replica has missed', function () {
 describe('removals that are held back (R13)', function () {
   this.timeout(120_000)
 
-  it('are applied once a second peer confirms them, even if they exceed one range reconciliation', () => {
+  it('are applied once a second peer confirms them, even if they span several reconciliation sessions', () => {
     const fleet = fleetOf(3, 0, { ...SIZES, compared: 1 })
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     fleet.startAll()

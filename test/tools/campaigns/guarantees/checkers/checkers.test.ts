@@ -71,7 +71,7 @@ describe('the checkers of the guarantees', () => {
     )
   })
 
-  it('availability: only an outage of its own daemon excuses an error', () => {
+  it('availability: an error is allowed only during an outage of the daemon that returned it', () => {
     outage('a', 'kill', 2)
     add('error', { daemon: 'a', map, message: 'closed' })
     finds('availability', /b .*closed/, () => add('error', { daemon: 'b', map, message: 'closed' }))
@@ -99,13 +99,13 @@ describe('the checkers of the guarantees', () => {
     'a write without its increment': { ...at(WINDOW), counter: 0 },
   }
   for (const [name, view] of Object.entries(DISORDERS)) {
-    it(`order: ${name} needs catching-up`, () => {
+    it(`order: ${name} is allowed only while the replica reports catching-up`, () => {
       read('b', view, { order: 'catching-up' })
       finds('order', /b \(default\) (shows|counts)/, () => read('b', view))
     })
   }
 
-  it('order: is never off in a fleet of one release', () => {
+  it('order: flags a replica that reports ordering as off when all run the same release', () => {
     finds('order', /says off/, () => read('b', at(1), { order: 'off' }))
   })
 
@@ -129,7 +129,7 @@ describe('the checkers of the guarantees', () => {
     finds('merging', /has "b" in k/, () => final(at(0), { races: { k: 'b' } }))
   })
 
-  it('deletes: a crash may take one back, but a clean restart may not', () => {
+  it('deletes: a crash may undo a delete, but a clean restart may not', () => {
     read('b', at(WINDOW + 2))
     outage('b', 'kill')
     read('b', at(WINDOW + 1))
@@ -151,7 +151,7 @@ describe('the checkers of the guarantees', () => {
     finds('confirmations', /b lacks it/, () => read('b', at(1)))
   })
 
-  it('confirmations: cover the earlier writes, unless a later write deletes them', () => {
+  it('confirmations: an acknowledgement covers earlier writes, unless a later write deletes them', () => {
     write(WINDOW + 1)
     confirm(3, 2, 'b', 'c')
     read('b', { places: { data: entries(2, 3) } }, { order: 'catching-up' })
@@ -169,7 +169,7 @@ describe('the checkers of the guarantees', () => {
     })
   }
 
-  it('converged: is about the covered daemons, and the writes before the question', () => {
+  it('converged: applies only to the daemons checked, and to writes made before the request', () => {
     write(1)
     add('converged', { daemon: 'a', map, scope: 'peers', covers: ['a', 'b', 'c'] }, 1)
     write(2)
@@ -178,14 +178,14 @@ describe('the checkers of the guarantees', () => {
     finds('converged', /but c lacks a:1/, () => read('c', at(0)))
   })
 
-  it('completeness: a first sync has all that a peer had', () => {
+  it('completeness: after its initial sync a daemon must have every write that a peer had', () => {
     write(2)
     outage('b', 'join')
     read('b', at(1), { completeness: { state: 'syncing' } })
     finds('completeness', /says complete, but lacks a:2/, () => read('b', at(1), COMPLETE))
   })
 
-  it('completeness: a restarted daemon is only complete as of then', () => {
+  it('completeness: a restarted daemon that lacks writes may report only complete-as-of', () => {
     write(1)
     outage('b', 'join')
     write(2)
@@ -202,20 +202,20 @@ describe('the checkers of the guarantees', () => {
     )
   })
 
-  it('completeness: nothing confirms a reader behind an isolated member', () => {
+  it('completeness: a read-only leaf of an isolated member must not report complete', () => {
     add('isolation', { daemons: ['b', 'reader'] }, 3)
     read('b', at(0), COMPLETE)
     read('b', at(0), { completeness: { state: 'complete-as-of', asOf: 0 } })
     finds('completeness', /reader .*cut off/, () => read('reader', at(0), COMPLETE))
   })
 
-  it('watches: a checkpoint has whole writes', () => {
+  it('watches: a checkpoint never exposes part of a write', () => {
     const checkpoint = (view: View) => add('checkpoint', { daemon: 'b', map, view, puts: [] })
     checkpoint(at(2))
     finds('watches', /its data has \[1\]/, () => checkpoint(DISORDERS['half a write']!))
   })
 
-  it('watches: the events of each writer are in order, while their replica is', () => {
+  it("watches: each writer's events must be in order while the replica reports ordered delivery", () => {
     const round = (n: number, puts: string[], streak: string): void => {
       write(n)
       add('checkpoint', { daemon: 'b', map, view: at(0), puts })
@@ -227,7 +227,7 @@ describe('the checkers of the guarantees', () => {
     finds('watches', /a:11 after a:12/, () => round(11, ['a:12', 'c:2', 'a:11'], 'second'))
   })
 
-  it('watches: the copy ends equal to its replica', () => {
+  it('watches: the state built from a watch must finally equal the replica', () => {
     final(at(2))
     finds('watches', /its watcher has a:1 $/, () => final(at(2), { watched: at(1) }))
   })
