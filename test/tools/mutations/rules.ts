@@ -34,9 +34,9 @@ export const RULE_MUTATIONS: readonly Mutation[] = [
     name: 'R1',
     what: 'a delta is taken for all that its actor wrote before',
     file: 'map/delta.js',
-    find: `    // Also when the delta's own dot was covered already`,
+    find: `    for (const gone of delta.supersedes) {`,
     replace: `    change.markSeen(dot.actor, 1, dot.counter);
-    // Also when the delta's own dot was covered already`,
+    for (const gone of delta.supersedes) {`,
   },
   {
     name: 'R2',
