@@ -106,7 +106,9 @@ async function provePartition(here: TestDaemon, there: TestDaemon, ledger: Ledge
   assert.equal((await there.client.get(bytes(key))).found, false, 'the cut leaks')
   await until(`status of ${there.name} to tell of the cut`, async () => {
     const { completeness, peers } = await there.client.status()
-    const heard = peers.filter(({ lastDigest }) => (lastDigest?.at ?? 0) > cutAt)
+    // Not since the cut: a digest that had passed the relay by then may be received later.
+    const since = Date.now() - PROOF_MS
+    const heard = peers.filter(({ lastDigest }) => (lastDigest?.at ?? 0) > since)
     const peer = peers.find((one) => one.peer === here.peerId)
     const failed = peer === undefined || peer.lastReceipt?.outcome === 'failed'
     // A daemon that still compares with a complete peer continues to call itself complete.
