@@ -196,7 +196,7 @@ describe('a device', function () {
     const fill = (from: number, length: number) =>
       Promise.all(Array.from({ length }, (_, at) => put(from + at)))
     await fill(0, promised)
-    await assert.rejects(fill(promised, promised / 3), { code: 'MEMORY_FULL' })
+    await assert.rejects(fill(promised, promised / 5), { code: 'MEMORY_FULL' })
   })
 })
 
