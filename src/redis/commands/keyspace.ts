@@ -14,7 +14,7 @@ import type { Replica } from '../../core/map/replica.ts'
 import type { Arguments } from './arguments.ts'
 import { SYNTAX } from './arguments.ts'
 import { parseCursorArgument, scanOptions } from './collections.ts'
-import { ALL_KEYS, read, scanCommand, write } from './command.ts'
+import { ALL_KEYS, NO_KEYS, read, scanCommand, write } from './command.ts'
 import type { Commands, Write } from './command.ts'
 import type { Notify } from '../pubsub/keyspace-events.ts'
 import type { ReadView, IndexedView } from '../db/read-view.ts'
@@ -172,12 +172,12 @@ export const KEYSPACE: Commands = {
   exists: read(-2, countExistingKeys, ALL_KEYS),
   touch: read(-2, countExistingKeys, ALL_KEYS),
   type: read(2, (view, args) => new Status(typeAt(view, args.key(1)))),
-  randomkey: read(1, randomKey, [0, 0, 0]),
-  keys: scanCommand(2, keys, [0, 0, 0]),
-  dbsize: read(1, (view, { database }) => view.keyCount(database), [0, 0, 0]),
-  scan: scanCommand(-2, scan, [0, 0, 0]),
-  flushdb: write(-1, flush, [0, 0, 0]),
-  flushall: write(-1, (args, notify) => flush(args, notify, DATABASES), [0, 0, 0]),
+  randomkey: read(1, randomKey, NO_KEYS),
+  keys: scanCommand(2, keys, NO_KEYS),
+  dbsize: read(1, (view, { database }) => view.keyCount(database), NO_KEYS),
+  scan: scanCommand(-2, scan, NO_KEYS),
+  flushdb: write(-1, flush, NO_KEYS),
+  flushall: write(-1, (args, notify) => flush(args, notify, DATABASES), NO_KEYS),
   'object|encoding': read(3, (view, args) => encodingAt(view, args.key(2)), [2, 2, 1]),
   'memory|usage': read(-3, (view, args) => memoryAt(view, args.key(2)), [2, 2, 1]),
 }
