@@ -32,7 +32,7 @@ interface Kind {
 }
 
 const DEFAULT: Kind = {
-  title: 'default',
+  title: 'default map',
   map: 'default',
   start: (fleet, settings) => fleet.start(NEAR, settings),
   restart: (fleet, settings) => fleet.restart(NEAR, settings),
@@ -42,7 +42,7 @@ const DEFAULT: Kind = {
 const KINDS: Kind[] = [
   DEFAULT,
   {
-    title: 'a named map',
+    title: 'named map',
     map: 'orders',
     async start(fleet, settings, bytesMax) {
       const hub = await fleet.found(settings)
@@ -54,7 +54,7 @@ const KINDS: Kind[] = [
     peer: (fleet) => fleet.join({ name: FAR }),
   },
   {
-    title: 'the own map of a leaf',
+    title: "a leaf's own map",
     map: 'own',
     async start(fleet, settings, bytesMax) {
       await fleet.found()
@@ -104,7 +104,7 @@ type Suite = (served: ServedMap) => void
 /** One suite for each kind of map. The fields of `served` are set when its tests run. */
 export function describeEachMap(subject: string, suite: Suite, options: ServeOptions = {}): void {
   for (const kind of KINDS)
-    describe(`${subject}, in ${kind.title}`, () => suite(serve(kind, options)))
+    describe(`${subject} (${kind.title})`, () => suite(serve(kind, options)))
 }
 
 /** Only in `default`: for tests of HTTP itself, and of how a given answer is passed on or shown. */

@@ -27,7 +27,7 @@ describe('a failed assertion', () => {
     assert.match(message, /^assert\.equal\(peers\.length, 5\)\nExpected.*1 !== 5/s)
   })
 
-  it('can be sent by a worker when it has compared counters', () => {
+  it('stays serializable if it compared BigInts', () => {
     const error = new assert.AssertionError({ actual: 1n, expected: 5n, operator: 'strictEqual' })
     makeSendable(error)
     assert.doesNotThrow(() => JSON.stringify(error))

@@ -25,7 +25,7 @@ type MakeSides = (context: Mocha.Context) => Promise<Sides>
 
 /** A test for the suite that calls this function, like the next one. */
 export function healsBothWays(sides: MakeSides): void {
-  it('both ways: each side goes on, and all agree after it, with the siblings of both', async function () {
+  it('(symmetric) leaves both sides writable, and converges with the siblings of both', async function () {
     const { network, daemons, left, right } = await sides(this)
     const [a, b] = daemons
     assert.ok(a !== undefined && b !== undefined)
@@ -69,7 +69,7 @@ export function healsBothWays(sides: MakeSides): void {
 }
 
 export function healsOneWay(sides: MakeSides): void {
-  it('one way: each side goes on, and all agree after it', async function () {
+  it('(asymmetric) leaves both sides writable, and converges afterwards', async function () {
     const { network, daemons, left, right } = await sides(this)
     const [a, b] = daemons
     assert.ok(a !== undefined && b !== undefined)

@@ -72,9 +72,10 @@ export function dialogues(redis: MemoryRedis, tables: Tables): void {
  * confirms them. Each command has one answer, and no time passes.
  */
 export function describeAsInRedis(subject: string, tables: Tables): void {
-  describe(`as in Redis, ${subject}`, () => dialogues(MemoryRedis.forEachTest(), tables))
+  describe(`Redis commands: ${subject} (in memory)`, () =>
+    dialogues(MemoryRedis.forEachTest(), tables))
 
-  describe(`in redis-server, ${subject}`, () => {
+  describe(`Redis commands: ${subject} (redis-server)`, () => {
     const world = new RedisWorld()
     let socket = ''
     before(async function () {
@@ -84,7 +85,7 @@ export function describeAsInRedis(subject: string, tables: Tables): void {
   })
 
   const untimed = Object.entries(tables).filter(([, table]) => !TIMED.test(table))
-  describeEachMap(`as in Redis, ${subject}`, (served) =>
+  describeEachMap(`Redis commands: ${subject}`, (served) =>
     realDialogues(new RedisWorld(), () => served.redisSocket, Object.fromEntries(untimed)),
   )
 }

@@ -136,7 +136,7 @@ function runSeed(seed: number): Run {
   return run
 }
 
-describe('converged', () => {
+describe('the convergence check', () => {
   it(`never falsely reports convergence in ${SEEDS} faulty clusters, and reports it once they heal`, function () {
     this.timeout(0)
     let yes = 0

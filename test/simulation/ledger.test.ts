@@ -10,7 +10,7 @@ function pass(ledger: Ledger, stretch: Stretch): void {
   ledger.passed(stretch, runStretch(stretch).tally)
 }
 
-describe('the progress file of a seed search', () => {
+describe('a simulator run over many seeds', () => {
   let directory: string
   let file: string
 
@@ -21,7 +21,7 @@ describe('the progress file of a seed search', () => {
 
   afterEach(() => rmSync(directory, { recursive: true }))
 
-  it('resumes where it stopped, also after a truncated line', () => {
+  it('resumes from its progress file, even if a line is truncated', () => {
     const first = new Ledger(file, 'code')
     assert.deepEqual(first.rest({ from: 1, count: 9 }), [{ from: 1, count: 9 }])
     pass(first, { from: 3, count: 2 })

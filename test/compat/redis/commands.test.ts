@@ -63,8 +63,8 @@ class Queue {
   }
 }
 
-const SCRIPTS = [
-  [
+const SCRIPTS = {
+  'edge cases of sorted sets and lists': [
     'ZADD z 1.5 a',
     'ZRANDMEMBER z',
     'ZRANDMEMBER z -2 WITHSCORES',
@@ -85,7 +85,7 @@ const SCRIPTS = [
     "EVAL redis.setresp(3);return(redis.call('zscore','z','a').double*2) 0",
     "EVAL return{redis.call('lpop','none',1),redis.call('lmpop',1,'l','left')} 0",
   ],
-  [
+  'WAIT and SUBSCRIBE inside MULTI': [
     'MULTI',
     'WAIT 0 0',
     'WAIT 2 100',
@@ -96,15 +96,66 @@ const SCRIPTS = [
     'EXEC',
     'GET x',
   ],
-  ['MULTI', 'PSUBSCRIBE a*', 'UNSUBSCRIBE', 'PUNSUBSCRIBE', 'UNSUBSCRIBE x y', 'EXEC', 'PING'],
-  ['MULTI', 'SUBSCRIBE a', 'PUBLISH a hello', 'PUBSUB NUMSUB a', 'PING', 'EXEC', 'UNSUBSCRIBE a'],
-  ['SUBSCRIBE a', 'MULTI', 'PING', 'UNSUBSCRIBE', 'EXEC', 'DISCARD'],
-  ['MULTI', 'MULTI', 'WATCH a', 'SET a 1', 'SELECT 1', 'GET a', 'SELECT 0', 'GET a', 'EXEC'],
-  ['CLUSTER SLOTS', 'CLUSTER', 'CLUSTER INFO', 'PING'],
-  ['SET a 1', 'MULTI', 'FLUSHDB', 'DBSIZE', 'SET b 1', 'EXEC', 'KEYS *', 'FLUSHDB x', 'FLUSHDB'],
-  ['HSET h f 1', 'MULTI', 'SELECT 17', 'RESET', 'EXEC', 'PING'],
-  ['MULTI', 'HSET h f 1', 'HGETALL h', 'UNWATCH', 'CONFIG GET databases', 'ECHO a', 'EXEC'],
-  [
+  'PSUBSCRIBE and UNSUBSCRIBE inside MULTI': [
+    'MULTI',
+    'PSUBSCRIBE a*',
+    'UNSUBSCRIBE',
+    'PUNSUBSCRIBE',
+    'UNSUBSCRIBE x y',
+    'EXEC',
+    'PING',
+  ],
+  'PUBLISH to its own subscription inside MULTI': [
+    'MULTI',
+    'SUBSCRIBE a',
+    'PUBLISH a hello',
+    'PUBSUB NUMSUB a',
+    'PING',
+    'EXEC',
+    'UNSUBSCRIBE a',
+  ],
+  'MULTI on a subscribed connection': [
+    'SUBSCRIBE a',
+    'MULTI',
+    'PING',
+    'UNSUBSCRIBE',
+    'EXEC',
+    'DISCARD',
+  ],
+  'nested MULTI, WATCH and SELECT inside MULTI': [
+    'MULTI',
+    'MULTI',
+    'WATCH a',
+    'SET a 1',
+    'SELECT 1',
+    'GET a',
+    'SELECT 0',
+    'GET a',
+    'EXEC',
+  ],
+  'CLUSTER subcommands': ['CLUSTER SLOTS', 'CLUSTER', 'CLUSTER INFO', 'PING'],
+  'FLUSHDB inside and outside MULTI': [
+    'SET a 1',
+    'MULTI',
+    'FLUSHDB',
+    'DBSIZE',
+    'SET b 1',
+    'EXEC',
+    'KEYS *',
+    'FLUSHDB x',
+    'FLUSHDB',
+  ],
+  'RESET inside MULTI': ['HSET h f 1', 'MULTI', 'SELECT 17', 'RESET', 'EXEC', 'PING'],
+  'HGETALL, UNWATCH and CONFIG GET inside MULTI': [
+    'MULTI',
+    'HSET h f 1',
+    'HGETALL h',
+    'UNWATCH',
+    'CONFIG GET databases',
+    'ECHO a',
+    'EXEC',
+  ],
+  'EXEC and DISCARD with extra arguments': [
     'MULTI',
     'SET a 1',
     'DISCARD x',
@@ -116,7 +167,7 @@ const SCRIPTS = [
     'GET a',
     'EXEC x',
   ],
-  [
+  'PEXPIREAT with NX, XX, GT and LT': [
     'SET a 1 PXAT 88888888888000',
     'PEXPIREAT a 77777777777000 GT',
     'PEXPIREAT a 99999999999000 GT',
@@ -136,7 +187,7 @@ const SCRIPTS = [
     'SET a 2 PXAT 1',
     'EXISTS a',
   ],
-  [
+  'expiry options and invalid arguments of string commands': [
     'SET a 1 EX',
     'SET a 1 EX 1 PX 1',
     'SET twice 1 EXAT 1 EXAT 88888888888',
@@ -169,7 +220,7 @@ const SCRIPTS = [
     'INCRBY a 1',
     'DECRBY none -9223372036854775808',
   ],
-  [
+  'invalid connection commands and unknown commands': [
     'AUTH x',
     'AUTH other x',
     'AUTH default x y',
@@ -186,7 +237,7 @@ const SCRIPTS = [
     'FOO a b',
     `FOO ${'x'.repeat(200)} b`,
   ],
-  [
+  'edge cases of HRANDFIELD, SRANDMEMBER and SPOP': [
     'HSET h f 1',
     'HRANDFIELD h -3',
     'HRANDFIELD h 3 WITHVALUES',
@@ -206,7 +257,7 @@ const SCRIPTS = [
     'SPOP s 5',
     'EXISTS s',
   ],
-  [
+  'edge cases of SMOVE and COPY': [
     'SADD s m',
     'SMOVE s t m',
     'EXISTS s',
@@ -222,7 +273,7 @@ const SCRIPTS = [
     'COPY h t REPLACE',
     'TYPE t',
   ],
-  [
+  'character classes in KEYS patterns': [
     'MSET a-b 1 a]b 2 a\\b 3 a^b 4 aab 5',
     'KEYS a[-x]b',
     'KEYS a[x\\]]b',
@@ -234,7 +285,7 @@ const SCRIPTS = [
     'KEYS aa[^',
     'KEYS aab[\\',
   ],
-  [
+  'edge cases of OBJECT, SCAN and CONFIG SET': [
     'SET a 12345',
     'OBJECT ENCODING a',
     `SET a ${'x'.repeat(44)}`,
@@ -255,7 +306,7 @@ const SCRIPTS = [
     'CONFIG SET nothing 1',
     'CONFIG SET notify-keyspace-events',
   ],
-]
+}
 
 /** Of these, one letter of `notify-keyspace-events` lets a client hear some. */
 const EVENTFUL = [
@@ -305,8 +356,8 @@ describe('commands, compared with redis-server', function () {
   after(() => world.end())
 
   for (const protocol of [2, 3]) {
-    for (const script of SCRIPTS) {
-      it(`get the same replies in RESP${protocol}: ${script.join('; ').slice(0, 80)}`, async () => {
+    for (const [name, script] of Object.entries(SCRIPTS)) {
+      it(`get the same replies for ${name} (RESP${protocol})`, async () => {
         const { socket } = await world.start({ allowFlush: true })
         const answers = [redis!, socket].map(async (where) => {
           const client = world.client(where)

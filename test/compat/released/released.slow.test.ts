@@ -17,7 +17,8 @@ import type { Surface } from './surface.ts'
 
 const RELEASES = path.join(PROJECT_ROOT, 'test/compat/released')
 
-for (const version of VERSIONS) describe(`release ${version}`, () => describeRelease(version))
+for (const version of VERSIONS)
+  describe(`compatibility with release ${version}:`, () => describeRelease(version))
 
 function describeRelease(version: string): void {
   const fleet = useFleet()
@@ -57,7 +58,7 @@ function describeRelease(version: string): void {
     assert.deepEqual(new Set(writers), new Set([daemon.peerId]))
   })
 
-  it('its values keep their TTLs or take new ones, in format 2', async () => {
+  it('its stored keys accept new TTLs after the upgrade to storage format 2', async () => {
     const daemon = await fleet().create({ settings: { networkKey: networkKey() } })
     cpSync(kept('data'), daemon.data, { recursive: true })
     await daemon.start()

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { ProcessCluster, PROJECT_ROOT } from '../../harness/daemons.ts'
 
-describe('an upgrade under a running daemon', function () {
+describe('replacing the program files of a running daemon', function () {
   this.timeout(120_000)
 
   const fleet = new ProcessCluster()

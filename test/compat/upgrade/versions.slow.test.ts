@@ -41,7 +41,7 @@ describe('daemons', function () {
     }
   }
 
-  it('one version apart interoperate, and the older daemon relays unknown items unchanged', async () => {
+  it('one version apart interoperate, and the older daemon relays unknown data types unchanged', async () => {
     const daemons = await chain()
     const [today, next, other] = daemons
     await today.client.put(bytes('from-today'), bytes('t'))
@@ -80,7 +80,7 @@ describe('daemons', function () {
     await noComplaint(daemons)
   })
 
-  it('one version apart: the older daemon keeps unknown items across a restart, and serves them in repair', async () => {
+  it('of an older version keep unknown data types across a restart, and serve them in anti-entropy', async () => {
     const [today, next, other] = await chain()
     await other.stop()
     for (let i = 0; i < 20; i++) await next.client.put(bytes(`next/${i}`), bytes(`value ${i}`))

@@ -22,7 +22,7 @@ import { Home, parseLines } from '../../harness/cli.ts'
 import { PROJECT_ROOT, until } from '../../harness/daemons.ts'
 import { EmbeddedCluster } from '../../harness/embedded.ts'
 
-describe('commands triggered by key changes', function () {
+describe('CLI automation:', function () {
   this.timeout(120_000)
   const daemons = new EmbeddedCluster()
   let home: Home
@@ -222,7 +222,7 @@ describe('commands triggered by key changes', function () {
       assert.equal(existsSync(home.path('out')), false)
     })
 
-    it('--watch follows the keys that the template reads, survives bad data, and retries the command', async () => {
+    it('--watch re-renders when a key that the template reads changes, also after errors', async () => {
       writeFileSync(
         home.path('t'),
         '{% assign data = "which" | get | get | parse_json %}{{ data.n }}',
@@ -303,7 +303,7 @@ describe('commands triggered by key changes', function () {
       server.close()
     })
 
-    it('waits for the daemon, follows the health check, and dies by the signal that killed its command', async () => {
+    it('keeps the key only while the health check passes and its command is alive', async () => {
       let status = 200
       const server = createServer((_request, response) => response.writeHead(status).end())
       await once(server.listen(0, '127.0.0.1').unref(), 'listening')
@@ -339,7 +339,7 @@ describe('commands triggered by key changes', function () {
     })
   })
 
-  it('exits with 127 and names a command that cannot start', async () => {
+  it('a command that cannot start is named in the error, with exit code 127', async () => {
     for (const args of [
       ['register', 'k', 'v'],
       ['watch', '--exec'],

@@ -83,7 +83,7 @@ describe('hearsay forward into PostgreSQL', function () {
     assert.deepEqual(rows, [{ value_bytes: bytes('🌍') }])
   })
 
-  it('deduplicates in the partitioned table of the manual, and keeps a key whose row violates a constraint', async () => {
+  it('deduplicates rows in the documented partitioned table, and keeps a key whose row violates a constraint', async () => {
     const [, schema] = /```sql\n(create table readings[^]*?)```/.exec(
       read('docs/guides/forward.md'),
     )!
@@ -124,7 +124,7 @@ describe('hearsay forward into PostgreSQL', function () {
     assert.deepEqual([code, err, await values()], [0, '', ['a', 'b']])
   })
 
-  it('loads with the psql command of the manual, which deletes nothing after an error', async () => {
+  it('deletes keys only after the documented psql command has loaded them', async () => {
     const page = read('docs/guides/forward.md')
     writeFileSync(home.path('load.sql'), /```sql\n(create temp[^]*?)```/.exec(page)![1]!)
     const [, line] = /forward out\/ -- psql (.*)/.exec(page)!
@@ -138,7 +138,7 @@ describe('hearsay forward into PostgreSQL', function () {
     ])
   })
 
-  it('runs as in the systemd template, and loses nothing if a server with async commit crashes', async () => {
+  it('loses nothing if a server with async commit crashes (run as in the systemd unit)', async () => {
     await postgres.stop()
     const unit = read('config/hearsay-forward@.service')
     const [, line] = /^ExecStart=hearsay (.*)$/m.exec(unit)!
@@ -194,7 +194,7 @@ describe('hearsay forward into PostgreSQL', function () {
     assert.deepEqual([left(), await values()], [['out/b'], ['a']])
   })
 
-  it('reads sslmode and its variables as psql does', async () => {
+  it('reads sslmode and the PGSSL variables as psql does', async () => {
     assert.match((await once(['--to', `${postgres.url}?sslmode=require`])).err, /not support SSL/)
     const [cert, key] = [path.join(postgres.dir, 'cert'), path.join(postgres.dir, 'key')]
     certify({ tlsCertFile: cert, tlsKeyFile: key })

@@ -21,7 +21,7 @@ function loggedCodes(): string[] {
   return [...new Set(Array.from(found, ([, code]) => code!))]
 }
 
-describe('help on the command line', function () {
+describe('hearsay', function () {
   let home: InProcessHome
 
   beforeEach(() => {

@@ -7,7 +7,7 @@ import type { EntryJson } from '../../harness/cli.ts'
 import { homeWithDaemon, parseLines, until } from '../../harness/cli.ts'
 import { InProcessHome } from '../../harness/in-process.ts'
 
-describe('commands for keys', function () {
+describe('CLI key commands:', function () {
   const { home } = homeWithDaemon(this, new InProcessHome())
 
   const json = async <T>(...args: string[]) => JSON.parse(await home.ok(...args, '--json')) as T
@@ -19,7 +19,7 @@ describe('commands for keys', function () {
     for (const value of values) await home.ok('put', key, value, '--version-token', token)
   }
 
-  describe('put, get, del', () => {
+  describe('put, get and del', () => {
     it('round-trip a value, and print nothing else', async () => {
       assert.equal(await home.ok('put', 'greeting', 'hello'), '')
       const got = await home.run('hearsay', ['get', 'greeting'])
@@ -30,7 +30,7 @@ describe('commands for keys', function () {
       assert.match(gone.err, /NOT_FOUND/)
     })
 
-    it('del of a missing key exits with 3', async () => {
+    it('exit with 3 if the key to delete is missing', async () => {
       const { code, err } = await home.hearsay('del', 'never')
       assert.equal(code, 3)
       assert.match(err, /nothing to delete: never/)
@@ -155,7 +155,7 @@ describe('commands for keys', function () {
       }
     })
 
-    it('del accepts several keys, and names the missing ones', async () => {
+    it('delete several keys at once, and name the missing ones', async () => {
       for (const key of ['d/1', 'd/2']) await home.ok('put', key, 'v')
       const { code, err } = await home.hearsay('del', 'd/1', 'd/none', 'd/2')
       assert.match(err, /nothing to delete: d\/none/)

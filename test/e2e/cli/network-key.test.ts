@@ -42,7 +42,7 @@ describe('network-key', function () {
     assert.equal(readKeyFile(file).secrets.length, 1)
   })
 
-  it('rotate performs one step per call, and prints that step and the next', async () => {
+  it('rotate advances the three-step key rotation by one step per call', async () => {
     const file = keyFile()
     const [old] = readKeyFile(file).secrets
     const said: string[] = []

@@ -18,7 +18,7 @@ describe('commands without a daemon', function () {
 
   afterEach(() => home.close())
 
-  describe('exit with 4 if no daemon is listening', () => {
+  describe('(exit code 4)', () => {
     const needing: string[][] = [
       ['put', 'k', 'v'],
       ['append', 'out/', 'v'],
@@ -75,7 +75,7 @@ describe('commands without a daemon', function () {
       ['network-key', 'reload'],
     ]
     for (const args of needing) {
-      it(`${args.join(' ')}: names the socket and how to start its daemon`, async () => {
+      it(`name the missing socket and how to start the daemon, for "hearsay ${args.join(' ')}"`, async () => {
         mkdirSync(home.path('d'))
         writeFileSync(home.path('d/format'), '')
         const socket = home.path('d/s.sock')
@@ -87,7 +87,7 @@ describe('commands without a daemon', function () {
       })
     }
 
-    it('this suite covers every command that needs a daemon', async () => {
+    it('are all covered by this suite, except those that need no daemon', async () => {
       // A batch is read first; `test/e2e/data/data-types.test.ts` tries it.
       const needNone = ['help', 'network-key', 'completion', 'restore', 'batch', 'register']
       const tried = new Set([...needing.map(([name]) => name), ...needNone])
@@ -97,7 +97,7 @@ describe('commands without a daemon', function () {
       )
     })
 
-    it('--socket overrides HEARSAY_SOCKET, which overrides HEARSAY_DATA', async () => {
+    it('prefer --socket to HEARSAY_SOCKET, and HEARSAY_SOCKET to HEARSAY_DATA', async () => {
       const env = { HEARSAY_SOCKET: home.path('env.sock') }
       const flag = ['--socket', home.path('flag.sock')]
       assert.match(
@@ -108,13 +108,13 @@ describe('commands without a daemon', function () {
       assert((await home.hearsay('id')).err.includes(home.path('d/hearsay.sock')))
     })
 
-    it('--json prints the error as JSON', async () => {
+    it('print the error as JSON with --json', async () => {
       const { err } = await home.run('hearsay', ['--json', 'id'])
       const { error } = JSON.parse(err) as { error: { code: string; message: string } }
       assert.equal(error.code, 'NO_DAEMON')
     })
 
-    it('the error distinguishes a stale socket from a file that is not a socket', async () => {
+    it('distinguish a stale socket from a file that is not a socket', async () => {
       const left = home.path('left.sock')
       const script = `require('net').createServer().listen(process.argv[1], () => process.kill(process.pid, 'SIGKILL'))`
       spawnSync(process.execPath, ['-e', script, left])

@@ -9,8 +9,8 @@ import { run } from '../../../src/cli/run.ts'
 import { PROJECT_ROOT } from '../../harness/daemons.ts'
 import { shownBy } from '../../harness/typing.ts'
 
-describe('the start of hearsay', () => {
-  it('loads one small file for get, and neither undici nor crypto', () => {
+describe('CLI startup', () => {
+  it('loads only a small bundle for "get", without undici or crypto', () => {
     const report = `data:text/javascript,process.on('exit', () => console.log(process.moduleLoadList.join()))`
     const args = ['--import', report, path.join(PROJECT_ROOT, 'bin/hearsay'), 'get', '--help']
     const loaded = execFileSync(process.execPath, args, { encoding: 'utf8', env: {} })
@@ -32,7 +32,7 @@ describe('the start of hearsay', () => {
     ['--data get status --help', false],
     ['gte a', false],
   ] as const) {
-    it(`prints the same for "${line}" with the fast startup path as with the full program`, async () => {
+    it(`prints the same on the fast path as in the full program for "${line}"`, async () => {
       const args = line.split(' ')
       assert.equal(keyProgram(args) !== undefined, isShort)
       assert.deepEqual(await shownBy(() => run(args)), await shownBy(() => runProgram(args)))

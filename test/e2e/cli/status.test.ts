@@ -8,12 +8,12 @@ import { RunningDaemon, homeWithDaemon, until } from '../../harness/cli.ts'
 import { InProcessHome } from '../../harness/in-process.ts'
 import { deadAddress } from '../../harness/free-port.ts'
 
-describe('commands for a daemon and its peers', function () {
+describe('CLI status commands:', function () {
   const { home, daemon } = homeWithDaemon(this, new InProcessHome())
 
   const json = async <T>(...args: string[]) => JSON.parse(await home.ok(...args, '--json')) as T
 
-  describe('status, id, peers, repair, connect', () => {
+  describe('status, id, peers, repair and connect', () => {
     it('describe a daemon without peers', async () => {
       const text = await home.ok('status')
       assert.match(text, /All is well: complete/)
@@ -97,7 +97,7 @@ describe('commands for a daemon and its peers', function () {
       }
     })
 
-    it('suggests --first in status', async () => {
+    it('suggests --first in its status if no peer is connected', async () => {
       const text = await syncing.ok('status')
       assert.match(text, /^! Syncing: .*No peer is connected.*--first/m)
     })

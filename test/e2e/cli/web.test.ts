@@ -68,12 +68,12 @@ describe('hearsay web', function () {
     /** Only the part after `#` changes, so the page stays. */
     const open = (hash: string): Promise<unknown> => page.goto(new URL(`/${hash}`, link).href)
 
-    it('removes the token from the address', async () => {
+    it('removes the access token from the URL', async () => {
       await shows('Converged')
       assert.doesNotMatch(page.url(), /token/)
     })
 
-    it('keeps its access after a reload, in a second tab, and after a wrong link', async () => {
+    it('stays logged in after a reload, in a second tab, and after a link with a wrong token', async () => {
       await page.reload()
       await shows('Converged')
       const tab = await page.context().newPage()

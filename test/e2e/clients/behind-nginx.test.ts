@@ -47,8 +47,8 @@ describe('behind nginx', function () {
   }
 
   for (const [name, lines] of [
-    ['the lines of the manual', MANUAL.lines.join('\n')],
-    ['its defaults', `location /v1/ { ${PASS} }`],
+    ['the documented configuration', MANUAL.lines.join('\n')],
+    ['the default configuration', `location /v1/ { ${PASS} }`],
   ] as const) {
     describe(`with ${name}`, () => {
       const own = `${name.split(' ').at(-1)}/`
@@ -96,7 +96,7 @@ describe('behind nginx', function () {
         assert.equal(answers.match(/"written"/g)?.length, 1000)
       })
 
-      it('the Node client watches, reads and writes across a restart of either side', async () => {
+      it('the Node client watches, reads and writes across a restart of nginx or the daemon', async () => {
         const key = `${own}watched`
         await map.put(key, 'first')
         const changes = map.watch(key)
@@ -120,7 +120,7 @@ describe('behind nginx', function () {
         }
       })
 
-      it('a bulk write continues after a restart of either side', async () => {
+      it('a bulk write continues after a restart of nginx or the daemon', async () => {
         const client = new ControlClient({ url: nginx.url, tokenFile, timeoutMs: 120_000 })
         const restarts: Promise<unknown>[] = []
         async function* puts(): AsyncGenerator<Operation> {
@@ -145,7 +145,7 @@ describe('behind nginx', function () {
     })
   }
 
-  it('a listing and an export that a crash truncates fail, also over HTTP/1.0', async () => {
+  it('a listing or export cut short by a daemon crash fails, even over HTTP/1.0', async () => {
     const prefix = bytes('truncated/')
     // More than the buffers on the way hold.
     const value = Buffer.alloc(30_000, 'x')
@@ -167,7 +167,7 @@ describe('behind nginx', function () {
     }
   })
 
-  it('If-Match takes an ETag that gzip made weak', async () => {
+  it('If-Match accepts an ETag that gzip turned into a weak one', async () => {
     const { url } = await startNginx(`gzip on; gzip_types *; location / { ${PASS} }`)
     const ask = (init: RequestInit, more = {}) =>
       fetch(`${url}/v1/keys/zipped`, { ...init, headers: { authorization, ...more } })

@@ -34,7 +34,7 @@ function hearsay(socket: string, ...args: string[]) {
   return run(process.execPath, [program, '--socket', socket, ...args])
 }
 
-describe('Redis libraries on three machines, after a partition and a kill', function () {
+describe('Redis clients on three machines (after a partition and a daemon kill)', function () {
   this.timeout(180_000)
   const fleet = new ProcessCluster()
   const world = new RedisWorld()

@@ -63,7 +63,7 @@ describe('Redis clients of a fleet', function () {
     assert.deepEqual(listed.sort(), ['h', 'n', 's'])
   })
 
-  it('merge scripted increments after a partition, and doctor reports a lock with two holders', async () => {
+  it('have their Lua increments merged after a partition, and conflicting SET NX locks reported', async () => {
     const network = await Relays.create(fleet())
     const daemons = await fleet().startMany(2, PARTITION_SETTINGS, (i) => network.options(i))
     const clients = daemons.map(clientOf)

@@ -27,7 +27,7 @@ async function missed(
   return assert.fail('the watch ended')
 }
 
-describe('a watch over a restart', function () {
+describe('a watch resumed after a daemon restart', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs'
 
 import { Home } from '../../harness/cli.ts'
 
-describe('hearsayd refuses to start, with one line and exit code 1', function () {
+describe('hearsayd exits with 1 and a one-line error', function () {
   // Each case starts one or more processes, which takes time on a busy machine.
   this.timeout(120_000)
 
@@ -28,43 +28,43 @@ describe('hearsayd refuses to start, with one line and exit code 1', function ()
     return ['--config', 'x.yaml']
   }
 
-  it('malformed YAML, naming line and column', async () => {
+  it('for malformed YAML, naming line and column', async () => {
     assert.match(
       await refusal(config('name: a\nrepair: [1\n')),
       /^hearsayd: x\.yaml:\d:\d+: .*\(BAD_CONFIG\)/,
     )
   })
 
-  it('an unknown key, naming the line and suggesting a correction', async () => {
+  it('for an unknown setting, naming the line and suggesting a correction', async () => {
     assert.match(
       await refusal(config('repair:\n  intervall: 5s\n')),
       /x\.yaml:2: repair\.intervall: unknown key; did you mean repair\.interval\?/,
     )
   })
 
-  it('a wrong type, naming line and key', async () => {
+  it('for a setting of the wrong type, naming line and key', async () => {
     assert.match(
       await refusal(config('\n\nrepair:\n  interval: true\n')),
       /x\.yaml:4: repair\.interval: expected a duration such as 5s.*found true/,
     )
   })
 
-  it('a missing configuration file', async () => {
+  it('for a missing configuration file', async () => {
     assert.match(await refusal(['--config', 'gone.yaml']), /gone\.yaml: no such file or directory/)
   })
 
-  it('an invalid environment variable', async () => {
+  it('for an invalid environment variable', async () => {
     assert.match(
       await refusal([], { HEARSAY_LOG_LEVEL: 'loud' }),
       /HEARSAY_LOG_LEVEL: expected one of trace/,
     )
   })
 
-  it('a non-loopback listen address without a network key', async () => {
+  it('for a non-loopback listen address without a network key', async () => {
     assert.match(await refusal(['--listen', '/ip4/0.0.0.0/tcp/0']), /without a network key/)
   })
 
-  it('a socket in a directory that cannot be made', async () => {
+  it('for a socket directory that cannot be created', async () => {
     writeFileSync(home.path('file'), '')
     assert.match(
       await refusal(['--socket', home.path('file/x/s.sock')]),

@@ -49,7 +49,7 @@ describe('a daemon that shuts down', function () {
     assert.deepEqual(await stopped, { code: 130, signal: null })
   })
 
-  it('is not reported missing after `leave`, or after a kill and `forget --fleet`', async () => {
+  it('is not reported missing by peers after `leave` or `forget --fleet`', async () => {
     const [a, b, c, d] = (await fleet().startMany(4)) as [
       TestDaemon,
       TestDaemon,

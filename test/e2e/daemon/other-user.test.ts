@@ -19,7 +19,7 @@ import { skipBecause } from '../../harness/daemons.ts'
 
 const NOBODY = 65534
 
-describe('as another user, hearsayd', function () {
+describe('hearsayd run by a user who does not own its files', function () {
   this.timeout(120_000)
   let home: Home
 
@@ -71,7 +71,7 @@ describe('as another user, hearsayd', function () {
     assert.match(refusal(), /allow\.json cannot be read: permission denied\. This process runs as/)
   })
 
-  it('leaves the data intact after the failed starts', async () => {
+  it('leaves the data intact after starts that failed on permissions', async () => {
     assert(!existsSync(home.path('d/store.damaged')))
     rmSync(home.path('d/allow.json'))
     await RunningDaemon.start(home)

@@ -9,11 +9,11 @@ import { newNetworkKey } from '../../../src/config/key-file.ts'
 import type { TestDaemon } from '../../harness/daemons.ts'
 import { bytes, converged, linked, until, useFleet, within } from '../../harness/daemons.ts'
 
-describe('a daemon that cannot start', function () {
+describe('a daemon fails to start', function () {
   this.timeout(60_000)
   const fleet = useFleet()
 
-  it('because its port is in use', async () => {
+  it('if its port is in use', async () => {
     const first = await fleet().start()
     const port = Number(first.address.split('/').at(-1))
     const second = await fleet().create({ port })
@@ -23,7 +23,7 @@ describe('a daemon that cannot start', function () {
     assert.equal(existsSync(second.socket), false)
   })
 
-  it('because a live daemon uses its socket; a stale socket is replaced', async () => {
+  it('if a live daemon uses its socket, but not if the socket is stale', async () => {
     const first = await fleet().start()
     const second = await fleet().create({ socket: first.socket })
     assert.match(await second.refused(), new RegExp(`${first.socket}.*\\(SOCKET_IN_USE\\)`))
@@ -34,7 +34,7 @@ describe('a daemon that cannot start', function () {
     assert.equal((await second.client.id()).name, second.name)
   })
 
-  it('because the path of its socket is too long', async () => {
+  it('if the path of its socket is too long', async () => {
     const socket = path.join(fleet().dir, 'x'.repeat(110))
     const daemon = await fleet().create({ socket })
     const said = await daemon.refused()
@@ -42,7 +42,7 @@ describe('a daemon that cannot start', function () {
     assert.ok(said.includes(socket))
   })
 
-  it('because its data directory cannot be written', async () => {
+  it('if its data directory cannot be written', async () => {
     let parent = path.join(fleet().dir, 'locked')
     mkdirSync(parent)
     chmodSync(parent, 0o500)
@@ -55,7 +55,7 @@ describe('a daemon that cannot start', function () {
     assert.ok(said.includes(data))
   })
 
-  it('because another daemon runs on its data directory, whose process it names', async () => {
+  it('if another daemon has locked its data directory, and names that PID', async () => {
     const first = await fleet().start()
     const second = await fleet().create({ data: first.data })
     const said = await second.refused()
@@ -67,7 +67,7 @@ describe('a daemon that cannot start', function () {
     assert.ok((await second.client.get(bytes('still'))).found)
   })
 
-  it('because a later version wrote its store', async () => {
+  it('if a later version wrote its store', async () => {
     const daemon = await fleet().start()
     await daemon.stop()
     const format = path.join(daemon.data, 'format')
@@ -76,7 +76,7 @@ describe('a daemon that cannot start', function () {
     assert.equal(readFileSync(format, 'utf8'), 'hearsay-data 99\n')
   })
 
-  it('because its store was created with another network key, or with none', async () => {
+  it('if its store was created with another network key, or with none', async () => {
     const one = fleet().networkKey('one.key').file
     const other = fleet().networkKey('other.key').file
     const daemon = await fleet().start({ settings: { networkKey: one } })
@@ -92,7 +92,7 @@ describe('a daemon that cannot start', function () {
   })
 })
 
-describe('two daemons that must not connect', function () {
+describe('two daemons do not connect', function () {
   this.timeout(60_000)
   const fleet = useFleet()
 
@@ -103,7 +103,7 @@ describe('two daemons that must not connect', function () {
     assert.equal((await other.client.peers()).length, 0)
   }
 
-  it('because their network keys differ: the dialler reports the mismatch', async () => {
+  it('if their network keys differ, and the dialler reports the mismatch', async () => {
     const a = await fleet().start({ settings: { networkKey: fleet().networkKey('one.key').file } })
     const b = await fleet().start({
       settings: { networkKey: fleet().networkKey('other.key').file, bootstrap: [a.bootstrap] },
@@ -117,7 +117,7 @@ describe('two daemons that must not connect', function () {
     await outsiders(a, b)
   })
 
-  it('because one has a network key and the other has none', async () => {
+  it('if one has a network key and the other has none', async () => {
     const a = await fleet().start({ settings: { networkKey: fleet().networkKey().file } })
     const b = await fleet().start()
     await assert.rejects(b.client.connect(a.bootstrap), { code: 'CONNECT_FAILED' })
@@ -125,7 +125,7 @@ describe('two daemons that must not connect', function () {
     await outsiders(a, b)
   })
 
-  it('because they have different maps and no network key: both log OTHER_MAP, also after a restart', async () => {
+  it('if they hold unrelated data and have no network key (OTHER_MAP)', async () => {
     const shop = await fleet().start({ name: 'shop' })
     const port = Number(shop.address.split('/').at(-1))
     const shop2 = await fleet().start({ name: 'shop2', settings: { bootstrap: [shop.address] } })
@@ -148,7 +148,7 @@ describe('two daemons that must not connect', function () {
     assert.ok((await shop2.client.get(bytes('shop/db'))).found)
   })
 
-  it('because they belong to two clusters with the same secret: both log WRONG_CLUSTER', async () => {
+  it('if they share a secret but belong to different clusters (WRONG_CLUSTER)', async () => {
     const one = fleet().networkKey('one.key')
     const other = fleet().networkKey('other.key', { ...newNetworkKey(), secrets: one.key.secrets })
     const a = await fleet().start({ settings: { networkKey: one.file } })
@@ -168,7 +168,7 @@ describe('two daemons that must not connect', function () {
   })
 })
 
-describe('a copy of a data directory', function () {
+describe('a daemon on a copied data directory', function () {
   this.timeout(60_000)
   const fleet = useFleet()
 

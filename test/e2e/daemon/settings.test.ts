@@ -202,9 +202,9 @@ describe('daemon settings', function () {
     },
   }
 
-  for (const [setting, check] of Object.entries(EFFECTS)) it(`${setting} takes effect`, check)
+  for (const [setting, check] of Object.entries(EFFECTS)) it(`"${setting}" takes effect`, check)
 
-  it('every remaining setting belongs to the core, or is tested in another file', () => {
+  it('are each tested here, in another file, or by the simulator', () => {
     const known = { ...EFFECTS, ...ELSEWHERE }
     const others = knobPaths()
       .map((keys) => keys.join('.'))

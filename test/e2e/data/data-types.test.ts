@@ -82,7 +82,7 @@ describe('counters, hashes and sets on real daemon processes', function () {
     assert.equal(await ok(a, 'incr', 'visits'), '1\n')
   })
 
-  it('can be overwritten by a string, which supports version tokens and siblings again', async () => {
+  it('can be overwritten by a string, which then keeps concurrent values as usual', async () => {
     const a = await fleet().start()
     await ok(a, 'incr', 'k', '5')
     const tokenOf = async (): Promise<string> =>
@@ -208,7 +208,7 @@ describe('counters, hashes and sets on real daemon processes', function () {
     assert.equal(await ok(a, 'get', 'n'), '1')
   })
 
-  it('honour `wait` for each line of a stream, and for all changes of a batch', async () => {
+  it('wait for replication with `wait`, in streamed and in batched writes', async () => {
     const [a, b] = (await fleet().startMany(2)) as [TestDaemon, TestDaemon]
     const lines: Operation[] = [
       { op: 'incr', key: bytes('n') },
@@ -234,7 +234,7 @@ describe('counters, hashes and sets on real daemon processes', function () {
     assert.equal(await ok(a, 'get', 'n'), '2')
   })
 
-  it('return the same results in a stream as in a batch', async () => {
+  it('return the same results for streamed and for batched writes', async () => {
     const [a] = (await fleet().startMany(1)) as [TestDaemon]
     const key = bytes('jobs')
     const elements = [bytes('{"id":1}\n'), Uint8Array.of(0xff), bytes('x')]

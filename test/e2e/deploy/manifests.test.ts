@@ -224,7 +224,7 @@ describe('the deployment', function () {
     return (await containers.from(OUTSIDE, 'curl', '-fsm5', url)).code === 0
   }
 
-  it('on Kubernetes forms a single cluster, which keeps the last write of a sidecar', async () => {
+  it('on Kubernetes forms one cluster, and loses no write when a sidecar stops', async () => {
     const resources = resourcesOf('statefulset.yaml')
     const set = resources.find(({ kind }) => kind === 'StatefulSet')!
     const [peers, clients] = resources.filter(({ kind }) => kind === 'Service')

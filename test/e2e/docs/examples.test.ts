@@ -72,10 +72,10 @@ const ALONE: Record<string, RegExp> = {
   sensors: /Z 19\.5$/m,
 }
 
-describe('examples', function () {
+describe('the documented examples', function () {
   this.timeout(180_000)
 
-  it('each has a section in docs/guides/recipes.md and a test', () => {
+  it('each have a section in docs/guides/recipes.md and a test', () => {
     const files = readdirSync(path.join(PROJECT_ROOT, 'docs/examples')).filter((file) =>
       file.endsWith('.ts'),
     )
@@ -89,7 +89,7 @@ describe('examples', function () {
   })
 
   for (const [name, shown] of Object.entries(SHOWN)) {
-    it(name, async () => {
+    it(`print the expected output for "npm run example -- ${name}"`, async () => {
       const { code, out } = await run(name)
       assert.equal(code, 0, out)
       let from = 0
@@ -102,7 +102,7 @@ describe('examples', function () {
     })
   }
 
-  it('each compiles and runs when it is copied alone', async () => {
+  it('each compile and run as a standalone file', async () => {
     assert.deepEqual(Object.keys(ALONE), Object.keys(SHOWN))
     const terminals = await Terminals.open()
     try {
@@ -119,7 +119,7 @@ describe('examples', function () {
     }
   })
 
-  it('an unknown name prints the list of examples', async () => {
+  it('are listed if an unknown example name is given', async () => {
     const { code, out } = await run('bank')
     assert.equal(code, 2)
     assert.match(out, /There is no example bank\.[^]*registry +Service discovery/)

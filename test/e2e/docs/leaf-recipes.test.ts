@@ -130,11 +130,11 @@ class Site {
   }
 }
 
-describe('recipes with leaves', function () {
+describe('documented recipes with leaf daemons:', function () {
   this.timeout(240_000)
   const fleet = useFleet()
 
-  it('a catalogue survives a partition, a killed hub and a removed shop', async function () {
+  it('a product catalogue replicates across a partition, a hub kill and a leaf removal', async function () {
     const site = await Site.found(this, fleet(), 'default')
     const [berlin, oslo] = site.hubs
     const [a, b, c] = site.leaves
@@ -193,7 +193,7 @@ describe('recipes with leaves', function () {
     assert.deepEqual(await pricesAt(c), { ...merged, 4: 14 })
   })
 
-  it('sensors survive a partition, a killed hub and a removed device', async function () {
+  it('sensor readings replicate across a partition, a hub kill and a leaf removal', async function () {
     const site = await Site.found(this, fleet(), 'own')
     const [berlin, oslo] = site.hubs
     const [a, b, c] = site.leaves

@@ -55,7 +55,7 @@ describe('a power loss during the first start', function () {
   }
 
   for (const role of ['lone daemon', 'member', 'leaf']) {
-    it(`of a ${role} causes no store error in the log, whereas a deleted store does`, async function () {
+    it(`of a ${role} is not logged as a lost store, unlike a deleted store`, async function () {
       needsStrace(this)
       const join = role === 'lone daemon' ? undefined : await ticketFor(role)
       const settings = join === undefined ? {} : { join }

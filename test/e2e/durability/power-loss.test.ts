@@ -29,7 +29,7 @@ describe('process kills', function () {
     assert.ok(world.acknowledged > 0)
   })
 
-  it('cause no loss or damage during a LevelDB compaction, nor do clean stops', async () => {
+  it('and clean stops during a LevelDB compaction cause no loss or damage', async () => {
     assert.ok((await endDuringMerges(fleet(), 4, 4)) > 0)
   })
 
@@ -42,7 +42,7 @@ describe('process kills', function () {
     assert.ok(killed.some(({ writes, names }) => writes + names > 0))
   })
 
-  it('expose the data loss of a daemon that acknowledges before it syncs', async function () {
+  it('lose data detectably if the daemon skips fsync (negative control)', async function () {
     needsStrace(this)
     const options = { seed: 3, daemons: 1, losesPower: true, withoutSync: true }
     const world = await Kills.start(fleet(), options)
@@ -62,7 +62,7 @@ describe('process kills', function () {
   })
 })
 
-describe('the power loss model', function () {
+describe('the power loss simulator', function () {
   this.timeout(60_000)
   const fleet = useFleet()
 
@@ -84,7 +84,7 @@ describe('the power loss model', function () {
   const SYNC = `const sync = (name) => { const fd = fs.openSync(at(name), 'r+'); fs.fsyncSync(fd); fs.closeSync(fd) };
     const syncNames = () => { const fd = fs.openSync(at('')); fs.fsyncSync(fd); fs.closeSync(fd) };`
 
-  it('keeps a directory if a process is killed just after it was created', () => {
+  it('keeps a directory whose mkdir was interrupted by a kill', () => {
     const directory = path.join(fleet().dir, 'd')
     const inner = path.join(directory, 'inner')
     mkdirSync(inner, { recursive: true })

@@ -35,7 +35,7 @@ describe('export and import', function () {
 
   after(() => Promise.all([from.close(), to.close()]))
 
-  it('keep a fixed TTL, which cannot be changed', async () => {
+  it('preserve an immutable (--fixed) TTL', async () => {
     await from.ok('put', 'reading', '19.5', '--ttl', '1h', '--fixed')
     const file = to.path('fixed.jsonl')
     writeFileSync(file, await from.ok('export'))

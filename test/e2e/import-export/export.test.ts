@@ -15,7 +15,7 @@ import path from 'node:path'
 import { homeWithDaemon, until } from '../../harness/cli.ts'
 import { canMakeTerminals, CTRL_C, Terminal } from '../../harness/terminal.ts'
 
-describe('export and import, as a shell sees them', function () {
+describe('export and import in a shell:', function () {
   const { home, daemon } = homeWithDaemon(this)
   let terminal: Terminal | undefined
 
@@ -58,7 +58,7 @@ describe('export and import, as a shell sees them', function () {
     assert.equal(code, 1)
   })
 
-  describe('a single Ctrl-C restores the terminal cursor and interrupts', () => {
+  describe('one Ctrl-C', () => {
     const bin = path.resolve('bin/hearsay')
 
     before(function () {
@@ -84,7 +84,7 @@ describe('export and import, as a shell sees them', function () {
       assert(shown_! > hidden!, JSON.stringify(terminal.out))
     }
 
-    it('import, which reports its progress', async () => {
+    it('interrupts import, which reports its progress', async () => {
       const input = fifo('endless')
       const writer = spawn('sh', ['-c', `exec 3> '${input}'; exec cat >&3`])
       writer.stdin.write('{"key":"i/1","value":"a"}\n{"key":"i/2","value":"b"}\n')
@@ -93,7 +93,7 @@ describe('export and import, as a shell sees them', function () {
       writer.kill()
     })
 
-    it('export', async () => {
+    it('interrupts export, and restores the terminal cursor', async () => {
       const large = 'x'.repeat(500_000)
       await home.run('hearsay', ['put', 'large', '-'], { input: large })
       const output = fifo('unread')
@@ -103,7 +103,7 @@ describe('export and import, as a shell sees them', function () {
       await home.ok('del', 'large')
     })
 
-    it('restore, which leaves no copy of the backup behind', async () => {
+    it('interrupts restore, which leaves no copy of the backup behind', async () => {
       const keys = Array.from({ length: 8000 }, (_, n) => `{"key":"r/${n}","value":"${n}"}\n`)
       writeFileSync(home.path('many'), keys.join(''))
       await home.ok('import', home.path('many'))

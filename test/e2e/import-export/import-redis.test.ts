@@ -93,7 +93,7 @@ describe('import from redis-server', function () {
     close?.()
   })
 
-  it('reports an error if the keys of a replay do not fit into the heap', () => {
+  it('reports an error if the keys of a replayed command file do not fit into the heap', () => {
     const file = path.join(fleet().dir, 'commands')
     const line = (n: number): string => `RPUSH ${String(n).padStart(1000, '0')} 1\n`
     writeFileSync(file, Array.from({ length: 35_000 }, (_, n) => line(n)).join(''))

@@ -22,7 +22,7 @@ const CHROMIUM = '/usr/bin/chromium'
 const DAY_MS = 86_400_000
 const PUMP = { name: 'pump', leaf: true, ownMap: true }
 
-describe('devices', function () {
+describe('leaf devices:', function () {
   this.timeout(8 * WAIT_MS)
   const processes = useFleet()
   const fleet = new MapFleet()
@@ -37,7 +37,7 @@ describe('devices', function () {
     return daemon
   }
 
-  it("a leaf's slow clock is reported, with the readings that expired early, until it is corrected", async function () {
+  it('a slow clock on a leaf is reported, with the number of values that arrived expired', async function () {
     if (!existsSync(CHROMIUM)) skipBecause(this, `there is no ${CHROMIUM}`)
     const hub = await fleet.found()
     const file = path.join(processes().dir, 'clock')

@@ -10,7 +10,7 @@ import { deadAddress } from '../../harness/free-port.ts'
 
 const DAY_MS = 24 * 3600 * 1000
 
-describe('members', function () {
+describe('member tracking', function () {
   this.timeout(120_000)
   const fleet = useFleet()
   let home: InProcessHome

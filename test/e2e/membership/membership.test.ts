@@ -53,7 +53,7 @@ describe('membership', function () {
   }
 
   for (const how of ['reload', 'restart'] as const) {
-    it(`rotates the secret under load by ${how}, and members never reject each other`, async () => {
+    it(`rotates the network key under load without a rejected connection (by ${how})`, async () => {
       const [key, daemons] = await startWithKey(3)
       const [old] = await labelsOf(daemons[0]!)
       const ledger = new Ledger()
@@ -89,7 +89,7 @@ describe('membership', function () {
     })
   }
 
-  it("reports each daemon's secrets by name, and names disconnected daemons as not checked", async () => {
+  it('reports which network key each daemon uses, and lists disconnected daemons as not checked', async () => {
     const [, [a, b, c]] = (await startWithKey(3)) as [string, [TestDaemon, TestDaemon, TestDaemon]]
     const home = new InProcessHome()
     try {
@@ -193,7 +193,7 @@ describe('membership', function () {
     await ledger.check(a.client, a.name)
   })
 
-  it('ignores relayed gossip of a disallowed peer, but repair fetches what the relay accepted', async () => {
+  it('ignores relayed gossip of a disallowed peer, but gets its writes from the relay by anti-entropy', async () => {
     const [, [a, middle, far]] = (await startWithKey(3)) as [
       string,
       [TestDaemon, TestDaemon, TestDaemon],

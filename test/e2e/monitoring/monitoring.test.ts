@@ -17,7 +17,7 @@ describe('a deployed daemon', function () {
   beforeEach(() => (home = new Home()))
   afterEach(() => home.close())
 
-  it('is awaited by "hearsay ready --wait", from before its start until it has the map', async () => {
+  it('keeps "hearsay ready --wait" blocked until it has started and synced', async () => {
     const address = `127.0.0.1:${await freePort()}`
     const waiting = home.hearsay('ready', '--wait').then(async ({ code, out }) => {
       return [code, out, await home.ok('ready', '--json')] as const
@@ -44,7 +44,7 @@ describe('a deployed daemon', function () {
     assert.deepEqual(modes, [0o755, 0o755, 0o700])
   })
 
-  it('has "hearsay help kubernetes" point to the deployment guide', async () => {
+  it('refers to the deployment guide in "hearsay help kubernetes"', async () => {
     assert.match(await home.ok('help', 'kubernetes'), /docs\/operating\/deploy\.md/)
   })
 

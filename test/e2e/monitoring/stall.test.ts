@@ -69,7 +69,7 @@ describe('a daemon that stalled', function () {
     await until('a to have it', async () => (await a!.client.get(bytes('k'))).found)
   })
 
-  it('is distinguished from an unresponsive peer, whose session does time out', async () => {
+  it('is timed out by a peer that kept running', async () => {
     const [a, b] = await fleet().startMany(2, settings)
     const before = await failed(b!)
     a!.pause()

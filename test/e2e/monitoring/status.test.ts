@@ -28,7 +28,7 @@ describe('status of a fleet of processes', function () {
     })
   })
 
-  it('becomes "complete-as-of" when the last peer stops', async () => {
+  it('marks the replica as possibly stale ("complete-as-of") when the last peer stops', async () => {
     const [a, b] = await fleet().startMany(2, NOTHING_HAPPENS)
     await until('b to be complete', async () => {
       return (await b!.client.status()).completeness.state === 'complete'

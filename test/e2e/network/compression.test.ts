@@ -45,7 +45,7 @@ describe('compression of anti-entropy transfers', function () {
     ['TCP', ''],
     ['a WebSocket', '/ws'],
   ] as const) {
-    it(`covers members and leaves, in default and in named maps, over ${transport}`, async () => {
+    it(`applies between members and leaves, in the default and in named maps, over ${transport}`, async () => {
       const hub = await found(suffix)
       const pump = await join(PUMP)
       await fleet.admin.grant({ pattern: 'pump', map: 'default', access: 'read' })

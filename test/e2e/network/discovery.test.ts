@@ -60,7 +60,7 @@ describe('discovery on the local network', function () {
     }
   })
 
-  it('cannot connect to an announced daemon without the secret, and connects to members at once', async function () {
+  it('connects to members, but not to an announced daemon with a different secret', async function () {
     const network = lan(this, 3)
     const key = newNetworkKey()
     const outsider = { ...key, secrets: newNetworkKey().secrets }

@@ -13,7 +13,7 @@ import { WireClient } from '../../harness/redis.ts'
 const ROUNDS = 20
 const large = (round: number): string => `${round}`.padEnd(100_000, '.')
 
-describe('the order of writes on a peer', function () {
+describe('write ordering across replicas', function () {
   this.timeout(120_000)
   const fleet = useFleet()
 
@@ -34,7 +34,7 @@ describe('the order of writes on a peer', function () {
     return { writer, reader, peer: daemons[1]! }
   }
 
-  it('never shows a pointer key before its data, or a renamed key as absent', async () => {
+  it('never exposes a later write before an earlier one, or a half-applied RENAME', async () => {
     const { writer, reader } = await pair()
     for (let round = 0; round < ROUNDS; round++) {
       await writer.all([

@@ -39,7 +39,7 @@ describe('a fleet of processes', function () {
     await checkAll(ledger, [...daemons, newcomer])
   })
 
-  it('sends its last writes before it stops', async () => {
+  it('receives the last writes of a daemon that stops', async () => {
     const [a, b] = await fleet().startMany(2, { repair: { interval: '1h' } })
     assert.ok(a !== undefined && b !== undefined)
     const keys = Array.from({ length: 300 }, (_, i) => `last-${i}`)
@@ -49,7 +49,7 @@ describe('a fleet of processes', function () {
     await until('what a wrote', async () => (await b.client.status()).keys === keys.length)
   })
 
-  it('still has everything after all were killed at once', async () => {
+  it('keeps every acknowledged write after all daemons are killed at once', async () => {
     const daemons = await fleet().startMany(3)
     const ledger = new Ledger()
     const load = Promise.all(daemons.map((one) => ledger.mixed(one.client, one.name, () => true)))

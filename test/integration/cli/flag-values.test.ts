@@ -13,7 +13,7 @@ function chainsOf(command: Command): Command[][] {
   return [[command], ...command.commands.flatMap(chainsOf).map((chain) => [command].concat(chain))]
 }
 
-describeOneMap('a flag as the value of an option', (served) => {
+describeOneMap('a flag given as an option value', (served) => {
   const { hearsay, map } = useFileCommands(served)
 
   for (const root of [program(), daemonCommand()]) {
@@ -46,7 +46,7 @@ describeOneMap('a flag as the value of an option', (served) => {
     '--token-file --dry-run del --prefix k',
     'import ~/file.json --prefix --dry-run',
   ]) {
-    it(`${line} changes nothing`, async () => {
+    it(`is rejected without changing data in "${line}"`, async () => {
       await served.map.put(utf8('k'), utf8('1'))
       const { code, err } = await hearsay(line)
       assert.match(

@@ -18,7 +18,7 @@ import { typingAt } from '../../harness/typing.ts'
 const until = (what: string, holds: () => boolean | Promise<boolean>) =>
   untilDefined(what, async () => (await holds()) || undefined)
 
-describe('the health of leaves and named maps', () => {
+describe('health reporting for leaves and named maps', () => {
   const fleet = new MapFleet()
   afterEach(() => fleet.end())
   const socketOf = (name: string): string => defaultConfig(fleet.path(name)).socket.path

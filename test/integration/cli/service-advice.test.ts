@@ -34,7 +34,7 @@ describe('operator advice for a daemon that runs as a service', function () {
     assert.match(notes.join(), /"data" in \/etc\/h\.yaml has no effect.* ReadWritePaths=DIR/)
   })
 
-  it('adds a service command only under systemd, and only for known flags', () => {
+  it('suggests a "hearsayd --service" command only under systemd, and only for known flags', () => {
     const advice = 'start once with --join and a new ticket'
     assert.match(adaptAdviceToService(advice, launch), /"hearsayd --join TICKET --service"$/)
     assert.equal(adaptAdviceToService(advice, { systemd: false }), advice)

@@ -25,7 +25,7 @@ describeEachMap('Node client', (world) => {
     assert.deepEqual([await map.get('text'), await map.getAll('text')], [undefined, []])
   })
 
-  it('stores a hash, and its type error names the method that reads it', async () => {
+  it('stores a hash, and names the right method in a wrong-type error', async () => {
     await map.hset('hash', { a: '1', b: '2' })
     assert.deepEqual([await map.hget('hash', 'a'), await map.hget('hash', 'c')], ['1', undefined])
     assert.deepEqual(
@@ -39,7 +39,7 @@ describeEachMap('Node client', (world) => {
     await assert.rejects(map.smembers('hash'), { code: 'WRONG_KIND' })
   })
 
-  it('stores a set, and its type error names the method that reads it', async () => {
+  it('stores a set, and names the right method in a wrong-type error', async () => {
     assert.deepEqual(
       [await map.sadd('set', 'a', 'b'), await map.sadd('set'), await map.srem('set', 'b', 'c')],
       [2, 0, 1],
@@ -52,7 +52,7 @@ describeEachMap('Node client', (world) => {
     await assert.rejects(map.hset('set', { a: '1' }), { code: 'WRONG_KIND' })
   })
 
-  it('sets and clears an expiry, and rejects a misspelt one', async () => {
+  it('sets and clears an expiry, and rejects a misspelt TTL option', async () => {
     const expiry = () => world.map.get(utf8('lease'))?.siblings[0]?.expiresAt
     await map.put('lease', 'v', { ttlMs: 600_000 })
     assert.notEqual(expiry(), undefined)
@@ -61,27 +61,27 @@ describeEachMap('Node client', (world) => {
     await assert.rejects(map.put('lease', 'v', { ttl: 5 } as object), /did you mean "ttlMs"/)
   })
 
-  describe('in plain JavaScript', () => {
+  describe('without type checking', () => {
     type Loose = Record<keyof Client, (...args: unknown[]) => Promise<unknown>>
     const loose = () => map as unknown as Loose
-    const wrong: [method: keyof Client, ...args: unknown[]][] = [
-      ['put', 'loose', 'v', 60_000],
-      ['put', 'loose', 'v', 'EX', 60],
-      ['put', 'loose', 'v', {}, 1],
-      ['lrange', 'loose', 0, 0],
-      ['lpop', 'loose', 2],
-      ['hset', 'loose', 'field', 'v'],
-      ['hset', 'loose', new Map([['field', 'v']])],
-      ['hdel', 'loose', 'a', 'b'],
-      ['zadd', 'loose', 1, 'member'],
-      ['delete', 'loose', 'other'],
-      ['get', 'loose', { as: 'buffer' }],
-      ['ready', 5000],
-      ['ready', { waitMs: '5s' }],
-      ['lease', 'loose', 'v', { onStatus: true }],
+    const wrong: [what: string, method: keyof Client, ...args: unknown[]][] = [
+      ['a number in place of the options', 'put', 'loose', 'v', 60_000],
+      ['Redis-style EX arguments', 'put', 'loose', 'v', 'EX', 60],
+      ['an extra argument', 'put', 'loose', 'v', {}, 1],
+      ['a positional start and stop', 'lrange', 'loose', 0, 0],
+      ['a positional count', 'lpop', 'loose', 2],
+      ['a positional field and value', 'hset', 'loose', 'field', 'v'],
+      ['a Map of fields', 'hset', 'loose', new Map([['field', 'v']])],
+      ['a second field', 'hdel', 'loose', 'a', 'b'],
+      ['the score before the member', 'zadd', 'loose', 1, 'member'],
+      ['a second key', 'delete', 'loose', 'other'],
+      ['an unknown value of the option "as"', 'get', 'loose', { as: 'buffer' }],
+      ['a number in place of the options', 'ready', 5000],
+      ['a non-numeric waitMs', 'ready', { waitMs: '5s' }],
+      ['an onStatus that is not a function', 'lease', 'loose', 'v', { onStatus: true }],
     ]
-    for (const [method, ...args] of wrong) {
-      it(`rejects ${method}(${JSON.stringify(args).slice(1, -1)})`, async () => {
+    for (const [what, method, ...args] of wrong) {
+      it(`throws a TypeError for ${method}() with ${what}`, async () => {
         await assert.rejects(loose()[method](...args), TypeError)
         assert.equal(world.map.get(utf8('loose')), undefined)
       })

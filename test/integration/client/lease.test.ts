@@ -55,7 +55,7 @@ describe('a lease', function () {
     await until('all to be deleted', async () => (await map.list('many/').next()).done === true)
   })
 
-  it('tolerates a limited run of consecutive failed checks, but only after one has passed', async () => {
+  it('survives up to toleratedFailures consecutive failed health checks, once a check has passed', async () => {
     const results = [false, true, false, false, true, false, false, false]
     const held: boolean[] = []
     const check = (): boolean => {

@@ -51,5 +51,5 @@ async function fullDiskFixture(): Promise<BreakableFixture | { unavailable: stri
   }
 }
 
-storeContract('level', { sized: true }, levelFixture, fullDiskFixture)
+storeContract('LevelDB', { sized: true }, levelFixture, fullDiskFixture)
 storeContract('simulated', { sized: false }, simulatedFixture, simulatedFixture)

@@ -32,7 +32,7 @@ export function storeContract(
   create: () => Promise<StoreFixture>,
   createBreakable: () => Promise<BreakableFixture | { unavailable: string }>,
 ): void {
-  describe(`store contract: ${name}`, () => {
+  describe(`a store (${name})`, () => {
     let fixture: StoreFixture
     let store: Store
 

@@ -5,4 +5,4 @@ import { namedMapWorld } from './named-map-world.ts'
 
 transportContract('simulated', simulatedWorld)
 transportContract('libp2p', libp2pWorld)
-transportContract('a named map', namedMapWorld, { hasChannels: true })
+transportContract('channel of a named map', namedMapWorld, { hasChannels: true })

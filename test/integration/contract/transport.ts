@@ -112,7 +112,7 @@ export function transportContract(
   makeWorld: () => Promise<TransportFixture>,
   { hasChannels = false } = {},
 ): void {
-  describe(`transport: ${name}`, () => {
+  describe(`a transport (${name})`, () => {
     let world: TransportFixture
 
     beforeEach(async () => {
@@ -151,7 +151,7 @@ export function transportContract(
       })
     }
 
-    it('reports a link to both sides', async () => {
+    it('reports a new link to both peers', async () => {
       const [a, b] = await pair()
       assert.deepEqual(a.events, [`up ${b.self}`])
       assert.deepEqual(b.events, [`up ${a.self}`])
@@ -254,7 +254,7 @@ export function transportContract(
       assert.equal(text(b.messages[0]?.bytes ?? new Uint8Array()), 'first')
     })
 
-    it('refuses a message to a peer without a link, and counts it', async () => {
+    it('rejects a message to an unconnected peer, and counts it as dropped', async () => {
       const [a] = await pair()
       const before = a.transport.counters().messagesDropped
       const outsider = (await world.peer('stranger')).self
@@ -262,7 +262,7 @@ export function transportContract(
       assert.equal(a.transport.counters().messagesDropped, before + 1)
     })
 
-    it('refuses messages when the queue is full, still accepts control messages, and stays usable', async () => {
+    it('rejects bulk messages, but not control messages, while the send queue is full', async () => {
       const [a, b] = await pair()
       let [taken, refused] = [0, 0]
       for (let i = 0; i < 50; i++) {
@@ -298,7 +298,7 @@ export function transportContract(
     })
 
     for (const verdict of ['forward', 'ignore'] as const) {
-      it(`counts duplicate gossip messages when every handler returns ${verdict}`, async () => {
+      it(`counts duplicate gossip messages when every peer's validator returns "${verdict}"`, async () => {
         const [a, b, c] = [await world.peer('a'), await world.peer('b'), await world.peer('c')]
         for (const peer of [a, b, c]) peer.verdict = () => verdict
         await world.settled(b.transport.connect(a.address))
@@ -333,7 +333,7 @@ export function transportContract(
     }
 
     for (const verdict of ['reject', 'ignore'] as const) {
-      it(`does not relay gossip for which the intermediate peer returns ${verdict}`, async () => {
+      it(`does not relay gossip if the validator of the relaying peer returns "${verdict}"`, async () => {
         const [a, b, c] = [await world.peer('a'), await world.peer('b'), await world.peer('c')]
         b.verdict = (bytes) => (text(bytes).startsWith('bad') ? verdict : 'forward')
         await world.settled(a.transport.connect(b.address))
@@ -366,13 +366,13 @@ export function transportContract(
       )
     })
 
-    it('can publish without neighbours', async () => {
+    it('can publish gossip with no peer connected', async () => {
       const a = await world.peer('a')
       a.transport.publish(bytesOf('into the void'))
       assert.equal(a.transport.counters().gossipPublished, 1)
     })
 
-    it('disconnects at once, calls the handler asynchronously, and redials after the backoff', async () => {
+    it('reports a requested disconnect asynchronously, and redials after the backoff', async () => {
       const [a, b] = await pair()
       a.transport.disconnect(b.self, 'enough', 50)
       assert.deepEqual(a.events, [`up ${b.self}`], 'a handler was called from inside disconnect')
@@ -431,7 +431,7 @@ export function transportContract(
       assert.ok(a.transport.counters().dialsFailed > 0)
     })
 
-    it('refuses to connect to itself', async () => {
+    it('rejects a connection to itself', async () => {
       const a = await world.peer('a')
       await assert.rejects(world.settled(a.transport.connect(a.address)), {
         code: 'CONNECT_FAILED',

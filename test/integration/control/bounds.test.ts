@@ -19,7 +19,7 @@ async function refusesOne({ raw }: ControlSocket): Promise<boolean> {
   return true
 }
 
-describeOneMap('control: requests that are too large or too many', bounds, {
+describeOneMap('control API: request limits', bounds, {
   settings: () => ({ limits: { ...defaultConfig('').limits, watchersMax: REQUESTS_MAX } }),
 })
 
@@ -27,7 +27,7 @@ function bounds(served: ServedMap): void {
   let control: ControlSocket
   beforeEach(async () => (control = await served.listen()))
 
-  it('get an error response if the headers are too large', async () => {
+  it('reject oversized headers with 431', async () => {
     const answer = await control.raw('GET', '/v1/status', {
       headers: { 'x-long': 'x'.repeat(40_000) },
     })
@@ -36,7 +36,7 @@ function bounds(served: ServedMap): void {
     assert.equal(answer.headers['hearsay-version'], VERSION)
   })
 
-  it('may have large headers, and keep-alive connections', async () => {
+  it('allow 30 kB of headers on a keep-alive connection', async () => {
     const headers = { 'x-long': 'x'.repeat(30_000), connection: 'keep-alive' }
     const answer = await control.raw('GET', '/v1/status', { headers })
     assert.equal(answer.status, 200)
@@ -44,7 +44,7 @@ function bounds(served: ServedMap): void {
     assert.equal(answer.headers['keep-alive'], 'timeout=72')
   })
 
-  it('are rejected with 413 if the value is too large, by Content-Length or chunked', async () => {
+  it('reject an oversized value with 413, whether chunked or with Content-Length', async () => {
     const body = Buffer.alloc(16 * 1024 * 1024 + 1)
     // Many times: the refusal comes while the body is still being sent. It must not be lost when that connection breaks.
     for (let i = 0; i < 40; i++) {
@@ -61,7 +61,7 @@ function bounds(served: ServedMap): void {
     assert.equal(found.found && found.value.length, 16 * 1024 * 1024)
   })
 
-  it('are rejected with OVERLOADED only if too many large bodies arrive at once', async () => {
+  it('cause OVERLOADED only while too many large bodies arrive at once', async () => {
     const headers = { 'content-length': String(16 * 1024 * 1024) }
     const open = Array.from({ length: 16 }, (_, n) => {
       const { socketPath } = control
@@ -82,7 +82,7 @@ function bounds(served: ServedMap): void {
     while (await refusesOne(control)) assert.ok(Date.now() < deadline, 'never taken again')
   })
 
-  it('counts requests in progress, but not those whose connection was closed', async () => {
+  it('count requests in progress, but not those whose connection was closed', async () => {
     const socket = connect(control.socketPath)
     // One after the other on one connection. The first never ends, so the others wait.
     socket.write('GET /v1/watch HTTP/1.1\r\nhost: x\r\n\r\n'.repeat(REQUESTS_MAX))

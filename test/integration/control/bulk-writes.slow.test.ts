@@ -46,7 +46,7 @@ async function* endless(): AsyncGenerator<Mutation> {
   }
 }
 
-describeOneMap('control: streaming write', (served) => {
+describeOneMap('control API: streaming write', (served) => {
   const holdCommits = useHeldCommits()
   const replace: ReplaceTyped = useReplacements()
   beforeEach(() => clear(served))
@@ -184,7 +184,7 @@ describeOneMap('control: streaming write', (served) => {
     assert.equal(served.map.get(utf8('k'))?.siblings[0]?.value.length, largest.length)
   })
 
-  it('refuses large lines with OVERLOADED if too many arrive at once', async () => {
+  it('rejects large lines with OVERLOADED if too many arrive at once', async () => {
     const part = Buffer.alloc(30 * 1024 * 1024, 'x')
     const open = await Promise.all(Array.from({ length: 9 }, () => openWrite()))
     try {

@@ -16,7 +16,7 @@ import { EmbeddedCluster } from '../../harness/embedded.ts'
 const EMPTY = { 'hearsay-version': '1', 'hearsay-completeness': 'complete' }
 const ANSWER = 'HTTP/1.1 200 OK\r\nhearsay-version: 1\r\ncontent-length: 2\r\n\r\n{}'
 
-describe('control: connections of a client', () => {
+describe('control API clients', () => {
   let directory: string
   let socketPath: string
   let client: ControlClient
@@ -59,7 +59,7 @@ describe('control: connections of a client', () => {
     await open(server)
   }
 
-  it('are reused for sequential requests, while each stream has its own', async () => {
+  it('reuse a connection for sequential requests, and open one for each stream', async () => {
     const connections = new Set<Socket>()
     const http = createHttpServer((request, response) => {
       connections.add(request.socket)
@@ -99,7 +99,7 @@ describe('control: connections of a client', () => {
     await assert.rejects(client.members(), error)
   })
 
-  it('are reopened after the daemon restarts', async () => {
+  it('reconnect after the daemon restarts', async () => {
     for (let run = 0; run < 3; run++) {
       const daemon = await daemons.start('a', {
         socket: { ...defaultConfig('').socket, path: socketPath },
@@ -111,7 +111,7 @@ describe('control: connections of a client', () => {
     }
   })
 
-  it('lose no request of any kind if they were closed while idle', async () => {
+  it('lose no request if an idle connection was closed', async () => {
     const sockets: Socket[] = []
     const methods: string[] = []
     await listen((socket, method) => {

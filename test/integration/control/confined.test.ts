@@ -57,7 +57,7 @@ for (const [mine, other] of [
   ['public', 'default'],
   ['default', 'zebra-main'],
 ] as const) {
-  describe(`a client of the map ${mine}, where the main sockets serve ${other}`, function () {
+  describe(`a client confined to ${mine === 'default' ? 'the default' : 'a named'} map`, function () {
     this.timeout(120_000)
     const fleet = new MapFleet()
     const clients: WireClient[] = []
@@ -133,7 +133,7 @@ for (const [mine, other] of [
     })
 
     for (const by of ['socket', 'token'] as const) {
-      it(`sees no data of the other map on any route of its ${by}`, async () => {
+      it(`sees no data of other maps on any route through its ${by}`, async () => {
         const { paths } = JSON.parse(await get(by, '/v1/openapi.json')) as {
           paths: Record<string, object>
         }
@@ -153,7 +153,7 @@ for (const [mine, other] of [
         assert.ok(served.includes('/v1/export') && served.includes('/v1/members'))
       })
 
-      it(`gets every status field except maps through its ${by}`, async () => {
+      it(`gets every status field except "maps" through its ${by}`, async () => {
         const whole = Object.keys(await fleet.hub.map(mine).status())
         const status = Status.parse(JSON.parse(await get(by, '/v1/status')))
         assert.deepEqual(Object.keys(status).sort(), whole.sort())
@@ -188,7 +188,7 @@ for (const [mine, other] of [
       })
     })
 
-    it('sees no data of the other map with any Redis command', async () => {
+    it('sees no data of other maps with any Redis command', async () => {
       const leaks: string[] = []
       for (const name of Object.keys(COMMANDS)) {
         const client = redis('redis.sock')
@@ -204,7 +204,7 @@ for (const [mine, other] of [
         assert.match(await main.say(line), MARKER, line)
     })
 
-    it('gets no message and no keyspace event of the other map', async () => {
+    it('gets no Pub/Sub message or keyspace event of other maps', async () => {
       const [listener, main] = [redis('redis.sock'), redis('hub', 'hearsay-redis.sock')]
       for (const one of [listener, main]) await one.say('CONFIG SET notify-keyspace-events KEA')
       await listener.say('PSUBSCRIBE *')
@@ -218,11 +218,11 @@ for (const [mine, other] of [
   })
 }
 
-describe('a client of the default map, on a leaf that does not replicate that map', () => {
+describe('a client of the default map (on a leaf without that map)', () => {
   const fleet = new MapFleet()
   after(() => fleet.end())
 
-  it("sees the link to the member, and nothing of the leaf's own map", async () => {
+  it("sees the upstream connection, but nothing of the leaf's own map", async () => {
     await fleet.found()
     const socketPath = fleet.path('default.sock')
     const leaf = await fleet.join(

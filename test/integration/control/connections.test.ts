@@ -51,7 +51,7 @@ class Caller {
 }
 
 // Nested, so that a test closes its connections before `served` waits for its servers to close.
-describeOneMap('control:', (served) => describe('the server', () => serverSuite(served)))
+describeOneMap('control API:', (served) => describe('the server', () => serverSuite(served)))
 
 function serverSuite(served: ServedMap): void {
   let control: Awaited<ReturnType<ServedMap['listen']>>
@@ -109,7 +109,7 @@ function serverSuite(served: ServedMap): void {
     for (const caller of [put, stream]) assert.deepEqual(caller.state, ['200', 'open'])
   })
 
-  it('reserves the maximum size for a body of unknown length, until it has responded', async () => {
+  it('reserves the maximum value size in memory for a body of unknown length, until it has responded', async () => {
     const begin = (request: string, bytes: number): Promise<Caller> =>
       call(`${head(request, `content-length: ${bytes}`)}v`)
     const status = async (request: string, bytes: number): Promise<string | undefined> =>

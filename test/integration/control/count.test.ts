@@ -17,7 +17,7 @@ const WRITES: Operation[] = [
   { op: 'delete', key: utf8('b/2') },
 ]
 
-describeEachMap('counting keys', (served) => {
+describeEachMap('a key count', (served) => {
   const client = () => new ControlClient({ socketPath: served.socketPath })
   let scans = 0
 
@@ -30,7 +30,7 @@ describeEachMap('counting keys', (served) => {
     }
   })
 
-  it('scans nothing without a filter', async () => {
+  it('needs no scan unless it has a filter', async () => {
     const [prefix, key] = [utf8('a/'), utf8('a/3')]
     const ranges = [{}, { prefix }, { from: key }, { before: key }, { after: key, reverse: true }]
     const counted = await Promise.all(ranges.map((range) => client().count(range)))
@@ -39,7 +39,7 @@ describeEachMap('counting keys', (served) => {
     assert.deepEqual([counted.map(({ count }) => count), scans], [[4, 3, 3, 1, 1], 0])
   })
 
-  it('respects a limit, folders and a filter', async () => {
+  it('respects the options limit, delimiter and where', async () => {
     const options = [{ limit: 2 }, { delimiter: utf8('/') }, { where: ['f=v'] }]
     const counted = await Promise.all(options.map((one) => client().count(one)))
     assert.deepEqual(

@@ -33,7 +33,7 @@ function areAll(what: string, parts: readonly { name: string; value?: string }[]
   assert.equal(short(wrong.map(({ name }) => name)), '', `${what} with a wrong value`)
 }
 
-describeEachMap('control: a large hash and a large set', (world) => {
+describeEachMap('control API: a large hash and a large set', (world) => {
   let client: ControlClient
   const [hash, set] = [utf8('hash'), utf8('set')]
 

@@ -34,7 +34,7 @@ function isTyped({ content = {} }: Body): boolean {
   )
 }
 
-describeOneMap('control: the API description', (served) => {
+describeOneMap('control API: the API description', (served) => {
   let description: Description
   before(async () => {
     description = (await served.client.openapi()) as unknown as Description

@@ -53,7 +53,7 @@ const CODES_BY_STATUS: Record<number, readonly ErrorCode[]> = {
   507: ['STORE_FAILED', 'MEMORY_FULL'],
 }
 
-describeOneMap('control: a failed request', (served) => {
+describeOneMap('control API: a failed request', (served) => {
   const replace = useReplacements()
   const logged: unknown[][] = []
   let control: ControlSocket
@@ -90,7 +90,7 @@ describeOneMap('control: a failed request', (served) => {
     assert.deepEqual(logged, [[{ err: defect }, 'control request failed']])
   })
 
-  it('counts as a client error only if the framework gives it a 4xx status', async () => {
+  it('counts as a client error only if the HTTP framework gives it a 4xx status', async () => {
     const answers = []
     for (const statusCode of [399, 400, 499, 500]) {
       const { status, code } = await fail(Object.assign(new Error('no'), { statusCode }))

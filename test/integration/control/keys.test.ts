@@ -9,7 +9,7 @@ import { clear, describeEachMap } from '../../harness/each-map.ts'
 import { useReplacements } from '../../harness/replacements.ts'
 import type { ReplaceTyped } from '../../harness/replacements.ts'
 
-describeEachMap('control: keys', (control) => {
+describeEachMap('control API: the key endpoint', (control) => {
   const replace: ReplaceTyped = useReplacements()
   beforeEach(() => clear(control))
 
@@ -166,10 +166,10 @@ describeEachMap('control: keys', (control) => {
     }
   })
 
-  describe('binary keys', () => {
+  describe('with binary keys', () => {
     const key = fc.uint8Array({ minLength: 1, maxLength: 40 })
 
-    it('are returned unchanged, by path and in listings', async () => {
+    it('returns them unchanged, by path and in listings', async () => {
       await fc.assert(
         fc.asyncProperty(key, fc.uint8Array({ maxLength: 40 }), async (name, value) => {
           const { client } = control
@@ -194,7 +194,7 @@ describeEachMap('control: keys', (control) => {
       )
     })
 
-    it('may be written with or without escapes, in upper or lower case', async () => {
+    it('accepts optional percent-encoding, in upper or lower case', async () => {
       const { raw, map } = control
       const spellings: [string, Buffer][] = [
         ['a/b', Buffer.from('a/b')],
@@ -217,7 +217,7 @@ describeEachMap('control: keys', (control) => {
       }
     })
 
-    it('are rejected with an error code if empty, too long, or badly escaped', async () => {
+    it('rejects an empty, overlong or badly escaped key with an error code', async () => {
       const cases: [string, number, string][] = [
         ['/v1/keys/', 400, 'EMPTY_KEY'],
         ['/v1/keys/%zz', 400, 'BAD_REQUEST'],

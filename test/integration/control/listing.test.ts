@@ -4,10 +4,10 @@ import { blind, collect, utf8 } from '../../harness/control.ts'
 import { clear, describeEachMap } from '../../harness/each-map.ts'
 import { WireClient } from '../../harness/redis.ts'
 
-describeEachMap('control: listing', (control) => {
+describeEachMap('control API: listing', (control) => {
   beforeEach(() => clear(control))
 
-  it('honours prefix, after, limit and values', async () => {
+  it('honours the parameters prefix, after, limit and values', async () => {
     const { client, map } = control
     await Promise.all(
       Array.from({ length: 1000 }, (_, n) =>
@@ -60,7 +60,7 @@ describeEachMap('control: listing', (control) => {
     assert.deepEqual(siblings.map((one) => one.expiresAt).filter(Boolean), [expiresAt])
   })
 
-  it('sends keys whose values are larger than a chunk', async () => {
+  it('sends keys whose values are larger than a response chunk', async () => {
     const { client, map } = control
     const large = Buffer.alloc(300_000, 'x')
     for (const name of ['a', 'b', 'c']) {

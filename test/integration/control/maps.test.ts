@@ -44,7 +44,7 @@ describe('selecting a map', () => {
     assert.equal((await fleet.client('hub', 'default').status()).keys, 0)
   })
 
-  it('returns an error distinct from a missing key for a map that it does not hold', async () => {
+  it('fails with NO_SUCH_MAP, not as a missing key, if the daemon lacks the map', async () => {
     await assert.rejects(connect({ socket, map: 'order' }), noSuchMap)
     await assert.rejects(fleet.client('hub', 'own').put(utf8('k'), utf8('v')), noSuchMap)
     assert.equal((await rawRequest(socket, 'GET', '/v1/maps/order/keys/k')).status, 421)

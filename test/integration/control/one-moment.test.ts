@@ -35,7 +35,7 @@ async function copyUnderWrites(writer: Client, reader: Client): Promise<void> {
 describeEachMap('a consistent snapshot', oneMoment, { hasPeer: true })
 
 function oneMoment(served: ServedMap): void {
-  it('is what a watcher holds after each batch, while a peer writes continuously', async () => {
+  it('is kept by a watching client after each batch of changes, while a peer writes continuously', async () => {
     const { socket } = await served.peer.daemon.status()
     await copyUnderWrites(
       await connect({ socket: socket!, map: served.map.name }),
@@ -78,7 +78,7 @@ describe('a consistent snapshot of a named map with a read-only leaf', () => {
   })
   after(() => fleet.end())
 
-  it('is what a watcher on a leaf holds after each batch, under continuous writes', async () => {
+  it('is kept by a watching client on the leaf after each batch of changes, under continuous writes', async () => {
     const [hub, shop] = [await clientOf('hub'), await clientOf('shop')]
     await copyUnderWrites(hub, shop)
   })

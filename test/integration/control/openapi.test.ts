@@ -101,7 +101,7 @@ const CASES: Case[] = [
   ['/v1/page', 'GET', '/v1/page?values=true&limit=1', 200],
   ['/v1/export', 'GET', '/v1/export', 200],
   ['/v1/peers/{peer}', 'DELETE', '/v1/peers/stranger', 404],
-  ['/v1/peers/{peer}', 'DELETE', '/v1/peers/FAR_PEER', 200],
+  ['/v1/peers/{peer}', 'DELETE', '/v1/peers/PEER_ID', 200],
   [
     '/v1/write',
     'POST',
@@ -155,7 +155,7 @@ const CASES: Case[] = [
   ['/v1/export', 'GET', '/v1/export', 200],
 ]
 
-describe('control: OpenAPI of a daemon', () => {
+describe('the OpenAPI description', () => {
   let world: ControlWorld
   let description: Description
   let ajv: Ajv2020
@@ -218,7 +218,7 @@ describe('control: OpenAPI of a daemon', () => {
   }
 
   for (const [route, method, target, status, body] of CASES) {
-    it(`matches the response to ${method} ${target}: ${status}`, async () => {
+    it(`matches the actual ${status} response to "${method} ${target}"`, async () => {
       const { daemon, far, socketPath, farAddress, nobodyAddress } = world
       const named = body
         ?.replace('OWN_PEER', daemon.peerId)
@@ -227,7 +227,7 @@ describe('control: OpenAPI of a daemon', () => {
       const answer = await rawRequest(
         socketPath,
         method,
-        target.replace('FAR_PEER', far.peerId),
+        target.replace('PEER_ID', far.peerId),
         named === undefined ? {} : { body: named },
       )
       assert.equal(answer.status, status, String(answer.body))
@@ -272,7 +272,7 @@ describe('control: OpenAPI of a daemon', () => {
   })
 
   // The last request: a daemon stops after it.
-  it('describes the response to a leave request', async () => {
+  it('matches the actual response to "POST /v1/leave"', async () => {
     checkAnswer('/v1/leave', 'POST', await rawRequest(world.socketPath, 'POST', '/v1/leave'))
   })
 
@@ -287,7 +287,7 @@ describe('control: OpenAPI of a daemon', () => {
     assert.equal(description.openapi, '3.1.0')
   })
 
-  it('describes the lines of a write request', () => {
+  it('has a schema that accepts valid write mutations and rejects invalid ones', () => {
     const mutation = description.components.schemas.Mutation
     assert.ok(mutation)
     check(mutation, { op: 'put', key: 'a', valueBase64: '/w==', expiresAt: 5, token: 't' }, 'put')

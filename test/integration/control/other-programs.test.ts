@@ -76,14 +76,14 @@ async function pagesAt(socketPath: string, target: string): Promise<Page[]> {
   return pages
 }
 
-describeEachMap('control: third-party clients', ordinaryClients, { settings: withPort })
+describeEachMap('control API: third-party clients', ordinaryClients, { settings: withPort })
 
 function ordinaryClients(served: ServedMap): void {
   const raw = (target: string) => served.raw('GET', target)
   let url: string
   before(async () => (url = (await served.daemon.status()).http!.url))
 
-  describe('with pagination', () => {
+  describe('that paginate', () => {
     const pagesOf = (target: string) => pagesAt(served.socketPath, target)
 
     before(async () => {
@@ -97,7 +97,7 @@ function ordinaryClients(served: ServedMap): void {
       ])
     })
 
-    it('get the items of the listing, for each kind of query and page size', async () => {
+    it('get the same items as an unpaginated listing, for each kind of query and page size', async () => {
       const queries = ['values=true&fields=true', 'reverse=true', 'delimiter=/', 'after=p/d/1']
       queries.push('delimiter=/&reverse=true', 'where=f=1&delimiter=/', 'from=p/d&before=p/l')
       for (const query of queries) {
@@ -119,7 +119,7 @@ function ordinaryClients(served: ServedMap): void {
       }
     })
 
-    it('get pages bounded by items and bytes if they set no limit; a count is unbounded', async () => {
+    it('get pages capped in items and bytes by default, but an uncapped count', async () => {
       await served.map.write(Array.from({ length: 1001 }, (_, n) => put(`many/${n}`)))
       for (const key of 'abc') await served.map.write([put(`huge/${key}`, 'x'.repeat(3_000_000))])
       const sizes = async (query: string) =>
@@ -140,7 +140,7 @@ function ordinaryClients(served: ServedMap): void {
     })
   })
 
-  describe('in a watch', () => {
+  describe('that watch keys', () => {
     const sources: EventSource[] = []
     afterEach(() => {
       for (const source of sources.splice(0)) source.close()
@@ -217,7 +217,7 @@ function ordinaryClients(served: ServedMap): void {
   })
 }
 
-describe('control: third-party clients of named maps', function () {
+describe('control API: third-party clients of named maps', function () {
   this.timeout(120_000)
   const fleet = new MapFleet()
   const socketPath = (): string => fleet.path('hub', 'hearsay.sock')
@@ -232,7 +232,7 @@ describe('control: third-party clients of named maps', function () {
   })
   after(() => fleet.end())
 
-  it('page through all maps of a pattern', async () => {
+  it('page through all maps that match a pattern', async () => {
     for (const limit of [1, 2, 3]) {
       const pages = await pagesAt(socketPath(), `/v1/maps/pump-*/page?limit=${limit}`)
       const items = pages.flatMap((page) => page.items) as { map: string; key: string }[]
@@ -244,7 +244,7 @@ describe('control: third-party clients of named maps', function () {
     }
   })
 
-  it('a client generated from OpenAPI writes, paginates and reads an error', async () => {
+  it('can write, paginate and read errors with code generated from OpenAPI', async () => {
     const description = await fleet.client('hub').openapi()
     const [output, program, outfile] = ['generated', 'program.ts', 'program.mjs'].map((name) =>
       fleet.path(name),

@@ -11,7 +11,7 @@ import { until as untilAsked } from '../../harness/waits.ts'
 const [key, value] = [utf8('k'), utf8('v')]
 const timeoutMs = 30_000
 
-describeEachMap('control: a map and its peer', mapAndPeer, { hasPeer: true })
+describeEachMap('control API: a daemon with one peer', mapAndPeer, { hasPeer: true })
 
 function mapAndPeer(served: ServedMap): void {
   const replace: ReplaceTyped = useReplacements()
@@ -29,7 +29,7 @@ function mapAndPeer(served: ServedMap): void {
     assert.equal((await raw('POST', '/v1/removals', { body: '{"decision":"maybe"}' })).status, 400)
   })
 
-  it('repairs with one peer or with all', async () => {
+  it('runs anti-entropy on request, with one peer or with all', async () => {
     const { client, raw, peer } = served
     const { peerId } = peer.daemon
     await peer.map.put(key, value)
@@ -47,7 +47,7 @@ function mapAndPeer(served: ServedMap): void {
     await assert.rejects(client.repair('stranger'), coded('UNKNOWN_PEER'))
   })
 
-  it('returns the result of a repair', async () => {
+  it('returns the statistics of an anti-entropy run', async () => {
     const counts = { keysChanged: 1, itemsReceived: 2, itemsRemoved: 3, keysByRangeStep: 0 }
     const costs = { messageBytes: 4, rounds: 5, durationMs: 6 }
     const receipt = { peer: 'far', outcome: 'repaired', ...counts, ...costs } as const
@@ -88,7 +88,7 @@ function mapAndPeer(served: ServedMap): void {
       )
   })
 
-  it('serves the metrics of the default map on the main socket, even if that serves another map', async () => {
+  it('serves the metrics of the default map even if its main socket is bound to another map', async () => {
     await served.client.put(key, value)
     const { headers, body } = await served.raw('GET', '/v1/metrics')
     assert.match(String(headers['content-type']), /^text\/plain; version=0\.0\.4/)
@@ -107,7 +107,7 @@ function mapAndPeer(served: ServedMap): void {
   })
 }
 
-describeOneMap('control: the daemon and its peers', daemonAndPeers, { isIsolated: true })
+describeOneMap('control API: peer management', daemonAndPeers, { isIsolated: true })
 
 function daemonAndPeers(served: ServedMap): void {
   const replace: ReplaceTyped = useReplacements()
@@ -120,7 +120,7 @@ function daemonAndPeers(served: ServedMap): void {
     return far
   }
 
-  it('connects, and lists peers', async () => {
+  it('connects to a peer, and lists it', async () => {
     const { client, daemon } = served
     assert.deepEqual(await client.peers(), [])
     assert.deepEqual(await client.repair(), [])
@@ -132,7 +132,7 @@ function daemonAndPeers(served: ServedMap): void {
     await assert.rejects(client.connect(await deadAddress()), coded('CONNECT_FAILED'))
   })
 
-  it('shows and changes the member list, consistently with the daemon', async () => {
+  it('lists the members, and changes the allow list', async () => {
     const { client, daemon, fleet } = served
     const { membership } = daemon
     const far = await connectFar()

@@ -30,7 +30,7 @@ interface Asked {
 /** Routes that accept unknown parameters: probes and scrapers add their own. */
 const TAKES_ANY_NAME = /^\/v1\/(?!keys|watch|converged|batch)/
 
-describeOneMap('control: error responses', (served) => {
+describeOneMap('control API: error responses', (served) => {
   let asked: Asked[]
 
   before(async () => {
@@ -103,7 +103,7 @@ describeOneMap('control: error responses', (served) => {
     )
   })
 
-  it('have an error code, an HTTP status, and the expected input', async () => {
+  it('have an error code, an HTTP status, and a message that says what was expected', async () => {
     const cases: [string, string, number, RegExp, string?][] = [
       ['GET', '/', 404, /openapi/],
       ['GET', '/v2/keys', 404, /\/v2\/keys/],

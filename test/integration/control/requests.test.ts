@@ -37,7 +37,7 @@ function generated(socketPath: string, paths: Paths, method: string, route: stri
   }
 }
 
-describeEachMap('control: requests', (control) => {
+describeEachMap('control API: requests', (control) => {
   beforeEach(() => clear(control))
 
   const textOf = (key: string): string | undefined => {
@@ -90,7 +90,7 @@ describeEachMap('control: requests', (control) => {
     assert.match(listed.body.toString(), /^\{"key":"escaped",.*\}\n$/)
   })
 
-  it('with a wrong method get the method error, whatever their body is', async () => {
+  it('with a wrong method get 405, whatever their body is', async () => {
     for (const body of ['hello', 'a'.repeat(100_000)]) {
       const { status, message } = await refused('POST', '/v1/keys/greeting', { body })
       assert.equal(status, 405)
@@ -115,7 +115,7 @@ describeEachMap('control: requests', (control) => {
     }
   })
 
-  it("are rejected with a message in the caller's own terms", async () => {
+  it('with invalid input get a message that names the faulty parameter or field', async () => {
     const cases: [method: string, target: string, message: RegExp | string, body?: string][] = [
       ['PUT', '/v1/keys/a?tll=30000', 'unknown parameter tll; did you mean ttl?'],
       [
@@ -177,7 +177,7 @@ describeEachMap('control: requests', (control) => {
     }
   })
 
-  it('may have unknown parameters on routes that take no parameters, as in 0.1.0', async () => {
+  it('may have unknown parameters on routes that take no parameters, as in version 0.1.0', async () => {
     const line = '{"op":"put","key":"probed","value":"1"}'
     assert.equal((await control.raw('POST', '/v1/write?trace=7', { body: line })).status, 200)
     assert.equal(textOf('probed'), '1')
@@ -210,7 +210,7 @@ describeEachMap('control: requests', (control) => {
     return stdout
   }
 
-  it('serves curl', async function () {
+  it('can be made with curl', async function () {
     const installed = await promisify(execFile)('curl', ['--version']).then(
       () => true,
       () => false,

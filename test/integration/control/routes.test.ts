@@ -25,35 +25,121 @@ const STRING: Operation[] = ['hidden', 'v'].map((text) => ({
 }))
 const ALL = 'GET /v1/openapi.json describes all requests'
 
-const REFUSED: [request: string, status: number, message: string | RegExp][] = [
-  ['GET /v1/keys/k?al=true', 400, 'unknown parameter al; did you mean all?'],
-  ['PUT /v1/keys/k?wiat=1', 400, 'unknown parameter wiat; did you mean wait?'],
-  ['DELETE /v1/keys/k?ttl=1', 400, 'unknown parameter ttl; known are wait, timeout'],
-  ['POST /v1/batch?ttl=1', 400, 'unknown parameter ttl; known are wait, timeout'],
-  ['POST /v1/batch', 400, 'there is no write in it'],
-  ['POST /v1/write?wait=0', 400, 'wait: expected an integer from 1 to 4096, found 0'],
-  ['PUT /v1/keys/k?expires-at=soon', 400, /^expires-at: expected an integer from 1 to/],
-  ['GET /v1/keys?database=16', 400, 'database: expected an integer from 0 to 15, found 16'],
-  ['GET /v1/keys?after=a&after=b', 400, 'after is given more than once; give it once'],
-  [`GET /v1/keys?values=${'y'.repeat(60)}`, 400, /^values: expected true or false, found y{60}$/],
-  [`GET /v1/keys?values=${'y'.repeat(61)}`, 400, /, found y{60}…$/],
-  ['POST /v1/repair?peer=a&peer=b {"peer":{"a":1}}', 400, 'peer: expected one text, found {"a":1}'],
+const REFUSED: [what: string, request: string, status: number, message: string | RegExp][] = [
   [
+    'a misspelt parameter of a read',
+    'GET /v1/keys/k?al=true',
+    400,
+    'unknown parameter al; did you mean all?',
+  ],
+  [
+    'a misspelt parameter of a write',
+    'PUT /v1/keys/k?wiat=1',
+    400,
+    'unknown parameter wiat; did you mean wait?',
+  ],
+  [
+    'a TTL on a delete',
+    'DELETE /v1/keys/k?ttl=1',
+    400,
+    'unknown parameter ttl; known are wait, timeout',
+  ],
+  [
+    'a TTL on a batch',
+    'POST /v1/batch?ttl=1',
+    400,
+    'unknown parameter ttl; known are wait, timeout',
+  ],
+  ['an empty batch', 'POST /v1/batch', 400, 'there is no write in it'],
+  [
+    'a wait for zero peers',
+    'POST /v1/write?wait=0',
+    400,
+    'wait: expected an integer from 1 to 4096, found 0',
+  ],
+  [
+    'a non-numeric expiry time',
+    'PUT /v1/keys/k?expires-at=soon',
+    400,
+    /^expires-at: expected an integer from 1 to/,
+  ],
+  [
+    'a database number out of range',
+    'GET /v1/keys?database=16',
+    400,
+    'database: expected an integer from 0 to 15, found 16',
+  ],
+  [
+    'a repeated parameter',
+    'GET /v1/keys?after=a&after=b',
+    400,
+    'after is given more than once; give it once',
+  ],
+  [
+    'an invalid 60-character value, quoting it in full',
+    `GET /v1/keys?values=${'y'.repeat(60)}`,
+    400,
+    /^values: expected true or false, found y{60}$/,
+  ],
+  [
+    'an invalid 61-character value, quoting it truncated',
+    `GET /v1/keys?values=${'y'.repeat(61)}`,
+    400,
+    /, found y{60}…$/,
+  ],
+  [
+    'an object in place of a string',
+    'POST /v1/repair?peer=a&peer=b {"peer":{"a":1}}',
+    400,
+    'peer: expected one text, found {"a":1}',
+  ],
+  [
+    'an unknown body field',
     'POST /v1/removals {"decision":"approve","keys":1}',
     400,
     'unknown field keys; known are decision',
   ],
-  ['POST /v1/allow {"ad":[]}', 400, 'unknown field ad; did you mean add?'],
-  ['DELETE /v1/peers/', 400, 'peer: expected one text, found nothing'],
-  ['POST /v1/allow {"force":false}', 400, 'force: expected true, found false'],
-  ['POST /v1/allow {"add":{}}', 400, 'add: expected a list of texts that are not empty, found {}'],
-  ['GET /v1/%6beyz/k', 404, `there is no /v1/%6beyz/k; ${ALL}`],
-  ['GET /v1/status/more', 404, `there is no /v1/status/more; ${ALL}`],
-  ['GET /v1/peers/far', 405, '/v1/peers/far does not accept GET; it accepts DELETE'],
-  ['POST /v1/keys/k', 405, '/v1/keys/k does not accept POST; it accepts GET, HEAD, PUT, DELETE'],
-  ['GET /v1/watch?prefx=%', 400, 'unknown parameter prefx; did you mean prefix?'],
-  ['GET /v1/keys?limt=1', 400, 'unknown parameter limt; did you mean limit?'],
-  ['PUT /v1/status', 405, '/v1/status does not accept PUT; it accepts GET'],
+  ['a misspelt body field', 'POST /v1/allow {"ad":[]}', 400, 'unknown field ad; did you mean add?'],
+  ['an empty peer id', 'DELETE /v1/peers/', 400, 'peer: expected one text, found nothing'],
+  [
+    'false for a field that can only be true',
+    'POST /v1/allow {"force":false}',
+    400,
+    'force: expected true, found false',
+  ],
+  [
+    'an object in place of a list',
+    'POST /v1/allow {"add":{}}',
+    400,
+    'add: expected a list of texts that are not empty, found {}',
+  ],
+  ['an unknown percent-encoded path', 'GET /v1/%6beyz/k', 404, `there is no /v1/%6beyz/k; ${ALL}`],
+  ['an extra path segment', 'GET /v1/status/more', 404, `there is no /v1/status/more; ${ALL}`],
+  [
+    'GET on a peer',
+    'GET /v1/peers/far',
+    405,
+    '/v1/peers/far does not accept GET; it accepts DELETE',
+  ],
+  [
+    'POST on a key',
+    'POST /v1/keys/k',
+    405,
+    '/v1/keys/k does not accept POST; it accepts GET, HEAD, PUT, DELETE',
+  ],
+  [
+    'a misspelt parameter with a malformed escape',
+    'GET /v1/watch?prefx=%',
+    400,
+    'unknown parameter prefx; did you mean prefix?',
+  ],
+  [
+    'a misspelt parameter of a listing',
+    'GET /v1/keys?limt=1',
+    400,
+    'unknown parameter limt; did you mean limit?',
+  ],
+  ['PUT on the status', 'PUT /v1/status', 405, '/v1/status does not accept PUT; it accepts GET'],
 ]
 
 function stampOf({ siblings }: Pick<EntryView, 'siblings'>) {
@@ -68,7 +154,7 @@ const linesAt =
     return objectsOf(String((await control.raw(method, target, { body, headers })).body))
   }
 
-describeEachMap('control: routes', (control) => {
+describeEachMap('control API: routes', (control) => {
   const replace: ReplaceTyped = useReplacements()
   const lines = linesAt(control)
 
@@ -79,8 +165,8 @@ describeEachMap('control: routes', (control) => {
     return control.map.get(key)!
   }
 
-  for (const [request, status, message] of REFUSED) {
-    it(`reject ${request}`, async () => {
+  for (const [what, request, status, message] of REFUSED) {
+    it(`respond with ${status} to ${what}`, async () => {
       const [method = '', target = '', body = ''] = request.split(' ')
       const answer = await control.raw(method, target, { body })
       const error = JSON.parse(String(answer.body)) as { code: string; message: string }
@@ -151,7 +237,7 @@ describeEachMap('control: routes', (control) => {
     assert.deepEqual(plain(fields[0]?.siblings.map(({ value }) => value)), ['new', 'old'])
   })
 
-  it('list the type of a key unless it is a string', async () => {
+  it('include the type of each non-string key in a listing', async () => {
     const listed = (held: EntryView) => ({ key, token: held.token, ...stampOf(held) })
     const hash = listed(await hold(HASH))
     assert.deepEqual(await collect(await control.client.list()), [
@@ -175,7 +261,7 @@ describeEachMap('control: routes', (control) => {
   })
 })
 
-describeOneMap('control: routes with a stubbed daemon', (control) => {
+describeOneMap('control API: routes with a stubbed daemon', (control) => {
   const replace: ReplaceTyped = useReplacements()
   const lines = linesAt(control)
 
@@ -241,7 +327,7 @@ describeOneMap('control: routes with a stubbed daemon', (control) => {
     assert.deepEqual(await lines('PUT /v1/keys/k?wait=1'), [{ code: 'TOO_FEW_PEERS', message }])
   })
 
-  it("wait for convergence for the caller's timeout, or the default", async () => {
+  it("pass the caller's timeout, or the default, to a wait for convergence", async () => {
     replace(control.map.waits, 'converged', echo)
     replace(control.map.waits, 'convergedFleet', echo)
     for (const [rest, timeoutMs] of [

@@ -28,7 +28,7 @@ function refused(code: ErrorCode, ...patterns: (string | RegExp)[]) {
   }
 }
 
-describeOneMap('control: socket', (served) => {
+describeOneMap('control API: the Unix socket', (served) => {
   const replace = useReplacements()
   let directory: string
   let socketPath: string
@@ -286,7 +286,7 @@ describeOneMap('control: socket', (served) => {
     await closed
   })
 
-  it('responds to input that is not HTTP, and keeps serving', async () => {
+  it('responds with 400 to input that is not HTTP, and keeps serving', async () => {
     const control = await served.listen({ version: '9.9.9-test' })
     const socket = connect(control.socketPath)
     socket.end('hello?\r\n\r\n')

@@ -34,7 +34,7 @@ function stopsInNextTurn(): AbortSignal {
   return stop.signal
 }
 
-describeOneMap('control: the chunks of a listing', (served) => {
+describeOneMap('control API: the chunks of a listing', (served) => {
   const replace = useReplacements()
   beforeEach(() => clear(served))
 
@@ -63,7 +63,7 @@ describeOneMap('control: the chunks of a listing', (served) => {
     assert.deepEqual(chunks, ['a2\na3\n'])
   })
 
-  it('end at the size limit, and the next scan requests twice as many keys as fitted', async () => {
+  it('end at the size limit, and size the next scan at twice the keys that fitted', async () => {
     assert.deepEqual(await list({ a: CHUNK_BYTES / 2, b: CHUNK_BYTES / 2, c: CHUNK_BYTES }), {
       chunks: ['a\nb\n', 'c\n'],
       limits: [SCAN_KEYS_MAX, 4, 2],
@@ -106,7 +106,7 @@ function withParts(all: PartView[]): DaemonMap {
 const withMembers = (members: string[]): DaemonMap =>
   withParts(members.map((name) => ({ name: utf8(name), siblings: [] })))
 
-describe('control: the chunks of a hash or a set', () => {
+describe('control API: the chunks of a hash or a set', () => {
   const type = COLLECTIONS.set
   const chunksOf = (members: string[], stop = signal): Promise<string[]> =>
     collect(
@@ -119,7 +119,7 @@ describe('control: the chunks of a hash or a set', () => {
   const linesOf = (members: string[]): string =>
     members.map((member) => `{"member":"${member}"}\n`).join('')
 
-  it('contain each member once, over several steps', async () => {
+  it('contain each member once, across several scans', async () => {
     const all = names(2 * SCAN_KEYS_MAX)
     assert.deepEqual(
       await chunksOf(all),
@@ -138,7 +138,7 @@ describe('control: the chunks of a hash or a set', () => {
   })
 })
 
-describe('control: the lines of an export', () => {
+describe('control API: the lines of an export', () => {
   const exported = (map: DaemonMap, view: EntryView): unknown[] =>
     objectsOf([...exportedLines(map, view)].join(''))
   const set = (size: number): EntryView => entry('k', sibling('', { kind: 'set', size }))
@@ -162,7 +162,7 @@ describe('control: the lines of an export', () => {
     assert.deepEqual(exported(withParts([]), view), [{ key: 'k', siblings }])
   })
 
-  it('contain the siblings of a field, the winner last', () => {
+  it('contain the concurrent values of a hash field, the winning one last', () => {
     const siblings = [sibling('new'), sibling('5', { kind: 'counter' }), sibling('old')]
     const view = entry('k', sibling('', { kind: 'hash', size: 1 }))
     const fields = [
@@ -174,7 +174,7 @@ describe('control: the lines of an export', () => {
     ])
   })
 
-  it('contain each member once, even over several steps', () => {
+  it('contain each set member once, across several scans', () => {
     const all = names(SCAN_KEYS_MAX + 1)
     assert.deepEqual(exported(withMembers(all), set(all.length)), [setLine(all.length, all)])
   })
@@ -192,7 +192,7 @@ describe('control: the lines of an export', () => {
   })
 })
 
-describeOneMap('control: the lines of a watch', (served) => {
+describeOneMap('control API: the lines of a watch', (served) => {
   const time = useStoppedTimersOf('/src/control/')
   const watchBody = (events: AsyncIterable<WatchEvent>, stop = signal): WatchBody =>
     new WatchBody(events, stop, 1000)
@@ -220,7 +220,7 @@ describeOneMap('control: the lines of a watch', (served) => {
     assert.equal(time.timers(), 0, 'a timer is left')
   })
 
-  it('share a chunk if their changes come together', async () => {
+  it('are sent in one chunk if their changes arrive together', async () => {
     async function* events(): AsyncGenerator<WatchEvent> {
       await turns(1)
       for (const name of names(3)) yield { key: utf8(name) }

@@ -28,7 +28,7 @@ function open({ socketPath }: { socketPath: string }, path: string): Promise<Inc
 const watchers = (served: ServedMap, count: number): Promise<boolean> =>
   untilAsked(`${count} watchers`, async () => (await watcherCount(served)) === count)
 
-describeEachMap('control: a watch', watches, {
+describeEachMap('control API: a watch', watches, {
   settings: () => ({ limits: { ...defaultConfig('').limits, watchKeys: WATCH_KEYS } }),
 })
 
@@ -129,10 +129,10 @@ function watches(control: ServedMap): void {
   })
 }
 
-describeOneMap('control: streams', (control) => {
+describeOneMap('control API:', (control) => {
   const replace: ReplaceTyped = useReplacements()
 
-  describe('watch', () => {
+  describe('a watch stream', () => {
     it('begins with a heartbeat, and sends one after each idle interval', async () => {
       const message = await open(await control.listen({ watchHeartbeatMs: 50 }), '/v1/watch')
       let received = ''
@@ -156,7 +156,7 @@ describeOneMap('control: streams', (control) => {
     })
   })
 
-  describe('snapshot', () => {
+  describe('a snapshot stream', () => {
     const TIMEOUT_MS = 2_000
 
     it('continues while its reader reads, and ends when the reader stalls', async () => {
@@ -190,7 +190,7 @@ describeOneMap('control: streams', (control) => {
     })
   })
 
-  describe('list and export', () => {
+  describe('a list or export stream', () => {
     const KEYS = 20_000
 
     before(async () => {

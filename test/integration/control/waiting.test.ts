@@ -12,7 +12,7 @@ const [key, value] = [utf8('k'), utf8('v')]
 /** The timeout of a wait that must succeed. */
 const timeoutMs = 30_000
 
-describeEachMap('control: waiting for other daemons', withPeer, { hasPeer: true })
+describeEachMap('control API: a daemon that waits for replication', withPeer, { hasPeer: true })
 
 function withPeer(near: ServedMap): void {
   const replace = useReplacements()
@@ -38,7 +38,7 @@ function withPeer(near: ServedMap): void {
     assert.equal((await client.delete(key, tooMany)).dot, undefined)
   })
 
-  it('lists the acknowledging peers if they are too few', async () => {
+  it('names the peers that did acknowledge in a TOO_FEW_PEERS error', async () => {
     const { waits } = near.map
     const confirm = waits.confirm.bind(waits)
     // The wait ends when the only peer has confirmed, and not at a timeout that it might miss.
@@ -81,7 +81,7 @@ function withPeer(near: ServedMap): void {
   })
 
   for (const query of ['wait=0', 'wait=x', 'timeout=60001', 'wait=1&timeout=-1']) {
-    it(`rejects a write with ${query}`, async () => {
+    it(`responds with 400 to a write with the invalid parameters "${query}"`, async () => {
       const { status } = await near.raw('PUT', `/v1/keys/k?${query}`, { body: 'v' })
       assert.equal(status, 400)
       assert.equal(near.map.get(key), undefined)
@@ -90,7 +90,7 @@ function withPeer(near: ServedMap): void {
 }
 
 describeEachMap(
-  'control: a bounded-staleness read',
+  'control API: a bounded-staleness read',
   (near) => {
     it("sees the peer's writes with zero staleness, and fails with TOO_STALE while the peer is down", async () => {
       const { client, peer } = near
@@ -106,7 +106,7 @@ describeEachMap(
   { hasPeer: true },
 )
 
-describeOneMap('control: a read that waits', (control) => {
+describeOneMap('control API: a read that waits', (control) => {
   const replace = useReplacements()
 
   it('leaks nothing if the client disconnects while it waits', async () => {

@@ -66,7 +66,7 @@ const write = fc.oneof(
   fc.record({ op: is('persist') }),
 )
 
-describeEachMap('writes in blocks', (served) => {
+describeEachMap('bulk writes', (served) => {
   const client = () => new ControlClient({ socketPath: served.socketPath })
 
   it('give the same result as the same writes one by one', async () => {
@@ -106,7 +106,7 @@ describeEachMap('writes in blocks', (served) => {
     )
   })
 
-  it('cannot be combined with wait', async () => {
+  it('cannot be combined with the parameter "wait"', async () => {
     const { status } = await rawRequest(served.socketPath, 'POST', '/v1/write?blocks=true&wait=1')
     assert.equal(status, 400)
   })
@@ -126,11 +126,11 @@ describeEachMap('writes in blocks', (served) => {
   })
 })
 
-describe('writes in blocks', () => {
+describe('bulk writes', () => {
   const fleet = new MapFleet()
   afterEach(() => fleet.end())
 
-  it('import and delete a range over a URL, and the keys survive a restart', async () => {
+  it('persist across a restart, for puts over the HTTP port and a prefix delete', async () => {
     const tokenFile = fleet.path('token')
     writeFileSync(tokenFile, 't'.repeat(43), { mode: 0o600 })
     const tokens = [{ file: tokenFile, access: 'write' as const }]
@@ -172,7 +172,7 @@ describe('writes in blocks', () => {
     assert.equal(err, `hearsay: deleted ${fill.changed} keys\n`)
   })
 
-  it('replicate to a read-only leaf, which rejects each write of its own', async () => {
+  it('replicate to a read-only leaf, but are rejected if sent to it', async () => {
     await fleet.found()
     const leaf = await fleet.join({ name: 'shop', leaf: true })
     await fleet.admin.grant({ pattern: 'shop', map: 'default', access: 'read' })
@@ -183,10 +183,10 @@ describe('writes in blocks', () => {
   })
 })
 
-describe('writes in blocks to a daemon of 0.4.0', () => {
+describe('bulk writes to a daemon of version 0.4.0', () => {
   const daemon = new ScriptedSocket()
 
-  it('treat each per-line response as a block of one write', async () => {
+  it('accept one response per line in place of one per block', async () => {
     const answers = collect(daemon.client.writeBlocks([put('a'), remove('b')]))
     const { request, response } = await daemon.next()
     response.flushHeaders()

@@ -148,7 +148,7 @@ describe('append', () => {
       assert.deepEqual(stored, lines.slice(0, stored.length))
     })
 
-    it('drops only the oldest appended keys of the prefix, no more than needed, and counts them', async () => {
+    it('with drop-oldest evicts only as many of the oldest appended keys as needed', async () => {
       await client.put('out/1-by-hand', 'stays')
       await client.append('other/', 'stays')
       const lines = numbered(3_000, 1_000)
@@ -164,7 +164,7 @@ describe('append', () => {
       assert.ok(hub.map(name).room().free < MIB / 20)
     })
 
-    it('counts each drop once with concurrent writers', async () => {
+    it('counts each evicted key once with concurrent writers', async () => {
       const all = await Promise.all(
         ['a', 'b', 'c'].map((tag) =>
           client.append('out/', numbered(1_000, 1_000, tag), { whenFull: 'drop-oldest' }),
@@ -174,7 +174,7 @@ describe('append', () => {
       assert.equal(dropped + (await valuesIn(control)).length, 3_000)
     })
 
-    it('drops enough keys to fit the deduplication receipt too', async () => {
+    it('evicts enough keys to fit the deduplication receipt too', async () => {
       await client.append('out/', ['a', 'b', 'c', 'd', 'e'])
       await fillUp()
       const { dropped } = await client.append('out/', 'f', { whenFull: 'drop-oldest' })
@@ -182,7 +182,7 @@ describe('append', () => {
       assert.deepEqual(await valuesIn(control), ['a', 'b', 'c', 'd', 'e', 'f'].slice(dropped))
     })
 
-    it('drops no key and waits if dropping could not free room for the deduplication receipt', async () => {
+    it('evicts nothing and waits if eviction could not free room for the deduplication receipt', async () => {
       await client.append('out/', 'a')
       await fillUp()
       const stop = new AbortController()
@@ -264,7 +264,7 @@ describe('append', () => {
   })
 
   describe('over HTTP', () => {
-    it('a token appends to its map only, and only with write access', async () => {
+    it('needs a bearer token with write access to the target map', async () => {
       assert.equal((await post('/v1/append?prefix=out/', 'a\r\nb')).json['stored'], 2)
       assert.equal((await post('/v1/append?prefix=out/&format=value', 'c\nd\n')).json['stored'], 1)
       const remote = await connect({ url, tokenFile: fleet.path('write') })
@@ -280,7 +280,7 @@ describe('append', () => {
       assert.deepEqual(await valuesIn(control), [])
     })
 
-    it('a bad request stores nothing', async () => {
+    it('stores nothing from an invalid request', async () => {
       for (const [query, body, cause] of [
         ['', 'a\n'.repeat(10_001), /more than 10000 lines/],
         ['&format=base64', 'YQ==\n!', /line 2/],
@@ -295,8 +295,8 @@ describe('append', () => {
     })
   })
 
-  describe('--stdin of the commands for data types', () => {
-    it('substitutes the whole input for the dash', async () => {
+  describe('to a collection with --stdin (rpush, sadd and related commands)', () => {
+    it('substitutes the whole input for the argument "-"', async () => {
       for (const line of ['lpush l -', 'rpush l a -', 'hset h f -', 'sadd s -', 'zadd z 1 -'])
         printed(await type(`${line} --stdin`, 'x\n', 'y'))
       assert.deepEqual(await client.lrange('l'), ['x\ny', 'a', 'x\ny'])
@@ -312,7 +312,7 @@ describe('append', () => {
         assert.equal(printed(await type(`${line} --stdin`, 'x\ny')), out)
     })
 
-    it('needs exactly one dash', async () => {
+    it('needs exactly one argument "-"', async () => {
       for (const line of ['rpush l', 'rpush l a', 'rpush l - -']) {
         const { code, err } = await type(`${line} --stdin`, 'x')
         assert.equal(code, 2)
@@ -322,7 +322,7 @@ describe('append', () => {
   })
 })
 
-describe('append, with a daemon of 0.4.0', () => {
+describe('append on a daemon of version 0.4.0', () => {
   const daemon = useCannedDaemon()
 
   it("fails with an error that names the daemon's version, also with --map", async () => {

@@ -40,7 +40,7 @@ async function isContentAlone(last: Daemon): Promise<void> {
   await last.waits.freshen({ staleMs: 0, ...TIMEOUT })
 }
 
-describe('a cluster whose membership changes', function () {
+describe('a cluster', function () {
   this.timeout(120_000)
   const daemons = new EmbeddedCluster()
   afterEach(async () => {
@@ -52,7 +52,7 @@ describe('a cluster whose membership changes', function () {
   const join = async (name: string, to: Daemon, settings: Partial<DaemonConfig> = {}) =>
     daemons.start(name, { bootstrap: (await to.status()).addresses, ...settings })
 
-  describe('with members connected through a hub', () => {
+  describe('in a hub-and-spoke topology', () => {
     const DIALS_ONLY = { listen: [] }
 
     async function star(settings: (name: string) => Partial<DaemonConfig> = () => ({})) {
@@ -146,7 +146,7 @@ describe('a cluster whose membership changes', function () {
       assert.ok(times.get(a)!.size < 10)
     })
 
-    it('reports connections.max of a full hub on both sides', async () => {
+    it('reports on both hub and spoke that the hub has reached connections.max', async () => {
       const { hub } = await star((name) =>
         name === 'hub' ? { connections: { ...connections, max: 2 } } : {},
       )
@@ -170,8 +170,8 @@ describe('a cluster whose membership changes', function () {
     })
   })
 
-  describe('with a member that leaves', () => {
-    it("keeps the member's last writes, and unlists the member and its addresses until it returns", async () => {
+  describe('that a member leaves', () => {
+    it("keeps the member's last writes, and removes it from the member list until it returns", async () => {
       const a = await daemons.start('a')
       const b = await join('b', a)
       const c = await join('c', a)
@@ -193,7 +193,7 @@ describe('a cluster whose membership changes', function () {
       assert.ok(back.get(KEY))
     })
 
-    it('does not report the member as missing if it was the bootstrap peer and had nothing to drain', async () => {
+    it('does not report the member as missing after a clean stop, even if it was the bootstrap peer', async () => {
       const a = await daemons.start('a', { members: { leaveOnStop: true } })
       const [b, c] = [await join('b', a), await join('c', a)]
       await until('b to have noted where a answers', () =>
@@ -206,7 +206,7 @@ describe('a cluster whose membership changes', function () {
       await sees(b, 'b self', 'c linked')
     })
 
-    it('serves fresh reads on the last member, until that restarts and misses its bootstrap peer', async () => {
+    it('serves fresh reads on the sole remaining member, but not after a restart without its bootstrap peer', async () => {
       const a = await daemons.start('a', { repair: QUICK })
       const settings = { repair: QUICK, bootstrap: (await a.status()).addresses }
       const b = await daemons.start('b', settings)
@@ -221,7 +221,7 @@ describe('a cluster whose membership changes', function () {
       await assert.rejects(again.waits.freshen({ staleMs: 0, ...TIMEOUT }), { code: 'TOO_STALE' })
     })
 
-    it('forgets a silent member after forgetAfter, but still does not claim convergence alone', async () => {
+    it('forgets a silent member after forgetAfter, but does not let the sole survivor report convergence', async () => {
       const settings = { members: { forgetAfter: 3_000 } }
       let a = await daemons.start('a', settings)
       const b = await join('b', a)
@@ -301,7 +301,7 @@ describe('a cluster whose membership changes', function () {
       assert.equal((await pods[0]!.status()).formation, undefined)
     })
 
-    it('copies an existing fleet, and does not bootstrap a new one while that is offline', async () => {
+    it('waits for an offline member that has the data, instead of bootstrapping empty', async () => {
       listed = [2]
       const old = await pod(2, { bootstrapExpect: 1 })
       await until('the first to be ready', () => isReady(old))

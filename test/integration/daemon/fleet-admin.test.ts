@@ -87,7 +87,7 @@ describe('a running daemon', () => {
   })
 })
 
-describe('the membership of a daemon with one link', () => {
+describe('a daemon with one connected peer', () => {
   const { address } = linkedPeer
   let directory: string
   let membership: FleetAdmin

@@ -68,7 +68,7 @@ describe('the shutdown image (snapshot file) of a map', () => {
     assert.ok((await daemon.verify()).rewritten)
   })
 
-  it('restores the items of a damaged table', async () => {
+  it('restores the items of a damaged LevelDB table', async () => {
     await (await start()).verify()
     await daemons.stop()
     const store = daemons.path('copy', 'store')

@@ -26,7 +26,7 @@ describe('large Pub/Sub messages', () => {
   }
 
   for (const map of ['default', 'orders']) {
-    it(`reach another member in ${map}, in order and after the earlier writes`, async () => {
+    it(`reach another member in order, after earlier writes (${map === 'default' ? map : 'named'} map)`, async () => {
       const socketFor = (name: string): Partial<DaemonConfig> => ({
         extraSockets: [
           { path: fleet.path(`${name}.sock`), protocol: 'redis', access: 'full', map },

@@ -13,7 +13,7 @@ const { connections } = defaultConfig('')
 /** So every leaf is connected to `hub`. */
 const NO_LEAVES = { connections: { ...connections, dialBackoffMax: 1_000, leaves: 0 } }
 
-describe('leaves connected to another member', () => {
+describe('leaf daemons connected to another member', () => {
   const fleet = new MapFleet()
   let second: Daemon
   const socketOf = (name: string): string => defaultConfig(fleet.path(name)).socket.path
@@ -86,7 +86,7 @@ describe('leaves connected to another member', () => {
     await has('full', 'full')
   })
 
-  it('report a cloned leaf, which stops and keeps its data while the original stays connected', async () => {
+  it('are reported if cloned, and only the clone stops, keeping its data', async () => {
     const first = await pump('pump')
     await first.map('own').put(utf8('k'), utf8('v'))
     await first.stop()

@@ -59,7 +59,7 @@ describe('the library', () => {
     })
   })
 
-  it('repairs with one peer or with all, and refuses a peer that is not connected', async () => {
+  it('runs anti-entropy with one peer or with all, and rejects a peer that is not connected', async () => {
     const a = await daemons.start('a')
     const ids: string[] = []
     for (const name of ['b', 'c']) {
@@ -73,7 +73,7 @@ describe('the library', () => {
     await assert.rejects(repaired(a.peerId), { code: 'UNKNOWN_PEER' })
   })
 
-  it('does not connect two daemons with different maps', async () => {
+  it('does not connect two daemons that each started their own cluster', async () => {
     const [a, b] = [await daemons.start('a'), await daemons.start('b')]
     for (const one of [a, b]) await one.put(bytes('k'), bytes('v'))
     await assert.rejects(b.connect((await a.status()).addresses[0]!), { code: 'CONNECT_FAILED' })

@@ -7,7 +7,7 @@ import { until, utf8 } from '../../harness/control.ts'
 import { MapFleet, sees, textOf } from '../../harness/map-fleet.ts'
 import { typingAt } from '../../harness/typing.ts'
 
-describe('named maps and leaves', () => {
+describe('a cluster with named maps and leaves', () => {
   const fleet = new MapFleet()
   afterEach(() => fleet.end())
   const noSuchMap = { code: 'NO_SUCH_MAP' }

@@ -21,7 +21,7 @@ describe('members of a fleet that is not a full mesh', function () {
   const others = (one: Daemon): Member[] =>
     one.membership.members().filter(({ state }) => state !== 'self')
 
-  it('are not reported missing if they are reachable indirectly, but by all once they stop', async () => {
+  it('are reported missing only once they stop, not while they are reachable indirectly', async () => {
     const hub = await start('hub', [])
     const { addresses } = await hub.status()
     const daemons = [hub]

@@ -29,7 +29,7 @@ const CHANGES: Record<string, (key: Uint8Array) => [Operation[], Operation]> = {
   ],
 }
 
-describe('a read with an `after` token from another daemon', function () {
+describe('a version token', function () {
   this.timeout(60_000)
   const daemons = new EmbeddedCluster()
   after(() => daemons.end())
@@ -47,7 +47,7 @@ describe('a read with an `after` token from another daemon', function () {
 
   const addressOf = async (daemon: Daemon): Promise<string> => (await daemon.status()).addresses[0]!
 
-  it('waits for the changes of a collection, and for the changes that made a write a no-op', async () => {
+  it('from another daemon makes a read with `after` wait, also for collections and no-op writes', async () => {
     const changes = Object.entries(CHANGES).map(([key, of]) => [key, ...of(utf8(key))] as const)
     const writer = await daemons.start('writer', SETTINGS)
     await writer.write(changes.flatMap(([, first]) => first))
@@ -91,7 +91,7 @@ describe('a read with an `after` token from another daemon', function () {
     }
   })
 
-  it('accepts the token of a set or of a no-op delete, which overwrites no later string value', async () => {
+  it('of a set or of a no-op delete does not let a put overwrite a later string value', async () => {
     const [daemon, key] = [await daemons.start('alone', SETTINGS), utf8('k')]
     await daemon.write([{ op: 'sadd', key, member }])
     const ofSet = daemon.get(key)!.token

@@ -138,7 +138,7 @@ describe('a running daemon on an in-memory store', () => {
     return parts
   }
 
-  it('records itself as the writer, and deletes only the values that a token covers', async () => {
+  it('records itself as the writer, and deletes only the values that a version token covers', async () => {
     const { daemon } = await started()
     const { token } = await daemon.put(KEY, VALUE)
     await daemon.put(KEY, VALUE)
@@ -161,7 +161,7 @@ describe('a running daemon on an in-memory store', () => {
   })
 
   for (const enabled of [true, false]) {
-    it(`${enabled ? 'sends' : 'without gossip does not send'} the messages of Redis clients to other daemons`, async () => {
+    it(`${enabled ? 'forwards' : 'with gossip disabled does not forward'} Pub/Sub messages to other daemons`, async () => {
       const { redis, pubsubPayloads } = await started({
         gossip: { ...defaultConfig('').gossip, enabled },
       })
@@ -171,7 +171,7 @@ describe('a running daemon on an in-memory store', () => {
     })
   }
 
-  it('treats its data as fresh without peers, unless peers are configured', async () => {
+  it('serves a zero-staleness read alone only if no bootstrap peer is configured', async () => {
     const options = { staleMs: 0, timeoutMs: 1 }
     assert.deepEqual(await (await started()).daemon.waits.freshen(options), { ageMs: 0 })
     const { daemon } = await started({ bootstrap: ['/memory/b'] })
@@ -225,7 +225,7 @@ describe('a running daemon on an in-memory store', () => {
     assert.deepEqual([fatal, open(), files()], [[], [], []])
   })
 
-  describe('over time', () => {
+  describe('(background tasks)', () => {
     afterEach(end)
     const time = useStoppedTime()
 

@@ -22,7 +22,7 @@ describe('the start of a daemon', () => {
     adopt: { adopt: true },
     'discovery.mdns': { discovery: { mdns: true } },
   })) {
-    it(`accepts ${name} only with a network key`, async () => {
+    it(`accepts the setting "${name}" only with a network key`, async () => {
       // The start ends at this list, before it uses the network.
       await (await openDataDirectory(daemons.path('a'))).close()
       writeFileSync(daemons.path('a', 'allow.json'), 'damaged')

@@ -214,7 +214,7 @@ describe('the status of an unhealthy daemon', () => {
     return { link, status: statusOf(sources as unknown as StatusSources) }
   }
 
-  it('includes every field that its sources report', async () => {
+  it('includes every field that its subsystems report', async () => {
     const loss = { at: 10, items: 26, damage: ['a record'] }
     const { link, status } = statusFrom({ loss, commitMs: 27 }, 10)
     const { store, ...rest } = await status

@@ -41,7 +41,7 @@ function options() {
   }
 }
 
-describe('the check of a running store', () => {
+describe('the integrity check of a running store', () => {
   let directory: string
   let data: DataDirectory
   let driver: CoreDriver
@@ -251,10 +251,10 @@ describe('the check of a running store', () => {
 
   for (const [what, corrupt] of [
     ['damaged', () => riddleTables()],
-    ['without its latest commits', () => emptyLog()],
+    ['missing its latest commits', () => emptyLog()],
     ['gone', () => rm(path.join(directory, 'store'), { recursive: true })],
   ] as const) {
-    it(`rewrites from memory a store that is ${what} when it is reopened after a failed commit`, async () => {
+    it(`rebuilds the store from memory if a reopen after a failed commit finds it ${what}`, async () => {
       await write('lately')
       const fail = (): Promise<void> => Promise.reject(new Error('the disk said no'))
       data.store.commit = fail satisfies Store['commit']

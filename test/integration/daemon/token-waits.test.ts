@@ -12,7 +12,7 @@ import { EmbeddedCluster } from '../../harness/embedded.ts'
 const valuesOf = (daemon: Daemon, key: string): string[] =>
   (daemon.get(utf8(key))?.siblings ?? []).map(({ value }) => Buffer.from(value).toString()).sort()
 
-describe('a version token from another daemon', function () {
+describe('a write with a version token from another daemon', function () {
   this.timeout(60_000)
   const daemons = new EmbeddedCluster()
   let a: Daemon
@@ -31,7 +31,7 @@ describe('a version token from another daemon', function () {
     assert.ok((await a.waits.converged({ timeoutMs: 30_000 })).converged)
   }
 
-  it('affects no other key, keeps late-arriving values as siblings, and preserves write order', async () => {
+  it('delays only later writes to its key, and keeps late-arriving values as siblings', async () => {
     const tokenOf = async (key: string) => (await b.put(utf8(key), utf8('of b'))).token
     const [plan, late] = [await tokenOf('plan'), await tokenOf('late')]
     const madeUp = (key: string) => encodeToken(key, decodeToken('plan', plan))

@@ -36,7 +36,7 @@ describeEachMap('hearsay import', (served) => {
   })
 
   for (const content of ['', '\n# nothing', '{}', '[]', '---\n', 'key,value\n']) {
-    it(`warns that ${JSON.stringify(content)} has no keys`, async () => {
+    it(`warns that a file has no keys if its content is ${JSON.stringify(content)}`, async () => {
       writeFileSync(disk.at('file'), content)
       const { code, err } = await hearsay('import ~/file')
       assert.match(err, /^hearsay: warning: ~\/file has no keys\n/)
@@ -75,7 +75,7 @@ describeEachMap('hearsay import', (served) => {
     '--document 1 --format csv',
     '--document 0',
   ]) {
-    it(`rejects ${flags}`, async () => {
+    it(`exits with a usage error for the flags "${flags}"`, async () => {
       file(A)
       assert.deepEqual([(await hearsay(`import ~/file ${flags}`)).code, map()], [2, {}])
     })
@@ -86,7 +86,7 @@ describeEachMap('hearsay import', (served) => {
     ['list', 'k'.repeat(986), { elements: [{ value: 'v' }] }],
   ]
   for (const [kind, key, parts] of exported) {
-    it(`finds with --dry-run that a name in an exported ${kind} is too long`, async () => {
+    it(`reports with --dry-run that key and element of an exported ${kind} exceed the key size limit`, async () => {
       const line = { key, siblings: [{ kind, value: '' }], ...parts }
       writeFileSync(disk.at('file'), `${JSON.stringify(line)}\n`)
       const { code, err } = await hearsay('import --dry-run ~/file')
@@ -108,7 +108,7 @@ describeEachMap('hearsay import', (served) => {
     assert.equal(code, 1)
   })
 
-  it('begins at --from-line', async () => {
+  it('skips the lines before --from-line', async () => {
     file(A, B)
     assert.deepEqual(JSON.parse(printed(await hearsay('import ~/file --from-line 2 --json'))), {
       keys: 1,
@@ -165,7 +165,7 @@ describeEachMap('hearsay import', (served) => {
   })
 
   for (const command of ['import', 'import --dry-run']) {
-    it(`${command} rejects a missing file and a directory`, async () => {
+    it(`rejects a missing file and a directory when run as "${command}"`, async () => {
       assert.deepEqual(
         await hearsay(`${command} ~/file`),
         ended(1, '~/file: no such file or directory (BAD_REQUEST)'),
@@ -208,7 +208,7 @@ describeEachMap('hearsay import', (served) => {
     )
   })
 
-  it('shows a large set once with --dry-run, although it has several lines', async () => {
+  it('lists a set once with --dry-run, even if it spans several input lines', async () => {
     const set = { key: 's', siblings: [{ kind: 'set' }], members: [{ member: 'm' }] }
     const over = { ...set, key: 'over', siblings: [{ kind: 'set', expiresAt: Date.UTC(2020, 0) }] }
     file(set, { ...set, continued: true }, over, { ...over, continued: true })
@@ -229,14 +229,29 @@ describeEachMap('hearsay import', (served) => {
 describeOneMap('hearsay import of oversized keys and values', (served) => {
   const { disk, hearsay, map } = useFileCommands(served)
   const oversized: [what: string, content: string, flags: string, message: RegExp][] = [
-    ['a long path', `a: 1\n${LONG}: { port: 1 }\n`, '', /the key has 1025 bytes/],
-    ['a key with its prefix', `a=1\n${LONG}=1\n`, ' --prefix shop/', /the key has 1025 bytes/],
-    ['a key with a column', `id\n${LONG}\na\n`, ' --key id', /together have \d+ bytes/],
-    ['a large value', `a=1\nb=${'v'.repeat(2 ** 24 + 1)}`, '', /value has 16777217 bytes/],
-    ['a large cell', `id,b\n1,${'v'.repeat(2 ** 24 + 1)}`, ' --key id', /value has 16777217/],
+    ['an overlong YAML key path', `a: 1\n${LONG}: { port: 1 }\n`, '', /the key has 1025 bytes/],
+    [
+      'a key that --prefix makes too long',
+      `a=1\n${LONG}=1\n`,
+      ' --prefix shop/',
+      /the key has 1025 bytes/,
+    ],
+    [
+      'a CSV key that its column name makes too long',
+      `id\n${LONG}\na\n`,
+      ' --key id',
+      /together have \d+ bytes/,
+    ],
+    ['an oversized value', `a=1\nb=${'v'.repeat(2 ** 24 + 1)}`, '', /value has 16777217 bytes/],
+    [
+      'an oversized CSV cell',
+      `id,b\n1,${'v'.repeat(2 ** 24 + 1)}`,
+      ' --key id',
+      /value has 16777217/,
+    ],
   ]
   for (const [what, content, flags, message] of oversized) {
-    it(`writes nothing of a file with ${what}, and --dry-run says so too`, async () => {
+    it(`rejects the whole file, also with --dry-run, for ${what}`, async () => {
       writeFileSync(disk.at('file'), content)
       for (const command of ['import', 'import --dry-run']) {
         const { code, err } = await hearsay(`${command} ~/file${flags}`)
@@ -252,7 +267,7 @@ describeOneMap('hearsay import of oversized keys and values', (served) => {
 describeEachMap('hearsay import of keys with a TTL', (served) => {
   const { disk, hearsay, map } = useFileCommands(served)
 
-  it('skips a value from its expiry time on, and reports everything that it skips', async () => {
+  it('skips and reports values whose expiry time has been reached', async () => {
     // The daemon would report a jump of its clock, so the clock stops at the real time.
     const now = Date.now()
     writeFileSync(

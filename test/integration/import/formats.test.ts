@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { describeOneMap } from '../../harness/each-map.ts'
 import { useFileCommands } from '../../harness/file-commands.ts'
 
-describeOneMap('hearsay import: formats and options', (served) => {
+describeOneMap('hearsay import', (served) => {
   const { disk, hearsay } = useFileCommands(served)
   async function shown(content: string, flags = '', name = 'file') {
     writeFileSync(disk.at(name), content)
@@ -14,36 +14,80 @@ describeOneMap('hearsay import: formats and options', (served) => {
 
   const CONSUL = '[{"key":"city","value":"QmVybg=="}]'
   const DOCUMENTS = '---\n---\na: 1\n---\nb: 2\n---\n'
-  const taken: [content: string, flags: string, lines: string[]][] = [
-    [CONSUL, '--format consul', ['city|Bern']],
-    [CONSUL, '--format hearsay', ['city|QmVybg==']],
-    ['{"key":"a","value":"MQ=="}\n{"key":"b"}\n', '--format consul', ['a|1', 'b|']],
+  const taken: [what: string, content: string, flags: string, lines: string[]][] = [
+    ['a Consul export, decoding base64', CONSUL, '--format consul', ['city|Bern']],
+    ['base64-like values literally', CONSUL, '--format hearsay', ['city|QmVybg==']],
     [
+      'Consul JSON Lines with a missing value',
+      '{"key":"a","value":"MQ=="}\n{"key":"b"}\n',
+      '--format consul',
+      ['a|1', 'b|'],
+    ],
+    [
+      'a Consul export in which only some entries have flags',
       '[{"key":"a","value":"MQ=="},{"key":"b","flags":0,"value":"Mg=="}]',
       '--format consul',
       ['a|1', 'b|2'],
     ],
-    ['[{"key":"a","value":"true"},{"key":"b","value":"blue"}]', '', ['a|true', 'b|blue']],
-    ['[{"key":"YQ==","value":"MQ=="}]', '--format etcd', ['a|1']],
-    ['{"header":{},"kvs":[{"key":"YQ==","value":"MQ=="}]}', '--format etcd', ['a|1']],
-    ['{"name":"a","value":"1"}', '--format pairs', ['a|1']],
-    ['[["a","1"]]', '--format pairs', ['a|1']],
     [
+      'a JSON array of plain values without mistaking them for base64',
+      '[{"key":"a","value":"true"},{"key":"b","value":"blue"}]',
+      '',
+      ['a|true', 'b|blue'],
+    ],
+    [
+      'an array of etcd key-value pairs',
+      '[{"key":"YQ==","value":"MQ=="}]',
+      '--format etcd',
+      ['a|1'],
+    ],
+    [
+      'an etcd range response',
+      '{"header":{},"kvs":[{"key":"YQ==","value":"MQ=="}]}',
+      '--format etcd',
+      ['a|1'],
+    ],
+    ['a name-value object', '{"name":"a","value":"1"}', '--format pairs', ['a|1']],
+    ['an array of two-element arrays', '[["a","1"]]', '--format pairs', ['a|1']],
+    [
+      'inline Redis commands',
       'PING\nZADD z 1.5 m\nRPUSH l a b\nSADD s x\n',
       '--format redis',
       ['z|m|1.5', 'l|a', 'l|b', 's|x'],
     ],
-    [DOCUMENTS, '--document 2', ['b|2']],
-    ['a: [\n---\nb: 2\n', '--document 2', ['b|2']],
-    ['k\tsize (")\nm\t27" monitor\n', '--key k', ['m|k|m', 'm|size (")|27" monitor']],
-    ['key,value\na,"Heroes" by Bowie\nb,"x,""y"""\n', '', ['a|"Heroes" by Bowie', 'b|x,"y"']],
+    ['the selected YAML document, not counting empty ones', DOCUMENTS, '--document 2', ['b|2']],
     [
+      'the selected YAML document after a malformed one',
+      'a: [\n---\nb: 2\n',
+      '--document 2',
+      ['b|2'],
+    ],
+    [
+      'TSV with literal quotes',
+      'k\tsize (")\nm\t27" monitor\n',
+      '--key k',
+      ['m|k|m', 'm|size (")|27" monitor'],
+    ],
+    [
+      'CSV with stray and escaped quotes',
+      'key,value\na,"Heroes" by Bowie\nb,"x,""y"""\n',
+      '',
+      ['a|"Heroes" by Bowie', 'b|x,"y"'],
+    ],
+    [
+      'CSV with an empty cell in a composite key',
       'h,size\nshirt,S\nshirt,\n',
       '--key h,size',
       ['shirt/S|h|shirt', 'shirt/S|size|S', 'shirt/|h|shirt', 'shirt/|size|'],
     ],
-    ['"a,b",a,b\n1,2,3\n', '--key a,b', ['1|a,b|1', '1|a|2', '1|b|3']],
     [
+      'CSV whose key column has a comma in its name',
+      '"a,b",a,b\n1,2,3\n',
+      '--key a,b',
+      ['1|a,b|1', '1|a|2', '1|b|3'],
+    ],
+    [
+      'JSON objects as hashes, keeping numbers exact',
       '[\n{"id":12345678901234567890,"price":1.50,"box":{"w":2},"tags":["a"],"note":null}]',
       '--key id',
       ['id|12345678901234567890', 'price|1.50', 'box/w|2', 'tags|["a"]'].map(
@@ -51,31 +95,45 @@ describeOneMap('hearsay import: formats and options', (served) => {
       ),
     ],
     [
+      'JSON Lines with a composite key',
       '{"key":"a","n":1}\n{"key":"a","n":2}\n',
       '--key key,n',
       ['a/1|key|a', 'a/1|n|1', 'a/2|key|a', 'a/2|n|2'],
     ],
     [
+      'Java properties with escapes and continuation lines',
       '! note \\\nmy\\ name : caf\\u00e9 \\ud83d\\ude00\nurl=http\\://a #b\nlist a,\\\r\n   #b\\\\\nempty\nq=="x"\n',
       '--format properties',
       ['my name|café 😀', 'url|http://a #b', 'list|a,#b\\', 'empty|', 'q|="x"'],
     ],
   ]
-  for (const [content, flags, expected] of taken) {
-    it(`reads ${JSON.stringify(content.slice(0, 50))} ${flags}`, async () => {
+  for (const [what, content, flags, expected] of taken) {
+    it(`reads ${what} (${flags || 'no flags'})`, async () => {
       const { code, lines, err } = await shown(content, flags)
       assert.deepEqual([code, lines], [0, expected], err)
       assert.doesNotMatch(err, /warning/)
     })
   }
 
-  const warned: [content: string, name: string, line: string, advice: string][] = [
-    [CONSUL, 'file', 'city|QmVybg==', '--format consul'],
-    ['a=caf\\u00e9\n', 'file', 'a|caf\\u00e9', '--format properties'],
-    ['a="x"\n', 'app.properties', 'a|x', '--format properties'],
+  const warned: [what: string, content: string, name: string, line: string, advice: string][] = [
+    ['values that look like base64', CONSUL, 'file', 'city|QmVybg==', '--format consul'],
+    [
+      'a Unicode escape in NAME=value lines',
+      'a=caf\\u00e9\n',
+      'file',
+      'a|caf\\u00e9',
+      '--format properties',
+    ],
+    [
+      'a quoted value in a .properties file',
+      'a="x"\n',
+      'app.properties',
+      'a|x',
+      '--format properties',
+    ],
   ]
-  for (const [content, name, line, advice] of warned) {
-    it(`keeps ${line} of a ${name}, and advises ${advice}`, async () => {
+  for (const [what, content, name, line, advice] of warned) {
+    it(`succeeds but suggests "${advice}" for ${what}`, async () => {
       const { code, lines, err } = await shown(content, '', name)
       assert.deepEqual([code, lines], [0, [line]])
       assert.match(err, new RegExp(`warning: .*${advice}`))
@@ -90,17 +148,47 @@ describeOneMap('hearsay import: formats and options', (served) => {
     }
   })
 
-  const refused: [content: string, flags: string, message: RegExp][] = [
-    [DOCUMENTS, '', /:4: a second YAML document begins here: choose one with --document 1 to 2/],
-    [DOCUMENTS, '--document 3', /it has only 2 YAML documents/],
-    ['a=1\nb=C:\\users\n', '--format properties', /:2: \\u needs four hexadecimal digits/],
-    ['[{"key":"a","value":"not base64!"}]', '--format consul', /"value" is not base64/],
-    ['[{"key":"a","value":"MQ=="},{"key":"b","flags":0,"value":""}]', '', /add --format consul/],
-    ['a=1\nmy\\ name=1\n', '', /add --format properties/],
-    ['[{"sku":"a"}]', '', /--key FIELD/],
+  const refused: [what: string, content: string, flags: string, message: RegExp][] = [
+    [
+      'several YAML documents without --document',
+      DOCUMENTS,
+      '',
+      /:4: a second YAML document begins here: choose one with --document 1 to 2/,
+    ],
+    [
+      'a --document number beyond the last YAML document',
+      DOCUMENTS,
+      '--document 3',
+      /it has only 2 YAML documents/,
+    ],
+    [
+      'a malformed Unicode escape in Java properties',
+      'a=1\nb=C:\\users\n',
+      '--format properties',
+      /:2: \\u needs four hexadecimal digits/,
+    ],
+    [
+      'a Consul value that is not base64',
+      '[{"key":"a","value":"not base64!"}]',
+      '--format consul',
+      /"value" is not base64/,
+    ],
+    [
+      'an ambiguous Consul export without --format consul',
+      '[{"key":"a","value":"MQ=="},{"key":"b","flags":0,"value":""}]',
+      '',
+      /add --format consul/,
+    ],
+    [
+      'an escaped space in a name without --format properties',
+      'a=1\nmy\\ name=1\n',
+      '',
+      /add --format properties/,
+    ],
+    ['JSON objects that have no key field, without --key', '[{"sku":"a"}]', '', /--key FIELD/],
   ]
-  for (const [content, flags, message] of refused) {
-    it(`says ${message.source}`, async () => {
+  for (const [what, content, flags, message] of refused) {
+    it(`rejects ${what}`, async () => {
       const { code, err } = await shown(content, flags)
       assert.match(err, message)
       assert.equal(code, 1)

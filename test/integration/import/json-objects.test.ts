@@ -15,18 +15,18 @@ const TEA =
 const POT = '{"_id":{"$oid":"65f2"},"sku":{"$numberLong":"2"},"n":7,"key":"k","name":"Théière"}'
 const BY_ID = { key: '_id.$oid', asJson: true }
 
-describe('import: raw JSON objects', () => {
+describe('import of raw JSON objects', () => {
   const plain = `${TEA}\n${POT}\n`
   for (const [name, content] of Object.entries({
-    'one on each line': plain,
+    'one object per line': plain,
     'a byte-order mark and CRLF': `\uFEFF${TEA}\r\n${POT}\r\n`,
     'blank lines and no final newline': `\n${TEA}\n \r\n\n${POT}`,
     'carriage returns': `${TEA}\r${POT}\r`,
-    'UTF-16': Buffer.from(`\uFEFF${plain}`, 'utf16le'),
-    gzip: gzipSync(plain),
-    'a list': `[${TEA},\n${POT}]\n`,
+    'UTF-16 encoding': Buffer.from(`\uFEFF${plain}`, 'utf16le'),
+    'gzip compression': gzipSync(plain),
+    'a top-level array': `[${TEA},\n${POT}]\n`,
   })) {
-    it(`preserves the bytes of each object, with ${name}`, async () => {
+    it(`preserves the bytes of each object in a file with ${name}`, async () => {
       assert.deepEqual((await read(content, 7, BY_ID)).keys, { '65f1': TEA, '65f2': POT })
     })
   }
@@ -39,7 +39,7 @@ describe('import: raw JSON objects', () => {
     assert.deepEqual((await read(`${long}\n${TEA}`, 1000, BY_ID)).keys, { a: long, '65f1': TEA })
   })
 
-  it('builds keys from wrapper objects, large integers and several paths', async () => {
+  it('builds keys from MongoDB type wrappers, large integers and several fields', async () => {
     for (const [key, expected] of [
       ['_id', '65f1 65f2'],
       ['sku.$numberLong', '2 9007199254740993'],
@@ -89,7 +89,7 @@ describeEachMap('import with a nested key or a TTL', (served) => {
   }
   const expiryOf = (key: string) => served.map.get(utf8(key))?.siblings[0]?.expiresAt
 
-  it('stores values that --where-json finds', async () => {
+  it('stores JSON values that "list --where-json" can query', async () => {
     await shows(importOf(`${TEA}\n${POT}`, '--key _id.$oid --as-json --prefix p/'), {
       err: said('imported 2 keys, read as JSON lines'),
     })
@@ -106,7 +106,7 @@ describeEachMap('import with a nested key or a TTL', (served) => {
     assert.equal(await map.hget('65f1', 'n'), '12345678901234567890')
   })
 
-  it('resumes at a corrected line', async () => {
+  it('resumes with --from-line after an invalid line is corrected', async () => {
     const { code, err } = await type(importOf(`${TEA}\n{"_id":\n`, '--key _id --as-json'))
     assert.match(err, /file:2: not JSON.*before this line: 1 key.*--from-line 2/)
     assert.equal(code, 1)

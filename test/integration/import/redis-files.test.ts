@@ -36,7 +36,7 @@ function length32(length: number): Buffer {
   return bytes
 }
 
-describe('import: Redis RDB files', () => {
+describe('import of Redis RDB files', () => {
   const always = ['1 HyperLogLog', '1 stream']
   const fieldTtl = '2 hash key with a TTL on a field'
   const leftOutOf = {
@@ -117,7 +117,7 @@ describe('import: Redis RDB files', () => {
     await assert.rejects(read(bomb), /at byte 12: a compressed string is invalid/)
   })
 
-  it('reports an unknown type', async () => {
+  it('reports an unknown value type with its byte offset', async () => {
     await assert.rejects(read(handMade('\x63\x01k')), /REDIS0012.*unknown type 99 at byte 9/)
   })
 
@@ -126,7 +126,7 @@ describe('import: Redis RDB files', () => {
   })
 
   for (const backLength of ['00ffff', '7fff']) {
-    it(`reads a listpack entry of 16,383 bytes that ends with ${backLength}`, async () => {
+    it(`reads a listpack entry of 16,383 bytes whose back-length is encoded as 0x${backLength}`, async () => {
       const member = 'm'.repeat(16_378)
       const listpack = Buffer.concat([
         Buffer.from('000000000200f0fa3f0000', 'hex'),
@@ -191,7 +191,7 @@ describe('import: Redis RDB files', () => {
   })
 })
 
-describeEachMap('import: an append-only directory', (served) => {
+describeEachMap('import of a Redis AOF directory', (served) => {
   const { disk, hearsay, map } = useFileCommands(served)
   const MANIFEST = [
     'file old.aof seq 1 type h',
@@ -216,7 +216,7 @@ describeEachMap('import: an append-only directory', (served) => {
   }
 
   for (const name of ['dir', 'dir/a.aof.manifest']) {
-    it(`reads the files that the manifest lists, given ${name}`, async () => {
+    it(`reads the files that the manifest lists, given the path of the ${name === 'dir' ? 'directory' : 'manifest'}`, async () => {
       directory()
       assert.deepEqual(
         await hearsay(`import ~/${name}`),
@@ -240,20 +240,52 @@ describeEachMap('import: an append-only directory', (served) => {
     assert.deepEqual((await readRedis(await reading, leftOut)).found, { a: '102', b: '1' })
   })
 
-  const refused: [changes: Parameters<typeof directory>[0], message: RegExp][] = [
-    [{ 'a.2.incr.aof': commands('INCR a').subarray(0, -1) }, /a.2.incr.aof: line 1: .*more files/],
-    [{ 'a.3.incr.aof': `${String(commands('INCR a'))}*1\r\nx` }, /a.3.incr.aof: line 6: .*damaged/],
-    [{ 'a b.2.base.rdb': 'REDIS0012\0\x01a\x09' }, /a b.2.base.rdb: .* at byte 13/],
-    [{ 'a.2.incr.aof': undefined }, /a.2.incr.aof, which the manifest lists: no such file/],
-    [{ 'a.aof.manifest': undefined }, /its manifest is missing/],
-    [{ 'a.aof.manifest': '' }, /lists no file/],
-    [{ 'a.aof.manifest': 'file a seq 1' }, /a.aof.manifest: line 1: expected/],
-    [{ 'a.aof.manifest': 'file ../a seq 1 type b' }, /line 1: the file is not in this directory/],
-    [{ 'a.aof.manifest': `${MANIFEST}\nfile a.2.incr.aof seq 2 type i` }, /line 6: .*out of order/],
-    [{ 'b.aof.manifest': MANIFEST }, /import \S+a.aof.manifest or \S+b.aof.manifest/],
+  const refused: [what: string, changes: Parameters<typeof directory>[0], message: RegExp][] = [
+    [
+      'a file other than the last is truncated',
+      { 'a.2.incr.aof': commands('INCR a').subarray(0, -1) },
+      /a.2.incr.aof: line 1: .*more files/,
+    ],
+    [
+      'the last file is corrupt',
+      { 'a.3.incr.aof': `${String(commands('INCR a'))}*1\r\nx` },
+      /a.3.incr.aof: line 6: .*damaged/,
+    ],
+    [
+      'the base RDB file is truncated',
+      { 'a b.2.base.rdb': 'REDIS0012\0\x01a\x09' },
+      /a b.2.base.rdb: .* at byte 13/,
+    ],
+    [
+      'a file listed in the manifest is missing',
+      { 'a.2.incr.aof': undefined },
+      /a.2.incr.aof, which the manifest lists: no such file/,
+    ],
+    ['the manifest is missing', { 'a.aof.manifest': undefined }, /its manifest is missing/],
+    ['the manifest is empty', { 'a.aof.manifest': '' }, /lists no file/],
+    [
+      'a manifest line is malformed',
+      { 'a.aof.manifest': 'file a seq 1' },
+      /a.aof.manifest: line 1: expected/,
+    ],
+    [
+      'the manifest lists a file outside the directory',
+      { 'a.aof.manifest': 'file ../a seq 1 type b' },
+      /line 1: the file is not in this directory/,
+    ],
+    [
+      'the manifest lists files out of order',
+      { 'a.aof.manifest': `${MANIFEST}\nfile a.2.incr.aof seq 2 type i` },
+      /line 6: .*out of order/,
+    ],
+    [
+      'there are two manifests',
+      { 'b.aof.manifest': MANIFEST },
+      /import \S+a.aof.manifest or \S+b.aof.manifest/,
+    ],
   ]
-  for (const [changes, message] of refused) {
-    it(`imports nothing, and says ${message.source}`, async () => {
+  for (const [what, changes, message] of refused) {
+    it(`fails and imports nothing if ${what}`, async () => {
       directory(changes)
       const { code, err } = await hearsay('import ~/dir')
       assert.match(err, message)

@@ -61,7 +61,7 @@ describeEachMap('an import', (served) => {
     assert.equal(String(Buffer.concat(siblings.map(({ value }) => value))), 'zyx')
   })
 
-  it('never deletes a key that it replaces, and also replaces a value that arrives meanwhile', async () => {
+  it('overwrites an existing key without deleting it first', async () => {
     await served.map.put(utf8('a'), utf8('old'))
     const write = served.map.writeBlock.bind(served.map)
     const asked: string[] = []
@@ -104,7 +104,7 @@ describeEachMap('an import', (served) => {
     ['STORE_FAILED', 'check the disk of the daemon and import'],
     ['DAEMON_FAILED', 'import'],
   ] as const) {
-    it(`gives the advice that fits ${code}`, async () => {
+    it(`says how to resume after the error ${code}`, async () => {
       replace(served.map, 'writeBlock', () => Promise.reject(new HearsayError(code, 'refused')))
       const message = RegExp(`\\. To resume, ${advice} again with --from-line 7$`)
       await assert.rejects(run(at(7, 'a')), { code, message })
@@ -115,7 +115,7 @@ describeEachMap('an import', (served) => {
     await assert.rejects(run(inParts(1, [EMPTY, 'k'.repeat(2000)])), { code: 'EMPTY_KEY' })
   })
 
-  it('stops reading and writing after a rejection', async () => {
+  it('stops reading and writing once the daemon rejects a key', async () => {
     await assert.rejects(run(at(1, EMPTY), PAUSE, at(2, 'a'), new Error('it reads on')), {
       code: 'EMPTY_KEY',
     })

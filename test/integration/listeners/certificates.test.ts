@@ -70,7 +70,7 @@ describe('the certificates of a daemon', function () {
     assert.equal(await dial('issuing'), hub.peerId)
   })
 
-  it('each have their expiry monitored, also after a renewal with invalid files', async () => {
+  it('are monitored for expiry on every port, even after a failed renewal', async () => {
     writeFileSync(filesOf('hub').tlsCertFile, 'half a file')
     const status = await hub.status()
     const named = (texts: string[]) =>

@@ -150,7 +150,7 @@ describe('the HTTP port', function () {
     }
   })
 
-  it('serves the command line, except for administration', async () => {
+  it('serves CLI commands, except administrative ones', async () => {
     printed(await type('put greeting hello'))
     assert.match(printed(await type('get greeting', 'read')), /^hello/)
     assert.match((await type('put a b', 'read')).err, /token is read-only.*READ_ONLY/)
@@ -179,7 +179,7 @@ describe('the HTTP port', function () {
     assert.equal((await new ControlClient().id()).peerId, daemon.peerId)
   })
 
-  it('clients never send a token unencrypted by default, and never show it in errors', () => {
+  it('has clients that never send a token unencrypted by default, or show it in errors', () => {
     const tokenFile = daemons.path('write')
     const refuses = (options: object, message: RegExp) =>
       assert.throws(

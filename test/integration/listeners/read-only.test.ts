@@ -73,7 +73,7 @@ describe('read-only sockets', function () {
     assert.deepEqual(['read', 'redis-read', 'full'].map(at).filter(existsSync), [])
   })
 
-  it("fail to open with an error that names extraSockets, not the main socket's settings", async () => {
+  it('name the setting extraSockets in the error if they cannot be opened', async () => {
     writeFileSync(at('file'), '')
     for (const protocol of ['http', 'redis'] as const) {
       for (const wrong of [
@@ -163,7 +163,7 @@ describe('read-only sockets', function () {
     assert.deepEqual(state(), before)
   })
 
-  it('let scripts read, and call no command that changes anything', async () => {
+  it('let Lua scripts read, but not write', async () => {
     const listener = world.client(at('redis-full'))
     await listener.say('PSUBSCRIBE *')
     const client = world.client(at('redis-read'))

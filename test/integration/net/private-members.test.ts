@@ -48,7 +48,7 @@ async function replacing(
   }
 }
 
-describe('private members of libp2p', () => {
+describe('the libp2p internals that hearsay patches', () => {
   const lan = useMemoryLan()
 
   it('are named in the error if gossipsub lacks them', async () => {

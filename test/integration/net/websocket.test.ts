@@ -105,7 +105,7 @@ describe('peers over WebSockets', function () {
     await assert.rejects(stranger.connect(await addressOf(hub)), /another network key/)
   })
 
-  it('are not treated as local when they come from loopback, as through nginx', async () => {
+  it('are not treated as local when a reverse proxy connects them from loopback', async () => {
     const hub = await start('hub', { listen: [ANY] })
     const announce = ['/ip4/127.0.0.1/tcp/9', '/ip6/3fff::1/tcp/9']
     const bootstrap = [await addressOf(hub)]
@@ -116,7 +116,7 @@ describe('peers over WebSockets', function () {
     assert.deepEqual(addresses, ['/ip6/3fff::1/tcp/9'])
   })
 
-  it("report a web server's response in the log and in doctor", async () => {
+  it('report the HTTP error of a failed upgrade in the log and in doctor', async () => {
     const server = createServer(({ url = '' }, response) => {
       response.writeHead(Number(url.slice(1))).end()
     })
@@ -160,7 +160,7 @@ describe('peers over WebSockets', function () {
     await assert.rejects(start('hub', settings), /metrics.listen: .* not a TCP address/)
   })
 
-  describe('with bad clients', () => {
+  describe('with misbehaving clients', () => {
     it('close a WebSocket with a long or malformed message, and serve others', async () => {
       const hub = await start('hub', { listen: [ANY] })
       const faults = [

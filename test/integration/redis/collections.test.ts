@@ -5,7 +5,7 @@ import { describeAsInRedis, dialogues, WRONG_TYPE } from '../../harness/redis-di
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 
 describeAsInRedis('hashes', {
-  'return the number of added or deleted fields, and are deleted with their last field': `
+  'count changed fields in HSET and HDEL, and are deleted with their last field': `
     HSET h f 1 g 2         :2   hset h
     HSET h g 3 i 4         :1   hset h
     HMSET h i 5            +OK  hset h
@@ -16,25 +16,25 @@ describeAsInRedis('hashes', {
     HDEL h x; HDEL none x  :0; :0
     HDEL h f g x           :2   hdel h
     HDEL h i j             :2   hdel h, del h`,
-  'are read by field': `
+  'are read with HMGET, HEXISTS, HSTRLEN, HLEN, HKEYS and HVALS': `
     HSET h f one g two        :2
     HMGET h g x               *["two" $-1]
     HEXISTS h f; HEXISTS h x  :1; :0
     HSTRLEN h f; HSTRLEN h x  :3; :0
     HLEN h; HLEN none         :2; :0
     HKEYS h; HVALS h          *["f" "g"]; *["one" "two"]`,
-  'increment a numeric field': `
+  'increment a numeric field with HINCRBY': `
     HSET h text x                    :1  hset h
     HINCRBY h n 5                    :5  hincrby h
     HINCRBY h text 1                 -ERR hash value is not an integer
     HINCRBY h n 9223372036854775807  -ERR increment or decrement would overflow`,
-  'reply WRONGTYPE to hash commands on a set': `
+  'have commands that reply WRONGTYPE on a set': `
     SADD s m       :1
     HGET s m       ${WRONG_TYPE}
     HLEN s         ${WRONG_TYPE}
     HSCAN s 0      ${WRONG_TYPE}
     HINCRBY s m 1  ${WRONG_TYPE}`,
-  'return random fields, which repeat only with a negative count': `
+  'return random fields from HRANDFIELD, which repeat only with a negative count': `
     HRANDFIELD h; HRANDFIELD h -2                $-1; *[]
     HSET h f 1                                   :1
     HRANDFIELD h; HRANDFIELD h 0                 "f"; *[]
@@ -46,7 +46,7 @@ describeAsInRedis('hashes', {
 })
 
 describeAsInRedis('sets', {
-  'have each member once': `
+  'ignore duplicate members in SADD': `
     SADD s 1 2 2                  :2  sadd s
     SADD s 1                      :0
     SISMEMBER s 1; SISMEMBER s 3  :1; :0
@@ -61,7 +61,7 @@ describeAsInRedis('sets', {
     SMEMBERS c                  *["4"]
     SINTERSTORE c a none        :0      del c
     SINTERSTORE c a none        :0`,
-  'count their common members up to a limit': `
+  'count their intersection with SINTERCARD, up to LIMIT': `
     SADD a 1 2 3; SADD b 2 3 4  :3; :3
     SINTERCARD 1 a              :3
     SINTERCARD 2 a b LIMIT 0    :2
@@ -71,7 +71,7 @@ describeAsInRedis('sets', {
     SINTERCARD 2 a b MOST 1     -ERR syntax error
     SINTERCARD 0 a              -ERR numkeys should be greater than 0
     SINTERCARD 3 a b            -ERR Number of keys can't be greater than number of args`,
-  'move a member to another set': `
+  'move a member to another set with SMOVE': `
     SADD a 1 2; SADD b 2; SET text x  :2; :1; +OK  sadd a, sadd b, set text
     SMOVE none text 1                 :0
     SMOVE a text 9                    ${WRONG_TYPE}
@@ -89,7 +89,7 @@ describeAsInRedis('sets', {
     SPOP s            "1"  spop s, del s`,
 })
 
-describe('hashes and sets of Redis clients', () => {
+describe('Redis hashes and sets', () => {
   const redis = MemoryRedis.forEachTest()
   dialogues(redis, {
     'read as empty once expired': `

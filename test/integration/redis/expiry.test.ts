@@ -4,7 +4,7 @@ import { describeAsInRedis, dialogues } from '../../harness/redis-dialogues.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 
 describeAsInRedis('an expiry', {
-  'is changed only if the condition holds': `
+  'is changed only if its NX, XX, GT or LT condition holds': `
     EXPIREAT a 9000000005        :0
     SET a 1                      +OK  set a
     EXPIREAT a 9000000005 XX     :0
@@ -21,7 +21,7 @@ describeAsInRedis('an expiry', {
     PERSIST a; PERSIST none      :0; :0
     TTL a; TTL none              :-1; :-2
     EXPIREAT a 9000000005 LT     :1   expire a`,
-  'is rejected with conflicting conditions': `
+  'is rejected with conflicting options, such as NX and XX': `
     EXPIRE a 1 NX XX  -ERR NX and XX, GT or LT options at the same time are not compatible
     EXPIRE a 1 GT LT  -ERR GT and LT options at the same time are not compatible
     EXPIRE a 1 soon   -ERR Unsupported option soon`,
@@ -52,7 +52,7 @@ describe('the expiry of a Redis key', () => {
       MGET a b                      *["x" $-1]
       1 ms later                    (nothing)
       GET a; TTL a                  $-1; :-2`,
-    'deletes the key if it is now': `
+    'deletes the key at once if it is set to the current time': `
       MSET a 1 b 1             +OK  set a, set b
       EXPIRE a 0               :1   del a
       GETEX b EXAT 2000000000  "1"  del b

@@ -5,20 +5,20 @@ import { describeAsInRedis, dialogues } from '../../harness/redis-dialogues.ts'
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 
 describeAsInRedis('keys', {
-  'of each type are counted and deleted': `
+  'of every type work with TYPE, EXISTS, DBSIZE and DEL': `
     INCR n; HSET h f 1; SADD s m    :1; :1; :1  incrby n, hset h, sadd s
     TYPE n; TYPE h; TYPE s; TYPE x  +string; +hash; +set; +none
     EXISTS n n x; DBSIZE            :2; :3
     DEL n x h h                     :2          del n, del h
     KEYS *; RANDOMKEY               *["s"]; "s"`,
-  'are flushed in one database, without events': `
+  'are deleted by FLUSHDB in the selected database only, without keyspace events': `
     SET a 0; SELECT 1; MSET a 1 b 1  +OK; +OK; +OK  set a, set a in 1, set b in 1
     FLUSHDB NOW                      -ERR syntax error
     FLUSHDB SYNC NOW                 -ERR syntax error
     FLUSHDB ASYNC; DBSIZE            +OK; :0
     SELECT 0; GET a                  +OK; "0"
     FLUSHDB; RANDOMKEY               +OK; $-1`,
-  'are renamed with their expiry': `
+  'keep their expiry in RENAME': `
     RENAME a b                         -ERR no such key
     SET a 1 EXAT 9000000000; SADD b m  +OK; :1  set a, expire a, sadd b
     RENAME a a; RENAMENX a b           +OK; :0
@@ -31,7 +31,7 @@ describeAsInRedis('keys', {
     RENAME h i; COPY s t                      +OK; :1
     HGETALL i; EXPIRETIME i; EXISTS h         *["f" "1" "g" "2"]; :9000000000; :0
     SMEMBERS t; TTL t; SCARD s                *["1" "2"]; :-1; :2`,
-  'are copied over another key only with REPLACE': `
+  'are overwritten by COPY only with REPLACE': `
     MSET a 1 b 2           +OK  set a, set b
     COPY a b; COPY none c  :0; :0
     COPY a b REPLACE       :1   copy_to b
@@ -48,7 +48,7 @@ describeAsInRedis('keys', {
     OBJECT ENCODING long   "raw"
     OBJECT ENCODING none   $-1
     MEMORY USAGE none      $-1`,
-  'reject SCAN with invalid options': `
+  'cannot be scanned with an invalid SCAN cursor or option': `
     SADD s m            :1
     SCAN x              -ERR invalid cursor
     SCAN 0 COUNT 0      -ERR syntax error
@@ -57,7 +57,7 @@ describeAsInRedis('keys', {
     SSCAN s 0 TYPE set  -ERR syntax error`,
 })
 
-describe('keys of Redis clients', () => {
+describe('Redis keys', () => {
   const redis = MemoryRedis.forEachTest()
   dialogues(redis, {
     'must not be empty or use the reserved prefix': `
@@ -87,7 +87,7 @@ describe('keys of Redis clients', () => {
     ['HSCAN h 0 COUNT 2', '"f" "1" "g" "2"', '"i" "3"'],
     ['SSCAN s 0 COUNT 1 MATCH y', '', '"y"', ''],
   ] as const) {
-    it(`are read page by page with ${scan}`, async () => {
+    it(`are returned in the expected pages by "${scan}"`, async () => {
       const client = redis.client()
       await client.say('MSET a 1 b1 1 b22 1 b3 1; HSET h f 1 g 2 i 3; SADD s x y')
       const pages: string[] = []
@@ -118,7 +118,7 @@ describe('keys of Redis clients', () => {
     }
   })
 
-  it('accept only the 10,000 latest SCAN cursors, and none from before a restart', () => {
+  it('can be scanned only with the 10,000 latest SCAN cursors, and none from before a restart', () => {
     const cursors = new Cursors()
     const given = Array.from({ length: 10_001 }, (_, at) => cursors.add('keys', `k${at}`))
     assert.throws(() => cursors.after(given[0]!, 'keys'), /invalid cursor/)

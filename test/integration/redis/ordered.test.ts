@@ -4,7 +4,7 @@ import { describeAsInRedis, dialogues, WRONG_TYPE } from '../../harness/redis-di
 import { MemoryRedis } from '../../harness/redis-memory.ts'
 
 describeAsInRedis('sorted sets, lists and float counters', {
-  'support a leaderboard': `
+  'support a leaderboard with ZADD, ZINCRBY and ZREVRANGE': `
     ZADD z 10 ann 20 ben       :2                         zadd z
     ZADD z GT CH 5 ann 30 ben  :1                         zadd z
     ZADD z 30 ben              :0
@@ -14,19 +14,19 @@ describeAsInRedis('sorted sets, lists and float counters', {
     ZREM z ann; ZRANK z ben    :1; :1                     zrem z
     ZINCRBY z 1 ann            "1"                        zincr z
     ZPOPMAX z 9                *["ben" "30" "ann" "1" "cy" "0"]  zpopmax z, del z`,
-  'support a capped list': `
+  'support a capped list with LPUSH and LTRIM': `
     LPUSH l a b c; LTRIM l 0 1  :3; +OK     lpush l, ltrim l
     RPUSH l d                   :3          rpush l
     RENAME l m                  +OK         rename_from l, rename_to m
     LRANGE m 0 -1               *["c" "b" "d"]
     LTRIM m 1 0                 +OK         ltrim m, del m`,
-  'increment by decimals': `
+  'support decimal increments with INCRBYFLOAT': `
     INCRBYFLOAT n 0.1; INCRBYFLOAT n 0.2  "0.1"; "0.3"  incrbyfloat n, incrbyfloat n
     INCR n                                -ERR value is not an integer or out of range
     INCRBYFLOAT n 2.7; INCR n             "3"; :4       incrbyfloat n, incrby n
     HSET h f x; HINCRBYFLOAT h f 1        :1; -ERR hash value is not a float  hset h
     INCRBYFLOAT h inf                     ${WRONG_TYPE}`,
-  'abort a transaction that watches them, if they change': `
+  'make EXEC abort if they change after WATCH': `
     ZADD z 1 a; RPUSH l a; WATCH z l          :1; :1; +OK
     other: ZREM z b; LREM l 0 b               :0; :0
     MULTI; ZCARD z; EXEC; WATCH z             +OK; +QUEUED; *[:1]; +OK
@@ -85,7 +85,7 @@ describe('sorted sets, lists and float counters of a daemon', () => {
     }
   })
 
-  it('share one commit in a pipeline of small trims', async () => {
+  it('need only one commit for a pipeline of small LPUSH and LTRIM commands', async () => {
     const pushAndTrim = `LPUSH l ${numbers(30).join(' ')}; LTRIM l 0 9`
     const replies = await redis.client().say(`${`${pushAndTrim}; `.repeat(20)}LLEN l`)
     assert.match(replies, /:40; \+OK; :10$/)
@@ -116,7 +116,7 @@ describe('sorted sets, lists and float counters of a daemon', () => {
   })
 })
 
-describe('sorted sets, lists and float counters in a cluster that uses data format 1', () => {
+describe('sorted sets, lists and float counters (cluster on the old data format 1)', () => {
   const redis = MemoryRedis.forEachTest(1)
 
   for (const [command, line, replies] of [
@@ -131,7 +131,7 @@ describe('sorted sets, lists and float counters in a cluster that uses data form
       /^-ERR lists need .*; \$-1$/,
     ],
   ] as const) {
-    it(`are rejected with the reason, and nothing is written: ${command}`, async () => {
+    it(`are rejected in ${command} with an explanation, and nothing is written`, async () => {
       assert.match(await redis.client().say(line), replies)
       redis.log.take('warn', new RegExp(`command ${command}: .* need format 2, but `))
       const counted = redis.serverState.refusals.all.map((one) => [one.command, one.count])

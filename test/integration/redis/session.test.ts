@@ -34,12 +34,12 @@ describeAsInRedis('a client', {
     HELLO 3 AUTH default  -ERR Syntax error in HELLO option 'AUTH'
     HELLO 3 FOO a b       -ERR Syntax error in HELLO option 'FOO'
     GET none              $-1`,
-  'is the default user with any password, if the server has none': `
+  'can AUTH as the default user with any password if no password is configured': `
     AUTH default any  +OK
     AUTH other any    ${WRONG_PASSWORD}
     AUTH default a b  -ERR syntax error
     AUTH any          -ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?`,
-  'reads settings, and chooses the keyspace events': `
+  'can use CONFIG GET, and CONFIG SET for notify-keyspace-events': `
     CONFIG GET DATAB* none                     *["databases" "16"]
     CONFIG SET Notify-Keyspace-Events EKA      +OK
     CONFIG GET notify-*                        *["notify-keyspace-events" "AKE"]
@@ -52,7 +52,7 @@ describeAsInRedis('a client', {
 describe('the session of a Redis client', () => {
   const redis = MemoryRedis.forEachTest()
   dialogues(redis, {
-    'keeps its protocol until HELLO names another': `
+    'keeps its RESP version until HELLO switches it': `
       HELLO                     *${hello(2)}
       HELLO 3 SETNAME me        %${hello(3)}
       HELLO                     %${hello(3)}
@@ -64,10 +64,10 @@ describe('the session of a Redis client', () => {
       SUBSCRIBE news; MULTI                  >["subscribe" "news" :1]; +OK
       RESET                                  +RESET
       GET a; CLIENT GETNAME; PUBLISH news x  $-1; $-1; :0`,
-    'changes no setting if a value is missing': `
+    'rejects a whole CONFIG SET if one value is missing': `
       CONFIG SET notify-keyspace-events K notify-keyspace-events  -ERR Unknown option or number of arguments for CONFIG SET - 'notify-keyspace-events'
       CONFIG GET notify-*  *["notify-keyspace-events" ""]`,
-    'reports the arity and key positions of a command': `
+    'gets the arity and key positions of a command from COMMAND INFO': `
       COMMAND INFO GET constructor  *[*["get" :2 *[+readonly] :1 :1 :1 *[] *[] *[] *[]] *-1]
       COMMAND INFO mset             *[*["mset" :-3 *[+write] :1 :-1 :2 *[] *[] *[] *[]]]
       COMMAND INFO ping             *[*["ping" :-1 *[] :0 :0 :0 *[] *[] *[] *[]]]`,
@@ -81,7 +81,7 @@ describe('the session of a Redis client', () => {
   })
 
   for (const login of ['AUTH secret', 'AUTH default secret', 'HELLO 2 AUTH default secret']) {
-    it(`authenticates with ${login} when a password is required`, async () => {
+    it(`authenticates with "${login}" when a password is required`, async () => {
       const client = redis.client(redis.anotherServer({ password: 'secret' }))
       assert.equal(await client.say(login.replace('secret', 'wrong')), WRONG_PASSWORD)
       assert.match(await client.say('HELLO'), /^-NOAUTH HELLO must be called/)
@@ -91,7 +91,7 @@ describe('the session of a Redis client', () => {
     })
   }
 
-  it('cannot flush without redis.allowFlush', async () => {
+  it('cannot run FLUSHDB without redis.allowFlush', async () => {
     const client = redis.client(redis.anotherServer({ allowFlush: false }))
     assert.match(
       await client.say('SET a 1; FLUSHDB; GET a'),
@@ -114,7 +114,7 @@ describe('the session of a Redis client', () => {
     assert.equal(await second.say('CLIENT LIST'), `"${lines[1]}"`)
   })
 
-  it('gets the sections of INFO that it names', async () => {
+  it('gets only the requested sections of INFO', async () => {
     const client = redis.client()
     const sections = async (line: string) =>
       (await client.say(line)).match(/(?<=# )\w+/g)?.join(' ')

@@ -4,7 +4,7 @@ import { overwriteRange } from '../../../src/redis/commands/strings.ts'
 import { describeAsInRedis, NO_INTEGER, WRONG_TYPE } from '../../harness/redis-dialogues.ts'
 
 describeAsInRedis('strings', {
-  'are set only if the condition holds': `
+  'are set with NX, XX or SETNX only if the condition holds': `
     SET a 1 XX      $-1
     SET a 1 nx      +OK  set a
     SET a 2 NX      $-1
@@ -14,7 +14,7 @@ describeAsInRedis('strings', {
     SETNX a 4       :0
     SETNX b 4       :1   set b
     MGET a b c      *["3" "4" $-1]`,
-  'are not set with conflicting options': `
+  'are not written by a SET with conflicting options': `
     SET a 1 NX XX         -ERR syntax error
     SET a 1 XX NX         -ERR syntax error
     SET a 1 EX 9 PX 9     -ERR syntax error
@@ -23,7 +23,7 @@ describeAsInRedis('strings', {
     SET a 1 EX            -ERR syntax error
     SET a 1 SOON          -ERR syntax error
     GET a                 $-1`,
-  'keep their expiry when they are changed, and lose it when they are set': `
+  'keep their TTL on APPEND, SETRANGE and INCR, and lose it on a plain SET': `
     SET a 1 EXAT 9000000000  +OK  set a, expire a
     SET a 2 KEEPTTL          +OK  set a
     APPEND a 0               :2   append a
@@ -32,7 +32,7 @@ describeAsInRedis('strings', {
     EXPIRETIME a             :9000000000
     SET a 1                  +OK  set a
     EXPIRETIME a             :-1`,
-  'replace a hash, but cannot be read from one': `
+  'overwrite a hash with SET, while GET of a hash fails with WRONGTYPE': `
     HSET h f 1   :1
     GET h        ${WRONG_TYPE}
     SET h 1 GET  ${WRONG_TYPE}
@@ -71,7 +71,7 @@ describeAsInRedis('strings', {
     SETRANGE a -1 x         -ERR offset is out of range
     SETRANGE a 536870912 x  -ERR string exceeds maximum allowed size (proto-max-bulk-len)
     GET a                   "\0\0xYz"`,
-  'are read and deleted in one step': `
+  'are returned and deleted by GETDEL': `
     SET a 1   +OK  set a
     GETDEL a  "1"  del a
     GETDEL a  $-1`,
@@ -89,7 +89,7 @@ describeAsInRedis('strings', {
     GETEX a EX 0             -ERR invalid expire time in 'getex' command
     GETEX a PXAT 1           "1"  del a
     GET a                    $-1`,
-  'count exactly within 64 bits': `
+  'are incremented and decremented as exact 64-bit integers': `
     INCRBY n 9223372036854775807   :9223372036854775807
     INCR n                         -ERR increment or decrement would overflow
     DECR n                         :9223372036854775806

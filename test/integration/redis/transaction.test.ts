@@ -12,16 +12,16 @@ describeAsInRedis('a transaction', {
     other: GET a                   $-1
     EXEC                           *[+OK ${NO_INTEGER} "x"]  set a
     EXEC                           -ERR EXEC without MULTI`,
-  'switches the database at the position of SELECT': `
+  'applies a queued SELECT only to the commands after it': `
     SET a 0; MULTI; GET a; SELECT 1; DBSIZE  +OK; +OK; +QUEUED; +QUEUED; +QUEUED
     EXEC; GET a                              *["0" +OK :0]; $-1`,
-  'changes the session in the order of its commands': `
+  'runs queued CLIENT GETNAME and SETNAME in order': `
     MULTI; CLIENT GETNAME; CLIENT SETNAME me  +OK; +QUEUED; +QUEUED
     EXEC                                      *[$-1 +OK]`,
   'runs commands without keys, and does not block on WAIT': `
     MULTI; ECHO a; WAIT 1 0; WAIT 1 -1  +OK; +QUEUED; +QUEUED; +QUEUED
     EXEC; PING                          *["a" :0 -ERR timeout is negative]; +PONG`,
-  'is not nested, and can be discarded': `
+  'rejects a nested MULTI or WATCH, and ends with DISCARD': `
     MULTI; SET a 1  +OK; +QUEUED
     MULTI           -ERR MULTI calls can not be nested
     WATCH a         -ERR WATCH inside MULTI is not allowed

@@ -63,7 +63,7 @@ describe('a device', function () {
   })
   afterEach(() => daemons.end())
 
-  it('with joinWait retries until it joins, is stopped or is rejected', async () => {
+  it('with the setting joinWait retries until it joins, is stopped or is rejected', async () => {
     const settings = { join: await ticket('pump --leaf'), joinWait: true }
     await hub.stop()
     const stopping = new AbortController()
@@ -80,7 +80,7 @@ describe('a device', function () {
     await assert.rejects(device('other', settings), /used already/)
   })
 
-  it('keeps retrying while the hub lacks its admin key', async () => {
+  it('keeps trying to join while the hub lacks the admin key', async () => {
     const join = await ticket('pump --leaf')
     copy('safe', 'admin.key')
     rmSync(daemons.path('hub', 'admin.key'))
@@ -90,7 +90,7 @@ describe('a device', function () {
     await joining
   })
 
-  it("F6: joins through the replacement of the inviting hub, which keeps the ticket's use count", async () => {
+  it("joins through the replacement of the inviting hub, which keeps the ticket's use count (F6)", async () => {
     const join = await ticket('pump --leaf --uses 2')
     await device('first', { join })
     copy('successor', 'admin.key', 'roster.json')
@@ -106,7 +106,7 @@ describe('a device', function () {
     await assert.rejects(device('third', { join }), /used already, 2 times/)
   })
 
-  it('F6: joins a hub restored from a roster older than its ticket, after --keep-tickets', async () => {
+  it('joins a hub restored from a roster older than its ticket, after --keep-tickets (F6)', async () => {
     copy('successor', 'admin.key', 'roster.json')
     const join = await ticket('pump --leaf --uses 3')
     await device('first', { join })
@@ -200,8 +200,8 @@ describe('a device', function () {
   })
 })
 
-describe('F6: a device that joins', () => {
-  it('rejects an inviter that knows the ticket secret, unless the roster names it and lists the device', async function () {
+describe('a joining device', () => {
+  it('rejects an inviter that knows the ticket secret, unless the roster names that inviter and lists the device (F6)', async function () {
     this.timeout(60_000)
     const hub = await Machine.found()
     const id = await hub.ticket('pump', { uses: 9 })

@@ -71,7 +71,7 @@ describe('a fleet with leaves and maps', function () {
   })
   afterEach(() => daemons.end())
 
-  it('L2: a leaf joins without the network secret, and knows its maps', async () => {
+  it('lets a leaf join and learn its maps without getting the network key (L2)', async () => {
     printed(await hearsay('fleet grant pump* --read default'))
     const join = await ticket('pump --leaf --own-map --size 2MiB')
     const { config, leafKey, roster } = await open('pump', { join, listen })
@@ -119,7 +119,7 @@ describe('a fleet with leaves and maps', function () {
     assert.deepEqual((await open('shop', { join })).roster.maps(), [])
   })
 
-  it('L3: the first leaf or map record raises the data format, and locks out 0.3.0', async () => {
+  it('upgrades its data format with the first leaf or map, which locks out version 0.3.0 (L3)', async () => {
     assert.match(await ticket('early'), /^hearsay1-/)
     assert.equal(read('hub', 'format'), 'hearsay-data 3\n')
     printed(await hearsay('map create orders'))

@@ -30,7 +30,7 @@ const isLinked = (a: Daemon, b: Daemon): boolean => a.peers().some(({ peer }) =>
 const arrives = (daemon: Daemon, key: string) =>
   until(`${key} to arrive`, () => daemon.get(bytes(key)) !== undefined)
 
-describe('daemons with a roster', function () {
+describe('a fleet with a roster', function () {
   this.timeout(120_000)
   const daemons = new EmbeddedCluster()
   const ports = new Map<string, number>()
@@ -154,7 +154,7 @@ describe('daemons with a roster', function () {
     }
   })
 
-  it('reports itself fully synced when all other members have left, even after a restart', async () => {
+  it('treats its last remaining member as fully synced, even after a restart', async () => {
     let a = await found()
     const b = await add(a, 'b', { drainTimeout: 60_000 })
     await until('b to be complete', () => b.completeness().state === 'complete')
@@ -275,7 +275,7 @@ describe('daemons with a roster', function () {
     assert.deepEqual([rosterOf(b).view()!.admin, names(b)], [made.admin, ['a', 'b']])
   })
 
-  it('does not start without its roster, and gets it back with a ticket (F7)', async () => {
+  it('does not let a member start that has lost its roster, until a ticket restores it (F7)', async () => {
     const a = await found()
     const { ticket } = await rosterOf(a).invite({ name: 'b' })
     const b = await start('b', { join: ticket })
@@ -333,7 +333,7 @@ describe('daemons with a roster', function () {
     assert.equal(rosterOf(await start('b', { join: ticket })).view()!.admin, admin)
   })
 
-  it('does not revert to an old admin key when it restarts with an old, unused ticket (F7)', async () => {
+  it('does not revert to an old admin key when a member restarts with an old, unused ticket (F7)', async () => {
     const stolen = await found()
     await (await add(stolen, 'b')).stop()
     const { ticket } = await rosterOf(stolen).invite({ name: 'b' })
@@ -360,7 +360,7 @@ describe('daemons with a roster', function () {
     assert.deepEqual(isAdmin, [false, true])
   })
 
-  it('joins by ticket although the configured key file does not exist', async () => {
+  it('admits a daemon by ticket although its configured key file does not exist', async () => {
     const a = await found()
     const profile = { networkKey: daemons.path('etc', 'fleet.key') }
     await assert.rejects(start('b', profile), { code: 'BAD_KEY_FILE' })
@@ -369,7 +369,7 @@ describe('daemons with a roster', function () {
     await arrives(await start('b', profile), 'k')
   })
 
-  it('reports its removal on a removed machine, even after it has forgotten the others', async () => {
+  it('shows a removed machine as removed in its own status, even after it has forgotten the others', async () => {
     const a = await found()
     const b = await add(a, 'b', { ...BEHIND_NAT, members: { forgetAfter: 1_000 } })
     await until('a copy of the map', () => b.completeness().state === 'complete')
@@ -379,7 +379,7 @@ describe('daemons with a roster', function () {
     assert.match(evaluateChecks(await b.status(), Date.now()).problems.join(), /was removed/)
   })
 
-  describe('when the hub is replaced with an empty disk', () => {
+  describe('(hub replaced, with an empty disk)', () => {
     /** The device knows the admin machine only at an address where it no longer listens. */
     async function withDeadHub() {
       const admin = await found('admin')
@@ -400,14 +400,14 @@ describe('daemons with a roster', function () {
       return { device, old: hub.peerId, replace }
     }
 
-    it('a device behind NAT logs that no member is reachable, and then finds the new hub', async () => {
+    it('reconnects a device behind NAT, which first logs that no member is reachable', async () => {
       const { device, replace } = await withDeadHub()
       await until('the log', () => /nothing listens.*no member is reached/.test(warnings.join()))
       await replace()
       await arrives(device, 'after')
     })
 
-    it("a device that has forgotten the old hub finds the new one at the ticket's address", async () => {
+    it("reconnects a device that has forgotten the old hub, using the ticket's address", async () => {
       const { device, old, replace } = await withDeadHub()
       device.membership.forget(old, { fleet: true })
       await device.stop()
@@ -420,7 +420,7 @@ describe('daemons with a roster', function () {
     ['admin.key', 'network.key', 'roster.json'],
     ['admin.key', 'network.key'],
   ]) {
-    it(`replaces its only hub from a backup and ${kept.join(', ')} (F9)`, async () => {
+    it(`restores its only hub from a backup and the files ${kept.join(', ')} (F9)`, async () => {
       const home = new Home()
       const old = await found('hub')
       const [early, x] = [await add(old, 'early', BEHIND_NAT), await add(old, 'x', BEHIND_NAT)]
@@ -475,10 +475,10 @@ describe('daemons with a roster', function () {
     assert.equal(readFileSync(daemons.path('a', 'network.key'), 'utf8'), networkKey)
   })
 
-  describe('when an existing member starts with a new ticket', () => {
+  describe('(existing member restarted with a new ticket)', () => {
     for (const where of ['b/network.key', 'named.key']) {
       for (const fault of ['is out of date', 'is lost']) {
-        it(`repairs ${where} that ${fault}, and keeps the data`, async () => {
+        it(`repairs a ${where === 'named.key' ? 'configured' : 'default'} key file that ${fault}, and keeps the data`, async () => {
           let a = await found()
           const file = daemons.path(where)
           const isNamed = where === 'named.key'
@@ -499,7 +499,7 @@ describe('daemons with a roster', function () {
       }
     }
 
-    it('starts while the issuer is offline, and redeems the ticket at its next start', async () => {
+    it('lets the member start while the issuer is offline, and redeem the ticket at its next start', async () => {
       let a = await found()
       await (await add(a, 'b')).stop()
       const { ticket } = await rosterOf(a).invite({ name: 'b' })

@@ -50,7 +50,7 @@ export const DISKS_AND_CLOCKS: Regression[] = [
     ),
   ],
   [
-    'a replica with a flipped bit in its memory still purges, and others learn of it (R12)',
+    'a replica with a flipped bit in its memory still purges expired keys, and its peers converge (R12)',
     scenario(
       15_000_288,
       {
@@ -72,7 +72,7 @@ export const DISKS_AND_CLOCKS: Regression[] = [
     ),
   ],
   [
-    'a daemon with a slow clock does not mistake purged values for removals (R12, R13)',
+    'a daemon with a slow clock does not mistake purged expired values for deletes (R12, R13)',
     scenario(
       12_041_257,
       {

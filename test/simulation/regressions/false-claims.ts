@@ -5,7 +5,7 @@ import type { Regression } from './history.ts'
 
 export const FALSE_CLAIMS: Regression[] = [
   [
-    'a flipped bit in a peer’s context does not delete what its actor writes afterwards (R15)',
+    'a flipped bit in a peer’s causal context does not delete later writes (R15)',
     scenario(562, { nodes: 3, endMs: 40_000 }, [
       [18, 3_069, write(0, put(1, 0))],
       [20, 17_956, { do: 'flipContext', node: 1, bit: 33, ms: 229_789 }],
@@ -13,7 +13,7 @@ export const FALSE_CLAIMS: Regression[] = [
     ]),
   ],
   [
-    'nor when the actor’s daemon has reported its write by then',
+    'a flipped bit in a peer’s causal context does not delete a write that its author already reported',
     scenario(693, { nodes: 4, endMs: 40_000, faults: { linkDelay: [1, 1_000], gossipLoss: 1 } }, [
       [8, 264, write(0, put(1, 4))],
       [9, 12_636, { do: 'flipContext', node: 1, bit: 40, ms: 271_241 }],
@@ -21,7 +21,7 @@ export const FALSE_CLAIMS: Regression[] = [
     ]),
   ],
   [
-    'nor a write in the gap before another that arrived meanwhile',
+    'a flipped bit in a peer’s causal context does not delete a write that a later one overtook',
     scenario(
       2139,
       {
@@ -42,7 +42,7 @@ export const FALSE_CLAIMS: Regression[] = [
     ),
   ],
   [
-    'false claims of a peer after a comparison do not delete what the actor writes (R15)',
+    'a peer’s causal context that is corrupted after a digest comparison deletes no writes (R15)',
     scenario(
       609_640,
       {
@@ -84,7 +84,7 @@ export const FALSE_CLAIMS: Regression[] = [
     ),
   ],
   [
-    'a search removes no dot that its peer has seen only since the pull (R15)',
+    'set reconciliation removes no write that the peer first saw after the sync began (R15)',
     scenario(
       609_736,
       {

@@ -5,7 +5,7 @@ import type { Regression } from './history.ts'
 
 export const HEARSAY: Regression[] = [
   [
-    'a daemon does not wait for ever for changes that a disk lost, and then passes on hearsay as removed (R5, R16)',
+    'a daemon eventually stops waiting for changes lost with a disk, and forwards second-hand removals (R5, R16)',
     scenario(
       9_060_571,
       {
@@ -72,7 +72,7 @@ export const HEARSAY: Regression[] = [
     ),
   ],
   [
-    'a daemon that restarts during a pull does not pass on hearsay (R5)',
+    'a daemon that restarts during a sync does not forward unverified second-hand removals (R5)',
     scenario(
       12_035_920,
       {
@@ -109,7 +109,7 @@ export const HEARSAY: Regression[] = [
     ),
   ],
   [
-    'changes after an unreadable item arrive, even if many peers pull with a low budget (R16)',
+    'changes after an undecodable item replicate, even to many peers with a low bandwidth limit (R16)',
     scenario(
       3_017_425,
       {
@@ -128,7 +128,7 @@ export const HEARSAY: Regression[] = [
     ),
   ],
   [
-    'removals are applied next to an unreadable item, also in a session of several pulls (R16)',
+    'an undecodable item does not block removals in an anti-entropy session of several pulls (R16)',
     scenario(
       10_003_735,
       {

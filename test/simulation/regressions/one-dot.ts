@@ -5,14 +5,14 @@ import type { Regression } from './history.ts'
 
 export const ONE_DOT: Regression[] = [
   [
-    'an old copy learns that its dot has another content, even if that has expired (R14)',
+    'a rolled-back daemon detects that it reused a change id, even if the other value has expired (R14)',
     scenario(5125, { nodes: 3, endMs: 120_000 }, [
       [2, 1, write(2, { op: 'put', key: 1, bytes: 4, ttl: 4_951 })],
       [6, 45_651, { do: 'putBack', node: 2, downMs: 1 }],
     ]),
   ],
   [
-    'a content is not called removed because another content of the same dot has expired (R14)',
+    'a value is not treated as removed because another value with the same change id expired (R14)',
     scenario(
       754_533,
       {
@@ -28,7 +28,7 @@ export const ONE_DOT: Regression[] = [
     ),
   ],
   [
-    'two contents of a dot and its removal do not follow each other around a ring for ever (R14)',
+    'two values with the same change id and their removal do not circulate in a ring for ever (R14)',
     scenario(
       600_666,
       {
@@ -48,7 +48,7 @@ export const ONE_DOT: Regression[] = [
     ),
   ],
   [
-    'a replaced content returns only if its dot was used twice, and that is reported (R14)',
+    'an overwritten value reappears only if its change id was reused, which is reported (R14)',
     scenario(
       13_044_197,
       {
@@ -68,7 +68,7 @@ export const ONE_DOT: Regression[] = [
     ),
   ],
   [
-    'a daemon with the losing content learns of the other one, even where that was removed (R14)',
+    'the loser of a change id conflict learns of it, even if the winning value was removed (R14)',
     scenario(
       21_040_504,
       {

@@ -5,7 +5,7 @@ import type { Regression } from './history.ts'
 
 export const REMOVALS: Regression[] = [
   [
-    'a pull does not call a dot dead if its successor came after the request (R5)',
+    'anti-entropy does not report a value as removed if it was overwritten after the request (R5)',
     scenario(
       600_376,
       {
@@ -21,7 +21,7 @@ export const REMOVALS: Regression[] = [
     ),
   ],
   [
-    'nor does a peer vouch for a removal if it may lack the successor (R5)',
+    'a peer does not report a value as removed if it may lack the replacing value (R5)',
     scenario(
       611_745,
       {
@@ -38,7 +38,7 @@ export const REMOVALS: Regression[] = [
     ),
   ],
   [
-    'a pull does not remove a value whose successors may still arrive by gossip (R5; also seeds 730462 and 775372)',
+    'anti-entropy does not remove a value whose replacement may still arrive by gossip (R5; also seeds 730462 and 775372)',
     scenario(
       735_988,
       {
@@ -57,7 +57,7 @@ export const REMOVALS: Regression[] = [
     ),
   ],
   [
-    'nor does a peer remove it that reports too much of another actor, which may have written the successor (R15; also seeds 700099 and 789641)',
+    'a peer with a corrupt causal context cannot remove a value whose replacement may still arrive (R15; also seeds 700099 and 789641)',
     scenario(
       792_574,
       {
@@ -78,7 +78,7 @@ export const REMOVALS: Regression[] = [
     ),
   ],
   [
-    'nor is a key emptied because of a peer that shows what is removed here (R5)',
+    'a key is not emptied on the word of a peer that still holds a locally removed value (R5)',
     scenario(
       788_028,
       {
@@ -106,7 +106,7 @@ export const REMOVALS: Regression[] = [
     ),
   ],
   [
-    'a daemon does not empty a key before it knows what the postponed peer has (R5)',
+    'a daemon does not empty a key while a peer whose sync is postponed may have its new value (R5)',
     scenario(
       24044968,
       {

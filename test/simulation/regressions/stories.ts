@@ -13,81 +13,81 @@ const LEASES = Array.from('abcdefghijkl')
 
 export const STORIES: readonly Story[] = [
   {
-    name: 'a logout beside a request that extends the session',
+    name: 'DEL wins over a concurrent PEXPIRE',
     nodes: 2,
     steps:
       '0: SET k * PX 60000 | pass 500 | 0: DEL k | 1: PEXPIRE k 60000 | pass 500 | expect k nil',
   },
   {
-    name: 'a limiter that is reset while another node counts keeps its TTL',
+    name: 'a counter keeps its TTL when DEL is concurrent with INCRBY',
     nodes: 2,
     steps:
       '0: INCRBY k 1; PEXPIRE k 20000 | pass 500 | 0: DEL k | 1: INCRBY k 4 | pass 500 | expect k 4 | pass 20000 | expect k nil',
   },
   {
-    name: 'a reset does not expire with the generation that follows it',
+    name: 'an overwritten count does not return when the new value expires',
     nodes: 2,
     steps:
       '1: INCRBY k 1 | pass 500 | split 0 | 0: SET k 16 PX 2000 | 1: INCRBY k 4 | pass 500 | heal | pass 60000 | expect k 4',
   },
   {
-    name: 'one of two does not collect what the other has extended',
+    name: 'one of two partitioned nodes does not garbage-collect a key whose TTL the other extended',
     nodes: 2,
     ...HOLD,
     steps: `${ROUND} | 0: SET k 1 PX 5000 | pass 500 | split 0 | 1: PERSIST k | pass 120000 | heal | expect k 1`,
   },
   {
-    name: 'a minority of two does not collect what the majority has extended',
+    name: 'a minority partition does not garbage-collect a key whose TTL the majority extended',
     nodes: 5,
     ...HOLD,
     steps: `${ROUND} | 0: SET k 1 PX 5000 | pass 500 | split 0 1 | 2: PERSIST k | pass 120000 | heal | expect k 1`,
   },
   {
-    name: 'a quorum waits for an absent member as long as expiry.hold',
+    name: 'a quorum delays garbage collection for an absent member until expiry.hold has passed',
     nodes: 3,
     steps: `${ROUND} | 0: SET k 1 PX 5000 | pass 500 | split 2 | 2: PERSIST k | sleep ${DAY_MS - 3_600_000} | pass 60000 | heal | expect k 1`,
   },
   {
-    name: 'after expiry.hold, an extension that only an absent member knows is lost',
+    name: 'a TTL extension known only to an absent member is lost after expiry.hold',
     nodes: 3,
     steps: `${ROUND} | 0: SET k 1 PX 5000 | pass 500 | split 2 | 2: PERSIST k | sleep ${DAY_MS + 60_000} | pass 60000 | heal | expect k nil`,
   },
   {
-    name: 'a member that was linked since the fence can know new generations',
+    name: 'garbage collection waits for an absent member that briefly reconnected and saw the key',
     nodes: 3,
     steps: `split 2 | ${ROUND} | 0: SET k 1 PX 9000 | pass 100 | heal | pass 2500 | split 2 | 2: PERSIST k | pass 60000 | heal | expect k 1`,
   },
   {
-    name: 'a fast clock deletes nothing',
+    name: 'a node with a fast clock deletes no unexpired key in a fleet of three',
     nodes: 3,
     steps: `0: SET k 1 PX 600000 | pass 500 | clock 0 3600000 | pass 60000 | clock 0 0 | expect k 1`,
   },
   {
-    name: 'a fast clock deletes nothing in a fleet of two',
+    name: 'a node with a fast clock deletes no unexpired key in a fleet of two',
     nodes: 2,
     ...HOLD,
     steps: `0: SET k 1 PX 600000 | pass 500 | clock 0 3600000 | pass 60000 | clock 0 0 | expect k 1`,
   },
   {
-    name: 'a lone node whose clock has jumped deletes nothing at once',
+    name: 'a single node does not delete keys right after its clock jumps forward',
     nodes: 1,
     steps: `0: SET k 1 PX 600000 | pass 500 | clock 0 3600000 | pass 60000 | clock 0 0 | expect k 1`,
   },
   {
-    name: 'two nodes that convert an old counter at once do not double it',
+    name: 'two nodes that concurrently convert an old-format counter do not double it',
     nodes: 2,
     isOld: true,
     steps:
       '0: INCRBY k 1; PEXPIRE k 600000 | pass 500 | upgrade 0 | pass 5000 | upgrade 1 | pass 120000 | 0: PEXPIRE k 500000 | 1: PEXPIRE k 400000 | pass 500 | expect k 1',
   },
   {
-    name: 'the switch to format 2 survives a loss of power',
+    name: 'the upgrade to data format 2 survives a power loss',
     seed: 14,
     nodes: 2,
     steps: 'leave 1 | crash 0',
   },
   {
-    name: 'a count above 2^30 is kept',
+    name: 'a counter holds the value 2^30',
     nodes: 1,
     steps: '0: INCRBY k 1073741824 | pass 100 | expect k 1073741824',
   },
@@ -97,200 +97,200 @@ export const STORIES: readonly Story[] = [
     steps: '0: SET k 1 PX 1000 | pass 100 | leave 1 | crash 0 | start 0 | forget 1',
   },
   {
-    name: 'increments stay in their generation, where a reset of what has expired reaches them',
+    name: 'DEL of a partly expired counter leaves only the concurrent increment',
     nodes: 2,
     steps:
       'split 0 | 0: INCRBY k 1; PEXPIRE k 20000 | 1: INCRBY k 4; PEXPIRE k 60000 | pass 100 | heal | expect k 5 | split 0 | 0: INCRBY k 16 | pass 21000 | 1: DEL k | pass 100 | heal | expect k 16',
   },
   {
-    name: 'an extension of one generation keeps its increments, also if their node has counted in another',
+    name: 'PERSIST on one of two concurrently created counters keeps only the increments of that one',
     nodes: 3,
     steps:
       '0: INCRBY k 1; PEXPIRE k 20000 | split 1 | 1: INCRBY k 4; PEXPIRE k 60000 | pass 100 | split 2 | 2: PERSIST k | pass 100 | crash 2 | heal | expect k 5 | 0: INCRBY k 16 | pass 100 | start 2 | pass 70000 | expect k 1',
   },
   {
-    name: 'two nodes that wake up together agree on one fence',
+    name: 'two nodes that resume from suspend together still garbage-collect while a third is absent',
     seed: 3374,
     nodes: 3,
     isStar: true,
     steps: '0: SET k 1 PX 1000 | leave 1 | sleep 3600000',
   },
   {
-    name: 'a full map collects before it refuses a write',
+    name: 'a full map garbage-collects expired keys instead of rejecting a write',
     nodes: 3,
     steps:
       '0: SET a 1 PX 1000; SET b 1 PX 1000; SET c 1 PX 1000; SET d 1 PX 1000 | pass 1100 | memory 1000 | 0: SET k 1 | pass 6000 | expect k 1',
   },
   {
-    name: 'watchers are told when the removal of a record ends a key',
+    name: 'watchers are notified when a key disappears because an expiry record is removed',
     seed: 301,
     nodes: 3,
     steps:
       '0: SADD k c; PEXPIRE k 5000 | gossip 0.3 | pass 2776 | 0: SADD k a; PEXPIRE k 6000 | pass 21 | 0: SADD k b; PEXPIRE k 1000',
   },
   {
-    name: 'a put replaces what has expired here and was extended elsewhere',
+    name: 'SET replaces a value that has expired locally but whose TTL another node extended',
     nodes: 2,
     steps:
       '0: SET k 1 PX 2000 | pass 500 | split 0 | 1: PERSIST k | pass 3000 | 0: SET k 4 PX 30000 | heal | expect k 4 | pass 31000 | expect k nil',
   },
   {
-    name: 'a reset removes counts that have expired here and were extended elsewhere',
+    name: 'DEL removes increments that have expired locally but whose TTL another node extended',
     nodes: 2,
     steps:
       '1: INCRBY k 1; PEXPIRE k 2000 | pass 500 | split 0 | 1: PERSIST k; INCRBY k 4 | pass 3000 | 0: DEL k | pass 100 | heal | expect k 4',
   },
   {
-    name: 'a reset outlives the next increment of its node',
+    name: 'a deleted old-format counter does not return when the recreated counter expires',
     nodes: 2,
     isOld: true,
     steps:
       '0: INCRBY k 1; PEXPIRE k 600000 | pass 500 | upgrade 0 | pass 5000 | upgrade 1 | pass 120000 | split 0 | 1: PERSIST k | 0: DEL k; INCRBY k 4; PEXPIRE k 2000 | pass 3000 | heal | expect k nil',
   },
   {
-    name: 'a node that has not heard of a shorter TTL cannot extend what a round has deleted',
+    name: 'a node that missed a shortened TTL cannot revive the garbage-collected key with PEXPIRE',
     nodes: 3,
     isStar: true,
     steps:
       '0: SET k 1 | pass 500 | gossip 1 | 1: PEXPIRE k 1000 | pass 10000 | 2: PEXPIRE k 600000 | pass 20000',
   },
   {
-    name: 'a returning member keeps the record that hides its own write',
+    name: 'a hash field written by a returning member stays expired with its key',
     nodes: 3,
     ...HOLD,
     steps:
       '0: HSET k a 1 | pass 500 | gossip 1 | 2: HSET k b 4 | pass 10 | gossip 0 | 0: PEXPIRE k 2000 | pass 50 | split 2 | pass 60000 | heal | expect k nil',
   },
   {
-    name: 'the TTL of a plain string does not end the next one',
+    name: 'PEXPIRE on a string does not expire the value of a concurrent SET',
     nodes: 2,
     steps: '0: SET k 1 | pass 500 | 0: PEXPIRE k 5000 | 1: SET k 4 | pass 6000 | expect k 4',
   },
   {
-    name: 'a count that is written again stays in its generation',
+    name: 'a counter keeps its TTL when the daemon rewrites it after a restart',
     nodes: 2,
     steps:
       'crash 0 | start 0 | 0: INCRBY k 1; PEXPIRE k 200000 | pass 190000 | expect k 1 | pass 10000 | expect k nil',
   },
   {
-    name: 'a member that is away holds the switch back',
+    name: 'an offline member delays the upgrade of the data format',
     nodes: 3,
     isOld: true,
     steps: 'crash 2 | upgrade 0 | pass 5000 | upgrade 1 | pass 120000',
   },
   {
-    name: 'a round keeps the record of a key that is deleted while it runs',
+    name: 'garbage collection keeps the expiry record of a key that is deleted while it runs',
     nodes: 2,
     steps:
       '0: HSET k a 1; PEXPIRE k 600000 | pass 500 | gossip 1 | delay 1500 | 0: SET early 1 PX 100 | pass 20000 | 0: PEXPIRE k 60000; DEL k | pass 10 | 1: HSET k b 4 | pass 20000',
   },
   {
-    name: 'members that are online in turn confirm in turn, however briefly they stay',
+    name: 'an expired key is garbage-collected although members are only briefly online, one at a time',
     nodes: 4,
     isStar: true,
     steps:
       '0: SET k 1 PX 3000 | pass 500 | only 0 | pass 30000 | only 0 1 | pass 4000 | only 0 | pass 11000 | only 0 2 | pass 4000 | only 0 | pass 11000 | only 0 3 | pass 4000 | freed 0',
   },
   {
-    name: 'a quorum confirms in turn',
+    name: 'an expired key is garbage-collected once a quorum has confirmed it, one member at a time',
     nodes: 5,
     ...HOLD,
     steps:
       '0: SET k 1 PX 3000 | pass 500 | only 0 | pass 30000 | only 0 1 | pass 15000 | only 0 2 | pass 15000 | freed 0',
   },
   {
-    name: 'a confirmation does not cover a TTL that was shortened without its member',
+    name: 'consent to garbage collection does not cover a TTL shortened without the member knowing',
     nodes: 3,
     steps:
       '0: SET k 1 PX 600000; SET warm 1 PX 1000 | pass 500 | only 0 | 1: PEXPIRE k 2000 | pass 15000 | only 0 2 | pass 5000 | only 0 | pass 15000 | only 0 1 | pass 5000 | 2: PERSIST k | pass 100 | heal | expect k 1',
   },
   {
-    name: 'a confirmation does not cover what expires after it',
+    name: 'consent to garbage collection does not cover keys that expire later',
     nodes: 3,
     steps:
       '0: SET k 1 PX 40000; SET warm 1 PX 1000 | pass 500 | only 0 | pass 15000 | only 0 2 | pass 5000 | only 0 | 2: PERSIST k | pass 30000 | only 0 1 | pass 5000 | heal | expect k 1',
   },
   {
-    name: 'a fast clock confirms no more than that of the collector',
+    name: 'a member with a fast clock cannot consent to garbage collection of unexpired keys',
     nodes: 3,
     steps:
       '0: SET k 1 PX 60000; SET warm 1 PX 1000 | pass 500 | clock 2 3600000 | only 0 | pass 15000 | only 0 2 | pass 5000 | only 0 | clock 2 0 | 2: PERSIST k | pass 60000 | only 0 1 | pass 5000 | heal | expect k 1',
   },
   {
-    name: 'a member that expects somebody else does not confirm for all',
+    name: 'garbage collection waits for an absent member that only some members have forgotten',
     nodes: 3,
     steps: `${EXTENDED_BY_1} | pass 3000 | ignore 1 0 | pass 60000 | heal | expect k 1`,
   },
   {
-    name: 'a member that goes may have handed its extension to one that has confirmed',
+    name: 'a TTL extension survives if a leaving member hands it to one that already consented to deletion',
     nodes: 3,
     steps: `${EXTENDED_BY_1} | only 0 | pass 15000 | only 0 2 | pass 5000 | only 1 2 | pass 5000 | leave 1 | pass 3000 | forget 1 | pass 60000 | heal | expect k 1`,
   },
   {
-    name: 'a forgotten member reports the extension that it loses',
+    name: 'a forgotten member that returns reports its lost TTL extension',
     nodes: 3,
     steps: `${EXTENDED_BY_1} | pass 3000 | ignore 1 0 2 | pass 60000 | heal | expect k nil`,
   },
   {
-    name: 'a member that only holds an extension reports its loss',
+    name: 'a member reports the loss of a TTL extension that it replicated from another',
     nodes: 5,
     ...HOLD,
     steps:
       '0: SET k 1 PX 5000 | pass 500 | split 3 4 | 4: PERSIST k | pass 500 | leave 4 | pass 60000 | heal | expect k nil',
   },
   {
-    name: 'the mark outlasts a restart',
+    name: 'a lost TTL extension is still reported after the other members restart',
     nodes: 3,
     ...HOLD,
     steps: `${EXTENDED_BY_1} | pass 60000 | crash 0 | crash 2 | start 0 | start 2 | heal | expect k nil`,
   },
   {
-    name: 'an extension that gossip removes is reported',
+    name: 'a TTL extension that is lost to a gossiped eviction is reported',
     seed: 6,
     nodes: 2,
     steps: `${EXTENDED_BY_1} | pass 6000 | crash 0 | start 0 | delay 3000 | heal | pass 1000 | room 0 800 | 0: SET other 1 | pass 20000`,
   },
   {
-    name: 'a full daemon that has restarted alone evicts its own expired key, and the loss is reported',
+    name: 'an isolated daemon at its memory limit evicts its own expired key, and the lost TTL extension is reported',
     nodes: 2,
     steps: `${EXTENDED_BY_1} | pass 6000 | crash 0 | start 0 | room 0 800 | 0: SET other 1 | pass 6000 | heal | expect other 1 | expect k nil`,
   },
   {
-    name: 'a full daemon does not evict what another one has created',
+    name: 'a daemon at its memory limit does not evict an expired key that another daemon created',
     nodes: 2,
     steps:
       '1: SET k 1 PX 5000 | pass 500 | split 1 | 1: PERSIST k | pass 6000 | room 0 800 | 0: SET other 1 | pass 6000 | room 0 0 | heal | expect k 1',
   },
   {
-    name: 'a full daemon evicts what it has written last',
+    name: 'a daemon at its memory limit evicts its most recently written expired key first',
     nodes: 2,
     steps: `${EXTENDED_BY_1} | 0: SET reading 1 PX 6000 | pass 100 | crash 0 | pass 7000 | start 0 | room 0 1200 | 0: SET other 1 | pass 6000 | heal | expect other 1 | expect k 1`,
   },
   {
-    name: 'a full daemon deletes a counter',
+    name: 'a daemon at its memory limit accepts DEL of a counter',
     nodes: 1,
     steps: '0: INCRBY k 1 | pass 100 | memory 1 | 0: DEL k | pass 100 | expect k nil',
   },
   {
-    name: 'a daemon repeats a reset in its part before it deletes the tombstone',
+    name: 'a deleted count does not return when its tombstone is dropped to free memory',
     nodes: 2,
     steps:
       '0: INCRBY k 1 | pass 500 | split 0 | 1: DEL k | 0: INCRBY k 4 | pass 100 | heal | expect k 4 | room 0 2000 | pass 1000 | expect k 4',
   },
   {
-    name: 'a daemon keeps the tombstone of an absent one that still counts',
+    name: 'a counter tombstone is kept while a partitioned daemon still increments the counter',
     nodes: 2,
     steps:
       '0: INCRBY k 1 | pass 500 | 1: INCRBY k 4 | pass 500 | split 0 | 0: DEL k | 1: INCRBY k 16 | pass 100 | room 0 2000 | pass 1000 | heal | expect k 16',
   },
   {
-    name: 'HDEL removes a field that has expired here and was extended elsewhere',
+    name: 'HDEL removes a field that has expired locally but whose TTL another node extended',
     nodes: 2,
     steps:
       '0: HSET k a 1; HSET k b 4; PEXPIRE k 2000 | pass 500 | split 0 | 1: PERSIST k | pass 3000 | 0: HDEL k a | pass 100 | heal | expect k b=4',
   },
   {
-    name: 'a round fetches an extension that gossip has lost',
+    name: 'garbage collection first fetches a TTL extension that gossip has dropped',
     nodes: 2,
     steps: [
       `0: SET warm 1 PX 1000; ${LEASES.map((key, at) => `SET ${key} 1 PX ${8000 + at * 1000}`).join('; ')}`,
@@ -299,21 +299,21 @@ export const STORIES: readonly Story[] = [
     ].join(' | '),
   },
   {
-    name: 'DBSIZE follows when a plain string goes, and its expired sibling stays',
+    name: 'DBSIZE is correct when a string is deleted and its expired sibling remains',
     seed: 592,
     nodes: 5,
     steps:
       'split 4 1 | 2: SET k 1 | 4: SET k 4 PX 2000 | pass 5595 | heal | pass 380 | 2: PEXPIRE k 0',
   },
   {
-    name: 'DBSIZE follows a member of format 1 that a corrected clock shows again',
+    name: 'DBSIZE is correct when a clock correction makes an old-format set member visible again',
     nodes: 2,
     isOld: true,
     steps:
       '1: SADD k a; PEXPIRE k 8000 | pass 13 | clock 1 3600000 | 1: SADD k c | pass 60 | 1: SREM k c',
   },
   {
-    name: 'ZREM beside ZINCRBY leaves only that increment, and a concurrent ZADD stays',
+    name: 'ZREM does not remove a concurrent ZINCRBY increment or ZADD',
     nodes: 2,
     steps:
       '0: ZINCRBY k 1.1 a; ZADD k 1 b | pass 500 | split 0 | 0: ZREM k a; ZREM k b | 1: ZINCRBY k 4.2 a; ZADD k 16 b | pass 500 | heal | expect k a=4.2 b=16',
@@ -325,27 +325,27 @@ export const STORIES: readonly Story[] = [
       'split 0 | 0: ZADD k 4 a; ZADD k GT 64 b; ZADD k LT 4 c | pass 500 | 1: ZADD k 1 a; ZADD k GT 16 b; ZADD k LT 16 c | pass 500 | heal | expect k a=1 c=4 b=64',
   },
   {
-    name: 'a whole increment counts on a concurrent string with a fraction',
+    name: 'INCRBY adds to a decimal number that is SET concurrently',
     nodes: 2,
     steps: '0: SET k 1.5 | 1: INCRBY k 4 | pass 500 | expect k 5.5',
   },
   {
-    name: 'a push by a slow clock follows the elements that it has seen',
+    name: 'RPUSH appends after existing elements although the clock is an hour behind',
     nodes: 2,
     steps: '0: RPUSH k # | pass 500 | clock 1 -3600000 | 1: RPUSH k # | pass 500 | expect k e1 e2',
   },
   {
-    name: 'a push by a clock that is seconds behind follows the elements that it has seen',
+    name: 'RPUSH appends after existing elements although the clock is seconds behind',
     nodes: 2,
     steps: '0: RPUSH k # | pass 500 | clock 1 -3000 | 1: RPUSH k # | pass 500 | expect k e1 e2',
   },
   {
-    name: 'two pushes of the same millisecond do not interleave',
+    name: 'the elements of two RPUSHes in the same millisecond do not interleave',
     nodes: 2,
     steps: '0: RPUSH k # # # | 1: RPUSH k # # # | pass 500',
   },
   {
-    name: 'in format 1 a string can expire before the TTL of its key',
+    name: 'in the old data format, a string may expire before the TTL of its key',
     seed: 4894,
     nodes: 3,
     isOld: true,
@@ -353,7 +353,7 @@ export const STORIES: readonly Story[] = [
       '1: INCRBY quota * | pass 1526 | 0: SET quota * PX 18000 | pass 48 | 0: INCRBY quota * | pass 395 | 2: SET quota * PX 1000 | 0: PEXPIRE quota 5000 LT',
   },
   {
-    name: 'the reset of an expired counter is collected with it, while an absent member counts on',
+    name: 'the tombstone of an expired counter is garbage-collected with it while an absent member increments',
     seed: 8175,
     nodes: 3,
     isStar: true,
@@ -362,20 +362,20 @@ export const STORIES: readonly Story[] = [
       '1: INCRBYFLOAT balance *.5 | pass 50 | 1: PEXPIRE balance 8000 | pass 100 | only 0 2 | 1: PERSIST balance | pass 12000 | 1: INCRBYFLOAT balance *.5 | 0: SET balance *.5 PX 51000 | pass 30000',
   },
   {
-    name: 'the tombstone of a concurrent counter does not silence the alarm for a field',
+    name: 'the lost TTL extension of a hash field is reported despite a concurrent counter tombstone',
     seed: 16410,
     nodes: 2,
     steps:
       '1: HINCRBY profile b * | 0: HSET profile b * | pass 6 | 1: HDEL profile b | 0: PEXPIRE profile 4000 | pass 50 | split 0 | 0: PEXPIRE profile 300000 | ignore 0 0 1 | pass 40000',
   },
   {
-    name: 'a trim leaves a concurrent push, and a hash hides a list until its last field goes',
+    name: 'an RPUSH concurrent with LTRIM survives, and is visible once a conflicting hash is emptied',
     nodes: 3,
     steps:
       'split 2 | 2: HSET k a 1 | 0: RPUSH k # # | pass 500 | split 0 | 0: LTRIM k 1 0 | 1: RPUSH k # | pass 500 | heal | expect k a=1 | 0: HDEL k a | pass 500 | expect k e3',
   },
   {
-    name: 'a reader that lets go of an expiry record reports the value that it had hidden',
+    name: 'a read-only leaf notifies watchers when dropping an expiry record makes a value visible again',
     seed: 2131,
     nodes: 3,
     isStar: true,
@@ -385,7 +385,7 @@ export const STORIES: readonly Story[] = [
       'split 1 0 | 2: SET sensor * KEEPTTL | heal | gossip 1 | pass 475 | 0: PEXPIRE sensor 8000 | move 4 0 | pass 50 | split 0 | 0: SET sensor * PX 6000 | pass 1838 | 2: SET sensor * KEEPTTL | pass 12000 | only 0 1 | pass 3000',
   },
   {
-    name: 'a reader keeps the tombstone of a reset that a full member has deleted',
+    name: 'a read-only leaf keeps a counter tombstone that a member dropped to free memory',
     seed: 3303,
     nodes: 3,
     isStar: true,
@@ -395,7 +395,7 @@ export const STORIES: readonly Story[] = [
       'move 4 2 | 0: INCRBYFLOAT balance *.5 | pass 50 | split 2 | 0: INCRBYFLOAT balance *.5 | 2: SET balance *.5 PX 2000 | pass 334 | 0: DEL balance | heal | pass 2500 | room 1 600 | 1: INCRBYFLOAT balance *.5 | move 4 1',
   },
   {
-    name: 'the removal of a value whose fixed TTL has ended is silent',
+    name: 'watchers get no event when a value with an expired fixed TTL is removed',
     seed: 5836,
     nodes: 5,
     writers: 3,
@@ -405,7 +405,7 @@ export const STORIES: readonly Story[] = [
       'only 0 4 | 0: INCRBY limiter *; PEXPIRE limiter 1000 NX | pass 12000 | 4: SET sensor2 * PX 2000 | pass 12 | 3: SET sensor2 * PX 5000',
   },
   {
-    name: 'a quorum collects an old expiry record as soon as its values are replaced',
+    name: 'a quorum garbage-collects an old expiry record as soon as its values are overwritten',
     seed: 2309,
     nodes: 3,
     writers: 1,
@@ -415,7 +415,7 @@ export const STORIES: readonly Story[] = [
       'split 2 | sleep 172800000 | pass 20321 | heal | 0: INCRBYFLOAT balance *.5 | pass 45 | pass 407 | pass 50 | 2: PEXPIRE balance 2000 | pass 50 | split 2 | 0: PERSIST balance | pass 500 | 0: DEL balance | pass 2291 | gossip 1 | 1: INCRBY balance * | pass 6119 | 0: INCRBYFLOAT balance *.1; PEXPIRE balance 199780000 NX | heal | 1: PEXPIRE balance 2000 | pass 372 | 2: SET balance *.5 PX 494199000 | crash 0 | 1: INCRBYFLOAT balance *.5 | sleep 172800000 | pass 29231 | start 0 | pass 814',
   },
   {
-    name: 'a PERSIST after the collection of a value extends nothing that is lost',
+    name: 'PERSIST after a value was garbage-collected does not count as a lost TTL extension',
     seed: 4377,
     nodes: 3,
     writers: 2,
@@ -425,7 +425,7 @@ export const STORIES: readonly Story[] = [
       '1: ZREMRANGEBYSCORE window 0 5000; ZADD window * b; PEXPIRE window 175000 | pass 355 | move 1 - | 1: ZREMRANGEBYSCORE window 0 5000; ZADD window * b; PEXPIRE window 116000 | 0: ZREMRANGEBYSCORE window 0 5000; ZADD window * a; PEXPIRE window 173000 | pass 15152 | 0: PEXPIRE window 4000 | pass 30000 | move 1 0 | pass 5464 | 1: PERSIST window',
   },
   {
-    name: 'the alarm of a lost extension may come after a reader has seen the loss',
+    name: 'a lost TTL extension may be reported after a read-only leaf has seen the loss',
     seed: 7935,
     nodes: 2,
     readers: 1,
@@ -434,7 +434,7 @@ export const STORIES: readonly Story[] = [
       '0: HINCRBYFLOAT totals b *.5 | 1: HINCRBY totals a * | move 2 1 | pass 13 | 0: HSET totals c *.5 | pass 50 | 0: PEXPIRE totals 2000 | pass 50 | split 0 | 1: PERSIST totals | pass 2500 | room 0 4000 | 0: HINCRBYFLOAT totals c *.5 | pass 450 | 0: HINCRBYFLOAT totals c *.5 | pass 273 | move 2 0',
   },
   {
-    name: 'a lone member purges later than its readers',
+    name: 'a sole member may purge expired keys later than its read-only leaves',
     seed: 8810,
     nodes: 1,
     readers: 2,

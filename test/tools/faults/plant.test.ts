@@ -40,7 +40,8 @@ const CASES: Record<string, Record<string, unknown>> = {
 
 describe('injected faults', () => {
   for (const [body, results] of Object.entries(CASES)) {
-    it(body, async () => assert.deepEqual(await resultsOf(body), results))
+    it(`give the expected result, each when switched on, in the code "${body}"`, async () =>
+      assert.deepEqual(await resultsOf(body), results))
   }
 
   it('keep their ids when lines are added, and equal lines have different ids', () => {

@@ -8,12 +8,12 @@ import { SCALE } from '../../harness/scale.ts'
 /** `npm run campaign -- fuzz` does more. */
 const RUNS = 3_000 * SCALE
 
-describe('decoders', function () {
+describe('the fuzzed decoder', function () {
   // Bounds what hangs; a slow machine must not fail.
   this.timeout(120_000 * SCALE)
 
   for (const target of fuzzTargets()) {
-    it(`${target.name}: accepts valid input, and handles mutated input safely`, () => {
+    it(`"${target.name}" accepts valid input, and handles mutated input safely`, () => {
       for (const sample of target.samples) assert.ok(target.run(sample), 'a sample is refused')
       const corpus = corpusOf(target)
       for (const input of corpus) target.run(input)
@@ -26,7 +26,7 @@ describe('decoders', function () {
       assert.ok(accepted > 0 && accepted < RUNS, `${accepted} of ${RUNS} inputs were accepted`)
     })
 
-    it(`${target.name}: rejects or tolerates every single-bit flip`, () => {
+    it(`"${target.name}" rejects or tolerates every single-bit flip`, () => {
       for (const sample of target.samples) {
         const input = Uint8Array.from(sample)
         for (let bit = 0; bit < input.length * 8; bit++) {

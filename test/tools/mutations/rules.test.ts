@@ -10,7 +10,7 @@ import { READER_MUTATIONS } from './readers.ts'
 
 const CORE = new URL('../../../src/core/', import.meta.url)
 
-describe('mutations of the rules', () => {
+describe('mutation testing:', () => {
   for (const mutation of [
     ...RULE_MUTATIONS,
     ...KIND_MUTATIONS,
@@ -18,7 +18,7 @@ describe('mutations of the rules', () => {
     ...ORDER_MUTATIONS,
     ...READER_MUTATIONS,
   ]) {
-    it(`${mutation.name}: ${mutation.what}`, () => {
+    it(`the patch of the mutant "${mutation.name}" applies to ${mutation.file} and parses`, () => {
       const mutated = new Map<string, string>()
       for (const { file, find, replace } of [mutation, ...(mutation.also ?? [])]) {
         const code = mutated.get(file) ?? readFileSync(new URL(file, CORE), 'utf8')

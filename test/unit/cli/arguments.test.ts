@@ -12,7 +12,7 @@ function refuses(parse: () => unknown, message: string): void {
   assert.throws(parse, { code: 'BAD_ARGUMENT', message })
 }
 
-describe('arguments', () => {
+describe('CLI arguments:', () => {
   it('bytes are text, hexadecimal in either case, or base64 with or without padding', () => {
     const forms: [string, Form][] = [
       ['é', 'text'],

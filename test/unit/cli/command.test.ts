@@ -59,7 +59,7 @@ describe('a command', () => {
       ['converged', 'the other daemons'],
     ]
     for (const [line, awaited] of cases) {
-      it(`prints once, after a second, what it waits for: ${line}`, async () => {
+      it(`prints one waiting notice after a second, for "hearsay ${line}"`, async () => {
         await refusesAfter(1000)
         const what = awaited ?? `the daemon at ${file('socket')}; is it paused, or very busy?`
         await showsPeople(line, { code: 1, err: said(`waiting for ${what}`, REFUSAL) })
@@ -99,7 +99,7 @@ describe('a command', () => {
       'converged --fleet',
     ]
     for (const line of lines) {
-      it(`asks for a restart if the daemon has another version: ${line}`, async () => {
+      it(`asks for a restart if the daemon has another version, for "hearsay ${line}"`, async () => {
         await serve(200, () => ({ version: '0.0.1' }))
         await shows(line, {
           code: 1,

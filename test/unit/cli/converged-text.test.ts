@@ -10,10 +10,10 @@ function said(here: ConvergedSide, there: ConvergedSide): string[] {
   return convergedLines(answer as unknown as Converged, nameOf).slice(1)
 }
 
-describe('the output of converged', () => {
+describe('the output of "hearsay converged"', () => {
   const all = { standing: 'has-all' }
   const cases: [string, ConvergedSide, ConvergedSide, string[]][] = [
-    ['has all', all, all, ['  b: has all']],
+    ['has all changes', all, all, ['  b: has all']],
     [
       'is behind',
       all,
@@ -21,7 +21,7 @@ describe('the output of converged', () => {
       ['  b: missing there: 2 changes, the first one missing for 3s'],
     ],
     [
-      'is behind for another reason',
+      'has removals that are held back here',
       { standing: 'held-removals', lacking: 1 },
       { standing: 'not-asked' },
       ['  b: missing here: removals are held back, see "hearsay removals"; 1 change'],
@@ -36,14 +36,14 @@ describe('the output of converged', () => {
     ['was not asked', all, { standing: 'not-asked' }, ['  b: has all']],
     ['does not answer', { standing: 'no-answer' }, { standing: 'no-answer' }, ['  b: no answer']],
     [
-      'gives a reason that this version does not know',
+      'reports a state unknown to this version',
       all,
       { standing: 'other' },
       ['  b: missing there: other'],
     ],
   ]
   for (const [what, here, there, lines] of cases) {
-    it(`names a daemon that ${what}`, () => assert.deepEqual(said(here, there), lines))
+    it(`describes a peer that ${what}`, () => assert.deepEqual(said(here, there), lines))
   }
 
   it('lists the lagging daemons of a fleet, and the unreached ones', () => {

@@ -40,7 +40,7 @@ describe('an output file', () => {
   })
 
   for (const step of ['stat', 'appendFile', 'sync']) {
-    it(`keeps its old contents if the disk fails at ${step}`, async () => {
+    it(`keeps its old contents if ${step}() fails with EIO`, async () => {
       writeFileSync(disk.at('out'), 'old')
       disk.fail(new RegExp(`^${step} `), 'EIO')
       await assert.rejects(write(), {

@@ -60,7 +60,7 @@ describe('output', () => {
   )
 
   it(
-    'has colours only on a terminal that has them',
+    'is coloured only on a terminal that supports colours',
     withReplacements((replace) => {
       // Node itself gives no colours if the output of the tests is a pipe.
       replace(process, 'env', { FORCE_COLOR: '1' })

@@ -11,7 +11,7 @@ describe('the table of peers', () => {
   it('has no header without a peer', () => assert.deepEqual(linesOf(), []))
 
   const cases: [what: string, PeerStatus, cells: string][] = [
-    ['agrees', peer, '<green agrees> | 3s ago | same | to it, 1h'],
+    ['is in sync', peer, '<green agrees> | 3s ago | same | to it, 1h'],
     ['is new', newPeer, '<yellow not compared> | not yet | ? | to it, 1h'],
     [
       'differs by an unknown amount',
@@ -47,17 +47,29 @@ describe('the table of peers', () => {
   }
 })
 
-describe('state of a peer', () => {
-  const cases: [Partial<PeerStatus>, string][] = [
-    [{}, 'agrees'],
-    [{ complete: false }, 'agrees, syncing itself'],
-    [{ repairing: true }, 'repairing'],
-    [{ repairing: true, dotsBehind: 1 }, 'repairing, we lack 1 change'],
-    [{ lastDigest: { at: NOW, agreed: false } }, 'differed, we lack nothing'],
-    [{ lastDigest: { at: NOW, agreed: false }, dotsBehind: 2 }, 'differs, we lack 2 changes'],
+describe('the displayed state of a peer', () => {
+  const cases: [Partial<PeerStatus>, words: string, when: string][] = [
+    [{}, 'agrees', 'the digests match'],
+    [{ complete: false }, 'agrees, syncing itself', 'the peer is in its initial sync'],
+    [{ repairing: true }, 'repairing', 'anti-entropy is running'],
+    [
+      { repairing: true, dotsBehind: 1 },
+      'repairing, we lack 1 change',
+      'anti-entropy is fetching a change',
+    ],
+    [
+      { lastDigest: { at: NOW, agreed: false } },
+      'differed, we lack nothing',
+      'the digests differed but no change is missing',
+    ],
+    [
+      { lastDigest: { at: NOW, agreed: false }, dotsBehind: 2 },
+      'differs, we lack 2 changes',
+      'the digests differ and changes are missing',
+    ],
   ]
-  for (const [changes, words] of cases) {
-    it(words, () => assert.equal(stateOf({ ...peer, ...changes }), words))
+  for (const [changes, words, when] of cases) {
+    it(`is "${words}" if ${when}`, () => assert.equal(stateOf({ ...peer, ...changes }), words))
   }
 
   it('is "no answer" after a delay, overriding any other state', () => {
@@ -66,7 +78,7 @@ describe('state of a peer', () => {
     assert.equal(words(9_400), 'no answer for 9s')
   })
 
-  it('not compared', () => {
+  it('is "not compared" before the first digest exchange', () => {
     const { lastDigest: _, ...fresh } = peer
     assert.equal(stateOf(fresh), 'not compared')
   })

@@ -29,7 +29,7 @@ describe('hearsay rejects', () => {
     ['incr n 1.5', /N: expected an integer/],
   ]
   for (const [line, why] of cases) {
-    it(line, async () => {
+    it(`the invalid arguments "${line.replace(PEER, 'PEER_ID')}"`, async () => {
       // If it is not refused, the command finds no daemon.
       const args = ['--socket', '/dev/null/none.sock', ...line.split(' ')]
       await assert.rejects(program().parseAsync(args, { from: 'user' }), {

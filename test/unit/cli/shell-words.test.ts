@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { invocationOf } from '../../../src/cli/output/shell-words.ts'
 import { useReplacements } from '../../harness/replacements.ts'
 
-describe('a hint prints the command that starts the daemon', () => {
+describe('a hint printed in the directory /app', () => {
   const replace = useReplacements()
   const cases: [directory: string, word: string][] = [
     ['/usr/bin', 'hearsayd'],
@@ -13,7 +13,7 @@ describe('a hint prints the command that starts the daemon', () => {
     ['/app', './hearsayd'],
   ]
   for (const [directory, word] of cases) {
-    it(`as ${word} in /app, if the programs are in ${directory}`, () => {
+    it(`gives the start command as "${word}" if hearsay is installed in "${directory}"`, () => {
       replace(process, 'argv', ['node', `${directory}/hearsay`])
       replace(process, 'env', { PATH: '/bin:/usr/bin' })
       replace(process, 'cwd', () => '/app')

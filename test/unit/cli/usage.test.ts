@@ -43,7 +43,7 @@ describe('a usage error', () => {
     ['expiry', '"hearsay help expiry" explains expiry'],
   ]
   for (const [line, hint] of cases) {
-    it(`${line}: ${hint ?? 'no hint'}`, async () => {
+    it(`in "hearsay ${line}" gets ${hint ? `the hint '${hint}'` : 'no hint'}`, async () => {
       const { code, out, err } = await type(line)
       const hints = err.slice(0, err.indexOf('\nusage: ')).split('\n').slice(1)
       assert.deepEqual({ code, out, hints }, { code: 2, out: '', hints: hint ? [`(${hint})`] : [] })

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { formatByteSize, formatInstant, formatTimeSpan } from '../../../src/text/quantities.ts'
 import { findClosestName } from '../../../src/util/nearest.ts'
 
-describe('human-readable formatting', () => {
+describe('human-readable formatting:', () => {
   it('a duration switches to the next unit exactly at its boundary', () => {
     const edges = [1000, 60_000, 3_600_000, 86_400_000].map(
       (ms) => `${formatTimeSpan(ms - 1)}, ${formatTimeSpan(ms)}`,
@@ -33,9 +33,9 @@ describe('the suggestion for a misspelt name', () => {
   const cases: [what: string, typed: string, known: string[], meant?: string][] = [
     ['ignores capitals, underscores and hyphens', 'T_T-L', ['ttl'], 'ttl'],
     ['may differ in a third of its letters', 'listxx', ['listen'], 'listen'],
-    ['may not differ in more', 'lisxxx', ['listen']],
-    ['is the most similar one', 'hgetal', ['hget', 'hgetall', 'getall'], 'hgetall'],
-    ['is the first of equally similar ones', 'xet', ['get', 'set'], 'get'],
+    ['is omitted if more than a third of the letters differ', 'lisxxx', ['listen']],
+    ['is the most similar known name', 'hgetal', ['hget', 'hgetall', 'getall'], 'hgetall'],
+    ['is the first of equally similar names', 'xet', ['get', 'set'], 'get'],
   ]
   for (const [what, typed, known, meant] of cases) {
     it(what, () => assert.equal(findClosestName(typed, known), meant))

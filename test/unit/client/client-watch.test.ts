@@ -144,10 +144,18 @@ describe('Node client: iterating a watch', () => {
   const away = (): Promise<never> => Promise.reject(new HearsayError('NO_DAEMON', 'away'))
 
   for (const [title, sent, seen] of [
-    ['sees a delete only of a key that it knows', 'a=1 caught-up -b -a -a', 'a=1 -a'],
-    ['loses no key in an ordinary restart', 'a=1 caught-up waiting caught-up', 'a=1'],
-    ['sees which keys another map lacks', 'a=1 b=1 caught-up anew b=2 caught-up', 'a=1 b=1 b=2 -a'],
-    ['loses no key if the listing of another map breaks off', 'a=1 caught-up anew waiting', 'a=1'],
+    [
+      'yields a delete only for a key that it has yielded before',
+      'a=1 caught-up -b -a -a',
+      'a=1 -a',
+    ],
+    ['yields no deletes when the daemon restarts', 'a=1 caught-up waiting caught-up', 'a=1'],
+    [
+      'yields deletes for the keys that a full relisting lacks',
+      'a=1 b=1 caught-up anew b=2 caught-up',
+      'a=1 b=1 b=2 -a',
+    ],
+    ['yields no deletes if a full relisting is interrupted', 'a=1 caught-up anew waiting', 'a=1'],
   ] as const) {
     it(title, async () => assert.equal(await watching().send(`anew ${sent}`), seen))
   }

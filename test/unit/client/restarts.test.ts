@@ -7,7 +7,7 @@ import { ScriptedSocket } from '../../harness/scripted-socket.ts'
 import { NOW } from '../../harness/status-fixture.ts'
 import { useStoppedTime } from '../../harness/stopped-time.ts'
 
-describe('Node client, while its daemon is down,', () => {
+describe('Node client (daemon down)', () => {
   const time = useStoppedTime()
 
   for (const [what, call, code, times] of [
@@ -17,7 +17,7 @@ describe('Node client, while its daemon is down,', () => {
     ['a read', retryRead, 'DAEMON_FAILED', [0, 100, 200]],
     ['a read', retryRead, 'TOO_STALE', [0]],
   ] as const) {
-    it(`${times.length > 1 ? 'repeats' : 'does not repeat'} ${what} after ${code}`, async () => {
+    it(`${times.length > 1 ? 'retries' : 'does not retry'} ${what} after the error ${code}`, async () => {
       const asked: number[] = []
       const ask = (): never => {
         assert.ok(asked.push(Date.now() - NOW) < 10, 'it does not give up')
@@ -35,7 +35,7 @@ describe('Node client: connect', () => {
   const refuse = <T>(call: Promise<T>): Promise<T> =>
     daemon.answer(call, JSON.stringify(stopping), 503)
 
-  it('says what to do if there is no socket', async () => {
+  it('explains how to fix a missing socket', async () => {
     const socket = `${daemon.socketPath}.none`
     const message = `no daemon: there is no socket ${socket}. Start hearsayd, or name its socket: connect({ socket }) or HEARSAY_SOCKET`
     await assert.rejects(connect({ socket }), { code: 'NO_DAEMON', message })

@@ -48,7 +48,7 @@ const PEERS = [
   '12D3KooWPgNkKMp8by9HfE2PT8oibckMRzhDVd1CWQHfbRRdmnft',
 ]
 
-describe('config', () => {
+describe('config:', () => {
   let dir: string
 
   before(() => {
@@ -69,7 +69,7 @@ describe('config', () => {
   const refusal = (lines: string[], env?: Record<string, string>) =>
     messageOf(() => resolve(lines, env)).replaceAll(dir + path.sep, '')
 
-  describe('config/default.yaml', () => {
+  describe('default.yaml', () => {
     const file = 'config/default.yaml'
     // Values that depend on the user, the host and other settings: the file names them without a value.
     const computed = [
@@ -292,7 +292,7 @@ describe('config', () => {
       assert.deepEqual(resolve(['# nothing', 'repair:', '  # interval: 5s', 'listen:']), defaults)
     })
 
-    it("relative paths against the file's directory, or the working directory for a flag", () => {
+    it("relative paths, resolved against the file's directory, or the working directory for a variable", () => {
       assert.equal(resolve(['data: d']).data, path.join(dir, 'd'))
       assert.equal(resolve(['networkKey: ~/k']).networkKey, '/home/ann/k')
       assert.equal(resolve([], { HEARSAY_DATA: 'd' }).data, '/here/d')
@@ -326,7 +326,7 @@ describe('config', () => {
     })
   })
 
-  describe('the loader rejects, and says where it found,', () => {
+  describe('the loader rejects', () => {
     const cases: Record<string, [lines: string[], message: string | RegExp]> = {
       'a wrong type': [
         ['# first', 'repair:', '  interval: true'],
@@ -338,53 +338,59 @@ describe('config', () => {
         ['limits:', '  valueBytes: 64KB'],
         'x.yaml:2: limits.valueBytes: expected a size such as 1MiB, from 1B to 16MiB, found 64KB',
       ],
-      'a fraction of a session': [
+      'a fraction where an integer is expected': [
         ['repair: {sessionsMax: 1.5}'],
         'x.yaml:1: repair.sessionsMax: expected an integer from 1 to 64, found 1.5',
       ],
-      'a section that is none': [
+      'a scalar where a section is expected': [
         ['gossip: off'],
         'x.yaml:1: gossip: expected a section with the keys enabled, inlineBytes, heartbeat; found off',
       ],
-      'a list that is none': [['listen: {a: 1}'], /listen: expected a list of addresses, found/],
-      'an address that is none': [
+      'a mapping where a list is expected': [
+        ['listen: {a: 1}'],
+        /listen: expected a list of addresses, found/,
+      ],
+      'a malformed address': [
         ['bootstrap:', '  - /ip4/10.0.0.1/tcp/1', '  - 10.0.0.2/4001'],
         /^x\.yaml:3: bootstrap\.1: expected an address such as .*, found 10\.0\.0\.2\/4001; did you mean 10\.0\.0\.2:4001\?$/,
       ],
-      'an address of another transport': [
+      'an address with an unsupported transport': [
         ['bootstrap: /ip4/10.0.0.1/udp/1/quic-v1'],
         /bootstrap.*expected/,
       ],
-      'a level that is none': [
+      'an unknown log level': [
         ['log: {level: verbose}'],
         /expected one of trace, .*found verbose$/,
       ],
-      'bits that are none': [['socket: {mode: 0900}'], /expected permission bits .*found 900$/],
-      'a name of spaces': [['name: "my laptop"'], /expected a name .*found my laptop$/],
+      'invalid permission bits': [
+        ['socket: {mode: 0900}'],
+        /expected permission bits .*found 900$/,
+      ],
+      'a name that contains a space': [['name: "my laptop"'], /expected a name .*found my laptop$/],
       'an unknown key': [
         ['repair:', '  interval: 5s', '  intervall: 5s'],
         'x.yaml:3: repair.intervall: unknown key; did you mean repair.interval?',
       ],
-      'a key in another spelling': [
+      'a key in snake case, suggesting the right spelling': [
         ['', 'network_key: k'],
         'x.yaml:2: network_key: unknown key; did you mean networkKey?',
       ],
-      'a key of another section': [
+      'a key outside its section, suggesting the right place': [
         ['skew: 1m'],
         'x.yaml:1: skew: unknown key; did you mean expiry.skew?',
       ],
-      'a key like no other': [
+      'an unknown key with no similar one, listing the valid keys': [
         ['connections:', '  colour: red'],
         'x.yaml:2: connections.colour: unknown key; known here: wanted, max, leaves, dialBackoffMax, pingAfter, metered, compression',
       ],
-      'a file that is a list': [
+      'a file whose top level is a list': [
         ['- a', '- b'],
         /^x\.yaml:1: expected a section with the keys data/,
       ],
-      'a key twice': [['name: a', 'name: b'], /^x\.yaml:2:1: .*unique/],
+      'a duplicate key': [['name: a', 'name: b'], /^x\.yaml:2:1: .*unique/],
       'malformed YAML': [['name: a', 'repair: [1, 2'], /^x\.yaml:2:\d+: /],
-      'tabs for spaces': [['repair:', '\tinterval: 5s'], /^x\.yaml:2:1: /],
-      'several at once': [
+      'indentation with tabs': [['repair:', '\tinterval: 5s'], /^x\.yaml:2:1: /],
+      'a file with several errors, showing the first and counting the others': [
         ['name: a b', 'repair: {interval: x}', 'foo: 1'],
         /^x\.yaml:1: name: .* \(and 2 more problems\)$/,
       ],
@@ -491,7 +497,7 @@ describe('config', () => {
   })
 
   describe('units', () => {
-    it('are parsed', () => {
+    it('of durations and sizes are parsed', () => {
       assert.deepEqual(
         ['0s', '500ms', '5s', '1.5h', '7d', '10 m'].map(parseDuration),
         [0, 500, 5000, 5_400_000, 604_800_000, 600_000],

@@ -57,7 +57,7 @@ describe('key file', () => {
   const withLine = (line: number, text: string) =>
     good.map((old, i) => (i === line - 1 ? text : old)).join('\n')
 
-  it('round-trips', () => {
+  it('round-trips through writing and reading', () => {
     const key = newNetworkKey()
     write(formatNetworkKey(key))
     assert.deepEqual(
@@ -101,7 +101,7 @@ describe('key file', () => {
     assert.equal(toHex(key.secrets[0]), `${'1'.repeat(30)}e${'1'.repeat(33)}`)
   })
 
-  describe('the key file parser rejects, with file and line,', () => {
+  describe('parser rejects', () => {
     it('a file that others can read or change', () => {
       for (const mode of [0o644, 0o640, 0o620, 0o601]) {
         write(good.join('\n'), mode)
@@ -134,7 +134,7 @@ describe('key file', () => {
       assert.match(refusal(), /^net\.key:1:\d+: /)
     })
 
-    it('another version', () => {
+    it('an unsupported format version', () => {
       write(withLine(1, 'version: 2'))
       assert.match(
         refusal(),

@@ -48,7 +48,7 @@ function stated(file: string): { knob: string; reason: string }[] {
   return found
 }
 
-describe('profiles', () => {
+describe('the config profile', () => {
   for (const name of ['one-machine', 'lan', 'wan', 'metered']) {
     const file = `config/${name}.yaml`
 
@@ -75,7 +75,7 @@ describe('profiles', () => {
         assert.equal(leaves(parse(readFileSync(file, 'utf8'))), settings.length)
       })
 
-      it('orders the delays: gap repair < difference repair < comparison interval', () => {
+      it('keeps its anti-entropy timers in order: repair.gapDelay < repair.pullDelay < repair.interval', () => {
         const { gapDelay, pullDelay, interval, sessionTimeout } = config.repair
         assert.ok(gapDelay < pullDelay && pullDelay < interval && interval < sessionTimeout)
       })

@@ -44,7 +44,7 @@ describe('the setting', () => {
     ['socket.mode', '100', /found 100$/],
   ]
   for (const [setting, value, message] of refused) {
-    it(`${setting} rejects ${JSON.stringify(value)}`, () => {
+    it(`${setting} rejects the invalid value ${JSON.stringify(value)}`, () => {
       assert.throws(() => resolve({ [setting]: value }), { message })
     })
   }
@@ -57,7 +57,8 @@ describe('the setting', () => {
     }
   })
 
-  it('data may be the home directory', () => assert.equal(resolve({ data: '~' }).data, '/home/ann'))
+  it('data expands "~" to the home directory', () =>
+    assert.equal(resolve({ data: '~' }).data, '/home/ann'))
 
   it('redis.socket accepts any path, or off, which some YAML writers emit as false', () => {
     const sockets = ['r', 'r ', 'off', false].map(

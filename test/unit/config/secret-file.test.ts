@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { isPrivate } from '../../../src/config/secret-file.ts'
 
-describe('a file with a secret, for a process in the group 2000,', () => {
+describe('the permission check of a secret file', () => {
   for (const [reader, uid, gid, mode, expected] of [
     [1000, 1000, 1000, 0o600, true],
     [1000, 0, 2000, 0o440, true],
@@ -15,8 +15,8 @@ describe('a file with a secret, for a process in the group 2000,', () => {
     [1000, 1000, 2000, 0o440, false],
     [1000, 1001, 2000, 0o440, false],
   ] as const) {
-    const verdict = expected ? 'private' : 'refused'
-    it(`of ${uid}:${gid} with mode ${mode.toString(8)} is ${verdict} for user ${reader}`, () => {
+    const verdict = expected ? 'accepts' : 'rejects'
+    it(`${verdict} mode ${mode.toString(8)} and owner ${uid}:${gid} for a process running as ${reader}:2000`, () => {
       assert.equal(isPrivate({ uid, gid, mode }, { uid: reader, groups: [2000] }), expected)
     })
   }

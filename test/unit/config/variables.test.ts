@@ -7,7 +7,7 @@ import path from 'node:path'
 import { resolveConfig } from '../../../src/config/resolve.ts'
 import { environmentWarnings } from '../../../src/config/variables.ts'
 
-describe('environment variables', () => {
+describe('environment variables:', () => {
   let dir: string
   before(() => (dir = mkdtempSync(path.join(tmpdir(), 'hs-variables-'))))
   after(() => rmSync(dir, { recursive: true }))
@@ -18,7 +18,7 @@ describe('environment variables', () => {
       at: { env, root: false, home: '/home/ann', hostname: 'edge-7', platform: 'linux' },
     })
 
-  it('a misspelt one is reported with a suggestion', () => {
+  it('a misspelt variable is reported with a suggestion', () => {
     const meant = {
       HEARSAY_NETWORKKEY: 'HEARSAY_NETWORK_KEY',
       HEARSAY_NETWORK_KEY_FILE: 'HEARSAY_NETWORK_KEY',
@@ -38,7 +38,7 @@ describe('environment variables', () => {
     }
   })
 
-  it('those of container platforms and other programs are ignored', () => {
+  it('variables of container platforms and other programs are ignored', () => {
     const others = [
       'HEARSAY_PORT',
       'HEARSAY_PORT_4001_TCP',

@@ -50,12 +50,12 @@ const SENT: [(client: ControlClient) => Promise<unknown>, ...string[]][] = [
   [(c) => c.convergedFleet({ timeoutMs: 60_000 }), 'GET /v1/converged/fleet?timeout=60000'],
 ]
 
-describe('control: a client', () => {
+describe('the control API client', () => {
   const daemon = new ScriptedSocket()
   const exported = (): Promise<string[]> => daemon.client.export().then(collect)
 
   for (const [call, ...expected] of SENT) {
-    it(`sends ${expected[0]}, and throws the daemon's error`, async () => {
+    it(`sends "${expected[0]}", and throws if the daemon replies with an error`, async () => {
       const refused = assert.rejects(call(daemon.client), BUSY)
       const { request, response } = await daemon.next()
       const { method, url, headers } = request
@@ -76,7 +76,7 @@ describe('control: a client', () => {
     [502, '<html>', 'the daemon answered HTTP 502 and gave no reason'],
     [409, '{"code":"NEWER","message":"no"}', 'no (NEWER)'],
   ] as const) {
-    it(`explains the response ${status} ${body}`, async () => {
+    it(`throws DAEMON_FAILED for the unexpected HTTP ${status} response '${body}'`, async () => {
       await assert.rejects(daemon.answer(daemon.client.id(), body, status), {
         code: 'DAEMON_FAILED',
         message,

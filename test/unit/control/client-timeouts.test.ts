@@ -18,11 +18,11 @@ const CALLS: [
   before: number,
   within: number,
 ][] = [
-  ['the status', (c) => c.status(), 30, 30],
+  ['a status request', (c) => c.status(), 30, 30],
   ['a read', (c) => c.get(key), 40, 40],
   ['a write that peers confirm', (c) => c.put(key, key, { wait: 1, timeoutMs }), 35, 35],
   ['a write', (c) => c.put(key, key), 40, 40],
-  ['a removal', (c) => c.removeMember({ member: 'x' }), 40, 40],
+  ['the removal of a member', (c) => c.removeMember({ member: 'x' }), 40, 40],
   ['a repair', (c) => c.repair(), 600, 600],
   ['a watch', (c) => c.watch(key).then(collect), 30, FOR_EVER],
   ['an export', (c) => c.exportBytes().then(collect), 30, FOR_EVER],
@@ -35,13 +35,13 @@ const CALLS: [
   ],
 ]
 
-describe('control: the timeouts of a client', () => {
+describe('the control API client', () => {
   const daemon = new ScriptedSocket()
   let socket: Socket
   const opened = (message: unknown): void => void ({ socket } = message as { socket: Socket })
 
   for (const [name, call, before, within] of CALLS) {
-    it(`allow ${before} s of silence for ${name}${within === FOR_EVER ? ', and any pause once the response has begun' : ''}`, async () => {
+    it(`has an idle timeout of ${before} s for ${name}${within === FOR_EVER ? ', and none once the response has begun' : ''}`, async () => {
       subscribe('net.client.socket', opened)
       const broken = assert.rejects(call(daemon.client), { code: 'DAEMON_FAILED' })
       const { response } = await daemon

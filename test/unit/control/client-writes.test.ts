@@ -14,7 +14,7 @@ const line = (key: string): string => `{"op":"delete","key":"${key}"}\n`
 /** Far more than the buffers of a socket hold. */
 const MANY = 60
 
-describe('control: a client that streams writes', () => {
+describe('control API: a client that streams writes', () => {
   const daemon = new ScriptedSocket()
 
   async function accept(): Promise<Exchange> {

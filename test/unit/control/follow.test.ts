@@ -135,20 +135,20 @@ describe('a watch that has lost its daemon', () => {
 
   const cases: [title: string, patienceMs: number, answers: Answer[], seen: string[]][] = [
     [
-      'asks five times a second while it has patience',
+      'retries five times a second until its retry timeout',
       400,
       [[ended], gone, gone],
       ['waiting', ended.message],
     ],
-    ['does not announce a wait if it has no patience', 0, [[ended]], [ended.message]],
+    ['fails without a "waiting" event if its retry timeout is zero', 0, [[ended]], [ended.message]],
     [
-      'stops asking when the next daemon refuses',
+      'stops retrying when the restarted daemon rejects it',
       400,
       [[ended], broken],
       ['waiting', broken.message],
     ],
     [
-      'treats an end without a reason as a failure',
+      'fails if the stream ends without a reason',
       200,
       [[], gone],
       ['waiting', 'the daemon ended the watch without a reason'],

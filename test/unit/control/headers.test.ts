@@ -8,7 +8,7 @@ import {
 import { pathOf } from '../../../src/control/server/key-path.ts'
 import { percentDecode, queryBytes, queryOf } from '../../../src/control/format/percent.ts'
 
-describe('control: headers', () => {
+describe('control API: headers', () => {
   it('round-trip each replica state: complete, syncing and complete-as-of', () => {
     for (const [text, state] of [
       ['complete', { state: 'complete' }],
@@ -38,7 +38,7 @@ describe('control: headers', () => {
   })
 })
 
-describe('control: URLs', () => {
+describe('control API: URLs', () => {
   it('have the path / if they name only a host', () => {
     const urls = ['http://localhost', 'http://localhost?a=1', 'http://localhost/v1?a=1']
     assert.deepEqual(urls.map(pathOf), ['/', '/?a=1', '/v1?a=1'])

@@ -9,20 +9,20 @@ const [key, a, b, none] = [utf8('k'), utf8('a'), utf8('b'), new Uint8Array(0)]
 const expiresAt = Date.UTC(2100, 0)
 
 const READ: [title: string, line: JsonObject, imported: object][] = [
-  ['a pair', { value: 'a' }, { siblings: [{ value: a }] }],
+  ['a key-value pair', { value: 'a' }, { siblings: [{ value: a }] }],
   [
     'a put with its expiry',
     { op: 'put', value: 'a', expiresAt },
     { siblings: [{ value: a, expiresAt }] },
   ],
-  ['an expiry of zero as none', { value: 'a', expiresAt: 0 }, { siblings: [{ value: a }] }],
+  ['an expiry of zero as no expiry', { value: 'a', expiresAt: 0 }, { siblings: [{ value: a }] }],
   [
-    'a listed key, and counts the values that it lacks',
+    'a key from a listing, and counts the siblings that the listing omits',
     { value: 'a', siblingCount: 3 },
     { siblings: [{ value: a }], missing: 2 },
   ],
   [
-    'concurrent values, and marks those of a later version',
+    'concurrent values, and flags those of an unknown data type',
     {
       siblings: [
         { value: 'a', kind: 'register' },
@@ -61,7 +61,7 @@ const READ: [title: string, line: JsonObject, imported: object][] = [
     },
   ],
   [
-    'a set, which gets its expiry as soon as it exists',
+    'a set, and applies its expiry right after the first member',
     { siblings: [{ kind: 'set', expiresAt }], members: [{ member: 'a' }, { member: 'b' }] },
     {
       siblings: [{ value: none, expiresAt }],
@@ -74,48 +74,81 @@ const READ: [title: string, line: JsonObject, imported: object][] = [
     },
   ],
   [
-    'the rest of a set, which replaces nothing',
+    'a continuation line of a set without replacing the key',
     { siblings: [{ kind: 'set' }], members: [{ member: 'b' }], continued: true },
     { siblings: [{ value: none }], operations: [{ op: 'sadd', key, member: b }], continued: true },
   ],
   [
-    'a listed hash as nothing to write',
+    'a hash listed without its fields as a no-op',
     { kind: 'hash', size: 2 },
     { siblings: [{ value: none }], operations: [] },
   ],
   [
-    'a listed set as nothing to write',
+    'a set listed without its members as a no-op',
     { kind: 'set', size: 2 },
     { siblings: [{ value: none }], operations: [] },
   ],
 ]
 
-const REFUSED: [line: JsonObject, message: string | RegExp][] = [
-  [{ op: 'delete' }, '"op" must be "put": import deletes nothing'],
+const REFUSED: [what: string, line: JsonObject, message: string | RegExp][] = [
+  ['a delete operation', { op: 'delete' }, '"op" must be "put": import deletes nothing'],
   [
+    'the unknown field "ttl", suggesting "expiresAt"',
     { value: 'a', ttl: 5 },
     'unknown field "ttl"; did you mean "expiresAt", milliseconds since 1970?',
   ],
-  [{ valeu: 'a' }, 'unknown field "valeu"; did you mean "value"?'],
-  [{ siblings: [{ value: 'a' }], ttl: 5 }, /^unknown field "ttl"; known are key, /],
-  [{ siblings: [{ value: 'a', comment: '' }] }, /^unknown field "comment"; known are value, /],
-  [{ siblings: [] }, '"siblings" must be a list of at least one value'],
-  [{ siblings: 'a' }, '"siblings" must be a list of at least one value'],
-  [{ siblings: [{ kind: 'set' }], members: 'a' }, '"members" must be a list'],
-  [{ siblings: [{ kind: 'set' }], members: ['a'] }, 'one of "members" is not a JSON object'],
-  [{ value: 'a', expiresAt: -1 }, /^"expiresAt" must be an integer/],
-  [{ value: 'a', expiresAt: expiresAt + 0.5 }, /^"expiresAt" must be an integer/],
+  [
+    'a misspelt field, suggesting the right name',
+    { valeu: 'a' },
+    'unknown field "valeu"; did you mean "value"?',
+  ],
+  [
+    'an unknown field next to "siblings"',
+    { siblings: [{ value: 'a' }], ttl: 5 },
+    /^unknown field "ttl"; known are key, /,
+  ],
+  [
+    'an unknown field inside a sibling',
+    { siblings: [{ value: 'a', comment: '' }] },
+    /^unknown field "comment"; known are value, /,
+  ],
+  [
+    'an empty list of siblings',
+    { siblings: [] },
+    '"siblings" must be a list of at least one value',
+  ],
+  [
+    'a "siblings" field that is not a list',
+    { siblings: 'a' },
+    '"siblings" must be a list of at least one value',
+  ],
+  [
+    'a "members" field that is not a list',
+    { siblings: [{ kind: 'set' }], members: 'a' },
+    '"members" must be a list',
+  ],
+  [
+    'a set member that is not an object',
+    { siblings: [{ kind: 'set' }], members: ['a'] },
+    'one of "members" is not a JSON object',
+  ],
+  ['a negative expiry', { value: 'a', expiresAt: -1 }, /^"expiresAt" must be an integer/],
+  [
+    'a fractional expiry',
+    { value: 'a', expiresAt: expiresAt + 0.5 },
+    /^"expiresAt" must be an integer/,
+  ],
 ]
 
-describe('control: an import', () => {
+describe('the JSON import', () => {
   for (const [title, line, imported] of READ) {
     it(`reads ${title}`, () => {
       assert.deepEqual(parseImportedKey({ key: 'k', ...line }), { key, missing: 0, ...imported })
     })
   }
 
-  for (const [line, message] of REFUSED) {
-    it(`rejects ${JSON.stringify(line)}`, () => {
+  for (const [what, line, message] of REFUSED) {
+    it(`rejects ${what}`, () => {
       assert.throws(() => parseImportedKey({ key: 'k', ...line }), { code: 'BAD_REQUEST', message })
     })
   }

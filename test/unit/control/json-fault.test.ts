@@ -36,9 +36,9 @@ const REASONS: [text: string, reason: string][] = [
 
 const refusal = (reason: string) => ({ code: 'BAD_REQUEST', message: `not JSON: ${reason}` })
 
-describe('control: locating a JSON syntax error', () => {
+describe('control API: the JSON syntax error locator', () => {
   for (const [text, reason] of REASONS) {
-    it(`${JSON.stringify(text)}: ${reason}`, () => {
+    it(`reports "${reason}" for the input ${JSON.stringify(text)}`, () => {
       assert.throws(() => parseJson(text), refusal(reason))
     })
   }
@@ -49,7 +49,7 @@ describe('control: locating a JSON syntax error', () => {
     assert.throws(() => parseJson('[\n ,', start), refusal('an unexpected , at line 11, column 2'))
   })
 
-  it('searches only texts of up to one megabyte', () => {
+  it('reports no position for an input over 1 MiB', () => {
     const longest = ','.repeat(1024 * 1024)
     assert.throws(() => parseJson(longest), refusal('an unexpected , at column 1'))
     assert.throws(() => parseJson(`${longest},`), refusal('it is incomplete or damaged'))

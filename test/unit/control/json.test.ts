@@ -56,7 +56,7 @@ function refusal(text: string, read: (text: string) => unknown): HearsayError {
   throw new Error(`taken: ${text}`)
 }
 
-describe('control: JSON', () => {
+describe('control API: the JSON encoding', () => {
   it('round-trips every mutation', () => {
     const mutation: fc.Arbitrary<Mutation> = fc
       .record({
@@ -211,7 +211,7 @@ describe('control: JSON', () => {
   })
 })
 
-describe('control: percent-encoding', () => {
+describe('control API: percent-encoding', () => {
   it('round-trips any bytes, in paths and in queries', () => {
     fc.assert(
       fc.property(bytes, bytes, (a, b) => {
@@ -232,8 +232,8 @@ describe('control: percent-encoding', () => {
   })
 })
 
-describe('control: lines from the line splitter', () => {
-  it('are the same however the bytes are chunked', () => {
+describe('control API: the line splitter', () => {
+  it('yields the same lines however the bytes are chunked', () => {
     const text = fc.array(
       fc.string({ unit: 'binary', maxLength: 12 }).map((one) => one.replaceAll('\n', '')),
       { maxLength: 8 },
@@ -262,7 +262,7 @@ describe('control: lines from the line splitter', () => {
     )
   })
 
-  it('that are too long or invalid UTF-8 become errors in place, and the others stay intact', () => {
+  it('reports an overlong or non-UTF-8 line in place, and keeps the other lines intact', () => {
     for (const size of [1, 3, 1000]) {
       const splitter = new LineSplitter(10)
       const whole = Buffer.concat([
@@ -292,7 +292,7 @@ describe('control: lines from the line splitter', () => {
     }
   })
 
-  it('that are too long for a string are passed as bytes, if the reader accepts that', () => {
+  it('yields a line over the string limit as bytes, up to a second limit', () => {
     const lines = new LineSplitter(2, 4).push(Buffer.from('abc\nab\nabcd\nabcde\n'))
     assert.deepEqual(lines, [
       { number: 1, text: '', bytes: Buffer.from('abc') },
@@ -302,13 +302,13 @@ describe('control: lines from the line splitter', () => {
     ])
   })
 
-  it('keep correct line numbers after invalid UTF-8 followed by a blank line', () => {
+  it('keeps correct line numbers after invalid UTF-8 followed by a blank line', () => {
     const splitter = new LineSplitter(10)
     splitter.push(Buffer.from('a\n\xff\n\n', 'latin1'))
     assert.deepEqual(splitter.push(Buffer.from('b\n')), [{ number: 4, text: 'b' }])
   })
 
-  it('that are dropped midway free their buffer, and are reported as dropped', () => {
+  it('frees the buffer of a line that is dropped midway, and reports the drop', () => {
     const splitter = new LineSplitter(10)
     splitter.push(Buffer.from('abc'))
     splitter.drop()

@@ -8,7 +8,7 @@ import { useStoppedTime } from '../../harness/stopped-time.ts'
 
 const key = utf8('k')
 
-describe('control: the lines of a batch', () => {
+describe('control API: the lines of a batch', () => {
   it('may have blank lines between them, and no trailing newline', () => {
     const text = '\n{"op":"incr","key":"k","by":-5}\r\n \r\n{"op":"delete","key":"k"}'
     assert.deepEqual(mutationsOfLines(utf8(text)), [
@@ -22,7 +22,7 @@ describe('control: the lines of a batch', () => {
     ['\n{"op":"delete"}', 'line 2: "key" or "keyBase64" is missing'],
     ['\n\n\xff\n', 'line 3: not UTF-8; for bytes that are not text, use keyBase64'],
   ] as const) {
-    it(`are rejected with: ${message}`, () => {
+    it(`are rejected with the error "${message}" for the input ${JSON.stringify(text)}`, () => {
       assert.throws(() => mutationsOfLines(Buffer.from(text, 'latin1')), {
         code: 'BAD_REQUEST',
         message,
@@ -35,17 +35,17 @@ describe('control: the lines of a batch', () => {
     assert.throws(() => mutationsOfLines(Buffer.alloc(LINE_BYTES_MAX + 1)), { message })
   })
 
-  it('get no suggestion for an op that resembles no known one', () => {
+  it('are rejected without a spelling suggestion if the op resembles no known one', () => {
     assert.throws(() => mutationsOfLines(utf8('{"op":"constructor"}')), /must be one of [a-z, ]+$/)
   })
 
-  it('omit the beside option of an hset if it is false, the default', () => {
+  it('omit the "beside" option of an hset when it has its default, false', () => {
     const line = mutationJson({ op: 'hset', key, field: key, value: key, beside: false })
     assert.equal(line, '{"op":"hset","key":"k","field":"k","value":"k"}')
   })
 })
 
-describe('control: an expiry time', () => {
+describe('control API: an expiry time', () => {
   const time = useStoppedTime()
   const earliest = Date.UTC(2020, 0)
   const unit = 'in the year 1970: it must be in milliseconds since 1970'
@@ -55,7 +55,7 @@ describe('control: an expiry time', () => {
     assert.throws(() => checkExpiry(earliest - 1, 'end'), /in the year 2019/)
   })
 
-  it('that is too small is rejected, with a hint to use milliseconds only if it is plausible as seconds', () => {
+  it('is rejected if too small, with a corrected value only if it looks like seconds', () => {
     assert.throws(() => checkExpiry(earliest / 1000, 'end'), {
       message: `end is 1577836800, ${unit}; if it is in seconds, write 1577836800000 (2020-01-01T00:00:00.000Z)`,
     })

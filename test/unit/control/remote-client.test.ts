@@ -22,7 +22,7 @@ const remove = (key: string): Operation => ({ op: 'delete', key: utf8(key) })
 const increment = (key: string): Operation => ({ op: 'incr', key: utf8(key) })
 const change = (key: string): string => `{"key":"${key}","siblings":[],"cursor":"${key}"}\n`
 
-describe('control: a remote client', function () {
+describe('control API: a remote client', function () {
   this.timeout(60_000)
   let dir: string
   let server: Server

@@ -91,7 +91,7 @@ class Session {
 /** Its answers take more than two chunks. */
 const NONSENSE = 'nonsense\n'.repeat(2000)
 
-describe('control: a write session', () => {
+describe('control API: a write session', () => {
   const time = useStoppedTime()
 
   it('responds in request order, and ends after the last commit', async () => {
@@ -188,7 +188,7 @@ describe('control: a write session', () => {
     })
   }
 
-  it('defers the responses to a bounded request until its body has been read or has stalled', async () => {
+  it('defers the responses to a request with a Content-Length until its body has been read or has stalled', async () => {
     const sessions = [new Session({ isBounded: true }), new Session({ isBounded: true })]
     for (const session of sessions) {
       await session.send(LINE)
@@ -204,7 +204,7 @@ describe('control: a write session', () => {
     assert.deepEqual(sessions[1]!.answers, ['1'])
   })
 
-  it('rejects the remaining lines of a bounded request when unread responses cause a deadlock', async () => {
+  it('rejects the remaining lines of a request with a Content-Length when unread responses cause a deadlock', async () => {
     const session = new Session({ isBounded: true, input: new InputBudget(0) })
     session.response.cork()
     for (const text of [NONSENSE, NONSENSE, LINE]) await session.send(text)

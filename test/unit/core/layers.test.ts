@@ -16,7 +16,7 @@ function matchesIn(isChecked: (file: string) => boolean, pattern: RegExp): strin
     })
 }
 
-describe('the layers of the core', () => {
+describe('layering of the core:', () => {
   it('replication imports data types and TTLs only through data-types/hooks', () => {
     const isReplication = (file: string): boolean => REPLICATION.includes(file.split('/')[0]!)
     assert.deepEqual(matchesIn(isReplication, OF_DATA_TYPES), [])

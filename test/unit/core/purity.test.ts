@@ -19,7 +19,7 @@ const VIOLATIONS: [what: string, code: string][] = [
   ['libp2p', "import { createLibp2p } from 'libp2p'\nexport const a = createLibp2p"],
 ]
 
-describe('purity of the core', () => {
+describe('purity of the core:', () => {
   let dir: string
 
   before(() => {
@@ -39,7 +39,7 @@ describe('purity of the core', () => {
   }
 
   for (const [what, code] of VIOLATIONS) {
-    it(`the linter rejects ${what}`, () => {
+    it(`the linter rejects code that uses ${what}`, () => {
       const { status, output } = lint('src/core/planted.ts', code)
       assert.equal(status, 1, output)
       assert.match(output, /no-restricted-(globals|properties|imports)/)

@@ -48,12 +48,12 @@ function gossipTo(fleet: SimCluster, node: SimNode, deltas: Delta[]): void {
   fleet.dispatch(node, { type: 'gossip', author: 'node9', deltas, bytes: 100 })
 }
 
-describe('protocol rules', function () {
+describe('protocol rule', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 
-  describe('R7: every start writes under a new actor', () => {
-    it('even after a clean shutdown', () => {
+  describe('R7: a daemon', () => {
+    it('writes under a new actor id after every start, even after a clean shutdown', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 1 })
       const dots = dotsWritten(fleet)
       const [node] = fleet.nodes
@@ -68,7 +68,7 @@ describe('protocol rules', function () {
       assert.equal(dots.get(second)!.counter, 1)
     })
 
-    it('and a failed commit ends the current actor, so that further writes are rejected', () => {
+    it('retires its actor id after a failed commit, and rejects further writes', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 1 })
       const [node] = fleet.nodes
       fleet.startAll()
@@ -89,7 +89,7 @@ describe('protocol rules', function () {
     })
   })
 
-  describe('R14: a daemon stops using its actor id when it sees a dot with that id that it never issued', () => {
+  describe('R14: a daemon retires its actor id on seeing a dot of that id that it never issued,', () => {
     it('in a gossiped item', () => {
       const fleet = new SimCluster({ seed: 1, nodes: 1 })
       const [node] = fleet.nodes

@@ -53,7 +53,7 @@ describe('an allow list', () => {
       assert.deepEqual(allowed(one), [B, C])
   })
 
-  it('refuses to be enabled if that would disconnect a peer, unless it is forced', async () => {
+  it('cannot be enabled without force if that would disconnect a peer', async () => {
     const list = await AllowList.open(file, undefined)
     const linked = (): string[] => [A, B]
     assert.deepEqual([list.inForce, allowed(list)], [false, [A, B, C]])

@@ -20,7 +20,7 @@ import { writeTo } from '../../harness/writes.ts'
 const put = (driver: CoreDriver, key: string, expiry = 0) =>
   writeTo(driver, [{ op: 'put', key, expiry }])
 
-describe('the engine driver, with a fake clock', () => {
+describe('the engine driver (fake clock)', () => {
   const drivers = new Drivers()
   afterEach(() => {
     mock.reset()
@@ -49,7 +49,7 @@ describe('the engine driver, with a fake clock', () => {
   })
 
   for (const enabled of [true, false]) {
-    it(`${enabled ? 'publishes' : 'without gossip does not publish'} the queued changes on shutdown`, async () => {
+    it(`${enabled ? 'publishes' : 'does not publish'} the queued changes on shutdown if gossip is ${enabled ? 'on' : 'off'}`, async () => {
       const transport = liveNetwork().transport('a')
       let published = ''
       transport.publish = (bytes) => void (published += Buffer.from(bytes).toString())

@@ -20,7 +20,7 @@ function limits(flags: string[], NODE_OPTIONS = ''): [computed: number, byDefaul
 
 describe("the heap limit of V8's old generation", () => {
   for (const flags of [[], ['--max-semi-space-size=100']]) {
-    it(`is the default of Node with the options [${flags.join(' ')}]`, () => {
+    it(`equals Node's default when run with ${flags.join(' ') || 'no flags'}`, () => {
       const [computed, byDefault] = limits(flags)
       assert.ok(Math.abs(computed - byDefault) <= 1, `${computed} and ${byDefault} MiB`)
     })

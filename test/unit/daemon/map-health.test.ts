@@ -59,7 +59,7 @@ describe('the health of a map', () => {
   })
 
   for (const [kind, changes] of CASES) {
-    it(`${kind}: is reported by doctor for the map, and by the daemon's health checks`, () => {
+    it(`shows the problem "${kind}" in the doctor command and in the daemon's health checks`, () => {
       const own = diagnose({ ...well, ...changes }, { reach: [], crowded: [] }, NOW)
       assert.ok(own.some(({ level, check }) => level !== 'ok' && check !== 'version'))
       const survey = surveyOf(changes)

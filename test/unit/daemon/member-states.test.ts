@@ -139,7 +139,7 @@ describe('a member of a fleet', () => {
     assert.equal(look([x()], { failures: [failure(49)] })[0]?.reason, undefined)
   })
 
-  it('of an old release is "away" only after a failed or lost connection, if it may be behind another old member', () => {
+  it('is "away" only after a failed or lost connection if it and a possible relay run an old release', () => {
     const old = x({}, { isProxy: true })
     const both = [old, entry(Y, { name: 'y', isProxy: true }, REACHABLE)]
     assert.equal(stateOfX([old]), 'away')
@@ -192,7 +192,7 @@ describe('a member of a fleet', () => {
     assert.equal(stateOfX([x({}, { isGone: true, replacedBy: Y })]), 'replaced')
   })
 
-  it('is "replaced", if several daemons have its name, only by one that also has its address', () => {
+  it('is "replaced" only by a daemon with its address if several daemons have its name', () => {
     const entries = [x(), successor(Y), successor(Z, { firstSeen: 0 })]
     const at = (address: string) => ({ book: new Map([inBook(X), inBook(Y, address)]) })
     assert.equal(stateOfX(entries, at('/ip4/10.0.0.3/tcp/4001')), 'away')

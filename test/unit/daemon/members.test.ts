@@ -216,7 +216,7 @@ describe('the persisted member list', () => {
       ['with a roster and forgetAfter', { roster }, ['me self']],
     ]
     for (const [kind, more, shown] of kinds) {
-      it(`remembers that it is in a fleet ${kind}, but waits for the absent member only after it has reconnected`, async () => {
+      it(`remembers the fleet, but waits for the absent member only once it has reconnected (${kind})`, async () => {
         const members = await cutOff(more)
         assert.deepEqual(look(members), shown)
         assert.deepEqual([members.hasFleet(), members.isLast()], [true, false])
@@ -228,7 +228,7 @@ describe('the persisted member list', () => {
       })
 
       for (const inFleet of [false, true]) {
-        it(`stays empty ${kind} after forget${inFleet ? ' --fleet' : ''}, also across a restart`, async () => {
+        it(`stays empty after "forget${inFleet ? ' --fleet' : ''}", also across a restart (${kind})`, async () => {
           const members = await cutOff(more)
           look(members)
           members.forget('b', inFleet)

@@ -79,7 +79,7 @@ describe('the memory monitor', () => {
     { boundBy: 'limits.memory', limit: 3_500, machine: 1_000_000, fatal: 4_000 },
     { boundBy: 'machine', limit: undefined, machine: 2_800, fatal: 2_800 },
   ]) {
-    it(`rejects local writes, then replicated ones, before "${boundBy}" is exhausted, and names that limit`, () => {
+    it(`rejects local writes, then replicated ones, before memory runs out, and reports the limit as "${boundBy}"`, () => {
       memory.machine = machine
       start(limit)
       const used = (): number => memory.live + memory.external()

@@ -14,18 +14,18 @@ const SETTINGS = [
 
 const TURNED = 7
 
-describe('the transport receives the setting', () => {
+describe('the transport', () => {
   const config = defaultConfig('/tmp')
 
   for (const [section, name, tuned] of SETTINGS) {
-    it(`${section}.${name}`, () => {
+    it(`receives the setting ${section}.${name}`, () => {
       const turned = { ...config, [section]: { ...config[section], [name]: TURNED } }
       assert.notEqual(networkTuning(config)[tuned], TURNED)
       assert.equal(networkTuning(turned)[tuned], TURNED)
     })
   }
 
-  it('connections.wanted, with headroom for inbound peers, capped by connections.max', () => {
+  it('allows more links than connections.wanted, but no more than connections.max', () => {
     const limits = (wanted: number, max: number): number[] => {
       const connections = { ...config.connections, wanted, max }
       const { linksWanted, linksMax } = networkTuning({ ...config, connections })
@@ -37,7 +37,7 @@ describe('the transport receives the setting', () => {
     assert.deepEqual(limits(24, 10), [10, 10])
   })
 
-  it('connections.max, with headroom to accept a peer and send it a rejection', () => {
+  it('allows more connections than connections.max, so that excess peers can be sent a rejection', () => {
     assert.ok(networkTuning(config).connectionsMax > config.connections.max)
   })
 })

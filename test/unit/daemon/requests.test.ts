@@ -90,7 +90,7 @@ describe('requests to the core', () => {
     )
   })
 
-  it("propagate a command's Yield or RefusedWrite to the core", () => {
+  it("rethrow a command's control-flow exceptions (Yield, RefusedWrite) to the core", () => {
     for (const signal of [new Yield(), new RefusedWrite('WRONG_KIND', 'refused')]) {
       const { requests, asked } = world()
       void requests.submitCommand(() => {

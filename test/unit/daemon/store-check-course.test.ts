@@ -106,7 +106,7 @@ describe('the store checker', () => {
     [new HearsayError('STORE_FAILED', 'it is closed'), 'it is closed'],
     [new TypeError('a mistake'), 'a mistake'],
   ] as const) {
-    it(`retries for a second before it fails with "${message}"`, async () => {
+    it(`retries a failing read for a second, then fails with the message "${message}"`, async () => {
       data.store.inspect = () => assert.fail(error)
       const answer = start()
         .verify()
@@ -120,7 +120,7 @@ describe('the store checker', () => {
   }
 
   for (const step of ['inspect', 'load'] as const) {
-    it(`aborts "${step}" on shutdown, and releases the store before it stops`, async () => {
+    it(`aborts its "${step}" step on shutdown, and releases the store before it stops`, async () => {
       const checker = start()
       const events: string[] = []
       async function* read<T>(piece: T): AsyncGenerator<T> {

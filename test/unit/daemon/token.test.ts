@@ -26,7 +26,7 @@ describe('a version token', () => {
     assert(token.length < 8192)
   })
 
-  it('of a delete also encodes the dot of the delete and the removed dots, apart from the observed ones', () => {
+  it('encodes the dot of a delete, the removed dots and the observed dots separately', () => {
     const made = dot('d', 7)
     for (const gone of [[], [dot('e', 8), dot('f', 2 ** 33)]]) {
       for (const observed of [[], OBSERVED]) {

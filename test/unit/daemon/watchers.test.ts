@@ -91,7 +91,7 @@ describe('watchers', () => {
     return texts.join(', ')
   }
 
-  it('send a twice-written pointer key once, after the data that it points to, also when replaying the log', async () => {
+  it('send a twice-written key once, in the order of its last write, also when replaying the log', async () => {
     const map = new Numbered(10)
     map.logStep = 1
     const live = map.watch('')
@@ -105,11 +105,15 @@ describe('watchers', () => {
 
   for (const [what, heldBytesMax, expected] of [
     [
-      'send the values as of the start of a round, then a checkpoint',
+      'send a consistent snapshot of the changed values, then a checkpoint',
       Infinity,
       'b, kept, no a, no b, kept',
     ],
-    ['send no checkpoint after a value that is newer than its round', 0, 'no b, no a, no b, kept'],
+    [
+      'omit the checkpoint after a value that is newer than the snapshot being sent',
+      0,
+      'no b, no a, no b, kept',
+    ],
   ] as const) {
     it(what, async () => {
       const map = Object.assign(new Numbered(10), { heldBytesMax })

@@ -74,10 +74,10 @@ describe('client writes', () => {
   }
 
   for (const [where, beside] of [
-    ['alone', []],
-    ['beside a counter', [COUNT]],
+    ['on its own', []],
+    ['batched with an increment', [COUNT]],
   ] as const) {
-    it(`return a version token for a put ${where}, with which a later put overwrites the value`, async () => {
+    it(`return a version token with which a later put overwrites the value (put ${where})`, async () => {
       const written = await write(PUT, ...beside)
       const dot = entry()?.siblings[0]?.dot
       const token = readToken('k', written.token).observed.map(dotView)
@@ -86,13 +86,13 @@ describe('client writes', () => {
       assert.equal(entry()?.siblings.length, 1, 'the old value is still there')
     })
 
-    it(`return a version token that lists the removed members when a put ${where} overwrites a set`, async () => {
+    it(`return a version token that lists the removed members when a put overwrites a set (put ${where})`, async () => {
       const added = await write(add('m'))
       const { token } = await write(PUT, ...beside)
       assert.deepEqual(readToken('k', token).gone.map(dotView), [added.dot])
     })
 
-    it(`return a version token for a delete ${where} that lists the delete, removed values and remaining values`, async () => {
+    it(`return a version token that lists a delete with the removed and remaining values (delete ${where})`, async () => {
       const { token } = await write(DELETE)
       const first = await write(PUT)
       const second = await write({ ...PUT, token })
@@ -105,7 +105,7 @@ describe('client writes', () => {
     })
   }
 
-  it('return the same token as a read for a lone put, and list the replaced value if batched with an increment', async () => {
+  it('return a version token that lists the replaced value only if the put is batched with an increment', async () => {
     await write(PUT)
     const second = await write(PUT)
     assert.equal(second.token, entry()?.token)
@@ -211,7 +211,7 @@ describe('client writes', () => {
     assert.deepEqual(await awaited(last!), { dots: [2, 3], gone: [1] })
   })
 
-  it('to a set in one batch each get their own dot, and waiting for one waits for all', async () => {
+  it('get one dot per set addition in a batch, and waiting for one waits for all', async () => {
     const answers = await batch(add('a'), add('b'))
     assert.deepEqual(
       answers.map(({ dot }) => dot?.counter),

@@ -35,7 +35,7 @@ describe('documentation pages', () => {
     packed.some((entry) => file === entry || file.startsWith(`${entry}/`))
 
   for (const page of pages) {
-    it(`${page}: every link resolves, also in the installed package`, () => {
+    it(`have no broken link in ${page}, in the repository or the installed package`, () => {
       // Not what only looks like a link, in code.
       const prose = read(page).replaceAll(/^```.*?^```$/gms, '')
       for (const [, target = ''] of prose.matchAll(/(?:\]\(|\bsrc(?:set)?=")([^)"\s]+)/g)) {
@@ -100,7 +100,7 @@ describe('documentation pages', () => {
     )
   })
 
-  it('that define the rules are referenced by every source file that cites a rule', () => {
+  it('are referenced by every source file that cites one of their protocol rules', () => {
     const isCiting = /\b(?:R(?:1[0-7]|[1-9])|O(?:1[01]|[1-9])|K(?:10|[1-9])|E(?:1[0-5]|[1-9]))\b/
     const isNaming = /docs\/internals\/(?:protocol|data-types|expiry|order|maps)\.md/
     assert.deepEqual(

@@ -11,20 +11,20 @@ const pairs = (text: string) =>
     [key.key, key.siblings[0]!.value].map((bytes) => Buffer.from(bytes).toString()),
   )
 
-describe('import: CSV', () => {
+describe('import: the CSV reader', () => {
   const expected = [
     ['color', 'blue'],
     ['a, b', ' say "hi"'],
   ]
   const same = {
-    plain: 'key,value\ncolor,blue\n"a, b"," say ""hi"""\n',
-    'a space behind each separator': 'key, value\ncolor, blue\n"a, b", " say ""hi"""\n',
+    'a plain key,value header': 'key,value\ncolor,blue\n"a, b"," say ""hi"""\n',
+    'a space after each separator': 'key, value\ncolor, blue\n"a, b", " say ""hi"""\n',
     'spaces in the header': 'key ,value \ncolor,blue\n"a, b"," say ""hi"""\n',
     'an empty third column': 'key,value,\ncolor,blue,\n"a, b"," say ""hi""",\n',
     'blank lines': 'key,value\n\ncolor,blue\n   \n,\n"a, b"," say ""hi"""\n',
-    'the value first': '\nvalue;key\nblue;color\n" say ""hi""";"a, b"',
-    'names in the place of keys': 'Name,Value\ncolor,blue\n"a, b"," say ""hi"""\n',
-    "Excel's own line": 'sep=;\r\nKey;Value\r\ncolor;blue\r\n"a, b";" say ""hi"""\r\n',
+    'the value column first': '\nvalue;key\nblue;color\n" say ""hi""";"a, b"',
+    'a Name column instead of a key column': 'Name,Value\ncolor,blue\n"a, b"," say ""hi"""\n',
+    "Excel's sep= line": 'sep=;\r\nKey;Value\r\ncolor;blue\r\n"a, b";" say ""hi"""\r\n',
   }
   for (const [name, text] of Object.entries(same)) {
     it(`reads a file with ${name}`, () => assert.deepEqual(pairs(text), expected))
@@ -60,19 +60,35 @@ describe('import: CSV', () => {
     assert.deepEqual(pairs('key,value'), [])
   })
 
-  for (const [text, refusal] of [
-    ['key,color\n', { message: /does not name the columns/ }],
-    ['color,value\n', { message: /does not name the columns/ }],
-    ['sep=,\n\nkey,value\nalone\n', { line: 4, message: /^1 columns?, but there must be two/ }],
-    ['key,value\na,"b,"c\n', { line: 2, message: /only a part of a cell/ }],
-    ['"key","value"\na,"b', { line: 2, message: /is not closed/ }],
-    ['\nkey,value\na,"b', { line: 3, message: /is not closed/ }],
+  for (const [name, text, refusal] of [
+    ['a header without a value column', 'key,color\n', { message: /does not name the columns/ }],
+    ['a header without a key column', 'color,value\n', { message: /does not name the columns/ }],
+    [
+      'a row with only one cell',
+      'sep=,\n\nkey,value\nalone\n',
+      { line: 4, message: /^1 columns?, but there must be two/ },
+    ],
+    [
+      'text after the closing quote of a cell',
+      'key,value\na,"b,"c\n',
+      { line: 2, message: /only a part of a cell/ },
+    ],
+    [
+      'an unclosed quote in a file with a quoted header',
+      '"key","value"\na,"b',
+      { line: 2, message: /is not closed/ },
+    ],
+    [
+      'an unclosed quote in a file that starts with a blank line',
+      '\nkey,value\na,"b',
+      { line: 3, message: /is not closed/ },
+    ],
   ] as const) {
-    it(`rejects ${JSON.stringify(text)}`, () => assert.throws(() => pairs(text), refusal))
+    it(`rejects ${name}`, () => assert.throws(() => pairs(text), refusal))
   }
 })
 
-describe('import: a catalogue in CSV', () => {
+describe('import: reading records by a key column (--key)', () => {
   const CLEAN = 'sku,title,price\nt-1,"Tea, green",3.50\nt-2,Tee €,\n'
   const HASHES = {
     't-1': ['price=3.50', 'sku=t-1', 'title=Tea, green'],
@@ -88,19 +104,19 @@ describe('import: a catalogue in CSV', () => {
   }
 
   const same = {
-    'as it is': CLEAN,
-    'from Excel':
+    'a plain CSV file': CLEAN,
+    'an Excel CSV file':
       '\ufeffsep=;\r\nsku;title;price;\r\nt-1;Tea, green;3.50;\r\n;;;\r\nt-2;Tee €;;\r\n',
-    'as Unicode text': Buffer.from(
+    'a UTF-16 TSV file': Buffer.from(
       '\ufeffsku\ttitle\tprice\r\nt-1\tTea, green\t3.50\r\nt-2\tTee €\t',
       'utf16le',
     ),
-    'with a title': `Products, 2024\n,,\n${CLEAN}`,
-    'with a title that begins in the second column': `,Products,2024\n${CLEAN}`,
-    'with old line ends': CLEAN.replaceAll('\n', '\r'),
+    'a CSV file with a title row': `Products, 2024\n,,\n${CLEAN}`,
+    'a CSV file whose title begins in the second column': `,Products,2024\n${CLEAN}`,
+    'a CSV file with CR line endings': CLEAN.replaceAll('\n', '\r'),
   }
   for (const [name, content] of Object.entries(same)) {
-    it(`makes a hash of each row: ${name}`, async () => {
+    it(`makes a hash of each row of ${name}`, async () => {
       assert.deepEqual((await hashes(content)).found, HASHES)
     })
   }
@@ -129,37 +145,158 @@ describe('import: a catalogue in CSV', () => {
     assert.deepEqual((await hashes(`Sorted by,sku\n${CLEAN}`)).found, HASHES)
   })
 
-  const refused: [text: string, key: string | undefined, line: number | undefined, RegExp][] = [
-    [CLEAN, undefined, undefined, /columns "sku", "title", "price": .*--key COLUMN/],
-    [CLEAN, 'id', undefined, /no column "id"; its columns are "sku", "title", "price"$/],
+  const refused: [
+    name: string,
+    text: string,
+    key: string | undefined,
+    line: number | undefined,
+    RegExp,
+  ][] = [
     [
+      'a multi-column CSV without --key, and lists its columns',
+      CLEAN,
+      undefined,
+      undefined,
+      /columns "sku", "title", "price": .*--key COLUMN/,
+    ],
+    [
+      'an unknown key column, and lists the columns',
+      CLEAN,
+      'id',
+      undefined,
+      /no column "id"; its columns are "sku", "title", "price"$/,
+    ],
+    [
+      'duplicate and empty keys, and lists their lines',
       'a,b\n1,"x\r\ny"\n1,x\n ,x\n1,x\n',
       'a',
       4,
       /"1" is already on line 2.*line 5 is empty, line 6 repeats line 2$/,
     ],
-    ['a,b\n1,id\n2,x\n', 'id', undefined, /no column "id"; its columns are "a", "b"$/],
-    [',a,b\n0,x,y\n', undefined, undefined, /columns "column1", "a", "b": .*--key COLUMN/],
-    [',a,b\n0,id,y\n1,z,y\n', 'id', undefined, /its columns are "column1", "a", "b"$/],
-    [`Products, 2024\n${CLEAN}`, undefined, undefined, /with the columns "sku", "title", "price"/],
-    [`Products, 2024\n${CLEAN}`, 'nr', undefined, /its columns are "sku", "title", "price"$/],
-    ['a\tb\n1\t"open\n2\t27" monitor\n', 'a', 2, /^a quotation mark is not closed/],
-    ['a,b\n1, "x"\n', 'a', 2, /encloses only a part of a cell/],
-    ['a,b\n1,"x""y" z\n', 'a', 2, /encloses only a part of a cell/],
-    ['a,b\n1,x\n1,y\n', 'a', 3, /several columns: --key A,B$/],
-    ['a,b\n1,x\n', 'a,c', undefined, /no column "a,c"/],
-    ['[{"id":1},\n{"n":"a"}]', 'id', 2, /^this object has no field "id"; its fields are "n"$/],
-    ['[{"id":1},\n7]', 'id', 2, /^--key needs JSON objects/],
-    ['{"products":[{"id":1}]}', 'id', 1, /take that out first: jq/],
-    ['[{"id":1,"a/b":1,"a":{"b":2}}]', 'id', 1, /^two fields are called "a\/b"$/],
-    ['- id: 1\n  n: a\n', 'id', undefined, /looks like YAML: convert it to JSON$/],
-    ['// shop\n[{"id":1}]', 'id', undefined, /this file is neither$/],
-    ['a,b,c\n1,2\n', 'a', 2, /^2 columns, but the header has 3$/],
-    ['a,b\n1,2,3\n', 'a', 2, /^3 columns, but the header has 2$/],
-    ['a,b,b\n1,2,3\n', 'a', 1, /^two columns are called "b"$/],
+    [
+      'a key column whose name occurs only in a data row',
+      'a,b\n1,id\n2,x\n',
+      'id',
+      undefined,
+      /no column "id"; its columns are "a", "b"$/,
+    ],
+    [
+      'a CSV with an unnamed column without --key, and lists that column as "column1"',
+      ',a,b\n0,x,y\n',
+      undefined,
+      undefined,
+      /columns "column1", "a", "b": .*--key COLUMN/,
+    ],
+    [
+      'an unknown key column, and lists an unnamed column as "column1"',
+      ',a,b\n0,id,y\n1,z,y\n',
+      'id',
+      undefined,
+      /its columns are "column1", "a", "b"$/,
+    ],
+    [
+      'a CSV with a title row without --key, and lists the columns of the header',
+      `Products, 2024\n${CLEAN}`,
+      undefined,
+      undefined,
+      /with the columns "sku", "title", "price"/,
+    ],
+    [
+      'an unknown key column, and lists the columns of the header below a title row',
+      `Products, 2024\n${CLEAN}`,
+      'nr',
+      undefined,
+      /its columns are "sku", "title", "price"$/,
+    ],
+    [
+      'an unclosed quote in a TSV file',
+      'a\tb\n1\t"open\n2\t27" monitor\n',
+      'a',
+      2,
+      /^a quotation mark is not closed/,
+    ],
+    [
+      'a space before the opening quote of a cell',
+      'a,b\n1, "x"\n',
+      'a',
+      2,
+      /encloses only a part of a cell/,
+    ],
+    [
+      'text after the closing quote of a cell',
+      'a,b\n1,"x""y" z\n',
+      'a',
+      2,
+      /encloses only a part of a cell/,
+    ],
+    [
+      'a duplicate key, and suggests a composite key',
+      'a,b\n1,x\n1,y\n',
+      'a',
+      3,
+      /several columns: --key A,B$/,
+    ],
+    ['a composite key with an unknown column', 'a,b\n1,x\n', 'a,c', undefined, /no column "a,c"/],
+    [
+      'a JSON object without the key field',
+      '[{"id":1},\n{"n":"a"}]',
+      'id',
+      2,
+      /^this object has no field "id"; its fields are "n"$/,
+    ],
+    [
+      'a JSON array element that is not an object',
+      '[{"id":1},\n7]',
+      'id',
+      2,
+      /^--key needs JSON objects/,
+    ],
+    [
+      'a JSON array wrapped in an object, and suggests jq',
+      '{"products":[{"id":1}]}',
+      'id',
+      1,
+      /take that out first: jq/,
+    ],
+    [
+      'JSON fields whose names collide when flattened',
+      '[{"id":1,"a/b":1,"a":{"b":2}}]',
+      'id',
+      1,
+      /^two fields are called "a\/b"$/,
+    ],
+    [
+      'YAML, and suggests converting it to JSON',
+      '- id: 1\n  n: a\n',
+      'id',
+      undefined,
+      /looks like YAML: convert it to JSON$/,
+    ],
+    [
+      'JSON that starts with a comment',
+      '// shop\n[{"id":1}]',
+      'id',
+      undefined,
+      /this file is neither$/,
+    ],
+    [
+      'a row with fewer cells than the header',
+      'a,b,c\n1,2\n',
+      'a',
+      2,
+      /^2 columns, but the header has 3$/,
+    ],
+    [
+      'a row with more cells than the header',
+      'a,b\n1,2,3\n',
+      'a',
+      2,
+      /^3 columns, but the header has 2$/,
+    ],
+    ['duplicate column names', 'a,b,b\n1,2,3\n', 'a', 1, /^two columns are called "b"$/],
   ]
-  for (const [text, key, line, message] of refused) {
-    it(`fails with the message ${message.source}`, async () => {
+  for (const [name, text, key, line, message] of refused) {
+    it(`rejects ${name}`, async () => {
       const found = await refusalOf(text, key === undefined ? {} : { key })
       assert.match(found.message, message)
       assert.equal(found.line, line)

@@ -87,7 +87,7 @@ describe('import: a long line', () => {
     assert.throws(() => read('{"key":"a","value":"b"}'), /no value can be that long/)
   })
 
-  it('is passed as bytes by a reader that accepts long lines, while others are text', () => {
+  it('is yielded as bytes by the line splitter, while short lines are yielded as text', () => {
     for (const size of [1, 7, 100]) {
       const splitter = new LineSplitter(4, 10)
       const whole = Buffer.from('abcd\nabcde\néé\nééé\n01234567890\nab')
@@ -107,14 +107,14 @@ describe('import: a long line', () => {
     }
   })
 
-  for (const [values, message] of [
-    ['{"value":"a"} {"value":"b"}]}', /need one comma/],
-    ['{"value":"a"},]}', /need one comma/],
-    ['{"value":"a', /truncated/],
-    ['{"value":"a"}]', /not JSON/],
-    ['{"value":"\xff"}]}', /not UTF-8/],
+  for (const [name, values, message] of [
+    ['no comma between two values', '{"value":"a"} {"value":"b"}]}', /need one comma/],
+    ['a trailing comma', '{"value":"a"},]}', /need one comma/],
+    ['a truncated value', '{"value":"a', /truncated/],
+    ['no closing brace', '{"value":"a"}]', /not JSON/],
+    ['invalid UTF-8', '{"value":"\xff"}]}', /not UTF-8/],
   ] as const) {
-    it(`is rejected if it ends with ${values}`, () => {
+    it(`is rejected if it has ${name}`, () => {
       const line = Buffer.from(`{"key":"k","siblings":[${values}`, 'latin1')
       assert.throws(() => readLongLine(line, hearsay, new LeftOut()), message)
     })

@@ -25,26 +25,66 @@ async function refusal(content: string | Uint8Array): Promise<string> {
 const inProtocol = (lines: readonly string[]): Buffer =>
   Buffer.concat(lines.map((line) => encodeCommand(line.split(' '))))
 
-describe('import: Redis commands', () => {
+describe('import of Redis commands', () => {
   const far = 99_999_999_999_000
-  const cases: [commands: string[], found: Record<string, unknown>, leftOut?: string[]][] = [
-    [['SET a 1', 'INCR a', 'INCRBY a 5', 'DECR a', 'APPEND a x'], { a: '6x' }],
-    [['set a 1', 'SET b 2 NX', 'SET b 3 NX', 'SET c 1 XX', 'DEL a'], { b: '2' }],
+  const cases: [
+    title: string,
+    commands: string[],
+    found: Record<string, unknown>,
+    leftOut?: string[],
+  ][] = [
     [
+      'applies INCR, INCRBY, DECR and APPEND to a string',
+      ['SET a 1', 'INCR a', 'INCRBY a 5', 'DECR a', 'APPEND a x'],
+      { a: '6x' },
+    ],
+    [
+      'honours NX and XX of SET, and DEL',
+      ['set a 1', 'SET b 2 NX', 'SET b 3 NX', 'SET c 1 XX', 'DEL a'],
+      { b: '2' },
+    ],
+    [
+      'keeps the expiry times of PXAT and EXPIREAT',
       [`SET a 1 PXAT ${far}`, 'SET b 1', `EXPIREAT b ${far / 1000}`],
       { a: ['1', far], b: ['1', far] },
     ],
-    [[`SET a 1 PXAT ${far}`, 'SET a 2 KEEPTTL', 'INCR a'], { a: ['3', far] }],
-    [[`SET a 1 PXAT ${far}`, 'PERSIST a', `SET b 1 PXAT ${far}`, 'SET b 2'], { a: '1', b: '2' }],
-    [['HMSET h f 1 g 2', 'HDEL h f', 'HSETNX h g 3', 'HINCRBY h n 4'], { h: ['g=2', 'n=4'] }],
-    [['SADD s a b', 'SREM s a', `PEXPIREAT s ${far}`], { s: [['b'], far] }],
-    [['SADD s a', 'SREM s a', 'HSET h f 1', 'RENAME h s'], { s: ['f=1'] }],
     [
+      'keeps a TTL through SET KEEPTTL and INCR',
+      [`SET a 1 PXAT ${far}`, 'SET a 2 KEEPTTL', 'INCR a'],
+      { a: ['3', far] },
+    ],
+    [
+      'clears a TTL on PERSIST or a plain SET',
+      [`SET a 1 PXAT ${far}`, 'PERSIST a', `SET b 1 PXAT ${far}`, 'SET b 2'],
+      { a: '1', b: '2' },
+    ],
+    [
+      'applies HMSET, HDEL, HSETNX and HINCRBY to a hash',
+      ['HMSET h f 1 g 2', 'HDEL h f', 'HSETNX h g 3', 'HINCRBY h n 4'],
+      { h: ['g=2', 'n=4'] },
+    ],
+    [
+      'applies SADD, SREM and PEXPIREAT to a set',
+      ['SADD s a b', 'SREM s a', `PEXPIREAT s ${far}`],
+      { s: [['b'], far] },
+    ],
+    [
+      'renames a hash to the name of an emptied set',
+      ['SADD s a', 'SREM s a', 'HSET h f 1', 'RENAME h s'],
+      { s: ['f=1'] },
+    ],
+    [
+      'applies MSET and a transaction, but no MSETNX with an existing key',
       ['MSET a 1 b 2', 'MSETNX b 3 c 4', 'MULTI', 'SET d 1', 'EXEC', 'PING'],
       { a: '1', b: '2', d: '1' },
     ],
-    [['SET a 1', 'SELECT 3', 'SET a 3', 'FLUSHDB', 'SET b 3'], { a: '1', '\0\xff\0d\x03b': '3' }],
     [
+      'applies FLUSHDB only to the selected database',
+      ['SET a 1', 'SELECT 3', 'SET a 3', 'FLUSHDB', 'SET b 3'],
+      { a: '1', '\0\xff\0d\x03b': '3' },
+    ],
+    [
+      'keeps lists and sorted sets, but skips streams and bitmaps',
       [
         'RPUSH l 1',
         'RPUSH l 2',
@@ -58,32 +98,51 @@ describe('import: Redis commands', () => {
       ['1 stream', '1 key written by SETBIT'],
     ],
     [
+      'ignores commands that write no key',
       ['SET a 1', 'GET a', 'PUBLISH a b', 'CLUSTER INFO', 'FT.CREATE i', 'FT.DROPINDEX i'],
       { a: '1' },
     ],
-    [['SELECT 1', 'RESET', 'SET a 1'], { a: '1' }],
-    [['SET a abc', 'SETRANGE a 1 x', 'SETRANGE b 2 x'], { a: 'axc', b: '\0\0x' }],
+    ['returns to database 0 on RESET', ['SELECT 1', 'RESET', 'SET a 1'], { a: '1' }],
     [
+      'applies SETRANGE, with zero padding',
+      ['SET a abc', 'SETRANGE a 1 x', 'SETRANGE b 2 x'],
+      { a: 'axc', b: '\0\0x' },
+    ],
+    [
+      'applies SUNIONSTORE, SINTERSTORE and SDIFFSTORE',
       ['SADD a 1 2', 'SADD b 2 3', 'SUNIONSTORE u a b', 'SINTERSTORE i a b', 'SDIFFSTORE i b b'],
       { a: ['1', '2'], b: ['2', '3'], u: ['1', '2', '3'] },
     ],
-    [['SADD a 1', 'SMOVE a b 1', 'SMOVE a b 2', 'COPY b c', 'SREM b 1'], { c: ['1'] }],
     [
+      'applies SMOVE, and copies a set independently of its source',
+      ['SADD a 1', 'SMOVE a b 1', 'SMOVE a b 2', 'COPY b c', 'SREM b 1'],
+      { c: ['1'] },
+    ],
+    [
+      'honours the DB and REPLACE options of COPY',
       ['SET a 1', 'SET b 2', 'COPY a b', 'COPY a c DB 1', 'COPY b a REPLACE'],
       { a: '2', b: '2', '\0\xff\0d\x01c': '1' },
     ],
-    [['XADD l * f 1', 'RENAME l m', 'COPY m n'], {}, ['2 stream']],
     [
+      'skips a stream that was renamed and copied',
+      ['XADD l * f 1', 'RENAME l m', 'COPY m n'],
+      {},
+      ['2 stream'],
+    ],
+    [
+      'applies pushes, RPOP, LTRIM and COPY to a list',
       ['RPUSH l a b c', 'LPUSH l z', 'RPOP l', 'LTRIM l 0 1', 'COPY l m', `PEXPIREAT m ${far}`],
       { l: ['0:z', '1:a'], m: [['0:z', '1:a'], far] },
     ],
     [
+      'skips lists written by RPOPLPUSH or LSET',
       ['RPUSH l a', 'RPOPLPUSH l m', 'RPUSH n a', 'LSET n 0 b'],
       {},
       ['2 key written by RPOPLPUSH', '1 key written by LSET'],
     ],
     // The sums of doubles, as Redis has them.
     [
+      'adds sorted-set scores as doubles, as Redis does',
       [
         'ZINCRBY z 0.1 a',
         'ZINCRBY z 0.2 a',
@@ -93,58 +152,158 @@ describe('import: Redis commands', () => {
       ],
       { z: ['a:0.30000000000000004', 'b:0.30000000000000004'] },
     ],
-    [['SET a 1', 'COPY a b DB 20'], { a: '1' }, ['1 key in a database above 15']],
-    [['XADD s * f 1', 'SADD t a', 'SMOVE s t x'], {}, ['2 stream']],
-    [['SADD s a', `EXPIREAT s ${far / 1000}`, 'SMOVE s s a'], { s: [['a'], far] }],
-    [['RPUSH l 1', 'DEL l', 'ZADD z 1 a', 'SET z 1', 'FUNCTION LOAD x'], { z: '1' }, ['1 script']],
-    [['SETBIT s 1 1', 'APPEND s x', 'INCRBYFLOAT s 1'], {}, ['1 key written by SETBIT']],
-    [['SET a 1', 'SET b 2', 'BITOP NOT b a'], { a: '1' }, ['1 key written by BITOP']],
-    [['XGROUP CREATE x g $ MKSTREAM', 'XADD x * f 1'], {}, ['1 stream']],
-    [['SADD a 1', 'SPOP a', 'SUNIONSTORE b a'], {}, ['2 key written by SPOP']],
-    [['SET a 1', 'SELECT 1', 'SET b 1', 'FLUSHALL'], {}],
-    [['SET a 1', 'MSETNX b a c a'], { a: '1', b: 'a', c: 'a' }],
     [
+      'skips a key copied to a database above 15',
+      ['SET a 1', 'COPY a b DB 20'],
+      { a: '1' },
+      ['1 key in a database above 15'],
+    ],
+    [
+      'skips both keys of an SMOVE from a stream',
+      ['XADD s * f 1', 'SADD t a', 'SMOVE s t x'],
+      {},
+      ['2 stream'],
+    ],
+    [
+      'keeps the TTL of a set on SMOVE to itself',
+      ['SADD s a', `EXPIREAT s ${far / 1000}`, 'SMOVE s s a'],
+      { s: [['a'], far] },
+    ],
+    [
+      'lets SET overwrite a sorted set, and skips FUNCTION LOAD',
+      ['RPUSH l 1', 'DEL l', 'ZADD z 1 a', 'SET z 1', 'FUNCTION LOAD x'],
+      { z: '1' },
+      ['1 script'],
+    ],
+    [
+      'skips a key written by SETBIT, even after later string commands',
+      ['SETBIT s 1 1', 'APPEND s x', 'INCRBYFLOAT s 1'],
+      {},
+      ['1 key written by SETBIT'],
+    ],
+    [
+      'skips the destination of BITOP',
+      ['SET a 1', 'SET b 2', 'BITOP NOT b a'],
+      { a: '1' },
+      ['1 key written by BITOP'],
+    ],
+    [
+      'skips a stream created by XGROUP CREATE',
+      ['XGROUP CREATE x g $ MKSTREAM', 'XADD x * f 1'],
+      {},
+      ['1 stream'],
+    ],
+    [
+      'skips a set after SPOP, and a union computed from it',
+      ['SADD a 1', 'SPOP a', 'SUNIONSTORE b a'],
+      {},
+      ['2 key written by SPOP'],
+    ],
+    ['empties every database on FLUSHALL', ['SET a 1', 'SELECT 1', 'SET b 1', 'FLUSHALL'], {}],
+    [
+      'does not mistake the values of MSETNX for keys',
+      ['SET a 1', 'MSETNX b a c a'],
+      { a: '1', b: 'a', c: 'a' },
+    ],
+    [
+      'applies SET XX, SETNX, GETSET and DECRBY',
       ['SET a 1', 'SET a 2 XX', 'SETNX a 3', 'GETSET b 4', 'DECRBY c 5'],
       { a: '2', b: '4', c: '-5' },
     ],
-    [['MSET a 1 b 2 c 3', 'RENAMENX a b', 'RENAMENX c d'], { a: '1', b: '2', d: '3' }],
-    [['MSET a 1 b 2', 'RENAME a b', 'RENAME x b', 'COPY x b REPLACE', 'EXPIRE x 9'], { b: '1' }],
-    [['HSETNX h n 1', 'COPY h i', 'HINCRBY h n 2'], { h: ['n=3'], i: ['n=1'] }],
-    [['SADD a 1', 'SMOVE a b 2', 'SUNIONSTORE c a none'], { a: ['1'], c: ['1'] }],
-    [['SADD a 1', 'SREM a 1', 'SINTERSTORE b a', 'MSETNX a 2 b 3'], { a: '2', b: '3' }],
     [
+      'applies RENAMENX only if the destination is missing',
+      ['MSET a 1 b 2 c 3', 'RENAMENX a b', 'RENAMENX c d'],
+      { a: '1', b: '2', d: '3' },
+    ],
+    [
+      'ignores RENAME, COPY and EXPIRE of a missing key',
+      ['MSET a 1 b 2', 'RENAME a b', 'RENAME x b', 'COPY x b REPLACE', 'EXPIRE x 9'],
+      { b: '1' },
+    ],
+    [
+      'copies a hash independently of its source',
+      ['HSETNX h n 1', 'COPY h i', 'HINCRBY h n 2'],
+      { h: ['n=3'], i: ['n=1'] },
+    ],
+    [
+      'ignores a missing member in SMOVE and a missing key in SUNIONSTORE',
+      ['SADD a 1', 'SMOVE a b 2', 'SUNIONSTORE c a none'],
+      { a: ['1'], c: ['1'] },
+    ],
+    [
+      'treats an empty set as a missing key',
+      ['SADD a 1', 'SREM a 1', 'SINTERSTORE b a', 'MSETNX a 2 b 3'],
+      { a: '2', b: '3' },
+    ],
+    [
+      'deletes a key whose TTL is set to zero or less',
       ['SET a 1', 'EXPIRE a 0', 'INCR a', 'SET b 1', 'PEXPIRE b -1', 'SETNX b 2'],
       { a: '1', b: '2' },
     ],
-    [['SELECT 16', 'SET a 1', 'SELECT 0', 'SET b 2', 'SELECT 16', 'MOVE a 0'], { a: '1', b: '2' }],
-    [[`SETNX ${'k'.repeat(1024)} 1`], { ['k'.repeat(1024)]: '1' }],
     [
+      'applies MOVE out of a database above 15',
+      ['SELECT 16', 'SET a 1', 'SELECT 0', 'SET b 2', 'SELECT 16', 'MOVE a 0'],
+      { a: '1', b: '2' },
+    ],
+    [
+      'accepts a key name of 1024 bytes',
+      [`SETNX ${'k'.repeat(1024)} 1`],
+      { ['k'.repeat(1024)]: '1' },
+    ],
+    [
+      'skips a hash field whose name and key exceed 1024 bytes',
       [`HSET h ${'f'.repeat(1022)} 1`],
       {},
       ['1 field with a name of more than 1024 bytes, counting the key'],
     ],
     // The moment 5 was still to come when Redis wrote these commands.
     [
+      'lets later commands extend or remove an expiry time that is now past',
       ['SET a 1 PXAT 5', `PEXPIREAT a ${far}`, 'SADD s m', 'PEXPIREAT s 5', 'PERSIST s'],
       { a: ['1', far], s: ['m'] },
     ],
-    [['INCR n', 'PEXPIREAT n 5', 'INCR n'], { n: ['2', 5] }],
-    [['SET a 1', 'EXPIREAT a 0', 'SET b 1', 'EXPIRE b 0 XX'], { b: '1' }],
-    [['SELECT 17', 'SET a 1'], {}, ['1 key in a database above 15']],
-    [[`SET ${'k'.repeat(1025)} 1`], {}, ['1 key with a name of more than 1024 bytes']],
     [
+      'keeps counting on a key whose expiry time is now past',
+      ['INCR n', 'PEXPIREAT n 5', 'INCR n'],
+      { n: ['2', 5] },
+    ],
+    [
+      'deletes a key on EXPIREAT 0, but not on EXPIRE 0 XX without a TTL',
+      ['SET a 1', 'EXPIREAT a 0', 'SET b 1', 'EXPIRE b 0 XX'],
+      { b: '1' },
+    ],
+    [
+      'skips a key set in a database above 15',
+      ['SELECT 17', 'SET a 1'],
+      {},
+      ['1 key in a database above 15'],
+    ],
+    [
+      'skips a key whose name exceeds 1024 bytes',
+      [`SET ${'k'.repeat(1025)} 1`],
+      {},
+      ['1 key with a name of more than 1024 bytes'],
+    ],
+    [
+      'skips a set member whose name and key exceed 1024 bytes',
       [`SADD s a ${'k'.repeat(1022)}`],
       { s: ['a'] },
       ['1 member with a name of more than 1024 bytes, counting the key'],
     ],
-    [['SET a 1', 'MULTI', 'SET a 2', 'DISCARD', 'MULTI', 'INCR a', 'EXEC'], { a: '2' }],
     [
+      'applies a transaction on EXEC, but not on DISCARD',
+      ['SET a 1', 'MULTI', 'SET a 2', 'DISCARD', 'MULTI', 'INCR a', 'EXEC'],
+      { a: '2' },
+    ],
+    [
+      'skips a transaction that has no EXEC',
       ['SET a 1', 'MULTI', 'SET a 2', 'SET b 2'],
       { a: '1' },
       ['1 transaction that is truncated at the end of the file'],
     ],
-    [[`SET a 1 PXAT ${far}`, 'GETEX a PERSIST'], { a: '1' }],
+    ['clears a TTL on GETEX PERSIST', [`SET a 1 PXAT ${far}`, 'GETEX a PERSIST'], { a: '1' }],
     [
+      'copies a TTL with COPY, and clears it when a set is emptied or overwritten',
       [
         'SADD s a',
         `PEXPIREAT s ${far}`,
@@ -156,49 +315,104 @@ describe('import: Redis commands', () => {
       ],
       { s: ['b'], t: [['a'], far], u: ['a'] },
     ],
-    [['HSET h f 1', `PEXPIREAT h ${far}`, 'SET h 2 KEEPTTL'], { h: ['2', far] }],
-    [['SET a 1', 'MOVE a 1', 'SET b 2', 'SWAPDB 0 1'], { a: '1', '\0\xff\0d\x01b': '2' }],
-    [['SET a 1', 'SET a 2 IFEQ 1', 'SET a 3 IFEQ 1', 'SET b 1 IFNE 1'], { a: '2', b: '1' }],
-    [['MSET a 1 b 1 c 1', 'DELIFEQ a 1', 'DELEX b IFNE 1', 'DELEX c'], { b: '1' }],
-    [['MSETEX 1 a 1', 'MSETEX 2 a 2 b 2 NX', `MSETEX 1 a 3 XX PXAT ${far}`], { a: ['3', far] }],
     [
+      'keeps the TTL of a hash that SET KEEPTTL overwrites',
+      ['HSET h f 1', `PEXPIREAT h ${far}`, 'SET h 2 KEEPTTL'],
+      { h: ['2', far] },
+    ],
+    [
+      'applies MOVE and SWAPDB',
+      ['SET a 1', 'MOVE a 1', 'SET b 2', 'SWAPDB 0 1'],
+      { a: '1', '\0\xff\0d\x01b': '2' },
+    ],
+    [
+      'honours IFEQ and IFNE of SET',
+      ['SET a 1', 'SET a 2 IFEQ 1', 'SET a 3 IFEQ 1', 'SET b 1 IFNE 1'],
+      { a: '2', b: '1' },
+    ],
+    [
+      'honours the conditions of DELIFEQ and DELEX',
+      ['MSET a 1 b 1 c 1', 'DELIFEQ a 1', 'DELEX b IFNE 1', 'DELEX c'],
+      { b: '1' },
+    ],
+    [
+      'honours NX, XX and PXAT of MSETEX',
+      ['MSETEX 1 a 1', 'MSETEX 2 a 2 b 2 NX', `MSETEX 1 a 3 XX PXAT ${far}`],
+      { a: ['3', far] },
+    ],
+    [
+      'applies HSETEX and HGETDEL',
       ['HSETEX h KEEPTTL FIELDS 2 f 1.5 g 1', 'HSETEX h FNX FIELDS 1 f 2', 'HGETDEL h FIELDS 1 g'],
       { h: ['f=1.5'] },
     ],
     [
+      'skips hashes that have a TTL on a field',
       ['HSET h f 1', `HPEXPIREAT h ${far} FIELDS 1 f`, 'HSET h g 1', 'HSETEX i EX 9 FIELDS 1 f 1'],
       {},
       ['2 hash key with a TTL on a field'],
     ],
-    [['SET a 1', 'SET a 2 IFDEQ 00'], {}, ['1 key written by SET']],
-    [['SADD s 1', 'SET l x', 'SORT s STORE l', 'SORT s'], { s: ['1'] }, ['1 key written by SORT']],
-    [['SET a 1', 'GEORADIUS g 0 0 1 km STORE a'], {}, ['1 key written by GEORADIUS']],
-    [['PFADD p x', 'PFCOUNT p', 'JSON.SET j $ 1'], {}, ['1 HyperLogLog', '1 module value']],
-    [['MSET a 1 b 1', 'EVAL x 1 a b'], { b: '1' }, ['1 script', '1 key written by a script']],
+    [
+      'skips a key written by SET IFDEQ',
+      ['SET a 1', 'SET a 2 IFDEQ 00'],
+      {},
+      ['1 key written by SET'],
+    ],
+    [
+      'skips the destination of SORT STORE',
+      ['SADD s 1', 'SET l x', 'SORT s STORE l', 'SORT s'],
+      { s: ['1'] },
+      ['1 key written by SORT'],
+    ],
+    [
+      'skips the destination of GEORADIUS STORE',
+      ['SET a 1', 'GEORADIUS g 0 0 1 km STORE a'],
+      {},
+      ['1 key written by GEORADIUS'],
+    ],
+    [
+      'skips HyperLogLogs and module values',
+      ['PFADD p x', 'PFCOUNT p', 'JSON.SET j $ 1'],
+      {},
+      ['1 HyperLogLog', '1 module value'],
+    ],
+    [
+      'skips a script and the keys that it declares',
+      ['MSET a 1 b 1', 'EVAL x 1 a b'],
+      { b: '1' },
+      ['1 script', '1 key written by a script'],
+    ],
     // Whether the list still exists is unknown, and so is what these commands did.
     [
+      'skips keys that depend on the unknown result of BLPOP',
       ['RPUSH l 1', 'BLPOP l 0', 'MSETNX l 1 a 1', 'SET b 1', 'RENAMENX b l'],
       {},
       ['3 key written by BLPOP'],
     ],
     [
+      'keeps a key written by SETBIT only after a plain SET overwrites it',
       ['SETBIT a 1 1', 'SET a 1 KEEPTTL', 'COPY a b', 'SET a 2'],
       { a: '2' },
       ['1 key written by SETBIT'],
     ],
-    [[`SET ${'k'.repeat(2000)} 1`, `RENAME ${'k'.repeat(2000)} a`], { a: '1' }],
     [
+      'keeps an overlong key that is renamed to a short name',
+      [`SET ${'k'.repeat(2000)} 1`, `RENAME ${'k'.repeat(2000)} a`],
+      { a: '1' },
+    ],
+    [
+      'reports no overlong set member that was removed again',
       [`SADD s ${'m'.repeat(1000)} ${'k'.repeat(2000)}`, `SREM s ${'k'.repeat(2000)}`],
       { s: ['m'.repeat(1000)] },
     ],
     [
+      'skips a value that exceeds 16 MiB',
       ['SETRANGE a 16777216 x', 'APPEND a y'],
       {},
       ['1 key with a value of more than 16777216 bytes'],
     ],
   ]
-  for (const [commands, found, leftOut = []] of cases) {
-    it(commands.join('; ').slice(0, 90), async () => {
+  for (const [title, commands, found, leftOut = []] of cases) {
+    it(title, async () => {
       const typed = await read(commands.join('\n'))
       assert.deepEqual(
         [typed.form, typed.found, typed.leftOut],
@@ -244,7 +458,7 @@ describe('import: Redis commands', () => {
     assert.deepEqual([found, leftOut], [{}, ['1 key without a name']])
   })
 
-  it('makes a TTL relative to now', async () => {
+  it('counts a relative TTL from the time of the import', async () => {
     const commands = [
       'SET a 1 EX 60',
       'PSETEX b 60000 1',
@@ -269,7 +483,7 @@ describe('import: Redis commands', () => {
     assert.deepEqual(ends, [far])
   })
 
-  it('says that the last command is truncated', async () => {
+  it('skips and reports a truncated last command', async () => {
     const bytes = inProtocol(['SET a 1', 'SET b 2'])
     for (const cut of [1, 5, 20, 26]) {
       const { found, leftOut } = await read(bytes.subarray(0, -cut))
@@ -278,40 +492,63 @@ describe('import: Redis commands', () => {
     }
   })
 
-  for (const [content, expected] of [
+  for (const [what, content, expected] of [
     [
+      'an AOF manifest in place of its files',
       'file appendonly.aof.1.base.rdb seq 1 type b\n',
       /^: it is only the list.*import their directory/,
     ],
-    ['SET a 1\nSTE b 2\n', /^2: import does not know this command$/],
-    ['SET a 1\nSET b\n', /^2: wrong number of arguments for 'set'/],
-    ['SET a "1\n', /^1: a quotation mark is not closed/],
-    ['SET a 1\nHSET a f 1\n', /^2: WRONGTYPE/],
-    ['SET a x\nINCR a\n', /^2: value is not an integer/],
-    ['HSET h f 1 g\n', /^1: wrong number of arguments for 'hset'/],
-    ['MSET a 1 b\n', /^1: wrong number of arguments for 'mset'/],
-    ['RPUSH\n', /^1: wrong number of arguments for 'rpush'/],
-    ['SELECT -1\n', /^1: DB index is out of range/],
-    ['SET a 1\nSUNIONSTORE b a\n', /^2: WRONGTYPE/],
-    ['SET a 1\nCOPY a b DB -1\n', /^2: DB index is out of range/],
-    ['SET a 1\nMULTI\nSADD a 1\nEXEC\n', /^3: WRONGTYPE/],
-    ['INCR a 5\n', /^1: wrong number of arguments for 'incr'/],
-    ['MSETEX 3 a 1\n', /^1: syntax error/],
+    ['a misspelled command', 'SET a 1\nSTE b 2\n', /^2: import does not know this command$/],
+    ['SET without a value', 'SET a 1\nSET b\n', /^2: wrong number of arguments for 'set'/],
+    ['an unclosed quotation mark', 'SET a "1\n', /^1: a quotation mark is not closed/],
+    ['HSET on a string', 'SET a 1\nHSET a f 1\n', /^2: WRONGTYPE/],
+    ['INCR on a non-integer', 'SET a x\nINCR a\n', /^2: value is not an integer/],
     [
+      'HSET with a field that has no value',
+      'HSET h f 1 g\n',
+      /^1: wrong number of arguments for 'hset'/,
+    ],
+    [
+      'MSET with a key that has no value',
+      'MSET a 1 b\n',
+      /^1: wrong number of arguments for 'mset'/,
+    ],
+    ['RPUSH without arguments', 'RPUSH\n', /^1: wrong number of arguments for 'rpush'/],
+    ['SELECT of a negative database', 'SELECT -1\n', /^1: DB index is out of range/],
+    ['SUNIONSTORE from a string', 'SET a 1\nSUNIONSTORE b a\n', /^2: WRONGTYPE/],
+    ['COPY to a negative database', 'SET a 1\nCOPY a b DB -1\n', /^2: DB index is out of range/],
+    ['a type error inside a transaction', 'SET a 1\nMULTI\nSADD a 1\nEXEC\n', /^3: WRONGTYPE/],
+    ['INCR with an extra argument', 'INCR a 5\n', /^1: wrong number of arguments for 'incr'/],
+    ['MSETEX with too few keys', 'MSETEX 3 a 1\n', /^1: syntax error/],
+    [
+      'an unknown command in RESP',
       '*2\r\n$6\r\nnewcmd\r\n$1\r\na\r\n',
       /^1: import does not know the command NEWCMD: start a server/,
     ],
     [
+      'CLUSTER FLUSHSLOT',
       inProtocol(['SET a 1', 'cluster flushslot 15495 sync']).toString(),
       /^8: .* CLUSTER FLUSHSLOT: start a server/,
     ],
-    ['SET a 1\nFT.DROPINDEX products DD\n', /^2: import does not know/],
-    ['SET a 1\nFT.DEL products a\n', /^2: import does not know/],
-    ['SET a 1\nSET b \xff\n', /^2: not UTF-8 text: write other bytes as/],
-    ['SET a 1 EX 0\n', /^1: invalid expire time/],
-    ['*1\r\n$x\r\n', /^1: invalid bulk length: the file is damaged/],
+    [
+      'FT.DROPINDEX with DD, which deletes keys',
+      'SET a 1\nFT.DROPINDEX products DD\n',
+      /^2: import does not know/,
+    ],
+    ['FT.DEL', 'SET a 1\nFT.DEL products a\n', /^2: import does not know/],
+    [
+      'an inline command that is not UTF-8',
+      'SET a 1\nSET b \xff\n',
+      /^2: not UTF-8 text: write other bytes as/,
+    ],
+    ['SET with EX 0', 'SET a 1 EX 0\n', /^1: invalid expire time/],
+    [
+      'an invalid bulk length in RESP',
+      '*1\r\n$x\r\n',
+      /^1: invalid bulk length: the file is damaged/,
+    ],
   ] as const) {
-    it(`rejects ${JSON.stringify(content.slice(0, 40))}`, async () => {
+    it(`rejects ${what}`, async () => {
       assert.match(await refusal(Buffer.from(content, 'latin1')), expected)
     })
   }

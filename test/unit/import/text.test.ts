@@ -15,15 +15,15 @@ const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le')
 describe('import: the text of a file', () => {
   const TEXT = 'a=grün 🌳\n'
   const encodings = {
-    'UTF-8 with a mark': Buffer.from(`\ufeff${TEXT}`),
+    'UTF-8 with a BOM': Buffer.from(`\ufeff${TEXT}`),
     'UTF-16LE': utf16(TEXT),
-    'UTF-16LE with a mark': utf16(`\ufeff${TEXT}`),
+    'UTF-16LE with a BOM': utf16(`\ufeff${TEXT}`),
     'UTF-16BE': utf16(TEXT).swap16(),
-    'UTF-16BE with a mark': utf16(`\ufeff${TEXT}`).swap16(),
+    'UTF-16BE with a BOM': utf16(`\ufeff${TEXT}`).swap16(),
     'UTF-16 in gzip': gzipSync(utf16(TEXT)),
   }
   for (const [name, bytes] of Object.entries(encodings)) {
-    it(`is read from ${name}, byte by byte`, async () =>
+    it(`is decoded from ${name}, even in one-byte chunks`, async () =>
       assert.equal(await textOf(pieces(bytes, 1)), TEXT))
   }
 

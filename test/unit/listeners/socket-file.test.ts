@@ -14,7 +14,7 @@ import { turnsUntil } from '../../harness/turns.ts'
 const { connect } = net
 const systemError = (code: string): Error => Object.assign(new Error(`it says ${code}`), { code })
 
-describe('control: the socket file', () => {
+describe('the control socket file', () => {
   let socketPath: string
   let server: net.Server
   let other: net.Server
@@ -50,7 +50,7 @@ describe('control: the socket file', () => {
     syncBuiltinESMExports()
   }
 
-  it('replaces a stale socket, and has its mode when the call returns', async () => {
+  it('replaces a stale socket, and has its permissions set as soon as it listens', async () => {
     await leaveDeadSocket()
     await listen()
     assert.equal(statSync(socketPath).mode.toString(8), '140640')

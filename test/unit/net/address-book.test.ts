@@ -215,7 +215,7 @@ describe('address book', () => {
     )
   })
 
-  describe('over time', () => {
+  describe('(timing)', () => {
     const time = useTimeAndChance()
     const ages = (book: AddressBook): [string, number][] =>
       Array.from(book.entries(), ({ peer, lastSeen }) => [peer, Date.now() - lastSeen])
@@ -251,7 +251,7 @@ describe('address book', () => {
       }
     })
 
-    it('keeps a peer that it only heard of from others for a week', async () => {
+    it('keeps a peer for a week if it is known only from other peers', async () => {
       const book = await AddressBook.open(undefined, log)
       book.addReported('p', [at(1)])
       book.expire(performance.now() + 7 * 24 * HOUR_MS, () => false)
@@ -259,17 +259,21 @@ describe('address book', () => {
     })
 
     const changes: [what: string, isWritten: boolean, change: (book: AddressBook) => unknown][] = [
-      ['a meeting', true, (book) => book.markSeen('p', [])],
-      ['a new address', true, (book) => book.addReported('p', [at(2)])],
-      ['a known address', false, (book) => book.addReported('p', [at(1)])],
-      ['a new port', true, (book) => book.rememberPort('any', 2)],
-      ['the same port', false, (book) => book.rememberPort('any', 1)],
+      ['seeing a peer', true, (book) => book.markSeen('p', [])],
+      ['learning a new address', true, (book) => book.addReported('p', [at(2)])],
+      ['learning a known address again', false, (book) => book.addReported('p', [at(1)])],
+      ['listening on a new port', true, (book) => book.rememberPort('any', 2)],
+      ['listening on the same port again', false, (book) => book.rememberPort('any', 1)],
       ['forgetting a peer', true, (book) => book.forget('p')],
-      ['forgetting a stranger', false, (book) => book.forget('q')],
-      ['a lasting link', true, (book) => book.expire(performance.now() + 2 * HOUR_MS, () => true)],
+      ['forgetting an unknown peer', false, (book) => book.forget('q')],
+      [
+        'refreshing the last-seen time of a connected peer',
+        true,
+        (book) => book.expire(performance.now() + 2 * HOUR_MS, () => true),
+      ],
     ]
     for (const [what, isWritten, change] of changes) {
-      it(`is ${isWritten ? '' : 'not '}written two seconds after ${what}`, async () => {
+      it(`is ${isWritten ? '' : 'not '}saved within two seconds of ${what}`, async () => {
         const book = await AddressBook.open(file, log)
         book.markSeen('p', [at(1)])
         book.rememberPort('any', 1)

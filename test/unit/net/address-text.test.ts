@@ -5,7 +5,7 @@ import { isPrivate } from '../../../src/net/address/addresses.ts'
 
 const PEER = '12D3KooWHWTKgEDFfMNbMmjg9aGt7cq99qUtnniT8Ru5e5VbjM3j'
 
-describe('parsing an address', () => {
+describe('the address parser', () => {
   const right: Record<string, string> = {
     '10.0.0.5:4001': '/ip4/10.0.0.5/tcp/4001',
     '10.0.0.5': '/ip4/10.0.0.5/tcp/4001',
@@ -26,7 +26,8 @@ describe('parsing an address', () => {
     '/dns4/hub.example/tcp/443/wss': '/dns4/hub.example/tcp/443/wss',
   }
   for (const [text, address] of Object.entries(right)) {
-    it(`${text} is ${address}`, () => assert.equal(readAddress(text), address))
+    it(`returns the multiaddr ${address} for "${text}"`, () =>
+      assert.equal(readAddress(text), address))
   }
 
   const meant: Record<string, string> = {
@@ -40,7 +41,7 @@ describe('parsing an address', () => {
     '10.0.0.5 7400': '10.0.0.5:7400',
   }
   for (const [text, proposal] of Object.entries(meant)) {
-    it(`${text} is rejected, with ${proposal} as a suggestion`, () => {
+    it(`rejects "${text}", and suggests "${proposal}"`, () => {
       assert.throws(
         () => readAddress(text),
         (error: Error) => error.message.endsWith(` Write ${proposal}.`),
@@ -60,7 +61,7 @@ describe('parsing an address', () => {
     '/ip4/1.2.3.4/udp/1',
     '10.0.0.5:1/p2p/x',
   ]) {
-    it(`${JSON.stringify(text)} is rejected`, () => {
+    it(`rejects the malformed address ${JSON.stringify(text)}`, () => {
       assert.throws(() => readAddress(text), {
         code: 'BAD_ADDRESS',
         message: /Write 10\.0\.0\.5:4001 or/,
@@ -81,7 +82,7 @@ describe('parsing an address', () => {
       'only /ws or /tls/ws, and a peer id, may follow the TCP port',
   }
   for (const [text, reason] of Object.entries(reasons)) {
-    it(`${text} is rejected because ${reason}`, () => {
+    it(`rejects "${text}" because ${reason}`, () => {
       assert.throws(() => readAddress(text), { message: new RegExp(`": ${reason}\\. Write`) })
     })
   }

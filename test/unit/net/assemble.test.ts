@@ -42,7 +42,7 @@ function exchangesOn(line: MemoryConnection): ReturnType<typeof decodeExchangeMe
   return frames.map((frame) => decodeExchangeMessage(frame.subarray()))
 }
 
-describe('the components of a transport', () => {
+describe('the assembled transport components', () => {
   const time = useTimeAndChance()
   const lan = useMemoryLan()
   let host: TransportHost
@@ -268,7 +268,7 @@ describe('the components of a transport', () => {
     )
   })
 
-  it('wait one interval for gossip to start, reopen its stream three times, and then reconnect', async () => {
+  it('drop a connection whose gossip stream stays closed after three attempts to reopen it', async () => {
     await start({ tuning: { watchdogIntervalMs: 1_000 } })
     const upkeep = new Upkeep(host, running)
     const b = await link(B)
@@ -299,7 +299,7 @@ describe('the components of a transport', () => {
     assert.deepEqual(dialled, [`${ADDRESS}/p2p/${B}`])
   })
 
-  describe('on admission changes', () => {
+  describe('(admission changes)', () => {
     it('close the connections of a peer that is no longer allowed, even during the handshake', async () => {
       const allowed = new Set([B, C])
       await start({ allows: (peer) => allowed.has(peer) })
@@ -335,7 +335,7 @@ describe('the components of a transport', () => {
     })
   })
 
-  describe('in a dial', () => {
+  describe('(dialling)', () => {
     function dial(address: string): ReturnType<typeof follow> {
       running.node.services.rawTransport.dial = () => Promise.resolve(connect(B).connection)
       const parts = { ...running, detectStall: (_peer: string, step: Promise<void>) => step }
@@ -353,7 +353,7 @@ describe('the components of a transport', () => {
 
     for (const [title, address, fates] of [
       [
-        'open no second connection to a peer that the address names',
+        'open no second connection if the address has the peer id of a linked peer',
         `${ADDRESS}/p2p/${B}`,
         ['open'],
       ],

@@ -71,7 +71,7 @@ describe('compression on a link', () => {
   })
 
   for (const end of ['sends', 'receives']) {
-    it(`is off if the side that ${end} has not offered it`, async () => {
+    it(`is off if the side that ${end} the data has not offered it`, async () => {
       const { carry } = await linked({ [end]: false })
       assert.ok((await carry(documents(100 * KiB))) > 100 * KiB)
     })
@@ -140,7 +140,7 @@ describe('compression on a link', () => {
     }
   })
 
-  describe('with a peer that sends hand-crafted frames', () => {
+  describe('(hand-crafted frames)', () => {
     const zeros = (bytes: number, last: boolean): Uint8Array =>
       encodeFrame('bulk', last, deflateRawSync(Buffer.alloc(bytes)), true).subarray()
     const times = (count: number, frame: Uint8Array): Buffer =>

@@ -9,17 +9,17 @@ const wrongKeyError = new Error('could not negotiate /noise/hearsay/1234')
 describe('a failed dial', () => {
   const cases: [what: string, error: unknown, kind: string, reason: RegExp][] = [
     ['nobody listens', refused, 'unreachable', /nothing listens there/],
-    ['the network key is another one', wrongKeyError, 'network-key', /another network key/],
+    ['the network keys differ', wrongKeyError, 'network-key', /another network key/],
     [
-      'the allow list is in the way',
+      'the allow list blocks the peer',
       new Error('blocked by gater'),
       'refused',
       /"hearsay allow add"/,
     ],
     ['the peer hangs up', new Error('read ECONNRESET'), 'refused', /closed the connection/],
-    ['no answer comes', new Error('The operation was aborted'), 'unreachable', /no answer/],
+    ['it times out', new Error('The operation was aborted'), 'unreachable', /no answer/],
     [
-      'one address leads elsewhere and another hangs up',
+      'one address reaches the wrong peer and another hangs up',
       new AggregateError([elsewhere, new Error('read ECONNRESET')]),
       'refused',
       /closed the connection/,
@@ -31,28 +31,28 @@ describe('a failed dial', () => {
       /needs a zone/,
     ],
     ['a firewall rejects it', new Error('connect EPERM 10.0.0.5:4001'), 'unreachable', /firewall/],
-    ['nobody knows why', new Error('a riddle'), 'unreachable', /^Error: a riddle$/],
+    ['the error is unknown', new Error('a riddle'), 'unreachable', /^Error: a riddle$/],
     [
-      'the reason is behind another one',
+      'a key mismatch is the nested cause of the error',
       new Error('it failed', { cause: wrongKeyError }),
       'network-key',
       /key/,
     ],
     [
-      'one of its addresses is of another machine',
+      'one address reaches the wrong peer and nobody listens at the other',
       new AggregateError([elsewhere, refused]),
       'unreachable',
       /nothing listens/,
     ],
     [
-      'all of them are',
+      'every address reaches the wrong peer',
       new AggregateError([elsewhere]),
       'unreachable',
       /another peer answers there/,
     ],
   ]
   for (const [what, error, kind, reason] of cases) {
-    it(`is ${kind} if ${what}`, () => {
+    it(`is classified as "${kind}" if ${what}`, () => {
       const failure = failureOf(error)
       assert.equal(failure.kind, kind)
       assert.match(failure.reason, reason)
@@ -68,7 +68,7 @@ describe('a failed attempt to listen', () => {
     ['EACCES', /Ports below 1024/],
     ['EFOO', /EFOO/],
   ] as const) {
-    it(`names the address and the cause of ${code}`, () => {
+    it(`reports the address and the cause for the error code ${code}`, () => {
       const { code: found, message } = listenFailedError(
         [good, bad],
         new Error(`${bad}: listen ${code}`),

@@ -150,7 +150,7 @@ describe('the dial loop', () => {
     })
 
     for (const bootstrap of [at(1), `${at(1)}/p2p/${P}`]) {
-      it(`tries the other addresses of its peer, too, when ${bootstrap} has failed`, async () => {
+      it(`tries the other addresses of its peer after a failure (address ${bootstrap === at(1) ? 'without' : 'with'} a peer id)`, async () => {
         book.markSeen(P, [at(1)], [at(2)])
         start([bootstrap]).onPeerDiscovered(P, [at(3)])
         const tried = (await dialsWithin(300)).map(({ addresses }) => addresses)
@@ -193,7 +193,7 @@ describe('the dial loop', () => {
     })
 
     for (const isInForce of [true, false]) {
-      it(`dials an unexpected peer that responds at the address: ${isInForce ? 'yes' : 'not without one'}`, async () => {
+      it(`${isInForce ? 'dials' : 'does not dial'} an unexpected peer found at a known address if the roster is ${isInForce ? 'in force' : 'not in force'}`, async () => {
         know(P)
         linked.add('other')
         const mismatch = `Payload identity key ${Q} does not match expected remote identity key ${P}`
@@ -212,7 +212,7 @@ describe('the dial loop', () => {
     })
   })
 
-  for (const kind of ['a bootstrap peer', 'a peer of the book']) {
+  for (const kind of ['a bootstrap peer', 'a peer from the address book']) {
     describe(`with ${kind}`, () => {
       function startWithPeer(): Dialler {
         if (kind === 'a bootstrap peer') return start([at(1)])

@@ -132,8 +132,8 @@ describe('gossip messages received directly from their publisher', function () {
   })
 })
 
-describe('a gossip stream that carries messages published by the sending peer', () => {
-  it('preserves all other frames, however it is chunked', async () => {
+describe('the fast path for gossip received directly from its publisher', () => {
+  it('preserves all other frames, however the stream is chunked', async () => {
     const [key, other] = [await generateKeyPair('Ed25519'), await generateKeyPair('Ed25519')]
     const author = peerIdFromPrivateKey(key)
     for (let seed = 1; seed <= 300; seed++) {
@@ -178,7 +178,7 @@ describe('a gossip stream that carries messages published by the sending peer', 
     }
   })
 
-  describe('when messages are split across packets', () => {
+  describe('(fallback)', () => {
     const author = peerIdFromString(peerId(1))
     const own = (data: Uint8Array = encode('x')): RPC.Message => ({
       from: author.toMultihash().bytes,
@@ -215,17 +215,20 @@ describe('a gossip stream that carries messages published by the sending peer', 
       'a payload with a control message': [framed({ ...rpc(own()), control })],
       'two payloads in one frame': [framed(rpc(own(), own()))],
       'two frames in one packet': [Buffer.concat([whole, whole])],
-      'a frame that is cut in its length': cut(long, 1),
-      'a frame that is cut after its first payload': cut(framed(rpc(own(), own())), whole.length),
-      'a frame behind the end of another': cut(Buffer.concat([whole, whole]), 5),
-      'a frame before the beginning of another': cut(
+      'a frame split inside its length prefix': cut(long, 1),
+      'a frame split after its first payload': cut(framed(rpc(own(), own())), whole.length),
+      'a frame that shares a packet with the end of the previous one': cut(
+        Buffer.concat([whole, whole]),
+        5,
+      ),
+      'a frame that shares a packet with the start of the next one': cut(
         Buffer.concat([whole, long]),
         whole.length + 1,
       ),
       'a value that looks like a frame': cut(frame.single(whole).subarray(), 1),
     }
     for (const [what, packets] of Object.entries(left)) {
-      it(`passes ${what} to gossipsub, and handles the complete frames after it directly`, () => {
+      it(`leaves ${what} to gossipsub, and then resumes`, () => {
         assert.deepEqual(passedOf([...packets, long, whole]), packets)
       })
     }

@@ -12,7 +12,7 @@ import { QUIET } from './memory-connection.ts'
 import { useMemoryLan } from './memory-lan.ts'
 import { peerId } from './peer-ids.ts'
 
-describe('multicast', () => {
+describe('an mDNS multicast packet', () => {
   const lan = useMemoryLan()
   let multicast: Multicast
   const send = (): Promise<string> => stateOf(multicast.send({ type: 'query' }))
@@ -44,7 +44,7 @@ describe('multicast', () => {
     })
   }
 
-  it('keeps one socket for each network while networks come and go', async () => {
+  it('uses one socket for each network while networks come and go', async () => {
     for (const addresses of [['10.0.0.1', '10.1.0.1'], ['10.0.0.1'], ['10.0.0.1', '10.1.0.1']]) {
       lan.networks = addresses.map((address) => [address])
       await send()
@@ -55,7 +55,7 @@ describe('multicast', () => {
     assert.deepEqual(lan.open(), [])
   })
 
-  it('keeps one socket if the first two packets are sent at once', async () => {
+  it('shares its socket with a second packet that is sent at the same time', async () => {
     await Promise.all([send(), send()])
     assert.deepEqual(lan.open(), ['10.0.0.1'])
   })
@@ -72,7 +72,7 @@ describe('multicast', () => {
   }
 })
 
-describe('discovery', () => {
+describe('mDNS discovery', () => {
   const INTERVAL_MS = 1_000
   const time = useTimeAndChance()
   const lan = useMemoryLan()
@@ -113,12 +113,12 @@ describe('discovery', () => {
   const [NEAR, FAR, UDP] = ['/ip4/127.0.0.1/tcp/1', '/ip4/10.0.0.2/tcp/1', '/ip4/10.0.0.2/udp/1']
   const answers: [title: string, service: string, announced: string[], used?: string[]][] = [
     [
-      'uses the TCP addresses of another machine, without its loopback',
+      'uses the TCP addresses that another machine announces, except loopback',
       'fleet',
       [NEAR, UDP, FAR],
       [FAR],
     ],
-    ['uses loopback if a daemon has nothing else', 'fleet', [NEAR], [NEAR]],
+    ['uses loopback if a peer announces no other address', 'fleet', [NEAR], [NEAR]],
     ['ignores a peer that it cannot dial', 'fleet', [UDP]],
     ['ignores another fleet', 'other', [FAR]],
   ]

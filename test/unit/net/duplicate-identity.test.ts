@@ -28,7 +28,7 @@ function refusalsOn(line: MemoryConnection): unknown[] {
 }
 
 for (const role of ROLES) {
-  describe(`a second process with the same peer id, as seen by the ${role} of the link,`, () => {
+  describe(`a second process with the same peer id (seen by the side that ${role === 'leader' ? 'initiates' : 'accepts'} the link)`, () => {
     const time = useTimeAndChance()
     let net: MemoryLinks
 
@@ -126,7 +126,7 @@ for (const role of ROLES) {
       [1_023, 1],
       [1_024, 0],
     ] as const) {
-      it(`is ${warnings ? 'noticed' : 'forgotten'} if ${others} other handshakes finish before its connection opens`, async () => {
+      it(`is ${warnings ? 'still detected' : 'no longer detected'} if ${others} other handshakes finish before its connection opens`, async () => {
         const address = '/ip4/10.0.0.2/tcp/2'
         // An earlier attempt from the same address, and a connection that has opened, take no room.
         for (const peer of ['b', 'old']) net.links.onHandshakeDone(peer, address, LATER)
@@ -142,13 +142,25 @@ for (const role of ROLES) {
   })
 }
 
-describe('a handshake with the identity of this process', () => {
+describe("a handshake with this daemon's own peer id", () => {
   const address = '/ip4/10.0.0.1/tcp/4001'
   const cases = [
-    ['its own dial marks the address as its own', '02', 'outbound', true, []],
-    ['the other end of its own dial means nothing', '02', 'inbound', false, []],
-    ['an older process is reported', '01', 'outbound', false, [{ address, startedLater: true }]],
-    ['a younger process is reported', '03', 'inbound', false, [{ address, startedLater: false }]],
+    ['marks the address as its own if the daemon has dialled itself', '02', 'outbound', true, []],
+    ['is ignored on the inbound end of a self-dial', '02', 'inbound', false, []],
+    [
+      'is reported as a duplicate identity if the other process is older',
+      '01',
+      'outbound',
+      false,
+      [{ address, startedLater: true }],
+    ],
+    [
+      'is reported as a duplicate identity if the other process is newer',
+      '03',
+      'inbound',
+      false,
+      [{ address, startedLater: false }],
+    ],
   ] as const
   for (const [title, nonce, direction, isOwn, expected] of cases) {
     it(title, async () => {

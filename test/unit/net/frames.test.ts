@@ -46,7 +46,7 @@ function* cutAt(bytes: Uint8Array, steps: readonly number[]): Generator<Uint8Arr
   }
 }
 
-describe('frames', () => {
+describe('link frames', () => {
   it('deliver every message in order within its priority lane, however the bytes are chunked', () => {
     fc.assert(
       fc.property(

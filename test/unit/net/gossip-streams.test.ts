@@ -37,15 +37,20 @@ describe('the watchdog of the gossip streams', () => {
   })
 
   const cases: [title: string, harm: () => unknown, reopened: number, left: string[]][] = [
-    ['opens its own stream again after a reset', () => outbound.abort(new Error()), 1, ['inbound']],
     [
-      'introduces a peer again that gossipsub has dropped',
+      'reopens the outbound stream after a reset',
+      () => outbound.abort(new Error()),
+      1,
+      ['inbound'],
+    ],
+    [
+      'reconnects gossipsub to a peer that it has dropped',
       () => gossipsub.peers.clear(),
       1,
       ['outbound', 'inbound'],
     ],
     [
-      'resets a stream of the peer that nobody reads',
+      'resets an inbound stream that gossipsub no longer reads',
       () => gossipsub.streamsInbound.clear(),
       0,
       ['outbound'],

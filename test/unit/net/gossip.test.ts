@@ -57,7 +57,7 @@ describe('gossip', () => {
     [1, 8, [1]],
   ]
   for (const [length, waitingMib, parts] of answers) {
-    it(`sends ${parts.join(' + ')} of ${length} messages with ${waitingMib} MiB queued, and control data once`, () => {
+    it(`sends ${parts.reduce((sum, part) => sum + part)} of ${length} messages, and the control data once, if ${waitingMib} MiB are already queued`, () => {
       const { service, sent, controls } = gossipsub(waitingMib * MIB)
       const data = new Uint8Array(64 * 1024)
       service.sendRpc('b', { messages: Array.from({ length }, () => ({ data })), control: 'graft' })

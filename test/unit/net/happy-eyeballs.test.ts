@@ -56,7 +56,7 @@ describe('Happy Eyeballs', () => {
     assert.deepEqual(tried, ['a', 'b'])
   })
 
-  it('ends on its abort signal, and reports that', async () => {
+  it('stops and reports the abort when its signal fires', async () => {
     const signal = AbortSignal.timeout(20)
     const failure = happyEyeballs(['a'], (_address, own) => silence(own), signal)
     await assert.rejects(failure, (error) => {

@@ -50,7 +50,7 @@ describe('the identify request', () => {
     assert.deepEqual(getEventListeners(line, 'close'), [])
   })
 
-  for (const moment of ['the question', 'a pause']) {
+  for (const moment of ['the request', 'a pause']) {
     it(`ends when its connection closes during ${moment}, and leaves no timer`, async () => {
       const { line, askedAt } = connect()
       if (moment === 'a pause') await turns()

@@ -19,7 +19,7 @@ const memberOf = (leaf: Leaf): string | undefined => leaf.network.status().membe
 const fails = (leaf: Leaf, why: RegExp): Promise<void> =>
   until(`the failure ${why}`, () => why.test(leaf.network.status().failure ?? ''))
 
-describe('leaves on the network', () => {
+describe('leaf networking:', () => {
   const fleet = LeafFleet.use()
 
   async function twoMembers(more: Parameters<LeafFleet['member']>[1] = {}): Promise<Member[]> {
@@ -40,7 +40,7 @@ describe('leaves on the network', () => {
   }
 
   for (const listen of ['/ip4/127.0.0.1/tcp/0', '/ip4/127.0.0.1/tcp/0/ws']) {
-    it(`connects a read-only leaf at ${listen}, and excludes it from member-only protocols`, async () => {
+    it(`connects a read-only leaf over ${listen.endsWith('/ws') ? 'WebSocket' : 'TCP'}, and excludes it from member-only protocols`, async () => {
       const member = await fleet().member(undefined, { listen: [listen] })
       const leaf = await fleet().leaf(await fleet().listLeaf({ default: 'read' }))
       const reader = await Noted.start(leaf.network, 'default')
@@ -231,7 +231,7 @@ describe('leaves on the network', () => {
     })
   })
 
-  describe('two processes with one identity (L11)', () => {
+  describe('duplicate identity detection (L11)', () => {
     for (const first of ['older', 'younger'] as const) {
       it(`stops the process that started later if the ${first} one has connected first`, async () => {
         const member = await fleet().member()
@@ -317,17 +317,22 @@ describe('leaves on the network', () => {
     })
 
     const forbidden: Record<string, (channel: number) => ChannelMessage> = {
-      'an offer': () => ({ kind: 'offer', channel: 9, role: 'member', map: 'secret' }),
-      'a status': () => ({ kind: 'status', channel: 0 }),
-      'a roster unasked': () => ({ kind: 'roster', channel: 0, bytes: text('{}') }),
-      'more than its map holds': (channel) => ({
+      'a channel offer, which only members may send': () => ({
+        kind: 'offer',
+        channel: 9,
+        role: 'member',
+        map: 'secret',
+      }),
+      'a status message, which only members may send': () => ({ kind: 'status', channel: 0 }),
+      'an unsolicited roster': () => ({ kind: 'roster', channel: 0, bytes: text('{}') }),
+      'a message larger than its map may hold': (channel) => ({
         kind: 'message',
         channel,
         bytes: new Uint8Array(2 * MiB + 1),
       }),
     }
     for (const [name, messageOn] of Object.entries(forbidden)) {
-      it(`loses its connection for ${name}`, async () => {
+      it(`is disconnected for sending ${name}`, async () => {
         const { member, map, rogue, channel } = await rogueWriter()
         rogue.send(messageOn(channel))
         await until('its end', () => member.network.leaves().length === 0)
@@ -335,7 +340,7 @@ describe('leaves on the network', () => {
       })
     }
 
-    it('loses its connection for an encrypted packet with an empty plaintext', async () => {
+    it('is disconnected for sending an encrypted packet with an empty plaintext', async () => {
       const { member, rogue } = await rogueWriter()
       const { stream, handshake } = rogue.stream as unknown as {
         stream: { send(bytes: Uint8Array): void }

@@ -59,10 +59,10 @@ describe('libp2p transport: admission', () => {
   })
 
   for (const [what, prologue] of [
-    ['no prologue', new Uint8Array(0)],
-    ['another prologue', new Uint8Array(32)],
+    ['no Noise prologue', new Uint8Array(0)],
+    ['the wrong Noise prologue', new Uint8Array(32)],
   ] as const) {
-    it(`rejects a peer that knows the label but has ${what}, in both directions`, async () => {
+    it(`rejects a peer that knows the protocol label of the network key but has ${what}, in both directions`, async () => {
       const label = labelOfSecret()
       const a = await net.world.peer('a')
       const key = await generateKeyPair('Ed25519')

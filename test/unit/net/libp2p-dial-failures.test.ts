@@ -27,7 +27,7 @@ const LARGE_ROSTER: RosterPort = {
   attach: () => Promise.resolve(),
 }
 
-describe('libp2p transport: peers that are not linked', () => {
+describe('libp2p transport (unlinked peers)', () => {
   const net = useLibp2p()
 
   it('reports why a configured address is not linked, until it is, and omits its own address', async () => {
@@ -56,7 +56,7 @@ describe('libp2p transport: peers that are not linked', () => {
     ['the peer', 60_000],
     ['the dialler', 1_800],
   ] as const) {
-    it(`reports on both ends that large packets are lost in a handshake that ${who} aborts`, async () => {
+    it(`reports on both ends a suspected MTU problem when ${who} aborts a stalled handshake`, async () => {
       const tuning = { addressDialTimeoutMs: 2_000, dialTimeoutMs }
       const hub = await net.fleetPeer('hub', { roster: LARGE_ROSTER, tuning })
       const path = await net.proxyTo(hub.address)

@@ -24,7 +24,7 @@ const isDuplicate = (fields: object): boolean =>
 describe('libp2p transport', () => {
   const net = useLibp2p()
 
-  describe('addresses', () => {
+  describe('(addresses)', () => {
     it('names the address whose port is in use', async () => {
       const server = createServer()
       await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -43,7 +43,7 @@ describe('libp2p transport', () => {
       )
     })
 
-    it('refuses an invalid address before it starts', async () => {
+    it('rejects an invalid address before it starts', async () => {
       const bad = [
         { listen: ['127.0.0.1:7400'] },
         { bootstrap: ['/dns4/host.example'] },
@@ -108,7 +108,7 @@ describe('libp2p transport', () => {
     })
   })
 
-  describe('dialling', () => {
+  describe('(dialling)', () => {
     it('retries a bootstrap address without a peer id until a peer starts there, also a new one', async () => {
       const port = await freePort()
       const listen = [`/ip4/127.0.0.1/tcp/${port}`]

@@ -24,7 +24,7 @@ function resources(): number {
   return process.getActiveResourcesInfo().filter((name) => /TCP|Timeout/.test(name)).length
 }
 
-describe('libp2p transport', () => {
+describe('libp2p transport:', () => {
   const net = useLibp2p()
 
   describe('gossip', () => {
@@ -46,7 +46,7 @@ describe('libp2p transport', () => {
     ]
     for (const breakage of breakages) {
       for (const leads of [true, false]) {
-        it(`recovers when ${breakage.what}, ${leads ? 'leading' : 'following'}`, async () => {
+        it(`recovers when ${breakage.what} (${leads ? 'initiating' : 'accepting'} side)`, async () => {
           const a = await net.world.peer('a')
           const raw = await net.rawPeer(await keyThat(!leads, a.self))
           const heard: string[] = []
@@ -133,7 +133,7 @@ describe('libp2p transport', () => {
         reason: /unknown frame header 128/,
       },
       {
-        what: 'a length above the largest',
+        what: 'a frame length above the limit',
         bytes: new Uint8ArrayList(Uint8Array.of(0xff, 0xff, 0x7f), new Uint8Array(10)),
         reason: new RegExp(`more than ${FRAME_BYTES_MAX} bytes`),
       },
@@ -143,12 +143,12 @@ describe('libp2p transport', () => {
         reason: /an empty frame/,
       },
       {
-        what: 'a small piece in the middle of a message',
+        what: 'an undersized fragment in the middle of a message',
         bytes: encodeFrame('bulk', false, new Uint8Array(10)),
         reason: /not its message's last/,
       },
       {
-        what: 'a message without end',
+        what: 'a message that never ends',
         bytes: new Uint8ArrayList(
           ...Array.from({ length: 273 }, () => encodeFrame('bulk', false, piece)),
         ),
@@ -269,7 +269,7 @@ describe('libp2p transport', () => {
     assert.ok(isUp(b, a.self))
   })
 
-  describe('resources', () => {
+  describe('a transport', () => {
     it('accepts no more connections than connectionsMax', async () => {
       const a = await net.world.peer('a', { tuning: { connectionsMax: 2 } })
       const [b, c, d] = [

@@ -169,7 +169,7 @@ describe('a link', () => {
       ],
     ]
     for (const [when, happen, event] of ends) {
-      it(`says why it ends when ${when}`, async () => {
+      it(`ends and reports the reason when ${when}`, async () => {
         await happen()
         await turns()
         assert.deepEqual(events, [event])

@@ -25,7 +25,7 @@ describe('links', () => {
   }
 
   for (const role of ROLES) {
-    describe(`of either side, here the ${role},`, () => {
+    describe(`(${role === 'leader' ? 'initiating' : 'accepting'} side)`, () => {
       beforeEach(() => {
         net = new MemoryLinks(role)
       })
@@ -107,7 +107,7 @@ describe('links', () => {
     })
   }
 
-  describe('on the side that initiates them (the leader)', () => {
+  describe('(initiating side, the leader)', () => {
     beforeEach(() => {
       net = new MemoryLinks('leader')
     })
@@ -202,7 +202,7 @@ describe('links', () => {
     })
   })
 
-  describe('on the side that accepts them (the follower)', () => {
+  describe('(accepting side, the follower)', () => {
     beforeEach(() => {
       net = new MemoryLinks('follower')
     })

@@ -167,7 +167,7 @@ describe('the overlay network', () => {
       assert.ok(perPeerAndRound < 0.5, `${perPeerAndRound} dials per peer and round`)
     })
 
-    it(`of ${count} peers stays connected after a third of them, with the bootstrap peer, fail at once`, () => {
+    it(`of ${count} peers stays connected after a third of them, including the bootstrap peer, fail at once`, () => {
       const model = new Model(count, count + 1)
       model.rounds(12)
       for (const name of model.names.slice(0, Math.ceil(count / 3))) model.kill(name)
@@ -231,7 +231,7 @@ describe('the overlay network', () => {
     )
   })
 
-  describe('pruning of surplus links', () => {
+  describe('(pruning of surplus links)', () => {
     const now = 1_000_000
     const bounds = { wanted: WANTED, max: MAX, graceMs: SPARED_MS }
     const view = (i: number, changes = {}) => ({

@@ -11,12 +11,17 @@ import { peerId } from './peer-ids.ts'
 const at = (port: number): string => `/ip4/127.0.0.1/tcp/${port}`
 const [TAKEN, FREE] = [13, 50_000]
 
-describe("a daemon's advertised addresses", () => {
+describe('a daemon', () => {
   const cases: [title: string, asked: number, last: number | undefined, got: number][] = [
-    ['takes any port the first time', 0, undefined, FREE],
-    ['takes its last port again', 0, 7_400, 7_400],
-    ['takes any port if another program has its last one', 0, TAKEN, FREE],
-    ['takes a configured port, and does not remember it', 4_001, 7_400, 4_001],
+    [
+      'listens on any free port the first time that it is configured with port 0',
+      0,
+      undefined,
+      FREE,
+    ],
+    ['reuses its last port if it is configured with port 0', 0, 7_400, 7_400],
+    ['listens on any free port if its last port is in use', 0, TAKEN, FREE],
+    ['listens on a configured port, and does not remember it', 4_001, 7_400, 4_001],
   ]
   for (const [title, asked, last, got] of cases) {
     it(title, async () => {
@@ -41,7 +46,7 @@ describe("a daemon's advertised addresses", () => {
     })
   }
 
-  it('list public addresses first, then private ones, then loopback', () => {
+  it('advertises public addresses first, then private ones, then loopback', () => {
     const ordered = ['/ip6/3fff::1/tcp/1', '/ip4/10.0.0.1/tcp/1', at(1)]
     const listening = (): Multiaddr[][] =>
       ordered.toReversed().map((address) => [multiaddr(address)])

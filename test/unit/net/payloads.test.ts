@@ -88,7 +88,7 @@ describe('a gossip message', () => {
     ['map', 'gossip', 'publish'],
     ['map/posts', 'pubsub', 'publishPubsub'],
   ] as const) {
-    describe(`of the topic ${topic}`, () => {
+    describe(`(topic "${topic}")`, () => {
       it('is counted, and is forwarded only if its handler says so', () => {
         const results: unknown[] = []
         for (verdict of ['forward', 'ignore', 'reject'] as const)
@@ -112,7 +112,7 @@ describe('a gossip message', () => {
         assert.deepEqual([taken, counters.gossipTurnedAway], [[], 1])
       })
 
-      it('is published up to the largest size, and a failure is only logged', async () => {
+      it('is published only within the size limit, and a failure is logged, not thrown', async () => {
         pubsub.publish = (to, data) => Promise.reject(new Error(`${data?.length} bytes to ${to}`))
         for (const size of [GOSSIP_BYTES_MAX, GOSSIP_BYTES_MAX + 1])
           payloads[send](new Uint8Array(size))
@@ -142,7 +142,7 @@ describe('a gossip message', () => {
     )
   })
 
-  it("determines by its handler's result the gossipsub bypass and the IDONTWANT threshold", () => {
+  it('that needs forwarding turns the gossipsub bypass off and IDONTWANT on', () => {
     const steps = [
       ['ignore', BETWEEN, [], Infinity],
       ['ignore', AUTHOR, [AUTHOR], Infinity],

@@ -279,7 +279,7 @@ describe('an incoming peer-exchange message', () => {
       assert.deepEqual(await sendTo(B), [[A, X].sort()], 'an older release')
   })
 
-  it('must arrive within ten seconds', async () => {
+  it('times out after ten seconds', async () => {
     const hearing = follow(exchange.receive((await line.peerOpens()).near, A))
     await time.pass(10_000)
     assert.equal(await hearing(), 'peer exchange timed out')

@@ -130,7 +130,7 @@ describe('a link on a slow network', () => {
     assert.ok(packets >= 3 && packets <= 10, `${packets} packets`)
   })
 
-  it('is suspect a few seconds after an unanswered probe, until the response arrives', async () => {
+  it('is marked as suspect a few seconds after an unanswered probe, until the response arrives', async () => {
     const { line, near, when } = await linked(64 * KBIT)
     near.probe()
     await time.pass(4_000)
@@ -151,7 +151,7 @@ describe('a link on a slow network', () => {
     ['a malformed acknowledgement', new Uint8ArrayList(Uint8Array.of(2, 4, 0x80))],
     ['a piece of 1 bytes', new Uint8ArrayList(Uint8Array.of(2, 1, 0))],
   ] as const) {
-    it(`ends when the peer sends ${what}`, async () => {
+    it(`ends with the reason "the peer sent ${what}"`, async () => {
       const { back, when } = await linked(64 * KBIT)
       back.far.send(frame)
       await time.pass(1_000)

@@ -24,7 +24,7 @@ describe('a stream', () => {
   const listeners = (): object[] =>
     ['message', 'end', 'close', 'drain'].map((name) => ({ [name]: ends.near.listenerCount(name) }))
 
-  describe('that is written', () => {
+  describe('(writing)', () => {
     /** Several windows of the stream, to a peer that does not read. */
     function sendTooMuch(): ReturnType<typeof follow> {
       ends.far.pause()
@@ -79,7 +79,7 @@ describe('a stream', () => {
     })
   })
 
-  describe('that is read', () => {
+  describe('(reading)', () => {
     function readAll(source = read(ends.near)): () => Promise<[bytes: number, state: string]> {
       let count = 0
       const all = async (): Promise<void> => {

@@ -16,7 +16,7 @@ import { RedisWorld } from '../../harness/redis.ts'
 
 const run = promisify(execFile)
 
-describe('Redis client libraries', () => {
+describe('Redis client libraries:', () => {
   const world = new RedisWorld()
   after(() => world.end())
 

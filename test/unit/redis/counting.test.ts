@@ -6,7 +6,7 @@ const each = (length: number, line: string): string =>
   Array.from({ length }, (_, i) => line.replaceAll('#', String(i))).join('; ')
 
 for (const format of [1, 2] as const) {
-  describe(`DBSIZE in format ${format}`, () => {
+  describe(`DBSIZE (data format ${format})`, () => {
     const redis = MemoryRedis.forEachTest(format)
     const say = (line: string): Promise<string> => redis.client().say(line)
 
@@ -33,7 +33,7 @@ for (const format of [1, 2] as const) {
   })
 }
 
-describe('the cost of counting', () => {
+describe('the cost of Redis counting commands:', () => {
   const redis = MemoryRedis.forEachTest()
   const say = (line: string): Promise<string> => redis.client().say(line)
   const MANY = 1_500
@@ -50,20 +50,46 @@ describe('the cost of counting', () => {
     return count
   }
 
-  const cheap: [fill: string, line: string, expected: RegExp][] = [
+  const cheap: [title: string, fill: string, line: string, expected: RegExp][] = [
     [
+      'DBSIZE and SCAN in a transaction do not visit every key',
       'SET k# 1',
       'MULTI; SET new 1; DBSIZE; SCAN 0 COUNT 1; EXEC',
       /:1501 \*\["\d+" \*\["k0"\]\]\]$/,
     ],
-    ['SET k# 1 PX 10', 'SET z 1; DBSIZE; RANDOMKEY', /^\+OK; :1; "z"$/],
-    ['INCR k#; DEL k#', 'SET z 1; DBSIZE; RANDOMKEY', /^\+OK; :1; "z"$/],
-    ['HINCRBY h f# 1', 'HDEL h f1 f2; HINCRBY h f1 1; HLEN h', /:1499$/],
-    ['HINCRBY h f# 1; HDEL h f#', 'HSET h z 1; DEL h', /^:1; :1$/],
-    ['SADD s m#', 'SINTERCARD 2 s s LIMIT 3; MEMORY USAGE s', /^:3; :\d{6}$/],
+    [
+      'DBSIZE and RANDOMKEY do not visit every expired key',
+      'SET k# 1 PX 10',
+      'SET z 1; DBSIZE; RANDOMKEY',
+      /^\+OK; :1; "z"$/,
+    ],
+    [
+      'DBSIZE and RANDOMKEY do not visit every deleted counter',
+      'INCR k#; DEL k#',
+      'SET z 1; DBSIZE; RANDOMKEY',
+      /^\+OK; :1; "z"$/,
+    ],
+    [
+      'HDEL, HINCRBY and HLEN do not visit every field of a hash',
+      'HINCRBY h f# 1',
+      'HDEL h f1 f2; HINCRBY h f1 1; HLEN h',
+      /:1499$/,
+    ],
+    [
+      'DEL of a hash does not visit every deleted counter field',
+      'HINCRBY h f# 1; HDEL h f#',
+      'HSET h z 1; DEL h',
+      /^:1; :1$/,
+    ],
+    [
+      'SINTERCARD with LIMIT and MEMORY USAGE do not visit every member of a set',
+      'SADD s m#',
+      'SINTERCARD 2 s s LIMIT 3; MEMORY USAGE s',
+      /^:3; :\d{6}$/,
+    ],
   ]
-  for (const [fill, line, expected] of cheap) {
-    it(`of ${line} does not grow with ${fill}`, async () => {
+  for (const [title, fill, line, expected] of cheap) {
+    it(title, async () => {
       await say(each(MANY, fill))
       redis.clock.setSystemTime(Date.now() + 20)
       const count = await searches(line, expected)
@@ -72,7 +98,7 @@ describe('the cost of counting', () => {
   }
 
   for (const line of ['SADD s m#; SCARD s', 'SET k# 1; DBSIZE']) {
-    it(`is linear for a transaction of ${line}`, async () => {
+    it(`a transaction that repeats "${line.replace('#', '<n>')}" needs a linear number of lookups`, async () => {
       const count = await searches(`MULTI; ${each(500, line)}; EXEC`, /:500\]$/)
       assert.ok(count < 30 * 500, `${count} searches`)
     })

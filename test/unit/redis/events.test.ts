@@ -72,7 +72,7 @@ describe('keyspace events', () => {
     ['KE'],
     ['A'],
   ]) {
-    it(`are filtered by the flags ${letters}`, async () => {
+    it(`are filtered according to notify-keyspace-events "${letters}"`, async () => {
       const listener = redis.client()
       await listener.say(`CONFIG SET notify-keyspace-events ${letters}; PSUBSCRIBE *`)
       await redis.client().say('SET a 1; HSET h f 1; DEL a')

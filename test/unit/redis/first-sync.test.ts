@@ -32,14 +32,14 @@ describe('Redis: a conditional (NX) write', () => {
   }
 
   for (const line of CONDITIONAL) {
-    it(`${line} warns once while the daemon is syncing`, async () => {
+    it(`logs one warning during the initial sync for "${line}"`, async () => {
       const log = await logOf(`${line}; DEL k l; SET old v; ${line}`)
       log.take('warn', WARNING)
       assert.equal(log.has(WARNING), false)
     })
   }
 
-  it('is tested for each command that ends in NX', () => {
+  it('has a test case for each command that ends in NX', () => {
     for (const name of Object.keys(COMMANDS).filter((one) => one.endsWith('nx')))
       assert.ok(
         CONDITIONAL.some((line) => line.startsWith(name.toUpperCase())),

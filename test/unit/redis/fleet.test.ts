@@ -8,7 +8,7 @@ import { MemoryRedis } from '../../harness/redis-memory.ts'
 import type { MemoryClient } from '../../harness/redis-memory.ts'
 import { peer, status } from '../../harness/status-fixture.ts'
 
-describe('Redis commands about the fleet', () => {
+describe('Redis commands about the fleet:', () => {
   const redis = MemoryRedis.forEachTest()
 
   function clientOfFleet(
@@ -38,7 +38,7 @@ describe('Redis commands about the fleet', () => {
       HEARSAY.SIBLINGS h f                *[]
       HSET h g new; HEARSAY.SIBLINGS h f  :1; *[]
       INCR n; HEARSAY.SIBLINGS n          :1; *["1"]`,
-    'WAIT blocks until its timeout, and so does the next command': `
+    'WAIT blocks until its timeout, and delays the next command': `
       SET a 1; WAIT 1 700; SET a 2  +OK
       699 ms later                  (nothing)
       other: GET a                  "1"
@@ -75,7 +75,7 @@ describe('Redis commands about the fleet', () => {
     ['HEARSAY.CONVERGED 100', 100],
     ['HEARSAY.CONVERGED 6000', 6000],
   ] as const) {
-    it(`${command} waits ${ms} ms for an unresponsive peer`, async () => {
+    it(`"${command}" waits ${ms} ms for an unresponsive peer`, async () => {
       const client = clientOfFleet(
         (timeoutMs) => new Promise((resolve) => setTimeout(resolve, timeoutMs, false)),
       )
@@ -88,7 +88,7 @@ describe('Redis commands about the fleet', () => {
     })
   }
 
-  for (const how of ['sends nothing more', 'is gone']) {
+  for (const how of ['half-closes', 'is gone']) {
     it(`HEARSAY.CONVERGED stops polling when its client ${how}`, async () => {
       const askedAt: number[] = []
       const client = clientOfFleet(() => {

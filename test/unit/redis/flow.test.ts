@@ -34,7 +34,7 @@ describe('flow control of a Redis connection', () => {
     }
   })
 
-  describe('with a client that does not read', () => {
+  describe('(client not reading)', () => {
     /** 4 MiB of replies and 4 MiB of commands for all clients, and half of that for one. */
     const smallServer = (password?: string): ServerState =>
       redis.anotherServer({ memoryBytes: 64 * MIB, password })
@@ -231,7 +231,7 @@ describe('flow control of a Redis connection', () => {
     assert.deepEqual(await client.received(), ['*["k1999" "k999"]'])
   })
 
-  for (const why of ['does not read', 'waits for an answer']) {
+  for (const why of ['does not read', 'is blocked in WAIT']) {
     it(`disconnects a subscriber that ${why}, above 32 MiB of queued messages`, async () => {
       const client = redis.client()
       await client.say('HELLO 3; SUBSCRIBE a')

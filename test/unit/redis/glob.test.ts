@@ -22,9 +22,9 @@ const CASES: [pattern: string, matches: string[], others: string[]][] = [
   ['[a\\', ['a', '\\'], ['b']],
 ]
 
-describe('a Redis pattern', () => {
+describe('the Redis glob pattern', () => {
   for (const [pattern, matches, others] of CASES) {
-    it(`${pattern} matches ${matches.join(' and ')}`, () => {
+    it(`"${pattern}" matches "${matches.join('", "')}" but not "${others.join('", "')}"`, () => {
       assert.deepEqual([...matches, ...others].filter(compileGlob(pattern)), matches)
     })
   }

@@ -44,7 +44,7 @@ describe('INFO', () => {
   const redis = MemoryRedis.forEachTest()
   const info = async (client: MemoryClient, line = 'INFO') => fieldsOf(await client.say(line))
 
-  it('reports hearsay_order inside MULTI as of when INFO ran, not as of the commit', async () => {
+  it('reports the hearsay_order field inside MULTI as of when INFO ran, not as of the commit', async () => {
     const client = redis.client()
     const { watermarks } = redis.driver.map
     await client.say('SET a 0')
@@ -57,7 +57,7 @@ describe('INFO', () => {
     assert.notEqual((await info(client))['hearsay_order'], 'off')
   })
 
-  it('takes earlier writes of the same group commit into account for hearsay_order', () => {
+  it('takes earlier writes of the same group commit into account for the hearsay_order field', () => {
     const change = new Change(redis.driver.map)
     const actor = 'a'.repeat(16)
     change.markSeen(actor, 2)

@@ -12,7 +12,7 @@ function names(prefix: string, count = COUNT): string {
   return Array.from({ length: count }, (_, at) => `${prefix}${at}`).join(' ')
 }
 
-describe('a command that takes several commits', () => {
+describe('a multi-commit Redis command', () => {
   const redis = MemoryRedis.forEachTest()
 
   /** Each is sent by a client of its own, while the first commit is still in progress. */
@@ -60,7 +60,7 @@ describe('a command that takes several commits', () => {
     ],
   ]
   for (const [lines, replies, check, state] of CASES) {
-    it(`finishes before other clients write its keys: ${lines.join(' and ')}`, async () => {
+    it(`is isolated from other clients: "${lines[0]}" finishes before "${lines.slice(1).join('" and "')}"`, async () => {
       await redis.client().say(`SADD x ${names('x')}; SADD w ${names('w')}`)
       assert.deepEqual(await end(await begin(...lines)), replies)
       assert.equal(await redis.client().say(check), state)
@@ -106,7 +106,7 @@ describe('a command that takes several commits', () => {
     ['RPUSH x old', `RPUSH x ${names('e')}`],
     ['ZADD x 0 old', `ZADD x ${names('1 m')}`],
   ] as const) {
-    it(`is never needed to add the elements of one request, so a TTL cannot expire midway: ${add}`, async () => {
+    it(`is not used for a large ${add.split(' ')[0]}, so that the key cannot expire midway`, async () => {
       const client = redis.client()
       await client.say(`${add}; PEXPIRE x 100`)
       redis.holdDisk()
@@ -119,7 +119,7 @@ describe('a command that takes several commits', () => {
   }
 })
 
-describe('an expire in format 1 that takes several commits', () => {
+describe('a multi-commit expire operation (data format 1)', () => {
   const redis = MemoryRedis.forEachTest(1)
 
   it('reports a change, although the key expires before the command finishes', async () => {

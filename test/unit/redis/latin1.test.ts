@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { bytesOfLatin1, latin1Of } from '../../../src/util/latin1.ts'
 
-describe('binary strings', () => {
+describe('latin1 binary strings', () => {
   it('contain only the bytes of a view, not of its whole buffer', () => {
     for (const bytes of [Uint8Array.of(1, 0, 0x80, 0xff, 2), Buffer.of(1, 0, 0x80, 0xff, 2)]) {
       assert.equal(latin1Of(bytes.subarray(1, 4)), '\0\x80\xff')

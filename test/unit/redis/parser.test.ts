@@ -46,22 +46,22 @@ describe('the parser of Redis commands', () => {
     }
   })
 
-  for (const [sent, fault] of [
-    ['*a\r\n', 'invalid multibulk length'],
-    ['*99999999999\r\n', 'invalid multibulk length'],
-    ['*\r\n', 'invalid multibulk length'],
-    ['*1\rx', 'invalid multibulk length'],
-    ['*1 \r\n', 'invalid multibulk length'],
-    ['*1\r\n$-1\r\n', 'invalid bulk length'],
-    ['*1\r\n$1x\r\n', 'invalid bulk length'],
-    ['*1\r\n$999999999999\r\n', 'invalid bulk length'],
-    ['*1\r\nPING\r\n', "expected '$', got 'P'"],
-    ['GET "a\r\n', 'unbalanced quotes in request'],
-    ['GET "a"b\r\n', 'unbalanced quotes in request'],
-    ['x'.repeat(70_000), 'too big inline request'],
-    [`*${'1'.repeat(70_000)}`, 'too big mbulk count string'],
+  for (const [what, sent, fault] of [
+    ['a non-numeric array length', '*a\r\n', 'invalid multibulk length'],
+    ['an oversized array length', '*99999999999\r\n', 'invalid multibulk length'],
+    ['a missing array length', '*\r\n', 'invalid multibulk length'],
+    ['a CR without LF after the array length', '*1\rx', 'invalid multibulk length'],
+    ['a space after the array length', '*1 \r\n', 'invalid multibulk length'],
+    ['a negative bulk length', '*1\r\n$-1\r\n', 'invalid bulk length'],
+    ['a non-numeric bulk length', '*1\r\n$1x\r\n', 'invalid bulk length'],
+    ['an oversized bulk length', '*1\r\n$999999999999\r\n', 'invalid bulk length'],
+    ['an array element that is not a bulk string', '*1\r\nPING\r\n', "expected '$', got 'P'"],
+    ['an unclosed quote in an inline command', 'GET "a\r\n', 'unbalanced quotes in request'],
+    ['text right after a closing quote', 'GET "a"b\r\n', 'unbalanced quotes in request'],
+    ['an inline command of 70,000 bytes', 'x'.repeat(70_000), 'too big inline request'],
+    ['an array length of 70,000 digits', `*${'1'.repeat(70_000)}`, 'too big mbulk count string'],
   ] as const) {
-    it(`throws a protocol error for ${JSON.stringify(sent.slice(0, 20))}`, () => {
+    it(`throws a protocol error for ${what}`, () => {
       assert.throws(
         () => parse(sent),
         (error) => error instanceof ProtocolFault && error.message === fault,
@@ -107,7 +107,7 @@ describe('the parser of Redis commands', () => {
     [65_536, LIMITS, (n) => `\n${'x'.repeat(n)}\n`, 'too big inline request'],
     [65_536, LIMITS, (n) => `*1\r\n$${'0'.repeat(n)}`, 'too big bulk count string'],
   ] satisfies [number, RequestLimits, (n: number) => string, string][]) {
-    it(`throws "${fault}" only above ${most}`, () => {
+    it(`throws "${fault}" only when the length exceeds ${most}`, () => {
       const read = (text: string): void => {
         const parser = new RequestParser(() => limits, { taken: 0, max: Infinity })
         parser.feed(Buffer.from(text))

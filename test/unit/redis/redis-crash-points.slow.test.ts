@@ -76,7 +76,7 @@ for (const [format, cases] of [
   [1, [...OF_BOTH_FORMATS, ...OF_FORMAT_1]],
   [2, [...OF_BOTH_FORMATS, ...OF_FORMAT_2]],
 ] as const) {
-  describe(`Redis: a crash after any commit of a command, in format ${format}`, () => {
+  describe(`a crash midway through a multi-commit Redis command (data format ${format})`, () => {
     const redis = MemoryRedis.forEachTest(format)
 
     function partsOf(keys: readonly string[]): Parts {
@@ -139,7 +139,7 @@ for (const [format, cases] of [
     }
 
     for (const [fill, command] of cases) {
-      const title = `${command} never loses data that is in both input and result, after ${fill.replaceAll(/( \d* ?m\d*( \d+(?= m|;|$))?)+/g, ' …')}`
+      const title = `loses no data that "${command}" should keep, with the setup "${fill.replaceAll(/( \d* ?m\d*( \d+(?= m|;|$))?)+/g, ' …')}"`
       if (!command.includes('STORE')) {
         it(title, async () => {
           await redis.client().say(fill)
@@ -151,7 +151,7 @@ for (const [format, cases] of [
         await redis.client().say(fill)
         await checkStore(command, () => undefined)
       })
-      it(`${title}, where memory is short`, async () => {
+      it(`${title} (low memory)`, async () => {
         await redis.client().say(fill)
         const { map } = redis.driver
         await checkStore(command, () =>
@@ -160,7 +160,7 @@ for (const [format, cases] of [
       })
     }
 
-    it('SUNIONSTORE onto its own source key does not keep the TTL of the source', async () => {
+    it('(baseline without a crash): SUNIONSTORE onto its own source key clears the TTL', async () => {
       const client = redis.client()
       await client.say(`${set('a')}; EXPIRE a 100; SUNIONSTORE a a`)
       redis.clock.setSystemTime(Date.now() + 1_000_000)
@@ -186,13 +186,13 @@ describe('Redis: a large RENAME that is repeated after a crash', () => {
     assert.equal(await say('EXISTS a b; DBSIZE'), ':2; :2')
   }
 
-  for (const [fill, size, read] of [
-    [set('a'), 'SCARD', 'SMEMBERS #'],
-    [HASH, 'HLEN', 'HGETALL #'],
-    [zset('a'), 'ZCARD', 'ZRANGE # 0 -1 WITHSCORES'],
-    [LIST, 'LLEN', 'LRANGE # 0 -1'],
+  for (const [type, fill, size, read] of [
+    ['set', set('a'), 'SCARD', 'SMEMBERS #'],
+    ['hash', HASH, 'HLEN', 'HGETALL #'],
+    ['sorted set', zset('a'), 'ZCARD', 'ZRANGE # 0 -1 WITHSCORES'],
+    ['list', LIST, 'LLEN', 'LRANGE # 0 -1'],
   ] as const) {
-    it(`keeps the elements that were already moved: ${read}`, async () => {
+    it(`keeps the already moved elements of a ${type}`, async () => {
       await say(`${fill}; EXPIRE a 100; ${set('b', 3_000, 4_500)}`)
       const before = await say(read.replace('#', 'a'))
       await crashInRename(size)

@@ -13,22 +13,54 @@ describe('a rejected Redis command', () => {
     ['an unknown subcommand', 'CLIENT tracking private', /command CLIENT TRACKING: hearsay does/],
     ['an unknown command in a transaction', 'MULTI; PFADD private 1; EXEC', /command PFADD: /],
     ['a name with control characters', 'private\u001b[2J', /command \(unreadable\): /],
-    ['FLUSHDB', 'FLUSHDB', /command FLUSHDB: .*redis\.allowFlush$/],
-    ['a long key', `SET ${LONG_KEY} private; GET a`, /command SET: .* has 2000 bytes/],
-    ['a long key in a transaction', `MULTI; SET ${LONG_KEY} 1; EXEC`, /command EXEC: .* 2000 b/],
+    ['FLUSHDB without redis.allowFlush', 'FLUSHDB', /command FLUSHDB: .*redis\.allowFlush$/],
+    ['an overlong key', `SET ${LONG_KEY} private; GET a`, /command SET: .* has 2000 bytes/],
+    [
+      'an overlong key in a transaction',
+      `MULTI; SET ${LONG_KEY} 1; EXEC`,
+      /command EXEC: .* 2000 b/,
+    ],
     ['an empty key', 'SET "" private', /command SET: the key is empty/],
     ['an empty key in a transaction', 'MULTI; INCR ""; EXEC', /command INCR: the key is empty/],
-    ['a large value', `SET private ${'x'.repeat(70_000)}`, /command SET: an argument has 70000/],
-    ['a long channel', `PUBLISH ${'x'.repeat(62_000)} private`, /command PUBLISH: the channel/],
-    ['a setting', 'CONFIG SET requirepass private', /command CONFIG SET: only notify-keyspace/],
-    ['FLUSHALL', 'FLUSHALL', /command FLUSHALL: .*redis\.allowFlush$/],
-    ['a blocking pop', 'BLPOP private 0', /command BLPOP: .*two machines could take the same job/],
-    ['an edit of a list', 'LSET private 0 a', /command LSET: .*only by pushes and removals, bec/],
-    ['a stream', 'XADD private * a 1', /command XADD: hearsay has no streams, because/],
-    ['a cluster', 'CLUSTER SLOTS', /command CLUSTER: .*cluster support disabled/],
+    [
+      'an oversized value',
+      `SET private ${'x'.repeat(70_000)}`,
+      /command SET: an argument has 70000/,
+    ],
+    [
+      'an overlong channel name',
+      `PUBLISH ${'x'.repeat(62_000)} private`,
+      /command PUBLISH: the channel/,
+    ],
+    [
+      'an unsupported CONFIG SET',
+      'CONFIG SET requirepass private',
+      /command CONFIG SET: only notify-keyspace/,
+    ],
+    ['FLUSHALL without redis.allowFlush', 'FLUSHALL', /command FLUSHALL: .*redis\.allowFlush$/],
+    [
+      'an unsupported blocking pop',
+      'BLPOP private 0',
+      /command BLPOP: .*two machines could take the same job/,
+    ],
+    [
+      'an unsupported list edit (LSET)',
+      'LSET private 0 a',
+      /command LSET: .*only by pushes and removals, bec/,
+    ],
+    [
+      'an unsupported stream command',
+      'XADD private * a 1',
+      /command XADD: hearsay has no streams, because/,
+    ],
+    [
+      'an unsupported CLUSTER command',
+      'CLUSTER SLOTS',
+      /command CLUSTER: .*cluster support disabled/,
+    ],
     ['a wrong password', 'AUTH somebody private', /command AUTH: WRONGPASS/],
   ] as const) {
-    it(`is logged without its arguments: ${what}`, async () => {
+    it(`is logged without its arguments when the cause is ${what}`, async () => {
       await redis
         .client(redis.anotherServer({ allowFlush: false, valueBytesMax: 65_000 }))
         .say(line)

@@ -71,7 +71,7 @@ describe('WAIT for the writes of a Redis client', () => {
     })
   })
 
-  it('tracks up to 1,024 writes individually, then falls back to a convergence check; each query lasts at most a minute', async () => {
+  it('tracks up to 1,024 writes individually, then falls back to a convergence check', async () => {
     const { core, driver } = peerThatHasAllFrom(1)
     const saved = new ReplicaAcks()
     const wait = () => outcomeOf(saved.waitFor(driver, 1, Infinity, () => false))

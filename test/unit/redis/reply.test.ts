@@ -10,26 +10,47 @@ function written(reply: Reply, protocol: Protocol): string {
   return Buffer.concat(output.take()).toString('latin1')
 }
 
-describe('replies', () => {
-  const cases: [Reply, string, string][] = [
-    [null, '$-1\r\n', '_\r\n'],
-    [aggregateReply('none', []), '*-1\r\n', '_\r\n'],
-    [aggregateReply('map', ['a', 1]), '*2\r\n$1\r\na\r\n:1\r\n', '%1\r\n$1\r\na\r\n:1\r\n'],
-    [aggregateReply('set', ['a']), '*1\r\n$1\r\na\r\n', '~1\r\n$1\r\na\r\n'],
+describe('Redis replies', () => {
+  const cases: [string, Reply, string, string][] = [
+    ['a null', null, '$-1\r\n', '_\r\n'],
+    ['a null array', aggregateReply('none', []), '*-1\r\n', '_\r\n'],
     [
+      'a map',
+      aggregateReply('map', ['a', 1]),
+      '*2\r\n$1\r\na\r\n:1\r\n',
+      '%1\r\n$1\r\na\r\n:1\r\n',
+    ],
+    ['a set', aggregateReply('set', ['a']), '*1\r\n$1\r\na\r\n', '~1\r\n$1\r\na\r\n'],
+    [
+      'a list of pairs',
       aggregateReply('pairs', ['a', 'b']),
       '*2\r\n$1\r\na\r\n$1\r\nb\r\n',
       '*1\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n',
     ],
-    [aggregateReply('push', ['a']), '*1\r\n$1\r\na\r\n', '>1\r\n$1\r\na\r\n'],
-    [aggregateReply('text', ['ab']), '$2\r\nab\r\n', '=6\r\ntxt:ab\r\n'],
-    [OK, '+OK\r\n', '+OK\r\n'],
-    [new Failure('ERR a\r\nb'), '-ERR a  b\r\n', '-ERR a  b\r\n'],
-    [multiReply(3, [null, 1]), '_\r\n:1\r\n', '_\r\n:1\r\n'],
-    [[1n, 'x\xff'], '*2\r\n:1\r\n$2\r\nx\xff\r\n', '*2\r\n:1\r\n$2\r\nx\xff\r\n'],
+    ['a push message', aggregateReply('push', ['a']), '*1\r\n$1\r\na\r\n', '>1\r\n$1\r\na\r\n'],
+    ['a verbatim string', aggregateReply('text', ['ab']), '$2\r\nab\r\n', '=6\r\ntxt:ab\r\n'],
+    ['a simple string', OK, '+OK\r\n', '+OK\r\n'],
+    [
+      'an error that contains a line break',
+      new Failure('ERR a\r\nb'),
+      '-ERR a  b\r\n',
+      '-ERR a  b\r\n',
+    ],
+    [
+      'several replies with a fixed protocol version',
+      multiReply(3, [null, 1]),
+      '_\r\n:1\r\n',
+      '_\r\n:1\r\n',
+    ],
+    [
+      'an array of a bigint and a binary string',
+      [1n, 'x\xff'],
+      '*2\r\n:1\r\n$2\r\nx\xff\r\n',
+      '*2\r\n:1\r\n$2\r\nx\xff\r\n',
+    ],
   ]
-  for (const [reply, two, three] of cases) {
-    it(`encode as ${JSON.stringify(two)}`, () => {
+  for (const [what, reply, two, three] of cases) {
+    it(`encode ${what} in RESP2 and RESP3`, () => {
       assert.equal(written(reply, 2), two)
       assert.equal(written(reply, 3), three)
     })

@@ -22,13 +22,13 @@ describe('the Redis server with little free memory', () => {
   afterEach(() => assert.equal(memory().freeHeap, SPARE.heap))
 
   const refused: Record<string, string> = {
-    'many arguments': `DEL s ${words(10_000)}`,
-    'many mutations': `SADD new ${words(3_000)}`,
-    'a large count': 'SRANDMEMBER s -100000',
-    'many copies of a value': `MGET ${words(3_000, () => 'v')}`,
+    'a DEL with 10,000 arguments': `DEL s ${words(10_000)}`,
+    'an SADD of 3,000 members': `SADD new ${words(3_000)}`,
+    'an SRANDMEMBER with a large count': 'SRANDMEMBER s -100000',
+    'an MGET that repeats one key 3,000 times': `MGET ${words(3_000, () => 'v')}`,
     'a long transaction': `MULTI; ${times(3_000, 'SET new 1')}; EXEC`,
     'large replies in a transaction': `MULTI; SET new 1; ${times(50, 'SMEMBERS s')}; EXEC`,
-    'large values from short commands': `MULTI; ${times(9, 'SETRANGE new 1000000 x')}; EXEC`,
+    'large values created by SETRANGE': `MULTI; ${times(9, 'SETRANGE new 1000000 x')}; EXEC`,
     'a large reply to a script':
       "EVAL redis.call('SET','new',1)redis.pcall('SRANDMEMBER','s',-9000) 0",
     'a large result of a script': "EVAL redis.call('SET','new',1)return{('x'):rep(3e6)} 0",

@@ -6,7 +6,7 @@ import { MemoryRedis } from '../../harness/redis-memory.ts'
 
 const MEMBERS = Array.from({ length: 2_000 }, (_, i) => `m${i}`)
 
-describe('large keys of Redis clients', () => {
+describe('large Redis sets and hashes', () => {
   const redis = MemoryRedis.forEachTest()
   const say = (line: string): Promise<string> => redis.client().say(line)
   const membersIn = (reply: string): string[] => reply.match(/[mx]\d+/g) ?? []
@@ -24,7 +24,7 @@ describe('large keys of Redis clients', () => {
     'MULTI; SADD s x1 m1; SREM s m2 m3; EXPIRE s 100; SCARD s; EXEC': /:1999\]$/,
   }
   for (const [line, expected] of Object.entries(cheap)) {
-    it(`are not read as a whole by ${line}`, async () => {
+    it(`are not read in full by "${line}"`, async () => {
       const { map } = redis.driver
       let reads = 0
       const findSiblings = map.findSiblings.bind(map)

@@ -30,7 +30,7 @@ describe('a Lua script', function () {
     return listener
   }
 
-  it('is one commit, with no visible writes or events before it', async () => {
+  it('runs in a single commit, with no visible writes or events before it', async () => {
     const [client, other, listener] = [redis.client(), redis.client(), await listening()]
     redis.holdDisk()
     assert.equal(await evaluate(client, `${SET} return redis.call('sadd', 's', 1, 2)`), '')
@@ -177,7 +177,7 @@ describe('a Lua script', function () {
     }
   })
 
-  it('may return a table that contains itself', async () => {
+  it('that returns a self-referencing table gets a stack limit error in its reply', async () => {
     const reply = await evaluate(redis.client(), 'local t = {} t[1] = t return t')
     assert.match(reply, /^(\*\[){200}-ERR reached lua stack limit\]{200}$/)
   })

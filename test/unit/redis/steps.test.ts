@@ -9,7 +9,7 @@ const words = (each: (at: number) => string): string => NUMBERS.map(each).join('
 const SADD = `SADD big ${words((at) => `m${at}`)}`
 const ZADD = `ZADD big ${words((at) => `${at} m${at}`)}`
 
-describe('Redis: multi-commit commands', () => {
+describe('multi-commit Redis commands:', () => {
   const redis = MemoryRedis.forEachTest()
 
   for (const [fill, command, left] of [
@@ -20,7 +20,7 @@ describe('Redis: multi-commit commands', () => {
     [ZADD, 'ZREMRANGEBYRANK big 0 -1', ':0'],
     [`RPUSH big ${words(String)}`, 'LTRIM big 1 0', ':0'],
   ] as const) {
-    it(`${command} changes at most 750 elements per commit`, async () => {
+    it(`"${command}" changes at most 750 elements per commit`, async () => {
       const client = redis.client()
       await client.say(fill)
       const before = redis.commits
@@ -46,7 +46,7 @@ describe('Redis: multi-commit commands', () => {
       '*["2999" $-1]',
     ],
   ] as const) {
-    it(`${store} stores a snapshot of its input`, async () => {
+    it(`"${store}" ignores concurrent changes to its source key`, async () => {
       const [client, other] = [redis.client(), redis.client()]
       await client.say(fill)
       redis.holdDisk()
@@ -58,7 +58,7 @@ describe('Redis: multi-commit commands', () => {
     })
   }
 
-  it('a union may replace its own input', async () => {
+  it('SUNIONSTORE and ZUNIONSTORE can overwrite their own source key', async () => {
     const client = redis.client()
     await client.say(`${SADD}; SADD more z m7`)
     assert.equal(await client.say('SUNIONSTORE big big more; SCARD big'), ':3001; :3001')

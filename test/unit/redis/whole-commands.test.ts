@@ -9,7 +9,7 @@ const SADD = `SADD big ${words(1_200)}`
 const ZADD = `ZADD big ${words(1_200, (at) => `${at} m${at}`)}`
 const RPUSH = `RPUSH big ${words(1_200, () => 'x')}`
 
-describe('Redis: a command within the limit of a transaction', () => {
+describe('a large Redis command within the transaction size limit', () => {
   const redis = MemoryRedis.forEachTest(2, SETTINGS)
 
   for (const [fill, command] of [
@@ -27,7 +27,7 @@ describe('Redis: a command within the limit of a transaction', () => {
     [RPUSH, 'LREM big 0 x'],
     [`MSET ${words(6_000, (at) => `k${at} v`)}`, 'FLUSHDB'],
   ] as const) {
-    it(`is one commit: ${command}`, async () => {
+    it(`runs in a single commit: "${command}"`, async () => {
       const client = redis.client()
       await client.say(fill)
       const before = redis.commits
@@ -55,7 +55,7 @@ describe('Redis: a command within the limit of a transaction', () => {
     assert.equal(await client.say('SCARD big; SCARD live'), ':5001; :0')
   })
 
-  it('is one commit after other commands of a pipeline', async () => {
+  it('runs in a single commit after other commands of a pipeline', async () => {
     const client = redis.client()
     await client.say(SADD)
     const before = redis.commits
@@ -63,7 +63,7 @@ describe('Redis: a command within the limit of a transaction', () => {
     assert.equal(redis.commits - before, 2)
   })
 
-  it('is one commit after a multi-commit delete has left a tombstone in its key', async () => {
+  it('runs in a single commit after a multi-commit delete has left a tombstone in its key', async () => {
     const client = redis.client()
     await client.say(`HINCRBY big n 1; HSET big ${words(10_100, (at) => `f${at} v`)}`)
     await client.say('DEL big')

@@ -17,7 +17,7 @@ const TOO_LONG = '-ERR the key has 1025 bytes, at most 1024 are possible'
 describe('writes of a Redis client', () => {
   const redis = MemoryRedis.forEachTest()
   dialogues(redis, {
-    'are applied and notified once when one of them is rejected': `
+    'are applied once, with one keyspace event each, when one of them is rejected': `
       SADD s m; MSET a 1 ${LONG} 1; INCR a  :1; ${TOO_LONG}; :1  sadd s, incrby a
       SCARD s; GET a                        :1; "1"
       remote: DEL s a                       :2                   srem s, del s, del a`,
@@ -34,7 +34,7 @@ describe('writes of a Redis client', () => {
     'delete a large set within one transaction': `
       SADD s ${MEMBERS}           :${COUNT}
       MULTI; INCR n; DEL s; EXEC  +OK; +QUEUED; +QUEUED; *[:1 :1]`,
-    'check their condition once when they change a large set': `
+    'evaluate the condition of EXPIRE NX or PERSIST only once on a large set': `
       SADD s ${MEMBERS}       :${COUNT}
       EXPIRE s 100 NX; TTL s  :1; :100
       PERSIST s; TTL s        :1; :-1`,
@@ -77,7 +77,7 @@ describe('writes of a Redis client', () => {
     assert.equal(stored, '"2"; *["a" "b"]; *["a"]; :3')
   })
 
-  it('reach the core in batches of 128, with their memory estimate', async () => {
+  it('are submitted for commit in batches of 128, with their memory estimate', async () => {
     const { driver } = redis
     const command = driver.command.bind(driver)
     const sizes: unknown[] = []
@@ -107,7 +107,7 @@ describe('writes of a Redis client', () => {
     [`MULTI; SET b ${LONG}; SET c ${LONG}; EXEC`, 1],
     [`EVAL redis.call('set','b','${LONG}') 0`, 1],
   ] as const) {
-    it(`count each OOM rejection once: ${line.replaceAll(LONG, 'v')}`, async () => {
+    it(`count each OOM rejection once in the statistics for "${line.replaceAll(LONG, 'v')}"`, async () => {
       const client = redis.client()
       await client.say('SET a 1')
       const { memory, bytes } = redis.driver.map
@@ -140,7 +140,7 @@ describe('writes of a Redis client', () => {
     )
   })
 
-  describe('to a key that takes several commits', () => {
+  describe('(multi-commit commands)', () => {
     /** The monitor of the driver would put the real bounds back. */
     async function filled(room: number) {
       const client = redis.client()
@@ -180,7 +180,7 @@ describe('writes of a Redis client', () => {
       [`SADD s ${MEMBERS}`, 'SUNIONSTORE # s', 'SCARD'],
       [`ZADD s 1 ${NAMES.join(' 1 ')}`, 'ZUNIONSTORE # 1 s WEIGHTS 0.5', 'ZCARD'],
     ] as const) {
-      it(`store all of a result or nothing: ${store}`, async () => {
+      it(`leave the destination unchanged if ${store.split(' ')[0]} runs out of memory`, async () => {
         const client = redis.client()
         await client.say(`${add}; SET t old`)
         const { memory, bytes } = redis.driver.map
@@ -228,7 +228,7 @@ describe('writes of a Redis client', () => {
     )
   })
 
-  describe('that fail together', () => {
+  describe('(failing batch)', () => {
     const received = async (client: MemoryClient): Promise<string> =>
       (await client.received()).map((one) => one.replace(/^-MISCONF .*/, '-MISCONF')).join('; ')
 
@@ -249,7 +249,7 @@ describe('writes of a Redis client', () => {
       ['', /^\+OK; -ERR full; "1"$/],
       ['SET a 3', /^\+OK; -ERR full; ("1"|-ERR full); \+OK$/],
     ] as const) {
-      it(`let a pipelined read see the pending write before it, but not the next one: ${later}`, async () => {
+      it(`let a pipelined read see the pending write before it, but not the next one (${later === '' ? 'no write follows' : 'another write follows'})`, async () => {
         const { driver } = redis
         const client = redis.client()
         redis.holdDisk()
@@ -297,7 +297,7 @@ describe('writes of a Redis client', () => {
     ['FLUSHDB', `MSET ${NAMES.join(' 1 ')} 1`],
     ['COPY s t', `SADD s ${MEMBERS}`],
   ] as const) {
-    it(`are split into several commits for a large ${command}`, async () => {
+    it(`are split into several commits for a large ${command.split(' ')[0]}`, async () => {
       const client = redis.client()
       await client.say(fill)
       const before = redis.commits

@@ -95,7 +95,7 @@ class History {
   }
 }
 
-describe('rosters', function () {
+describe('roster replicas', function () {
   this.timeout(60_000 + HISTORIES * 1_000)
 
   it(`converge on the correct members in ${HISTORIES} random histories`, async () => {

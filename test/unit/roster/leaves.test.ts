@@ -36,7 +36,7 @@ const unsigned = (statement: object): Signed => ({
   signature: 's'.repeat(86),
 })
 
-describe('leaves, grants and maps in the roster', function () {
+describe('the roster (leaves, grants and maps)', function () {
   this.timeout(60_000)
   let first: Machine
   beforeEach(async () => (first = await Machine.found()))

@@ -186,7 +186,7 @@ describe('a backup', () => {
     ['a record of 1 MiB and two small ones', [MiB, 8, 8], 2],
   ]
   for (const [what, sizes, commits] of batches) {
-    it(`is written in bounded batches: ${commits} commits for ${what}`, async () => {
+    it(`is written in ${commits === 1 ? 'one batch' : `${commits} batches`} if it has ${what}`, async () => {
       await write(
         sizes.map((size, i) => ({
           key: Buffer.from(`${1000 + i}`),

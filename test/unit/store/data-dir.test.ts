@@ -101,7 +101,7 @@ describe('data directory', () => {
     await data.close()
   })
 
-  describe('with a new store that replaces the old one', () => {
+  describe('(store replacement)', () => {
     const replacement = [put(['new', '1']), put(['new', '2'], ['more', '3'])]
     const before = [['old', '1']]
     const after = [
@@ -345,7 +345,7 @@ describe('data directory', () => {
   })
 
   for (const name of ['lost+found', 'store', 'format']) {
-    it(`adopts a world-readable directory that has only ${name}`, async () => {
+    it(`adopts a world-readable directory whose only entry is "${name}"`, async () => {
       await mkdir(directory, { recursive: true })
       await chmod(directory, 0o755)
       if (name === 'format') await writeFile(path.join(directory, name), 'hearsay-data 1\n')

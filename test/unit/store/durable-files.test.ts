@@ -34,7 +34,7 @@ const WRITES: Record<string, string> = {
   makeDirectory: "await files.makeDirectory(at + '/one/two', 0o700)",
 }
 
-describe('files that survive a power loss', function () {
+describe('durable file operations', function () {
   this.timeout(60_000)
   let directory: string
 
@@ -44,7 +44,7 @@ describe('files that survive a power loss', function () {
   after(() => rmSync(directory, { recursive: true }))
 
   for (const [name, script] of Object.entries(WRITES)) {
-    it(name, function () {
+    it(`keep the result of ${name} across a simulated power loss`, function () {
       needsStrace(this)
       const at = path.join(directory, name)
       mkdirSync(at)
@@ -66,7 +66,7 @@ describe('files that survive a power loss', function () {
   }
 })
 
-describe('small files', () => {
+describe('durably written files', () => {
   const disk = useWatchedDisk()
   const TEMPORARY = `file.tmp-${process.pid}`
   const content = (): string => readFileSync(disk.at('file'), 'utf8')
@@ -90,7 +90,7 @@ describe('small files', () => {
   })
 
   for (const step of ['open', 'writeFile', 'sync', 'rename']) {
-    it(`keep their old contents if the disk is full at ${step}`, async () => {
+    it(`keep their old contents if the disk is full at the ${step} step`, async () => {
       writeFileSync(disk.at('file'), 'old')
       disk.fail(new RegExp(`^${step} `), 'ENOSPC')
       await assert.rejects(writeFileAtomic(disk.at('file'), 'new', 0o600), { code: 'ENOSPC' })

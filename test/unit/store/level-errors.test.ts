@@ -31,9 +31,9 @@ const OPENING: [text: string, code: HearsayError['code'], advice: RegExp, levelC
   ['000009.log: Input/output error', 'STORE_FAILED', /check the disk/],
 ]
 
-describe('an error of LevelDB', () => {
+describe('a LevelDB error', () => {
   for (const [text, code, advice, levelCode] of OPENING) {
-    it(`on open becomes ${code} with advice: ${text}`, () => {
+    it(`on open is reported as ${code}, with advice, for the message "${text}"`, () => {
       const thrown = failure(text, levelCode)
       const error = openFailedError(AT, thrown)
       assert.equal(error.cause, thrown)

@@ -89,7 +89,7 @@ describe('the LevelDB manifest parser', () => {
   })
 })
 
-describe('a manifest as doc/log_format.md of LevelDB describes it', () => {
+describe("a hand-built manifest (per LevelDB's doc/log_format.md)", () => {
   const BLOCK = 32 * KiB
   const HEADER = 7
   const [WHOLE, FIRST, MIDDLE, LAST] = [1, 2, 3, 4]
@@ -142,7 +142,7 @@ describe('a manifest as doc/log_format.md of LevelDB describes it', () => {
     'space that was never written': [filler(100), Buffer.alloc(100), five],
   }
   for (const [what, parts] of Object.entries(withTableFive)) {
-    it(`may have ${what}`, () =>
+    it(`is parsed correctly with ${what}`, () =>
       assert.deepEqual([...parseManifestTables(Buffer.concat(parts))], [[5, 100]]))
   }
 
@@ -152,7 +152,7 @@ describe('a manifest as doc/log_format.md of LevelDB describes it', () => {
     'an edit has the unknown tag 8': [record(WHOLE, [8])],
   }
   for (const [message, parts] of Object.entries(damaged)) {
-    it(`is rejected if ${message}`, () =>
+    it(`is rejected with the error "${message}"`, () =>
       assert.throws(() => parseManifestTables(Buffer.concat(parts)), { message }))
   }
 })

@@ -317,7 +317,7 @@ describe('a damaged LevelDB store', () => {
   })
 
   for (const step of [/^readFile .*ldb/, /^level open/]) {
-    it(`does not report missing permissions as damage: ${step.source}`, async () => {
+    it(`does not report missing permissions as damage when ${step.source.includes('ldb') ? 'reading a table' : 'opening LevelDB'}`, async () => {
       await committedAndClosed(['a', '1'])
       disk.fail(step, 'EACCES')
       await assert.rejects(

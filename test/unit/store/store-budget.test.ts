@@ -119,7 +119,7 @@ describe('the resource budget of the stores of named maps', () => {
     await Promise.all([queued, ...others])
   })
 
-  it('counts time queued behind the commits of other maps as a stall only while those make no progress', async () => {
+  it('counts waiting in the I/O queue as a disk stall only while the queue makes no progress', async () => {
     const store = await open(
       'named',
       new StoreBudget(Infinity).createShare(() => MiB),

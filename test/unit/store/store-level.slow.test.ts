@@ -37,7 +37,7 @@ async function tablesResidentKiB(directory: string): Promise<number> {
   return resident
 }
 
-describe('level store', () => {
+describe('the LevelDB store', () => {
   let parent: string
   let directory: string
 
@@ -116,7 +116,7 @@ describe('level store', () => {
     assert.equal(logs, 2, 'no kill came when there were two logs')
   })
 
-  describe('a large store whose memory is released', () => {
+  describe('(large, after releasing its memory)', () => {
     beforeEach(async () => {
       const store = await openLevelStore(directory)
       for (let i = 0; i < 10; i++) {

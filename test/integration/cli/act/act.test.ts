@@ -127,7 +127,7 @@ describe('templates and actions triggered by key changes', function () {
     }
   })
 
-  it('a suspicious template still renders, with one warning', async () => {
+  it('a template with a likely type mistake still renders, with one warning', async () => {
     let said: string[] = []
     replace(process.stderr, 'write', (text: unknown) => said.push(String(text)) > 0)
     for (const [source, expected, warning] of [
@@ -152,7 +152,7 @@ describe('templates and actions triggered by key changes', function () {
     }
   })
 
-  it('reports a command that hangs', async () => {
+  it('a command that hangs is reported', async () => {
     const clock = FakeTimers.install({ toFake: ['setTimeout', 'clearTimeout'] })
     let said = ''
     replace(process.stderr, 'write', (text: unknown) => (said += String(text)) !== '')
@@ -202,7 +202,7 @@ describe('templates and actions triggered by key changes', function () {
     )
   })
 
-  it('a view serves a key from a cached listing, without another request', async () => {
+  it('the read cache serves a key from an earlier listing, without another request', async () => {
     const view = new View(client)
     await view.list(bytes('s/'))
     replace(client, 'getAll', () => Promise.reject(new Error('asked the daemon')))
@@ -211,7 +211,7 @@ describe('templates and actions triggered by key changes', function () {
     await assert.rejects(view.get(bytes('s')), /asked the daemon/)
   })
 
-  it('a view is invalidated by a changed value, but not by a TTL renewal', async () => {
+  it('the read cache is invalidated by a changed value, but not by a TTL renewal', async () => {
     const view = new View(client)
     await put('v/a', '1')
     await view.list(bytes('v/'))
@@ -279,7 +279,7 @@ describe('templates and actions triggered by key changes', function () {
   const ENOUGH = new Error('enough')
   const timing = { debounceMs: 20, timeoutMs: Infinity }
 
-  it('misses no change that is made during a read of many keys', async () => {
+  it('no change is missed during a read of many keys', async () => {
     const keys = Array.from({ length: 40 }, (_, i) => `many/${i + 10}`)
     let readings = 0
     const reacting = runOnChanges(client, timing, {
@@ -310,7 +310,7 @@ describe('templates and actions triggered by key changes', function () {
     await writing
   })
 
-  it('rejects invalid command lines before it runs anything', async () => {
+  it('an invalid command line is rejected before anything runs', async () => {
     const template = daemons.path('t')
     writeFileSync(template, 'text')
     for (const [line, message] of [

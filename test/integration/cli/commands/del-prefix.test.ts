@@ -30,16 +30,16 @@ describeEachMap('hearsay del --prefix', (served) => {
     assert.deepEqual([out, keys()], ['{"key":"old/a"}\n', KEYS])
   })
 
-  const refused: [line: string, code: number, message: RegExp][] = [
-    ['del --prefix new/', 3, /no key has the prefix new\//],
-    ['del --prefix=', 2, /--prefix is empty/],
-    ['del --prefix old/ old', 2, /keys or --prefix, not both/],
-    ['del --prefix old/ --version-token 0', 2, /cannot be used with/],
-    ['del old --dry-run', 2, /--dry-run needs --prefix/],
-    ['del', 2, /missing required argument 'key'/],
+  const refused: [what: string, line: string, code: number, message: RegExp][] = [
+    ['a prefix without keys', 'del --prefix new/', 3, /no key has the prefix new\//],
+    ['an empty prefix', 'del --prefix=', 2, /--prefix is empty/],
+    ['both a prefix and a key', 'del --prefix old/ old', 2, /keys or --prefix, not both/],
+    ['a version token', 'del --prefix old/ --version-token 0', 2, /cannot be used with/],
+    ['--dry-run without a prefix', 'del old --dry-run', 2, /--dry-run needs --prefix/],
+    ['neither a key nor a prefix', 'del', 2, /missing required argument 'key'/],
   ]
-  for (const [line, code, message] of refused) {
-    it(`${line} deletes nothing`, async () => {
+  for (const [what, line, code, message] of refused) {
+    it(`fails and deletes nothing if given ${what}`, async () => {
       const shown = await hearsay(line)
       assert.match(shown.err, message)
       assert.deepEqual([shown.code, keys()], [code, KEYS])

@@ -57,12 +57,12 @@ describeEachMap('hearsay export', (served) => {
     assert.deepEqual(disk.names(), [])
   })
 
-  it('warns if keys may be missing', async () => {
+  it('warns if the daemon is still syncing', async () => {
     replace(served.map, 'completeness', () => ({ state: 'syncing' }))
     assert.match((await hearsay('export')).err, /still syncing/)
   })
 
-  it('shows its progress on a terminal, but not between the keys', async () => {
+  it('shows its progress on a terminal, unless the export itself goes there', async () => {
     assert.equal((await hearsay('export', { terminal: true })).err, '')
     const intoPipe = hearsay('export', { terminal: true })
     // The command has not asked the daemon yet, and its end restores the stream.

@@ -94,7 +94,7 @@ describeEachMap('reading one key', (served) => {
       }))
   })
 
-  it('get --all prints each value with its writer and dot, and the version token', async () => {
+  it('get --all prints each value with its writer and change id, and the version token', async () => {
     const { siblings, token } = await holds(strings('old', 'new'))
     const blocks = ['new', 'old'].map((value, at) => {
       const { dot, time } = siblings[at]!
@@ -129,7 +129,7 @@ describeEachMap('reading one key', (served) => {
   })
 
   for (const line of ['get k', 'get k --all', 'hgetall k', 'smembers k']) {
-    it(`${line} prints all of a large key to a slow reader`, async () => {
+    it(`"${line}" prints a large key in full to a slow pipe reader`, async () => {
       const field = (name: string): Operation => ({
         op: 'hset',
         key,
@@ -152,7 +152,7 @@ describeEachMap('reading one key', (served) => {
       ['smembers k', [member('anna')], /^anna\n$/],
     ]
     for (const [line, held, expected] of reads) {
-      it(`${line} warns`, async () => {
+      it(`"${line}" warns that the data may be incomplete`, async () => {
         await holds(held)
         const { out, ...rest } = await type(line)
         assert.match(out, expected)
@@ -194,7 +194,7 @@ describeOneMap('formatting of a key', (served) => {
   describe('get --all', () => {
     const TOKEN = lines('token    TOKEN')
 
-    it('prints each value with its time, writer, dot and expiry', async () => {
+    it('prints each value with its time, writer, change id and expiry', async () => {
       holds(
         sibling('new', { expiresAt: NOW + HOUR_MS }),
         sibling('old', { time: { ms: NOW - HOUR_MS, tick: 2 } }),

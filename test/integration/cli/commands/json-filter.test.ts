@@ -68,7 +68,7 @@ const MATCHES: [condition: string, keys: string][] = [
   ['constructor.name=Object', ''],
 ]
 
-describeEachMap('a filter of JSON values', (served) => {
+describeEachMap('the --where-json filter', (served) => {
   const { shows, type, file } = promptAtDaemon(served)
   const http = async (path: string) => rawRequest(served.socketPath, 'GET', path)
   let map: Client
@@ -180,7 +180,7 @@ describeEachMap('a filter of JSON values', (served) => {
     await shows('list none --where price>50', { err: said('read 0 keys, found 0') })
   })
 
-  it('gives a hint if --where looks mistyped, and keeps its result', async () => {
+  it('hints at a likely typo in --where, but runs the filter as typed', async () => {
     await map.hset('odd', { price: '=1' })
     const meant = 'did you mean "price=1"?'
     await shows('list --where price==1', {
@@ -199,7 +199,7 @@ describeEachMap('a filter of JSON values', (served) => {
   })
 })
 
-describe('a daemon of 0.4.0, which rejects unknown parameters', () => {
+describe('a version 0.4.0 daemon', () => {
   const daemon = useCannedDaemon()
 
   it("makes --where-json and --cursor fail with an error that names the daemon's version", async () => {

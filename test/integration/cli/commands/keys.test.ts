@@ -20,7 +20,7 @@ interface Step {
 
 /** One after the other, on one map. */
 const SESSIONS: Record<string, Step[]> = {
-  'of strings': [
+  'string keys': [
     { line: 'put greeting hello', told: 'wrote greeting, 5 bytes' },
     { line: 'put greeting hello --json', out: `${CHANGED}\n` },
     { line: 'get greeting', out: 'hello', told: '' },
@@ -45,7 +45,7 @@ const SESSIONS: Record<string, Step[]> = {
     { line: 'del lease --json', out: `${CHANGED}\n` },
     { line: 'del greeting', told: 'nothing to delete: greeting', code: 0 },
   ],
-  'of keys that are not there': [
+  'missing keys': [
     { line: 'get nobody', code: 3, err: 'the key is not in the map' },
     { line: 'get nobody/', code: 3, err: '"hearsay list nobody/" prints the keys with this' },
     { line: 'type nobody', code: 3, err: 'the key is not there' },
@@ -58,7 +58,7 @@ const SESSIONS: Record<string, Step[]> = {
     { line: 'hget nobody f', code: 3, err: 'the key is not in the map' },
     { line: 'smembers nobody', code: 3, err: 'NOT_FOUND' },
   ],
-  'of counters': [
+  'counter keys': [
     { line: 'incr visits 5', out: '5\n' },
     { line: 'incr visits', out: '6\n' },
     { line: 'decr visits 2', out: '4\n' },
@@ -68,7 +68,7 @@ const SESSIONS: Record<string, Step[]> = {
     { line: 'get visits', out: '4' },
     { line: 'put visits x --version-token Aa', code: 1, err: 'BAD_TOKEN' },
   ],
-  'of hashes': [
+  'hash keys': [
     { line: 'hset anna name Anna city Bern', told: 'wrote 2 fields of anna, 0 new' },
     { line: 'hset anna age 7 --json', out: `[${WROTE.slice(0, -1)},"added":true}]\n` },
     { line: 'hget anna name', out: 'Anna' },
@@ -92,7 +92,7 @@ const SESSIONS: Record<string, Step[]> = {
       out: '{"field":"name","siblingCount":1,"kind":"register","value":"Anna"}\n',
     },
   ],
-  'of sets': [
+  'set keys': [
     { line: 'sadd online anna ben', told: 'added 0 of 2 to online; the others were there' },
     { line: 'sadd online carla --json', out: `[${WROTE.slice(0, -1)},"added":true}]\n` },
     { line: 'smembers online', out: 'anna\nben\ncarla\n' },
@@ -116,7 +116,7 @@ describeEachMap('key commands', (served) => {
   const onTerminal = (line: string) => hearsay(line, { terminals: ['out', 'err'] })
 
   for (const [what, steps] of Object.entries(SESSIONS)) {
-    it(what, async () => {
+    it(`give the expected output and exit codes for ${what}`, async () => {
       for (const { line, out = '', err = '', code = 0, told } of steps) {
         const shown = await hearsay(line)
         assert.equal(steady(shown.out), out, `${line}: ${shown.err}`)
@@ -131,7 +131,7 @@ describeEachMap('key commands', (served) => {
     })
   }
 
-  it('display a binary value, and report what a terminal cannot display', async () => {
+  it('escape a binary value on a terminal, and point out an empty one', async () => {
     await hearsay('put --hex 6b 00ff')
     const binary = await onTerminal('get k')
     assert.equal(binary.out, "$'\\x00\\xff'\n")

@@ -5,7 +5,7 @@ import { blind, utf8 } from '../../../harness/control.ts'
 import { describeEachMap } from '../../../harness/each-map.ts'
 import { lines, promptAtDaemon, said } from '../../../harness/prompt.ts'
 
-describeEachMap('list', (served) => {
+describeEachMap('hearsay list', (served) => {
   const { daemon, shows, showsPeople, json } = promptAtDaemon(served)
   /** A second value of a key is concurrent with the first. */
   const add = (key: string, value: string | Uint8Array) =>
@@ -47,17 +47,17 @@ describeEachMap('list', (served) => {
 
   const x = (length: number): string => 'x'.repeat(length)
   const values: [what: string, value: string | Uint8Array, shown: string][] = [
-    ['all of 200 bytes', x(200), x(200)],
-    ['the beginning of 201 bytes', x(201), `${x(200)}… (201 bytes)`],
-    ['no half character', `${x(197)}🗝`, `${x(197)}… (201 bytes)`],
+    ['shows a 200-byte value in full', x(200), x(200)],
+    ['truncates a 201-byte value', x(201), `${x(200)}… (201 bytes)`],
+    ['truncates a value at a UTF-8 character boundary', `${x(197)}🗝`, `${x(197)}… (201 bytes)`],
     [
-      'the beginning of bytes in which no character begins',
+      'truncates a value of only UTF-8 continuation bytes',
       Buffer.alloc(300, 0x80),
       `$'${'\\x80'.repeat(196)}'… (300 bytes)`,
     ],
   ]
   for (const [what, value, shown] of values) {
-    it(`on a terminal, shows ${what}`, async () => {
+    it(`${what} on a terminal`, async () => {
       await add('k', value)
       await showsPeople('list --values', { out: `k\t${shown}\n` })
     })

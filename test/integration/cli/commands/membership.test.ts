@@ -26,7 +26,7 @@ const MEMBERS: Member[] = [
   { peer: idOf('e'), name: 'emil', state: 'refused', addresses: [], lastSeen: NOW - 9 * HOUR_MS },
 ]
 
-describeOneMap('membership commands', (served) => {
+describeOneMap('membership commands:', (served) => {
   const { daemon, replace, type, shows, showsPeople, json } = promptAtStubs(served)
   beforeEach(() => replace(daemon().membership, 'members', () => MEMBERS))
 
@@ -67,7 +67,7 @@ describeOneMap('membership commands', (served) => {
       ['off', { off: true }],
     ]
     for (const [words, change] of changes) {
-      it(`${words} requests exactly this change, and reports the result`, async () => {
+      it(`sends the matching allow list change for "allow ${words.replace(OUTSIDER, 'PEER_ID')}"`, async () => {
         const asked: AllowChange[] = []
         replace(daemon().membership, 'changeAllowList', async (one) => {
           asked.push(one)
@@ -91,7 +91,7 @@ describeOneMap('membership commands', (served) => {
       return peers
     }
 
-    it('forgets one daemon, and says if its address is still configured', async () => {
+    it('forgets one daemon, and says if it is still a bootstrap address', async () => {
       const peers = forgotten()
       await shows('forget ben', { out: 'forgot ben\n', err: stillDialled })
       assert.deepEqual(await json('forget anna'), { peer: ANNA })
@@ -137,7 +137,7 @@ describeOneMap('membership commands', (served) => {
     await shows(`connect ${ADDRESS}`, { out: `connected to ${OUTSIDER}\n` })
   })
 
-  it('JSON is one line in a pipe, and indented on a terminal', async () => {
+  it('JSON output is one line in a pipe, and indented on a terminal', async () => {
     replace(daemon(), 'connect', async () => ANNA)
     await shows(`connect ${ADDRESS} --json`, { out: `{"peer":"${ANNA}"}\n` })
     await showsPeople(`connect ${ADDRESS} --json`, { out: `{\n  "peer": "${ANNA}"\n}\n` })

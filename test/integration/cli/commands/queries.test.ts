@@ -39,7 +39,7 @@ describeEachMap('queries', (served) => {
     await shows('zrange z --from 2 --before inf --reverse', { out: lines('cleo\t3', 'ben\t2') })
   })
 
-  it('select the keys of export and del', async () => {
+  it('select which keys "export" and "del" act on', async () => {
     assert.match((await type('export --prefix log/ --from log/3')).out, /^\{"key":"log\/3".*\n$/)
     await shows('del --prefix log/ --before log/3', { err: said('deleted 2 keys') })
     await shows('del --from p/c --before q', { err: said('deleted 2 keys') })

@@ -23,7 +23,7 @@ const cursorOf = (last?: Scored): string => (last ? `${last.score}:${last.member
 const parseLines = (text: string): Scored[] =>
   text.split('\n').flatMap((line) => (line === '' ? [] : (JSON.parse(line) as Scored)))
 
-describeEachMap('the cursor of a sorted set', (served) => {
+describeEachMap('the paging cursor of a sorted set', (served) => {
   const { shows, type, file } = promptAtDaemon(served)
   let map: Client
   let redis: WireClient
@@ -76,7 +76,7 @@ describeEachMap('the cursor of a sorted set', (served) => {
   })
 
   for (const [name, pager] of Object.entries(PAGERS)) {
-    it(`neither skips nor repeats an entry in ${name}, under concurrent adds and removes`, async () => {
+    it(`neither skips nor repeats an entry under concurrent adds and removes (via ${name})`, async () => {
       for (const reverse of [false, true]) {
         for (const removesCursor of [false, true]) {
           await map.delete('feed')

@@ -7,7 +7,7 @@ import { lines, promptAtStubs, said } from '../../../harness/prompt.ts'
 import { HOUR_MS, NOW, status } from '../../../harness/status-fixture.ts'
 import { printed } from '../../../harness/typing.ts'
 
-describeOneMap('maintenance commands', (served) => {
+describeOneMap('maintenance commands:', (served) => {
   const { daemon, replace, type, shows, json } = promptAtStubs(served)
   beforeEach(() =>
     replace(daemon().membership, 'members', () => [
@@ -97,7 +97,7 @@ describeOneMap('maintenance commands', (served) => {
       ],
     ]
     for (const [what, outcome, advice] of outcomes) {
-      it(`lists the corruption, fails, and says ${what}`, async () => {
+      it(`fails on a corrupt store, and says ${what}`, async () => {
         replace(daemon(), 'verify', async () => ({ ...check, damage: ['a wrong sum'], ...outcome }))
         const { err, ...rest } = await type('verify')
         assert.deepEqual(rest, { code: 1, out: lines(`DAMAGED: ${read}`, '  a wrong sum') })
@@ -118,7 +118,7 @@ describeOneMap('maintenance commands', (served) => {
       [20, []],
       [23, ['  and 3 more']],
     ] as const) {
-      it(`lists 20 of ${held} keys whose deletion is pending, and how to approve or refuse it`, async () => {
+      it(`lists at most 20 keys whose deletion awaits approval (${held} pending)`, async () => {
         holdsBack(held)
         await shows('removals', {
           out: lines(
@@ -137,7 +137,7 @@ describeOneMap('maintenance commands', (served) => {
       assert.deepEqual(await json('removals'), { held: 1, keys: [{ keyBase64: 'aw==', ...about }] })
     })
 
-    it('reports how many keys an approval deletes, or a refusal writes again', async () => {
+    it('reports how many keys "approve" deletes and "refuse" rewrites', async () => {
       replace(daemon(), 'decideRemovals', (decision) => (decision === 'approve' ? 2 : 3))
       await shows('removals approve', { out: '2 keys being deleted\n' })
       await shows('removals refuse', {

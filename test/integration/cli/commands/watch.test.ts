@@ -13,7 +13,7 @@ const ANEW: WatchEvent = { key: utf8(''), notice: 'anew' }
 const GONE: WatchEvent = { key: utf8('gone'), cursor: 'c2' }
 const END = 'the end (WATCH_OVERFLOW)'
 
-describeEachMap('watch', (served) => {
+describeEachMap('hearsay watch', (served) => {
   const { daemon, replace, type, shows } = promptAtDaemon(served)
 
   /** The daemon restarts between two runs. An error after the last one ends the command. Returns what the command asks for. */
@@ -68,7 +68,7 @@ describeEachMap('watch', (served) => {
     assert.deepEqual(asked, ['"" after now'])
   })
 
-  it('prints checkpoints as text or JSON, even if no cursor is given', async () => {
+  it('prints checkpoint lines with --checkpoints, as text or JSON', async () => {
     const events: WatchEvent[] = [
       CAUGHT_UP,
       GONE,
@@ -104,7 +104,7 @@ describeEachMap('watch', (served) => {
     assert.equal(out.split('\n')[1], '{"key":"gone","siblings":[],"cursor":"c1"}')
   })
 
-  it('prints notices as JSON only if a cursor is given', async () => {
+  it('includes the caught-up notice in --json output only with --after', async () => {
     const change = '{"key":"gone","siblings":[],"cursor":"c2"}'
     const notice = '{"key":"","siblings":[],"cursor":"c1","notice":"caught-up"}'
     sends([CAUGHT_UP, GONE])

@@ -32,7 +32,7 @@ describeEachMap('write commands', (served) => {
       )
     })
 
-    it('reads "-" from standard input: text unchanged, digits without the trailing newline', async () => {
+    it('reads the value "-" from stdin, and strips a trailing newline only from encoded input', async () => {
       await shows('put k -', {}, piped(' é', 'b\n'))
       assert.deepEqual(valuesOf('k'), [' éb\n'])
       await shows('put --hex 6b -', {}, piped('6869\n'))
@@ -169,11 +169,11 @@ describeEachMap('write commands', (served) => {
     await shows('smembers s', { out: lines('b', 'c') })
   })
 
-  it('sadd mentions no existing members if all are new', () =>
+  it('sadd reports only the added count if all members are new', () =>
     tells('sadd s a b', 'added 2 of 2 to s'))
 
   for (const line of ['put k v --ttl 1h', 'expire k 1h']) {
-    it(`${line} sets a deadline relative to now`, async () => {
+    it(`"${line}" sets the expiry to one hour from now`, async () => {
       await put('k')
       const before = Date.now()
       await shows(line)
@@ -192,7 +192,7 @@ describeEachMap('write commands', (served) => {
   for (const [first, line] of changes) {
     // A new TTL replaces no value.
     const expected = /^(expire|persist) /.test(line) ? 0 : 1
-    it(`${line} --json prints only the daemon's response`, async () => {
+    it(`"${line} --json" prints only the daemon's response`, async () => {
       await shows(first)
       const all = [await json<Written | Written[]>(line)].flat()
       assert.deepEqual(
@@ -203,7 +203,7 @@ describeEachMap('write commands', (served) => {
   }
 
   for (const line of ['put k v', 'del k', 'incr n']) {
-    it(`${line} --wait exits with 5 if no other daemon acknowledges it`, async () => {
+    it(`"${line} --wait" exits with 5 if no other daemon acknowledges it`, async () => {
       await put('k')
       replace(daemon().waits, 'confirm', async () => [])
       const { err, ...rest } = await type(`${line} --wait 2 --timeout 3s`)
@@ -230,12 +230,12 @@ describeEachMap('write commands', (served) => {
       replace(daemon(), 'write', async (all) => all.map(() => written))
     })
 
-    it('put and expire warn', async () => {
+    it('put and expire warn of clock skew', async () => {
       await shows('put k v --ttl 1h', warning)
       await shows('expire k 1h', warning)
     })
 
-    it('batch warns once', async () => {
+    it('batch warns of clock skew only once', async () => {
       const line = `{"op":"expire","key":"k","expiresAt":${Date.now() + HOUR_MS}}\n`
       await shows('batch -', warning, piped(line, line))
     })

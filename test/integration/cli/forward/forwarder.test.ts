@@ -212,7 +212,7 @@ describe('the forwarder', function () {
     assert.equal(forwarder.progress.rejected, 0)
   })
 
-  it('bounds the retries for a map of rejected values, and never batches it with other maps', async () => {
+  it('limits retries for a map whose values the target rejects, and batches other maps separately', async () => {
     await write('pump-1', numbered('bad', 1000))
     await write('pump-2', numbered('early', 10))
     onBatch = rejectBad
@@ -268,8 +268,8 @@ describe('the forwarder', function () {
   })
 })
 
-describe('a scan of the keys to forward', () => {
-  it('reads nothing while a batch is in flight', async () => {
+describe('the key scan of the forwarder', () => {
+  it('does not read ahead until the next batch is requested', async () => {
     let read = 0
     const events = Readable.from(numbered('out/', 5000).map((key) => ({ key: bytes(key) })))
     const version = { token: '', undelivered: 1 }

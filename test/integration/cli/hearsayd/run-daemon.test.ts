@@ -187,7 +187,7 @@ describe('the hearsayd process', () => {
     assert.match(own.stdout.text, /hearsayd is ready[^]*stopping; press[^]*"stopped"/)
   })
 
-  it('rejects a flag as an option value, without echoing the ticket in it', async () => {
+  it('rejects a flag as an option value, without echoing its secret', async () => {
     process.argv.push('--name', '--join=secret')
     assert.equal(await own.during(() => runDaemon()), 2)
     assert.match(own.stderr.text, /^hearsayd: --name needs a value, but the flag --join follows/)
@@ -213,7 +213,7 @@ describe('the hearsayd process', () => {
   })
 
   for (const origin of ['the variable HEARSAY_SOCKET', 'socket.path in the settings file']) {
-    it(`reports that the path of a socket in use comes from ${origin}`, async () => {
+    it(`names the source of the path if its socket is in use (${origin})`, async () => {
       const [socket, file] = [path.join(dir, 'other.sock'), path.join(dir, 'settings.yaml')]
       writeFileSync(file, `socket: { path: ${socket} }`)
       if (origin.includes('variable')) process.env['HEARSAY_SOCKET'] = socket

@@ -52,7 +52,7 @@ and 3 values of the map are not in the backup: they stay
     [20, /key-20\n$/],
     [21, /key-20\n {2}and 1 more; --json lists all\n$/],
   ] as const) {
-    it(`lists 20 of ${length} deleted keys`, async () => {
+    it(`lists at most 20 deleted keys (${length} deleted)`, async () => {
       const keys = Array.from({ length }, (_, i) => `key-${i + 1}`)
       assert.match(
         await compare(

@@ -58,7 +58,7 @@ describe('backups with named maps', () => {
     return hub
   }
 
-  it('restores all maps, and lists them with their sizes in a new roster', async () => {
+  it('restore all maps, and list them with their sizes in a new roster', async () => {
     await backedUpHub()
     assert.equal(JSON.parse(read('all', 'manifest.json')).format, 3)
     await ok('hub', '--map default backup ~/plain')
@@ -84,7 +84,7 @@ describe('backups with named maps', () => {
     await assert.rejects(fleet.restart('new', { networkKey: networkKey() }), { code: 'BAD_ROSTER' })
   })
 
-  it('restores a backed-up map only into the map of the same name, unless another is specified', async () => {
+  it('are restored only into the map of the same name, unless another is specified', async () => {
     const hub = await backedUpHub()
     for (const map of hub.maps.names()) await hub.map(map).delete(utf8('k'))
     const found = JSON.parse(await ok('hub', '--json restore ~/all --dry-run'))
@@ -119,7 +119,7 @@ describe('backups with named maps', () => {
     assert.equal(textOf(again, 'later'), 'stays')
   })
 
-  it('fails a backup if a map cannot be opened, and restores no part of a damaged backup', async () => {
+  it('fail if a map cannot be opened, and are not partly restored if damaged', async () => {
     await backedUpHub()
     await fleet.stop()
     const [id] = readdirSync(fleet.path('hub', 'maps'))
@@ -137,7 +137,7 @@ describe('backups with named maps', () => {
   })
 
   for (const kept of [['admin.key', 'roster.json'], ['admin.key']]) {
-    it(`replaces the only hub of a read-only and a writable leaf, using ${kept.join(' and ')}`, async () => {
+    it(`let a new hub replace a lost one and take over its leaves, given ${kept.join(' and ')}`, async () => {
       const old = await fleet.found()
       const pump = await fleet.join({ name: 'pump', leaf: true, ownMap: true })
       const shop = await fleet.join({ name: 'shop', leaf: true })

@@ -57,7 +57,7 @@ describeOneMap('hearsay restore into a data directory', (served) => {
     })
   })
 
-  it('refuses --overwrite', async () => {
+  it('rejects --overwrite without --revive', async () => {
     assert.deepEqual(
       await hearsay(`${RESTORE} --overwrite`),
       ended(2, '--overwrite goes with --revive (BAD_ARGUMENT)'),
@@ -88,7 +88,7 @@ describeOneMap('hearsay restore into a data directory', (served) => {
     }
   })
 
-  it('never replaces another private key', async () => {
+  it('never overwrites a different private key in the directory', async () => {
     await backUp(IDENTITY)
     await (await openDataDirectory(disk.at('data'))).close()
     const before = identityNow()
@@ -99,7 +99,7 @@ describeOneMap('hearsay restore into a data directory', (served) => {
     assert.deepEqual(identityNow(), before)
   })
 
-  it('refuses --with-identity if the backup has no key', async () => {
+  it('rejects --with-identity if the backup has no private key', async () => {
     await backUp()
     assert.deepEqual(
       await hearsay(`${RESTORE} --with-identity`),
@@ -107,7 +107,7 @@ describeOneMap('hearsay restore into a data directory', (served) => {
     )
   })
 
-  it('removes its copy of the backup when it is interrupted, and says what to do', async () => {
+  it('removes its temporary files when interrupted, and advises a rerun', async () => {
     await backUp()
     let left: string[] | undefined
     disk.before(/^rename data\/store$/, () => {

@@ -22,7 +22,7 @@ describeEachMap('hearsay restore --revive', (served) => {
   const backUp = async (...writes: Write[]) =>
     writeBackup(disk.at('backup'), [snapshotOf(writes, await originOf(served.map))], undefined)
 
-  it('writes missing keys with their concurrent values, and others only with --overwrite', async () => {
+  it('writes missing keys with their concurrent values, and existing keys only with --overwrite', async () => {
     await backUp('a', 'a', 'b')
     await served.map.put(utf8('b'), utf8('new'))
     assert.deepEqual(
@@ -78,7 +78,7 @@ describeEachMap('hearsay restore --revive', (served) => {
     )
   })
 
-  it('reports its progress on interrupt or error, without advice about line numbers', async () => {
+  it('reports how many keys it restored before an interrupt or error', async () => {
     await backUp('a')
     beforeWrite(hangUp)
     assert.match(
@@ -159,11 +159,11 @@ describeEachMap('hearsay restore --revive of keys with a TTL', (served) => {
   })
 })
 
-describe('hearsay restore --revive of a key with two types', () => {
+describe('hearsay restore --revive of a key written concurrently as a string and a set', () => {
   const [daemons, key] = [new EmbeddedCluster(), utf8('k')]
   after(() => daemons.end())
 
-  it('restores only the visible type', async () => {
+  it('restores only the type that reads return', async () => {
     const networkKey = daemons.path('fleet.key')
     writeFileSync(networkKey, formatNetworkKey(newNetworkKey()), { mode: 0o600 })
     const start = (name: string) =>
@@ -181,12 +181,12 @@ describe('hearsay restore --revive of a key with two types', () => {
   })
 })
 
-describe('hearsay restore --revive and import on a daemon that lacks a part of the map', () => {
+describe('a daemon with an incomplete replica', () => {
   const [daemons, key] = [new EmbeddedCluster(), utf8('visits')]
   const at = (name: string) => typingAt(daemons.path(name, 'hearsay.sock'))
   afterEach(() => daemons.end())
 
-  it("accepts a backup within the daemon's causal context, and rejects a newer one", async () => {
+  it('accepts restore --revive of a backup within its causal context, and rejects a newer one', async () => {
     const a = await daemons.start('a', { drainTimeout: 0 })
     await a.put(utf8('deleted'), utf8('v'))
     printed(await at('a')(`backup ${daemons.path('older')} --json`))
@@ -206,7 +206,7 @@ describe('hearsay restore --revive and import on a daemon that lacks a part of t
     assert.match((await revive('older')).err, /1 key written again/)
   })
 
-  it('imports a string while it is syncing, and a counter only if it is forced', async () => {
+  it('imports a string while it is syncing, but a counter only with --force', async () => {
     const a = await daemons.start('a', { drainTimeout: 0 })
     await a.write([
       { op: 'put', key: utf8('color'), value: utf8('blue') },

@@ -17,7 +17,7 @@ describe('help', () => {
   })
 
   for (const command of ['put', 'rm', 'allow add']) {
-    it(`explains ${command} as --help does, with the global options`, async () => {
+    it(`prints the same text as "${command} --help", including the global options`, async () => {
       const help = await text(`help ${command}`)
       assert.equal(help, await text(`${command} --help`))
       assert.match(help, /^Global Options:[^]*--socket <path>/m)

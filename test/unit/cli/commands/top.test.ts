@@ -124,7 +124,7 @@ describe('hearsay top', () => {
     assert.match(own.stderr.text, /^hearsay: waiting: the daemon does not answer.*\n$/)
   })
 
-  it('refuses to run in a pipe', async () => {
+  it('fails if its output is a pipe', async () => {
     own = new PretendedProcess('pipes')
     await top([], () => pass(0))
     assert.match(own.stderr.text, /not a terminal; --once prints a single frame/)

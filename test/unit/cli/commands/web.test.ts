@@ -64,7 +64,7 @@ describe('hearsay web', () => {
   }
 
   for (const port of ['65536', 'http', '-1']) {
-    it(`rejects the port ${port}`, async () => {
+    it(`rejects the invalid port "${port}"`, async () => {
       const err = `hearsay: --port: expected a number up to 65535, found ${port} (BAD_ARGUMENT)\n`
       assert.deepEqual(await web('--port', port), { code: 2, out: '', err })
     })

@@ -33,25 +33,35 @@ function stalled(stalls: number, stalledMs: number): Changes {
   return { eventLoop: { ...recent, recent, last: { at: NOW, ms: 1, cause: 'busy' } } }
 }
 
-describe('the warning threshold of a health check', () => {
+describe('the health check', () => {
   const reporting = (changes: Changes): string[] =>
     CHECKS.filter((check) => check.problem({ ...status, ...changes }, NOW) !== undefined).map(
       ({ name }) => name,
     )
 
   const limits: [check: string, limit: number, what: string, at: (value: number) => Changes][] = [
-    ['store', 5_000, 'ms of one commit', (commitMs) => withStore({ commitMs })],
-    ['members', 3 * MINUTE_MS, 'ms of absence', (ms) => missing(away('c', ms))],
+    ['store', 5_000, 'ms for one commit', (commitMs) => withStore({ commitMs })],
+    ['members', 3 * MINUTE_MS, 'ms of absence of a member', (ms) => missing(away('c', ms))],
     ['lag', 3 * MINUTE_MS, 'ms without progress', (stuckMs) => withPeer({ stuckMs })],
-    ['agreement', 2 * MINUTE_MS, 'ms of difference', (differsMs) => withPeer({ differsMs })],
+    ['agreement', 2 * MINUTE_MS, 'ms of digest mismatch', (differsMs) => withPeer({ differsMs })],
     [
       'agreement',
       30_000,
-      'ms without writes',
+      'ms without writes during a digest mismatch',
       (quietMs) => ({ ...withPeer({ differsMs: 5 * MINUTE_MS }), quietMs }),
     ],
-    ['clock', 15 * MINUTE_MS, 'ms of doubt', (upMs) => ({ clock: { doubt: true }, upMs })],
-    ['gossip', 15_001, 'ms without it', (linkedMs) => withPeer({ gossip: false, linkedMs })],
+    [
+      'clock',
+      15 * MINUTE_MS,
+      'ms with an untrusted clock',
+      (upMs) => ({ clock: { doubt: true }, upMs }),
+    ],
+    [
+      'gossip',
+      15_001,
+      'ms of a link without gossip',
+      (linkedMs) => withPeer({ gossip: false, linkedMs }),
+    ],
     ['event loop', 3, 'stalls', (stalls) => stalled(stalls, MINUTE_MS)],
     ['event loop', 30_000, 'ms of stalls', (ms) => stalled(9, ms)],
     [
@@ -62,7 +72,7 @@ describe('the warning threshold of a health check', () => {
     ],
   ]
   for (const [check, limit, what, at] of limits) {
-    it(`${check}: at ${limit} ${what}`, () => {
+    it(`"${check}" starts to warn at ${limit} ${what}`, () => {
       assert.deepEqual(
         { below: reporting(at(limit - 1)), at: reporting(at(limit)) },
         { below: [], at: [check] },
@@ -70,12 +80,12 @@ describe('the warning threshold of a health check', () => {
     })
   }
 
-  it('agreement: does not warn while replication lag explains the digest mismatch', () => {
+  it('"agreement" does not warn while replication lag explains the digest mismatch', () => {
     assert.deepEqual(reporting(withPeer({ differsMs: 5 * MINUTE_MS, dotsBehind: 1 })), [])
   })
 })
 
-describe('a passing check prints', () => {
+describe('the passing health check', () => {
   const alone = { peers: [], members: { known: 1, missing: 0, named: [] } }
   const check = { at: NOW, durationMs: 1, records: 1, bytes: 1, damage: [], rewritten: false }
   const cases: [check: string, Changes, text: string][] = [
@@ -99,10 +109,11 @@ describe('a passing check prints', () => {
   const fine = (name: string, of: Status) => CHECKS.find((one) => one.name === name)?.fine(of)
 
   for (const [name, changes, text] of cases) {
-    it(`${name}: ${text}`, () => assert.equal(fine(name, { ...status, ...changes }), text))
+    it(`"${name}" prints "${text}"`, () =>
+      assert.equal(fine(name, { ...status, ...changes }), text))
   }
 
-  it('members: the count of connected peers, if the daemon is too old to list members', () => {
+  it('"members" counts the connected peers if the daemon is too old to list members', () => {
     const { members: _, ...old } = status
     assert.equal(
       fine('members', { ...old, peers: [peer, differingPeer] }),
@@ -122,12 +133,12 @@ describe('the health checks print an explanation for', () => {
       /^! The store was an old copy: 4 changes .*$/,
     ],
     [
-      'data that is not confirmed yet',
+      'data that no peer has confirmed as up to date yet',
       { completeness: { state: 'complete-as-of', asOf: NOW } },
       /This ends when a complete peer confirms the data again\.$/,
     ],
     [
-      'data that no peer can confirm, without the advice --first',
+      'possibly stale data with no peer connected, without suggesting --first',
       { completeness: { state: 'complete-as-of', asOf: NOW }, peers: [] },
       /"hearsay connect ADDRESS"\.$/,
     ],
@@ -143,12 +154,12 @@ describe('the health checks print an explanation for', () => {
       /^Since its start the daemon has refused 2 writes and left out 2 values/,
     ],
     [
-      'a long absence, once',
+      'long-absent members, in a single message',
       missing(away('c', 5 * MINUTE_MS), away('d', 1_000)),
       /^! c has been away for 5m, d for 1s\. Check .* "hearsay remove NAME"\.$/,
     ],
     [
-      'that the only address does not answer',
+      'a sole bootstrap address that does not answer',
       { ...missing(nobody), peers: [] },
       /^! No other member is connected\. No daemon has answered yet at \/dns\/db1\. Check .* remove it from the setting bootstrap\.$/,
     ],
@@ -168,7 +179,7 @@ describe('the health checks print an explanation for', () => {
       /^! a, b, c, d, e and 2 more hold /,
     ],
     [
-      'one daemon that is too old',
+      'one daemon whose version is too old',
       { members: { known: 2, missing: 0, named: [], tooOld } },
       /^! c has version 0\.1\.0/,
     ],

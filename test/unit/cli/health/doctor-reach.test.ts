@@ -50,7 +50,7 @@ describe("doctor's probe of a bootstrap address", () => {
     ['too many open files', 'error', { code: 'EMFILE', message: 'too many open files' }],
   ]
   for (const [failure, event, error] of failures) {
-    it(`reports "${failure}", and closes its socket`, async () => {
+    it(`reports the failure "${failure}", and closes its socket`, async () => {
       const socket = ending(event, error)
       const address = '/dns4/nowhere.invalid/tcp/1'
       assert.deepEqual(await reach(address), [{ address, failure }])

@@ -57,7 +57,7 @@ All is well: complete, and the connected peer agrees.
     )
   })
 
-  describe('reports, with a remedy,', () => {
+  describe('reports', () => {
     it('a damaged store', () => {
       const check = { at: NOW, durationMs: 5, records: 9, bytes: 99, damage: ['a record'] }
       const found = (how: { rewritten: boolean; failure?: string }) =>
@@ -98,7 +98,7 @@ All is well: complete, and the connected peer agrees.
       assert.match(claims ?? '', /^! A peer reports far more changes of 1 writer/)
     })
 
-    it('syncing without a peer', () => {
+    it('an initial sync with no peer connected', () => {
       const text = verdict({ completeness: { state: 'syncing' }, peers: [] })
       assert.match(text, /^! Syncing: .*No peer is connected.*hearsay connect.*--first\.$/)
     })
@@ -200,7 +200,7 @@ All is well: complete, and the connected peer agrees.
       assert.match(text, /1m 30s behind/)
     })
 
-    it('changes that are lost', () => {
+    it('missing changes that no connected peer has', () => {
       const context = { ...status.context, gaps: 2, dotsLost: 3 }
       assert.match(verdict({ context }), /^! No connected peer has 3 changes that are missing here/)
       assert.match(plain({ context }), /of 5 writers, 2 gaps/)
@@ -301,7 +301,7 @@ All is well: complete, and the connected peer agrees.
     [{ addresses: [] }, 'address  none'],
   ]
   for (const [changes, line] of facts) {
-    it(`prints the line "${line}"`, () => {
+    it(`prints the row "${line.slice(0, 9).trim()}" with the value "${line.slice(9)}"`, () => {
       assert.ok(plain(changes).includes(`\n  ${line}\n`), plain(changes))
     })
   }
@@ -326,8 +326,8 @@ All is well: complete, and the connected peer agrees.
   })
 })
 
-describe('human-readable formatting of', () => {
-  it('durations', () => {
+describe('the human-readable output formats', () => {
+  it('durations in units from milliseconds to days', () => {
     const cases = [
       [0, '0ms'],
       [999, '999ms'],
@@ -341,7 +341,7 @@ describe('human-readable formatting of', () => {
     for (const [ms, words] of cases) assert.equal(formatTimeSpan(ms), words)
   })
 
-  it('byte sizes', () => {
+  it('byte sizes in binary units', () => {
     const cases = [
       [0, '0 bytes'],
       [1, '1 byte'],

@@ -22,13 +22,13 @@ const VALUES: Record<string, string[]> = {
 /** These are no settings. */
 const OTHERS = ['--config', '--service', '--version', '--help']
 
-describe('hearsayd applies the flag', () => {
+describe('the hearsayd flag', () => {
   const config = (...args: string[]): string =>
     JSON.stringify(settingsOf(daemonCommand().parse(args, { from: 'user' }).opts<Flags>()).config)
 
   for (const { long } of daemonCommand().options) {
     if (long === undefined || OTHERS.includes(long)) continue
-    it(long, () => {
+    it(`${long} is applied to the configuration`, () => {
       const value = VALUES[long]
       assert.ok(value, 'this test has no value for it')
       const changed = config(long, ...value)
@@ -38,11 +38,11 @@ describe('hearsayd applies the flag', () => {
     })
   }
 
-  it('--listen more than once', () => {
+  it('--listen may be repeated', () => {
     assert.match(config('--listen', '127.0.0.1:7', '--listen', '127.0.0.1:8'), /tcp\/7",".*tcp\/8"/)
   })
 
-  it('--config', () => {
+  it('--config fails if the file does not exist', () => {
     assert.throws(() => config('--config', 'absent.yaml'), {
       message: /^absent\.yaml: no such file/,
     })

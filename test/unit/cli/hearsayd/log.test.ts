@@ -30,7 +30,7 @@ describe('the log of hearsayd', () => {
     ['terminal', false, JSON_LINE],
   ] as const
   for (const [on, pretty, line] of cases) {
-    it(`is ${line === JSON_LINE ? 'JSON' : 'text'} with pretty: ${pretty} (${on})`, async () => {
+    it(`is ${line === JSON_LINE ? 'JSON' : 'text'} when written to ${on === 'pipes' ? 'a pipe' : 'a terminal'} with log.pretty=${pretty}`, async () => {
       assert.match(await logged(new PretendedProcess(on), pretty), line)
     })
   }

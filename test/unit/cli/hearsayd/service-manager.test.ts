@@ -11,7 +11,7 @@ import { useStoppedTime } from '../../../harness/stopped-time.ts'
 const WATCHED = { WATCHDOG_USEC: '3000000' }
 const ALIVE = 'well | WATCHDOG=1'
 
-describe('messages to the service manager', () => {
+describe('systemd notifications', () => {
   const replace = useReplacements()
   const { pass } = useStoppedTime(0)
   let shell: NotifyShell
@@ -46,7 +46,7 @@ describe('messages to the service manager', () => {
 
   const cases: [what: string, NodeJS.ProcessEnv, everyMs: number, message: string][] = [
     ['a watchdog', WATCHED, 1_000, ALIVE],
-    ['a watchdog with an empty pid', { ...WATCHED, WATCHDOG_PID: '' }, 1_000, ALIVE],
+    ['a watchdog and an empty WATCHDOG_PID', { ...WATCHED, WATCHDOG_PID: '' }, 1_000, ALIVE],
     ['a watchdog of this process', { ...WATCHED, WATCHDOG_PID: `${process.pid}` }, 1_000, ALIVE],
     [
       'a watchdog of another process',

@@ -42,7 +42,7 @@ const peerStatus = (name: string, changes: Partial<PeerStatus> = {}): PeerStatus
   ...changes,
 })
 
-describe('a frame of top', () => {
+describe('a frame of "hearsay top"', () => {
   it('shows all sections within 80 columns and 24 rows', () => {
     const lines = draw(sample())
     assert.deepEqual(lines, [
@@ -177,12 +177,12 @@ describe('a frame of top', () => {
   const rows: [what: string, PeerStatus, row: string][] = [
     ['is new', { ...newPeer, gossip: false }, '<yellow edge-8|new|?|-|never|?|none|->'],
     [
-      'is only being compared',
+      'is in a digest comparison as agreeing, not as repairing',
       { ...peer, repairing: true },
       'edge-8|agrees|0|-|3s ago|same|open|-',
     ],
     [
-      'sends changes',
+      'sends missing changes as repairing',
       { ...differingPeer, repairing: true, dotsBehind: 1 },
       '<yellow edge-8|repairing|1|-|0ms ago|same|open|->',
     ],

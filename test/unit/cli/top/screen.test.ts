@@ -8,7 +8,7 @@ import { PretendedProcess } from '../../../harness/pretended-process.ts'
 const ENTER = '\x1b[?1049h\x1b[?25l\x1b[?7l'
 const LEAVE = '\x1b[?7h\x1b[?25h\x1b[?1049l'
 
-describe('the screen of top', () => {
+describe('the screen of "hearsay top"', () => {
   let own: PretendedProcess
   let events: string[]
 

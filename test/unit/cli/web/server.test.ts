@@ -117,7 +117,7 @@ describe('the server of the web UI', () => {
 
   const cases: [what: string, line: string, Headers, answer: string][] = [
     [
-      'answers through a tunnel',
+      'accepts a request through a tunnel from another localhost port',
       'GET /v1/members',
       { host: 'localhost:8642', origin: 'http://localhost:8642' },
       '200 {}',
@@ -142,7 +142,7 @@ describe('the server of the web UI', () => {
     ],
     ['rejects a request target that is not a path', 'GET *', {}, '403 no such address\n'],
     ['rejects a malformed path', 'GET //', {}, '403 no such address\n'],
-    ['needs no origin for HEAD', 'HEAD /nothing', { origin: undefined }, '404 '],
+    ['needs no Origin header for HEAD', 'HEAD /nothing', { origin: undefined }, '404 '],
     ['serves no static file for POST', 'POST /', {}, '404 '],
     ['forwards only the routes that the page needs', 'GET /v1/id', {}, '404 '],
     [
@@ -190,7 +190,7 @@ describe('the server of the web UI', () => {
     ])
   })
 
-  it('serves the findings of doctor', async () => {
+  it('serves the findings of "hearsay doctor"', async () => {
     daemon.answers['/v1/status'] = status
     assert.match(await ask('GET /doctor'), /^200 \[\{"check":"store","level":"ok"/)
   })
@@ -203,7 +203,7 @@ describe('the server of the web UI', () => {
     assert.deepEqual(waits, [6_000, 30_000])
   })
 
-  it('refuses a write that is too large', async () => {
+  it('rejects a write that is too large', async () => {
     assert.match(
       await ask('POST /v1/batch', {}, Buffer.alloc(LINE_BYTES_MAX + 1)),
       /^413 .*VALUE_TOO_LARGE/,

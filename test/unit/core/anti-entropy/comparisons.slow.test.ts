@@ -46,7 +46,7 @@ describe('digest comparisons', function () {
     assert.ok(exchanges >= EXCHANGES_MAX / 4, `${exchanges} exchanges`)
   })
 
-  it('at most double while all daemons write continuously and gossip works', () => {
+  it('are at most twice as frequent under continuous writes, if gossip works', () => {
     const fleet = settledFleet()
     for (let i = 0; i < 500; i++) {
       put(fleet, fleet.random.pick(fleet.nodes), `before ${i}`)

@@ -47,7 +47,7 @@ describe('core: the encoding of single-value items in a repair chunk', () => {
     ['with a flipped bit', flipped],
   ]
   for (const [what, corrupt] of spoilings) {
-    it(`skips only an item ${what}, whose dot stays missing (R14, R16)`, () => {
+    it(`skips an item ${what}, and keeps the other items (R14, R16)`, () => {
       const { wire, actors } = sent()
       const envelopes = splitEnvelopes(wire)!
       envelopes[1] = corrupt(envelopes[1]!)

@@ -102,10 +102,10 @@ function show(title: string, cost: Cost): void {
   )
 }
 
-describe('cost of repair', function () {
+describe('anti-entropy repair', function () {
   this.timeout(120_000)
 
-  it('equal maps: one digest each way, at most 200 bytes in total', () => {
+  it('of equal maps costs one digest each way, at most 200 bytes in total', () => {
     const { fleet } = equalMaps(20_000)
     const cost = repairCost(fleet)
     show('equal', cost)
@@ -113,7 +113,7 @@ describe('cost of repair', function () {
     assert.ok(cost.bytes <= 200, `${cost.bytes} bytes`)
   })
 
-  it('10 changed keys among 20,000: one pull, at most 1 KB above their payload', () => {
+  it('of 10 changed keys among 20,000 costs one pull with at most 1 KB of overhead', () => {
     const { fleet, a } = equalMaps(20_000)
     write(fleet, a, keysOf(10, 5_000).map(put))
     const cost = repairCost(fleet)
@@ -123,7 +123,7 @@ describe('cost of repair', function () {
     assert.ok(cost.bytes - cost.payloadBytes <= 1024, `${cost.bytes} - ${cost.payloadBytes}`)
   })
 
-  it('10 deleted keys among 20,000, still in the removal log: one pull, at most 1 KB', () => {
+  it('of 10 logged deletes among 20,000 keys costs one pull of at most 1 KB', () => {
     const { fleet, a } = equalMaps(20_000)
     write(
       fleet,
@@ -144,7 +144,7 @@ describe('cost of repair', function () {
     [100_000, 3, 50 * 1024],
   ] as const) {
     if (keys > 20_000 && process.env['HEARSAY_LARGE'] === undefined) continue
-    it(`10 missed deletes among ${keys}: at most ${rounds} rounds of range reconciliation`, () => {
+    it(`of 10 unlogged deletes among ${keys} keys costs at most ${rounds} rounds of range reconciliation`, () => {
       const { fleet, a } = equalMaps(keys)
       const step = Math.floor(keys / 11)
       const spread = Array.from({ length: 10 }, (_, i) => keysOf(1, (i + 1) * step)[0]!)

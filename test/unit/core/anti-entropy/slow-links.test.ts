@@ -107,7 +107,7 @@ describe('a slow link', () => {
     assert.ok(world.slowBytes < 1.05 * BACKLOG_BYTES, `${world.slowBytes} bytes`)
   })
 
-  it('to each of several devices does not use up the sync sessions of a hub and block a new server', () => {
+  it('to each of several devices does not keep a new server from syncing with their hub', () => {
     const world = new SlowLinkCluster({ nodes: 8 })
     const { hub, server } = world
     world.crash(server)

@@ -126,7 +126,7 @@ describe('a drain (handing writes to a peer before shutdown)', () => {
     assert.equal(world.drain(b)[0]?.unconfirmed, 1)
   })
 
-  it('of a daemon that leaves the fleet waits for an acknowledgement, even without pending writes', () => {
+  it('waits for an acknowledgement if the daemon leaves the fleet, even without pending writes', () => {
     const world = new DrainCluster({ nodes: 2 })
     const [a, b] = world.nodes as [SimNode, SimNode]
     b.stopped = []
@@ -159,7 +159,7 @@ describe('a drain (handing writes to a peer before shutdown)', () => {
   })
 
   for (const hasWritten of [false, true]) {
-    it(`of a daemon in its initial sync ${hasWritten ? 'hands off its own write' : 'ends immediately'}`, () => {
+    it(`${hasWritten ? 'hands off a local write' : 'ends immediately'} if the daemon is still in its initial sync`, () => {
       const repair = { ...SETTINGS.repair, bytesPerSecond: 64 * 1024, windowBytes: 64 * 1024 }
       const world = new DrainCluster({ nodes: 2, settings: { ...SETTINGS, repair } }, 1)
       const [a, b] = world.nodes as [SimNode, SimNode]

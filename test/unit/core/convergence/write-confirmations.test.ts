@@ -172,7 +172,7 @@ describe('waiting for a write to replicate', () => {
     assert.equal(c!.live.replica.siblings(binary('x')).length, 0)
   })
 
-  it('from another daemon ends when the write arrives, or reports the missing count on timeout', () => {
+  it('to the local daemon ends when it arrives, or times out with the number of missing changes', () => {
     const world = new ConfirmationFixture({ faults: { gossipLoss: 1 } })
     const { fleet } = world
     const [a, b, c] = fleet.nodes

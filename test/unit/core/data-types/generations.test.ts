@@ -113,10 +113,10 @@ describe('a key that expires on one side of a partition, and is extended on the 
   }
 
   for (const [when, minutes] of [
-    ['right after it', 2.1],
-    ['once the cells of the old generation have expired', 4],
+    ['right after the old deadline', 2.1],
+    ['minutes after the old deadline', 4],
   ] as const) {
-    it(`never expires a member added without a TTL after the deadline, ${when}`, () => {
+    it(`never expires a member added without a TTL ${when}`, () => {
       const { fleet, a, b, wall } = cutAfter([2])
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 10 * MINUTE_MS, {}))
       fleet.pass(minutes * MINUTE_MS)
@@ -246,10 +246,10 @@ describe('a key that expires on one side of a partition, and is extended on the 
   })
 
   for (const [when, minutes] of [
-    ['just now', 3],
-    ['and was purged', 30],
+    ['just let it expire again', 3],
+    ['purged it after a second expiry', 30],
   ] as const) {
-    it(`keeps its members although the other side recreated it and let it expire again ${when}`, () => {
+    it(`keeps its members although the other side recreated it and ${when}`, () => {
       const { fleet, a, b, wall } = cutAfter([120, 2])
       fleet.command(a, (txn) => setExpiry(txn, KEY, wall + 60 * MINUTE_MS, {}))
       fleet.pass(2.1 * MINUTE_MS)

@@ -101,7 +101,7 @@ for (const end of ['left', 'right'] as const) {
       assert.equal(busy.feed, `future next ${BY_TIME}`)
     })
 
-    it('in the same millisecond do not interleave after a push with a future timestamp', () => {
+    it('do not interleave between concurrent writers after a push with a future timestamp', () => {
       busy.push(YEAR_MS, 'future')
       quiet.merge(busy)
       busy.push(0, 'b1', 'b2')

@@ -65,7 +65,7 @@ function readsOf(txn: WriteTransaction, run: () => void): number {
   return reads
 }
 
-describe('the type of a key', () => {
+describe('the type lookup of a key', () => {
   const members = Array.from({ length: 900 }, (_, at) => `member ${at}`)
 
   for (const [what, had] of [

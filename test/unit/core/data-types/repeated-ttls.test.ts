@@ -46,7 +46,7 @@ const KINDS: Record<string, (txn: WriteTransaction) => unknown> = {
 
 describe('a key whose TTL is refreshed repeatedly', () => {
   for (const [kind, write] of Object.entries(KINDS)) {
-    it(`does not grow when two daemons refresh it concurrently: ${kind}`, () => {
+    it(`does not grow when two daemons refresh it concurrently (type ${kind})`, () => {
       const { fleet, a } = started(2)
       fleet.command(a, write)
       fleet.pass(1_000)
@@ -60,7 +60,7 @@ describe('a key whose TTL is refreshed repeatedly', () => {
   }
 
   for (const ms of [60 * MINUTE_MS, 0]) {
-    it(`${ms === 0 ? 'is persisted' : 'survives'} although the old TTL ends before all its members have been updated`, () => {
+    it(`keeps all members if its TTL is ${ms === 0 ? 'removed' : 'extended'} just before it expires`, () => {
       const { fleet, a } = started(1)
       fleet.command(a, (txn) => {
         for (let at = 0; at < 3_000; at++) addMember(txn, KEY, String(at))

@@ -12,7 +12,7 @@ describe('garbage collection', () => {
     [5, false],
     [5, true],
   ] as const) {
-    it(`frees expired keys of every type and their expiry records, with ${nodes} members${isStar ? ' behind a hub' : ''}`, () => {
+    it(`frees expired keys of every type and their expiry records, in a fleet of ${nodes}${isStar ? ' behind a hub' : ''}`, () => {
       const world = new ExpiryFixture(nodes, { isStar })
       const last = world.fleet.nodes.at(-1)!
       world.do(last, 'SET s v EX 5', 'INCR n', 'HSET h f 1 g 2', 'SADD m a b', 'SET kept v')
@@ -63,7 +63,7 @@ describe('garbage collection', () => {
     assert.deepEqual(rounds(), before)
   })
 
-  it('keeps an expired key whose TTL an offline member may have extended, names that member, and frees newer keys', () => {
+  it('keeps only those expired keys whose TTL an offline member may have extended', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     world.do(a, 'SET old v EX 100')
@@ -174,7 +174,7 @@ describe('garbage collection', () => {
   })
 
   for (const line of ['GETDEL k', 'EXPIRE k 0']) {
-    it(`is not needed after ${line} of an expired key: a concurrent extension cannot resurrect it`, () => {
+    it(`is not needed for "${line}" to delete an expired key for good, despite a concurrent TTL extension`, () => {
       const world = new ExpiryFixture(2)
       const [a, b] = world.nodes
       world.do(a, 'SET k old EX 15')
@@ -189,7 +189,7 @@ describe('garbage collection', () => {
   }
 
   for (const nodes of [1, 3]) {
-    it(`frees memory before a write would be rejected, with ${nodes} members`, () => {
+    it(`frees memory before a write would be rejected, in a fleet of ${nodes}`, () => {
       const world = new ExpiryFixture(nodes)
       const [a] = world.nodes
       for (const node of world.fleet.nodes) world.limit(node, 200_000)
@@ -314,22 +314,22 @@ describe('garbage collection', () => {
   })
 
   for (const [event, alarms] of [
-    ['nothing', 0],
-    ['a goodbye', 0],
-    ['a restore', 1],
+    ['is down', 0],
+    ['has left', 0],
+    ['was restored from a backup', 1],
   ] as const) {
-    it(`logs EXTENSION_LOST ${alarms} times for a key that a client extended and then deleted, after ${event}`, () => {
+    it(`${alarms === 0 ? 'does not log' : 'logs'} EXTENSION_LOST for a key deleted after a TTL extension, if another member ${event}`, () => {
       let restoredAt: number | undefined
       const world = new ExpiryFixture(3, { options: () => ({ restoredAt }) })
       const [a, away, third] = world.nodes
       world.do(a, 'SET k v EX 100', 'EXPIRE k 1000')
-      if (event === 'a goodbye') {
+      if (event === 'has left') {
         world.fleet.roster.lists.of(third).describe({ isGone: true })
         world.fleet.pass(ROUNDS_MS)
       }
       world.fleet.crash(third)
       world.fleet.pass(ROUNDS_MS)
-      if (event === 'a restore') {
+      if (event === 'was restored from a backup') {
         restoredAt = world.fleet.now(third).wall
         world.fleet.restart(third)
       }

@@ -44,7 +44,7 @@ describe('tombstones of counter resets', () => {
     assert.deepEqual([world.shows(a, 'n'), world.shows(b, 'n')], ['10', '10'])
   })
 
-  it('from a peer with more memory do not fill a hub that has no writes of its own', () => {
+  it('do not fill a small hub that only replicates them from a larger peer', () => {
     const world = new ExpiryFixture(2)
     const [hub, peer] = world.nodes
     world.limit(hub, 20_000)
@@ -61,7 +61,7 @@ describe('tombstones of counter resets', () => {
   })
 
   for (const live of ['SET live 1', 'SET live 1 EX 100000']) {
-    it(`from a peer with more memory do not block the initial sync of a small hub, after ${live}`, () => {
+    it(`do not block the initial sync of a small hub from a larger peer that also ran "${live}"`, () => {
       const world = new ExpiryFixture(3)
       const { fleet } = world
       const [peer, other, hub] = world.nodes
@@ -86,7 +86,7 @@ describe('tombstones of counter resets', () => {
     })
   }
 
-  it('of another daemon are evicted only when a write would otherwise be rejected', () => {
+  it('written by another daemon are evicted only when a write would otherwise be rejected', () => {
     const world = new ExpiryFixture(2)
     const [a, b] = world.nodes
     for (let i = 0; i < 50; i++) world.do(b, `INCR n${i}`, `DEL n${i}`)

@@ -135,7 +135,7 @@ class ReplicaSet {
 /** Of a key state. */
 const NOTHING = { removed: [], logged: [], hearsay: [], itemsRefused: 0 }
 
-describe('laws of the map', function () {
+describe('CRDT laws of the map:', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 

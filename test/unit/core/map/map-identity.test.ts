@@ -105,7 +105,7 @@ describe('the identity of a map without a network key', function () {
     }
   })
 
-  it('converges when two groups connect, and a daemon without configured peers imposes its own', () => {
+  it('converges when two groups connect, preferring that of a daemon without configured peers', () => {
     const fleet = keyless(5, { founders: [4] })
     const [a, b, c, d, first] = fleet.nodes as [SimNode, SimNode, SimNode, SimNode, SimNode]
     for (const node of [a, b, c, d]) fleet.start(node)
@@ -173,7 +173,7 @@ describe('the identity of a map without a network key', function () {
     assert.equal(identityOf(newcomer), undefined)
   })
 
-  it('of an empty map is replaced when its operator connects it to another daemon', () => {
+  it('is replaced when an operator connects the daemon to another, only if the map is empty', () => {
     const fleet = keyless(3, { founders: [0, 1, 2] })
     const [a, b, c] = fleet.nodes as [SimNode, SimNode, SimNode]
     for (const node of fleet.nodes) fleet.start(node)

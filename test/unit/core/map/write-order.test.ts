@@ -13,7 +13,7 @@ describe('the keys that a pull changes', () => {
     ['pointer -pointer -old', 'pointer old'],
     ['c restart b restart a pointer', 'c b a pointer'],
   ] as const) {
-    it(`reach watchers in write order: ${writes}`, () => {
+    it(`reach watchers in write order for the sequence "${writes}"${writes.includes('-') ? ' (-key is a delete)' : ''}`, () => {
       const fleet = new SimCluster({ seed: 1, nodes: 2, trace: false })
       const [a, b] = [fleet.nodes[0]!, fleet.nodes[1]!]
       const play = (line: string): void => {

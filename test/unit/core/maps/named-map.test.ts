@@ -100,7 +100,7 @@ describe('the member list of a named map (N3)', () => {
     assert.equal(world.shows(member, 'session'), 'v')
   })
 
-  it('accepts only the size-limited record of a leaf itself, and never treats a leaf as a route to others', () => {
+  it('ignores what a leaf reports about other daemons, and an oversized record of the leaf', () => {
     const world = new ExpiryFixture(3, { writers: 1 })
     const { fleet } = world
     const [member, absent, leaf] = world.nodes
@@ -156,7 +156,7 @@ describe('the member list of a named map (N3)', () => {
   })
 })
 
-describe('the first leaf or named map (L3)', () => {
+describe('adding the first leaf or named map (L3)', () => {
   it('finalizes the provisional data format of a lone member', () => {
     const lists = new MemberLists()
     let hasLeaves = false

@@ -16,7 +16,7 @@ function ask<Q extends Question>(
   return answer() as Answer<Q['type']>
 }
 
-describe('requests in a named map with two members, two leaves and no gossip', () => {
+describe('in a named map (two members, two leaves, no gossip),', () => {
   const withinMs = 10_000
   let world: ExpiryFixture
   let leaf: SimNode

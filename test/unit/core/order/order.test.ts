@@ -156,7 +156,7 @@ describe('causal write order', () => {
     assert.equal(world.oracle.commits.notKept, 0)
   })
 
-  it('applies deletes that exceed one commit in several, and meanwhile reports that order is not guaranteed', () => {
+  it('is reported as not guaranteed while a large batch of deletes is applied over several commits', () => {
     const world = new OrderCluster({ sizes: { ...SIZES, atomic: { items: 4, bytes: 1e6 } } })
     const { a, b } = world
     const keys = Array.from({ length: 20 }, (_, at) => `k${at}`)
@@ -188,7 +188,7 @@ describe('causal write order', () => {
     assert.deepEqual(world.keys(b), keys)
   })
 
-  describe('while a large value is in transit on a slow link', () => {
+  describe('(large value in transit on a slow link):', () => {
     function slowValue(): OrderCluster {
       const world = new OrderCluster({ nodes: 3 })
       world.settings.repair.sessionTimeout = 10 * MINUTE_MS
@@ -198,7 +198,7 @@ describe('causal write order', () => {
       return world
     }
 
-    it('a later small write is held back for order.wait, and the status then names only its writer', () => {
+    it('a later small write is held back until the order.wait timeout, then its writer is reported', () => {
       const world = slowValue()
       const { a, b } = world
       world.do(a, put('small'))
@@ -239,7 +239,7 @@ describe('causal write order', () => {
       assert.equal(world.keys(world.b).length, 8)
     })
 
-    it('the order state is still catching-up after a restart', () => {
+    it('the status still reports "catching-up" after a restart', () => {
       const world = slowValue()
       const { a, b } = world
       assert.ok(world.until(() => world.order(b).state === 'catching-up', MINUTE_MS))

@@ -29,7 +29,7 @@ function start(): { peers: Map<string, Peer>; peer: Peer; catchUp: CatchUp; cont
   return { peers, peer, catchUp: new CatchUp(peers, undefined), context: new Context(hash) }
 }
 
-describe('core: catching up', () => {
+describe('core: the catch-up phase of a replica', () => {
   it('lasts until a peer has reported its changes, and until they have arrived', () => {
     const { peer, catchUp, context } = start()
     assert.equal(catchUp.isInProgress(context, LINKED_AT), true)
@@ -77,7 +77,7 @@ describe('core: catching up', () => {
     assert.equal(catchUp.isInProgress(context, LINKED_AT), false)
   })
 
-  it('counts as interrupted if a daemon starts with removals known only from peers (R5, seed 12035920)', () => {
+  it('is assumed to be unfinished if the daemon starts with removals learnt from peers (R5, seed 12035920)', () => {
     const context = new Context(hash)
     const begun = new CatchUp(new Map(), LINKED_AT)
     assert.equal(begun.mayLackSupersedingWrites(context, LINKED_AT + MINUTE_MS), true)
@@ -97,7 +97,7 @@ describe('core: catching up', () => {
     assert.equal(catchUp.isInProgress(context, later), false)
   })
 
-  it('counts as interrupted after a restart only until it times out', () => {
+  it('is assumed to be unfinished after a restart, but only until a timeout', () => {
     const { catchUp, context } = { ...start(), catchUp: new CatchUp(new Map(), LINKED_AT) }
     assert.equal(catchUp.mayLackSupersedingWrites(context, LINKED_AT + MINUTE_MS), true)
     assert.equal(catchUp.mayLackSupersedingWrites(context, LINKED_AT + 3 * MINUTE_MS), false)

@@ -24,7 +24,7 @@ function deafPair(options: Partial<FleetOptions> = {}): SimCluster {
   return fleet
 }
 
-describe('liveness', function () {
+describe('liveness: the engine', function () {
   // Limits a test that hangs. A slow machine must not fail.
   this.timeout(120_000)
 
@@ -193,7 +193,7 @@ describe('liveness', function () {
   })
 })
 
-describe('link events from the transport', () => {
+describe('the transport event', () => {
   it('linkProgress keeps a repair alive while one large value outlasts the session timeout', () => {
     const arrives = (reportsProgress: boolean): boolean => {
       const fleet = new SimCluster({ seed: 1, nodes: 2, faults: { bandwidth: 8_000 } })

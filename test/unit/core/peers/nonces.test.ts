@@ -6,8 +6,8 @@ import { Nonces } from '../../../../src/core/peers/nonces.ts'
 /** As created by a start at `time`. Later ones are greater. */
 const nonceAt = (time: number): Uint8Array => new Uint8Array([0, 0, 0, 0, 0, time, 7, 7])
 
-describe('processes with the same peer id', () => {
-  it('a restarted daemon is admitted, even if its clock was set back', () => {
+describe('duplicate peer id detection', () => {
+  it('admits a restarted daemon, even if its clock was set back', () => {
     const nonces = new Nonces()
     for (const time of [5, 6, 2, 9]) {
       assert.ok(nonces.admit('a', nonceAt(time), true))
@@ -15,7 +15,7 @@ describe('processes with the same peer id', () => {
     }
   })
 
-  it('of two live processes, the one that started later is rejected, in any order of hellos', () => {
+  it('rejects the later started of two live processes, in any order of hellos', () => {
     const meetings = fc.array(fc.constantFrom(1, 2), { minLength: 1, maxLength: 12 })
     fc.assert(
       fc.property(meetings, (times) => {
@@ -34,7 +34,7 @@ describe('processes with the same peer id', () => {
     )
   })
 
-  it('with the unordered nonces of 0.1.0, the process that was seen later is rejected', () => {
+  it('rejects the process that was seen later, given the unordered nonces of release 0.1.0', () => {
     const nonces = new Nonces()
     const hello = (time: number): boolean => nonces.admit('a', nonceAt(time), false)
     assert.deepEqual([hello(2), hello(1), hello(2), hello(1)], [true, true, true, false])

@@ -130,7 +130,7 @@ describe('the upgrade to data format 2', () => {
   })
 
   for (const [type, write] of Object.entries(NEW_TYPES)) {
-    it(`is required for ${type}, and the error names the old member`, () => {
+    it(`is required for a write, with an error that names the old member (${type})`, () => {
       const fleet = oldFleet(2)
       const [a, old] = fleet.nodes as [SimNode, SimNode]
       const refusals: string[] = []
@@ -155,7 +155,7 @@ describe('the upgrade to data format 2', () => {
       assert.equal(old.live.replica.keys, 1)
     })
 
-    it(`keeps a seed node with ${type} apart from its format 1 fleet until the fleet is upgraded`, () => {
+    it(`keeps a seed node with format 2 data from syncing until its fleet is upgraded (${type})`, () => {
       const fleet = new RedisFleet({ seed: 1, nodes: 2, isOld: true, hold: 3_600_000 })
       const [seed, old] = fleet.nodes as [SimNode, SimNode]
       seed.format = 2

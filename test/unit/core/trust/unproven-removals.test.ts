@@ -103,7 +103,7 @@ describe('a replica that silently lost its items (R13)', function () {
     assert.equal(b.live.counters()['removalsHeldBack'], undefined)
   })
 
-  it('when its removals are approved, they are applied over several commits', () => {
+  it('has its removals applied over several commits once an operator approves them', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     const sizes: number[] = []
@@ -120,7 +120,7 @@ describe('a replica that silently lost its items (R13)', function () {
     assert.equal(a.live.doubts().removals, 0)
   })
 
-  it('when its removals are refused, it gets the items back', () => {
+  it('gets the items back when an operator rejects its removals', () => {
     const fleet = fleetOf(3)
     const [a, , c] = fleet.nodes as [SimNode, SimNode, SimNode]
     holdMost(fleet, a, c)
@@ -132,7 +132,7 @@ describe('a replica that silently lost its items (R13)', function () {
     }
   })
 
-  it('when its removals are refused, a key deleted meanwhile stays deleted', () => {
+  it('does not get back a key deleted meanwhile when an operator rejects its removals', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()
@@ -149,7 +149,7 @@ describe('a replica that silently lost its items (R13)', function () {
     )
   })
 
-  it('when its removals are approved, the peer applies them', () => {
+  it('empties its peer once an operator approves its removals', () => {
     const fleet = fleetOf(2)
     const [a, b] = fleet.nodes as [SimNode, SimNode]
     fleet.startAll()

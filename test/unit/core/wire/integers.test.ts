@@ -43,7 +43,7 @@ describe('64-bit fields of messages', () => {
   for (const { message, type, name, tag, isNumber } of FIELDS) {
     // The counters write this one by hand.
     if (message === 'Shard' && name === 'sum') continue
-    it(`${message}.${name} round-trips every boundary value`, () => {
+    it(`round-trip every boundary value in ${message}.${name}`, () => {
       assert.equal(type, 'uint64')
       const codec = (messages as unknown as Record<string, Codec>)[message]!
       for (const big of boundaries(isNumber ? 53 : 64)) {
@@ -55,7 +55,7 @@ describe('64-bit fields of messages', () => {
     })
   }
 
-  it('of a counter shard round-trip every boundary value', () => {
+  it('round-trip every boundary value in a counter shard', () => {
     const actor = 'a'.repeat(16)
     for (const sum of boundaries(63).flatMap((big) => [big, -big - 1n])) {
       const at = Math.min(Math.abs(Number(sum)), Number.MAX_SAFE_INTEGER)

@@ -155,12 +155,12 @@ describe('the wire format', function () {
     captured = capture(Infinity)
   })
 
-  it('the test scenario sends every message type except refused and sessionEnd', () => {
+  it('is exercised by the test scenario in every message type except "refused" and "sessionEnd"', () => {
     const missing = TYPES.filter((type) => !captured.has(type))
     assert.deepEqual(missing, ['refused', 'sessionEnd'])
   })
 
-  it('every message round-trips byte for byte', () => {
+  it('round-trips every message byte for byte', () => {
     for (const { bytes } of captured.values()) {
       const message = decodeLink(bytes)
       if (typeof message === 'string') assert.fail(message)
@@ -168,7 +168,7 @@ describe('the wire format', function () {
     }
   })
 
-  it('an unknown type decodes as unknown, and no bytes make a decoder throw', () => {
+  it('decodes an unknown message type as unknown, and never throws on arbitrary bytes', () => {
     assert.equal(decodeLink(Uint8Array.of(100, 1, 2, 3)), 'unknown')
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
@@ -181,7 +181,7 @@ describe('the wire format', function () {
   })
 
   for (const type of TYPES) {
-    it(`a corrupt ${type} is rejected or harmless, when the receiver expects that message`, () => {
+    it(`rejects or tolerates a corrupt "${type}" message without damage to a replica`, () => {
       const { bytes, replay } = withPartings(captured).get(type)!
       // Several damaged messages for one fleet: most close its connection, and the next must not throw either.
       let { fleet, to, from } = replay()
@@ -202,7 +202,7 @@ describe('the wire format', function () {
   }
 
   for (const type of EVERY_BIT ? TYPES : []) {
-    it(`a ${type} with any single bit flipped is rejected or harmless`, function () {
+    it(`rejects or tolerates any single flipped bit in a "${type}" message`, function () {
       this.timeout(0)
       const { bytes, replay } = withPartings(capture(EVERY_BIT_BYTES_MAX)).get(type)!
       for (let bit = 0; bit < bytes.length * 8; bit++) {
@@ -214,7 +214,7 @@ describe('the wire format', function () {
     })
   }
 
-  it('a corrupt gossip payload is rejected as a whole, or harmless', () => {
+  it('rejects a corrupt gossip payload as a whole, or tolerates it without damage', () => {
     const fleet = new SimCluster({ seed: 1, nodes: 1 })
     const [node] = fleet.nodes
     fleet.startAll()

@@ -15,7 +15,7 @@ const entries = (...numbers: number[]): string[] => numbers.map((n) => entryOf('
 /** After the writes 1 to `n` of the daemon `a`. */
 const at = (n: number): View => ({ places: { data: entries(...windowAt(n)) } })
 
-describe('the checkers of the guarantees', () => {
+describe('history checkers:', () => {
   let history: History
   let time: number
   beforeEach(() => {
@@ -58,7 +58,7 @@ describe('the checkers of the guarantees', () => {
     assert.match(violations()[0]!, message)
   }
 
-  it('fail if they had nothing to check', () => {
+  it('a checker fails if it had nothing to check', () => {
     assert.deepEqual(check(history).filter(hasPassed), [])
     read('b', at(1))
     assert.deepEqual(check(history).filter(hasPassed), [])
@@ -99,7 +99,7 @@ describe('the checkers of the guarantees', () => {
     'a write without its increment': { ...at(WINDOW), counter: 0 },
   }
   for (const [name, view] of Object.entries(DISORDERS)) {
-    it(`order: ${name} is allowed only while the replica reports catching-up`, () => {
+    it(`order: flags ${name}, unless the replica reports catching-up`, () => {
       read('b', view, { order: 'catching-up' })
       finds('order', /b \(default\) (shows|counts)/, () => read('b', view))
     })
@@ -143,7 +143,7 @@ describe('the checkers of the guarantees', () => {
     finds('deletes', /2 deleted keys/, () => final(at(0), { bulk: { old: 2, new: 5 } }))
   })
 
-  it('confirmations: enough peers have the write, also after a kill', () => {
+  it('confirmations: an acknowledged write must be on enough peers, even after a kill', () => {
     confirm(2, 1, 'b', 'c')
     read('c', at(0))
     read('b', at(2))
@@ -161,7 +161,7 @@ describe('the checkers of the guarantees', () => {
   })
 
   for (const bound of [{ after: { writer: 'a', n: 2 } }, { isFresh: true }]) {
-    it(`confirmations: a read with ${JSON.stringify(bound)} is not stale`, () => {
+    it(`confirmations: flags a stale read that asked for ${'after' in bound ? 'a given write' : 'fresh data'}`, () => {
       write(2)
       read('b', at(1))
       read('b', at(2), bound)
@@ -233,7 +233,7 @@ describe('the checkers of the guarantees', () => {
   })
 
   for (const line of ['{"level":40,"code":"REMOVALS_HELD"}', '{"level":50,"code":"ANY"}']) {
-    it(`alarms: finds ${line}`, () => {
+    it(`alarms: flags the log line ${line}`, () => {
       const log = (text: string) =>
         add('alarms', { daemon: 'a', source: 'log', alarms: alarmsInLog(text) })
       log('{"level":40,"code":"NOT_DRAINED"}\n')
